@@ -20,8 +20,8 @@
 #include "bench/matrix/patterns.h"
 #include "bench/matrix/policies.h"
 #include "bench/matrix/runner.h"
-#include "cli/local_cluster.h"
-#include "cli/options.h"
+#include "cli/args/options.h"
+#include "cli/local_cluster/local_cluster.h"
 
 namespace segue::bench {
 namespace {

@@ -12,7 +12,7 @@
 #include <mutex>
 
 #include "client/connection_core.h"
-#include "common/message_batch.h"
+#include "common/protocol/message_batch.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::client {

@@ -18,9 +18,9 @@
 #include "bench/arguments.h"
 #include "bench/pauses/steady_publishes.h"
 #include "bench/pauses/textbook_queue.h"
-#include "common/message_batch.h"
-#include "storage/disk_data_center.h"
-#include "storage/posix_file_system.h"
+#include "common/protocol/message_batch.h"
+#include "storage/api/disk_data_center.h"
+#include "storage/io/posix_file_system.h"
 
 namespace segue::storage {
 namespace {

@@ -15,8 +15,8 @@
 #include "bench/ceiling/load_client.h"
 #include "bench/ceiling/stages.h"
 #include "bench/ceiling/sync_file.h"
-#include "cli/options.h"
-#include "common/json_output.h"
+#include "cli/args/options.h"
+#include "common/text/json_output.h"
 
 namespace segue::bench {
 namespace {

@@ -13,10 +13,10 @@
 #include <utility>
 
 #include "bench/arguments.h"
-#include "common/memory_trim.h"
-#include "node/queue_host.h"
+#include "common/process/memory_trim.h"
+#include "node/host/memory_data_center.h"
 #include "segue/v1/types.pb.h"
-#include "storage/posix_file_system.h"
+#include "storage/io/posix_file_system.h"
 
 namespace segue::node {
 namespace {

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "node/queue_host.h"
+#include "node/host/memory_data_center.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {

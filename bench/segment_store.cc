@@ -17,12 +17,12 @@
 #include <string>
 #include <thread>
 
-#include "common/clock.h"
-#include "storage/background_thread.h"
-#include "storage/checkpoint_job.h"
-#include "storage/posix_file_system.h"
-#include "storage/recovery_segments.h"
-#include "storage/segment_store.h"
+#include "common/base/clock.h"
+#include "storage/checkpoint/checkpoint_job.h"
+#include "storage/io/background_thread.h"
+#include "storage/io/posix_file_system.h"
+#include "storage/recovery/recovery_segments.h"
+#include "storage/store/segment_store.h"
 
 namespace segue::storage {
 namespace {

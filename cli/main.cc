@@ -1,9 +1,9 @@
 #include <string>
 #include <vector>
 
-#include "cli/command.h"
-#include "cli/console.h"
-#include "common/zmq_socket.h"
+#include "cli/args/command.h"
+#include "cli/terminal/console.h"
+#include "common/net/zmq_socket.h"
 
 int main(int argc, char** argv) {
   // Before any thread: SIGINT and SIGTERM become readable, SIGPIPE an error of write().

@@ -5,7 +5,7 @@
 
 #include "client/connection_core.h"
 #include "client/convert.h"
-#include "common/message_batch.h"
+#include "common/protocol/message_batch.h"
 #include "segue/admin.h"
 
 namespace segue::client {

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "client/admin_calls.h"
-#include "common/password.h"
+#include "common/catalog/password.h"
 #include "segue/admin.h"
 
 namespace segue::client {

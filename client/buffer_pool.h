@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 
 namespace segue::client {
 

@@ -19,7 +19,7 @@
 #include "client/request_table.h"
 #include "client/router_transport.h"
 #include "client/session.h"
-#include "common/random.h"
+#include "common/base/random.h"
 #include "segue/connection.h"
 
 namespace segue::client {

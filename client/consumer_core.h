@@ -14,7 +14,7 @@
 #include "client/delivered_frame.h"
 #include "client/io_mailbox.h"
 #include "client/settle_collector.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "segue/consumer.h"
 
 namespace segue::client {

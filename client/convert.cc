@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "common/utf8.h"
+#include "common/base/utf8.h"
 
 namespace segue::client {
 

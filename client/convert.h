@@ -3,7 +3,7 @@
 #include <memory>
 #include <string>
 
-#include "common/status.h"
+#include "common/base/status.h"
 #include "segue/backup.h"
 #include "segue/cluster.h"
 #include "segue/garbage.h"

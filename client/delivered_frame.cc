@@ -5,7 +5,7 @@
 
 #include "client/consumer_core.h"
 #include "client/convert.h"
-#include "common/counted.h"
+#include "common/text/counted.h"
 
 namespace segue::client {
 

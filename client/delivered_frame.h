@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "client/frame_reader.h"
-#include "common/message_batch.h"
+#include "common/protocol/message_batch.h"
 #include "segue/delivery.h"
 #include "segue/message.h"
 

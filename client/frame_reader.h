@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::client {

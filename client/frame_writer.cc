@@ -1,6 +1,6 @@
 #include "client/frame_writer.h"
 
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 
 namespace segue::client {
 

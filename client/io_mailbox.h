@@ -7,7 +7,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/zmq_socket.h"
+#include "common/net/zmq_socket.h"
 
 namespace segue::client {
 

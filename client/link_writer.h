@@ -4,7 +4,7 @@
 
 #include "client/publish_batch.h"
 #include "client/router_transport.h"
-#include "common/link.h"
+#include "common/net/link.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::client {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "client/buffer_pool.h"
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 #include "segue/publisher.h"
 
 namespace segue::client {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "client/publish_window.h"
-#include "common/counted.h"
+#include "common/text/counted.h"
 
 namespace segue::client {
 

@@ -5,7 +5,7 @@
 
 #include "client/convert.h"
 #include "client/frame_writer.h"
-#include "common/check.h"
+#include "common/base/check.h"
 
 namespace segue::client {
 

@@ -8,7 +8,7 @@
 
 #include "client/link_writer.h"
 #include "client/publish_window.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 namespace segue::client {
 

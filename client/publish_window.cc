@@ -4,7 +4,7 @@
 #include <limits>
 
 #include "client/convert.h"
-#include "common/counted.h"
+#include "common/text/counted.h"
 
 namespace segue::client {
 

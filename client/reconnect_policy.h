@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/random.h"
+#include "common/base/clock.h"
+#include "common/base/random.h"
 
 namespace segue::client {
 

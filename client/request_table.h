@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "client/link_writer.h"
-#include "common/bytes.h"
-#include "common/clock.h"
+#include "common/base/bytes.h"
+#include "common/base/clock.h"
 #include "segue/result.h"
 #include "segue/v1/client.pb.h"
 

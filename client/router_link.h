@@ -3,7 +3,7 @@
 #include <string>
 
 #include "client/router_transport.h"
-#include "common/outgoing_connection.h"
+#include "common/net/outgoing_connection.h"
 
 namespace segue::client {
 

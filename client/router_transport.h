@@ -4,9 +4,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/status.h"
-#include "common/zmq_socket.h"
+#include "common/base/clock.h"
+#include "common/base/status.h"
+#include "common/net/zmq_socket.h"
 
 namespace segue::client {
 

@@ -22,7 +22,7 @@ endif()
 segue_library(segue_common segue_proto PkgConfig::ZMQ PkgConfig::XXHASH PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp spdlog::spdlog
               Threads::Threads)
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
-  set_source_files_properties(checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
+  set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
 endif()
 # The few headers that public ones of the libraries above include.
 target_include_directories(segue_common PUBLIC

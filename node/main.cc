@@ -7,20 +7,20 @@
 #include <utility>
 #include <vector>
 
-#include "common/config.h"
-#include "common/descriptor_limit.h"
-#include "common/logging.h"
-#include "common/memory_trim.h"
-#include "common/program_error.h"
-#include "common/protobuf_setup.h"
-#include "common/zmq_socket.h"
-#include "node/backup_run.h"
-#include "node/data_check_run.h"
-#include "node/data_repair_run.h"
-#include "node/exit_codes.h"
+#include "common/config/config.h"
+#include "common/net/zmq_socket.h"
+#include "common/process/descriptor_limit.h"
+#include "common/process/logging.h"
+#include "common/process/memory_trim.h"
+#include "common/process/program_error.h"
+#include "common/protocol/protobuf_setup.h"
+#include "node/base/exit_codes.h"
 #include "node/node.h"
-#include "node/start_cut_off.h"
-#include "storage/posix_file_system.h"
+#include "node/startup_signal_guard.h"
+#include "node/tools/backup_run.h"
+#include "node/tools/data_check_run.h"
+#include "node/tools/data_repair_run.h"
+#include "storage/io/posix_file_system.h"
 
 namespace {
 

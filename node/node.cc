@@ -8,7 +8,7 @@
 #include <string_view>
 #include <utility>
 
-#include "common/machine.h"
+#include "common/process/machine.h"
 #include "node/reactor.h"
 
 namespace segue::node {

@@ -4,19 +4,19 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/config.h"
-#include "common/logging.h"
-#include "common/random.h"
-#include "common/zmq_socket.h"
-#include "node/catalog_start.h"
-#include "node/dead_letter_links.h"
-#include "node/link_server.h"
-#include "node/node_catalog.h"
+#include "common/base/clock.h"
+#include "common/base/random.h"
+#include "common/config/config.h"
+#include "common/net/zmq_socket.h"
+#include "common/process/logging.h"
+#include "node/catalog/catalog_start.h"
+#include "node/catalog/node_catalog.h"
+#include "node/dead_letter/dead_letter_links.h"
+#include "node/host/memory_data_center.h"
+#include "node/peer/link_server.h"
 #include "node/peer_dispatch.h"
-#include "node/queue_host.h"
-#include "storage/disk_data_center.h"
-#include "storage/file_system.h"
+#include "storage/api/disk_data_center.h"
+#include "storage/io/file_system.h"
 
 namespace segue::node {
 

@@ -1,6 +1,6 @@
 #include "node/peer_dispatch.h"
 
-#include "node/status_error.h"
+#include "node/base/status_error.h"
 
 namespace segue::node {
 

@@ -3,12 +3,12 @@
 #include <map>
 #include <string>
 
-#include "common/clock.h"
-#include "node/catalog_feed.h"
-#include "node/catalog_leader.h"
-#include "node/leader_standing.h"
-#include "node/peer_handler.h"
-#include "node/queue_host.h"
+#include "common/base/clock.h"
+#include "node/catalog/catalog_feed.h"
+#include "node/catalog/catalog_leader.h"
+#include "node/catalog/stale_leader_detector.h"
+#include "node/host/memory_data_center.h"
+#include "node/peer/peer_handler.h"
 
 namespace segue::node {
 

@@ -2,15 +2,15 @@
 
 #include <functional>
 
-#include "common/clock.h"
-#include "common/logging.h"
-#include "common/memory_trim.h"
-#include "common/zmq_socket.h"
-#include "node/dead_letter_links.h"
-#include "node/link_server.h"
-#include "node/node_catalog.h"
-#include "node/queue_host.h"
-#include "storage/disk_data_center.h"
+#include "common/base/clock.h"
+#include "common/net/zmq_socket.h"
+#include "common/process/logging.h"
+#include "common/process/memory_trim.h"
+#include "node/catalog/node_catalog.h"
+#include "node/dead_letter/dead_letter_links.h"
+#include "node/host/memory_data_center.h"
+#include "node/peer/link_server.h"
+#include "storage/api/disk_data_center.h"
 
 namespace segue::node {
 

@@ -3,13 +3,13 @@
 #include <optional>
 #include <string>
 
-#include "common/config.h"
-#include "common/descriptor_limit.h"
-#include "common/logging.h"
-#include "common/memory_trim.h"
-#include "common/program_error.h"
-#include "common/protobuf_setup.h"
-#include "common/zmq_socket.h"
+#include "common/config/config.h"
+#include "common/net/zmq_socket.h"
+#include "common/process/descriptor_limit.h"
+#include "common/process/logging.h"
+#include "common/process/memory_trim.h"
+#include "common/process/program_error.h"
+#include "common/protocol/protobuf_setup.h"
 #include "router/router_process.h"
 
 namespace {

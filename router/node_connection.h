@@ -3,12 +3,12 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/logging.h"
-#include "common/node_link.h"
-#include "common/random.h"
-#include "common/zmq_socket.h"
-#include "router/node_channel.h"
+#include "common/base/clock.h"
+#include "common/base/random.h"
+#include "common/net/node_link.h"
+#include "common/net/zmq_socket.h"
+#include "common/process/logging.h"
+#include "router/nodes/node_channel.h"
 #include "router/router.h"
 
 namespace segue::router {

@@ -4,13 +4,13 @@
 #include <memory>
 #include <string>
 
-#include "common/clock.h"
-#include "common/config.h"
-#include "common/logging.h"
-#include "common/random.h"
-#include "common/zmq_socket.h"
-#include "router/client_output.h"
-#include "router/node_channel.h"
+#include "common/base/clock.h"
+#include "common/base/random.h"
+#include "common/config/config.h"
+#include "common/net/zmq_socket.h"
+#include "common/process/logging.h"
+#include "router/nodes/node_channel.h"
+#include "router/session/client_output.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {

@@ -4,15 +4,15 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/config.h"
-#include "common/logging.h"
-#include "common/memory_trim.h"
-#include "common/random.h"
-#include "common/zmq_socket.h"
-#include "router/client_output.h"
+#include "common/base/clock.h"
+#include "common/base/random.h"
+#include "common/config/config.h"
+#include "common/net/zmq_socket.h"
+#include "common/process/logging.h"
+#include "common/process/memory_trim.h"
 #include "router/node_connection.h"
 #include "router/router.h"
+#include "router/session/client_output.h"
 
 namespace segue::router {
 

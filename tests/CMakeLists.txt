@@ -16,7 +16,7 @@ endif()
 
 # segue_tests(FOLDER <deps>...): one test program of every *_test.cc of the folder.
 function(segue_tests folder)
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cc
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cc
        ${CMAKE_CURRENT_SOURCE_DIR}/fakes/${folder}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
   if(sources)

@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <deque>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/zmq_socket.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/net/zmq_socket.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::bench {

@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <string>
 
-#include "cli/latency_histogram.h"
-#include "common/status.h"
+#include "cli/load/latency_histogram.h"
+#include "common/base/status.h"
 
 namespace segue::bench {
 

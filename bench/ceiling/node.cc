@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "bench/ceiling/stages.h"
-#include "common/check.h"
-#include "common/zmq_socket.h"
+#include "common/base/check.h"
+#include "common/net/zmq_socket.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::bench {

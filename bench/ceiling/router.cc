@@ -1,7 +1,7 @@
 #include <cstdio>
 
 #include "bench/ceiling/stages.h"
-#include "common/zmq_socket.h"
+#include "common/net/zmq_socket.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::bench {

@@ -10,7 +10,7 @@
 #include <cstring>
 #include <utility>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 namespace segue::bench {
 

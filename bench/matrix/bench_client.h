@@ -6,7 +6,7 @@
 #include <string>
 
 #include "bench/matrix/test_bed.h"
-#include "common/status.h"
+#include "common/base/status.h"
 #include "segue/client.h"
 
 namespace segue::bench {

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "bench/matrix/budgets.h"
-#include "common/status.h"
+#include "common/base/status.h"
 
 namespace segue::bench {
 

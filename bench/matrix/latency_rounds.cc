@@ -5,7 +5,7 @@
 #include <iterator>
 
 #include "bench/matrix/bench_client.h"
-#include "cli/latency_histogram.h"
+#include "cli/load/latency_histogram.h"
 
 namespace segue::bench {
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "bench/matrix/test_bed.h"
-#include "cli/load_generator.h"
-#include "common/status.h"
+#include "cli/load/load_generator.h"
+#include "common/base/status.h"
 
 namespace segue::bench {
 

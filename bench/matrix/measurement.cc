@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "cli/table_output.h"
-#include "common/json_input.h"
+#include "cli/terminal/table_output.h"
+#include "common/text/json_input.h"
 
 namespace segue::bench {
 

@@ -5,7 +5,7 @@
 #include <thread>
 
 #include "bench/matrix/test_bed.h"
-#include "cli/child_process.h"
+#include "cli/local_cluster/child_process.h"
 
 namespace segue::bench {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "bench/matrix/measurement.h"
-#include "common/status.h"
+#include "common/base/status.h"
 
 namespace segue::bench {
 

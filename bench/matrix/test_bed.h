@@ -3,8 +3,8 @@
 #include <memory>
 #include <string>
 
-#include "cli/local_cluster.h"
-#include "common/status.h"
+#include "cli/local_cluster/local_cluster.h"
+#include "common/base/status.h"
 
 namespace segue::bench {
 

@@ -3,7 +3,7 @@
 #include <chrono>
 #include <cstdint>
 
-#include "cli/latency_histogram.h"
+#include "cli/load/latency_histogram.h"
 
 namespace segue::bench {
 

@@ -5,7 +5,7 @@
 #include <mutex>
 #include <string>
 
-#include "common/status.h"
+#include "common/base/status.h"
 
 namespace segue::bench {
 

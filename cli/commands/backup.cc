@@ -6,11 +6,11 @@
 #include <vector>
 
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/node_program.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
-#include "common/json_output.h"
+#include "cli/connection/session.h"
+#include "cli/local_cluster/node_program.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
+#include "common/text/json_output.h"
 
 namespace segue::cli {
 

@@ -1,9 +1,9 @@
+#include "cli/args/durability_option.h"
 #include "cli/commands/commands.h"
-#include "cli/durability_option.h"
-#include "cli/endpoint.h"
-#include "cli/exit_codes.h"
-#include "cli/load_generator.h"
-#include "cli/session.h"
+#include "cli/connection/endpoint.h"
+#include "cli/connection/session.h"
+#include "cli/load/load_generator.h"
+#include "cli/terminal/exit_codes.h"
 
 namespace segue::cli {
 

@@ -2,14 +2,14 @@
 #include <string>
 #include <vector>
 
-#include "cli/browse_reader.h"
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/message_filter.h"
-#include "cli/ndjson.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
-#include "common/time_text.h"
+#include "cli/connection/session.h"
+#include "cli/messages/browse_reader.h"
+#include "cli/messages/message_filter.h"
+#include "cli/messages/ndjson.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
+#include "common/text/time_text.h"
 
 namespace segue::cli {
 

@@ -1,7 +1,7 @@
 #include <utility>
 
 #include "cli/commands/commands.h"
-#include "cli/node_program.h"
+#include "cli/local_cluster/node_program.h"
 
 namespace segue::cli {
 

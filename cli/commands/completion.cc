@@ -1,7 +1,7 @@
-#include "cli/completion.h"
+#include "cli/args/completion.h"
 
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
+#include "cli/terminal/exit_codes.h"
 
 namespace segue::cli {
 

@@ -9,13 +9,13 @@
 #include <vector>
 
 #include "cli/commands/commands.h"
-#include "cli/drained.h"
-#include "cli/exit_codes.h"
-#include "cli/message_output.h"
-#include "cli/session.h"
-#include "cli/settle_plan.h"
-#include "cli/table_output.h"
-#include "common/reply_queue.h"
+#include "cli/connection/session.h"
+#include "cli/messages/drained.h"
+#include "cli/messages/message_output.h"
+#include "cli/messages/settle_plan.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
+#include "common/protocol/reply_queue.h"
 
 namespace segue::cli {
 

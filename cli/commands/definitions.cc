@@ -8,15 +8,15 @@
 #include <utility>
 #include <vector>
 
-#include "cli/cluster_definitions.h"
+#include "cli/admin/cluster_definitions.h"
+#include "cli/admin/definitions_import.h"
 #include "cli/commands/commands.h"
-#include "cli/definitions_import.h"
-#include "cli/exit_codes.h"
-#include "cli/input_file.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
-#include "common/definitions.h"
-#include "common/json_output.h"
+#include "cli/connection/session.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/input_file.h"
+#include "cli/terminal/table_output.h"
+#include "common/definitions/definitions.h"
+#include "common/text/json_output.h"
 
 namespace segue::cli {
 

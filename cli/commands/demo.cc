@@ -2,8 +2,8 @@
 
 #include "cli/commands/commands.h"
 #include "cli/demo/demo_run.h"
-#include "cli/exit_codes.h"
-#include "cli/local_cluster.h"
+#include "cli/local_cluster/local_cluster.h"
+#include "cli/terminal/exit_codes.h"
 
 namespace segue::cli {
 

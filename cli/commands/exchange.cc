@@ -1,13 +1,13 @@
-#include "cli/cluster_definitions.h"
+#include "cli/admin/cluster_definitions.h"
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/field_values.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
-#include "common/catalog_state.h"
-#include "common/json_output.h"
-#include "common/policies.h"
+#include "cli/connection/session.h"
+#include "cli/messages/field_values.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
+#include "common/catalog/catalog_state.h"
+#include "common/catalog/policies.h"
 #include "common/routing/exchange_router.h"
+#include "common/text/json_output.h"
 
 namespace segue::cli {
 

@@ -10,15 +10,15 @@
 #include <vector>
 
 #include "cli/commands/commands.h"
-#include "cli/drained.h"
-#include "cli/exit_codes.h"
-#include "cli/message_filter.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
+#include "cli/connection/session.h"
+#include "cli/messages/drained.h"
+#include "cli/messages/message_filter.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
 #include "client/convert.h"
-#include "common/clock.h"
-#include "common/export_stream.h"
-#include "common/random.h"
+#include "common/base/clock.h"
+#include "common/base/random.h"
+#include "common/protocol/export_stream.h"
 
 namespace segue::cli {
 

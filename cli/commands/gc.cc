@@ -1,11 +1,11 @@
 #include <optional>
 #include <utility>
 
+#include "cli/admin/garbage_report.h"
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/garbage_report.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
+#include "cli/connection/session.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
 
 namespace segue::cli {
 

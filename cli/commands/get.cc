@@ -1,8 +1,8 @@
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/message_output.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
+#include "cli/connection/session.h"
+#include "cli/messages/message_output.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
 
 namespace segue::cli {
 

@@ -4,13 +4,13 @@
 #include <vector>
 
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/input_file.h"
-#include "cli/publish_feed.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
+#include "cli/connection/session.h"
+#include "cli/messages/publish_feed.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/input_file.h"
+#include "cli/terminal/table_output.h"
 #include "client/convert.h"
-#include "common/export_stream.h"
+#include "common/protocol/export_stream.h"
 
 namespace segue::cli {
 

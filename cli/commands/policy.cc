@@ -5,15 +5,15 @@
 #include <string>
 #include <vector>
 
+#include "cli/admin/policy_json.h"
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/field_values.h"
-#include "cli/outcome.h"
-#include "cli/policy_json.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
-#include "common/config_problems.h"
-#include "common/json_output.h"
+#include "cli/connection/session.h"
+#include "cli/messages/field_values.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/outcome.h"
+#include "cli/terminal/table_output.h"
+#include "common/config/config_problems.h"
+#include "common/text/json_output.h"
 
 namespace segue::cli {
 

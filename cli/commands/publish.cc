@@ -1,15 +1,15 @@
 #include <cstdint>
 
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/field_values.h"
-#include "cli/input_file.h"
-#include "cli/lines.h"
-#include "cli/ndjson.h"
-#include "cli/publish_feed.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
-#include "cli/time_text.h"
+#include "cli/connection/session.h"
+#include "cli/messages/field_values.h"
+#include "cli/messages/lines.h"
+#include "cli/messages/ndjson.h"
+#include "cli/messages/publish_feed.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/input_file.h"
+#include "cli/terminal/table_output.h"
+#include "cli/terminal/time_text.h"
 
 namespace segue::cli {
 

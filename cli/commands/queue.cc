@@ -2,13 +2,13 @@
 #include <set>
 #include <utility>
 
+#include "cli/args/durability_option.h"
 #include "cli/commands/commands.h"
-#include "cli/durability_option.h"
-#include "cli/exit_codes.h"
-#include "cli/field_values.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
-#include "common/json_output.h"
+#include "cli/connection/session.h"
+#include "cli/messages/field_values.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
+#include "common/text/json_output.h"
 
 namespace segue::cli {
 

@@ -2,10 +2,10 @@
 #include <string>
 
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/field_values.h"
-#include "cli/message_output.h"
-#include "cli/session.h"
+#include "cli/connection/session.h"
+#include "cli/messages/field_values.h"
+#include "cli/messages/message_output.h"
+#include "cli/terminal/exit_codes.h"
 
 namespace segue::cli {
 

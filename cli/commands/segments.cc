@@ -1,7 +1,7 @@
+#include "cli/admin/garbage_report.h"
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/garbage_report.h"
-#include "cli/session.h"
+#include "cli/connection/session.h"
+#include "cli/terminal/exit_codes.h"
 
 namespace segue::cli {
 

@@ -1,9 +1,9 @@
 #include <optional>
 
-#include "cli/cluster_report.h"
+#include "cli/admin/cluster_report.h"
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/session.h"
+#include "cli/connection/session.h"
+#include "cli/terminal/exit_codes.h"
 
 namespace segue::cli {
 

@@ -8,15 +8,15 @@
 #include <set>
 #include <sstream>
 
-#include "cli/cluster_plan.h"
-#include "cli/cluster_readiness.h"
 #include "cli/commands/commands.h"
-#include "cli/endpoint.h"
-#include "cli/exit_codes.h"
-#include "cli/listen_check.h"
-#include "cli/local_cluster.h"
-#include "cli/table_output.h"
-#include "common/definitions.h"
+#include "cli/connection/endpoint.h"
+#include "cli/local_cluster/cluster_plan.h"
+#include "cli/local_cluster/cluster_readiness.h"
+#include "cli/local_cluster/listen_check.h"
+#include "cli/local_cluster/local_cluster.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
+#include "common/definitions/definitions.h"
 #include "segue/client.h"
 
 namespace segue::cli {

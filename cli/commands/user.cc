@@ -6,12 +6,12 @@
 #include <vector>
 
 #include "cli/commands/commands.h"
-#include "cli/exit_codes.h"
-#include "cli/outcome.h"
-#include "cli/session.h"
-#include "cli/table_output.h"
-#include "common/json_output.h"
-#include "common/password.h"
+#include "cli/connection/session.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/outcome.h"
+#include "cli/terminal/table_output.h"
+#include "common/catalog/password.h"
+#include "common/text/json_output.h"
 
 namespace segue::cli {
 

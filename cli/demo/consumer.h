@@ -7,7 +7,7 @@
 #include <thread>
 
 #include "cli/demo/books.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "segue/client.h"
 
 namespace segue::cli::demo {

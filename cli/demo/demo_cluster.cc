@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "cli/cluster_plan.h"
+#include "cli/local_cluster/cluster_plan.h"
 
 namespace segue::cli::demo {
 

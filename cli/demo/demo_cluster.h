@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/local_cluster.h"
+#include "cli/local_cluster/local_cluster.h"
 #include "segue/client.h"
 
 namespace segue::cli::demo {

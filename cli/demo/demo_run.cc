@@ -4,8 +4,8 @@
 #include <cstdio>
 #include <set>
 
-#include "cli/exit_codes.h"
-#include "cli/table_output.h"
+#include "cli/terminal/exit_codes.h"
+#include "cli/terminal/table_output.h"
 
 namespace segue::cli::demo {
 

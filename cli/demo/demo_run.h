@@ -8,11 +8,11 @@
 #include <string>
 #include <vector>
 
-#include "cli/console.h"
 #include "cli/demo/consumer.h"
 #include "cli/demo/demo_cluster.h"
 #include "cli/demo/producer.h"
 #include "cli/demo/report.h"
+#include "cli/terminal/console.h"
 
 namespace segue::cli::demo {
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <mutex>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 namespace segue::cli::demo {
 

@@ -1,5 +1,5 @@
 #include "cli/demo/record_file.h"
-#include "cli/table_output.h"
+#include "cli/terminal/table_output.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -10,7 +10,7 @@
 #include <optional>
 
 #include "cli/demo/topic_key.h"
-#include "common/checksum.h"
+#include "common/base/checksum.h"
 
 namespace segue::cli::demo {
 

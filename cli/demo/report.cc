@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cli/table_output.h"
+#include "cli/terminal/table_output.h"
 
 namespace segue::cli::demo {
 

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/catalog_state.h"
+#include "common/catalog/catalog_state.h"
 #include "common/routing/exchange_router.h"
 #include "segue/v1/catalog.pb.h"
 

@@ -4,13 +4,13 @@
 #include <array>
 #include <string>
 
-#include "common/rabbitmq_names.h"
+#include "common/protocol/rabbitmq_names.h"
 #include "common/routing/direct_exchange.h"
 #include "common/routing/fanout_exchange.h"
 #include "common/routing/hash_exchange.h"
 #include "common/routing/headers_exchange.h"
 #include "common/routing/topic_exchange.h"
-#include "common/suggestion.h"
+#include "common/text/suggestion.h"
 
 namespace segue {
 namespace {

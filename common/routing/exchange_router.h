@@ -7,9 +7,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
+#include "common/base/status.h"
 #include "common/routing/route_target.h"
-#include "common/status.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue {

@@ -10,8 +10,8 @@
 #include <optional>
 #include <utility>
 
-#include "common/bytes.h"
-#include "common/checksum.h"
+#include "common/base/bytes.h"
+#include "common/base/checksum.h"
 
 namespace segue {
 

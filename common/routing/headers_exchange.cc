@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 
 namespace segue {
 

@@ -3,7 +3,7 @@
 #include <compare>
 #include <cstdint>
 
-#include "common/ids.h"
+#include "common/base/ids.h"
 
 namespace segue {
 

@@ -4,10 +4,10 @@
 #include <cstdio>
 #include <map>
 
-#include "common/catalog_state.h"
-#include "common/rabbitmq_names.h"
+#include "common/base/utf8.h"
+#include "common/catalog/catalog_state.h"
+#include "common/protocol/rabbitmq_names.h"
 #include "common/routing/exchange_router.h"
-#include "common/utf8.h"
 
 namespace segue {
 namespace {

@@ -4,8 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include "common/base/status.h"
 #include "common/rules/queue_arguments.h"
-#include "common/status.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {

@@ -4,12 +4,12 @@
 #include <cstdio>
 #include <set>
 
-#include "common/counted.h"
+#include "common/protocol/sharding.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/policy_rules.h"
 #include "common/rules/user_rules.h"
 #include "common/rules/vhost_rules.h"
-#include "common/sharding.h"
+#include "common/text/counted.h"
 
 namespace segue {
 namespace {

@@ -4,9 +4,9 @@
 #include <string>
 #include <vector>
 
-#include "common/catalog_state.h"
-#include "common/random.h"
-#include "common/status.h"
+#include "common/base/random.h"
+#include "common/base/status.h"
+#include "common/catalog/catalog_state.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/catalog_state.h"
+#include "common/catalog/catalog_state.h"
 #include "common/rules/catalog_rules.h"
 #include "segue/v1/catalog.pb.h"
 

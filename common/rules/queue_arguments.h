@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/expiry.h"
+#include "common/protocol/expiry.h"
 #include "segue/v1/catalog.pb.h"
 
 namespace segue {

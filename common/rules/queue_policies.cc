@@ -4,7 +4,7 @@
 #include <array>
 #include <map>
 
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/queue_arguments.h"

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "common/policies.h"
-#include "common/status.h"
+#include "common/base/status.h"
+#include "common/catalog/policies.h"
 #include "segue/v1/catalog.pb.h"
 #include "segue/v1/client.pb.h"
 

@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "common/password.h"
-#include "common/pattern.h"
+#include "common/catalog/password.h"
 #include "common/rules/catalog_checks.h"
+#include "common/text/pattern.h"
 
 namespace segue {
 namespace {

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <string>
 
-#include "common/catalog_state.h"
+#include "common/catalog/catalog_state.h"
 #include "common/rules/catalog_rules.h"
 #include "segue/v1/catalog.pb.h"
 

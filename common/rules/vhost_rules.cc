@@ -3,8 +3,8 @@
 #include <optional>
 #include <utility>
 
-#include "common/counted.h"
 #include "common/rules/catalog_checks.h"
+#include "common/text/counted.h"
 
 namespace segue {
 namespace {

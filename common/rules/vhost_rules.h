@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/catalog_state.h"
+#include "common/catalog/catalog_state.h"
 #include "common/rules/catalog_rules.h"
 #include "segue/v1/catalog.pb.h"
 

@@ -6,7 +6,7 @@
 #include <functional>
 #include <optional>
 
-#include "common/status.h"
+#include "common/base/status.h"
 #include "tests/fakes/process_figures.h"
 #include "tests/fakes/steady_traffic.h"
 #include "tests/fakes/zmtp_client.h"

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/json_input.h"
+#include "common/text/json_input.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
 

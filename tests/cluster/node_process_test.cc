@@ -7,7 +7,7 @@
 #include <regex>
 #include <set>
 
-#include "common/node_link.h"
+#include "common/net/node_link.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/process.h"
 

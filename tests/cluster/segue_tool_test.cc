@@ -6,7 +6,7 @@
 #include <fstream>
 #include <optional>
 
-#include "common/zmq_socket.h"
+#include "common/net/zmq_socket.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
 

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "common/status.h"
+#include "common/base/status.h"
 #include "tests/fakes/process_figures.h"
 #include "tests/fakes/steady_traffic.h"
 #include "tests/fakes/zmtp_client.h"

@@ -5,7 +5,7 @@
 #include <deque>
 #include <optional>
 
-#include "common/descriptor_limit.h"
+#include "common/process/descriptor_limit.h"
 #include "tests/fakes/process_figures.h"
 #include "tests/fakes/sanitized.h"
 #include "tests/fakes/steady_traffic.h"

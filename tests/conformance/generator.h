@@ -4,7 +4,7 @@
 #include <map>
 #include <string>
 
-#include "common/random.h"
+#include "common/base/random.h"
 #include "tests/conformance/program.h"
 
 namespace segue::conformance {

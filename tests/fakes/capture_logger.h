@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/logging.h"
+#include "common/process/logging.h"
 #include "tests/fakes/manual_clock.h"
 
 namespace segue {

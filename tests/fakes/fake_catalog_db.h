@@ -3,8 +3,8 @@
 #include <span>
 #include <utility>
 
-#include "common/catalog_state.h"
-#include "storage/catalog_db.h"
+#include "common/catalog/catalog_state.h"
+#include "storage/catalog/catalog_db.h"
 
 namespace segue::storage {
 

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/check.h"
-#include "storage/disk_data_center.h"
+#include "common/base/check.h"
+#include "storage/api/disk_data_center.h"
 
 namespace segue::storage {
 

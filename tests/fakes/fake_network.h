@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/node_link.h"
-#include "node/link_server.h"
+#include "common/net/node_link.h"
+#include "node/peer/link_server.h"
 
 namespace segue::node {
 

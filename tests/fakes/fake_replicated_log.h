@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "node/replicated_log.h"
+#include "node/log/replicated_log.h"
 
 namespace segue::node {
 

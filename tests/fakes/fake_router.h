@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "client/router_transport.h"
-#include "common/message_batch.h"
-#include "common/zmq_socket.h"
+#include "common/net/zmq_socket.h"
+#include "common/protocol/message_batch.h"
 #include "segue/v1/client.pb.h"
 
 namespace segue::client {

@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
-#include "common/check.h"
-#include "common/random.h"
-#include "storage/file_system.h"
+#include "common/base/check.h"
+#include "common/base/random.h"
+#include "storage/io/file_system.h"
 #include "tests/fakes/memory_disk.h"
 
 namespace segue::storage {

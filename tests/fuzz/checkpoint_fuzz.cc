@@ -6,10 +6,10 @@
 #include <string>
 #include <string_view>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/checksum.h"
-#include "storage/checkpoint_file.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/checksum.h"
+#include "storage/checkpoint/checkpoint_file.h"
 
 namespace {
 

@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/random.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/random.h"
+#include "common/process/logging.h"
 #include "router/router.h"
 
 namespace {

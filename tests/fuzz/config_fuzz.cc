@@ -6,10 +6,10 @@
 #include <string>
 #include <string_view>
 
-#include "common/check.h"
-#include "common/config.h"
-#include "common/config_values.h"
-#include "common/utf8.h"
+#include "common/base/check.h"
+#include "common/base/utf8.h"
+#include "common/config/config.h"
+#include "common/config/config_values.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t size) {
   const std::string_view text(reinterpret_cast<const char*>(bytes), size);

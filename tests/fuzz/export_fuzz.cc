@@ -6,10 +6,10 @@
 #include <string>
 #include <string_view>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/checksum.h"
-#include "common/export_stream.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/checksum.h"
+#include "common/protocol/export_stream.h"
 
 namespace {
 

@@ -7,9 +7,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "node/queue_host.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "node/host/memory_data_center.h"
 #include "tests/fakes/fake_disk_data_center.h"
 #include "tests/fakes/manual_clock.h"
 

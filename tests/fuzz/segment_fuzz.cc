@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "storage/segment_format.h"
-#include "storage/segment_index.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "storage/segment/segment_format.h"
+#include "storage/segment/segment_index.h"
 #include "tests/fakes/faulty_file_system.h"
 
 namespace {

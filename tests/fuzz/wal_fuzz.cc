@@ -7,10 +7,10 @@
 #include <string>
 #include <string_view>
 
-#include "common/check.h"
-#include "common/checksum.h"
-#include "storage/wal_format.h"
-#include "storage/wal_recovery.h"
+#include "common/base/check.h"
+#include "common/base/checksum.h"
+#include "storage/wal/wal_format.h"
+#include "storage/wal/wal_recovery.h"
 #include "tests/fakes/faulty_file_system.h"
 
 namespace {

@@ -2,7 +2,7 @@
 
 #include <functional>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/semantics/semantics_fixture.h"
 
 namespace segue::client {

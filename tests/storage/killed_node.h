@@ -8,11 +8,11 @@
 #include <string>
 #include <vector>
 
-#include "storage/checkpoint_file.h"
-#include "storage/segment_salvage.h"
-#include "storage/wal_format.h"
+#include "storage/checkpoint/checkpoint_file.h"
+#include "storage/repair/segment_salvage.h"
+#include "storage/wal/wal_format.h"
 #include "tests/storage/model_workload.h"
-#include "tests/storage/repair_fixture.h"
+#include "tests/storage/repair/repair_fixture.h"
 
 namespace segue::storage {
 

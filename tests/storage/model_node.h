@@ -14,10 +14,10 @@
 #include <vector>
 
 #include "segue/v1/types.pb.h"
-#include "storage/file_disk_data_center.h"
+#include "storage/engine/file_disk_data_center.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/faulty_file_system.h"
-#include "tests/storage/segment_fixture.h"
+#include "tests/storage/store/segment_fixture.h"
 
 namespace segue::storage {
 

@@ -1,0 +1,157 @@
+#include "cli/admin/cluster_definitions.h"
+
+#include <set>
+#include <utility>
+
+#include "client/convert.h"
+
+namespace segue::cli {
+
+namespace {
+
+/// The virtual hosts that a document is about; `home` is that of a document that names none.
+std::set<std::string> vhosts_of(const Definitions& definitions, const std::string& home) {
+  std::set<std::string> vhosts;
+  if (definitions.vhosts.empty()) vhosts.insert(home);
+  for (const DefinedObject& object : objects_of(definitions, home)) {
+    if (!object.vhost.empty()) vhosts.insert(object.vhost);
+  }
+  return vhosts;
+}
+
+}  // namespace
+
+VhostSessions::VhostSessions(Console& console, const SessionOptions& options,
+                             client::Connection& own, WaitNotes& notes)
+    : console_(console), options_(options), own_(own), notes_(notes), home_(options.home()) {}
+
+client::Connection* VhostSessions::in(const std::string& vhost, int& exit_code) {
+  if (vhost == home_) return &own_;
+  const auto found = others_.find(vhost);
+  if (found != others_.end()) return &found->second;
+  SessionOptions options = options_;
+  options.vhost = vhost;
+  auto opened = open_session(console_, options, exit_code, {}, notes_);
+  if (!opened) return nullptr;
+  return &others_.emplace(vhost, std::move(*opened)).first->second;
+}
+
+client::Status add_definitions(client::Connection& connection, const std::string& vhost,
+                               Definitions& to, std::vector<std::string>* unnamed) {
+  auto exchanges = connection.admin().list_all_exchanges();
+  if (!exchanges) return exchanges.error();
+  for (const client::ExchangeDescription& exchange : *exchanges) {
+    if (exchange.name.empty() || exchange.name.starts_with("amq.")) continue;
+    v1::ExchangeDefinition& definition = to.exchanges[{vhost, exchange.name}];
+    definition.set_vhost(vhost);
+    definition.set_name(exchange.name);
+    definition.set_type(exchange.type);
+    definition.set_durable(exchange.durable);
+    definition.set_auto_delete(exchange.auto_delete);
+    definition.set_internal(exchange.internal);
+    client::to_wire(exchange.arguments, definition.mutable_arguments());
+  }
+  auto queues = connection.admin().list_all_queues(true);
+  if (!queues) return queues.error();
+  for (const client::QueueDescription& queue : *queues) {
+    if (queue.exclusive) continue;
+    if (queue.name.starts_with("amq.")) {
+      if (unnamed != nullptr) unnamed->push_back(queue.name);
+      continue;
+    }
+    v1::QueueDefinition& definition = to.queues[{vhost, queue.name}];
+    definition.set_vhost(vhost);
+    definition.set_name(queue.name);
+    definition.set_durable(queue.durable);
+    definition.set_auto_delete(queue.auto_delete);
+    client::to_wire(queue.arguments, definition.mutable_arguments());
+  }
+  auto bindings = connection.admin().list_all_bindings();
+  if (!bindings) return bindings.error();
+  for (const client::BindingDescription& binding : *bindings) {
+    if (binding.exchange.empty()) continue;
+    const bool kept = !binding.to_exchange.empty() || to.queues.contains({vhost, binding.queue});
+    if (!kept) continue;
+    v1::BindingDefinition& definition = to.bindings.emplace_back();
+    definition.set_vhost(vhost);
+    definition.set_exchange(binding.exchange);
+    definition.set_queue(binding.queue);
+    definition.set_to_exchange(binding.to_exchange);
+    definition.set_routing_key(binding.routing_key);
+    client::to_wire(binding.arguments, definition.mutable_arguments());
+  }
+  auto policies = connection.admin().list_all_policies();
+  if (!policies) return policies.error();
+  for (const client::PolicyDescription& policy : *policies) {
+    to.policies[{vhost, policy.name}] = policy_definition(policy, vhost);
+  }
+  return {};
+}
+
+v1::PolicyDefinition policy_definition(const client::PolicyDescription& policy,
+                                       const std::string& vhost) {
+  v1::PolicyDefinition definition;
+  definition.set_vhost(vhost);
+  definition.set_name(policy.name);
+  definition.set_pattern(policy.pattern);
+  definition.set_apply_to(policy.apply_to);
+  definition.set_priority(policy.priority);
+  client::to_wire(policy.definition, definition.mutable_definition());
+  return definition;
+}
+
+client::Status add_vhosts(client::Connection& connection, Definitions& to) {
+  const auto vhosts = connection.admin().list_all_vhosts();
+  if (!vhosts) return vhosts.error();
+  for (const client::VhostDescription& vhost : *vhosts) {
+    if (vhost.closing) continue;
+    v1::VhostDefinition& definition = to.vhosts[vhost.name];
+    definition.set_name(vhost.name);
+    if (vhost.max_queues) definition.set_max_queues(*vhost.max_queues);
+    if (vhost.max_sessions) definition.set_max_sessions(*vhost.max_sessions);
+    if (vhost.max_bytes) definition.set_max_bytes(*vhost.max_bytes);
+  }
+  return {};
+}
+
+client::Status add_users(client::Connection& connection, Definitions& to) {
+  const auto users = connection.admin().list_all_users();
+  if (!users) return users.error();
+  for (const client::UserDescription& user : *users) {
+    v1::UserDefinition& definition = to.users[user.name];
+    definition.set_name(user.name);
+    definition.set_password_hash(user.password_hash);
+    definition.set_administrator(user.administrator);
+    for (const auto& [vhost, may] : user.permissions) {
+      v1::PermissionDefinition& permission = to.permissions[{vhost, user.name}];
+      permission.set_vhost(vhost);
+      permission.set_user(user.name);
+      permission.set_configure(may.configure);
+      permission.set_write(may.write);
+      permission.set_read(may.read);
+    }
+  }
+  return {};
+}
+
+std::optional<Definitions> current_definitions(Console& console, VhostSessions& sessions,
+                                               const Definitions& wanted, int& exit_code) {
+  Definitions current;
+  const auto failed = [&](const client::Status& status) {
+    if (!status) exit_code = report(console, "look at what there is", status.error());
+    return !status;
+  };
+  if (failed(add_vhosts(sessions.own(), current))) return std::nullopt;
+  const bool of_users = !wanted.users.empty() || !wanted.permissions.empty();
+  if (of_users && failed(add_users(sessions.own(), current))) return std::nullopt;
+  for (const std::string& vhost : vhosts_of(wanted, sessions.home())) {
+    if (!current.vhosts.contains(vhost)) continue;
+    client::Connection* connection = sessions.in(vhost, exit_code);
+    if (connection == nullptr || failed(add_definitions(*connection, vhost, current))) {
+      return std::nullopt;
+    }
+  }
+  return current;
+}
+
+}  // namespace segue::cli

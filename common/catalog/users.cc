@@ -1,0 +1,110 @@
+#include "common/catalog/users.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace segue {
+
+namespace {
+
+std::optional<Pattern> compiled(const std::string& expression) {
+  if (expression.empty()) return std::nullopt;
+  auto pattern = Pattern::compile(expression);
+  if (!pattern) return std::nullopt;
+  return *std::move(pattern);
+}
+
+}  // namespace
+
+void Users::set(const v1::UserDefinition& user) {
+  users_[user.name()].definition = user;
+}
+
+void Users::erase(std::string_view name) {
+  const auto found = users_.find(name);
+  if (found != users_.end()) users_.erase(found);
+}
+
+void Users::set(const v1::PermissionDefinition& permission) {
+  const auto user = users_.find(permission.user());
+  if (user == users_.end()) return;
+  user->second.permissions[permission.vhost()] = {permission, compiled(permission.configure()),
+                                                  compiled(permission.write()),
+                                                  compiled(permission.read())};
+}
+
+void Users::erase_permission(std::string_view vhost, std::string_view user) {
+  const auto found = users_.find(user);
+  if (found == users_.end()) return;
+  const auto permission = found->second.permissions.find(vhost);
+  if (permission != found->second.permissions.end()) found->second.permissions.erase(permission);
+}
+
+void Users::clear() {
+  users_.clear();
+}
+
+std::size_t Users::administrators() const {
+  return static_cast<std::size_t>(std::count_if(users_.begin(), users_.end(), [](const auto& user) {
+    return user.second.definition.administrator();
+  }));
+}
+
+const v1::UserDefinition* Users::find(std::string_view name) const {
+  const auto found = users_.find(name);
+  return found == users_.end() ? nullptr : &found->second.definition;
+}
+
+const Users::Permission* Users::permission(std::string_view user, std::string_view vhost) const {
+  const auto found = users_.find(user);
+  if (found == users_.end()) return nullptr;
+  const auto permission = found->second.permissions.find(vhost);
+  return permission == found->second.permissions.end() ? nullptr : &permission->second;
+}
+
+const v1::PermissionDefinition* Users::find_permission(std::string_view vhost,
+                                                       std::string_view user) const {
+  const Permission* const found = permission(user, vhost);
+  return found == nullptr ? nullptr : &found->definition;
+}
+
+std::vector<const v1::UserDefinition*> Users::list(std::string_view after,
+                                                   std::size_t limit) const {
+  std::vector<const v1::UserDefinition*> listed;
+  for (auto at = users_.upper_bound(after); at != users_.end() && listed.size() < limit; ++at) {
+    listed.push_back(&at->second.definition);
+  }
+  return listed;
+}
+
+std::vector<const v1::PermissionDefinition*> Users::permissions_of(std::string_view user) const {
+  std::vector<const v1::PermissionDefinition*> listed;
+  const auto found = users_.find(user);
+  if (found == users_.end()) return listed;
+  for (const auto& [vhost, permission] : found->second.permissions) {
+    listed.push_back(&permission.definition);
+  }
+  return listed;
+}
+
+bool Users::is_administrator(std::string_view user) const {
+  const v1::UserDefinition* const found = find(user);
+  return found != nullptr && found->administrator();
+}
+
+bool Users::may_enter(std::string_view user, std::string_view vhost) const {
+  return is_administrator(user) || permission(user, vhost) != nullptr;
+}
+
+bool Users::may(std::string_view user, std::string_view vhost, Right right,
+                std::string_view name) const {
+  if (is_administrator(user)) return true;
+  const Permission* const found = permission(user, vhost);
+  if (found == nullptr) return false;
+  const std::optional<Pattern>& pattern = right == Right::kConfigure ? found->configure
+                                          : right == Right::kWrite   ? found->write
+                                                                     : found->read;
+  return pattern && pattern->matches(name);
+}
+
+}  // namespace segue

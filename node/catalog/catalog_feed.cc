@@ -1,0 +1,136 @@
+#include "node/catalog/catalog_feed.h"
+
+#include <algorithm>
+#include <iterator>
+#include <limits>
+#include <utility>
+
+namespace segue::node {
+
+namespace {
+constexpr CatalogIndex kWillNot{std::numeric_limits<std::uint64_t>::max()};
+}  // namespace
+
+void CatalogFeed::follow(PeerId peer, const CatalogPosition& after) {
+  Follower follower;
+  follower.sent = after.index;
+  const bool has_more = options_.leads && after.index > state_.index();
+  follower.applied = has_more || !after.fits(state_.position()) ? kWillNot : after.index;
+  follower.snapshot_due = has_more;
+  followers_[peer] = follower;
+  changed_ = true;
+}
+
+void CatalogFeed::on_peer_lost(PeerId peer) {
+  if (followers_.erase(peer) > 0) release_answers();
+}
+
+void CatalogFeed::on_applied(PeerId peer, CatalogIndex index) {
+  const auto follower = followers_.find(peer);
+  if (follower == followers_.end() || follower->second.applied == kWillNot) return;
+  follower->second.applied = index;
+  release_answers();
+}
+
+void CatalogFeed::set_standing(v1::CatalogStanding standing) {
+  if (standing == standing_) return;
+  standing_ = standing;
+  changed_ = true;
+  for (auto& [peer, follower] : followers_) follower.answer_due = true;
+}
+
+void CatalogFeed::answer(PeerId peer, v1::CatalogReply reply) {
+  answers_.push_back({peer, std::move(reply)});
+  release_answers();
+}
+
+void CatalogFeed::release_answers() {
+  if (answers_.empty()) return;
+  std::uint64_t everywhere = std::numeric_limits<std::uint64_t>::max();
+  for (const auto& [peer, follower] : followers_) {
+    everywhere = std::min(everywhere, follower.applied.value);
+  }
+  while (!answers_.empty() && answers_.front().reply.outcome().index() <= everywhere) {
+    output_.catalog_reply(answers_.front().peer, std::move(answers_.front().reply));
+    answers_.pop_front();
+  }
+}
+
+void CatalogFeed::on_entry(const v1::CatalogEntry& entry) {
+  changed_ = true;
+  tail_.push_back(entry);
+  tail_bytes_ += entry.ByteSizeLong();
+  while (tail_bytes_ > options_.tail_bytes) {
+    tail_bytes_ -= tail_.front().ByteSizeLong();
+    tail_begin_ = CatalogIndex(tail_.front().index());
+    tail_.pop_front();
+  }
+}
+
+void CatalogFeed::on_reset() {
+  changed_ = true;
+  tail_.clear();
+  tail_bytes_ = 0;
+  tail_begin_ = state_.index();
+  for (auto& [peer, follower] : followers_) follower.snapshot_due = true;
+}
+
+void CatalogFeed::end_turn() {
+  if (!changed_) return;
+  changed_ = false;
+  std::vector<v1::CatalogEntry> snapshot;  // made once for all who need it
+  for (auto& [peer, follower] : followers_) update(peer, follower, snapshot);
+}
+
+void CatalogFeed::update(PeerId peer, Follower& follower, std::vector<v1::CatalogEntry>& snapshot) {
+  if (follower.snapshot_due || follower.sent < tail_begin_) {
+    if (snapshot.empty()) snapshot = state_.snapshot(options_.snapshot_changes);
+    send_snapshot(peer, snapshot);
+  } else if (follower.sent < state_.index()) {
+    send_tail(peer, follower.sent);
+  } else if (follower.answer_due && follower.sent == state_.index()) {
+    send(peer, {});
+  } else {
+    return;
+  }
+  follower.sent = state_.index();
+  follower.answer_due = false;
+  follower.snapshot_due = false;
+}
+
+void CatalogFeed::send_tail(PeerId peer, CatalogIndex after) {
+  v1::CatalogFeed feed;
+  std::size_t bytes = 0;
+  // The tail has no holes, so that the first entry to send is counted from its end.
+  const std::size_t missing = state_.index().value - after.value;
+  for (auto entry = tail_.end() - static_cast<std::ptrdiff_t>(missing); entry != tail_.end();
+       ++entry) {
+    *feed.add_entries() = *entry;
+    bytes += entry->ByteSizeLong();
+    if (bytes < options_.feed_bytes || std::next(entry) == tail_.end()) continue;
+    // Nobody is to take a part for all.
+    feed.set_standing(v1::CATALOG_STANDING_UNSURE);
+    feed.set_history(state_.position().history);
+    output_.catalog_feed(peer, std::exchange(feed, {}));
+    bytes = 0;
+  }
+  send(peer, std::move(feed));
+}
+
+void CatalogFeed::send_snapshot(PeerId peer, const std::vector<v1::CatalogEntry>& snapshot) {
+  for (std::size_t i = 0; i < snapshot.size(); ++i) {
+    v1::CatalogFeed feed;
+    *feed.add_entries() = snapshot[i];
+    feed.set_snapshot(true);
+    feed.set_snapshot_end(i + 1 == snapshot.size());
+    send(peer, std::move(feed));
+  }
+}
+
+void CatalogFeed::send(PeerId peer, v1::CatalogFeed feed) {
+  feed.set_standing(standing_);
+  feed.set_history(state_.position().history);
+  output_.catalog_feed(peer, std::move(feed));
+}
+
+}  // namespace segue::node

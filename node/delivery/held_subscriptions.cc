@@ -1,0 +1,54 @@
+#include "node/delivery/held_subscriptions.h"
+
+#include <algorithm>
+#include <iterator>
+#include <limits>
+
+namespace segue::node {
+
+namespace {
+
+/// When the consumer first subscribed; those that come new are the last.
+std::int64_t since(const HeldSubscriptions::Commands& commands) {
+  const std::int64_t ms = commands.front().second.subscribe().subscribed_ms();
+  return ms > 0 ? ms : std::numeric_limits<std::int64_t>::max();
+}
+
+}  // namespace
+
+void HeldSubscriptions::add(PeerId peer, const v1::ConsumerCommand& subscribe) {
+  places_[{peer, subscribe.consumer()}] = held_.size();
+  held_.push_back({{peer, subscribe}});
+}
+
+bool HeldSubscriptions::follow(PeerId peer, const v1::ConsumerCommand& command) {
+  const auto place = places_.find({peer, command.consumer()});
+  if (place == places_.end()) return false;
+  held_[place->second].emplace_back(peer, command);
+  return true;
+}
+
+void HeldSubscriptions::on_peer_lost(PeerId peer) {
+  resumed_.erase(peer);
+  std::erase_if(places_, [&](const auto& place) {
+    if (place.first.first != peer) return false;
+    held_[place.second].clear();
+    return true;
+  });
+}
+
+HeldSubscriptions::Commands HeldSubscriptions::take_if_over(TimePoint now) {
+  Commands all;
+  if (!holds() || (resumed_.size() < routers_ && now < until_)) return all;
+  routers_ = 0;
+  places_.clear();
+  std::erase_if(held_, [](const Commands& commands) { return commands.empty(); });
+  std::stable_sort(held_.begin(), held_.end(),
+                   [](const Commands& a, const Commands& b) { return since(a) < since(b); });
+  for (Commands& commands : std::exchange(held_, {})) {
+    std::move(commands.begin(), commands.end(), std::back_inserter(all));
+  }
+  return all;
+}
+
+}  // namespace segue::node

@@ -1,0 +1,162 @@
+#include "node/delivery/settle_handler.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "common/protocol/expiry.h"
+#include "node/base/status_error.h"
+
+namespace segue::node {
+
+namespace {
+
+std::string range_text(std::uint64_t first, std::uint64_t last) {
+  return first == last ? std::to_string(first)
+                       : std::to_string(first) + ".." + std::to_string(last);
+}
+
+/// So much of a settle is done when it comes, whatever others have begun.
+constexpr std::size_t kAtOnce = 64;
+
+}  // namespace
+
+SettleIntake::Work::Work(PeerId its_peer, const v1::PeerSettle& settle)
+    : peer(its_peer), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
+  tags.reserve(static_cast<std::size_t>(settle.settled_size()));
+  for (const v1::SettledTags& part : settle.settled()) {
+    tags.push_back({{part.tags().first(), part.tags().last()}, part.outcome(), part.delay_ms()});
+  }
+}
+
+void SettleIntake::on_settle(PeerId peer, const v1::PeerSettle& settle) {
+  Work work(peer, settle);
+  Consumer* consumer = subscriptions_.find(peer, settle.consumer());
+  if (consumer == nullptr) {
+    work.error = "settle: consumer " + std::to_string(settle.consumer()) +
+                 " is unknown, or ended with nothing left to settle";
+    return reply(work);
+  }
+  work.delivered = consumer->next_number() - 1;
+  std::size_t at_once = kAtOnce;
+  if (consumer->works().empty() && go_on(*consumer, work, at_once)) {
+    return subscriptions_.after_change(*consumer);
+  }
+  const auto rest = std::make_shared<Work>(std::move(work));
+  subscriptions_.work_on(*consumer, [this, consumer, rest](std::size_t& left) {
+    return go_on(*consumer, *rest, left);
+  });
+}
+
+bool SettleIntake::go_on(Consumer& consumer, Work& work, std::size_t& left) {
+  for (; work.next < work.tags.size(); ++work.next) {
+    if (left > 0 && settle_next(consumer, work, left)) continue;
+    if (work.confirm_id == 0 || !work.sync) return false;
+    for (Shard* shard : work.shards) shard->sync_departures();
+    return false;
+  }
+  subscriptions_.end_return(work.returning);
+  reply(work);
+  return true;
+}
+
+bool SettleIntake::settle_next(Consumer& consumer, Work& work, std::size_t& left) {
+  const Tags& tags = work.tags[work.next];
+  const NumberRange numbers = tags.numbers;
+  const auto refuse = [&](const std::string& why) {
+    if (!work.error.empty()) return true;
+    work.error = "settle of delivery " + range_text(numbers.first, numbers.last) + " of consumer " +
+                 std::to_string(consumer.number()) + ": " + why;
+    return true;
+  };
+  if (tags.outcome < v1::OUTCOME_ACK || tags.outcome > v1::OUTCOME_EXTEND) {
+    return refuse("outcome " + std::to_string(tags.outcome) + " is not known");
+  }
+  if (tags.delay_ms > kMaxExpirationMs) {
+    return refuse("a delay of more than " + std::to_string(kMaxExpirationMs) + " milliseconds");
+  }
+  if (numbers.first == 0 || numbers.first > numbers.last) return refuse("not a range of tags");
+  if (consumer.queue_gone()) return numbers.last <= work.delivered || refuse("unknown tag");
+  if (numbers.first > work.delivered) return refuse("unknown or already settled");
+  const NumberRange known{numbers.first, std::min(numbers.last, work.delivered)};
+  const bool extends = tags.outcome == v1::OUTCOME_EXTEND;
+  if (extends) {
+    if (!extend(consumer, known, work, left)) return false;
+  } else {
+    take(consumer, known, work, left);
+    if (left == 0) return false;
+  }
+  consumer.received(known.last);
+  const std::uint64_t settled = std::exchange(work.settled, 0);
+  if (settled == numbers.count()) return true;
+  return refuse(settled == 0 ? "unknown or already settled"
+                             : "only " + std::to_string(settled) + " of them were to be " +
+                                   (extends ? "extended" : "settled") +
+                                   " (and are), the others are unknown or already settled");
+}
+
+void SettleIntake::take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left) {
+  std::vector<Unacked::Run> runs;
+  work.settled += subscriptions_.take(consumer, numbers, left, runs);
+  settle_runs(runs, work);
+  consumer.trim_leases();
+}
+
+bool SettleIntake::extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left) {
+  const NumberRange rest{std::max(numbers.first, work.extended + 1), numbers.last};
+  const std::vector<Unacked::Numbered> parts = consumer.unacked().find(rest, left);
+  for (const Unacked::Numbered& part : parts) {
+    work.settled += part.numbers.count();
+    work.extended = part.numbers.last;
+    const HostedQueue* hosted = queues_.find(part.queue);
+    if (hosted != nullptr) subscriptions_.lease(consumer, *hosted, part.numbers);
+  }
+  const bool all = parts.size() < left || work.extended == numbers.last;
+  left -= std::max<std::size_t>(parts.size(), 1);
+  if (all) work.extended = 0;
+  return all;
+}
+
+void SettleIntake::settle_runs(const std::vector<Unacked::Run>& runs, Work& work) {
+  const Tags& tags = work.tags[work.next];
+  if (tags.outcome == v1::OUTCOME_REQUEUE) {
+    subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms), work.returning);
+  }
+  // Nothing is logged: after a restart they were unsettled, and may have been delivered.
+  if (tags.outcome == v1::OUTCOME_RELEASE) return subscriptions_.release(runs, work.returning);
+  for (const Unacked::Run& run : runs) {
+    HostedQueue* hosted = queues_.find(run.queue);
+    if (hosted == nullptr) continue;
+    Shard& shard = shards_.of(*hosted);
+    if (tags.outcome != v1::OUTCOME_REQUEUE) {
+      hosted->queue.end_unacked(run.count);
+      hosted->queue.count_settled(run.count);
+      shard.depart(*hosted, run.sequences(),
+                   tags.outcome == v1::OUTCOME_ACK ? Departure::kAcked : Departure::kRejected);
+    }
+    if (!hosted->queue.durable()) continue;
+    if (std::find(work.shards.begin(), work.shards.end(), &shard) == work.shards.end()) {
+      work.shards.push_back(&shard);
+    }
+    work.sync = work.sync || hosted->queue.durability() == QueueDurability::kSync;
+  }
+}
+
+void SettleIntake::reply(const Work& work) {
+  if (work.confirm_id == 0 && work.error.empty()) return;
+  auto answer = std::make_shared<EventAnswer>();
+  answer->peer = work.peer;
+  answer->event.set_consumer(work.consumer);
+  v1::SettleOk& ok = *answer->event.mutable_settle_ok();
+  ok.set_confirm_id(work.confirm_id);
+  if (!work.error.empty()) {
+    *ok.mutable_error() = status_error(Code::kPreconditionFailed, "", work.error);
+  }
+  if (work.shards.empty() || work.confirm_id == 0) {
+    return output_.consumer_event(work.peer, std::move(answer->event));
+  }
+  answer->waits_for = static_cast<std::uint32_t>(work.shards.size());
+  for (Shard* shard : work.shards) shard->answer_after_departures(answer, work.sync);
+}
+
+}  // namespace segue::node

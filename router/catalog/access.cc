@@ -1,0 +1,222 @@
+#include "router/catalog/access.h"
+
+#include <optional>
+#include <string_view>
+#include <utility>
+
+#include "common/catalog/catalog_state.h"
+#include "common/catalog/password.h"
+#include "common/protocol/reply_queue.h"
+#include "common/routing/exchange_router.h"
+#include "common/rules/queue_arguments.h"
+#include "router/base/errors.h"
+
+namespace segue::router {
+
+namespace {
+
+using Right = Users::Right;
+
+/// Patterns cannot say "the exchange without a name".
+constexpr const char* kDefaultExchange = "amq.default";
+
+Status refused(std::string text) {
+  return Status(Code::kAccessRefused, std::move(text));
+}
+
+/// What one user may do in one virtual host: the first thing that is refused is kept.
+class Rights {
+ public:
+  Rights(const Users& users, const std::string& user, const std::string& vhost)
+      : users_(users), user_(user), vhost_(vhost) {}
+
+  Rights& queue(Right right, const std::string& name) {
+    return check(right, "queue", name.empty() ? std::string(kMadeNamePrefix) : name);
+  }
+  Rights& exchange(Right right, const std::string& name) {
+    return check(right, "exchange", name.empty() ? kDefaultExchange : name);
+  }
+  /// Whoever may bind a queue to exchanges may as well publish to it by the default one.
+  Rights& publish(const std::string& to, const std::string& key) {
+    const bool to_any =
+        !to.empty() || key.empty() || users_.may(user_, vhost_, Right::kWrite, kDefaultExchange);
+    return to_any ? exchange(Right::kWrite, to) : queue(Right::kWrite, key);
+  }
+  Status administrator(const char* what) const {
+    if (users_.is_administrator(user_)) return {};
+    return refused(std::string(what) + " is for administrators, and user " + in_quotes(user_) +
+                   " is none");
+  }
+  const Status& status() const { return status_; }
+
+ private:
+  Rights& check(Right right, const char* kind, const std::string& name) {
+    if (!status_.is_ok() || users_.may(user_, vhost_, right, name)) return *this;
+    const std::string which = right == Right::kConfigure ? "configure"
+                              : right == Right::kWrite   ? "write"
+                                                         : "read";
+    status_ = refused("user " + in_quotes(user_) + " has no " + which + " permission for " + kind +
+                      " " + in_quotes(name) + " in virtual host " + in_quotes(vhost_) +
+                      "; an administrator can give it (segue permission set)");
+    return *this;
+  }
+
+  const Users& users_;
+  const std::string& user_;
+  const std::string& vhost_;
+  Status status_;
+};
+
+/// What an argument says; nothing if it is not given.
+template <typename Arguments>
+std::optional<std::string> text_in(const Arguments& arguments, std::string_view name) {
+  const auto found = arguments.find(std::string(name));
+  if (found == arguments.end()) return std::nullopt;
+  return found->second.string_value();
+}
+
+/// The message goes to a queue of one session, whose name a server made: nobody guesses it.
+bool answers_a_session(const CatalogState& catalog, const std::string& vhost,
+                       const v1::MessageHeader& header) {
+  if (!header.exchange().empty() || !header.routing_key().starts_with(kMadeNamePrefix))
+    return false;
+  const v1::QueueDefinition* const queue = catalog.find_queue(vhost, header.routing_key());
+  return queue != nullptr && queue->exclusive();
+}
+
+template <typename BindingRequest>
+Status check_binding(Rights rights, const BindingRequest& binding) {
+  if (binding.to_exchange().empty()) {
+    rights.queue(Right::kWrite, binding.queue());
+  } else {
+    rights.exchange(Right::kWrite, binding.to_exchange());
+  }
+  return rights.exchange(Right::kRead, binding.exchange()).status();
+}
+
+}  // namespace
+
+Result<std::string> log_in(const Users& users, const std::string& user,
+                           const std::string& password) {
+  if (users.count() == 0) return std::string();
+  if (user.empty()) {
+    return refused(
+        "this cluster is for its users: log in with a name and a password (--user and "
+        "--password-file, SEGUE_USER and SEGUE_PASSWORD, ConnectionOptions.user and password)");
+  }
+  if (password.empty()) {
+    return refused("the login of user " + in_quotes(user) +
+                   " is refused: it has no password (--password-file, SEGUE_PASSWORD, "
+                   "ConnectionOptions.password)");
+  }
+  const v1::UserDefinition* const known = users.find(user);
+  if (known != nullptr && is_password(password, known->password_hash())) return user;
+  return refused("the login of user " + in_quotes(user) +
+                 " is refused: there is no such user, or the password is wrong");
+}
+
+Status check_entry(const Users& users, const std::string& user, const std::string& vhost) {
+  if (user.empty() || users.may_enter(user, vhost)) return {};
+  return refused("user " + in_quotes(user) + " may do nothing in virtual host " + in_quotes(vhost) +
+                 "; an administrator can change that (segue permission set)");
+}
+
+std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
+                                             const std::string& vhost,
+                                             const v1::MessageHeader& header) {
+  if (user.empty()) return nullptr;
+  Status status = Rights(catalog.users(), user, vhost)
+                      .publish(header.exchange(), header.routing_key())
+                      .status();
+  if (!status && answers_a_session(catalog, vhost, header)) status = {};
+  const std::string& said = header.properties().user_id();
+  if (status.is_ok() && !said.empty() && said != user) {
+    status = Status(Code::kPreconditionFailed, "the message's user_id is " + in_quotes(said) +
+                                                   ", but user " + in_quotes(user) +
+                                                   " publishes it: leave it out, or say the truth");
+  }
+  if (status.is_ok()) return nullptr;
+  auto refusal = std::make_shared<Route>();
+  refusal->status = status;
+  return refusal;
+}
+
+Status check_request(const Users& users, const std::string& user, const std::string& vhost,
+                     const v1::Request& request) {
+  if (user.empty()) return {};
+  Rights rights(users, user, vhost);
+  switch (request.operation_case()) {
+    case v1::Request::kExchangeDeclare: {
+      const v1::ExchangeDeclare& declare = request.exchange_declare();
+      if (declare.passive()) return {};
+      rights.exchange(Right::kConfigure, declare.name());
+      // What goes on from there was read here, and is written there.
+      if (const auto alternate = text_in(declare.arguments(), kAlternateExchange)) {
+        rights.exchange(Right::kRead, declare.name()).publish(*alternate, "");
+      }
+      return rights.status();
+    }
+    case v1::Request::kExchangeDelete:
+      return rights.exchange(Right::kConfigure, request.exchange_delete().name()).status();
+    case v1::Request::kQueueDeclare: {
+      const v1::QueueDeclare& declare = request.queue_declare();
+      if (declare.passive()) return {};
+      rights.queue(Right::kConfigure, declare.name());
+      if (const auto dead_letters = text_in(declare.arguments(), kDeadLetterExchange.name)) {
+        const auto key = text_in(declare.arguments(), kDeadLetterRoutingKey.name);
+        rights.queue(Right::kRead, declare.name()).publish(*dead_letters, key.value_or(""));
+      }
+      return rights.status();
+    }
+    case v1::Request::kQueueDelete:
+      return rights.queue(Right::kConfigure, request.queue_delete().name()).status();
+    case v1::Request::kBind:
+      return check_binding(rights, request.bind());
+    case v1::Request::kUnbind:
+      return check_binding(rights, request.unbind());
+    case v1::Request::kQueuePurge:
+      return rights.queue(Right::kRead, request.queue_purge().name()).status();
+    case v1::Request::kConsume:
+      // Replies are for whoever asks.
+      if (is_reply_queue(request.consume().queue())) return {};
+      return rights.queue(Right::kRead, request.consume().queue()).status();
+    case v1::Request::kGet:
+      return rights.queue(Right::kRead, request.get().queue()).status();
+    case v1::Request::kBrowse:
+      return rights.queue(Right::kRead, request.browse().queue()).status();
+    case v1::Request::kCancelDelayed:
+      return rights.queue(Right::kRead, request.cancel_delayed().queue()).status();
+    case v1::Request::kSetPolicy:
+    case v1::Request::kDeletePolicy:
+      return rights.administrator("changing policies");
+    case v1::Request::kVhostDeclare:
+    case v1::Request::kVhostDelete:
+      return rights.administrator("changing virtual hosts");
+    case v1::Request::kSetUser:
+    case v1::Request::kDeleteUser:
+    case v1::Request::kListUsers:
+    case v1::Request::kSetPermission:
+    case v1::Request::kDeletePermission:
+      return rights.administrator("what is about users and permissions");
+    case v1::Request::kNodeBackup:
+      return rights.administrator("a backup of a node");
+    case v1::Request::kCollectGarbage:
+      if (request.collect_garbage().action() == v1::CollectGarbage::ACTION_STATUS) return {};
+      return rights.administrator("controlling the collection of garbage");
+    case v1::Request::kQueueStatus:
+    case v1::Request::kCancel:
+    case v1::Request::kQos:
+    case v1::Request::kListQueues:
+    case v1::Request::kListExchanges:
+    case v1::Request::kListBindings:
+    case v1::Request::kClusterStatus:
+    case v1::Request::kListSegments:
+    case v1::Request::kListPolicies:
+    case v1::Request::kListVhosts:
+    case v1::Request::OPERATION_NOT_SET:
+      return {};
+  }
+  return {};
+}
+
+}  // namespace segue::router

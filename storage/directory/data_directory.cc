@@ -1,0 +1,228 @@
+#include "storage/directory/data_directory.h"
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+#include <string_view>
+#include <thread>
+#include <vector>
+
+#include "common/text/counted.h"
+#include "storage/directory/checksummed_text.h"
+#include "storage/io/file_system.h"
+
+namespace segue::storage {
+
+namespace {
+
+constexpr std::uint32_t kIdentityVersion = 2;  // 1 had no history of the catalog
+constexpr std::size_t kMaxIdentityBytes = 64u << 10;
+constexpr std::string_view kIdentityName = "/identity";
+constexpr std::string_view kTemporaryName = "/identity.new";
+constexpr std::string_view kLockFile = "/node.lock";
+constexpr std::chrono::milliseconds kLockAgain{20};
+
+Status refuse(std::string text) {
+  return Status(Code::kInvalidConfig, std::move(text));
+}
+
+std::string format_identity(const Identity& identity) {
+  return with_checksum("segue-identity " + std::to_string(kIdentityVersion) +
+                       "\ncluster: " + identity.cluster + "\nnode: " + identity.node_id +
+                       "\nshards: " + std::to_string(identity.shard_count) +
+                       "\ncatalog: " + std::to_string(identity.catalog_history) + "\n");
+}
+
+template <typename Number = std::uint32_t>
+std::optional<Number> number(std::optional<std::string_view> text) {
+  Number value = 0;
+  if (!text || text->empty()) return std::nullopt;
+  const auto [end, error] = std::from_chars(text->data(), text->data() + text->size(), value);
+  if (error != std::errc() || end != text->data() + text->size()) return std::nullopt;
+  return value;
+}
+
+Result<Identity> parse_identity(const std::string& path, std::string_view text) {
+  const Status corrupt(
+      Code::kCorruption,
+      path +
+          ": damaged: it fails its checksum. Restore it from a backup, or compare it "
+          "with another node's identity file and write it anew");
+  const auto lines = checked_lines(text);
+  if (!lines) return corrupt;
+  std::string_view rest = *lines;
+  const std::optional<std::uint32_t> version = number(take_line(rest, "segue-identity "));
+  if (!version) return corrupt;
+  if (*version > kIdentityVersion) {
+    return refuse(path + ": the data directory has format version " + std::to_string(*version) +
+                  ", this program knows up to version " + std::to_string(kIdentityVersion) +
+                  ": start it with the newer Segue that wrote it");
+  }
+  const auto cluster = take_line(rest, "cluster: ");
+  const auto node = take_line(rest, "node: ");
+  const auto shards = number(take_line(rest, "shards: "));
+  const auto history = *version == 1 ? std::optional<std::uint64_t>(0)
+                                     : number<std::uint64_t>(take_line(rest, "catalog: "));
+  if (!cluster || !node || !shards || !history || !rest.empty()) return corrupt;
+  return Identity{std::string(*cluster), std::string(*node), *shards, *history};
+}
+
+Result<Identity> read_identity_file(FileSystem& files, const std::string& path) {
+  auto file = files.open(path, OpenMode::kRead);
+  if (!file) return file.status();
+  std::string text(kMaxIdentityBytes, '\0');
+  auto size = (*file)->read(0, text.data(), text.size());
+  if (!size) return size.status();
+  text.resize(*size);
+  return parse_identity(path, text);
+}
+
+/// Whole or not at all, also when the power goes.
+Status write_identity(FileSystem& files, const std::string& directory, const Identity& identity) {
+  const std::string temporary = directory + std::string(kTemporaryName);
+  SEGUE_RETURN_IF_ERROR(files.remove(temporary));
+  auto file = files.open(temporary, OpenMode::kReadWrite);
+  if (!file) return file.status();
+  const std::string text = format_identity(identity);
+  const std::string_view piece = text;
+  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&piece, 1)));
+  SEGUE_RETURN_IF_ERROR((*file)->sync());
+  SEGUE_RETURN_IF_ERROR(files.rename(temporary, directory + std::string(kIdentityName)));
+  return files.sync_directory(directory);
+}
+
+std::string name_of(const Identity& identity) {
+  if (identity == Identity::of_embedded_queue()) return "an embedded queue";
+  return "node '" + identity.node_id + "' of cluster '" + identity.cluster + "'";
+}
+
+Status compare(const std::string& path, const Identity& found, const Identity& expected) {
+  if (found == expected) return Status::ok();
+  const Identity embedded = Identity::of_embedded_queue();
+  if (found == embedded || expected == embedded) {
+    return refuse(path + ": the directory belongs to " + name_of(found) + ", not to " +
+                  name_of(expected) + ": use another one");
+  }
+  if (found.cluster != expected.cluster) {
+    return refuse(path + ": the data directory belongs to cluster '" + found.cluster +
+                  "', the configuration says '" + expected.cluster +
+                  "': correct the cluster's name or point data_dir to another directory");
+  }
+  if (found.node_id != expected.node_id) {
+    return refuse(path + ": the data directory belongs to node '" + found.node_id +
+                  "', this node is '" + expected.node_id + "': start it with --id " +
+                  found.node_id + " or point data_dir to its own directory");
+  }
+  return refuse(path + ": the data directory was made with " + counted(found.shard_count, "shard") +
+                ", the configuration says " + std::to_string(expected.shard_count) +
+                ": the number of shards is fixed when a cluster is created; set it back to " +
+                std::to_string(found.shard_count));
+}
+
+Status check_expected(const Identity& expected) {
+  const auto one_line = [](const std::string& text) {
+    return !text.empty() && text.size() <= 1024 && text.find('\n') == std::string::npos;
+  };
+  if (one_line(expected.cluster) && one_line(expected.node_id)) return Status::ok();
+  return refuse(
+      "the names of the cluster and of the node must have 1 to 1024 bytes and no line break");
+}
+
+/// Only what a start that was cut short may leave.
+Status check_empty(const std::string& path, const std::vector<std::string>& names) {
+  for (const std::string& name : names) {
+    if (name == kLockFile.substr(1) || name == kTemporaryName.substr(1) || name == "lost+found") {
+      continue;
+    }
+    return refuse(path + ": has no file 'identity' but is not empty ('" + name +
+                  "'): use an empty directory, or restore the identity file");
+  }
+  return Status::ok();
+}
+
+/// Its identity; nothing if the directory is nobody's yet; refuses one that is another's. Changes
+/// nothing.
+Result<std::optional<Identity>> belongs_to(FileSystem& files, const std::string& path,
+                                           const Identity& expected) {
+  const auto names = files.list(path);
+  if (!names) return names.status();
+  if (std::find(names->begin(), names->end(), kIdentityName.substr(1)) == names->end()) {
+    SEGUE_RETURN_IF_ERROR(check_empty(path, *names));
+    return std::optional<Identity>();
+  }
+  const std::string identity_path = path + std::string(kIdentityName);
+  auto found = read_identity_file(files, identity_path);
+  if (!found) return found.status();
+  SEGUE_RETURN_IF_ERROR(compare(identity_path, *found, expected));
+  return std::optional<Identity>(std::move(*found));
+}
+
+Status make_durable(FileSystem& files, const std::string& path) {
+  std::vector<std::string> parents;  // that get a new name
+  for (std::string at = path; !files.exists(at); at = parent_of(at))
+    parents.push_back(parent_of(at));
+  SEGUE_RETURN_IF_ERROR(files.make_directories(path));
+  for (const std::string& parent : parents) SEGUE_RETURN_IF_ERROR(files.sync_directory(parent));
+  return Status::ok();
+}
+
+Result<std::unique_ptr<FileLock>> take_lock(FileSystem& files, const std::string& directory,
+                                            const std::string& else_do,
+                                            std::chrono::milliseconds patience = {}) {
+  const auto deadline = std::chrono::steady_clock::now() + patience;
+  for (;;) {
+    auto lock = files.lock(directory + std::string(kLockFile));
+    if (lock || lock.status().code() != Code::kResourceLocked) return lock;
+    if (std::chrono::steady_clock::now() >= deadline) {
+      return refuse(directory + ": the data directory is in use by another process (" +
+                    lock.status().message() + "): stop that process" +
+                    (else_do.empty() ? "" : " " + else_do));
+    }
+    std::this_thread::sleep_for(kLockAgain);
+  }
+}
+
+}  // namespace
+
+Result<Identity> DataDirectory::read_identity(FileSystem& files, const std::string& path) {
+  return read_identity_file(files, path + std::string(kIdentityName));
+}
+
+Result<std::unique_ptr<FileLock>> DataDirectory::lock_existing(FileSystem& files,
+                                                               const std::string& path) {
+  if (!files.exists(path + std::string(kLockFile))) return std::unique_ptr<FileLock>();
+  return take_lock(files, path, "");
+}
+
+Result<std::unique_ptr<DataDirectory>> DataDirectory::open(FileSystem& files, std::string path,
+                                                           const Identity& expected,
+                                                           std::chrono::milliseconds patience) {
+  while (path.size() > 1 && path.back() == '/') path.pop_back();
+  SEGUE_RETURN_IF_ERROR(check_expected(expected));
+  SEGUE_RETURN_IF_ERROR(make_durable(files, path));
+  // Looked at before there is a lock file, too: nothing is left in a directory that is another's.
+  SEGUE_RETURN_IF_ERROR(belongs_to(files, path, expected).status());
+  auto lock = take_lock(files, path, "or use another directory", patience);
+  if (!lock) return lock.status();
+  const auto is_there = belongs_to(files, path, expected);
+  if (!is_there) return is_there.status();
+  if (is_there->has_value()) {
+    // A start that was killed may have left the name unsynced.
+    SEGUE_RETURN_IF_ERROR(files.sync_directory(path));
+  } else {
+    SEGUE_RETURN_IF_ERROR(write_identity(files, path, expected));
+  }
+  return std::unique_ptr<DataDirectory>(new DataDirectory(
+      std::move(path), is_there->value_or(expected), std::move(*lock), !is_there->has_value()));
+}
+
+Status DataDirectory::set_catalog_history(FileSystem& files, std::uint64_t history) {
+  if (history == identity_.catalog_history) return {};
+  Identity changed = identity_;
+  changed.catalog_history = history;
+  SEGUE_RETURN_IF_ERROR(write_identity(files, path_, changed));
+  identity_ = std::move(changed);
+  return {};
+}
+
+}  // namespace segue::storage

@@ -1,0 +1,71 @@
+#include "storage/wal/wal_prefetch.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <utility>
+#include <vector>
+
+#include "storage/wal/wal_format.h"
+
+namespace segue::storage {
+
+namespace {
+
+constexpr std::size_t kPieceBytes = 1u << 20;
+
+/// Reads files through, piece by piece, one open at a time.
+class Reading {
+ public:
+  Reading(FileSystem& files, std::deque<std::string> paths)
+      : files_(files), paths_(std::move(paths)) {}
+
+  /// False when all has been read.
+  bool read_piece() {
+    if (file_ == nullptr && !open_next()) return false;
+    const auto read = file_->read(offset_, bytes_.data(), bytes_.size());
+    if (read.is_ok() && *read == bytes_.size()) {
+      offset_ += *read;
+    } else {
+      file_.reset();
+    }
+    return true;
+  }
+
+ private:
+  bool open_next() {
+    for (; file_ == nullptr && !paths_.empty(); paths_.pop_front()) {
+      auto opened = files_.open(paths_.front(), OpenMode::kRead);
+      if (opened.is_ok()) file_ = std::move(*opened);
+    }
+    offset_ = 0;
+    return file_ != nullptr;
+  }
+
+  FileSystem& files_;
+  std::deque<std::string> paths_;  // still to be read
+  std::unique_ptr<File> file_;
+  std::uint64_t offset_ = 0;
+  std::vector<char> bytes_ = std::vector<char>(kPieceBytes);
+};
+
+}  // namespace
+
+WalPrefetch::WalPrefetch(FileSystem& files, const std::string& directory,
+                         BackgroundExecutor* executor) {
+  auto names = files.list(directory);
+  if (!names.is_ok()) return;
+  std::sort(names->begin(), names->end());
+  std::deque<std::string> paths;
+  for (const std::string& name : *names) {
+    if (!parse_wal_file_name(name)) continue;
+    paths.push_back(directory + "/" + name);
+    static_cast<void>(files.open(paths.back(), OpenMode::kReadFresh));
+  }
+  if (executor == nullptr) return;
+  auto reading = std::make_shared<Reading>(files, std::move(paths));
+  executor->post_idle(
+      {[reading, over = over_] { return over->load() || !reading->read_piece(); }, {}});
+}
+
+}  // namespace segue::storage

@@ -1,0 +1,59 @@
+#include "common/catalog/password.h"
+
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "common/base/base64.h"
+
+namespace segue {
+namespace {
+
+TEST(Password, IsTheOneThatWasHashed) {
+  const std::string hash = hash_password("secret");
+  EXPECT_TRUE(check_password_hash(hash).is_ok());
+  EXPECT_TRUE(is_password("secret", hash));
+  EXPECT_FALSE(is_password("secret ", hash));
+  EXPECT_FALSE(is_password("", hash));
+  EXPECT_NE(hash, hash_password("secret"));
+}
+
+// The example of RabbitMQ's documentation of its passwords: salt 908DC60A, password test12.
+TEST(Password, HashesOfRabbitMqAreTaken) {
+  const std::string hash = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
+  EXPECT_TRUE(check_password_hash(hash).is_ok());
+  EXPECT_TRUE(is_password("test12", hash));
+  EXPECT_FALSE(is_password("test13", hash));
+}
+
+TEST(Password, WhatIsNoHashIsNobodysPassword) {
+  const std::string digest(32, 'x');
+  for (const std::string& hash :
+       {std::string(), std::string("?"), base64_encode(digest), base64_encode(digest.substr(1)),
+        base64_encode(digest + std::string(65, 's'))}) {
+    EXPECT_FALSE(check_password_hash(hash).is_ok()) << hash;
+    EXPECT_FALSE(is_password("", hash)) << hash;
+  }
+  EXPECT_TRUE(check_password_hash(base64_encode(digest + "s")).is_ok());
+}
+
+TEST(Password, SomeNobodyCouldLogInWith) {
+  EXPECT_TRUE(check_password("p\u00e4ss").is_ok());
+  EXPECT_TRUE(check_password(std::string(1024, 'p')).is_ok());
+  EXPECT_EQ(check_password("").message(), "is empty");
+  EXPECT_EQ(check_password(std::string(1025, 'p')).message(), "has more than 1,024 bytes");
+  EXPECT_EQ(check_password("\xff").message(), "is not UTF-8");
+}
+
+TEST(Password, NewOnesAreLongAndDifferent) {
+  std::set<std::string> passwords;
+  for (int i = 0; i < 100; ++i) {
+    const std::string password = new_password();
+    EXPECT_EQ(password.size(), 24u);
+    passwords.insert(password);
+  }
+  EXPECT_EQ(passwords.size(), 100u);
+}
+
+}  // namespace
+}  // namespace segue

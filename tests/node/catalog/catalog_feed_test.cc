@@ -1,0 +1,220 @@
+#include "node/catalog/catalog_feed.h"
+
+#include <gtest/gtest.h>
+
+#include "tests/fakes/fake_peer_output.h"
+
+namespace segue::node {
+namespace {
+
+class CatalogFeedTest : public testing::Test {
+ protected:
+  CatalogFeedTest() : feed_(options(true), state_, output_) {}
+
+  static CatalogFeed::Options options(bool leads) {
+    CatalogFeed::Options made;
+    made.tail_bytes = 200;
+    made.leads = leads;
+    return made;
+  }
+  void add_queue(CatalogFeed& feed) {
+    v1::CatalogEntry entry;
+    entry.set_index(state_.index().value + 1);
+    v1::QueueDefinition* queue = entry.add_changes()->mutable_queue_created();
+    queue->set_id(entry.index());
+    queue->set_vhost("/");
+    queue->set_name("queue-" + std::to_string(entry.index()));
+    state_.apply(entry);
+    feed.on_entry(entry);
+  }
+  /// The leader has done something, and the catalog is at `index` with it.
+  void answer(PeerId to, std::uint64_t request, std::uint64_t index) {
+    v1::CatalogReply reply;
+    reply.set_request_id(request);
+    reply.mutable_outcome()->set_index(index);
+    feed_.answer(to, std::move(reply));
+  }
+  std::vector<std::uint64_t> answered(PeerId peer) {
+    std::vector<std::uint64_t> requests;
+    for (const auto& reply : output_.catalog_replies[peer]) requests.push_back(reply.request_id());
+    return requests;
+  }
+  std::vector<v1::CatalogFeed> take(PeerId peer) { return std::exchange(output_.feeds[peer], {}); }
+
+  const PeerId peer_{1};
+  CatalogState state_;
+  FakePeerOutput output_;
+  CatalogFeed feed_;
+};
+
+TEST_F(CatalogFeedTest, AnswersAFollowerThatHasEverythingAtOnce) {
+  feed_.follow(peer_, {});
+  feed_.end_turn();
+  const auto feeds = take(peer_);
+  ASSERT_EQ(feeds.size(), 1u);
+  EXPECT_EQ(feeds[0].entries_size(), 0);
+  feed_.end_turn();
+  EXPECT_TRUE(take(peer_).empty());
+}
+
+TEST_F(CatalogFeedTest, SendsWhatATurnAppliedTogether) {
+  feed_.follow(peer_, {});
+  feed_.end_turn();
+  take(peer_);
+  add_queue(feed_);
+  add_queue(feed_);
+  feed_.end_turn();
+  const auto feeds = take(peer_);
+  ASSERT_EQ(feeds.size(), 1u);
+  EXPECT_EQ(feeds[0].entries_size(), 2);
+  EXPECT_FALSE(feeds[0].snapshot());
+}
+
+TEST_F(CatalogFeedTest, AFollowerFromBeforeTheTailGetsASnapshot) {
+  for (int i = 0; i < 50; ++i) add_queue(feed_);
+  feed_.follow(peer_, {0, CatalogIndex(3)});
+  feed_.follow(PeerId(2), {0, CatalogIndex(48)});
+  feed_.end_turn();
+  const auto feeds = take(peer_);
+  ASSERT_FALSE(feeds.empty());
+  EXPECT_TRUE(feeds.back().snapshot_end());
+  const auto recent = take(PeerId(2));
+  ASSERT_EQ(recent.size(), 1u);
+  EXPECT_EQ(recent[0].entries(0).index(), 49u);
+}
+
+TEST_F(CatalogFeedTest, AFollowerAheadOfTheLeaderIsSetBack) {
+  add_queue(feed_);
+  feed_.follow(peer_, {0, CatalogIndex(99)});
+  feed_.end_turn();
+  EXPECT_TRUE(take(peer_).back().snapshot_end());
+}
+
+TEST_F(CatalogFeedTest, AnswersDoNotWaitForWhoHasAnotherCatalog) {
+  add_queue(feed_);
+  feed_.follow(peer_, {});
+  const PeerId other{2};
+  feed_.follow(other, {7, CatalogIndex(1)});
+  feed_.follow(PeerId{3}, {0, CatalogIndex(99)});
+  feed_.on_applied(other, CatalogIndex(0));
+  v1::CatalogReply reply;
+  reply.mutable_outcome()->set_index(1);
+  feed_.answer(peer_, reply);
+  EXPECT_TRUE(output_.catalog_replies[peer_].empty());
+  feed_.on_applied(peer_, CatalogIndex(1));
+  EXPECT_EQ(output_.catalog_replies[peer_].size(), 1u);
+}
+
+TEST_F(CatalogFeedTest, AFollowerAheadOfAReplicaWaits) {
+  CatalogFeed replica(options(false), state_, output_);
+  replica.follow(peer_, {0, CatalogIndex(1)});
+  replica.end_turn();
+  EXPECT_TRUE(take(peer_).empty());
+  add_queue(replica);
+  add_queue(replica);
+  replica.end_turn();
+  const auto feeds = take(peer_);
+  ASSERT_EQ(feeds.size(), 1u);
+  EXPECT_EQ(feeds[0].entries(0).index(), 2u);
+}
+
+TEST_F(CatalogFeedTest, ASnapshotOfTheStateGoesToAllFollowers) {
+  feed_.follow(peer_, {});
+  feed_.end_turn();
+  take(peer_);
+  state_.reset({}, CatalogIndex(7));
+  feed_.on_reset();
+  feed_.end_turn();
+  EXPECT_TRUE(take(peer_).back().snapshot_end());
+}
+
+TEST_F(CatalogFeedTest, ALostPeerGetsNothingMore) {
+  feed_.follow(peer_, {});
+  feed_.on_peer_lost(peer_);
+  add_queue(feed_);
+  feed_.end_turn();
+  EXPECT_TRUE(take(peer_).empty());
+}
+
+TEST_F(CatalogFeedTest, TellsAllFollowersHowTheLeaderStands) {
+  feed_.set_standing(v1::CATALOG_STANDING_UNSURE);
+  feed_.follow(peer_, {});
+  feed_.end_turn();
+  EXPECT_EQ(take(peer_).at(0).standing(), v1::CATALOG_STANDING_UNSURE);
+  add_queue(feed_);
+  feed_.set_standing(v1::CATALOG_STANDING_BEHIND);
+  feed_.end_turn();
+  EXPECT_EQ(take(peer_).at(0).standing(), v1::CATALOG_STANDING_BEHIND);
+  feed_.set_standing(v1::CATALOG_STANDING_WHOLE);
+  feed_.follow(PeerId(2), {0, CatalogIndex(99)});  // gets a snapshot
+  feed_.end_turn();
+  const auto feeds = take(peer_);
+  ASSERT_EQ(feeds.size(), 1u);  // though nothing else is new
+  EXPECT_EQ(feeds[0].standing(), v1::CATALOG_STANDING_WHOLE);
+  EXPECT_EQ(take(PeerId(2)).back().standing(), v1::CATALOG_STANDING_WHOLE);
+  feed_.set_standing(v1::CATALOG_STANDING_WHOLE);
+  feed_.end_turn();
+  EXPECT_TRUE(take(peer_).empty());
+}
+
+TEST_F(CatalogFeedTest, OnlyTheLastPartOfAnAnswerIsTheWhole) {
+  CatalogFeed::Options small = options(true);
+  small.tail_bytes = 10'000;
+  small.feed_bytes = 1;
+  CatalogFeed feed(small, state_, output_);
+  for (int i = 0; i < 3; ++i) add_queue(feed);
+  feed.follow(peer_, {0, CatalogIndex(0)});
+  feed.end_turn();
+  const auto feeds = take(peer_);
+  ASSERT_EQ(feeds.size(), 3u);
+  EXPECT_EQ(feeds[1].standing(), v1::CATALOG_STANDING_UNSURE);
+  EXPECT_EQ(feeds[2].standing(), v1::CATALOG_STANDING_WHOLE);
+}
+
+using Requests = std::vector<std::uint64_t>;
+
+TEST_F(CatalogFeedTest, AnswersComeWhenAllFollowersActByThem) {
+  const PeerId other{2};
+  feed_.follow(peer_, {});
+  feed_.follow(other, {0, CatalogIndex(0)});
+  add_queue(feed_);
+  answer(peer_, 1, 1);
+  add_queue(feed_);
+  answer(other, 2, 2);
+  feed_.end_turn();
+  feed_.on_applied(peer_, CatalogIndex(2));
+  EXPECT_EQ(answered(peer_), Requests{});
+  feed_.on_applied(other, CatalogIndex(1));
+  EXPECT_EQ(answered(peer_), Requests{1});
+  EXPECT_EQ(answered(other), Requests{});
+  feed_.on_applied(other, CatalogIndex(2));
+  EXPECT_EQ(answered(other), Requests{2});
+  // One that changed nothing, and tells only what all know.
+  answer(peer_, 3, 2);
+  EXPECT_EQ(answered(peer_), (Requests{1, 3}));
+}
+
+TEST_F(CatalogFeedTest, AnswersDoNotWaitForAFollowerThatIsLost) {
+  const PeerId other{2};
+  feed_.follow(peer_, {});
+  feed_.follow(other, {0, CatalogIndex(0)});
+  add_queue(feed_);
+  answer(peer_, 1, 1);
+  feed_.on_applied(peer_, CatalogIndex(1));
+  EXPECT_EQ(answered(peer_), Requests{});
+  feed_.on_peer_lost(other);
+  EXPECT_EQ(answered(peer_), Requests{1});
+}
+
+TEST_F(CatalogFeedTest, AnswersWaitForAFollowerThatGetsASnapshot) {
+  for (int i = 0; i < 50; ++i) add_queue(feed_);
+  feed_.follow(peer_, {0, CatalogIndex(3)});
+  answer(PeerId(2), 1, 50);
+  feed_.end_turn();
+  EXPECT_EQ(answered(PeerId(2)), Requests{});
+  feed_.on_applied(peer_, CatalogIndex(50));
+  EXPECT_EQ(answered(PeerId(2)), Requests{1});
+}
+
+}  // namespace
+}  // namespace segue::node

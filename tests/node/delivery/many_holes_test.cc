@@ -1,0 +1,302 @@
+// Queues of which every second message was settled: what concerns all the others is done in pieces.
+#include "node/base/incremental_task_queue.h"
+#include "tests/node/host/memory_data_center_fixture.h"
+
+namespace segue::node {
+namespace {
+
+class ManyHoles : public QueueHostTest {
+ protected:
+  static constexpr std::uint64_t kPiece = Piecework::kRunsInTurn;
+  static constexpr std::uint64_t kHalf = 2 * kPiece + kPiece / 2;
+  static constexpr PeerId kOther{2};
+
+  /// Publishes messages and has a consumer of the peer settle those with even numbers.
+  void fill(std::uint64_t queue, PeerId peer = kRouter) {
+    publish(numbered(2 * kHalf), {queue});
+    subscribe(1, queue, {}, peer);
+    std::uint64_t delivered = 0;
+    while (delivered < 2 * kHalf) {
+      turn();
+      delivered += take(1, peer).size();
+    }
+    for (std::uint64_t number = 2; number <= 2 * kHalf; number += 2) {
+      settle(1, number, number, v1::OUTCOME_ACK, 0, peer);
+    }
+    settle_down();
+    ASSERT_EQ(status(queue).unacked(), kHalf);
+  }
+  /// The same, and the others are ready again.
+  void fill_ready(std::uint64_t queue) {
+    fill(queue);
+    unsubscribe(1, true);
+    settle_down();
+    ASSERT_EQ(status(queue).ready(), kHalf);
+  }
+  /// The consumer settles the first `count` of the odd ones, each by itself.
+  void settle_odd(std::uint64_t count, v1::Outcome outcome, std::uint64_t confirm_id,
+                  PeerId peer = kRouter) {
+    v1::PeerSettle message;
+    message.set_consumer(1);
+    message.set_confirm_id(confirm_id);
+    for (std::uint64_t i = 0; i < count; ++i) {
+      v1::SettledTags& tags = *message.add_settled();
+      tags.mutable_tags()->set_first(2 * i + 1);
+      tags.mutable_tags()->set_last(2 * i + 1);
+      tags.set_outcome(outcome);
+    }
+    host->on_settle(peer, message);
+  }
+  static std::vector<std::string> odd_ones() {
+    std::vector<std::string> bodies;
+    for (std::uint64_t number = 1; number < 2 * kHalf; number += 2) {
+      bodies.push_back("m" + std::to_string(number));
+    }
+    return bodies;
+  }
+};
+
+TEST_F(ManyHoles, APurgeTakesWhatWasThereAndIsAnsweredWhenAllHasLeft) {
+  for (const std::uint64_t queue : {1, 2}) {
+    declare(queue, queue == 1);
+    fill_ready(queue);
+    v1::QueueRequest message;
+    message.set_queue_id(queue);
+    message.set_request_id(++last_request);
+    const std::uint64_t purge = last_request;
+    message.mutable_purge();
+    output->replies.clear();
+    host->on_queue_request(kRouter, message);
+    publish({"new"}, {queue});
+    turn();
+    EXPECT_TRUE(output->replies.empty());
+    EXPECT_TRUE(host->wants_turn());
+    EXPECT_EQ(status(queue).ready(), 1u);
+    EXPECT_GE(status(queue).bytes(), kHalf - 2 * kPiece);
+    EXPECT_EQ(reply_of(purge).reply.purged(), kHalf);
+    EXPECT_EQ(status(queue).bytes(), 3u);
+    EXPECT_EQ(drain(queue), std::vector<std::string>{"new"});
+    EXPECT_EQ(status(queue).settled_total(), 2 * kHalf + 1);
+  }
+}
+
+TEST_F(ManyHoles, APurgeEndsWithItsQueue) {
+  declare(1);
+  fill_ready(1);
+  v1::QueueRequest message;
+  message.set_queue_id(1);
+  message.set_request_id(++last_request);
+  message.mutable_purge();
+  host->on_queue_request(kRouter, message);
+  host->remove_queue(QueueId{1});
+  EXPECT_EQ(reply_of(last_request).reply.purged(), kHalf);
+  EXPECT_FALSE(host->wants_turn());
+}
+
+TEST_F(ManyHoles, WhatIsTooMuchGoesInPiecesTheOldestFirst) {
+  declare(1);
+  fill_ready(1);
+  v1::QueueDefinition limited = definitions.back();
+  (*limited.mutable_arguments())["x-max-length"].set_int_value(2);
+  host->add_queue(limited);
+  host->end_turn(clock.now(), clock.wall_ms());
+  EXPECT_EQ(status(1).dropped_total(), kPiece);
+  settle_down();
+  EXPECT_EQ(status(1).dropped_total(), kHalf - 2);
+  const std::vector<std::string> all = odd_ones();
+  EXPECT_EQ(drain(), std::vector<std::string>(all.end() - 2, all.end()));
+}
+
+TEST_F(ManyHoles, WhatAConsumerLeavesComesBackInPiecesAndBeforeAllThatIsNewer) {
+  for (const bool lost : {false, true}) {
+    const std::uint64_t queue = lost ? 2 : 1;
+    declare(queue);
+    fill(queue, kOther);
+    subscribe(7, queue);
+    turn();
+    if (lost) {
+      host->on_peer_lost(kOther);
+    } else {
+      unsubscribe(1, true, kOther);
+    }
+    EXPECT_EQ(status(queue).unacked(), kHalf - kPiece);
+    publish({"new"}, {queue});
+    std::vector<std::string> expected = odd_ones();
+    expected.emplace_back("new");
+    turn();
+    EXPECT_TRUE(take(7).empty());
+    settle_down();
+    EXPECT_EQ(take_bodies(7), expected);
+    unsubscribe(7, true);
+    settle_down();
+  }
+}
+
+TEST_F(ManyHoles, AGetWaitsForWhatComesBack) {
+  declare(1);
+  fill(1);
+  publish({"new"}, {1});
+  unsubscribe(1, true);
+  EXPECT_EQ(get(2, 1).messages.at(0).body, "m1");
+}
+
+TEST_F(ManyHoles, ASettleIsAnsweredWhenAllIsDoneAndLaterOnesWaitForIt) {
+  declare(1);
+  fill(1);
+  settle_odd(kHalf - 1, v1::OUTCOME_ACK, 7);
+  settle(1, 1, 2 * kHalf - 1, v1::OUTCOME_REJECT, 8);
+  turn();
+  EXPECT_EQ(settle_ok(7), nullptr);
+  EXPECT_GT(status(1).unacked(), 1u);
+  settle_down();
+  ASSERT_NE(settle_ok(7), nullptr);
+  EXPECT_FALSE(settle_ok(7)->has_error()) << settle_ok(7)->error().text();
+  // All but the last one were acked before.
+  ASSERT_NE(settle_ok(8), nullptr);
+  EXPECT_NE(settle_ok(8)->error().text().find("only 1 of them"), std::string::npos);
+  EXPECT_EQ(status(1).unacked(), 0u);
+}
+
+TEST_F(ManyHoles, ASettleConcernsWhatWasDeliveredWhenItCame) {
+  declare(1);
+  fill(1);
+  settle(1, 1, 4 * kHalf, v1::OUTCOME_ACK, 7);
+  publish({"new"}, {1});
+  settle_down();
+  ASSERT_NE(settle_ok(7), nullptr);
+  EXPECT_EQ(take_bodies(1), std::vector<std::string>{"new"});
+  EXPECT_EQ(status(1).unacked(), 1u);
+}
+
+TEST_F(ManyHoles, WhatIsRequeuedOrReleasedComesBeforeAllThatIsNewer) {
+  for (const v1::Outcome outcome : {v1::OUTCOME_REQUEUE, v1::OUTCOME_RELEASE}) {
+    const std::uint64_t queue = outcome == v1::OUTCOME_REQUEUE ? 1 : 2;
+    declare(queue);
+    fill(queue, kOther);
+    unsubscribe(1, false, kOther);
+    publish({"new"}, {queue});
+    settle_odd(kHalf, outcome, 0, kOther);
+    subscribe(7, queue);
+    turn();
+    EXPECT_TRUE(take(7).empty());
+    settle_down();
+    std::vector<std::string> expected = odd_ones();
+    expected.emplace_back("new");
+    EXPECT_EQ(take_bodies(7), expected);
+    unsubscribe(7, true);
+    settle_down();
+  }
+}
+
+TEST_F(ManyHoles, WhatWasSettledBeforeItsSessionEndedDoesNotComeBack) {
+  declare(1);
+  fill(1, kOther);
+  settle_odd(kHalf - 1, v1::OUTCOME_ACK, 0, kOther);
+  host->on_peer_lost(kOther);
+  EXPECT_GT(status(1).unacked(), 1u);
+  settle_down();
+  EXPECT_EQ(status(1).unacked(), 0u);
+  EXPECT_EQ(drain(), std::vector<std::string>{odd_ones().back()});
+}
+
+TEST_F(ManyHoles, TheNextActiveConsumerWaitsForWhatWasSettledAndForWhatComesBack) {
+  v1::QueueDefinition queue = define(1);
+  (*queue.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
+  host->add_queue(queue);
+  fill(1, kOther);
+  subscribe(7, 1);
+  publish({"new"}, {1});
+  settle_odd(kHalf - 1, v1::OUTCOME_ACK, 0, kOther);
+  unsubscribe(1, true, kOther);
+  turn();
+  EXPECT_TRUE(take(7).empty());
+  settle_down();
+  EXPECT_EQ(take_bodies(7), (std::vector<std::string>{odd_ones().back(), "new"}));
+}
+
+TEST_F(ManyHoles, WhatWasSettledInTimeDoesNotComeBack) {
+  v1::QueueDefinition queue = define(1);
+  (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
+  host->add_queue(queue);
+  fill(1);
+  settle_odd(kHalf - 1, v1::OUTCOME_ACK, 0);
+  unsubscribe(1, false);
+  tick(std::chrono::seconds(2));
+  settle_down();
+  EXPECT_EQ(status(1).unacked(), 0u);
+  EXPECT_EQ(drain(), std::vector<std::string>{odd_ones().back()});
+}
+
+TEST_F(ManyHoles, TimeForThemIsExtendedInPieces) {
+  v1::QueueDefinition queue = define(1);
+  (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
+  host->add_queue(queue);
+  fill(1);
+  tick(std::chrono::milliseconds(900));
+  settle(1, 1, 2 * kHalf, v1::OUTCOME_EXTEND, 7);
+  settle(1, 1, 1, v1::OUTCOME_EXTEND, 8);
+  turn();
+  EXPECT_EQ(settle_ok(7), nullptr);
+  EXPECT_TRUE(host->wants_turn());
+  settle_down();
+  ASSERT_NE(settle_ok(7), nullptr);
+  // The even ones were settled before.
+  EXPECT_NE(settle_ok(7)->error().text().find("only " + std::to_string(kHalf) + " of them"),
+            std::string::npos)
+      << settle_ok(7)->error().text();
+  EXPECT_FALSE(settle_ok(8)->has_error());
+  tick(std::chrono::milliseconds(900));
+  settle_down();
+  EXPECT_EQ(status(1).unacked(), kHalf);
+  tick(std::chrono::milliseconds(200));
+  settle_down();
+  EXPECT_EQ(status(1).ready(), 0u);  // delivered to the same consumer again
+  EXPECT_TRUE(logger.contains("messages=" + std::to_string(kHalf)));
+}
+
+TEST_F(ManyHoles, WhatWasNotSettledInTimeComesBackInPieces) {
+  v1::QueueDefinition queue = define(1);
+  (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
+  host->add_queue(queue);
+  fill(1);
+  unsubscribe(1, false);
+  clock.advance(std::chrono::seconds(2));
+  host->on_tick(clock.now(), clock.wall_ms());
+  EXPECT_EQ(status(1).unacked(), kHalf - kPiece);
+  settle_down();
+  EXPECT_TRUE(logger.contains("messages=" + std::to_string(kHalf)));
+  EXPECT_EQ(drain(), odd_ones());
+}
+
+TEST_F(ManyHoles, WhatRestedUntilTheSameTimeIsReadyInPieces) {
+  v1::QueueDefinition queue = define(1);
+  (*queue.mutable_arguments())["x-retry-delay"].set_int_value(1000);
+  host->add_queue(queue);
+  fill(1);
+  unsubscribe(1, true);
+  settle_down();
+  EXPECT_EQ(status(1).delayed(), kHalf);
+  clock.advance(std::chrono::seconds(2));
+  host->on_tick(clock.now(), clock.wall_ms());
+  EXPECT_EQ(status(1).ready(), kPiece);
+  settle_down();
+  EXPECT_EQ(drain(), odd_ones());
+}
+
+TEST_F(ManyHoles, WhatASessionGotComesBackInPiecesToEachQueue) {
+  for (const std::uint64_t queue : {1, 2}) {
+    declare(queue);
+    fill_ready(queue);
+  }
+  for (std::uint64_t i = 0; i < kPiece; ++i) {
+    get(5, 1);
+    get(5, 2);
+  }
+  host->on_peer_lost(kRouter);
+  EXPECT_EQ(status(1).unacked() + status(2).unacked(), kPiece);
+  settle_down();
+  for (const std::uint64_t queue : {1, 2}) EXPECT_EQ(drain(queue), odd_ones());
+}
+
+}  // namespace
+}  // namespace segue::node

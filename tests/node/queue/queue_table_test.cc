@@ -1,0 +1,132 @@
+#include "node/queue/queue_table.h"
+
+#include <gtest/gtest.h>
+
+#include "tests/node/host/memory_data_center_fixture.h"
+
+namespace segue::node {
+namespace {
+
+TEST(QueueTable, AnIdleQueueIsSmall) {
+  EXPECT_LE(sizeof(HostedQueue), 608u);
+}
+
+TEST(QueueTable, ListsHoldEachQueueOnceAndForgetWhatIsErased) {
+  QueueTable table;
+  HostedQueue& one = table.find_or_add(QueueId{1}, ShardId{0});
+  HostedQueue& two = table.find_or_add(QueueId{2}, ShardId{0});
+  HostedQueue& three = table.find_or_add(QueueId{3}, ShardId{0});
+  for (HostedQueue* queue : {&one, &two, &three, &one}) table.note_memory(*queue);
+  EXPECT_EQ(table.in_memory().size(), 3u);
+  table.erase(one);
+  EXPECT_EQ(table.in_memory().size(), 2u);
+  EXPECT_EQ(&table.find_or_add(QueueId{2}, ShardId{0}), &two);
+  table.in_memory().remove(three);
+  table.in_memory().remove(three);
+  ASSERT_EQ(table.in_memory().size(), 1u);
+  EXPECT_EQ(&table.in_memory()[0], &two);
+  EXPECT_EQ(table.find(QueueId{1}), nullptr);
+}
+
+TEST(QueueTable, OnlyQueuesThatSomebodyReadsAreWoken) {
+  QueueTable table;
+  HostedQueue& queue = table.find_or_add(QueueId{1}, ShardId{0});
+  table.wake(queue);
+  EXPECT_TRUE(table.ready().empty());
+  queue.make_readers().gets.push_back({});
+  table.wake(queue);
+  EXPECT_EQ(table.ready().size(), 1u);
+  EXPECT_EQ(table.ready().take_all().size(), 1u);
+  EXPECT_TRUE(table.ready().empty());
+}
+
+TEST(QueueTable, VirtualHostsWithoutQueuesAreForgotten) {
+  QueueTable table;
+  QueueTotals& first = table.totals_of("first");
+  HostedQueue& one = table.find_or_add(QueueId{1}, ShardId{0});
+  one.queue.count_in(first, 10);
+  EXPECT_EQ(&table.totals_of("first"), &first);
+  EXPECT_EQ(table.body_bytes("first"), 10u);
+  table.totals_of("second");
+  one.queue.count_in(table.totals_of("third"), 10);
+  EXPECT_EQ(table.totals().queues, 1u);
+  for (int i = 0; i < 100; ++i) table.totals_of("v" + std::to_string(i));
+  EXPECT_EQ(table.body_bytes("third"), 10u);
+  EXPECT_EQ(table.vhosts(), 2u);  // that one, and the last
+}
+
+class BytesOfVhosts : public QueueHostTest {
+ protected:
+  void declare_in(const std::string& vhost, std::uint64_t id, bool durable = true) {
+    define(id, durable);
+    definitions.back().set_vhost(vhost);
+    host->add_queue(definitions.back());
+  }
+  std::vector<std::uint64_t> bytes() {
+    v1::QueueRequest message;
+    for (const char* vhost : {"a", "b", "nowhere"})
+      message.mutable_vhost_bytes()->add_vhosts(vhost);
+    const v1::VhostBytesOk answer = request(message).reply.vhost_bytes();
+    return {answer.bytes().begin(), answer.bytes().end()};
+  }
+  using Bytes = std::vector<std::uint64_t>;
+};
+
+TEST_F(BytesOfVhosts, AreThoseOfTheirQueuesWhereverTheirMessagesAre) {
+  declare_in("a", 1);
+  declare_in("a", 2);
+  declare_in("b", 3);
+  declare_in("b", 4, false);
+  EXPECT_EQ(bytes(), (Bytes{0, 0, 0}));
+  publish({"12345", "123"}, {1});
+  publish({"1"}, {1, 2, 3});
+  publish({"1234567"}, {4});
+  settle_down();
+  EXPECT_EQ(bytes(), (Bytes{10, 8, 0}));
+  host->add_queue(definitions[0]);  // again, changed
+  EXPECT_EQ(bytes(), (Bytes{10, 8, 0}));
+  reopen();
+  EXPECT_EQ(bytes(), (Bytes{10, 1, 0}));  // what is transient is gone
+  EXPECT_EQ(get(1, 1, true).messages[0].body, "12345");
+  settle_down();
+  EXPECT_EQ(bytes(), (Bytes{5, 1, 0}));
+  open();
+  EXPECT_EQ(bytes(), (Bytes{5, 1, 0}));
+  host->remove_queue(QueueId{1});
+  EXPECT_EQ(bytes(), (Bytes{1, 1, 0}));
+  purge(2);
+  purge(3);
+  settle_down();
+  EXPECT_EQ(bytes(), (Bytes{0, 0, 0}));
+}
+
+TEST_F(BytesOfVhosts, AskingCostsTheSameHoweverManyQueuesThereAre) {
+  for (std::uint64_t id = 1; id <= 20'000; ++id) declare_in("a", id);
+  publish({"12345"}, {7, 20'000});
+  settle_down();
+  const std::uint64_t before = disk.stored_calls;
+  EXPECT_EQ(bytes(), (Bytes{10, 0, 0}));
+  EXPECT_EQ(disk.stored_calls, before);
+}
+
+class ManyQueues : public QueueHostTest {};
+
+TEST_F(ManyQueues, AreDeclaredUsedAndRecoveredAndTheRestIsDropped) {
+  constexpr std::uint64_t kMany = 20'000;
+  for (std::uint64_t queue = 1; queue <= kMany; ++queue) declare(queue);
+  for (std::uint64_t queue = 1; queue <= kMany; queue += 1000) publish({"a"}, {queue});
+  for (int i = 0; i < 5; ++i) tick();
+  EXPECT_EQ(host->state().queues(), kMany);
+  EXPECT_EQ(host->state().ready(), 20u);
+  host->begin_shutdown([] {});
+  settle_down();
+  definitions.resize(kMany / 2);
+  open();
+  EXPECT_EQ(host->state().queues(), kMany / 2);
+  EXPECT_EQ(host->state().ready(), 10u);
+  open();
+  EXPECT_EQ(host->state().ready(), 10u);
+}
+
+}  // namespace
+}  // namespace segue::node

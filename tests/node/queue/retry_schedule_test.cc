@@ -1,0 +1,88 @@
+#include "node/queue/retry_schedule.h"
+
+#include <gtest/gtest.h>
+#include <rapidcheck/gtest.h>
+
+#include <map>
+#include <set>
+#include <vector>
+
+namespace segue::node {
+namespace {
+
+TEST(RestTimes, KeepNeighboursWithEqualTimesInOneSpan) {
+  RestTimes rests;
+  for (std::uint64_t n = 1; n <= 1000; ++n) rests.add({n, n}, 50);
+  for (std::uint64_t n = 3000; n > 2000; --n) rests.add({n, n}, 50);
+  EXPECT_EQ(rests.spans().size(), 2u);
+  EXPECT_EQ(rests.count(), 2000u);
+  EXPECT_TRUE(rests.end(49).empty());
+  EXPECT_EQ(rests.end(50).size(), 2u);
+  EXPECT_TRUE(rests.empty());
+}
+
+TEST(RestTimes, GiveWhatHasEndedByTime) {
+  RestTimes rests;
+  rests.add({1, 2}, 30);
+  rests.add({3, 4}, 10);
+  rests.add({5, 6}, 20);
+  rests.add({7, 8}, 5);
+  std::size_t left = 1;
+  EXPECT_EQ(rests.end(20, left), std::vector<NumberRange>({{7, 8}}));
+  EXPECT_EQ(left, 0u);
+  const auto ended = rests.end(20);
+  ASSERT_EQ(ended.size(), 2u);
+  EXPECT_EQ(ended[0].first, 3u);
+  EXPECT_EQ(ended[1].first, 5u);
+  EXPECT_EQ(rests.count(), 2u);
+}
+
+RC_GTEST_PROP(RestTimes, AreThoseOfEachMessage, ()) {
+  RestTimes rests;
+  std::map<std::uint64_t, std::int64_t> model;
+  using Step = std::tuple<int, std::uint8_t, std::uint8_t, int>;
+  const auto steps = *rc::gen::container<std::vector<Step>>(
+      rc::gen::tuple(rc::gen::inRange(0, 4), rc::gen::inRange<std::uint8_t>(1, 60),
+                     rc::gen::inRange<std::uint8_t>(0, 20), rc::gen::inRange(1, 9)));
+  for (const auto& [kind, first, length, time] : steps) {
+    const NumberRange range{first, static_cast<std::uint64_t>(first) + length};
+    if (kind < 2) {
+      rests.add(range, time);
+      for (auto n = range.first; n <= range.last; ++n) model[n] = time;
+    } else if (kind == 2) {
+      rests.erase(range);
+      for (auto n = range.first; n <= range.last; ++n) model.erase(n);
+    } else {
+      std::set<std::uint64_t> ended;
+      for (const NumberRange& one : rests.end(time)) {
+        for (auto n = one.first; n <= one.last; ++n) RC_ASSERT(ended.insert(n).second);
+      }
+      for (auto at = model.begin(); at != model.end();) {
+        if (at->second > time) {
+          ++at;
+          continue;
+        }
+        RC_ASSERT(ended.erase(at->first) == 1u);
+        at = model.erase(at);
+      }
+      RC_ASSERT(ended.empty());
+    }
+    RC_ASSERT(rests.count() == model.size());
+    std::map<std::uint64_t, std::int64_t> told;
+    for (const auto& [begin, span] : rests.spans()) {
+      for (auto n = begin; n <= span.last; ++n) RC_ASSERT(told.emplace(n, span.until_ms).second);
+    }
+    RC_ASSERT(told == model);
+    for (std::uint64_t n = 0; n < 90; ++n) {
+      NumberRange found;
+      const auto at = model.lower_bound(n);
+      RC_ASSERT(rests.find_from(n, &found) == (at != model.end()));
+      if (at == model.end()) continue;
+      RC_ASSERT(std::max(found.first, n) == at->first);
+      RC_ASSERT(found.last >= at->first);
+    }
+  }
+}
+
+}  // namespace
+}  // namespace segue::node

@@ -1,0 +1,75 @@
+#include "node/shard/admission_control.h"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <string>
+
+namespace segue::node {
+namespace {
+
+/// A gate with a free_disk_limit of 1,000 bytes, which is looked at ten times a second.
+class GateForGarbage : public ::testing::Test {
+ protected:
+  GateForGarbage() { stats_.free_bytes = 1900; }
+
+  /// Whether publishers wait for the collection of garbage, after `passed`.
+  bool waits(Duration passed = std::chrono::milliseconds(100)) {
+    now_ += passed;
+    gate_.check_disk(stats_, now_);
+    EXPECT_FALSE(gate_.out_of_space()) << "they would be refused";
+    return gate_.reason().find("garbage") != std::string::npos;
+  }
+
+  MemoryBudget memory_{1 << 30};
+  PublishGate gate_{memory_, 1000, 1 << 30};
+  storage::DiskStats stats_;
+  TimePoint now_{std::chrono::hours(1)};
+};
+
+TEST_F(GateForGarbage, HoldsPublishersBeforeSpaceRunsOut) {
+  stats_.free_bytes = 3000;
+  stats_.gc.debt_bytes = 500;
+  EXPECT_FALSE(waits()) << "there is space";
+  stats_.free_bytes = 1900;
+  EXPECT_TRUE(waits());
+  // Collected: free are still less than twice the limit.
+  stats_.gc.reclaimed_bytes = 480;
+  stats_.gc.debt_bytes = 20;
+  EXPECT_FALSE(waits());
+  stats_.gc.debt_bytes = 500;
+  EXPECT_TRUE(waits());
+  stats_.free_bytes = 2100;
+  EXPECT_FALSE(waits());
+  stats_.free_bytes = 900;
+  gate_.check_disk(stats_, now_);
+  EXPECT_TRUE(gate_.out_of_space()) << "really below the limit";
+}
+
+TEST_F(GateForGarbage, DoesNotWaitWhileCollectingIsPaused) {
+  stats_.gc.debt_bytes = 500;
+  stats_.gc.paused = true;
+  EXPECT_FALSE(waits());
+  stats_.gc.paused = false;
+  stats_.gc.paused_debt_bytes = 490;
+  EXPECT_FALSE(waits()) << "nearly all is of queues that are paused";
+  stats_.gc.paused_debt_bytes = 0;
+  EXPECT_TRUE(waits());
+}
+
+TEST_F(GateForGarbage, DoesNotWaitForEverForWhatGivesNothingBack) {
+  stats_.gc.debt_bytes = 500;
+  EXPECT_TRUE(waits());
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_TRUE(waits(std::chrono::seconds(9)));
+    stats_.gc.dropped_bytes += 10;
+    EXPECT_TRUE(waits());
+  }
+  EXPECT_FALSE(waits(std::chrono::seconds(11)));
+  EXPECT_FALSE(waits(std::chrono::seconds(11)));
+  stats_.gc.reclaimed_bytes += 10;
+  EXPECT_TRUE(waits()) << "it goes on";
+}
+
+}  // namespace
+}  // namespace segue::node

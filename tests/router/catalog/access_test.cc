@@ -1,0 +1,202 @@
+#include "router/catalog/access.h"
+
+#include <gtest/gtest.h>
+
+#include "common/catalog/password.h"
+
+namespace segue::router {
+namespace {
+
+class AccessTest : public testing::Test {
+ protected:
+  AccessTest() {
+    v1::CatalogChange change;
+    v1::UserDefinition& user = *change.mutable_user_set();
+    user.set_name("ann");
+    user.set_password_hash(hash_password("a"));
+    user.set_administrator(true);
+    apply(change);
+    user.set_name("bob");
+    user.set_password_hash(hash_password("b"));
+    user.set_administrator(false);
+    apply(change);
+    may("^made$", "^written$", "^read$");
+  }
+
+  void apply(const v1::CatalogChange& change) {
+    v1::CatalogEntry entry;
+    entry.set_index(state_.index().value + 1);
+    *entry.add_changes() = change;
+    state_.apply(entry);
+  }
+
+  void may(const std::string& configure, const std::string& write, const std::string& read) {
+    v1::CatalogChange change;
+    v1::PermissionDefinition& permission = *change.mutable_permission_set();
+    permission.set_vhost("/");
+    permission.set_user("bob");
+    permission.set_configure(configure);
+    permission.set_write(write);
+    permission.set_read(read);
+    apply(change);
+  }
+  bool allowed(const v1::Request& request, const std::string& user = "bob") const {
+    const Status status = check_request(users_, user, "/", request);
+    EXPECT_TRUE(status.is_ok() || status.code() == Code::kAccessRefused) << status.to_string();
+    return status.is_ok();
+  }
+  bool may_publish(const std::string& exchange, const std::string& key) const {
+    v1::MessageHeader header;
+    header.set_exchange(exchange);
+    header.set_routing_key(key);
+    return publish_refusal(state_, "bob", "/", header) == nullptr;
+  }
+
+  CatalogState state_;
+  const Users& users_ = state_.users();
+};
+
+TEST_F(AccessTest, ALoginIsLookedAtOnlyWhereThereAreUsers) {
+  EXPECT_EQ(*log_in(Users(), "anybody", "anything"), "");
+  EXPECT_EQ(*log_in(users_, "bob", "b"), "bob");
+  for (const auto& [user, password] :
+       {std::pair("", ""), std::pair("bob", "a"), std::pair("bob", ""), std::pair("eve", "b")}) {
+    EXPECT_EQ(log_in(users_, user, password).status().code(), Code::kAccessRefused) << user;
+  }
+  EXPECT_TRUE(check_entry(users_, "bob", "/").is_ok());
+  EXPECT_FALSE(check_entry(users_, "bob", "other").is_ok());
+  EXPECT_TRUE(check_entry(users_, "ann", "other").is_ok());
+  EXPECT_TRUE(check_entry(users_, "", "other").is_ok());
+}
+
+TEST_F(AccessTest, PublishingNeedsWriteForTheExchangeOrTheQueueThatIsNamed) {
+  EXPECT_TRUE(may_publish("written", "any"));
+  EXPECT_FALSE(may_publish("other", "written"));
+  EXPECT_TRUE(may_publish("", "written"));
+  EXPECT_FALSE(may_publish("", "other"));
+  EXPECT_FALSE(may_publish("", ""));
+  may("", "^amq\\.default$", "");
+  EXPECT_TRUE(may_publish("", "other"));
+  EXPECT_TRUE(may_publish("", ""));
+  EXPECT_FALSE(may_publish("other", ""));
+}
+
+TEST_F(AccessTest, WhoAnswersASessionNeedsNoPermission) {
+  const std::string name = "amq.gen-0123456789abcdef";
+  EXPECT_FALSE(may_publish("", name));
+  v1::CatalogChange change;
+  v1::QueueDefinition& queue = *change.mutable_queue_created();
+  queue.set_id(1);
+  queue.set_vhost("/");
+  queue.set_name(name);
+  apply(change);
+  EXPECT_FALSE(may_publish("", name));
+  queue.set_id(2);
+  queue.set_exclusive(true);
+  apply(change);
+  EXPECT_TRUE(may_publish("", name));
+  EXPECT_FALSE(may_publish("amq.direct", name));
+}
+
+TEST_F(AccessTest, NobodyPublishesForAnother) {
+  v1::MessageHeader header;
+  header.set_exchange("written");
+  header.mutable_properties()->set_user_id("bob");
+  EXPECT_EQ(publish_refusal(state_, "bob", "/", header), nullptr);
+  header.mutable_properties()->set_user_id("ann");
+  EXPECT_EQ(publish_refusal(state_, "bob", "/", header)->status.code(), Code::kPreconditionFailed);
+  EXPECT_EQ(publish_refusal(state_, "", "/", header), nullptr);
+}
+
+TEST_F(AccessTest, QueuesAndExchangesHaveTheirPermissions) {
+  const auto check = [&](const char* right, auto make) {
+    for (const std::string name : {"made", "written", "read", "none"}) {
+      v1::Request request;
+      make(request, name);
+      EXPECT_EQ(allowed(request), name == right) << request.DebugString();
+      EXPECT_TRUE(allowed(request, "ann"));
+      EXPECT_TRUE(allowed(request, ""));
+    }
+  };
+  using Request = v1::Request;
+  using Name = const std::string&;
+  check("made", [](Request& r, Name name) { r.mutable_queue_declare()->set_name(name); });
+  check("made", [](Request& r, Name name) { r.mutable_queue_delete()->set_name(name); });
+  check("made", [](Request& r, Name name) { r.mutable_exchange_declare()->set_name(name); });
+  check("made", [](Request& r, Name name) { r.mutable_exchange_delete()->set_name(name); });
+  check("read", [](Request& r, Name name) { r.mutable_consume()->set_queue(name); });
+  check("read", [](Request& r, Name name) { r.mutable_get()->set_queue(name); });
+  check("read", [](Request& r, Name name) { r.mutable_browse()->set_queue(name); });
+  check("read", [](Request& r, Name name) { r.mutable_queue_purge()->set_name(name); });
+  check("read", [](Request& r, Name name) { r.mutable_cancel_delayed()->set_queue(name); });
+  check("written", [](Request& r, Name name) {
+    r.mutable_bind()->set_exchange("read");
+    r.mutable_bind()->set_queue(name);
+  });
+  check("read", [](Request& r, Name name) {
+    r.mutable_unbind()->set_exchange(name);
+    r.mutable_unbind()->set_to_exchange("written");
+  });
+}
+
+TEST_F(AccessTest, WhatLeadsOnIsReadHereAndWrittenThere) {
+  v1::Request queue;
+  queue.mutable_queue_declare()->set_name("made");
+  auto& arguments = *queue.mutable_queue_declare()->mutable_arguments();
+  arguments["x-dead-letter-exchange"].set_string_value("written");
+  EXPECT_FALSE(allowed(queue));
+  may("^made$", "^written$", "^made$");
+  EXPECT_TRUE(allowed(queue));
+  arguments["x-dead-letter-exchange"].set_string_value("");
+  EXPECT_FALSE(allowed(queue));
+  arguments["x-dead-letter-routing-key"].set_string_value("written");
+  EXPECT_TRUE(allowed(queue));
+
+  v1::Request exchange;
+  exchange.mutable_exchange_declare()->set_name("made");
+  (*exchange.mutable_exchange_declare()->mutable_arguments())["alternate-exchange"]
+      .set_string_value("written");
+  EXPECT_TRUE(allowed(exchange));
+  may("^made$", "", "^made$");
+  EXPECT_FALSE(allowed(exchange));
+}
+
+TEST_F(AccessTest, ServerMadeNamesAndRepliesAreForWhoeverMay) {
+  v1::Request unnamed;
+  unnamed.mutable_queue_declare();
+  EXPECT_FALSE(allowed(unnamed));
+  may("^amq\\.gen-", "", "");
+  EXPECT_TRUE(allowed(unnamed));
+  v1::Request replies;
+  replies.mutable_consume()->set_queue("amq.reply-to");
+  EXPECT_TRUE(allowed(replies));
+}
+
+TEST_F(AccessTest, WhatIsOfTheWholeClusterIsForAdministrators) {
+  may(".", ".", ".");
+  std::vector<v1::Request> requests(11);
+  requests[0].mutable_set_policy();
+  requests[1].mutable_delete_policy();
+  requests[2].mutable_vhost_declare();
+  requests[3].mutable_vhost_delete();
+  requests[4].mutable_set_user();
+  requests[5].mutable_delete_user();
+  requests[6].mutable_list_users();
+  requests[7].mutable_set_permission();
+  requests[8].mutable_delete_permission();
+  requests[9].mutable_node_backup();
+  requests[10].mutable_collect_garbage()->set_action(v1::CollectGarbage::ACTION_RUN);
+  for (const v1::Request& request : requests) {
+    EXPECT_FALSE(allowed(request)) << request.DebugString();
+    EXPECT_TRUE(allowed(request, "ann"));
+  }
+  std::vector<v1::Request> open(4);
+  open[0].mutable_cluster_status();
+  open[1].mutable_list_queues();
+  open[2].mutable_collect_garbage();
+  open[3].mutable_queue_declare()->set_passive(true);
+  for (const v1::Request& request : open) EXPECT_TRUE(allowed(request)) << request.DebugString();
+}
+
+}  // namespace
+}  // namespace segue::router

@@ -1,0 +1,183 @@
+// Who is let in, and who has to go, when a router learns of users.
+#include "common/catalog/password.h"
+#include "tests/router/router_fixture.h"
+
+namespace segue::router {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+class Logins : public RouterFixture {
+ protected:
+  static std::uint32_t number(Code code) { return static_cast<std::uint32_t>(code); }
+
+  void make_user(const std::string& name, bool administrator) {
+    v1::UserDefinition& user = *next_entry().add_changes()->mutable_user_set();
+    user.set_name(name);
+    user.set_password_hash(hash_password(name));
+    user.set_administrator(administrator);
+    feed();
+  }
+  /// Another node tells of the catalog; the leader was waited for.
+  void come_in_without_the_leader(TestClient& client) {
+    up("n2");
+    feeding_node = "n2";
+    create_cluster();
+    client.hello();
+    EXPECT_TRUE(client.quiet());
+    advance(seconds(5));
+    ASSERT_TRUE(client.next().has_hello_ok());
+  }
+  static v1::Request deletion(const std::string& user) {
+    v1::Request request;
+    request.mutable_delete_user()->set_name(user);
+    return request;
+  }
+  /// With its name as the password, unless another is given.
+  static void log_in(TestClient& client, const std::string& name, const std::string& producer = "",
+                     const std::string& password = "", std::uint64_t catalog_index = 0) {
+    v1::ClientFrame frame;
+    frame.mutable_hello()->set_protocol_version(1);
+    frame.mutable_hello()->set_user(name);
+    frame.mutable_hello()->set_password(password.empty() ? name : password);
+    frame.mutable_hello()->set_producer_id(producer);
+    frame.mutable_hello()->set_catalog_index(catalog_index);
+    client.send(std::move(frame));
+  }
+};
+
+TEST_F(Logins, NobodyGetsInWithAPartOfWhatANodeTells) {
+  up("n1");
+  TestClient early(*router, clients, "c1");
+  early.hello();
+  advance(seconds(6));  // nobody waits for the leader any longer
+  TestClient client(*router, clients, "c2");
+  client.hello();
+  EXPECT_TRUE(client.quiet());
+  v1::NodeFrame frame;
+  v1::CatalogFeed& feed = *frame.mutable_catalog_feed();
+  feed.add_entries()->set_index(1);
+  feed.mutable_entries(0)->add_changes()->mutable_cluster_created()->set_shard_count(kShards);
+  feed.add_entries()->set_index(2);
+  v1::UserDefinition& user = *feed.mutable_entries(1)->add_changes()->mutable_user_set();
+  user.set_name("ann");
+  user.set_password_hash(hash_password("ann"));
+  user.set_administrator(true);
+  from_node("n1", frame);
+  EXPECT_EQ(client.next_close(), number(Code::kAccessRefused));
+}
+
+TEST_F(Logins, WhoCameInByAnOldCatalogChangesNothingAndGoesWhenThereAreUsers) {
+  TestClient client(*router, clients, "c1");
+  come_in_without_the_leader(client);
+  v1::Request request;
+  request.mutable_set_user()->set_name("eve");
+  client.request(1, std::move(request));
+  EXPECT_EQ(client.next_reply().error().code(), number(Code::kCatalogUnavailable));
+  up("n1");
+  EXPECT_TRUE(n1.catalog_requests().empty());
+  feeding_node = "n1";
+  make_user("ann", true);
+  EXPECT_EQ(client.next_close(), number(Code::kAccessRefused));
+}
+
+TEST_F(Logins, WhoCameInByAnOldCatalogStaysWhereThereAreNone) {
+  TestClient client(*router, clients, "c1");
+  come_in_without_the_leader(client);
+  up("n1");
+  feeding_node = "n1";
+  create_queue("q", 0);
+  v1::Request request;
+  request.mutable_set_user()->set_name("ann");
+  client.request(1, std::move(request));
+  EXPECT_EQ(n1.catalog_requests().size(), 1u);
+  // From here on whoever comes logs in, and who is there goes on.
+  make_user("ann", true);
+  EXPECT_TRUE(client.quiet());
+}
+
+TEST_F(Logins, WhoDeletesHimselfHearsThatItIsDone) {
+  begin();
+  make_user("ann", true);
+  make_user("bob", true);
+  TestClient bob(*router, clients, "c1");
+  log_in(bob, "bob");
+  ASSERT_TRUE(bob.next().has_hello_ok());
+  bob.request(1, deletion("bob"));
+  const auto asked = n1.catalog_requests();
+  ASSERT_EQ(asked.size(), 1u);
+  next_entry().add_changes()->set_user_deleted("bob");
+  feed();
+  EXPECT_TRUE(bob.quiet());
+  v1::NodeFrame frame;
+  v1::CatalogReply& reply = *frame.mutable_catalog_replies()->add_replies();
+  reply.set_request_id(asked[0].request_id());
+  reply.mutable_outcome()->set_index(catalog_index);
+  from_node("n1", frame);
+  EXPECT_FALSE(bob.next_reply().has_error());
+  advance(milliseconds(100));
+  EXPECT_EQ(bob.next_close(), number(Code::kAccessRefused));
+}
+
+TEST_F(Logins, WhoIsGoneDoesNotStayByAsking) {
+  begin();
+  make_user("ann", true);
+  make_user("bob", true);
+  TestClient bob(*router, clients, "c1");
+  log_in(bob, "bob");
+  ASSERT_TRUE(bob.next().has_hello_ok());
+  bob.request(1, deletion("ann"));  // never answered
+  next_entry().add_changes()->set_user_deleted("bob");
+  feed();
+  EXPECT_TRUE(bob.quiet());
+  advance(seconds(1));
+  EXPECT_EQ(bob.next_close(), number(Code::kAccessRefused));
+}
+
+TEST_F(Logins, StrangersTakeNoPlaceAndNobodysProducer) {
+  LimitsConfig limits;
+  limits.max_sessions = 2;
+  start(limits);
+  begin();
+  make_user("ann", true);
+  TestClient ann(*router, clients, "c1");
+  log_in(ann, "ann", "p");
+  ASSERT_TRUE(ann.next().has_hello_ok());
+  for (int i = 0; i < 3; ++i) {
+    TestClient stranger(*router, clients, "stranger" + std::to_string(i));
+    log_in(stranger, "ann", "p", "wrong", 1'000'000);
+    EXPECT_EQ(stranger.next_close(), number(Code::kAccessRefused));
+  }
+  EXPECT_TRUE(ann.quiet());
+  EXPECT_EQ(router->session_count(), 1u);
+}
+
+TEST_F(Logins, AProducersIdIsItsUsersOwn) {
+  begin();
+  create_queue("q", 0);
+  make_user("ann", true);
+  make_user("bob", true);
+  TestClient ann(*router, clients, "c1");
+  log_in(ann, "ann", "p");
+  ASSERT_TRUE(ann.next().has_hello_ok());
+  TestClient bob(*router, clients, "c2");
+  log_in(bob, "bob", "p");
+  ASSERT_TRUE(bob.next().has_hello_ok());
+  EXPECT_TRUE(ann.quiet());
+  ann.publish_to("q", 1);
+  bob.publish_to("q", 1);
+  const auto publishes = n1.publishes();
+  ASSERT_EQ(publishes.size(), 2u);
+  EXPECT_NE(publishes[0].publish.producer_id(), publishes[1].publish.producer_id());
+  // The same user's next session takes the place of the first, and is the same producer.
+  TestClient again(*router, clients, "c3");
+  log_in(again, "ann", "p");
+  ASSERT_TRUE(again.next().has_hello_ok());
+  EXPECT_EQ(ann.next_close(), number(Code::kNotAllowed));
+  again.publish_to("q", 2);
+  EXPECT_EQ(n1.publishes().at(0).publish.producer_id(), publishes[0].publish.producer_id());
+}
+
+}  // namespace
+}  // namespace segue::router

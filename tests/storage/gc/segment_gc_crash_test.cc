@@ -1,0 +1,445 @@
+// Garbage is collected while a node works, checkpoints, loses its power at any call, finds no
+// space, and comes back: against a model of what it must hold.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <sstream>
+#include <string>
+
+#include "storage/gc/segment_gc_policy.h"
+#include "storage/segment/segment_index.h"
+#include "tests/storage/crash_points.h"
+#include "tests/storage/model_workload.h"
+
+namespace segue::storage {
+namespace {
+
+constexpr std::uint64_t kSegmentBytes = 4096;
+constexpr std::uint64_t kLargeBytes = 16 << 10;
+
+/// So that work in the background is at any point when the node does something.
+std::function<int()> some_steps(std::uint64_t seed) {
+  auto random = std::make_shared<SeededRandom>(seed);
+  return [random] { return static_cast<int>(random->below(5)); };
+}
+
+FileDiskDataCenter& disk_of(ModelNode& node) {
+  return static_cast<FileDiskDataCenter&>(node.disk());
+}
+
+/// Lets it collect what it will.
+void collect_all(ModelNode& node) {
+  for (int i = 0; i < 3000 && !node.dead(); ++i) {
+    node.poll();
+    const auto wanted = node.disk().take_wanted_checkpoints();
+    for (const ShardId shard : wanted) EXPECT_TRUE(node.checkpoint(shard));
+    if (wanted.empty() && disk_of(node).gc_is_idle()) return;
+  }
+  ADD_FAILURE() << "collects for ever";
+}
+
+/// Compares what is with what the table says of a segment.
+class Differences {
+ public:
+  template <typename Value>
+  void compare(const char* what, const Value& is, const Value& table_has) {
+    if (is != table_has)
+      text_ << " " << what << " " << is << ", the table has " << table_has << ";";
+  }
+  std::string of(const std::string& path) const {
+    return text_.str().empty() ? std::string() : path + ":" + text_.str();
+  }
+
+ private:
+  std::ostringstream text_;
+};
+
+/// Settles leave a table's first expiry too early; a start makes it exact, and cuts what was
+/// written to whole blocks.
+enum class Table { kLived, kRebuilt };
+
+/// What the table says of a segment that is not so by the model and the segment's files; empty if
+/// all is. `valid_bytes` grows by what a copy of it would have.
+std::string wrong_with_segment(const Segment& segment, const std::string& directory,
+                               const ModelQueue& messages, FaultyFileSystem& files, Table table,
+                               std::uint64_t& valid_bytes) {
+  const std::string path = directory + segment_file_name(segment.name(), "");
+  const auto index =
+      files.open(directory + segment_file_name(segment.name(), ".index"), OpenMode::kRead);
+  if (!index.is_ok()) return index.status().to_string();
+  const std::uint64_t index_bytes = (*index)->size().value();
+  const std::uint64_t entry_bytes = IndexEntry::size(segment.timed);
+  const auto entries =
+      read_index(**index, segment.first, 0,
+                 static_cast<std::uint32_t>((index_bytes - IndexHeader::kSize) / entry_bytes));
+  if (!entries.is_ok()) return entries.status().to_string();
+  Differences wrong;
+  wrong.compare("messages", entries->size(), std::size_t{segment.messages()});
+  wrong.compare("bytes of the index", index_bytes,
+                IndexEntry::place(segment.messages(), segment.timed));
+  if (entries->size() != segment.messages()) return wrong.of(path);
+
+  const bool sealed = segment.state == SegmentState::kSealed;
+  const std::uint64_t fixed = SegmentHeader::kSize + (sealed ? SegmentFooter::kSize : 0);
+  const std::uint64_t records_end = segment.data_bytes - (sealed ? SegmentFooter::kSize : 0);
+  std::uint32_t valid = 0;
+  std::uint64_t body_bytes = 0;
+  std::uint64_t record_bytes = 0;
+  SegmentExpiry first;
+  for (std::uint32_t i = 0; i < segment.messages(); ++i) {
+    const IndexEntry& entry = (*entries)[i];
+    const Sequence sequence = segment.first.next(entry.sequence_offset);
+    wrong.compare("sequence", sequence.value, segment.sequences.at(i).value);
+    const auto held = messages.find(sequence.value);
+    wrong.compare("valid", held != messages.end(), segment.validity.next_valid(i, i + 1) == i);
+    if (held == messages.end()) continue;
+    ++valid;
+    body_bytes += held->second.size();
+    record_bytes +=
+        (i + 1 < entries->size() ? (*entries)[i + 1].data_offset : records_end) - entry.data_offset;
+    first.add(entry.arrived_ms, entry.expiration_ms);
+  }
+  wrong.compare("last sequence", segment.first.next(entries->back().sequence_offset).value,
+                segment.last().value);
+  wrong.compare("valid messages", valid, segment.validity.valid());
+  wrong.compare("valid bytes of bodies", body_bytes, segment.valid_body_bytes);
+  const std::uint64_t copied =
+      valid == 0 ? 0 : fixed + record_bytes + IndexEntry::place(valid, segment.timed);
+  wrong.compare("valid bytes", copied, figures_of(segment).valid_bytes);
+  valid_bytes += copied;
+  const ExpiryRule rule;
+  const bool rebuilt = table == Table::kRebuilt;
+  wrong.compare("first expires at",
+                rebuilt ? first.due(rule) : std::min(first.due(rule), segment.expiry.due(rule)),
+                segment.expiry.due(rule));
+  wrong.compare("first came at",
+                rebuilt ? first.arrival : std::min(first.arrival, segment.expiry.arrival),
+                segment.expiry.arrival);
+  const std::uint64_t data_bytes =
+      files.content(directory + segment_file_name(segment.name(), ".data")).size();
+  // What this life has written to one that takes messages ends with a whole block.
+  const std::uint64_t blocks =
+      (segment.data_bytes + SegmentFiles::kBlock - 1) / SegmentFiles::kBlock * SegmentFiles::kBlock;
+  const bool as_written = !sealed && !rebuilt && data_bytes == blocks;
+  wrong.compare("bytes of data", data_bytes, as_written ? blocks : segment.data_bytes);
+  if (sealed && valid > 1) {
+    wrong.compare("bytes beyond the limit",
+                  std::max(data_bytes, kSegmentBytes + SegmentFooter::kSize) - kSegmentBytes,
+                  std::uint64_t{SegmentFooter::kSize});
+  }
+  return wrong.of(path);
+}
+
+/// What is wrong with the files of the queues; empty if they are as the tables say, the tables as
+/// the model does, and all are within the bound.
+std::string wrong_with_files(ModelNode& node, const Workload& workload, FaultyFileSystem& files,
+                             Table table_is) {
+  for (std::uint64_t queue = 1; queue < 400; ++queue) {
+    const SegmentTable* const table = disk_of(node).segment_store().table(QueueId{queue});
+    const std::string directory = "/data/shards/" + std::to_string(queue % ModelNode::kShards) +
+                                  "/queues/-" + std::to_string(queue);
+    const auto names = files.list(directory);
+    std::set<std::string> there;
+    if (names.is_ok()) there.insert(names->begin(), names->end());
+    there.erase("queue_stat");
+    std::set<std::string> wanted;
+    std::uint64_t bytes = 0;  // without what fills up a last block
+    std::uint64_t valid = 0;
+    if (table != nullptr) {
+      const auto held = workload.model().find(queue);
+      for (const auto& segment : table->segments()) {
+        wanted.insert(segment_file_name(segment->name(), ".data"));
+        wanted.insert(segment_file_name(segment->name(), ".index"));
+        std::string wrong = wrong_with_segment(
+            *segment, directory + "/", held == workload.model().end() ? ModelQueue() : held->second,
+            files, table_is, valid);
+        if (!wrong.empty()) return wrong;
+        bytes += segment->disk_bytes();
+      }
+    }
+    if (there != wanted) {
+      std::string text = directory + " has";
+      for (const std::string& name : there) text += " " + name;
+      text += " and should have";
+      for (const std::string& name : wanted) text += " " + name;
+      return text;
+    }
+    const std::uint64_t bound = 2 * valid + ModelNode::gc_options().thresholds.slack_bytes;
+    if (bytes > bound) {
+      return directory + " has " + std::to_string(bytes) + " bytes, " + std::to_string(valid) +
+             " of them valid";
+    }
+  }
+  return {};
+}
+
+/// The same of the next node's tables, which it makes of the files alone.
+std::string wrong_after_restart(const Workload& workload, FaultyFileSystem& files) {
+  files.kill_process();  // the node that was stopped has the directory's lock
+  ModelNode next(files, kSegmentBytes);
+  if (!next.opened().is_ok()) return next.opened().to_string();
+  const std::string wrong = wrong_with_files(next, workload, files, Table::kRebuilt);
+  next.stop();
+  return wrong.empty() ? wrong : "after a restart: " + wrong;
+}
+
+/// Stops the node; what is wrong then, or after a restart.
+std::string wrong_at_end(ModelNode& node, const Workload& workload, FaultyFileSystem& files) {
+  node.stop();
+  const std::string wrong = wrong_with_files(node, workload, files, Table::kLived);
+  return wrong.empty() ? wrong_after_restart(workload, files) : wrong;
+}
+
+TEST(SegmentGcCrash, KeepsTheBoundAndTheMessagesThroughRestarts) {
+  std::uint64_t copies = 0;
+  for (std::uint64_t seed = 1; seed <= seeds(20); ++seed) {
+    FaultyFileSystem files;
+    Workload workload(seed, Workload::Kind::kGarbage);
+    for (int life = 0; life < 3; ++life) {
+      ModelNode node(files, kSegmentBytes, some_steps(seed));
+      ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " life " << life;
+      workload.run(node, 150);
+      ASSERT_FALSE(node.dead());
+      if (life == 1) {
+        files.kill_process();  // all that was written is there, nothing is finished
+        continue;
+      }
+      for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
+        ASSERT_TRUE(node.checkpoint(ShardId{shard}));
+      }
+      collect_all(node);
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " life " << life;
+      copies += node.disk().stats().gc.copies;
+      const GcStats gc = node.disk().stats().gc;
+      ASSERT_LE(gc.copied_bytes, 2 * gc.reclaimed_bytes) << "seed " << seed;
+      ASSERT_EQ(wrong_at_end(node, workload, files), "") << "seed " << seed << " life " << life;
+    }
+  }
+  EXPECT_TRUE(kSanitized || copies > seeds(20)) << copies;
+}
+
+/// What a life leaves that ended well.
+struct Left {
+  MemoryDisk::Image disk;
+  Workload workload;
+};
+
+/// A life whose segments are larger than those of the next ones, which have to cut them.
+void leave_large_segments(FaultyFileSystem& files, Workload& workload, std::uint64_t seed) {
+  ModelNode node(files, kLargeBytes, some_steps(seed));
+  workload.run(node, 120);
+  for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
+    EXPECT_TRUE(node.checkpoint(ShardId{shard}));
+  }
+  node.stop();
+}
+
+/// Runs until the power goes at the nth call, recovers (perhaps with another loss of power on the
+/// way), checks, and goes on. False when the run was over before. `before`: an earlier life.
+bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& copies,
+              std::uint64_t& states, const Left* before = nullptr) {
+  FaultyFileSystem files;
+  SeededRandom random(seed * 1'000'003 + nth);
+  Workload workload =
+      before == nullptr ? Workload(seed, Workload::Kind::kGarbage) : before->workload;
+  if (before != nullptr) files.restore(before->disk);
+  bool crashed = false;
+  {
+    files.halt_at(nth);
+    ModelNode node(files, kSegmentBytes, some_steps(seed));
+    if (node.opened().is_ok()) workload.run(node, steps);
+    crashed = files.halted();
+  }
+  copies += workload.copies();
+  if (!crashed) return false;
+  states += check_outcomes(
+      files, workload, random, "seed " + std::to_string(seed) + " call " + std::to_string(nth),
+      [&] { return std::make_unique<ModelNode>(files, kSegmentBytes, some_steps(nth)); });
+  files.crash(random);
+  for (std::uint64_t again = random.below(3); again > 0; --again) {
+    files.halt_at(1 + random.below(60));
+    { const ModelNode node(files, kSegmentBytes, some_steps(nth)); }
+    files.crash(random);
+  }
+  ModelNode node(files, kSegmentBytes, some_steps(nth));
+  EXPECT_TRUE(node.opened().is_ok())
+      << "seed " << seed << " call " << nth << ": " << node.opened().to_string();
+  if (!node.opened().is_ok()) return false;
+  std::string difference = workload.difference(node);
+  EXPECT_EQ(difference, "") << "seed " << seed << " call " << nth;
+  if (!difference.empty()) return false;
+  workload.run(node, 15);
+  for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
+    EXPECT_TRUE(node.checkpoint(ShardId{shard}));
+  }
+  collect_all(node);
+  difference = workload.difference(node);
+  difference += wrong_at_end(node, workload, files);
+  EXPECT_EQ(difference, "") << "seed " << seed << " call " << nth << " later";
+  return difference.empty();
+}
+
+/// The nth seed whose first steps make copies, so that the power goes in the middle of them.
+std::uint64_t seed_with_copies(std::uint64_t nth, int steps) {
+  std::uint64_t seed = 0;
+  while (nth > 0) {
+    ++seed;
+    FaultyFileSystem files;
+    ModelNode node(files, kSegmentBytes, some_steps(seed));
+    Workload workload(seed, Workload::Kind::kGarbage);
+    workload.run(node, steps);
+    if (workload.copies() >= 3) --nth;
+  }
+  return seed;
+}
+
+/// Seeds are shared out, so that they can be run side by side.
+constexpr std::uint64_t kCrashShares = 3;
+class SegmentGcCrashAnywhere : public ::testing::TestWithParam<std::uint64_t> {};
+
+TEST_P(SegmentGcCrashAnywhere, LosesNothing) {
+  std::uint64_t points = 0;
+  std::uint64_t copies = 0;
+  std::uint64_t states = 0;
+  for (std::uint64_t share = GetParam(); share <= seeds(kCrashShares); share += kCrashShares) {
+    const std::uint64_t seed = seed_with_copies(share, 60);
+    std::uint64_t nth = 1;
+    while (crash_at(seed, nth, 60, copies, states)) ++nth;
+    points += nth - 1;
+    ASSERT_FALSE(HasFailure()) << "seed " << seed << " call " << nth;
+  }
+  if (GetParam() > seeds(kCrashShares)) GTEST_SKIP() << "fewer seeds under a sanitizer";
+  tell_crash_points(states, 15'000);
+  EXPECT_GT(points, 100u);
+  EXPECT_TRUE(kSanitized || copies > points / 8) << copies;
+}
+INSTANTIATE_TEST_SUITE_P(Share, SegmentGcCrashAnywhere,
+                         ::testing::Range<std::uint64_t>(1, kCrashShares + 1));
+
+/// Calls are shared out: each share has every fourth one, together all.
+constexpr std::uint64_t kCutShares = 4;
+class SegmentGcCrashInACut : public ::testing::TestWithParam<std::uint64_t> {};
+
+TEST_P(SegmentGcCrashInACut, LosesNothing) {
+  std::uint64_t points = 0;
+  std::uint64_t copies = 0;
+  std::uint64_t states = 0;
+  for (std::uint64_t seed = 1; seed <= effort(); ++seed) {
+    FaultyFileSystem files;
+    Workload workload(seed, Workload::Kind::kGarbage);
+    leave_large_segments(files, workload, seed);
+    const Left left{files.image(), workload};
+    std::uint64_t nth = GetParam();
+    for (; crash_at(seed, nth, 20, copies, states, &left); nth += kCutShares) ++points;
+    ASSERT_FALSE(HasFailure()) << "seed " << seed << " call " << nth;
+  }
+  tell_crash_points(states, 3'000);
+  EXPECT_GT(points, 50u);
+  EXPECT_TRUE(kSanitized || copies > points / 8) << copies << " of " << points;
+}
+INSTANTIATE_TEST_SUITE_P(Share, SegmentGcCrashInACut,
+                         ::testing::Range<std::uint64_t>(1, kCutShares + 1));
+
+TEST(SegmentGcCrash, CutsLargeSegmentsAndLosesNothingByThat) {
+  for (std::uint64_t seed = 1; seed <= seeds(20); ++seed) {
+    FaultyFileSystem files;
+    Workload workload(seed, Workload::Kind::kGarbage);
+    leave_large_segments(files, workload, seed);
+    {
+      ModelNode node(files, kSegmentBytes, some_steps(seed));
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
+      workload.run(node, 20);
+      for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
+        ASSERT_TRUE(node.checkpoint(ShardId{shard}));
+      }
+      collect_all(node);
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
+      ASSERT_EQ(wrong_at_end(node, workload, files), "") << "seed " << seed;
+    }
+    ModelNode again(files, kSegmentBytes, some_steps(seed));
+    ASSERT_EQ(workload.difference(again), "") << "seed " << seed;
+  }
+}
+
+TEST(SegmentGcCrash, LosesNothingWhenThePowerGoesInALongRun) {
+  std::uint64_t copies = 0;
+  std::uint64_t states = 0;
+  for (std::uint64_t seed = 1; seed <= seeds(40); ++seed) {
+    SeededRandom random(seed);
+    crash_at(1000 + seed, 500 + random.below(4000), 600, copies, states);
+    ASSERT_FALSE(HasFailure()) << "seed " << seed;
+  }
+  tell_crash_points(states, 1'000);
+  EXPECT_TRUE(kSanitized || copies > seeds(40)) << copies;
+}
+
+TEST(SegmentGcCrash, SurvivesEverySingleLackOfSpace) {
+  for (std::uint64_t seed = 1; seed <= effort(); ++seed) {
+    for (std::uint64_t nth = 1;; ++nth) {
+      FaultyFileSystem files;
+      Workload workload(seed, Workload::Kind::kGarbage);
+      {
+        ModelNode node(files, kSegmentBytes, some_steps(seed));
+        ASSERT_TRUE(node.opened().is_ok());
+        const std::uint64_t before = files.calls();
+        files.fail_call(nth, Code::kNoSpace);
+        workload.run(node, 60);
+        if (files.calls() - before < nth) break;
+        // A sync that fails for lack of space is a failed sync.
+        if (!node.dead()) {
+          ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " call " << nth;
+          node.stop();
+        }
+      }
+      files.kill_process();
+      files.clear_faults();
+      ModelNode node(files, kSegmentBytes, some_steps(seed));
+      ASSERT_TRUE(node.opened().is_ok())
+          << "seed " << seed << " call " << nth << ": " << node.opened().to_string();
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " call " << nth;
+    }
+  }
+}
+
+TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
+  for (std::uint64_t seed = 1; seed <= seeds(10); ++seed) {
+    FaultyFileSystem files;
+    Workload workload(seed, Workload::Kind::kGarbage);
+    ModelNode node(files, kSegmentBytes, some_steps(seed));
+    ASSERT_TRUE(node.opened().is_ok());
+    workload.run(node, 100);
+    const auto checkpoint = [&] {
+      for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
+        EXPECT_TRUE(node.checkpoint(ShardId{shard})) << "seed " << seed;
+      }
+    };
+    checkpoint();
+    // It stays full, with less space than a copy needs.
+    files.set_capacity(files.used_bytes() + 1000);
+    workload.consume_but(node, 20);
+    for (int i = 0; i < 2000; ++i) Workload::poll(node);
+    checkpoint();
+    collect_all(node);
+    ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
+    ASSERT_EQ(wrong_with_files(node, workload, files, Table::kLived), "") << "seed " << seed;
+
+    // Filled by publishes, too.
+    files.set_capacity(files.used_bytes() + 1000);
+    workload.run(node, 200);
+    ASSERT_FALSE(node.dead());
+    ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
+    files.set_capacity(1ull << 40);
+    checkpoint();
+    collect_all(node);
+    ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
+    // The next start cuts off what stores have written that found no space for all of it.
+    node.stop();
+    ASSERT_EQ(wrong_after_restart(workload, files), "") << "seed " << seed;
+  }
+}
+
+}  // namespace
+}  // namespace segue::storage
