@@ -56,7 +56,7 @@ class Backlog {
   Backlog(std::string directory, std::uint64_t messages, std::uint32_t bytes, std::uint64_t limit)
       : messages_(messages), bytes_(bytes) {
     options_.memory_limit = limit;
-    host_ = std::make_unique<QueueHost>(options_, output_, log_, nullptr);
+    host_ = std::make_unique<MemoryDataCenter>(options_, output_, log_, nullptr);
     storage::DiskOptions disk;
     disk.directory = std::move(directory);
     disk.cluster = "bench";
@@ -182,8 +182,8 @@ class Backlog {
   SystemClock clock_;
   Logger log_{stderr_log_sink(LogFormat::kText), clock_, {LogLevel::kInfo, 10}};
   Output output_;
-  QueueHost::Options options_;
-  std::unique_ptr<QueueHost> host_;
+  MemoryDataCenter::Options options_;
+  std::unique_ptr<MemoryDataCenter> host_;
   storage::OpenedDisk disk_;
   MemoryTrim trim_;
   TimePoint next_tick_{};

@@ -1,5 +1,5 @@
-// What the node's queues cost by themselves: messages through QueueHost over a disk data center
-// that commits at once and keeps nothing. In batches as a router sends them.
+// What the node's queues cost by themselves: messages through MemoryDataCenter over a disk data
+// center that commits at once and keeps nothing. In batches as a router sends them.
 #include <benchmark/benchmark.h>
 
 #include <memory>
@@ -154,8 +154,8 @@ struct Bench {
   Logger log{null_log_sink(), clock, {LogLevel::kOff, 0}};
   NoDisk disk;
   CountingOutput output;
-  QueueHost::Options options{.memory_limit = 8ull << 30};
-  QueueHost host{options, output, log, {}};
+  MemoryDataCenter::Options options{.memory_limit = 8ull << 30};
+  MemoryDataCenter host{options, output, log, {}};
   v1::ShardPublish publish;
   std::uint64_t settled = 0;
 };

@@ -253,7 +253,7 @@ int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definition
       {config, arguments.id, std::move(definitions), context, files, signals, clock, random, log});
 
   StartFailure failure{};
-  std::optional<segue::node::StartCutOff> cut_off(std::in_place, signals, log);
+  std::optional<segue::node::StartupSignalGuard> cut_off(std::in_place, signals, log);
   const Status started = node.start(failure);
   cut_off.reset();
   if (!started.is_ok()) {

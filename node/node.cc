@@ -24,9 +24,9 @@ constexpr std::chrono::seconds kLockPatience{5};
 // of the disk as to log into them.
 constexpr std::uint64_t kSpareCheckpoints = 2;
 
-QueueHost::Options queue_options(const ClusterConfig& config, const NodeConfig& self,
-                                 std::uint64_t life) {
-  QueueHost::Options options;
+MemoryDataCenter::Options queue_options(const ClusterConfig& config, const NodeConfig& self,
+                                        std::uint64_t life) {
+  MemoryDataCenter::Options options;
   options.life = life;
   options.memory_limit = self.memory_limit;
   options.free_disk_limit = config.storage.free_disk_limit;

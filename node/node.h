@@ -71,7 +71,7 @@ class Node {
   ZmqServerTransport transport_;
   ZmqLinkTransport leader_transport_;
   LinkServer links_;
-  QueueHost queues_;
+  MemoryDataCenter queues_;
   storage::OpenedDisk opened_;
   CatalogStart catalog_start_;
   std::unique_ptr<NodeCatalog> catalog_;

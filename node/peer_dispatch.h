@@ -18,11 +18,11 @@ namespace segue::node {
 class PeerDispatch final : public PeerHandler {
  public:
   struct Parts {
-    QueueHost& queues;
+    MemoryDataCenter& queues;
     CatalogFeed& feed;
     // Null on nodes that do not lead the catalog.
     CatalogLeader* leader;
-    LeaderStanding* standing;
+    StaleLeaderDetector* standing;
     const Clock& clock;
     std::string leader_id;
   };

@@ -21,7 +21,7 @@ class Reactor {
  public:
   struct Parts {
     storage::DiskDataCenter& disk;
-    QueueHost& queues;
+    MemoryDataCenter& queues;
     NodeCatalog& catalog;
     DeadLetterLinks& dead_letters;
     LinkServer& links;

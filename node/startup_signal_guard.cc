@@ -9,25 +9,25 @@
 
 namespace segue::node {
 
-StartCutOff::StartCutOff(ShutdownSignals& signals, Logger& log)
+StartupSignalGuard::StartupSignalGuard(ShutdownSignals& signals, Logger& log)
     : signals_(signals), log_(log), over_(::eventfd(0, EFD_CLOEXEC)) {
   SEGUE_CHECK(over_ >= 0);
   // Not a std::thread, which frees memory when it begins: it would take one of the allocator's few
   // arenas, and leave the threads that need them to share the other.
   const auto run = [](void* self) -> void* {
-    static_cast<StartCutOff*>(self)->wait();
+    static_cast<StartupSignalGuard*>(self)->wait();
     return nullptr;
   };
   SEGUE_CHECK(::pthread_create(&thread_, nullptr, run, this) == 0);
 }
 
-StartCutOff::~StartCutOff() {
+StartupSignalGuard::~StartupSignalGuard() {
   SEGUE_CHECK(::eventfd_write(over_, 1) == 0);
   SEGUE_CHECK(::pthread_join(thread_, nullptr) == 0);
   ::close(over_);
 }
 
-void StartCutOff::wait() {
+void StartupSignalGuard::wait() {
   for (;;) {
     pollfd waited[] = {{over_, POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
     if (::poll(waited, std::size(waited), -1) < 0) continue;  // EINTR

@@ -10,12 +10,12 @@ namespace segue::node {
 /// While it lives, a signal to stop ends the process at once, with exit code 0: a start with a long
 /// log takes its time, and nothing is lost when it is cut off, as by a kill. Made and destroyed on
 /// one thread; the signals are waited for on another.
-class StartCutOff {
+class StartupSignalGuard {
  public:
-  StartCutOff(ShutdownSignals& signals, Logger& log);
-  ~StartCutOff();
-  StartCutOff(const StartCutOff&) = delete;
-  StartCutOff& operator=(const StartCutOff&) = delete;
+  StartupSignalGuard(ShutdownSignals& signals, Logger& log);
+  ~StartupSignalGuard();
+  StartupSignalGuard(const StartupSignalGuard&) = delete;
+  StartupSignalGuard& operator=(const StartupSignalGuard&) = delete;
 
  private:
   void wait();

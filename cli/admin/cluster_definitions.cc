@@ -22,7 +22,7 @@ std::set<std::string> vhosts_of(const Definitions& definitions, const std::strin
 }  // namespace
 
 VhostSessions::VhostSessions(Console& console, const SessionOptions& options,
-                             client::Connection& own, WaitNotes& notes)
+                             client::Connection& own, StallTracker& notes)
     : console_(console), options_(options), own_(own), notes_(notes), home_(options.home()) {}
 
 client::Connection* VhostSessions::in(const std::string& vhost, int& exit_code) {

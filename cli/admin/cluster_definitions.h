@@ -16,7 +16,7 @@ class VhostSessions {
  public:
   /// The references outlive this object; `own` is in the virtual host that the options say.
   VhostSessions(Console& console, const SessionOptions& options, client::Connection& own,
-                WaitNotes& notes);
+                StallTracker& notes);
 
   const std::string& home() const { return home_; }
   client::Connection& own() { return own_; }
@@ -27,7 +27,7 @@ class VhostSessions {
   Console& console_;
   SessionOptions options_;
   client::Connection& own_;
-  WaitNotes& notes_;
+  StallTracker& notes_;
   std::string home_;
   std::map<std::string, client::Connection> others_;
 };

@@ -85,7 +85,7 @@ class BenchCommand final : public Command {
     if (!endpoint) return exit_code;
     load_.connection.client_name = "segue bench";
     load_.connection.connect_timeout = session_.timeout;
-    WaitNotes notes;
+    StallTracker notes;
     watch(load_.connection, notes);
     const auto report = run_load(load_, [&](const std::string& progress) {
       console.progress(progress);

@@ -106,7 +106,7 @@ int report(Console& console, const std::string& what, const client::Error& error
   return report(console, told);
 }
 
-void watch(client::ConnectionOptions& options, WaitNotes& notes) {
+void watch(client::ConnectionOptions& options, StallTracker& notes) {
   options.on_attempt_failed = [&notes](const std::string& router, const client::Error& why) {
     notes.on_attempt_failed(router, why.text, steady_clock::now());
   };
@@ -123,7 +123,7 @@ std::string connecting_to(const Endpoint& endpoint) {
   return "connect to " + joined(endpoint.routers) + " (from " + endpoint.source + ")";
 }
 
-client::Error without_repetition(client::Error error, WaitNotes& notes) {
+client::Error without_repetition(client::Error error, StallTracker& notes) {
   if (std::string why = notes.why_none_answers(); !why.empty()) error.text = std::move(why);
   return error;
 }
@@ -179,7 +179,7 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
 
 std::optional<client::Connection> open_session(Console& console, const SessionOptions& options,
                                                int& exit_code, client::ConnectionOptions base,
-                                               WaitNotes& notes) {
+                                               StallTracker& notes) {
   const std::optional<Endpoint> endpoint = options.address(console, base, exit_code);
   if (!endpoint) return std::nullopt;
   base.client_name = "segue " + std::to_string(::getpid());
@@ -214,7 +214,7 @@ void SessionCommand::declare(OptionTable& options) {
 int SessionCommand::run(Console& console) {
   int exit_code = kExitOk;
   notes_.set_queue(queue());
-  std::optional<WaitTeller> teller(std::in_place, console, notes_);
+  std::optional<StallReporter> teller(std::in_place, console, notes_);
   std::optional<client::Connection> connection =
       open_session(console, session_options_, exit_code, connection_options(), notes_);
   if (!connection) return exit_code;
@@ -226,7 +226,7 @@ int SessionCommand::run(Console& console) {
 
 void SessionCommand::look_at_queue(client::Connection& connection) {
   if (const auto status = connection.admin().queue_status(queue())) {
-    notes_.on_queue(*status, steady_clock::now() - WaitNotes::kWorthTelling);
+    notes_.on_queue(*status, steady_clock::now() - StallTracker::kWorthTelling);
   }
 }
 

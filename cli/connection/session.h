@@ -40,15 +40,15 @@ Result<std::string> read_password(Console& console, const std::string& path);
 /// connection waits for, and outlive it.
 std::optional<client::Connection> open_session(Console& console, const SessionOptions& options,
                                                int& exit_code, client::ConnectionOptions base,
-                                               WaitNotes& notes);
+                                               StallTracker& notes);
 
 /// Lets the connection tell `notes`, which outlive it, what it waits for.
-void watch(client::ConnectionOptions& options, WaitNotes& notes);
+void watch(client::ConnectionOptions& options, StallTracker& notes);
 /// "connect to ENDPOINTS (from --router)", for report().
 std::string connecting_to(const Endpoint& endpoint);
 /// The error of a connection that was not made, with the reason that `notes` know in place of the
 /// library's list, which names the routers again.
-client::Error without_repetition(client::Error error, WaitNotes& notes);
+client::Error without_repetition(client::Error error, StallTracker& notes);
 
 /// Tells the error in a sentence with a hint: the exit code that goes with it.
 int report(Console& console, const client::Error& error);
@@ -74,7 +74,7 @@ class SessionCommand : public Command {
   void look_at_queue(client::Connection& connection);
 
   SessionOptions session_options_;
-  WaitNotes notes_;
+  StallTracker notes_;
 };
 
 }  // namespace segue::cli

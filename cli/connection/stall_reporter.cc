@@ -8,10 +8,10 @@ constexpr std::chrono::milliseconds kLook{100};
 
 }  // namespace
 
-WaitTeller::WaitTeller(Console& console, WaitNotes& notes)
+StallReporter::StallReporter(Console& console, StallTracker& notes)
     : console_(console), notes_(notes), thread_([this] { run(); }) {}
 
-WaitTeller::~WaitTeller() {
+StallReporter::~StallReporter() {
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
@@ -20,7 +20,7 @@ WaitTeller::~WaitTeller() {
   thread_.join();
 }
 
-void WaitTeller::run() {
+void StallReporter::run() {
   std::unique_lock lock(mutex_);
   for (bool last = false; !last;) {
     last = stop_.wait_for(lock, kLook, [&] { return stopping_; });

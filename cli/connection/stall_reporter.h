@@ -9,21 +9,21 @@
 
 namespace segue::cli {
 
-/// Writes the lines of WaitNotes to standard error as they become due, from a thread of its own, as
-/// long as it lives: the command itself may be in a call that waits.
-class WaitTeller {
+/// Writes the lines of StallTracker to standard error as they become due, from a thread of its own,
+/// as long as it lives: the command itself may be in a call that waits.
+class StallReporter {
  public:
   /// Both outlive it.
-  WaitTeller(Console& console, WaitNotes& notes);
-  ~WaitTeller();
-  WaitTeller(const WaitTeller&) = delete;
-  WaitTeller& operator=(const WaitTeller&) = delete;
+  StallReporter(Console& console, StallTracker& notes);
+  ~StallReporter();
+  StallReporter(const StallReporter&) = delete;
+  StallReporter& operator=(const StallReporter&) = delete;
 
  private:
   void run();
 
   Console& console_;
-  WaitNotes& notes_;
+  StallTracker& notes_;
   std::mutex mutex_;
   std::condition_variable stop_;
   bool stopping_ = false;

@@ -7,20 +7,20 @@
 
 namespace segue::cli {
 
-void WaitNotes::begin(Wait& wait, std::string line, TimePoint now) {
+void StallTracker::begin(Wait& wait, std::string line, TimePoint now) {
   if (!wait.since) wait.since = now;
   wait.waiting = std::move(line);
   wait.over.clear();
 }
 
-void WaitNotes::end(Wait& wait, std::string line) {
+void StallTracker::end(Wait& wait, std::string line) {
   if (!wait.since) return;
   wait.since.reset();
   wait.waiting.clear();
   wait.over = std::move(line);
 }
 
-void WaitNotes::take(Wait& wait, TimePoint now, std::vector<std::string>& lines) {
+void StallTracker::take(Wait& wait, TimePoint now, std::vector<std::string>& lines) {
   if (wait.since && now - *wait.since >= kWorthTelling && wait.told != wait.waiting) {
     wait.told = wait.waiting;
     lines.push_back("segue: waiting: " + wait.waiting);
@@ -32,8 +32,8 @@ void WaitNotes::take(Wait& wait, TimePoint now, std::vector<std::string>& lines)
   }
 }
 
-void WaitNotes::on_attempt_failed(const std::string& router, const std::string& why,
-                                  TimePoint now) {
+void StallTracker::on_attempt_failed(const std::string& router, const std::string& why,
+                                     TimePoint now) {
   const std::lock_guard lock(mutex_);
   failed_[router] = why;
   if (failed_.size() < routers_.size()) return;
@@ -47,7 +47,7 @@ void WaitNotes::on_attempt_failed(const std::string& router, const std::string& 
   }
 }
 
-std::string WaitNotes::why_none_answers() {
+std::string StallTracker::why_none_answers() {
   const std::lock_guard lock(mutex_);
   if (failed_.empty()) return {};
   const std::string& first = failed_.begin()->second;
@@ -60,20 +60,20 @@ std::string WaitNotes::why_none_answers() {
   return text;
 }
 
-void WaitNotes::on_connected() {
+void StallTracker::on_connected() {
   const std::lock_guard lock(mutex_);
   failed_.clear();
   end(router_, "a router answers");
 }
 
-void WaitNotes::on_lost() {
+void StallTracker::on_lost() {
   const std::lock_guard lock(mutex_);
   failed_.clear();
   // What was blocked is told anew by the next router.
   end(blocked_, "the connection is made anew");
 }
 
-void WaitNotes::on_blocked(const client::BlockedState& blocked, TimePoint now) {
+void StallTracker::on_blocked(const client::BlockedState& blocked, TimePoint now) {
   const std::lock_guard lock(mutex_);
   if (!blocked.blocked) return end(blocked_, "publishes are taken again");
   std::string line = printable(blocked.reason);
@@ -90,7 +90,7 @@ void WaitNotes::on_blocked(const client::BlockedState& blocked, TimePoint now) {
   begin(blocked_, std::move(line), now);
 }
 
-void WaitNotes::on_queue(const client::QueueDescription& queue, TimePoint now) {
+void StallTracker::on_queue(const client::QueueDescription& queue, TimePoint now) {
   const std::lock_guard lock(mutex_);
   if (queue.available) return end(away_, "node " + printable(queue.node) + " is back");
   begin(away_,
@@ -99,7 +99,7 @@ void WaitNotes::on_queue(const client::QueueDescription& queue, TimePoint now) {
         now);
 }
 
-std::vector<std::string> WaitNotes::take(TimePoint now) {
+std::vector<std::string> StallTracker::take(TimePoint now) {
   const std::lock_guard lock(mutex_);
   std::vector<std::string> lines;
   take(router_, now, lines);

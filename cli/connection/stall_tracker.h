@@ -14,7 +14,7 @@ namespace segue::cli {
 /// What a command waits for, told once for each change and only when it lasts: routers that do not
 /// answer, shards that take no publishes, a queue whose node is away. The connection's thread says
 /// what happens, the command's asks for the lines to show. Any thread.
-class WaitNotes {
+class StallTracker {
  public:
   using TimePoint = std::chrono::steady_clock::time_point;
   /// Shorter waits are not worth a line.

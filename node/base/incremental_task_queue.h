@@ -10,7 +10,7 @@ namespace segue::node {
 /// Work on messages that do not stand side by side, as many as there may be: so much of it in each
 /// turn of the loop that others do not wait for it. Works begun earlier take turns with later ones.
 /// Reactor's thread.
-class Piecework {
+class IncrementalTaskQueue {
  public:
   /// Goes on with the work: takes one off `left` for each run of messages and stops at 0. True: all
   /// is done, and it is not called again.

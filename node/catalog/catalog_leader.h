@@ -96,7 +96,7 @@ class CatalogLeader final : public LogFollower {
   Logger& log_lines_;
   Apply apply_;
   CatalogRules rules_;
-  RouterLives lives_;
+  RouterIncarnations lives_;
   // The catalog with all that was asked for, committed or not. Its index only counts.
   CatalogState asked_;
   CatalogIndex committed_;

@@ -35,7 +35,7 @@ class NodeCatalog {
   };
   struct Parts {
     storage::DiskDataCenter& disk;
-    QueueHost& queues;
+    MemoryDataCenter& queues;
     PeerOutput& output;
     LinkTransport& leader_transport;
     const Clock& clock;
@@ -56,7 +56,7 @@ class NodeCatalog {
   /// Null unless this node leads.
   CatalogLeader* leader() { return leader_.has_value() ? &*leader_ : nullptr; }
   /// Null unless this node leads.
-  LeaderStanding* standing() { return standing_.has_value() ? &*standing_ : nullptr; }
+  StaleLeaderDetector* standing() { return standing_.has_value() ? &*standing_ : nullptr; }
   const CatalogState& state() const { return state_; }
   CatalogPosition position() const { return state_.position(); }
   /// Empty when there is no such queue.
@@ -103,7 +103,7 @@ class NodeCatalog {
   std::optional<LocalQueues> queues_;
   std::optional<LocalLog> log_;
   std::optional<CatalogLeader> leader_;
-  std::optional<LeaderStanding> standing_;
+  std::optional<StaleLeaderDetector> standing_;
   std::optional<DefinitionsAtStart> definitions_;
   std::optional<CatalogFollower> follower_;
   std::optional<NodeLink> link_;

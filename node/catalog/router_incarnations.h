@@ -11,10 +11,10 @@ namespace segue::node {
 
 /// Which routers are connected, and in which of their lives: what the catalog's leader must know to
 /// delete the exclusive queues of sessions that cannot come back. No I/O, one thread.
-class RouterLives {
+class RouterIncarnations {
  public:
   /// A router that stays away longer is taken for dead.
-  explicit RouterLives(Duration grace) : grace_(grace) {}
+  explicit RouterIncarnations(Duration grace) : grace_(grace) {}
 
   void up(const std::string& router) { down_since_.erase(router); }
   void down(const std::string& router, TimePoint now) { down_since_.emplace(router, now); }

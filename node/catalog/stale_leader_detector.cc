@@ -2,8 +2,8 @@
 
 namespace segue::node {
 
-void LeaderStanding::on_follow(const std::string& node, const CatalogPosition& there,
-                               const CatalogPosition& here) {
+void StaleLeaderDetector::on_follow(const std::string& node, const CatalogPosition& there,
+                                    const CatalogPosition& here) {
   awaited_.erase(node);
   if (there.index <= here.index && there.fits(here)) return;
   const std::string whose = there.fits(here)
@@ -15,7 +15,7 @@ void LeaderStanding::on_follow(const std::string& node, const CatalogPosition& t
                 "other's catalog.db (docs/operations.md)";
 }
 
-v1::CatalogStanding LeaderStanding::at(TimePoint now) const {
+v1::CatalogStanding StaleLeaderDetector::at(TimePoint now) const {
   if (!why_behind_.empty()) return v1::CATALOG_STANDING_BEHIND;
   return awaited_.empty() || now >= awaited_until_ ? v1::CATALOG_STANDING_WHOLE
                                                    : v1::CATALOG_STANDING_UNSURE;

@@ -12,11 +12,11 @@ namespace segue::node {
 /// Whether the catalog's leader has all of it: its data directory may have been lost, or be an old
 /// copy, and then other nodes have more. It cannot know before they have followed it, so it is
 /// unsure until all have, or were waited for long enough. No I/O; reactor's thread.
-class LeaderStanding {
+class StaleLeaderDetector {
  public:
   /// `others`: the configuration's nodes but the leader. One that has not followed `until` then is
   /// taken for down. `began`: the leader had no catalog when it started, and began one.
-  LeaderStanding(std::string leader, std::set<std::string> others, TimePoint until, bool began)
+  StaleLeaderDetector(std::string leader, std::set<std::string> others, TimePoint until, bool began)
       : leader_(std::move(leader)),
         awaited_(std::move(others)),
         awaited_until_(until),

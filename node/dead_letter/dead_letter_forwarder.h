@@ -42,7 +42,7 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
   ~DeadLetterForwarder() override;
 
   /// The catalog is known: letters can go. Until then they wait.
-  void start(DeadLetterOutlets& outlets) { outlets_ = &outlets; }
+  void start(DeadLetterTransport& outlets) { outlets_ = &outlets; }
 
   void on_tick();
   /// Before the shards end their turn.
@@ -130,7 +130,7 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
   MemoryBudget& memory_;
   const TurnClock& clock_;
   Logger& log_;
-  DeadLetterOutlets* outlets_ = nullptr;
+  DeadLetterTransport* outlets_ = nullptr;
   Streams streams_;
   std::vector<QueueId> queued_;
   std::map<ShardId, Outlet> outlets_of_;

@@ -21,7 +21,7 @@ namespace segue::node {
 /// The way of dead letters through the cluster: routes them as the node's copy of the catalog says,
 /// and has a link to each node that any goes to, this one included. A link is made when it is
 /// needed first. No I/O of its own. Reactor's thread.
-class DeadLetterLinks final : public DeadLetterOutlets {
+class DeadLetterLinks final : public DeadLetterTransport {
  public:
   struct Options {
     /// Endpoints by node id.

@@ -21,9 +21,9 @@ struct DeadLetterTarget {
 
 /// What the forwarder of dead letters needs of the node and of the cluster: where letters go, and
 /// the way there. Reactor's thread.
-class DeadLetterOutlets {
+class DeadLetterTransport {
  public:
-  virtual ~DeadLetterOutlets() = default;
+  virtual ~DeadLetterTransport() = default;
 
   /// Sets `targets` to the queues that the exchange leads the message to, each once; to none when
   /// there is no such exchange. Returns the catalog's index as of which that is so.
@@ -37,7 +37,7 @@ class DeadLetterOutlets {
                        CatalogIndex needs) = 0;
 };
 
-/// Who hears what became of it. Reactor's thread, not out of a call of DeadLetterOutlets.
+/// Who hears what became of it. Reactor's thread, not out of a call of DeadLetterTransport.
 class DeadLetterAnswers {
  public:
   virtual ~DeadLetterAnswers() = default;

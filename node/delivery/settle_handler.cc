@@ -21,7 +21,7 @@ constexpr std::size_t kAtOnce = 64;
 
 }  // namespace
 
-SettleIntake::Work::Work(PeerId its_peer, const v1::PeerSettle& settle)
+SettleHandler::Work::Work(PeerId its_peer, const v1::PeerSettle& settle)
     : peer(its_peer), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
   tags.reserve(static_cast<std::size_t>(settle.settled_size()));
   for (const v1::SettledTags& part : settle.settled()) {
@@ -29,7 +29,7 @@ SettleIntake::Work::Work(PeerId its_peer, const v1::PeerSettle& settle)
   }
 }
 
-void SettleIntake::on_settle(PeerId peer, const v1::PeerSettle& settle) {
+void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   Work work(peer, settle);
   Consumer* consumer = subscriptions_.find(peer, settle.consumer());
   if (consumer == nullptr) {
@@ -48,7 +48,7 @@ void SettleIntake::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   });
 }
 
-bool SettleIntake::go_on(Consumer& consumer, Work& work, std::size_t& left) {
+bool SettleHandler::go_on(Consumer& consumer, Work& work, std::size_t& left) {
   for (; work.next < work.tags.size(); ++work.next) {
     if (left > 0 && settle_next(consumer, work, left)) continue;
     if (work.confirm_id == 0 || !work.sync) return false;
@@ -60,7 +60,7 @@ bool SettleIntake::go_on(Consumer& consumer, Work& work, std::size_t& left) {
   return true;
 }
 
-bool SettleIntake::settle_next(Consumer& consumer, Work& work, std::size_t& left) {
+bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& left) {
   const Tags& tags = work.tags[work.next];
   const NumberRange numbers = tags.numbers;
   const auto refuse = [&](const std::string& why) {
@@ -95,14 +95,14 @@ bool SettleIntake::settle_next(Consumer& consumer, Work& work, std::size_t& left
                                    " (and are), the others are unknown or already settled");
 }
 
-void SettleIntake::take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left) {
+void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left) {
   std::vector<Unacked::Run> runs;
   work.settled += subscriptions_.take(consumer, numbers, left, runs);
   settle_runs(runs, work);
   consumer.trim_leases();
 }
 
-bool SettleIntake::extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left) {
+bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left) {
   const NumberRange rest{std::max(numbers.first, work.extended + 1), numbers.last};
   const std::vector<Unacked::Numbered> parts = consumer.unacked().find(rest, left);
   for (const Unacked::Numbered& part : parts) {
@@ -117,7 +117,7 @@ bool SettleIntake::extend(Consumer& consumer, NumberRange numbers, Work& work, s
   return all;
 }
 
-void SettleIntake::settle_runs(const std::vector<Unacked::Run>& runs, Work& work) {
+void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& work) {
   const Tags& tags = work.tags[work.next];
   if (tags.outcome == v1::OUTCOME_REQUEUE) {
     subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms), work.returning);
@@ -142,7 +142,7 @@ void SettleIntake::settle_runs(const std::vector<Unacked::Run>& runs, Work& work
   }
 }
 
-void SettleIntake::reply(const Work& work) {
+void SettleHandler::reply(const Work& work) {
   if (work.confirm_id == 0 && work.error.empty()) return;
   auto answer = std::make_shared<EventAnswer>();
   answer->peer = work.peer;

@@ -14,11 +14,11 @@ namespace segue::node {
 /// Turns settles by delivery number into departures and requeues of the shards. One that concerns
 /// very many separate messages is worked off in several turns, and answered when all is logged.
 /// Reactor's thread.
-class SettleIntake {
+class SettleHandler {
  public:
   /// The references outlive this.
-  SettleIntake(QueueTable& queues, ShardTable& shards, Subscriptions& subscriptions,
-               PeerOutput& output)
+  SettleHandler(QueueTable& queues, ShardTable& shards, Subscriptions& subscriptions,
+                PeerOutput& output)
       : queues_(queues), shards_(shards), subscriptions_(subscriptions), output_(output) {}
 
   void on_settle(PeerId peer, const v1::PeerSettle& settle);

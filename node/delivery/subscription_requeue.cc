@@ -9,7 +9,7 @@
 
 namespace segue::node {
 
-void Subscriptions::work_on(Consumer& consumer, Piecework::Piece work) {
+void Subscriptions::work_on(Consumer& consumer, IncrementalTaskQueue::Piece work) {
   consumer.works().push_back(std::move(work));
   if (!at_work_.try_emplace(&consumer, consumer.shared_from_this()).second) return;
   pieces_.add([this, &consumer](std::size_t& left) {

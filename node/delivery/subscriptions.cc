@@ -192,7 +192,7 @@ void Subscriptions::on_tick() {
     retimed_.clear();
   }
   if (leases_.empty()) return;
-  for (LeaseBook::Due& due : leases_.take_due(clock_.now)) {
+  for (AckDeadlines::Due& due : leases_.take_due(clock_.now)) {
     bring_back(*due.consumer, std::move(due.numbers), true);
   }
 }

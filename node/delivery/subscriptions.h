@@ -36,7 +36,7 @@ class Subscriptions {
 
   /// The references outlive this.
   Subscriptions(const Limits& limits, QueueTable& queues, ShardTable& shards, PeerOutput& output,
-                AutoDelete& auto_delete, UnusedQueues& unused, Piecework& pieces,
+                AutoDelete& auto_delete, UnusedQueues& unused, IncrementalTaskQueue& pieces,
                 const TurnClock& clock, Logger& log)
       : limits_(limits),
         queues_(queues),
@@ -73,7 +73,7 @@ class Subscriptions {
 
   /// Works on what the consumer has not settled, behind all such work that came before; of much, a
   /// piece in each turn. Ends with after_change(): the consumer may be gone when this returns.
-  void work_on(Consumer& consumer, Piecework::Piece work);
+  void work_on(Consumer& consumer, IncrementalTaskQueue::Piece work);
   /// Takes out what the consumer has of these numbers, from the lowest on, for as long as something
   /// is left of `left`, and appends it to `taken`; how many messages.
   std::uint64_t take(Consumer& consumer, NumberRange numbers, std::size_t& left,
@@ -135,10 +135,10 @@ class Subscriptions {
   PeerOutput& output_;
   AutoDelete& auto_delete_;
   UnusedQueues& unused_;
-  Piecework& pieces_;
+  IncrementalTaskQueue& pieces_;
   const TurnClock& clock_;
   Logger& log_;
-  LeaseBook leases_;           // of consumers in peers_ and at_work_
+  AckDeadlines leases_;        // of consumers in peers_ and at_work_
   std::set<QueueId> retimed_;  // since the last tick
   std::map<PeerId, Peer> peers_;
   /// Consumers with works that are not done; also those whose peer is lost.

@@ -37,8 +37,8 @@ constexpr std::uint64_t kWalAhead = 3;
 
 /// What needs the disk, and therefore comes when it is open.
 struct WithDisk {
-  WithDisk(const QueueHost::Options& options, storage::DiskDataCenter& disk_center,
-           PeerOutput& output, Logger& log, MemoryBudget& memory, PublishGate& gate,
+  WithDisk(const MemoryDataCenter::Options& options, storage::DiskDataCenter& disk_center,
+           PeerOutput& output, Logger& log, MemoryBudget& memory, AdmissionControl& gate,
            QueueTable& queues, const TurnClock& clock, storage::MissingMessages& missing,
            AutoDelete& auto_delete, UnusedQueues& unused)
       : disk(disk_center),
@@ -68,25 +68,25 @@ struct WithDisk {
   ShardContext context;
   ShardTable shards;
   ReadAhead read_ahead;
-  QueueStorer storer;
+  QueueFlusher storer;
   Spiller spiller;
   Checkpointer checkpointer;
-  Piecework pieces;
+  IncrementalTaskQueue pieces;
   Subscriptions subscriptions;
-  SettleIntake settles;
+  SettleHandler settles;
   QueueGets gets;
   QueueBrowse browse;
   QueueRequests requests;
   Delivery delivery;
   DeadLetterForwarder dead_letters;
   ExpirySweep expiry;
-  DelayKeeper delays;
-  LengthKeeper length;
+  DelayScheduler delays;
+  MaxLengthEnforcer length;
 };
 
 }  // namespace
 
-struct QueueHost::Parts {
+struct MemoryDataCenter::Parts {
   Parts(const Options& given, PeerOutput& out, Logger& logger, DeleteQueueRequest request_delete)
       : options(given),
         output(out),
@@ -102,7 +102,7 @@ struct QueueHost::Parts {
   Logger& log;
   TurnClock clock;
   MemoryBudget memory;
-  PublishGate gate;
+  AdmissionControl gate;
   QueueTable queues;
   DedupeMemory dedupe_memory;
   storage::MissingMessages missing;
@@ -112,7 +112,7 @@ struct QueueHost::Parts {
   // Links and shards for which a publish was refused, until the peer resumes
   // (ShardPublish.resumes).
   std::set<std::pair<PeerId, std::uint32_t>> refusing;
-  DeadLetterOutlets* dead_letter_outlets = nullptr;
+  DeadLetterTransport* dead_letter_outlets = nullptr;
   PolicySource* policies = nullptr;
   bool started = false;
   bool catalog_loaded = false;
@@ -174,7 +174,8 @@ struct QueueHost::Parts {
   }
 };
 
-QueueDurability QueueHost::Parts::durability_of(const v1::QueueDefinition& definition) const {
+QueueDurability MemoryDataCenter::Parts::durability_of(
+    const v1::QueueDefinition& definition) const {
   if (!definition.durable()) return QueueDurability::kTransient;
   if (const v1::FieldValue* value = value_of(definition, kDurabilityArgument)) {
     if (value->string_value() == "sync") return QueueDurability::kSync;
@@ -183,16 +184,16 @@ QueueDurability QueueHost::Parts::durability_of(const v1::QueueDefinition& defin
   return options.durability_sync ? QueueDurability::kSync : QueueDurability::kInterval;
 }
 
-QueueHost::QueueHost(const Options& options, PeerOutput& output, Logger& log,
-                     DeleteQueueRequest request_delete)
+MemoryDataCenter::MemoryDataCenter(const Options& options, PeerOutput& output, Logger& log,
+                                   DeleteQueueRequest request_delete)
     : parts_(std::make_unique<Parts>(options, output, log, std::move(request_delete))) {}
 
-QueueHost::~QueueHost() = default;
+MemoryDataCenter::~MemoryDataCenter() = default;
 
 // ---- start
 
-Status QueueHost::restore(storage::DiskDataCenter& disk,
-                          const std::vector<storage::RecoveredShard>& shards) {
+Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
+                                 const std::vector<storage::RecoveredShard>& shards) {
   Parts& parts = *parts_;
   parts.with_disk = std::make_unique<WithDisk>(parts.options, disk, parts.output, parts.log,
                                                parts.memory, parts.gate, parts.queues, parts.clock,
@@ -204,12 +205,12 @@ Status QueueHost::restore(storage::DiskDataCenter& disk,
   return {};
 }
 
-Status QueueHost::replay(const storage::ReplayedRecord& record) {
+Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
   return parts_->shard(record.shard).replay(record);
 }
 
-void QueueHost::start(const std::vector<storage::Committed>& log_ends, TimePoint now,
-                      std::int64_t wall_ms) {
+void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, TimePoint now,
+                             std::int64_t wall_ms) {
   Parts& parts = *parts_;
   parts.set_time(now, wall_ms);
   std::map<ShardId, LogIndex> ends;
@@ -226,7 +227,7 @@ void QueueHost::start(const std::vector<storage::Committed>& log_ends, TimePoint
 
 // ---- the catalog
 
-void QueueHost::add_queue(const v1::QueueDefinition& definition) {
+void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   Parts& parts = *parts_;
   const ShardId shard{static_cast<std::uint16_t>(definition.shard())};
   Shard& leader = parts.shard(shard);
@@ -242,7 +243,7 @@ void QueueHost::add_queue(const v1::QueueDefinition& definition) {
   if (first_time && hosted.had_consumer) parts.auto_delete.last_consumer_gone(hosted, true);
 }
 
-void QueueHost::remove_queue(QueueId id) {
+void MemoryDataCenter::remove_queue(QueueId id) {
   Parts& parts = *parts_;
   HostedQueue* hosted = parts.queues.find(id);
   if (hosted == nullptr) return;
@@ -251,19 +252,19 @@ void QueueHost::remove_queue(QueueId id) {
   parts.open().shards.of(*hosted).remove_queue(*hosted);
 }
 
-void QueueHost::follow_policies(PolicySource& policies) {
+void MemoryDataCenter::follow_policies(PolicySource& policies) {
   parts_->policies = &policies;
   parts_->open().requests.follow_policies(policies);
 }
 
-QueueId QueueHost::highest_queue() const {
+QueueId MemoryDataCenter::highest_queue() const {
   QueueId highest{0};
   for (const auto& [id, hosted] : parts_->queues.all())
     highest = std::max(highest, queue_of_lane(id));
   return highest;
 }
 
-void QueueHost::report_lost_messages() {
+void MemoryDataCenter::report_lost_messages() {
   storage::MissingMessages missing = std::exchange(parts_->missing, {});
   for (const storage::MissingMessages::Loss& loss : missing.losses()) {
     const HostedQueue* hosted = parts_->queues.find(loss.queue);
@@ -285,7 +286,7 @@ void QueueHost::report_lost_messages() {
   }
 }
 
-void QueueHost::end_of_catalog_load() {
+void MemoryDataCenter::end_of_catalog_load() {
   report_lost_messages();
   std::vector<QueueId> unnamed;
   for (const auto& [id, hosted] : parts_->queues.all()) {
@@ -299,18 +300,19 @@ void QueueHost::end_of_catalog_load() {
   parts_->start_dead_letters();
 }
 
-void QueueHost::forward_dead_letters(DeadLetterOutlets& outlets) {
+void MemoryDataCenter::forward_dead_letters(DeadLetterTransport& outlets) {
   parts_->dead_letter_outlets = &outlets;
   parts_->start_dead_letters();
 }
 
-DeadLetterAnswers& QueueHost::dead_letter_answers() {
+DeadLetterAnswers& MemoryDataCenter::dead_letter_answers() {
   return parts_->open().dead_letters;
 }
 
 // ---- peers
 
-void QueueHost::on_publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies) {
+void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
+                                  SharedBytes bodies) {
   Parts& parts = *parts_;
   parts.gate.check_memory();
   Shard* shard =
@@ -344,36 +346,36 @@ void QueueHost::on_publish(PeerId peer, const v1::ShardPublish& publish, SharedB
   parts.output.confirm(peer, std::move(confirm));
 }
 
-void QueueHost::on_consumer_command(PeerId peer, const v1::ConsumerCommand& command) {
+void MemoryDataCenter::on_consumer_command(PeerId peer, const v1::ConsumerCommand& command) {
   if (command.has_subscribe()) parts_->catch_up(QueueId{command.subscribe().queue_id()});
   parts_->open().subscriptions.on_command(peer, command);
 }
 
-void QueueHost::on_consumers_resumed(PeerId peer) {
+void MemoryDataCenter::on_consumers_resumed(PeerId peer) {
   parts_->open().subscriptions.on_resumed(peer);
 }
 
-void QueueHost::on_settle(PeerId peer, const v1::PeerSettle& settle) {
+void MemoryDataCenter::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   parts_->open().settles.on_settle(peer, settle);
 }
 
-void QueueHost::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
+void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
   parts_->catch_up(QueueId{request.queue_id()});
   parts_->open().requests.on_request(peer, request);
 }
 
-void QueueHost::on_peer_lost(PeerId peer) {
+void MemoryDataCenter::on_peer_lost(PeerId peer) {
   parts_->open().subscriptions.on_peer_lost(peer);
   std::erase_if(parts_->refusing, [&](const auto& line) { return line.first == peer; });
 }
 
 // ---- the loop
 
-void QueueHost::on_committed(ShardId shard, LogIndex up_to) {
+void MemoryDataCenter::on_committed(ShardId shard, LogIndex up_to) {
   if (Shard* found = parts_->open().shards.find(shard)) found->on_committed(up_to);
 }
 
-void QueueHost::on_tick(TimePoint now, std::int64_t wall_ms) {
+void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   Parts& parts = *parts_;
   WithDisk& open = parts.open();
   parts.set_time(now, wall_ms);
@@ -393,7 +395,7 @@ void QueueHost::on_tick(TimePoint now, std::int64_t wall_ms) {
   for (const auto& [id, shard] : open.shards.all()) shard->on_tick();
 }
 
-void QueueHost::end_turn(TimePoint now, std::int64_t wall_ms) {
+void MemoryDataCenter::end_turn(TimePoint now, std::int64_t wall_ms) {
   WithDisk& open = parts_->open();
   parts_->set_time(now, wall_ms);
   open.subscriptions.begin_deliveries();
@@ -418,7 +420,7 @@ void QueueHost::end_turn(TimePoint now, std::int64_t wall_ms) {
   }
 }
 
-bool QueueHost::wants_turn() const {
+bool MemoryDataCenter::wants_turn() const {
   const WithDisk& open = *parts_->with_disk;
   const bool drops =
       parts_->catalog_loaded && (!parts_->queues.over_length().empty() || open.expiry.wants_turn());
@@ -427,21 +429,21 @@ bool QueueHost::wants_turn() const {
          open.pieces.wants_turn() || open.delays.wants_turn() || open.dead_letters.wants_turn();
 }
 
-std::optional<Duration> QueueHost::next_turn_in() const {
+std::optional<Duration> MemoryDataCenter::next_turn_in() const {
   const auto ms = parts_->open().delays.next_in_ms();
   if (!ms) return std::nullopt;
   return std::chrono::milliseconds(*ms);
 }
 
-void QueueHost::begin_shutdown(std::function<void()> done) {
+void MemoryDataCenter::begin_shutdown(std::function<void()> done) {
   parts_->open().checkpointer.begin_shutdown(std::move(done));
 }
 
-bool QueueHost::blocked() const {
+bool MemoryDataCenter::blocked() const {
   return parts_->gate.closed();
 }
 
-v1::NodeState QueueHost::state() const {
+v1::NodeState MemoryDataCenter::state() const {
   const Parts& parts = *parts_;
   const storage::DiskStats disk = parts.with_disk->disk.stats();
   v1::NodeState state;

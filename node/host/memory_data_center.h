@@ -24,7 +24,7 @@ namespace segue::node {
 /// center. A composition of Shard, Queue, delivery, dedupe, memory budget and checkpoints; it has
 /// no rules of its own. No sockets, threads or clocks: the reactor brings events and the time.
 /// Reactor's thread.
-class QueueHost {
+class MemoryDataCenter {
  public:
   struct Options {
     std::uint64_t memory_limit = 512ull << 20;
@@ -56,9 +56,9 @@ class QueueHost {
   using DeleteQueueRequest = std::function<void(QueueId)>;
 
   /// The references outlive the host.
-  QueueHost(const Options& options, PeerOutput& output, Logger& log,
-            DeleteQueueRequest request_delete);
-  ~QueueHost();
+  MemoryDataCenter(const Options& options, PeerOutput& output, Logger& log,
+                   DeleteQueueRequest request_delete);
+  ~MemoryDataCenter();
 
   // ---- start (between open_disk_data_center()'s callbacks)
 
@@ -81,7 +81,7 @@ class QueueHost {
   /// itself or is dropped for a limit: the definitions may be older ones.
   void end_of_catalog_load();
   /// Dead letters go there, once the catalog is loaded; `outlets` outlives the host's last turn.
-  void forward_dead_letters(DeadLetterOutlets& outlets);
+  void forward_dead_letters(DeadLetterTransport& outlets);
   /// Who is told what became of them. After restore().
   DeadLetterAnswers& dead_letter_answers();
   /// The highest id of a queue that has anything here; 0: none.

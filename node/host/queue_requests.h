@@ -25,7 +25,7 @@ class QueueRequests {
   /// request.
   QueueRequests(const storage::BackupOptions& backup, storage::DiskDataCenter& disk,
                 QueueTable& queues, ShardTable& shards, QueueGets& gets, QueueBrowse& browse,
-                UnusedQueues& unused, Piecework& pieces, PeerOutput& output)
+                UnusedQueues& unused, IncrementalTaskQueue& pieces, PeerOutput& output)
       : backup_options_(backup),
         disk_(disk),
         queues_(queues),
@@ -64,7 +64,7 @@ class QueueRequests {
   QueueGets& gets_;
   QueueBrowse& browse_;
   UnusedQueues& unused_;
-  Piecework& pieces_;
+  IncrementalTaskQueue& pieces_;
   PeerOutput& output_;
   const PolicySource* policies_ = nullptr;
 };

@@ -26,7 +26,7 @@ constexpr std::int64_t kRetryMs = 100;
 
 }  // namespace
 
-void DelayKeeper::end_turn() {
+void DelayScheduler::end_turn() {
   more_ = false;
   std::vector<QueueId> lanes;
   for (HostedQueue* hosted : queues_.delays().take_all()) lanes.push_back(hosted->queue.id());
@@ -43,19 +43,19 @@ void DelayKeeper::end_turn() {
   }
 }
 
-void DelayKeeper::forget(QueueId id) {
+void DelayScheduler::forget(QueueId id) {
   const auto lane = lanes_.find(id);
   if (lane == lanes_.end()) return;
   timers_.erase({lane->second.wake_ms, id});
   lanes_.erase(lane);
 }
 
-std::optional<std::int64_t> DelayKeeper::next_in_ms() const {
+std::optional<std::int64_t> DelayScheduler::next_in_ms() const {
   if (timers_.empty()) return std::nullopt;
   return std::max<std::int64_t>(timers_.begin()->first - clock_.wall_ms, 0);
 }
 
-void DelayKeeper::step(HostedQueue& hosted, Lane& lane) {
+void DelayScheduler::step(HostedQueue& hosted, Lane& lane) {
   const QueueId id = hosted.queue.id();
   DelaySchedule& schedule = *hosted.schedule;
   // Its queue is not named by the catalog yet.
@@ -75,14 +75,14 @@ void DelayKeeper::step(HostedQueue& hosted, Lane& lane) {
   more_ = more_ || (next > 0 && next <= clock_.wall_ms);
 }
 
-void DelayKeeper::set_timer(QueueId id, Lane& lane, std::int64_t wake_ms) {
+void DelayScheduler::set_timer(QueueId id, Lane& lane, std::int64_t wake_ms) {
   if (lane.wake_ms == wake_ms) return;
   if (lane.wake_ms != 0) timers_.erase({lane.wake_ms, id});
   lane.wake_ms = wake_ms;
   if (wake_ms != 0) timers_.insert({wake_ms, id});
 }
 
-std::int64_t DelayKeeper::next_step(const HostedQueue& hosted, const Lane& lane) const {
+std::int64_t DelayScheduler::next_step(const HostedQueue& hosted, const Lane& lane) const {
   const Due* const first = hosted.schedule->first();
   if (first == nullptr) return 0;
   std::int64_t next = first->due_ms;
@@ -101,7 +101,7 @@ std::int64_t DelayKeeper::next_step(const HostedQueue& hosted, const Lane& lane)
 
 // ---- firing
 
-void DelayKeeper::fire(HostedQueue& hosted, Lane& lane) {
+void DelayScheduler::fire(HostedQueue& hosted, Lane& lane) {
   if (hosted.queue.leaving_ranges() >= kMostLeavingDue) return;
   const Due* const first = hosted.schedule->first();
   if (first == nullptr || first->due_ms > clock_.wall_ms) return;
@@ -121,7 +121,7 @@ void DelayKeeper::fire(HostedQueue& hosted, Lane& lane) {
   }
 }
 
-std::optional<DelayKeeper::Gathered> DelayKeeper::gather(HostedQueue& hosted, Lane& lane) {
+std::optional<DelayScheduler::Gathered> DelayScheduler::gather(HostedQueue& hosted, Lane& lane) {
   Gathered gathered;
   MessageBatchBuilder builder;
   const Due* next = hosted.schedule->first();
@@ -158,15 +158,15 @@ std::optional<DelayKeeper::Gathered> DelayKeeper::gather(HostedQueue& hosted, La
   return gathered;
 }
 
-bool DelayKeeper::waits(const HostedQueue& hosted, Sequence sequence) const {
+bool DelayScheduler::waits(const HostedQueue& hosted, Sequence sequence) const {
   if (hosted.queue.is_away(sequence)) return false;
   const NumberRange one{sequence.value, sequence.value};
   return hosted.queue.find_in_memory(one) ||
          disk_.valid_run(hosted.queue.id(), sequence, sequence).has_value();
 }
 
-std::optional<MessageRun> DelayKeeper::find(const HostedQueue& hosted, const Lane& lane,
-                                            Sequence sequence) const {
+std::optional<MessageRun> DelayScheduler::find(const HostedQueue& hosted, const Lane& lane,
+                                               Sequence sequence) const {
   if (auto run = hosted.queue.find_in_memory({sequence.value, sequence.value})) {
     return run->part(0, 1);
   }
@@ -177,7 +177,7 @@ std::optional<MessageRun> DelayKeeper::find(const HostedQueue& hosted, const Lan
 
 // ---- reading ahead
 
-void DelayKeeper::read_ahead(HostedQueue& hosted, Lane& lane) {
+void DelayScheduler::read_ahead(HostedQueue& hosted, Lane& lane) {
   std::vector<Sequence> wanted;
   std::size_t looks = 0;
   const std::int64_t until = clock_.wall_ms + kAheadMs;
@@ -195,7 +195,7 @@ void DelayKeeper::read_ahead(HostedQueue& hosted, Lane& lane) {
   if (!wanted.empty()) load(hosted.queue.id(), lane, wanted);
 }
 
-void DelayKeeper::load(QueueId id, Lane& lane, const std::vector<Sequence>& sequences) {
+void DelayScheduler::load(QueueId id, Lane& lane, const std::vector<Sequence>& sequences) {
   std::vector<Sequence> sorted = sequences;
   std::sort(sorted.begin(), sorted.end());
   for (std::size_t at = 0; at < sorted.size();) {
@@ -210,8 +210,8 @@ void DelayKeeper::load(QueueId id, Lane& lane, const std::vector<Sequence>& sequ
   }
 }
 
-void DelayKeeper::loaded(QueueId id, NumberRange wanted,
-                         const Result<storage::LoadedMessages>& result) {
+void DelayScheduler::loaded(QueueId id, NumberRange wanted,
+                            const Result<storage::LoadedMessages>& result) {
   --loads_;
   HostedQueue* const hosted = queues_.find(id);
   const auto known = lanes_.find(id);
@@ -233,7 +233,7 @@ void DelayKeeper::loaded(QueueId id, NumberRange wanted,
   if (!messages.corrupt.empty()) set_aside(*hosted, messages);
 }
 
-void DelayKeeper::set_aside(HostedQueue& hosted, const storage::LoadedMessages& loaded) {
+void DelayScheduler::set_aside(HostedQueue& hosted, const storage::LoadedMessages& loaded) {
   std::uint64_t taken_out = 0;
   std::vector<NumberRange> lost;
   for (const Sequence sequence : loaded.corrupt) {
@@ -256,7 +256,7 @@ void DelayKeeper::set_aside(HostedQueue& hosted, const storage::LoadedMessages& 
 
 // ---- looking for the next ones
 
-void DelayKeeper::begin_scan(HostedQueue& hosted, Lane& lane) {
+void DelayScheduler::begin_scan(HostedQueue& hosted, Lane& lane) {
   hosted.schedule->begin_scan();
   // What no store() has written is in memory, all of it.
   lane.scan_end = hosted.queue.written_through();
@@ -271,7 +271,7 @@ void DelayKeeper::begin_scan(HostedQueue& hosted, Lane& lane) {
   scan_disk(hosted.queue.id(), lane);
 }
 
-void DelayKeeper::scan_disk(QueueId id, Lane& lane) {
+void DelayScheduler::scan_disk(QueueId id, Lane& lane) {
   const DelaySchedule& schedule = *queues_.find(id)->schedule;
   storage::DueScan scan;
   scan.from = schedule.horizon();
@@ -281,7 +281,7 @@ void DelayKeeper::scan_disk(QueueId id, Lane& lane) {
   disk_.find_due(id, scan, [this, id](const storage::FoundDue& found) { scanned(id, found); });
 }
 
-void DelayKeeper::scanned(QueueId id, const storage::FoundDue& found) {
+void DelayScheduler::scanned(QueueId id, const storage::FoundDue& found) {
   HostedQueue* const hosted = queues_.find(id);
   const auto known = lanes_.find(id);
   if (hosted == nullptr || known == lanes_.end() || !hosted->schedule->scanning()) return;

@@ -23,15 +23,15 @@ namespace segue::node {
 /// disk a little ahead, and looks through a lane for the next ones when its schedule runs low.
 /// Wall-clock times are looked at in every turn, so a clock that is set is obeyed at once.
 /// Reactor's thread.
-class DelayKeeper {
+class DelayScheduler {
  public:
   struct Options {
     std::uint64_t batch_bytes = 512 << 10;  // of bodies that one record of the log may have
   };
   /// The references outlive this and every look at the disk.
-  DelayKeeper(Options options, storage::DiskDataCenter& disk, QueueTable& queues,
-              ShardTable& shards, MemoryBudget& memory, const PublishGate& gate,
-              const TurnClock& clock, Logger& log)
+  DelayScheduler(Options options, storage::DiskDataCenter& disk, QueueTable& queues,
+                 ShardTable& shards, MemoryBudget& memory, const AdmissionControl& gate,
+                 const TurnClock& clock, Logger& log)
       : options_(options),
         disk_(disk),
         queues_(queues),
@@ -92,7 +92,7 @@ class DelayKeeper {
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;
-  const PublishGate& gate_;
+  const AdmissionControl& gate_;
   const TurnClock& clock_;
   Logger& log_;
   std::unordered_map<QueueId, Lane> lanes_;

@@ -6,8 +6,8 @@
 
 namespace segue::node {
 
-void LengthKeeper::end_turn() {
-  std::size_t left = Piecework::kRunsInTurn;
+void MaxLengthEnforcer::end_turn() {
+  std::size_t left = IncrementalTaskQueue::kRunsInTurn;
   HostedQueue* begun = nullptr;
   for (HostedQueue* hosted : queues_.over_length().take_all()) {
     // What waits to be delivered until older ones are back is not too much yet.
@@ -22,7 +22,7 @@ void LengthKeeper::end_turn() {
   if (begun != nullptr) queues_.note_length(*begun);
 }
 
-void LengthKeeper::drop_head(HostedQueue& hosted, std::size_t& left) {
+void MaxLengthEnforcer::drop_head(HostedQueue& hosted, std::size_t& left) {
   constexpr std::uint64_t kAny = std::numeric_limits<std::uint64_t>::max();
   const QueueLimits& limits = hosted.settings.limits;
   for (; left > 0 && hosted.is_over_length(); --left) {

@@ -11,10 +11,10 @@ namespace segue::node {
 /// Has the oldest ready messages leave queues that hold more than their limits allow, once in every
 /// turn and behind its deliveries: what can be delivered is not dropped. Costs go with what is
 /// dropped; where that does not stand side by side it takes several turns. Reactor's thread.
-class LengthKeeper {
+class MaxLengthEnforcer {
  public:
   /// The references outlive this.
-  LengthKeeper(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards)
+  MaxLengthEnforcer(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards)
       : disk_(disk), queues_(queues), shards_(shards) {}
 
   void end_turn();

@@ -31,8 +31,8 @@ class Checkpointer {
 
   /// The references outlive this and every checkpoint.
   Checkpointer(const Options& options, storage::DiskDataCenter& disk, QueueTable& queues,
-               ShardTable& shards, QueueStorer& storer, PublishGate& gate, const TurnClock& clock,
-               Logger& log)
+               ShardTable& shards, QueueFlusher& storer, AdmissionControl& gate,
+               const TurnClock& clock, Logger& log)
       : options_(options),
         disk_(disk),
         queues_(queues),
@@ -73,8 +73,8 @@ class Checkpointer {
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
-  QueueStorer& storer_;
-  PublishGate& gate_;
+  QueueFlusher& storer_;
+  AdmissionControl& gate_;
   const TurnClock& clock_;
   Logger& log_;
   std::deque<ShardId> todo_;

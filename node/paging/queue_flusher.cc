@@ -14,13 +14,13 @@ constexpr Duration kTryAgain = std::chrono::seconds(1);
 
 }  // namespace
 
-void QueueStorer::want(HostedQueue& hosted, Sequence through) {
+void QueueFlusher::want(HostedQueue& hosted, Sequence through) {
   const auto [at, added] = wanted_.emplace(hosted.queue.id(), through);
   at->second = std::max(at->second, through);
   if (added && !hosted.queue.storing()) waiting_.push_back(hosted.queue.id());
 }
 
-void QueueStorer::step() {
+void QueueFlusher::step() {
   if (paused()) return;
   const std::uint64_t limit = std::min(kMaxOnTheWay, memory_.limit() / 8);
   while (!waiting_.empty() && bytes_on_the_way_ < limit) {
@@ -35,7 +35,7 @@ void QueueStorer::step() {
   }
 }
 
-void QueueStorer::start(HostedQueue& hosted) {
+void QueueFlusher::start(HostedQueue& hosted) {
   Queue& queue = hosted.queue;
   std::vector<MessageRun> runs = queue.begin_store(kStoreBytes);
   if (runs.empty()) {
@@ -51,7 +51,7 @@ void QueueStorer::start(HostedQueue& hosted) {
       [this, id = queue.id(), bytes](const Status& status) { finished(id, bytes, status); });
 }
 
-void QueueStorer::finished(QueueId id, std::uint64_t bytes, const Status& status) {
+void QueueFlusher::finished(QueueId id, std::uint64_t bytes, const Status& status) {
   bytes_on_the_way_ -= bytes;
   HostedQueue* hosted = queues_.find(id);
   if (hosted == nullptr) {

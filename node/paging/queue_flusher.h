@@ -16,11 +16,11 @@ namespace segue::node {
 /// Writes messages from memory into their queues' segments, for checkpoints and when memory is
 /// short: one store at a time for each queue, so that a failed one can be repeated in order; a
 /// bounded number of bytes on the way for all. Reactor's thread.
-class QueueStorer {
+class QueueFlusher {
  public:
   /// The references outlive this and every store.
-  QueueStorer(storage::DiskDataCenter& disk, QueueTable& queues, const MemoryBudget& memory,
-              PublishGate& gate, const TurnClock& clock, Logger& log)
+  QueueFlusher(storage::DiskDataCenter& disk, QueueTable& queues, const MemoryBudget& memory,
+               AdmissionControl& gate, const TurnClock& clock, Logger& log)
       : disk_(disk), queues_(queues), memory_(memory), gate_(gate), clock_(clock), log_(log) {}
 
   /// Stores the queue's messages up to `through`, in time. Queue::is_written() says when.
@@ -38,7 +38,7 @@ class QueueStorer {
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   const MemoryBudget& memory_;
-  PublishGate& gate_;
+  AdmissionControl& gate_;
   const TurnClock& clock_;
   Logger& log_;
   std::map<QueueId, Sequence> wanted_;

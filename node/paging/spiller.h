@@ -17,7 +17,7 @@ namespace segue::node {
 class Spiller {
  public:
   /// The references outlive this.
-  Spiller(QueueTable& queues, const MemoryBudget& memory, QueueStorer& storer,
+  Spiller(QueueTable& queues, const MemoryBudget& memory, QueueFlusher& storer,
           const ReadAhead& read_ahead, const TurnClock& clock)
       : queues_(queues), memory_(memory), storer_(storer), read_ahead_(read_ahead), clock_(clock) {}
 
@@ -32,7 +32,7 @@ class Spiller {
 
   QueueTable& queues_;
   const MemoryBudget& memory_;
-  QueueStorer& storer_;
+  QueueFlusher& storer_;
   const ReadAhead& read_ahead_;
   const TurnClock& clock_;
   TimePoint next_try_{};

@@ -5,7 +5,7 @@
 
 namespace segue::node {
 
-void LeaseBook::set(Consumer& consumer, NumberRange numbers, TimePoint until) {
+void AckDeadlines::set(Consumer& consumer, NumberRange numbers, TimePoint until) {
   Leases& leases = consumers_[&consumer];
   leases.earliest = std::min(leases.earliest, until);
   if (!leases.by_first.empty()) {
@@ -19,7 +19,7 @@ void LeaseBook::set(Consumer& consumer, NumberRange numbers, TimePoint until) {
   leases.by_first[numbers.first] = {numbers.last, until};
 }
 
-void LeaseBook::cut_out(Leases& leases, NumberRange numbers) {
+void AckDeadlines::cut_out(Leases& leases, NumberRange numbers) {
   auto at = leases.by_first.upper_bound(numbers.first);
   if (at != leases.by_first.begin()) --at;
   while (at != leases.by_first.end() && at->first <= numbers.last) {
@@ -38,7 +38,7 @@ void LeaseBook::cut_out(Leases& leases, NumberRange numbers) {
   }
 }
 
-void LeaseBook::settled_below(Consumer& consumer, std::uint64_t number) {
+void AckDeadlines::settled_below(Consumer& consumer, std::uint64_t number) {
   const auto found = consumers_.find(&consumer);
   if (found == consumers_.end()) return;
   auto& by_first = found->second.by_first;
@@ -48,11 +48,11 @@ void LeaseBook::settled_below(Consumer& consumer, std::uint64_t number) {
   if (by_first.empty()) consumers_.erase(found);
 }
 
-void LeaseBook::forget(Consumer& consumer) {
+void AckDeadlines::forget(Consumer& consumer) {
   consumers_.erase(&consumer);
 }
 
-std::vector<LeaseBook::Due> LeaseBook::take_due(TimePoint now) {
+std::vector<AckDeadlines::Due> AckDeadlines::take_due(TimePoint now) {
   std::vector<Due> all;
   for (auto entry = consumers_.begin(); entry != consumers_.end();) {
     Leases& leases = entry->second;

@@ -15,7 +15,7 @@ class Consumer;
 /// Until when deliveries have to be settled, of consumers whose queue (or who themselves) set a
 /// time for it. Knows delivery numbers only: those that were settled meanwhile are the consumer's
 /// to know. Reactor's thread.
-class LeaseBook {
+class AckDeadlines {
  public:
   /// Deliveries `numbers` of the consumer are due at `until`, whatever they were before.
   void set(Consumer& consumer, NumberRange numbers, TimePoint until);

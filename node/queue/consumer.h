@@ -103,7 +103,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   Unacked& unacked() { return unacked_; }
   const Unacked& unacked() const { return unacked_; }
   /// What is to be done with them, one after the other (Subscriptions::work_on()).
-  std::list<Piecework::Piece>& works() { return works_; }
+  std::list<IncrementalTaskQueue::Piece>& works() { return works_; }
   /// Everything up to this number has been received.
   void received(std::uint64_t number);
 
@@ -112,7 +112,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
     return ack_timeout_ > Duration::zero() ? ack_timeout_ : of_queue;
   }
   /// Deliveries have to be settled by then; the book outlives the consumer.
-  void lease(LeaseBook& book, NumberRange numbers, TimePoint until) {
+  void lease(AckDeadlines& book, NumberRange numbers, TimePoint until) {
     leases_ = &book;
     book.set(*this, numbers, until);
   }
@@ -147,10 +147,10 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t window_bytes_ = 0;
   std::uint64_t next_number_ = 1;
   Unacked unacked_;
-  std::list<Piecework::Piece> works_;
+  std::list<IncrementalTaskQueue::Piece> works_;
   DeliveryWindow window_;
   Duration ack_timeout_{};
-  LeaseBook* leases_ = nullptr;  // if it ever had one
+  AckDeadlines* leases_ = nullptr;  // if it ever had one
   std::shared_ptr<LinkBudget> budget_;
   LinkBudget::Session* budget_session_ = nullptr;
   std::uint64_t session_ = 0;

@@ -317,7 +317,7 @@ class Queue {
     DeliveryCounts proposed_counts;  // on their way into `counts`
     RangeSet released;               // were delivered, and that did not count
     DeadLetters dead;
-    RestTimes resting;
+    RetrySchedule resting;
     RangeSet leaving;  // from the cursor on: not ready any more, and neither dead nor settled yet
   };
   Active& active();

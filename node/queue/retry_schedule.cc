@@ -4,19 +4,19 @@
 
 namespace segue::node {
 
-void RestTimes::put(std::uint64_t first, const Span& span) {
+void RetrySchedule::put(std::uint64_t first, const Span& span) {
   spans_[first] = span;
   by_time_.emplace(span.until_ms, first);
   count_ += span.last - first + 1;
 }
 
-RestTimes::Map::iterator RestTimes::take(Map::iterator at) {
+RetrySchedule::Map::iterator RetrySchedule::take(Map::iterator at) {
   by_time_.erase({at->second.until_ms, at->first});
   count_ -= at->second.last - at->first + 1;
   return spans_.erase(at);
 }
 
-void RestTimes::cut_before(std::uint64_t sequence) {
+void RetrySchedule::cut_before(std::uint64_t sequence) {
   const auto after = spans_.lower_bound(sequence);
   if (after == spans_.begin()) return;
   const auto at = std::prev(after);
@@ -27,7 +27,7 @@ void RestTimes::cut_before(std::uint64_t sequence) {
   put(sequence, span);
 }
 
-void RestTimes::erase(NumberRange range) {
+void RetrySchedule::erase(NumberRange range) {
   if (spans_.empty()) return;
   cut_before(range.first);
   cut_before(range.last + 1);
@@ -35,7 +35,7 @@ void RestTimes::erase(NumberRange range) {
   while (at != spans_.end() && at->first <= range.last) at = take(at);
 }
 
-void RestTimes::add(NumberRange range, std::int64_t until_ms) {
+void RetrySchedule::add(NumberRange range, std::int64_t until_ms) {
   erase(range);
   auto after = spans_.lower_bound(range.first);
   if (after != spans_.end() && after->first == range.last + 1 &&
@@ -53,7 +53,7 @@ void RestTimes::add(NumberRange range, std::int64_t until_ms) {
   put(range.first, {range.last, until_ms});
 }
 
-std::vector<NumberRange> RestTimes::end(std::int64_t now_ms, std::size_t& left) {
+std::vector<NumberRange> RetrySchedule::end(std::int64_t now_ms, std::size_t& left) {
   std::vector<NumberRange> ended;
   for (; left > 0 && !by_time_.empty() && by_time_.begin()->first <= now_ms; --left) {
     const auto at = spans_.find(by_time_.begin()->second);
@@ -63,7 +63,7 @@ std::vector<NumberRange> RestTimes::end(std::int64_t now_ms, std::size_t& left) 
   return ended;
 }
 
-bool RestTimes::find_from(std::uint64_t sequence, NumberRange* found) const {
+bool RetrySchedule::find_from(std::uint64_t sequence, NumberRange* found) const {
   auto at = spans_.upper_bound(sequence);
   if (at != spans_.begin() && std::prev(at)->second.last >= sequence) --at;
   if (at == spans_.end()) return false;

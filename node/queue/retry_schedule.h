@@ -14,7 +14,7 @@ namespace segue::node {
 
 /// Until when messages rest that came back, by the wall clock (milliseconds since 1970-01-01 UTC).
 /// Kept as ranges of sequences with equal times.
-class RestTimes {
+class RetrySchedule {
  public:
   struct Span {
     std::uint64_t last = 0;

@@ -20,7 +20,7 @@ std::string size_text(std::uint64_t bytes) {
 
 }  // namespace
 
-void PublishGate::check_memory() {
+void AdmissionControl::check_memory() {
   if (memory_reason_.empty()) {
     if (memory_.above_block_mark()) {
       memory_reason_ = "memory: messages take more than 70 % of memory_limit (" +
@@ -31,7 +31,7 @@ void PublishGate::check_memory() {
   }
 }
 
-void PublishGate::check_disk(const storage::DiskStats& stats, TimePoint now) {
+void AdmissionControl::check_disk(const storage::DiskStats& stats, TimePoint now) {
   // Margins keep the gate from swinging at the limits.
   const bool was_open = disk_reason_.empty();
   const std::uint64_t enough = free_disk_limit_ + (was_open ? 0 : free_disk_limit_ / 8);
@@ -62,7 +62,7 @@ void PublishGate::check_disk(const storage::DiskStats& stats, TimePoint now) {
   }
 }
 
-bool PublishGate::waits_for_garbage(const storage::DiskStats& stats, TimePoint now) {
+bool AdmissionControl::waits_for_garbage(const storage::DiskStats& stats, TimePoint now) {
   const storage::GcStats& gc = stats.gc;
   const std::uint64_t given_back = gc.reclaimed_bytes + gc.dropped_bytes;
   const std::uint64_t garbage = gc.paused ? 0 : gc.debt_bytes - gc.paused_debt_bytes;
@@ -77,13 +77,13 @@ bool PublishGate::waits_for_garbage(const storage::DiskStats& stats, TimePoint n
   return waiting_for_garbage_;
 }
 
-void PublishGate::no_space(const std::string& what, TimePoint now) {
+void AdmissionControl::no_space(const std::string& what, TimePoint now) {
   out_of_space_ = true;
   disk_reason_ = "disk: no space left to write " + what + "; make room, or consume";
   no_space_until_ = now + std::chrono::seconds(1);
 }
 
-void PublishGate::log_is_short() {
+void AdmissionControl::log_is_short() {
   if (disk_reason_.empty()) disk_reason_ = kLogIsShort;
 }
 

@@ -11,10 +11,11 @@ namespace segue::node {
 /// Decides whether publishes are taken: not while memory or disk is short. What was refused can be
 /// sent again when the reason is gone; consuming and settling never stop, so it goes away.
 /// Reactor's thread.
-class PublishGate {
+class AdmissionControl {
  public:
   /// `wal_limit`: bytes of log that the checkpoints may be behind.
-  PublishGate(const MemoryBudget& memory, std::uint64_t free_disk_limit, std::uint64_t wal_limit)
+  AdmissionControl(const MemoryBudget& memory, std::uint64_t free_disk_limit,
+                   std::uint64_t wal_limit)
       : memory_(memory), free_disk_limit_(free_disk_limit), wal_limit_(wal_limit) {}
 
   /// Why publishes are refused; empty while they are taken.

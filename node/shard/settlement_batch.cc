@@ -5,7 +5,7 @@
 
 namespace segue::node {
 
-void TurnSettles::add(QueueId queue, NumberRange range, std::int64_t rest_until_ms) {
+void SettlementBatch::add(QueueId queue, NumberRange range, std::int64_t rest_until_ms) {
   std::vector<NumberRange>& ranges = queues_[{queue, rest_until_ms}];
   if (!ranges.empty() && ranges.back().last + 1 == range.first) {
     ranges.back().last = range.last;
@@ -14,7 +14,7 @@ void TurnSettles::add(QueueId queue, NumberRange range, std::int64_t rest_until_
   }
 }
 
-std::vector<std::vector<QueueRanges>> TurnSettles::take(std::size_t max_ranges) {
+std::vector<std::vector<QueueRanges>> SettlementBatch::take(std::size_t max_ranges) {
   std::vector<std::vector<QueueRanges>> pieces;
   std::size_t room = 0;
   for (auto& [key, ranges] : queues_) {
@@ -38,7 +38,7 @@ std::vector<std::vector<QueueRanges>> TurnSettles::take(std::size_t max_ranges) 
   return pieces;
 }
 
-void TurnSettles::put_back(std::vector<QueueRanges> piece) {
+void SettlementBatch::put_back(std::vector<QueueRanges> piece) {
   for (QueueRanges& queue : piece) {
     for (const NumberRange& range : queue.sequences) {
       add(queue.queue, range, queue.rest_until_ms);

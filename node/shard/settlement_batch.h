@@ -13,7 +13,7 @@ namespace segue::node {
 
 /// Sequences of several queues, gathered during a turn for one command. Neighbouring ranges are
 /// joined as they come.
-class TurnSettles {
+class SettlementBatch {
  public:
   /// `rest_until_ms`: of a requeue.
   void add(QueueId queue, NumberRange range, std::int64_t rest_until_ms = 0);

@@ -262,7 +262,7 @@ void Shard::end_turn() {
   departure_answers_.clear();
 }
 
-void Shard::propose_pieces(TurnSettles& from, bool departures) {
+void Shard::propose_pieces(SettlementBatch& from, bool departures) {
   for (auto& piece : from.take(kMaxRanges)) {
     ShardCommand command;
     if (departures) {

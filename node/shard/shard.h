@@ -35,7 +35,7 @@ struct ShardContext {
   PeerOutput& output;
   Logger& log;
   MemoryBudget& memory;
-  PublishGate& gate;
+  AdmissionControl& gate;
   const TurnClock& clock;
   storage::MissingMessages& missing;
   std::vector<Shard*>& in_turn;  // shards whose end_turn() has something to do
@@ -167,7 +167,7 @@ class Shard final : public LogFollower {
   };
   /// A publish being worked out: what of it goes where.
   struct Work {
-    CheckedPublish checked;
+    ValidatedPublish checked;
     std::vector<std::uint32_t> fresh;  // places not enqueued before; empty: all
     bool any_fresh = true;
     bool any_known = false;  // some were enqueued before
@@ -185,7 +185,7 @@ class Shard final : public LogFollower {
   /// What died in a turn for one reason.
   struct DeadTurn {
     v1::DeadReason reason;
-    TurnSettles messages;
+    SettlementBatch messages;
   };
 
   Status sort_out(const v1::ShardPublish& publish, Work& work);
@@ -240,7 +240,7 @@ class Shard final : public LogFollower {
 
   /// Takes `command` and `answers` over unless it fails.
   Status propose(ShardCommand& command, std::vector<Answer>&& answers, bool sync, bool drains);
-  void propose_pieces(TurnSettles& from, bool departures);
+  void propose_pieces(SettlementBatch& from, bool departures);
   void propose_dead(DeadTurn& dead);
   void back_to_places(HostedQueue& queue, NumberRange sequences, std::int64_t rest_ms);
   void note_back(HostedQueue& queue, std::span<const NumberRange> ranges);
@@ -272,8 +272,8 @@ class Shard final : public LogFollower {
 
   // The turn's.
   bool in_turn_ = false;
-  TurnSettles departures_;
-  TurnSettles requeues_;
+  SettlementBatch departures_;
+  SettlementBatch requeues_;
   std::vector<DeadTurn> dead_;
   std::vector<Answer> departure_answers_;
   bool departures_sync_ = false;

@@ -21,7 +21,7 @@ v1::Durability weaker(v1::Durability one, QueueDurability other) {
   return std::max(one, level);
 }
 
-std::vector<std::uint64_t> all_seqs(const CheckedPublish& checked) {
+std::vector<std::uint64_t> all_seqs(const ValidatedPublish& checked) {
   if (!checked.listed_seqs.empty()) return checked.listed_seqs;
   std::vector<std::uint64_t> seqs(checked.batch->count());
   for (std::size_t i = 0; i < seqs.size(); ++i) seqs[i] = checked.seqs.first + i;
@@ -63,7 +63,7 @@ void Shard::publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bo
 }
 
 Status Shard::sort_out(const v1::ShardPublish& publish, Work& work) {
-  const CheckedPublish& checked = work.checked;
+  const ValidatedPublish& checked = work.checked;
   const std::string& producer = publish.producer_id();
   work.ids_count = producer.size() <= ProducerDedupe::kLongestClientId;
   if (!producer.empty()) {

@@ -33,7 +33,7 @@ Status check_targets(const v1::ShardPublish& publish, std::uint32_t count) {
   return {};
 }
 
-Status check_seqs(const v1::ShardPublish& publish, std::uint32_t count, CheckedPublish& checked) {
+Status check_seqs(const v1::ShardPublish& publish, std::uint32_t count, ValidatedPublish& checked) {
   if (publish.seqs().empty()) {
     if (publish.first_seq() > kHighestSeq - count) {
       return bad_publish("field first_seq is " + std::to_string(publish.first_seq()) +
@@ -61,8 +61,8 @@ Status check_seqs(const v1::ShardPublish& publish, std::uint32_t count, CheckedP
 
 }  // namespace
 
-Result<CheckedPublish> check_publish(const v1::ShardPublish& publish, SharedBytes bodies,
-                                     MemoryBudget& memory) {
+Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBytes bodies,
+                                       MemoryBudget& memory) {
   if (publish.body_bytes() != bodies.size()) {
     return bad_publish("field body_bytes is " + std::to_string(publish.body_bytes()) + " but " +
                        std::to_string(bodies.size()) + " bytes of bodies came");
@@ -76,14 +76,14 @@ Result<CheckedPublish> check_publish(const v1::ShardPublish& publish, SharedByte
   auto batch = MessageBatch::parse(SharedBytes::from(publish.batch()),
                                    memory.track(std::move(bodies), beside));
   if (!batch) return batch.status();
-  CheckedPublish checked;
+  ValidatedPublish checked;
   checked.batch = std::move(*batch);
   SEGUE_RETURN_IF_ERROR(check_targets(publish, checked.batch->count()));
   SEGUE_RETURN_IF_ERROR(check_seqs(publish, checked.batch->count(), checked));
   return checked;
 }
 
-std::vector<NumberRange> seq_ranges(const CheckedPublish& publish,
+std::vector<NumberRange> seq_ranges(const ValidatedPublish& publish,
                                     std::span<const std::uint32_t> places) {
   if (places.empty() && publish.listed_seqs.empty()) return {publish.seqs};
   std::vector<NumberRange> ranges;

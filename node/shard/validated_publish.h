@@ -14,7 +14,7 @@
 namespace segue::node {
 
 /// A ShardPublish after its checks: nothing in it can trip what comes after.
-struct CheckedPublish {
+struct ValidatedPublish {
   MessageBatchPtr batch;
   /// Each message's seq, if they are not first_seq, + 1, ...; rising.
   std::vector<std::uint64_t> listed_seqs;
@@ -23,11 +23,11 @@ struct CheckedPublish {
 
 /// Parses the batch and checks it, the seqs and the targets' places. FRAME_ERROR names the field
 /// that is wrong.
-Result<CheckedPublish> check_publish(const v1::ShardPublish& publish, SharedBytes bodies,
-                                     MemoryBudget& memory);
+Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBytes bodies,
+                                       MemoryBudget& memory);
 
 /// The seqs of the messages at `places` (all if empty) as ranges.
-std::vector<NumberRange> seq_ranges(const CheckedPublish& publish,
+std::vector<NumberRange> seq_ranges(const ValidatedPublish& publish,
                                     std::span<const std::uint32_t> places);
 
 /// Which of the target's messages are among `fresh`; both rise. An empty target names all.

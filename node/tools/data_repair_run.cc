@@ -64,7 +64,7 @@ ExitCode fail(const Status& status) {
 
 int run_data_repair(const std::string& directory, bool rehearsal, bool json) {
   storage::PosixFileSystem disk;
-  storage::RehearsalFileSystem rehearsed(disk);
+  storage::OverlayFileSystem rehearsed(disk);
   storage::FileSystem& files = rehearsal ? static_cast<storage::FileSystem&>(rehearsed) : disk;
   storage::DataRepairOptions options;
   options.folder = folder_name();

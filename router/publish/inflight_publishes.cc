@@ -24,17 +24,17 @@ bool is_passing(const v1::Error& error) {
 
 }  // namespace
 
-ShardTable::ShardTable(NodeTable& nodes, Duration timeout, const Turn& turn, Listener& listener,
-                       Logger& log)
+InflightPublishes::InflightPublishes(NodeTable& nodes, Duration timeout, const Turn& turn,
+                                     Listener& listener, Logger& log)
     : nodes_(nodes), timeout_(timeout), turn_(turn), listener_(listener), log_(log) {}
 
-ShardTable::Peer& ShardTable::peer_of(Node& node) {
+InflightPublishes::Peer& InflightPublishes::peer_of(Node& node) {
   Peer& peer = peers_[&node];
   peer.node = &node;
   return peer;
 }
 
-ShardTable::Line& ShardTable::line_of(ShardId shard, const std::string& node_id) {
+InflightPublishes::Line& InflightPublishes::line_of(ShardId shard, const std::string& node_id) {
   const auto [found, added] = lines_.try_emplace(shard);
   Line& line = found->second;
   if (added || (line.pending.empty() && line.node_id != node_id)) {
@@ -46,7 +46,7 @@ ShardTable::Line& ShardTable::line_of(ShardId shard, const std::string& node_id)
   return line;
 }
 
-std::string ShardTable::unavailable_reason(const Line& line) const {
+std::string InflightPublishes::unavailable_reason(const Line& line) const {
   if (line.peer == nullptr) {
     return "node " + in_quotes(line.node_id) + " is not in this router's configuration";
   }
@@ -58,7 +58,7 @@ std::string ShardTable::unavailable_reason(const Line& line) const {
   return line.held ? line.held_reason : std::string();
 }
 
-std::string ShardTable::unavailable_reason(ShardId shard, Node* node) const {
+std::string InflightPublishes::unavailable_reason(ShardId shard, Node* node) const {
   const auto line = lines_.find(shard);
   if (line != lines_.end()) return unavailable_reason(line->second);
   if (node == nullptr) return "its node is not in this router's configuration";
@@ -66,21 +66,21 @@ std::string ShardTable::unavailable_reason(ShardId shard, Node* node) const {
   return node->state.blocked_reason();
 }
 
-bool ShardTable::available(const Line& line) const {
+bool InflightPublishes::available(const Line& line) const {
   return line.peer != nullptr && line.peer->node->up && line.peer->blocked_reason.empty() &&
          !line.held;
 }
 
-bool ShardTable::lasting(const Line& line) const {
+bool InflightPublishes::lasting(const Line& line) const {
   return line.peer != nullptr && line.peer->node->up && line.peer->node->state.refuses_publishes();
 }
 
-bool ShardTable::has_room(const Peer& peer, std::uint64_t cost) const {
+bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
   // A batch larger than the whole window goes alone.
   return peer.in_flight_bytes == 0 || peer.in_flight_bytes + cost <= peer.window_bytes;
 }
 
-std::size_t ShardTable::pending() const {
+std::size_t InflightPublishes::pending() const {
   std::size_t count = 0;
   for (const auto& [shard, line] : lines_) count += line.pending.size();
   return count;
@@ -88,7 +88,8 @@ std::size_t ShardTable::pending() const {
 
 // ---- sending
 
-void ShardTable::submit(std::unique_ptr<PendingPublish> publish, const std::string& node_id) {
+void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish,
+                               const std::string& node_id) {
   Line& line = line_of(publish->shard(), node_id);
   const std::uint64_t batch_id = next_number_++ << kShardBits | line.shard.value;
   publish->wire.set_batch_id(batch_id);
@@ -107,14 +108,14 @@ void ShardTable::submit(std::unique_ptr<PendingPublish> publish, const std::stri
   }
 }
 
-void ShardTable::mark_unsent(Line& line, PendingPublish& publish) {
+void InflightPublishes::mark_unsent(Line& line, PendingPublish& publish) {
   publish.sent = false;
   const std::uint64_t batch_id = publish.wire.batch_id();
   line.next_unsent = line.unsent == 0 ? batch_id : std::min(line.next_unsent, batch_id);
   ++line.unsent;
 }
 
-void ShardTable::run(Line& line) {
+void InflightPublishes::run(Line& line) {
   if (line.unsent == 0) return;
   if (!line.runnable) {
     line.runnable = true;
@@ -123,7 +124,7 @@ void ShardTable::run(Line& line) {
   pump(*line.peer);
 }
 
-void ShardTable::pump(Peer& peer) {
+void InflightPublishes::pump(Peer& peer) {
   // Shards take turns, so that a long queue of one does not hold up the others.
   while (!peer.runnable.empty()) {
     Line& line = *peer.runnable.front();
@@ -144,7 +145,7 @@ void ShardTable::pump(Peer& peer) {
   }
 }
 
-void ShardTable::send(Line& line, PendingPublish& publish) {
+void InflightPublishes::send(Line& line, PendingPublish& publish) {
   publish.sent = true;
   ++line.in_flight;
   ++in_flight_;
@@ -158,7 +159,7 @@ void ShardTable::send(Line& line, PendingPublish& publish) {
 
 // ---- answers
 
-void ShardTable::on_confirm(Node& node, const v1::ShardConfirm& confirm) {
+void InflightPublishes::on_confirm(Node& node, const v1::ShardConfirm& confirm) {
   const ShardId shard(static_cast<std::uint16_t>(confirm.batch_id() & ((1 << kShardBits) - 1)));
   const auto known = lines_.find(shard);
   if (known == lines_.end()) return;
@@ -180,7 +181,8 @@ void ShardTable::on_confirm(Node& node, const v1::ShardConfirm& confirm) {
   pump(*line.peer);
 }
 
-void ShardTable::on_refusal(Line& line, Pending::iterator found, const v1::ShardConfirm& confirm) {
+void InflightPublishes::on_refusal(Line& line, Pending::iterator found,
+                                   const v1::ShardConfirm& confirm) {
   const v1::Error& error = confirm.error();
   const bool passing = is_passing(error);
   if (passing) hold(line, error);
@@ -192,7 +194,7 @@ void ShardTable::on_refusal(Line& line, Pending::iterator found, const v1::Shard
   }
 }
 
-void ShardTable::answered(Line& line, Pending::iterator found) {
+void InflightPublishes::answered(Line& line, Pending::iterator found) {
   PendingPublish& publish = *found->second;
   --line.in_flight;
   --in_flight_;
@@ -203,7 +205,7 @@ void ShardTable::answered(Line& line, Pending::iterator found) {
 }
 
 // The node refuses everything behind a refused one, until it is told that this is known.
-void ShardTable::hold(Line& line, const v1::Error& error) {
+void InflightPublishes::hold(Line& line, const v1::Error& error) {
   if (line.held) return;
   line.held = true;
   line.held_reason = "node " + line.node_id + ": " + error.text();
@@ -213,7 +215,7 @@ void ShardTable::hold(Line& line, const v1::Error& error) {
   tell_waiting(line);
 }
 
-void ShardTable::keep_refused(Line& line, PendingPublish& publish) {
+void InflightPublishes::keep_refused(Line& line, PendingPublish& publish) {
   --line.in_flight;
   --in_flight_;
   line.peer->in_flight_bytes -= publish.cost;
@@ -222,7 +224,7 @@ void ShardTable::keep_refused(Line& line, PendingPublish& publish) {
   begin_waiting(line, publish, line.held_reason);
 }
 
-void ShardTable::refuse_overtaken(Line& line, const PendingPublish& stored) {
+void InflightPublishes::refuse_overtaken(Line& line, const PendingPublish& stored) {
   for (auto earlier = line.pending.begin();
        earlier != line.pending.end() && earlier->first < stored.wire.batch_id();) {
     const PendingPublish& publish = *earlier->second;
@@ -235,7 +237,8 @@ void ShardTable::refuse_overtaken(Line& line, const PendingPublish& stored) {
   }
 }
 
-ShardTable::Pending::iterator ShardTable::remove_unsent(Line& line, Pending::iterator found) {
+InflightPublishes::Pending::iterator InflightPublishes::remove_unsent(Line& line,
+                                                                      Pending::iterator found) {
   --line.unsent;
   --found->second->ledger->pending;
   const bool was_next = found->first == line.next_unsent;
@@ -248,7 +251,7 @@ ShardTable::Pending::iterator ShardTable::remove_unsent(Line& line, Pending::ite
   return next;
 }
 
-void ShardTable::try_again(Line& line) {
+void InflightPublishes::try_again(Line& line) {
   // What was sent after the refused one is answered first; then the order is ours again.
   if (line.in_flight > 0 || turn_.now < line.retry_at) return;
   line.held = false;
@@ -257,7 +260,7 @@ void ShardTable::try_again(Line& line) {
   if (available(line)) resume(line);
 }
 
-v1::Error ShardTable::refusal(const Line& line, const PendingPublish& publish) const {
+v1::Error InflightPublishes::refusal(const Line& line, const PendingPublish& publish) const {
   const bool reachable = line.peer != nullptr && line.peer->node->up;
   std::string text = "shard " + std::to_string(line.shard.value) + ": " + unavailable_reason(line);
   if (!reachable && publish.sent_before) {
@@ -268,7 +271,7 @@ v1::Error ShardTable::refusal(const Line& line, const PendingPublish& publish) c
 
 // ---- nodes
 
-void ShardTable::on_node_up(Node& node) {
+void InflightPublishes::on_node_up(Node& node) {
   Peer& peer = peer_of(node);
   peer.window_bytes = node.hello.publish_window_bytes();
   peer.in_flight_bytes = 0;
@@ -283,7 +286,7 @@ void ShardTable::on_node_up(Node& node) {
   }
 }
 
-void ShardTable::on_node_down(Node& node) {
+void InflightPublishes::on_node_down(Node& node) {
   Peer& peer = peer_of(node);
   peer.in_flight_bytes = 0;
   for (Line* line : peer.runnable) line->runnable = false;
@@ -306,7 +309,7 @@ void ShardTable::on_node_down(Node& node) {
   }
 }
 
-void ShardTable::on_node_state(Node& node) {
+void InflightPublishes::on_node_state(Node& node) {
   Peer& peer = peer_of(node);
   const bool was_blocked = !peer.blocked_reason.empty();
   const bool is_blocked = !node.state.blocked_reason().empty();
@@ -332,7 +335,7 @@ void ShardTable::on_node_state(Node& node) {
   }
 }
 
-void ShardTable::became_unavailable(Line& line) {
+void InflightPublishes::became_unavailable(Line& line) {
   if (lasting(line)) {
     refuse_unsent(line, Duration::zero());
   } else {
@@ -340,7 +343,7 @@ void ShardTable::became_unavailable(Line& line) {
   }
 }
 
-void ShardTable::tell_waiting(Line& line) {
+void InflightPublishes::tell_waiting(Line& line) {
   if (line.unsent == 0) return;
   const std::string reason = unavailable_reason(line);
   for (const auto& [batch_id, publish] : line.pending) {
@@ -348,19 +351,20 @@ void ShardTable::tell_waiting(Line& line) {
   }
 }
 
-void ShardTable::begin_waiting(Line& line, PendingPublish& publish, const std::string& reason) {
+void InflightPublishes::begin_waiting(Line& line, PendingPublish& publish,
+                                      const std::string& reason) {
   if (publish.waiting_since == TimePoint{}) publish.waiting_since = turn_.now;
   const SessionId session = publish.ledger->options().session;
   if (line.told.insert(session).second) listener_.on_waiting(session, line.shard, reason);
 }
 
-void ShardTable::resume(Line& line) {
+void InflightPublishes::resume(Line& line) {
   for (const SessionId session : line.told) listener_.on_resumed(session, line.shard);
   line.told.clear();
   run(line);
 }
 
-void ShardTable::forget(PublishLedger& ledger) {
+void InflightPublishes::forget(PublishLedger& ledger) {
   for (auto& [shard, line] : lines_) {
     line.told.erase(ledger.options().session);
     if (ledger.pending == 0) continue;
@@ -371,7 +375,7 @@ void ShardTable::forget(PublishLedger& ledger) {
   }
 }
 
-void ShardTable::refuse_unsent(Line& line, Duration waited) {
+void InflightPublishes::refuse_unsent(Line& line, Duration waited) {
   for (auto publish = line.pending.begin(); publish != line.pending.end();) {
     if (publish->second->sent) {
       ++publish;
@@ -384,7 +388,7 @@ void ShardTable::refuse_unsent(Line& line, Duration waited) {
   }
 }
 
-void ShardTable::on_tick() {
+void InflightPublishes::on_tick() {
   for (auto& [shard, line] : lines_) {
     if (line.held) try_again(line);
     if (line.unsent > 0 && !available(line)) refuse_unsent(line, timeout_);

@@ -24,7 +24,7 @@ namespace segue::router {
 /// and what a node refused for the moment is tried again only when nothing that was sent after it
 /// is still open; if something newer of the same session was stored meanwhile, it is refused for
 /// good. One thread.
-class ShardTable {
+class InflightPublishes {
  public:
   /// Told of answers. May not call back into the table.
   class Listener {
@@ -40,7 +40,8 @@ class ShardTable {
 
   /// `timeout`: how long a publish waits for a shard that is down or blocked. A shard that comes
   /// back does not begin the time anew, only one that then answers something.
-  ShardTable(NodeTable& nodes, Duration timeout, const Turn& turn, Listener& listener, Logger& log);
+  InflightPublishes(NodeTable& nodes, Duration timeout, const Turn& turn, Listener& listener,
+                    Logger& log);
 
   /// Takes a publish for a shard that the node `node_id` leads; sets its batch_id.
   void submit(std::unique_ptr<PendingPublish> publish, const std::string& node_id);

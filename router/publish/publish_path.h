@@ -21,7 +21,7 @@ namespace segue::router {
 /// The way of publishes: takes in a client's batch, finds each message's queues, hands the parts to
 /// the shard table, and turns the nodes' answers into Confirms, one for each session and turn.
 /// One thread.
-class PublishPath final : private ShardTable::Listener {
+class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, Duration shard_timeout, CatalogView& catalog,
               NodeTable& nodes, SessionTable& sessions, const Turn& turn, Logger& log);
@@ -34,8 +34,8 @@ class PublishPath final : private ShardTable::Listener {
   /// A session that breaks a rule is marked closed.
   void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies);
   void on_confirms(Node& node, const v1::ShardConfirms& confirms);
-  ShardTable& shards() { return shards_; }
-  const ShardTable& shards() const { return shards_; }
+  InflightPublishes& shards() { return shards_; }
+  const InflightPublishes& shards() const { return shards_; }
 
   /// Sends the answers that the session has now.
   void flush(Session& session);
@@ -107,7 +107,7 @@ class PublishPath final : private ShardTable::Listener {
   const std::uint32_t shard_timeout_ms_;
   CatalogView& catalog_;
   SessionTable& sessions_;
-  ShardTable shards_;
+  InflightPublishes shards_;
   const VhostUsage* usage_ = nullptr;
   v1::MessageHeader parsed_header_;  // memory used again for the next one
   std::vector<std::shared_ptr<PublishLedger>> with_answers_;

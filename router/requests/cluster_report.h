@@ -28,8 +28,8 @@ class ClusterReport {
     std::string machine;
   };
 
-  ClusterReport(Self self, const CatalogView& catalog, NodeTable& nodes, const ShardTable& shards,
-                const SessionTable& sessions, const Turn& turn)
+  ClusterReport(Self self, const CatalogView& catalog, NodeTable& nodes,
+                const InflightPublishes& shards, const SessionTable& sessions, const Turn& turn)
       : self_(std::move(self)),
         catalog_(catalog),
         nodes_(nodes),
@@ -48,7 +48,7 @@ class ClusterReport {
   Self self_;
   const CatalogView& catalog_;
   NodeTable& nodes_;
-  const ShardTable& shards_;
+  const InflightPublishes& shards_;
   const SessionTable& sessions_;
   const Turn& turn_;
 };

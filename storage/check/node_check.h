@@ -69,7 +69,7 @@ class NodeCheck {
   SegmentContext context_;
 
   std::optional<Identity> identity_;
-  LogEndsFile log_ends_;
+  WalHighWaterMarks log_ends_;
   std::vector<RecoveredShard> shards_;  // that have a checkpoint
   std::map<ShardId, LogIndex> applied_;
   std::vector<MissingSegment> missing_;

@@ -13,7 +13,7 @@ namespace segue::storage {
 Status try_start(FileSystem& files, const std::string& directory) {
   auto identity = DataDirectory::read_identity(files, directory);
   if (!identity.is_ok()) return identity.status();
-  RehearsalFileSystem trial(files, RehearsalFileSystem::Locks::kCallerHas);
+  OverlayFileSystem trial(files, OverlayFileSystem::Locks::kCallerHas);
   DiskOptions options;
   options.directory = directory;
   options.cluster = identity->cluster;

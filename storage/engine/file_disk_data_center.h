@@ -125,10 +125,10 @@ class FileDiskDataCenter final : public DiskDataCenter {
   SegmentContext context_;
   std::unique_ptr<BackgroundExecutor> executor_;
   SegmentStore segments_;
-  std::optional<SegmentCollector> collector_;
+  std::optional<Compactor> collector_;
   std::optional<SegmentScrubber> scrubber_;
   std::unique_ptr<WalWriter> wal_;
-  LogEndsFile log_ends_;
+  WalHighWaterMarks log_ends_;
   std::uint64_t noted_at_file_ = 0;
   std::uint64_t durable_note_ = 0;  // the file that the note on the disk names, or 0
   bool writing_log_ends_ = false;

@@ -28,7 +28,7 @@ constexpr std::uint32_t kForcedValidPercent = 90;
 }  // namespace
 
 /// A copy under way. The copier is the background thread's while a slice runs, else the reactor's.
-struct SegmentCollector::Copy {
+struct Compactor::Copy {
   Copy(SegmentContext& context, SegmentWorker& worker, CopyPlan plan)
       : copier(context, worker.files, worker.reader, std::move(plan)) {}
 
@@ -40,7 +40,7 @@ struct SegmentCollector::Copy {
 };
 
 /// The sources of copies that are in their place.
-struct SegmentCollector::Removal {
+struct Compactor::Removal {
   std::shared_ptr<QueueFiles> queue;
   std::vector<SegmentName> copies;
   std::vector<IndexFlags> flags;  // of each copy, to be written before the sources may go
@@ -48,22 +48,22 @@ struct SegmentCollector::Removal {
   Status status;
 };
 
-SegmentCollector::SegmentCollector(SegmentContext& context, BackgroundExecutor& executor,
-                                   SegmentStore& store, GcOptions options, const Clock& clock)
+Compactor::Compactor(SegmentContext& context, BackgroundExecutor& executor, SegmentStore& store,
+                     GcOptions options, const Clock& clock)
     : context_(context), executor_(executor), store_(store), options_(options), clock_(clock) {
   if (options.keeps_reserve) {
     reserve_ = std::make_shared<GcReserve>(context, options.thresholds.segment_bytes);
   }
 }
 
-SegmentCollector::~SegmentCollector() = default;
+Compactor::~Compactor() = default;
 
-std::uint64_t SegmentCollector::rate() const {
+std::uint64_t Compactor::rate() const {
   const double times = 1 + static_cast<double>(garbage_) / static_cast<double>(kMuchGarbage);
   return static_cast<std::uint64_t>(static_cast<double>(options_.bytes_per_second) * times);
 }
 
-void SegmentCollector::poll(TimePoint now) {
+void Compactor::poll(TimePoint now) {
   if (now > allowed_at_) {
     const double seconds = std::chrono::duration<double>(now - allowed_at_).count();
     // What was not used is lost, but for a second's worth.
@@ -86,11 +86,11 @@ void SegmentCollector::poll(TimePoint now) {
   }
 }
 
-void SegmentCollector::enqueue(QueueId queue) {
+void Compactor::enqueue(QueueId queue) {
   if (in_queues_.insert(queue).second) queues_.push_back(queue);
 }
 
-void SegmentCollector::measure(TimePoint now) {
+void Compactor::measure(TimePoint now) {
   if (now < measured_at_ + kMeasured) return;
   const double seconds = std::chrono::duration<double>(now - measured_at_).count();
   stats_.bytes_per_second =
@@ -99,7 +99,7 @@ void SegmentCollector::measure(TimePoint now) {
   measured_bytes_ = slice_bytes_;
 }
 
-GcStats SegmentCollector::stats() const {
+GcStats Compactor::stats() const {
   GcStats stats = stats_;
   stats.dropped_bytes = store_.dropped_bytes();
   stats.running = sweep_.has_value() || !forced_.empty();
@@ -112,7 +112,7 @@ GcStats SegmentCollector::stats() const {
   return stats;
 }
 
-Status SegmentCollector::command(GcCommand command, std::optional<QueueId> queue) {
+Status Compactor::command(GcCommand command, std::optional<QueueId> queue) {
   switch (command) {
     case GcCommand::kRun:
       if (stats_.paused || (queue && paused_.contains(*queue))) {
@@ -147,7 +147,7 @@ Status SegmentCollector::command(GcCommand command, std::optional<QueueId> queue
   return Status::ok();
 }
 
-void SegmentCollector::set_overrides(QueueId queue, const GcOverrides& overrides) {
+void Compactor::set_overrides(QueueId queue, const GcOverrides& overrides) {
   if (overrides.empty()) {
     overrides_.erase(queue);
   } else {
@@ -156,14 +156,14 @@ void SegmentCollector::set_overrides(QueueId queue, const GcOverrides& overrides
   if (store_.table(queue) != nullptr) enqueue(queue);
 }
 
-void SegmentCollector::forget(QueueId queue) {
+void Compactor::forget(QueueId queue) {
   overrides_.erase(queue);
   paused_.erase(queue);
   forced_.erase(queue);
   set_debt(queue, 0);
 }
 
-void SegmentCollector::set_debt(QueueId queue, std::uint64_t bytes) {
+void Compactor::set_debt(QueueId queue, std::uint64_t bytes) {
   const auto found = debts_.find(queue);
   if (found != debts_.end()) {
     stats_.debt_bytes -= found->second;
@@ -174,7 +174,7 @@ void SegmentCollector::set_debt(QueueId queue, std::uint64_t bytes) {
   stats_.debt_bytes += bytes;
 }
 
-void SegmentCollector::sweep() {
+void Compactor::sweep() {
   for (int i = 0; i < kSweptAtOnce; ++i) {
     sweep_ = store_.next_queue(*sweep_);
     if (!sweep_) return;
@@ -184,17 +184,17 @@ void SegmentCollector::sweep() {
   }
 }
 
-bool SegmentCollector::idle() const {
+bool Compactor::idle() const {
   return copy_ == nullptr && queues_.empty() && !sweep_ && removals_.empty() && removing_ == 0;
 }
 
-std::vector<ShardId> SegmentCollector::take_wanted_checkpoints() {
+std::vector<ShardId> Compactor::take_wanted_checkpoints() {
   std::vector<ShardId> shards(wanted_checkpoints_.begin(), wanted_checkpoints_.end());
   wanted_checkpoints_.clear();
   return shards;
 }
 
-void SegmentCollector::look(TimePoint now) {
+void Compactor::look(TimePoint now) {
   next_look_ = now + kBetweenLooks;
   for (int i = 0; i < kLooksAtOnce && !queues_.empty(); ++i) {
     const QueueId queue = queues_.front();
@@ -207,7 +207,7 @@ void SegmentCollector::look(TimePoint now) {
   }
 }
 
-bool SegmentCollector::begin_step(QueueId queue) {
+bool Compactor::begin_step(QueueId queue) {
   const SegmentTable* const table = store_.table(queue);
   if (table == nullptr) {  // nothing stored any more
     forced_.erase(queue);
@@ -259,7 +259,7 @@ bool SegmentCollector::begin_step(QueueId queue) {
   return true;
 }
 
-GcThresholds SegmentCollector::thresholds_of(QueueId queue) const {
+GcThresholds Compactor::thresholds_of(QueueId queue) const {
   GcThresholds thresholds = options_.thresholds;
   const auto own = overrides_.find(queue);
   if (own == overrides_.end()) return thresholds;
@@ -273,7 +273,7 @@ GcThresholds SegmentCollector::thresholds_of(QueueId queue) const {
   return thresholds;
 }
 
-GcThresholds SegmentCollector::forced(GcThresholds thresholds) {
+GcThresholds Compactor::forced(GcThresholds thresholds) {
   thresholds.min_bytes = 0;
   thresholds.min_messages = 0;
   thresholds.valid_percent = kForcedValidPercent;
@@ -281,7 +281,7 @@ GcThresholds SegmentCollector::forced(GcThresholds thresholds) {
   return thresholds;
 }
 
-void SegmentCollector::begin_slice() {
+void Compactor::begin_slice() {
   slice_running_ = true;
   copy_->slice_end = copy_->copier.progress_bytes() + static_cast<std::uint64_t>(allowance_);
   executor_.post_idle({[copy = copy_] {
@@ -297,7 +297,7 @@ void SegmentCollector::begin_slice() {
                        }});
 }
 
-void SegmentCollector::end_copy() {
+void Compactor::end_copy() {
   const std::shared_ptr<Copy> copy = std::exchange(copy_, nullptr);
   SegmentCopier& copier = copy->copier;
   const CopyPlan& plan = copier.plan();
@@ -350,7 +350,7 @@ void SegmentCollector::end_copy() {
   store_.drop_consumed(plan.queue);
 }
 
-void SegmentCollector::fill_reserve() {
+void Compactor::fill_reserve() {
   filling_reserve_ = true;
   next_reserve_ = now_ + kBetweenReserves;
   executor_.post_idle({[reserve = reserve_] { return reserve->fill(); },
@@ -360,7 +360,7 @@ void SegmentCollector::fill_reserve() {
                        }});
 }
 
-void SegmentCollector::release_reserve() {
+void Compactor::release_reserve() {
   if (!has_reserve_) return;
   has_reserve_ = false;
   next_reserve_ = now_ + kBetweenReserves;
@@ -374,7 +374,7 @@ void SegmentCollector::release_reserve() {
 // What was settled while the copies were made may be in the sources' indexes, as the last
 // checkpoint wants it, and in no log any more: it has to be in the copies' indexes, durably, before
 // a source goes.
-void SegmentCollector::remove_sources(std::shared_ptr<Removal> removal) {
+void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
   ++removing_;
   executor_.post({[this, removal] {
                     SegmentFiles& files = store_.worker().files;
@@ -398,7 +398,7 @@ void SegmentCollector::remove_sources(std::shared_ptr<Removal> removal) {
                   }});
 }
 
-Status SegmentCollector::write_flags(SegmentFiles& files, const Removal& removal) {
+Status Compactor::write_flags(SegmentFiles& files, const Removal& removal) {
   for (std::size_t i = 0; i < removal.copies.size(); ++i) {
     const IndexFlags& flags = removal.flags[i];
     if (flags.first >= flags.end) continue;

@@ -25,12 +25,12 @@ namespace segue::storage {
 /// faster than the budget allows, and puts the copy in place.
 ///
 /// Lives on the reactor's thread.
-class SegmentCollector {
+class Compactor {
  public:
   /// The arguments outlive the collector; the executor is stopped before it ends.
-  SegmentCollector(SegmentContext& context, BackgroundExecutor& executor, SegmentStore& store,
-                   GcOptions options, const Clock& clock);
-  ~SegmentCollector();
+  Compactor(SegmentContext& context, BackgroundExecutor& executor, SegmentStore& store,
+            GcOptions options, const Clock& clock);
+  ~Compactor();
 
   /// Goes on with what can be done now. Often.
   void poll(TimePoint now);

@@ -10,7 +10,7 @@ namespace segue::storage {
 
 namespace {
 
-using Content = RehearsalFileSystem::Content;
+using Content = OverlayFileSystem::Content;
 
 std::string parent_or_none(const std::string& path) {
   const std::size_t slash = path.rfind('/');
@@ -83,7 +83,7 @@ class RehearsalFile final : public File {
 // ---- Content
 
 /// Takes what stands there out of the pieces.
-void RehearsalFileSystem::Content::clear(std::uint64_t offset, std::uint64_t end) {
+void OverlayFileSystem::Content::clear(std::uint64_t offset, std::uint64_t end) {
   auto piece = pieces.upper_bound(offset);
   if (piece != pieces.begin()) --piece;
   while (piece != pieces.end() && piece->first < end) {
@@ -104,7 +104,7 @@ void RehearsalFileSystem::Content::clear(std::uint64_t offset, std::uint64_t end
   }
 }
 
-void RehearsalFileSystem::Content::write(std::uint64_t offset, std::string_view bytes) {
+void OverlayFileSystem::Content::write(std::uint64_t offset, std::string_view bytes) {
   if (bytes.empty()) return;
   const std::uint64_t end = offset + bytes.size();
   clear(offset, end);
@@ -115,7 +115,7 @@ void RehearsalFileSystem::Content::write(std::uint64_t offset, std::string_view 
   size = std::max(size, end);
 }
 
-void RehearsalFileSystem::Content::truncate(std::uint64_t to) {
+void OverlayFileSystem::Content::truncate(std::uint64_t to) {
   if (to < size) clear(to, size);
   below_size = std::min(below_size, to);
   size = to;
@@ -123,20 +123,20 @@ void RehearsalFileSystem::Content::truncate(std::uint64_t to) {
 
 // ---- names
 
-bool RehearsalFileSystem::is_below(const std::string& path) {
+bool OverlayFileSystem::is_below(const std::string& path) {
   return !gone_.contains(path) && below_.exists(path);
 }
 
-bool RehearsalFileSystem::exists(const std::string& path) {
+bool OverlayFileSystem::exists(const std::string& path) {
   return files_.contains(path) || directories_.contains(path) || is_below(path);
 }
 
-bool RehearsalFileSystem::is_directory(const std::string& path) {
+bool OverlayFileSystem::is_directory(const std::string& path) {
   if (files_.contains(path)) return false;
   return directories_.contains(path) || (is_below(path) && below_.list(path).is_ok());
 }
 
-Result<std::vector<std::string>> RehearsalFileSystem::list(const std::string& path) {
+Result<std::vector<std::string>> OverlayFileSystem::list(const std::string& path) {
   std::set<std::string> names;
   if (is_below(path)) {
     auto below = below_.list(path);
@@ -163,7 +163,7 @@ Result<std::vector<std::string>> RehearsalFileSystem::list(const std::string& pa
   return std::vector<std::string>(names.begin(), names.end());
 }
 
-Status RehearsalFileSystem::make_directories(const std::string& path) {
+Status OverlayFileSystem::make_directories(const std::string& path) {
   for (std::string at = path; !at.empty() && !exists(at); at = parent_or_none(at)) {
     directories_.insert(at);
   }
@@ -171,18 +171,18 @@ Status RehearsalFileSystem::make_directories(const std::string& path) {
 }
 
 /// The name is free from now on.
-void RehearsalFileSystem::forget(const std::string& path) {
+void OverlayFileSystem::forget(const std::string& path) {
   files_.erase(path);
   directories_.erase(path);
   if (below_.exists(path)) gone_.insert(path);
 }
 
-Status RehearsalFileSystem::remove(const std::string& path) {
+Status OverlayFileSystem::remove(const std::string& path) {
   forget(path);
   return {};
 }
 
-Status RehearsalFileSystem::remove_directory(const std::string& path) {
+Status OverlayFileSystem::remove_directory(const std::string& path) {
   if (!exists(path)) return {};
   auto names = list(path);
   if (!names.is_ok()) return names.status();
@@ -191,7 +191,7 @@ Status RehearsalFileSystem::remove_directory(const std::string& path) {
   return {};
 }
 
-Result<std::shared_ptr<Content>> RehearsalFileSystem::take(const std::string& path) {
+Result<std::shared_ptr<Content>> OverlayFileSystem::take(const std::string& path) {
   if (const auto known = files_.find(path); known != files_.end()) return known->second;
   auto content = std::make_shared<Content>();
   if (is_below(path)) {
@@ -208,7 +208,7 @@ Result<std::shared_ptr<Content>> RehearsalFileSystem::take(const std::string& pa
   return content;
 }
 
-Result<std::unique_ptr<File>> RehearsalFileSystem::open(const std::string& path, OpenMode mode) {
+Result<std::unique_ptr<File>> OverlayFileSystem::open(const std::string& path, OpenMode mode) {
   const bool writes = mode == OpenMode::kReadWrite || mode == OpenMode::kReadWriteDirect;
   if (!writes && !files_.contains(path)) {
     if (gone_.contains(path) || directories_.contains(path)) return not_found(path);
@@ -219,7 +219,7 @@ Result<std::unique_ptr<File>> RehearsalFileSystem::open(const std::string& path,
   return std::unique_ptr<File>(std::make_unique<RehearsalFile>(below_, path, std::move(*content)));
 }
 
-Status RehearsalFileSystem::rename(const std::string& from, const std::string& to) {
+Status OverlayFileSystem::rename(const std::string& from, const std::string& to) {
   if (!exists(from)) return not_found(from);
   if (!is_directory(parent_or_none(to))) return not_found(to);
   if (is_directory(from)) return rename_directory(from, to);
@@ -230,7 +230,7 @@ Status RehearsalFileSystem::rename(const std::string& from, const std::string& t
   return {};
 }
 
-Status RehearsalFileSystem::rename_directory(const std::string& from, const std::string& to) {
+Status OverlayFileSystem::rename_directory(const std::string& from, const std::string& to) {
   auto names = list(from);
   if (!names.is_ok()) return names.status();
   SEGUE_RETURN_IF_ERROR(make_directories(to));
@@ -241,23 +241,23 @@ Status RehearsalFileSystem::rename_directory(const std::string& from, const std:
   return {};
 }
 
-Status RehearsalFileSystem::link(const std::string& from, const std::string& /*to*/) {
+Status OverlayFileSystem::link(const std::string& from, const std::string& /*to*/) {
   return Status(Code::kNotImplemented, from + ": a rehearsal makes no links");
 }
 
-Status RehearsalFileSystem::sync_directory(const std::string& path) {
+Status OverlayFileSystem::sync_directory(const std::string& path) {
   return is_directory(path) ? Status() : not_found(path);
 }
 
-Status RehearsalFileSystem::sync_all(const std::string& path) {
+Status OverlayFileSystem::sync_all(const std::string& path) {
   return exists(path) ? Status() : not_found(path);
 }
 
-Result<std::uint64_t> RehearsalFileSystem::free_bytes(const std::string& path) {
+Result<std::uint64_t> OverlayFileSystem::free_bytes(const std::string& path) {
   return below_.free_bytes(path);
 }
 
-Result<std::unique_ptr<FileLock>> RehearsalFileSystem::lock(const std::string& path) {
+Result<std::unique_ptr<FileLock>> OverlayFileSystem::lock(const std::string& path) {
   if (locks_ == Locks::kCallerHas) return std::make_unique<FileLock>();
   return below_.lock(path);
 }

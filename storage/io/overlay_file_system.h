@@ -16,14 +16,14 @@ namespace segue::storage {
 /// are kept in memory only, and nothing below is changed. Locks are taken below, which may make the
 /// lock's file. What is written needs as much memory, but for zeros at a file's end. For a
 /// rehearsal of work that needs no links. One thread; files keep it alive no longer than it lives.
-class RehearsalFileSystem final : public FileSystem {
+class OverlayFileSystem final : public FileSystem {
  public:
   enum class Locks {
     kTaken,      // below
     kCallerHas,  // they are not taken again
   };
   /// `below`: outlives this.
-  explicit RehearsalFileSystem(FileSystem& below, Locks locks = Locks::kTaken)
+  explicit OverlayFileSystem(FileSystem& below, Locks locks = Locks::kTaken)
       : below_(below), locks_(locks) {}
 
   Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override;

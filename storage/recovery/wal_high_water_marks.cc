@@ -77,7 +77,7 @@ Result<LogNote> parse(const std::string& path, std::string_view text) {
 
 }  // namespace
 
-Status LogEndsFile::load() {
+Status WalHighWaterMarks::load() {
   if (!files_.exists(path())) return {};
   auto file = files_.open(path(), OpenMode::kRead);
   if (!file) return file.status();
@@ -90,8 +90,9 @@ Status LogEndsFile::load() {
   return {};
 }
 
-Status LogEndsFile::check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
-                          const RecoveredWal& log) const {
+Status WalHighWaterMarks::check(std::uint32_t shard_count,
+                                const std::vector<RecoveredShard>& checkpoints,
+                                const RecoveredWal& log) const {
   SEGUE_RETURN_IF_ERROR(check_ends(shard_count, checkpoints, log.ends));
   // A later file that only was prepared does not stand for it.
   const bool there = noted_.last_file == 0 || log.last_written > noted_.last_file ||
@@ -106,9 +107,9 @@ Status LogEndsFile::check(std::uint32_t shard_count, const std::vector<Recovered
                     kWhatToDo + path());
 }
 
-Status LogEndsFile::check_ends(std::uint32_t shard_count,
-                               const std::vector<RecoveredShard>& checkpoints,
-                               const std::vector<Committed>& log) const {
+Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
+                                     const std::vector<RecoveredShard>& checkpoints,
+                                     const std::vector<Committed>& log) const {
   std::string first;
   std::uint32_t others = 0;
   for (const auto& [noted_shard, index] : noted_.ends) {
@@ -141,7 +142,7 @@ Status LogEndsFile::check_ends(std::uint32_t shard_count,
                     kWhatToDo + path());
 }
 
-Status LogEndsFile::expect_no_file_behind(const RecoveredWal& log) {
+Status WalHighWaterMarks::expect_no_file_behind(const RecoveredWal& log) {
   const std::uint64_t last_used = log.files.empty() ? 0 : log.files.back().number;
   if (noted_.last_file <= last_used) return {};
   noted_.last_file = last_used;
@@ -149,12 +150,12 @@ Status LogEndsFile::expect_no_file_behind(const RecoveredWal& log) {
   return remove();
 }
 
-Status LogEndsFile::remove() const {
+Status WalHighWaterMarks::remove() const {
   SEGUE_RETURN_IF_ERROR(files_.remove(path()));
   return files_.sync_directory(directory_);
 }
 
-bool LogEndsFile::note(const LogNote& now) {
+bool WalHighWaterMarks::note(const LogNote& now) {
   const LogNote before = noted_;
   noted_.last_file = now.last_file;
   for (const auto& [shard, index] : now.ends) {
@@ -164,7 +165,7 @@ bool LogEndsFile::note(const LogNote& now) {
   return noted_ != before;
 }
 
-Status LogEndsFile::write(const LogNote& noted) const {
+Status WalHighWaterMarks::write(const LogNote& noted) const {
   const std::string temporary = path() + ".new";
   SEGUE_RETURN_IF_ERROR(files_.remove(temporary));
   auto file = files_.open(temporary, OpenMode::kReadWrite);

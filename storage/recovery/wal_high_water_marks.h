@@ -29,9 +29,9 @@ struct LogNote {
 /// Keeps it in the file `log_ends` of the data directory, apart from what it tells of: a start that
 /// finds less has lost a checkpoint or a part of the log. No crash takes back what was durable, so
 /// that is damage. The file may be behind, also for ever: then less is noticed.
-class LogEndsFile {
+class WalHighWaterMarks {
  public:
-  LogEndsFile(FileSystem& files, std::string directory)
+  WalHighWaterMarks(FileSystem& files, std::string directory)
       : files_(files), directory_(std::move(directory)) {}
 
   /// Reads what was noted; nothing if the file is missing. CORRUPTION if it is damaged (then

@@ -16,7 +16,7 @@ class DataRepair {
       : files_(files), locked_(locked), options_(options) {}
 
   Result<RepairTotals> run() {
-    RehearsalFileSystem trial(files_, RehearsalFileSystem::Locks::kCallerHas);
+    OverlayFileSystem trial(files_, OverlayFileSystem::Locks::kCallerHas);
     auto tried = repair(trial, {});
     if (!tried.is_ok()) return tried;
     if (tried->left == 0) {

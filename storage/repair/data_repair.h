@@ -37,7 +37,7 @@ struct RepairTotals {
 /// on, with as much as can be kept: for damage of checkpoints, the log, indexes, copies, log_ends
 /// and, where another node leads the catalog, catalog.db. What needs no repair stays as it is; what
 /// is replaced is kept in `folder`. May be interrupted and run again. A rehearsal of it works on a
-/// RehearsalFileSystem.
+/// OverlayFileSystem.
 ///
 /// INVALID_CONFIG when a node runs on it, or there is no node's data; IO_ERROR, NO_SPACE.
 Result<RepairTotals> repair_data(FileSystem& files, const std::string& directory,

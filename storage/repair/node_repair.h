@@ -62,7 +62,7 @@ class NodeRepair {
   RepairWork& work_;
   const DataRepairOptions& options_;
   Identity identity_;
-  LogEndsFile log_ends_;
+  WalHighWaterMarks log_ends_;
   std::optional<WalSalvage> salvage_;
   WalSurvey survey_;
   std::optional<LogIndex> catalog_;      // how far catalog.db is, if it can be read

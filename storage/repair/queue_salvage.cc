@@ -192,7 +192,7 @@ Status QueueSalvage::cut_what_is_logged(Segments& segments) {
                       i == 0 || !segment.named.sealed});
     }
   }
-  const QueueCut cut = cut_queue(held, *in_log_);
+  const TruncationPoint cut = cut_queue(held, *in_log_);
   found_.loss.messages += cut.lost;
   found_.loss.returned += cut.returned;
   if (cut.kept == held.size()) return {};

@@ -34,7 +34,7 @@ class CountBelow {
 
 }  // namespace
 
-QueueCut cut_queue(const std::vector<HeldMessage>& held, const LogContent::Queue& in_log) {
+TruncationPoint cut_queue(const std::vector<HeldMessage>& held, const LogContent::Queue& in_log) {
   const RangeSet logged = unsettled(in_log);
   if (in_log.enqueued.empty() || held.empty()) return {held.size(), 0, 0};
   const auto is_own = [&](const HeldMessage& message) {
@@ -52,7 +52,7 @@ QueueCut cut_queue(const std::vector<HeldMessage>& held, const LogContent::Queue
   }
   CountBelow logged_below(logged);
   std::uint64_t both = 0;  // so far
-  QueueCut best{held.size(), ~std::uint64_t{0}, 0};
+  TruncationPoint best{held.size(), ~std::uint64_t{0}, 0};
   const auto consider = [&](std::size_t kept, std::uint64_t from) {
     const std::uint64_t lost = logged_below(from) - both + own_behind;
     if (std::pair(lost, back_behind) < std::pair(best.lost, best.returned)) {

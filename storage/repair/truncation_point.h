@@ -18,7 +18,7 @@ struct HeldMessage {
 };
 
 /// Where segments end, and the log goes on.
-struct QueueCut {
+struct TruncationPoint {
   std::size_t kept = 0;        // messages of the segments
   std::uint64_t lost = 0;      // unsettled ones that are then in neither
   std::uint64_t returned = 0;  // settled ones that the log brings back
@@ -28,6 +28,6 @@ struct QueueCut {
 /// the segments lack what the log has, they have to end, and where the log lacks what they have, to
 /// go on: finds the place at which the least is lost, and the least comes back; of several the
 /// first, so that what the log has comes from it.
-QueueCut cut_queue(const std::vector<HeldMessage>& held, const LogContent::Queue& in_log);
+TruncationPoint cut_queue(const std::vector<HeldMessage>& held, const LogContent::Queue& in_log);
 
 }  // namespace segue::storage

@@ -4,7 +4,7 @@
 
 namespace segue::storage {
 
-PieceAhead::~PieceAhead() {
+SegmentPrefetcher::~SegmentPrefetcher() {
   if (!thread_.joinable()) return;
   {
     std::unique_lock lock(mutex_);
@@ -15,8 +15,8 @@ PieceAhead::~PieceAhead() {
   thread_.join();
 }
 
-void PieceAhead::begin(const Segment& segment, std::shared_ptr<File> file, std::uint64_t offset,
-                       std::size_t size) {
+void SegmentPrefetcher::begin(const Segment& segment, std::shared_ptr<File> file,
+                              std::uint64_t offset, std::size_t size) {
   {
     std::unique_lock lock(mutex_);
     settle(lock);
@@ -32,11 +32,11 @@ void PieceAhead::begin(const Segment& segment, std::shared_ptr<File> file, std::
   changed_.notify_all();
 }
 
-std::uint64_t PieceAhead::end_of(const Segment& segment, std::uint64_t offset) const {
+std::uint64_t SegmentPrefetcher::end_of(const Segment& segment, std::uint64_t offset) const {
   return segment_ == segment && offset_ <= offset && offset < end_ ? end_ : 0;
 }
 
-std::optional<std::uint64_t> PieceAhead::take(SegmentBuffer& to) {
+std::optional<std::uint64_t> SegmentPrefetcher::take(SegmentBuffer& to) {
   std::unique_lock lock(mutex_);
   settle(lock);
   end_ = 0;
@@ -45,11 +45,11 @@ std::optional<std::uint64_t> PieceAhead::take(SegmentBuffer& to) {
   return offset_;
 }
 
-void PieceAhead::settle(std::unique_lock<std::mutex>& lock) {
+void SegmentPrefetcher::settle(std::unique_lock<std::mutex>& lock) {
   changed_.wait(lock, [this] { return state_ != State::kWanted; });
 }
 
-void PieceAhead::run() {
+void SegmentPrefetcher::run() {
   std::unique_lock lock(mutex_);
   for (;;) {
     changed_.wait(lock, [this] { return state_ != State::kIdle; });

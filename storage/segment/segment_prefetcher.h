@@ -21,12 +21,12 @@ namespace segue::storage {
 ///
 /// One thread, the owner's; it may go on using the file meanwhile, whose reads and writes must be
 /// safe from two threads then (PosixFile's are). The thread is started by the first begin().
-class PieceAhead {
+class SegmentPrefetcher {
  public:
-  PieceAhead() = default;
-  ~PieceAhead();
-  PieceAhead(const PieceAhead&) = delete;
-  PieceAhead& operator=(const PieceAhead&) = delete;
+  SegmentPrefetcher() = default;
+  ~SegmentPrefetcher();
+  SegmentPrefetcher(const SegmentPrefetcher&) = delete;
+  SegmentPrefetcher& operator=(const SegmentPrefetcher&) = delete;
 
   struct Segment {
     QueueId queue;

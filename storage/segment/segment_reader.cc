@@ -35,7 +35,7 @@ Result<ReadMessages> SegmentReader::read(QueueFiles& queue, const std::string& n
   ReadMessages read;
   auto wanted = look_up(queue, files, load, read.index_made_anew);
   if (!wanted.is_ok()) return wanted.status();
-  const PieceAhead::Segment segment{queue.id, load.segment};
+  const SegmentPrefetcher::Segment segment{queue.id, load.segment};
   const std::uint64_t piece_bytes = files.direct ? kReadPiece : kCachedPieceBytes;
   const bool ahead = files.direct && context_.reads_ahead;
   const bool follows = last_segment_ == segment && last_end_ == wanted->front().offset;
@@ -129,9 +129,9 @@ std::optional<SegmentReader::Found> SegmentReader::check(QueueId queue, const Wa
                payload.substr(record->header_bytes), record->arrived_ms};
 }
 
-std::span<const SegmentReader::Wanted> SegmentReader::cut_piece(const PieceAhead::Segment& segment,
-                                                                std::span<const Wanted> wanted,
-                                                                std::uint64_t most_bytes) const {
+std::span<const SegmentReader::Wanted> SegmentReader::cut_piece(
+    const SegmentPrefetcher::Segment& segment, std::span<const Wanted> wanted,
+    std::uint64_t most_bytes) const {
   if (wanted.empty()) return {};
   const std::uint64_t ahead = ahead_.end_of(segment, wanted.front().offset);
   const std::uint64_t limit = ahead > 0 ? ahead : wanted.front().offset + most_bytes;
@@ -143,13 +143,13 @@ std::span<const SegmentReader::Wanted> SegmentReader::cut_piece(const PieceAhead
   return wanted.first(count);
 }
 
-void SegmentReader::begin_ahead(const PieceAhead::Segment& segment, const OpenSegment& files,
+void SegmentReader::begin_ahead(const SegmentPrefetcher::Segment& segment, const OpenSegment& files,
                                 std::uint64_t from, std::uint64_t end) {
   const std::uint64_t begin = SegmentFiles::block_of(from);
   ahead_.begin(segment, files.data, begin, whole_blocks(end - begin));
 }
 
-Status SegmentReader::read_piece(const PieceAhead::Segment& segment, File& data,
+Status SegmentReader::read_piece(const SegmentPrefetcher::Segment& segment, File& data,
                                  std::span<const Wanted> wanted) {
   if (ahead_.end_of(segment, wanted.front().offset) >= wanted.back().end) {
     if (const auto begin = ahead_.take(piece_.bytes)) {

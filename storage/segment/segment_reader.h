@@ -78,13 +78,14 @@ class SegmentReader {
   };
 
   /// The first of `wanted` that lie near each other: to be read at once.
-  std::span<const Wanted> cut_piece(const PieceAhead::Segment& segment,
+  std::span<const Wanted> cut_piece(const SegmentPrefetcher::Segment& segment,
                                     std::span<const Wanted> wanted, std::uint64_t most_bytes) const;
-  Status read_piece(const PieceAhead::Segment& segment, File& data, std::span<const Wanted> wanted);
+  Status read_piece(const SegmentPrefetcher::Segment& segment, File& data,
+                    std::span<const Wanted> wanted);
   Status read_now(File& data, std::span<const Wanted> wanted);
   /// Has the bytes [from, end) read meanwhile.
-  void begin_ahead(const PieceAhead::Segment& segment, const OpenSegment& files, std::uint64_t from,
-                   std::uint64_t end);
+  void begin_ahead(const SegmentPrefetcher::Segment& segment, const OpenSegment& files,
+                   std::uint64_t from, std::uint64_t end);
   /// Takes the messages out of what was read.
   Status take_piece(QueueFiles& queue, File& data, std::span<const Wanted> wanted, ReadMessages& to,
                     std::vector<QuarantineRecord>& damaged);
@@ -95,9 +96,9 @@ class SegmentReader {
   SegmentFiles& files_;
   Quarantine& quarantine_;
   Piece piece_;
-  PieceAhead ahead_;
+  SegmentPrefetcher ahead_;
   // Where the last load ended: one that begins there is likely to be followed by another.
-  PieceAhead::Segment last_segment_;
+  SegmentPrefetcher::Segment last_segment_;
   std::uint64_t last_end_ = 0;
   SegmentBodyPool bodies_{context_.kept_read_bytes};
 };

@@ -65,7 +65,7 @@ bool parse(Message& message, std::string_view bytes) {
   return message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
 }
 
-void give(node::QueueHost& host, std::uint8_t kind, std::string_view message,
+void give(node::MemoryDataCenter& host, std::uint8_t kind, std::string_view message,
           std::string_view bodies) {
   const PeerId peer{1u + kind / 128};
   switch (kind % 5) {
@@ -103,7 +103,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   Output output;
   storage::FakeDiskDataCenter disk;
   Logger log(null_log_sink(), clock, {LogLevel::kOff, 0});
-  node::QueueHost host({}, output, log, [](QueueId) {});
+  node::MemoryDataCenter host({}, output, log, [](QueueId) {});
   std::vector<storage::Committed> ends;
   const Status status = disk.restart(
       [&](storage::DiskDataCenter& center, const std::vector<storage::RecoveredShard>& shards) {

@@ -17,8 +17,8 @@ class WaitNotesTest : public testing::Test {
     return {.blocked = true, .shards = {7}, .reason = "node n2 is down", .timeout = seconds(30)};
   }
 
-  WaitNotes::TimePoint now_{seconds(1000)};
-  WaitNotes notes_;
+  StallTracker::TimePoint now_{seconds(1000)};
+  StallTracker notes_;
 };
 
 TEST_F(WaitNotesTest, SaysOnceThatNoRouterAnswersAndOnceThatOneDoes) {

@@ -275,10 +275,10 @@ class DeadLetterWorld {
   }
 
   storage::FakeDiskDataCenter& disk(std::uint32_t node) { return nodes_[node]->disk; }
-  QueueHost& host(std::uint32_t node) { return *nodes_[node]->host; }
+  MemoryDataCenter& host(std::uint32_t node) { return *nodes_[node]->host; }
 
   std::set<std::uint64_t> full;  // queues that take no letters
-  QueueHost::Options options;
+  MemoryDataCenter::Options options;
   ManualClock clock;
   CaptureLogger logger;
 
@@ -297,10 +297,10 @@ class DeadLetterWorld {
 
     storage::FakeDiskDataCenter disk;
     std::unique_ptr<Output> output;
-    std::unique_ptr<QueueHost> host;
+    std::unique_ptr<MemoryDataCenter> host;
     std::map<std::uint32_t, Wire> wires;
 
-    class Outlets final : public DeadLetterOutlets {
+    class Outlets final : public DeadLetterTransport {
      public:
       Outlets(DeadLetterWorld& world, Node& node) : world_(world), node_(node) {}
 
@@ -358,7 +358,8 @@ class DeadLetterWorld {
     Node& node = *nodes_[number];
     options.life = ++last_life_;
     node.output = std::make_unique<Output>();
-    node.host = std::make_unique<QueueHost>(options, *node.output, logger.logger(), [](QueueId) {});
+    node.host =
+        std::make_unique<MemoryDataCenter>(options, *node.output, logger.logger(), [](QueueId) {});
     std::vector<storage::Committed> ends;
     const Status status = node.disk.restart(
         [&](storage::DiskDataCenter& disk, const std::vector<storage::RecoveredShard>& shards) {

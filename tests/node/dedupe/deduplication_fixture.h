@@ -8,7 +8,7 @@
 namespace segue::node {
 
 /// Queues with a deduplication window. Bodies are "7:text": with the id 7; ":text" has none.
-class DeduplicationTest : public QueueHostTest {
+class DeduplicationTest : public MemoryDataCenterTest {
  protected:
   using Bodies = std::vector<std::string>;
 

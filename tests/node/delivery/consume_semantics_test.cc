@@ -8,7 +8,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-class ConsumeSemantics : public QueueHostTest {};
+class ConsumeSemantics : public MemoryDataCenterTest {};
 
 // ---- 17: delivery tags
 

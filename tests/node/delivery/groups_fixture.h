@@ -9,7 +9,7 @@
 namespace segue::node {
 
 /// Queues with message groups. Bodies are "a1": the first message of group a; "-1" has none.
-class MessageGroupsTest : public QueueHostTest {
+class MessageGroupsTest : public MemoryDataCenterTest {
  protected:
   using Arguments = std::map<std::string, std::int64_t>;
 

@@ -8,7 +8,7 @@ namespace {
 using Bodies = std::vector<std::string>;
 
 /// A node that has just started, and two routers.
-class HeldSubscriptionsTest : public QueueHostTest {
+class HeldSubscriptionsTest : public MemoryDataCenterTest {
  protected:
   static constexpr PeerId kOther{2};
 

@@ -5,9 +5,9 @@
 namespace segue::node {
 namespace {
 
-class ManyHoles : public QueueHostTest {
+class ManyHoles : public MemoryDataCenterTest {
  protected:
-  static constexpr std::uint64_t kPiece = Piecework::kRunsInTurn;
+  static constexpr std::uint64_t kPiece = IncrementalTaskQueue::kRunsInTurn;
   static constexpr std::uint64_t kHalf = 2 * kPiece + kPiece / 2;
   static constexpr PeerId kOther{2};
 

@@ -114,7 +114,7 @@ TEST_F(MessageGroupQueue, AGroupWhoseConsumerIsLostGoesToTheNextFromItsFirstMess
 }
 
 TEST_F(MessageGroupQueue, ManyMessagesAreSettledAndComeBackInPiecesAndInOrder) {
-  constexpr std::uint64_t kCount = 3 * Piecework::kRunsInTurn;
+  constexpr std::uint64_t kCount = 3 * IncrementalTaskQueue::kRunsInTurn;
   declare_groups(1);
   Bodies all;
   for (std::uint64_t i = 0; i < kCount; ++i) {

@@ -8,7 +8,7 @@ namespace {
 using std::chrono::milliseconds;
 using Bodies = std::vector<std::string>;
 
-class Retries : public QueueHostTest {
+class Retries : public MemoryDataCenterTest {
  protected:
   void declare_with(std::uint64_t id, const std::map<std::string, std::int64_t>& numbers,
                     bool durable = true) {

@@ -111,18 +111,18 @@ class RecordingOutput final : public PeerOutput {
 inline constexpr PeerId kRouter{1};
 
 /// A host on a disk in memory, with shorthands for what peers say.
-class QueueHostTest : public ::testing::Test {
+class MemoryDataCenterTest : public ::testing::Test {
  protected:
   static constexpr std::uint32_t kShard = 3;
 
-  QueueHostTest() { open(); }
+  MemoryDataCenterTest() { open(); }
 
   /// A new life of the host; queues are declared again from `definitions`.
   void open() {
     output = std::make_unique<RecordingOutput>();
     deletions.clear();
-    host = std::make_unique<QueueHost>(options, *output, logger.logger(),
-                                       [this](QueueId id) { deletions.push_back(id); });
+    host = std::make_unique<MemoryDataCenter>(options, *output, logger.logger(),
+                                              [this](QueueId id) { deletions.push_back(id); });
     std::vector<storage::Committed> ends;
     const Status status = disk.restart(
         [&](storage::DiskDataCenter& center, const std::vector<storage::RecoveredShard>& shards) {
@@ -342,7 +342,7 @@ class QueueHostTest : public ::testing::Test {
     return bodies;
   }
 
-  QueueHost::Options options;
+  MemoryDataCenter::Options options;
   CaptureLogger logger;
   ManualClock clock;
   storage::FakeDiskDataCenter disk;
@@ -351,7 +351,7 @@ class QueueHostTest : public ::testing::Test {
   /// Whether a new life has the latest catalog from its beginning.
   bool knows_catalog = true;
   std::unique_ptr<RecordingOutput> output;
-  std::unique_ptr<QueueHost> host;
+  std::unique_ptr<MemoryDataCenter> host;
   std::uint64_t last_batch = 0;
   std::uint64_t last_request = 0;
 };

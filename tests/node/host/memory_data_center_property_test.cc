@@ -12,7 +12,7 @@
 namespace segue::node {
 namespace {
 
-class QueueHostProperty : public QueueHostTest {
+class QueueHostProperty : public MemoryDataCenterTest {
  protected:
   static constexpr std::uint64_t kQueues = 4;
   static constexpr std::uint64_t kTransientQueue = 3;

@@ -11,7 +11,7 @@ using Bodies = std::vector<std::string>;
 
 // ---- publishing (semantics 2, 4, 6, 7)
 
-TEST_F(QueueHostTest, ConfirmsADurablePublishOnlyWhenItIsCommitted) {
+TEST_F(MemoryDataCenterTest, ConfirmsADurablePublishOnlyWhenItIsCommitted) {
   declare(1);
   disk.commit_on_flush = false;
   const auto batch = publish({"a", "b"}, {1});
@@ -25,7 +25,7 @@ TEST_F(QueueHostTest, ConfirmsADurablePublishOnlyWhenItIsCommitted) {
   EXPECT_EQ(status(1).ready(), 2u);
 }
 
-TEST_F(QueueHostTest, ConfirmsATransientPublishAtOnceAndLogsNothing) {
+TEST_F(MemoryDataCenterTest, ConfirmsATransientPublishAtOnceAndLogsNothing) {
   declare(1, false);
   const auto batch = publish({"a"}, {1});
   ASSERT_NE(confirm_of(batch), nullptr);
@@ -33,7 +33,7 @@ TEST_F(QueueHostTest, ConfirmsATransientPublishAtOnceAndLogsNothing) {
   EXPECT_EQ(disk.unflushed(), 0u);
 }
 
-TEST_F(QueueHostTest, DeliversInOrderAndForgetsWhatIsSettled) {
+TEST_F(MemoryDataCenterTest, DeliversInOrderAndForgetsWhatIsSettled) {
   declare(1);
   publish({"a", "b"}, {1});
   publish({"c"}, {1});
@@ -52,7 +52,7 @@ TEST_F(QueueHostTest, DeliversInOrderAndForgetsWhatIsSettled) {
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-TEST_F(QueueHostTest, WhatIsUnackedComesBackAfterARestartFlaggedRedelivered) {
+TEST_F(MemoryDataCenterTest, WhatIsUnackedComesBackAfterARestartFlaggedRedelivered) {
   declare(1);
   publish({"a", "b", "c"}, {1});
   turn();

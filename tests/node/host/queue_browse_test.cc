@@ -7,7 +7,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-class QueueBrowseTest : public QueueHostTest {
+class QueueBrowseTest : public MemoryDataCenterTest {
  protected:
   /// A queue whose dead letters find no way out.
   void declare_with_dead_letters(std::uint64_t id, bool durable) {

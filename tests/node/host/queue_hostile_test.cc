@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::uint64_t kHuge = std::numeric_limits<std::uint64_t>::max();
 
-class Hostile : public QueueHostTest {
+class Hostile : public MemoryDataCenterTest {
  protected:
   Hostile() {
     declare(1);

@@ -7,7 +7,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-class QueuePriorities : public QueueHostTest {
+class QueuePriorities : public MemoryDataCenterTest {
  protected:
   void declare_with_priorities(std::uint64_t id, bool durable = true, int most = 5) {
     define(id, durable);
@@ -225,7 +225,7 @@ TEST_F(QueuePriorities, PeersCannotNameALane) {
   subscribe(7, lane);
   ASSERT_FALSE(output->events.empty());
   EXPECT_EQ(output->events.back().second.cancelled().code(), 404u);
-  const std::uint64_t batch = QueueHostTest::publish({"x"}, {lane});
+  const std::uint64_t batch = MemoryDataCenterTest::publish({"x"}, {lane});
   settle_down();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_EQ(status(1).ready(), 1u);

@@ -7,7 +7,7 @@
 namespace segue::node {
 namespace {
 
-class QueueSemantics : public QueueHostTest {
+class QueueSemantics : public MemoryDataCenterTest {
  protected:
   static v1::FieldValue number(std::int64_t value) {
     v1::FieldValue field;

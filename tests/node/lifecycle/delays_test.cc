@@ -12,7 +12,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 using Bodies = std::vector<std::string>;
 
-class Delays : public QueueHostTest {
+class Delays : public MemoryDataCenterTest {
  protected:
   struct Timed {
     std::string body;

@@ -11,7 +11,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 using Bodies = std::vector<std::string>;
 
-class Expiry : public QueueHostTest {
+class Expiry : public MemoryDataCenterTest {
  protected:
   /// A queue whose messages live so long (-1: without an end).
   void declare_with_ttl(std::uint64_t id, std::int64_t ttl_ms, bool durable = true) {

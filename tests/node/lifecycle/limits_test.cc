@@ -10,7 +10,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-class Limits : public QueueHostTest {
+class Limits : public MemoryDataCenterTest {
  protected:
   struct Limit {
     std::int64_t messages = -1;

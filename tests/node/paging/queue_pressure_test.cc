@@ -7,7 +7,7 @@
 namespace segue::node {
 namespace {
 
-class Pressure : public QueueHostTest {
+class Pressure : public MemoryDataCenterTest {
  protected:
   Pressure() {
     options.memory_limit = 8 << 20;
@@ -310,7 +310,7 @@ TEST_F(Pressure, ManyQueuesShareTheMemory) {
 
 // ---- checkpoints
 
-class Checkpoints : public QueueHostTest {
+class Checkpoints : public MemoryDataCenterTest {
  protected:
   Checkpoints() {
     options.checkpoint_wal_bytes = 20'000;
@@ -415,7 +415,7 @@ TEST_F(Checkpoints, AStateOfANewerVersionOrBrokenOneIsRefused) {
   v1::ShardState state;
   state.set_version(99);
   storage::RecoveredShard shard{ShardId{1}, LogIndex{5}, state.SerializeAsString(), {}};
-  QueueHost other(options, *output, logger.logger(), {});
+  MemoryDataCenter other(options, *output, logger.logger(), {});
   const Status newer = other.restore(disk, {shard});
   EXPECT_EQ(newer.code(), Code::kCorruption);
   EXPECT_NE(newer.message().find("newer"), std::string::npos);

@@ -46,7 +46,7 @@ TEST(LinkBudget, LetsAConsumerHaveAMessageWhenOthersOfItsSessionDoNotRead) {
 
 /// A host that may have 16,000 bytes on the way to a router in common, and 10 shares of 1,600; a
 /// message of these tests costs 1,000.
-class LinkBudgetOfAHost : public QueueHostTest {
+class LinkBudgetOfAHost : public MemoryDataCenterTest {
  protected:
   static constexpr std::uint64_t kWindow = 1'000'000;
 

@@ -19,7 +19,7 @@ class LeaseBookTest : public ::testing::Test {
   /// Numbers of the consumer that are due.
   std::vector<std::uint64_t> take(int now, Consumer& of) {
     std::vector<std::uint64_t> numbers;
-    for (const LeaseBook::Due& due : book.take_due(at(now))) {
+    for (const AckDeadlines::Due& due : book.take_due(at(now))) {
       EXPECT_EQ(due.consumer, &of);
       for (const NumberRange& range : due.numbers) {
         for (std::uint64_t n = range.first; n <= range.last; ++n) numbers.push_back(n);
@@ -28,7 +28,7 @@ class LeaseBookTest : public ::testing::Test {
     return numbers;
   }
 
-  LeaseBook book;
+  AckDeadlines book;
   Consumer one{PeerId{1}, 1};
 };
 

@@ -55,7 +55,7 @@ TEST(QueueTable, VirtualHostsWithoutQueuesAreForgotten) {
   EXPECT_EQ(table.vhosts(), 2u);  // that one, and the last
 }
 
-class BytesOfVhosts : public QueueHostTest {
+class BytesOfVhosts : public MemoryDataCenterTest {
  protected:
   void declare_in(const std::string& vhost, std::uint64_t id, bool durable = true) {
     define(id, durable);
@@ -109,7 +109,7 @@ TEST_F(BytesOfVhosts, AskingCostsTheSameHoweverManyQueuesThereAre) {
   EXPECT_EQ(disk.stored_calls, before);
 }
 
-class ManyQueues : public QueueHostTest {};
+class ManyQueues : public MemoryDataCenterTest {};
 
 TEST_F(ManyQueues, AreDeclaredUsedAndRecoveredAndTheRestIsDropped) {
   constexpr std::uint64_t kMany = 20'000;

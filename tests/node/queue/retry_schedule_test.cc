@@ -10,8 +10,8 @@
 namespace segue::node {
 namespace {
 
-TEST(RestTimes, KeepNeighboursWithEqualTimesInOneSpan) {
-  RestTimes rests;
+TEST(RetrySchedule, KeepNeighboursWithEqualTimesInOneSpan) {
+  RetrySchedule rests;
   for (std::uint64_t n = 1; n <= 1000; ++n) rests.add({n, n}, 50);
   for (std::uint64_t n = 3000; n > 2000; --n) rests.add({n, n}, 50);
   EXPECT_EQ(rests.spans().size(), 2u);
@@ -21,8 +21,8 @@ TEST(RestTimes, KeepNeighboursWithEqualTimesInOneSpan) {
   EXPECT_TRUE(rests.empty());
 }
 
-TEST(RestTimes, GiveWhatHasEndedByTime) {
-  RestTimes rests;
+TEST(RetrySchedule, GiveWhatHasEndedByTime) {
+  RetrySchedule rests;
   rests.add({1, 2}, 30);
   rests.add({3, 4}, 10);
   rests.add({5, 6}, 20);
@@ -37,8 +37,8 @@ TEST(RestTimes, GiveWhatHasEndedByTime) {
   EXPECT_EQ(rests.count(), 2u);
 }
 
-RC_GTEST_PROP(RestTimes, AreThoseOfEachMessage, ()) {
-  RestTimes rests;
+RC_GTEST_PROP(RetrySchedule, AreThoseOfEachMessage, ()) {
+  RetrySchedule rests;
   std::map<std::uint64_t, std::int64_t> model;
   using Step = std::tuple<int, std::uint8_t, std::uint8_t, int>;
   const auto steps = *rc::gen::container<std::vector<Step>>(

@@ -22,7 +22,7 @@ class GateForGarbage : public ::testing::Test {
   }
 
   MemoryBudget memory_{1 << 30};
-  PublishGate gate_{memory_, 1000, 1 << 30};
+  AdmissionControl gate_{memory_, 1000, 1 << 30};
   storage::DiskStats stats_;
   TimePoint now_{std::chrono::hours(1)};
 };

@@ -6,7 +6,7 @@ namespace segue::node {
 namespace {
 
 // What a peer sent behind a refused publish must not be stored before it.
-class PublishRefusalsTest : public QueueHostTest {
+class PublishRefusalsTest : public MemoryDataCenterTest {
  protected:
   void set_free_bytes(std::uint64_t bytes) {
     disk.free_bytes = bytes;

@@ -8,7 +8,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-class PublishSemantics : public QueueHostTest {};
+class PublishSemantics : public MemoryDataCenterTest {};
 
 // ---- 2: confirms and durability
 

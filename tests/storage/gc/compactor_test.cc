@@ -62,7 +62,7 @@ class Collecting : public ::testing::Test {
   SegmentLife life_{files_, kSegment};
   ManualClock clock_;
   SegmentStore& store_{life_.store()};
-  SegmentCollector collector_{life_.context(), life_.executor(), store_, options(), clock_};
+  Compactor collector_{life_.context(), life_.executor(), store_, options(), clock_};
 };
 
 TEST_F(Collecting, KeepsAQueueWithinItsBoundAndCountsWhatItDid) {
@@ -157,7 +157,7 @@ TEST_F(Collecting, KeepsTheBoundWithSegmentsBelowTheThresholdsThatNoCheckpointHa
   GcOptions large = options();
   large.thresholds.min_bytes = 2 * kSegment;
   large.thresholds.min_messages = 2000;
-  SegmentCollector collector(life_.context(), life_.executor(), store_, large, clock_);
+  Compactor collector(life_.context(), life_.executor(), store_, large, clock_);
   ASSERT_TRUE(life_.put(kQueue, {run_of(1, 1260, 1000)}).is_ok());
   for (std::uint64_t s = 1; s <= 1200; ++s) {
     if (s % 50 != 0) life_.settle(kQueue, s, s);
@@ -190,7 +190,7 @@ TEST_F(Collecting, CopiesOneByOneWhatTheDiskHasNoRoomToMerge) {
 TEST_F(Collecting, GivesSpaceBackOnADiskThatIsFullToTheLastByte) {
   GcOptions keeps = options();
   keeps.keeps_reserve = true;
-  SegmentCollector collector(life_.context(), life_.executor(), store_, keeps, clock_);
+  Compactor collector(life_.context(), life_.executor(), store_, keeps, clock_);
   const auto pass = [&](int times) {
     for (int i = 0; i < times; ++i) {
       clock_.advance(milliseconds(50));
@@ -249,7 +249,7 @@ TEST_F(Collecting, CopiesNoFasterThanItMay) {
   slow.bytes_per_second = 1 << 20;
   slow.thresholds.segment_bytes = 8 << 20;
   SegmentLife life(files_, 8 << 20);
-  SegmentCollector collector(life.context(), life.executor(), life.store(), slow, clock_);
+  Compactor collector(life.context(), life.executor(), life.store(), slow, clock_);
   ASSERT_TRUE(life.put(kQueue, {run_of(1, 12'000, 1000)}).is_ok());
   ASSERT_TRUE(life.checkpoint().is_ok());
   for (std::uint64_t s = 1; s <= 12'000; ++s) {

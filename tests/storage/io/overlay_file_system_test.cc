@@ -112,7 +112,7 @@ void fill(FaultyFileSystem& files) {
   }
 }
 
-TEST(RehearsalFileSystem, ShowsWhatWasChangedAndChangesNothingBelow) {
+TEST(OverlayFileSystem, ShowsWhatWasChangedAndChangesNothingBelow) {
   for (std::uint64_t seed = 1; seed <= 60 && !testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     FaultyFileSystem below;
@@ -121,7 +121,7 @@ TEST(RehearsalFileSystem, ShowsWhatWasChangedAndChangesNothingBelow) {
     fill(real);
     std::map<std::string, std::string> before;
     for (const std::string& path : below.paths()) before[path] = below.content(path);
-    RehearsalFileSystem rehearsed(below);
+    OverlayFileSystem rehearsed(below);
     Twins twins(rehearsed, real, seed);
     for (int i = 0; i < 60; ++i) twins.step();
     expect_alike(rehearsed, real);
@@ -131,10 +131,10 @@ TEST(RehearsalFileSystem, ShowsWhatWasChangedAndChangesNothingBelow) {
   }
 }
 
-TEST(RehearsalFileSystem, ADirectoryMovesWithAllThatIsInIt) {
+TEST(OverlayFileSystem, ADirectoryMovesWithAllThatIsInIt) {
   FaultyFileSystem below;
   fill(below);
-  RehearsalFileSystem files(below);
+  OverlayFileSystem files(below);
   ASSERT_TRUE(files.rename("/d/a", "/d/new").is_ok());
   EXPECT_FALSE(files.exists("/d/a"));
   EXPECT_FALSE(files.exists("/d/a/c/1"));

@@ -60,7 +60,7 @@ inline Repaired repair(FileSystem& files) {
 
 /// Only tells what the repair would do.
 inline Repaired rehearse(FileSystem& files) {
-  RehearsalFileSystem rehearsed(files);
+  OverlayFileSystem rehearsed(files);
   return repair(rehearsed);
 }
 

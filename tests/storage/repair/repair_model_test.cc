@@ -94,7 +94,7 @@ TEST_P(RepairModel, EveryMessageThatIsThereIsThereAfterwards) {
     damage(killed);
     const Model wanted = killed.in_files();
     const auto before = contents(killed.files);
-    RehearsalFileSystem rehearsal(killed.files);
+    OverlayFileSystem rehearsal(killed.files);
     const Repaired rehearsed = repair(rehearsal);
     const std::string rehearsed_check = check(rehearsal).text();
     ASSERT_TRUE(rehearsed.status.is_ok()) << rehearsed.status.message();

@@ -128,7 +128,7 @@ TEST_P(RepairNames, EveryMessageIsThereAfterwards) {
     kCheckpoints.at(checkpoints)(killed);
     const Model wanted = killed.in_files();
     kNames.at(names)(killed);
-    RehearsalFileSystem rehearsal(killed.files);
+    OverlayFileSystem rehearsal(killed.files);
     const Repaired rehearsed = repair(rehearsal);
     const std::string rehearsed_check = check(rehearsal).text();
     const Repaired done = repair(killed.files);

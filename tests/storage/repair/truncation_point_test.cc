@@ -25,40 +25,40 @@ void append(std::vector<HeldMessage>& to, const std::vector<HeldMessage>& more) 
   to.insert(to.end(), more.begin(), more.end());
 }
 
-TEST(QueueCut, WithoutALogEverythingIsKept) {
+TEST(TruncationPoint, WithoutALogEverythingIsKept) {
   EXPECT_EQ(cut_queue(held(1, 9), logged({})).kept, 9u);
   EXPECT_EQ(cut_queue({}, logged({{1, 9}})).kept, 0u);
 }
 
-TEST(QueueCut, WhatTheLogHasComesFromIt) {
-  const QueueCut cut = cut_queue(held(1, 9), logged({{5, 20}}));
+TEST(TruncationPoint, WhatTheLogHasComesFromIt) {
+  const TruncationPoint cut = cut_queue(held(1, 9), logged({{5, 20}}));
   EXPECT_EQ(cut.kept, 4u);
   EXPECT_EQ(cut.lost, 0u);
 }
 
-TEST(QueueCut, WhatTheLogLacksIsKept) {
-  const QueueCut cut = cut_queue(held(1, 9), logged({{3, 4}, {15, 20}}));
+TEST(TruncationPoint, WhatTheLogLacksIsKept) {
+  const TruncationPoint cut = cut_queue(held(1, 9), logged({{3, 4}, {15, 20}}));
   EXPECT_EQ(cut.kept, 9u);
   EXPECT_EQ(cut.lost, 0u);
 }
 
-TEST(QueueCut, SegmentsEndBeforeWhatTheyLack) {
+TEST(TruncationPoint, SegmentsEndBeforeWhatTheyLack) {
   std::vector<HeldMessage> messages = held(1, 5);
   append(messages, held(8, 9));
-  const QueueCut cut = cut_queue(messages, logged({{4, 9}}));
+  const TruncationPoint cut = cut_queue(messages, logged({{4, 9}}));
   EXPECT_EQ(cut.kept, 3u);
   EXPECT_EQ(cut.lost, 0u);
 }
 
-TEST(QueueCut, TakesTheSmallerLoss) {
+TEST(TruncationPoint, TakesTheSmallerLoss) {
   std::vector<HeldMessage> messages = held(1, 5);  // 6 and 7 are torn
   append(messages, held(8, 20));
-  const QueueCut cut = cut_queue(messages, logged({{4, 7}}));
+  const TruncationPoint cut = cut_queue(messages, logged({{4, 7}}));
   EXPECT_EQ(cut.kept, messages.size());
   EXPECT_EQ(cut.lost, 2u);
 }
 
-TEST(QueueCut, WhatWasSettledIsNoLoss) {
+TEST(TruncationPoint, WhatWasSettledIsNoLoss) {
   std::vector<HeldMessage> messages = held(1, 5);
   append(messages, held(8, 20));
   EXPECT_EQ(cut_queue(messages, logged({{4, 7}}, {{6, 7}})).lost, 0u);
@@ -66,23 +66,23 @@ TEST(QueueCut, WhatWasSettledIsNoLoss) {
   EXPECT_EQ(cut_queue(messages, logged({{4, 7}}, {{6, 7}})).lost, 0u);
 }
 
-TEST(QueueCut, ADamagedMessageIsTakenFromTheLog) {
+TEST(TruncationPoint, ADamagedMessageIsTakenFromTheLog) {
   std::vector<HeldMessage> messages = held(1, 9);
   messages[6].intact = false;
-  const QueueCut cut = cut_queue(messages, logged({{5, 20}}));
+  const TruncationPoint cut = cut_queue(messages, logged({{5, 20}}));
   EXPECT_EQ(cut.kept, 4u);
   EXPECT_EQ(cut.lost, 0u);
 }
 
-TEST(QueueCut, WhatOnlyTheSegmentsKnowToBeSettledDoesNotComeBack) {
+TEST(TruncationPoint, WhatOnlyTheSegmentsKnowToBeSettledDoesNotComeBack) {
   std::vector<HeldMessage> messages = held(1, 9);
   messages[6].valid = false;
-  const QueueCut cut = cut_queue(messages, logged({{5, 20}}));
+  const TruncationPoint cut = cut_queue(messages, logged({{5, 20}}));
   EXPECT_EQ(cut.kept, 7u);
   EXPECT_EQ(cut.lost + cut.returned, 0u);
 }
 
-TEST(QueueCut, ACompleteSegmentIsNotDivided) {
+TEST(TruncationPoint, ACompleteSegmentIsNotDivided) {
   std::vector<HeldMessage> messages = held(1, 9);
   for (std::size_t i = 1; i < messages.size(); ++i) messages[i].can_cut = false;
   EXPECT_EQ(cut_queue(messages, logged({{5, 20}})).kept, 9u);
