@@ -5,7 +5,7 @@
 
 #include "client/consumer_core.h"
 #include "client/convert.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 namespace segue::client {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "client/publish_window.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 namespace segue::client {
 

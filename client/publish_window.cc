@@ -4,7 +4,7 @@
 #include <limits>
 
 #include "client/convert.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 namespace segue::client {
 

@@ -27,7 +27,7 @@ Result<JsonValue> parse(const std::string& text, const char* must_have) {
 }
 
 std::string number_text(double number) {
-  return cli::grouped(static_cast<std::uint64_t>(std::max(0.0, number) + 0.5));
+  return grouped(static_cast<std::uint64_t>(std::max(0.0, number) + 0.5));
 }
 
 std::string two_decimals(double number) {

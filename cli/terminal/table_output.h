@@ -7,6 +7,8 @@
 
 #include "common/base/utf8.h"
 
+#include "common/text/number_format.h"
+
 namespace segue::cli {
 
 /// A table for people: columns as wide as their widest cell, numbers to the right. Control
@@ -33,14 +35,8 @@ class Table {
   std::vector<std::vector<std::string>> rows_;
 };
 
-/// "12,345,678".
-std::string grouped(std::uint64_t number);
-/// "1 message", "2,000 messages".
-std::string counted(std::uint64_t number, std::string_view noun);
 /// "1, 4-7" of rising numbers.
 std::string ranges(const std::vector<std::uint32_t>& numbers);
-/// "1.5 GiB", "0 B".
-std::string human_bytes(std::uint64_t bytes);
 /// "2d 3h", "4m 10s", "850ms".
 std::string human_duration(std::uint64_t milliseconds);
 /// `name` for scripts, which tell any two names apart: as it is, but a backslash as two, and each

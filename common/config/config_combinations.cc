@@ -2,7 +2,7 @@
 
 #include "common/config/config_reader.h"
 #include "common/config/config_values.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 namespace segue {
 namespace {

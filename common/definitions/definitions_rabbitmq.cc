@@ -11,7 +11,7 @@
 #include "common/definitions/definitions_members.h"
 #include "common/protocol/rabbitmq_names.h"
 #include "common/rules/queue_arguments.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 namespace segue {
 

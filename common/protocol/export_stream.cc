@@ -5,7 +5,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue {

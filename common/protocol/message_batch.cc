@@ -5,7 +5,7 @@
 #include <cstring>
 #include <limits>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue {

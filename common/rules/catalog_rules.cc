@@ -9,7 +9,7 @@
 #include "common/rules/policy_rules.h"
 #include "common/rules/user_rules.h"
 #include "common/rules/vhost_rules.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 namespace segue {
 namespace {

@@ -5,7 +5,7 @@
 #include "common/protocol/sharding.h"
 #include "common/rules/catalog_checks.h"
 #include "common/rules/vhost_rules.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {

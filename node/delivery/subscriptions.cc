@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {

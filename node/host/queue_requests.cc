@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {

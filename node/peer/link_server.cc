@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/rules/catalog_checks.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 namespace segue::node {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "node/base/status_error.h"
 
 namespace segue::node {

@@ -1,5 +1,5 @@
 #include "node/shard/validated_publish.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 #include <algorithm>
 #include <iterator>

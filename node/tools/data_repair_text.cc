@@ -4,8 +4,8 @@
 #include <iterator>
 #include <string_view>
 
-#include "common/text/counted.h"
 #include "common/text/json_output.h"
+#include "common/text/number_format.h"
 
 namespace segue::node {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/delivery/delivery_path.h"
 

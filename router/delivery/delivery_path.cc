@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "router/base/errors.h"
 
 namespace segue::router {

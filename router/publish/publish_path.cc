@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "common/protocol/reply_queue.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
 #include "router/publish/property_checks.h"

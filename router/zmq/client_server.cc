@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/catalog/password.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/base/version.h"
 #include "router/catalog/access.h"

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/backup/backup_manifest.h"
 #include "storage/backup/online_backup.h"
 #include "storage/catalog/catalog_db.h"

@@ -1,5 +1,5 @@
 #include "storage/check/segment_check.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 #include <algorithm>
 #include <cstring>

@@ -7,7 +7,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/directory/checksummed_text.h"
 #include "storage/io/file_system.h"
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/check.h"
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/embedded/embedded_queue.h"
 
 namespace segue::storage {

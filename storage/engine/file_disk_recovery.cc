@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/directory/interrupted_repair.h"
 #include "storage/engine/file_disk_data_center.h"
 #include "storage/recovery/recovery_segments.h"

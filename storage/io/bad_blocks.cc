@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 
 namespace segue::storage {
 

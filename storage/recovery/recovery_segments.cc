@@ -6,7 +6,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/io/file_system.h"
 #include "storage/recovery/recovery_copies.h"
 #include "storage/recovery/segment_place.h"

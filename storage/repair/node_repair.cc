@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/catalog/catalog_db.h"
 #include "storage/catalog/catalog_image.h"
 #include "storage/repair/checkpoint_mend.h"

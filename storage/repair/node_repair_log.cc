@@ -3,7 +3,7 @@
 #include <map>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/directory/interrupted_repair.h"
 #include "storage/repair/node_repair.h"
 #include "storage/wal/wal_format.h"

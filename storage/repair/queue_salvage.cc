@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/io/file_system.h"
 #include "storage/recovery/recovery_copies.h"
 #include "storage/repair/segment_overlaps.h"

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/directory/interrupted_repair.h"
 #include "storage/io/file_system.h"
 #include "storage/repair/segment_salvage.h"

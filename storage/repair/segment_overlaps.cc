@@ -5,7 +5,7 @@
 #include <map>
 #include <utility>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/repair/segment_remainder.h"
 #include "storage/segment/segment_format.h"
 

@@ -1,7 +1,7 @@
 // What is lost with records of a shard's log, and with its checkpoint.
 #include <algorithm>
 
-#include "common/text/counted.h"
+#include "common/text/number_format.h"
 #include "storage/repair/shard_repair.h"
 
 namespace segue::storage {
