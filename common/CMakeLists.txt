@@ -1,3 +1,6 @@
+# Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
+set(layers base text process protocol config net catalog routing rules definitions)
+
 # The wire contract, generated into <build>/common/proto; included as "segue/v1/<file>.pb.h".
 file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/proto/segue/v1/*.proto)
 set(proto_out ${CMAKE_CURRENT_BINARY_DIR}/proto)

@@ -1,3 +1,7 @@
+# Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
+set(layers io api directory wal catalog segment store checkpoint gc recovery backup
+           engine check repair embedded)
+
 segue_library(segue_storage segue_common SQLite::SQLite3)
 target_include_directories(segue_storage PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
