@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/config/config.h"
+#include "common/config/server_startup.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/descriptor_limit.h"
 #include "common/process/logging.h"
@@ -64,12 +65,8 @@ constexpr const char* kFooter =
     "  segue-node --check-data /var/lib/segue/n1 --repair --dry-run\n"
     "  segue-node --back-up /var/lib/segue/n1 --to /backup/n1\n";
 
-struct Arguments {
-  std::string config;
-  std::string id;
-  std::string log_level;
+struct Arguments : segue::ServerArguments {
   std::vector<std::string> definitions;
-  bool check = false;
   std::string check_data;
   bool repair = false;
   bool dry_run = false;
@@ -107,13 +104,8 @@ std::optional<int> check(const Arguments& arguments) {
     complain("--json goes with --check-data, --back-up and --restore only");
     return kExitUsage;
   }
-  if (arguments.id.empty() && !arguments.check) {
-    complain("--id is required: which of the configuration's nodes is this?");
-    return kExitUsage;
-  }
-  if (!arguments.log_level.empty() && !segue::log_level_from_name(arguments.log_level)) {
-    complain("--log-level is '" + arguments.log_level +
-             "'; it must be trace, debug, info, warn, error or off");
+  if (const Status valid = segue::check_server_arguments(arguments); !valid) {
+    complain(valid.message());
     return kExitUsage;
   }
   return std::nullopt;
@@ -177,22 +169,6 @@ constexpr std::string_view kUnmadeAdvice =
     "the data directory cannot be made: point storage.data_dir, or the node's own data_dir, to a "
     "place where this user may write";
 
-/// The configuration, or nothing after it was said what is wrong.
-std::optional<ClusterConfig> load(const Arguments& arguments) {
-  segue::Result<ClusterConfig> config =
-      segue::load_cluster_config(arguments.config, segue::process_environment());
-  if (!config.is_ok()) {
-    complain(config.status().message());
-    return std::nullopt;
-  }
-  if (!arguments.id.empty() && config->find_node(arguments.id) == nullptr) {
-    complain(arguments.config + ": there is no node '" + arguments.id + "'; there are " +
-             config->node_ids());
-    return std::nullopt;
-  }
-  return std::move(config).value();
-}
-
 /// Tells why the node did not start: the exit code.
 int refuse(const Status& reason, StartFailure failure, const std::string& data_dir,
            const std::string& id, Logger& log) {
@@ -240,13 +216,7 @@ int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definition
   segue::ShutdownSignals signals;
   const segue::SystemClock clock;
   segue::SystemRandom random;
-  Logger::Options log_options;
-  const std::string& level =
-      arguments.log_level.empty() ? config.logging.level : arguments.log_level;
-  log_options.level = segue::log_level_from_name(level).value_or(segue::LogLevel::kInfo);
-  Logger log(segue::stderr_log_sink(config.logging.format == "json" ? segue::LogFormat::kJson
-                                                                    : segue::LogFormat::kText),
-             clock, log_options);
+  Logger log = segue::make_server_logger(config, arguments, clock);
   segue::ZmqContext context;
   segue::storage::PosixFileSystem files;
   segue::node::Node node(
@@ -283,8 +253,11 @@ int main(int argc, char** argv) {
   if (!arguments.restore.empty()) {
     return segue::node::run_restore(arguments.restore, arguments.to, arguments.json);
   }
-  const std::optional<ClusterConfig> config = load(arguments);
-  if (!config.has_value()) return kExitConfig;
+  const auto config = segue::load_server_config(segue::ServerRole::kNode, arguments);
+  if (!config) {
+    complain(config.status().message());
+    return kExitConfig;
+  }
   auto definitions = load_definitions(*config, arguments);
   if (!definitions.has_value()) return kExitConfig;
   if (arguments.check) {
