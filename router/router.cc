@@ -56,7 +56,7 @@ ClusterReport::Self self_of(const ClusterConfig& config, const std::string& rout
 /// The parts, in the order in which they need each other.
 struct Router::Parts final : CatalogView::Observer {
   Parts(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
-        const Turn& start, Random& random, Logger& logger)
+        const LoopTime& start, Random& random, Logger& logger)
       : turn(start),
         log(logger),
         incarnation(random.next_u64()),
@@ -105,7 +105,7 @@ struct Router::Parts final : CatalogView::Observer {
     delivery.on_catalog_replaced();
   }
 
-  Turn turn;
+  LoopTime turn;
   Logger& log;
   const std::uint64_t incarnation;
   NodeTable nodes;
@@ -132,7 +132,7 @@ struct Router::Parts final : CatalogView::Observer {
 Router::Router(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
                const Clock& clock, Random& random, Logger& log)
     : clock_(clock),
-      parts_(std::make_unique<Parts>(config, router_id, clients, Turn{clock.now(), clock.wall_ms()},
+      parts_(std::make_unique<Parts>(config, router_id, clients, LoopTime{clock.now(), clock.wall_ms()},
                                      random, log)) {}
 
 Router::~Router() = default;

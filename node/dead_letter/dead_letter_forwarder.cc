@@ -50,7 +50,7 @@ std::string producer_of(const Queue& queue, std::uint64_t life) {
 
 DeadLetterForwarder::DeadLetterForwarder(const Options& options, storage::DiskDataCenter& disk,
                                          QueueTable& queues, ShardTable& shards,
-                                         MemoryBudget& memory, const TurnClock& clock, Logger& log)
+                                         MemoryBudget& memory, const LoopTime& clock, Logger& log)
     : options_(options),
       disk_(disk),
       queues_(queues),

@@ -9,7 +9,7 @@
 
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/dead_letter/dead_letter_stream.h"
 #include "node/dead_letter/dead_letter_transport.h"
 #include "node/queue/queue_table.h"
@@ -37,7 +37,7 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
 
   /// The references outlive this.
   DeadLetterForwarder(const Options& options, storage::DiskDataCenter& disk, QueueTable& queues,
-                      ShardTable& shards, MemoryBudget& memory, const TurnClock& clock,
+                      ShardTable& shards, MemoryBudget& memory, const LoopTime& clock,
                       Logger& log);
   ~DeadLetterForwarder() override;
 
@@ -128,7 +128,7 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   Logger& log_;
   DeadLetterTransport* outlets_ = nullptr;
   Streams streams_;

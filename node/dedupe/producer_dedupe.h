@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "common/base/status.h"
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 #include "segue/v1/shard_state.pb.h"
 
 namespace segue::node {

@@ -10,7 +10,7 @@
 
 #include "common/process/logging.h"
 #include "node/base/incremental_task_queue.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/delivery/held_subscriptions.h"
 #include "node/lifecycle/auto_delete.h"
 #include "node/lifecycle/unused_queues.h"
@@ -37,7 +37,7 @@ class Subscriptions {
   /// The references outlive this.
   Subscriptions(const Limits& limits, QueueTable& queues, ShardTable& shards, PeerOutput& output,
                 AutoDelete& auto_delete, UnusedQueues& unused, IncrementalTaskQueue& pieces,
-                const TurnClock& clock, Logger& log)
+                const LoopTime& clock, Logger& log)
       : limits_(limits),
         queues_(queues),
         shards_(shards),
@@ -136,7 +136,7 @@ class Subscriptions {
   AutoDelete& auto_delete_;
   UnusedQueues& unused_;
   IncrementalTaskQueue& pieces_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   Logger& log_;
   AckDeadlines leases_;        // of consumers in peers_ and at_work_
   std::set<QueueId> retimed_;  // since the last tick

@@ -39,7 +39,7 @@ constexpr std::uint64_t kWalAhead = 3;
 struct WithDisk {
   WithDisk(const MemoryDataCenter::Options& options, storage::DiskDataCenter& disk_center,
            PeerOutput& output, Logger& log, MemoryBudget& memory, AdmissionControl& gate,
-           QueueTable& queues, const TurnClock& clock, storage::MissingMessages& missing,
+           QueueTable& queues, const LoopTime& clock, storage::MissingMessages& missing,
            AutoDelete& auto_delete, UnusedQueues& unused)
       : disk(disk_center),
         context{disk, queues, output, log, memory, gate, clock, missing, in_turn},
@@ -100,7 +100,7 @@ struct MemoryDataCenter::Parts {
   const Options options;
   PeerOutput& output;
   Logger& log;
-  TurnClock clock;
+  LoopTime clock;
   MemoryBudget memory;
   AdmissionControl gate;
   QueueTable queues;

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/peer/peer_output.h"
 #include "node/queue/queue_table.h"
 #include "segue/v1/peer.pb.h"
@@ -18,7 +18,7 @@ class QueueBrowse {
  public:
   /// The references outlive this and every load.
   QueueBrowse(storage::DiskDataCenter& disk, QueueTable& queues, PeerOutput& output,
-              const TurnClock& clock)
+              const LoopTime& clock)
       : disk_(disk), queues_(queues), output_(output), clock_(clock) {}
 
   void on_browse(PeerId peer, std::uint64_t request_id, const HostedQueue& hosted,
@@ -50,7 +50,7 @@ class QueueBrowse {
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   PeerOutput& output_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
 };
 
 }  // namespace segue::node

@@ -4,7 +4,7 @@
 #include <map>
 
 #include "common/base/ids.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/queue/queue_table.h"
 
 namespace segue::node {
@@ -17,7 +17,7 @@ class AutoDelete {
   using Request = std::function<void(QueueId)>;
 
   /// The references outlive this.
-  AutoDelete(QueueTable& queues, const TurnClock& clock, Request request)
+  AutoDelete(QueueTable& queues, const LoopTime& clock, Request request)
       : queues_(queues), clock_(clock), request_(std::move(request)) {}
 
   void last_consumer_gone(HostedQueue& hosted, bool peer_lost);
@@ -27,7 +27,7 @@ class AutoDelete {
 
  private:
   QueueTable& queues_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   Request request_;
   std::map<QueueId, TimePoint> grace_;  // until then consumers may come back
   std::map<QueueId, TimePoint> asked_;  // when to ask again

@@ -10,7 +10,7 @@
 
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/admission_control.h"
 #include "node/shard/shard_table.h"
@@ -31,7 +31,7 @@ class DelayScheduler {
   /// The references outlive this and every look at the disk.
   DelayScheduler(Options options, storage::DiskDataCenter& disk, QueueTable& queues,
                  ShardTable& shards, MemoryBudget& memory, const AdmissionControl& gate,
-                 const TurnClock& clock, Logger& log)
+                 const LoopTime& clock, Logger& log)
       : options_(options),
         disk_(disk),
         queues_(queues),
@@ -93,7 +93,7 @@ class DelayScheduler {
   ShardTable& shards_;
   MemoryBudget& memory_;
   const AdmissionControl& gate_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   Logger& log_;
   std::unordered_map<QueueId, Lane> lanes_;
   std::set<std::pair<std::int64_t, QueueId>> timers_;

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <deque>
 
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/shard_table.h"
 #include "storage/api/disk_data_center.h"
@@ -19,7 +19,7 @@ class ExpirySweep {
  public:
   /// The references outlive this and every look at the disk.
   ExpirySweep(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards,
-              const TurnClock& clock)
+              const LoopTime& clock)
       : disk_(disk), queues_(queues), shards_(shards), clock_(clock) {}
 
   void on_tick();
@@ -50,7 +50,7 @@ class ExpirySweep {
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   std::deque<Place> places_;
   std::size_t scans_ = 0;  // on their way
   bool sweeping_ = false;

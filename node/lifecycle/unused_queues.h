@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/clock.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/lifecycle/auto_delete.h"
 #include "node/queue/queue_table.h"
 
@@ -17,7 +17,7 @@ namespace segue::node {
 class UnusedQueues {
  public:
   /// The references outlive this.
-  UnusedQueues(QueueTable& queues, AutoDelete& auto_delete, const TurnClock& clock)
+  UnusedQueues(QueueTable& queues, AutoDelete& auto_delete, const LoopTime& clock)
       : queues_(queues), auto_delete_(auto_delete), clock_(clock) {}
 
   /// The queue is in use now, or its settings are new: its time begins.
@@ -30,7 +30,7 @@ class UnusedQueues {
 
   QueueTable& queues_;
   AutoDelete& auto_delete_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   std::unordered_map<QueueId, TimePoint> until_;
   std::set<std::pair<TimePoint, QueueId>> order_;
 };

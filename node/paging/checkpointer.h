@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/process/logging.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/paging/queue_flusher.h"
 #include "node/shard/admission_control.h"
 #include "node/shard/shard_table.h"
@@ -32,7 +32,7 @@ class Checkpointer {
   /// The references outlive this and every checkpoint.
   Checkpointer(const Options& options, storage::DiskDataCenter& disk, QueueTable& queues,
                ShardTable& shards, QueueFlusher& storer, AdmissionControl& gate,
-               const TurnClock& clock, Logger& log)
+               const LoopTime& clock, Logger& log)
       : options_(options),
         disk_(disk),
         queues_(queues),
@@ -75,7 +75,7 @@ class Checkpointer {
   ShardTable& shards_;
   QueueFlusher& storer_;
   AdmissionControl& gate_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   Logger& log_;
   std::deque<ShardId> todo_;
   std::set<ShardId> wanted_;  // of todo_: also if nothing was logged since the last

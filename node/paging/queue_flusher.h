@@ -6,7 +6,7 @@
 
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/admission_control.h"
 #include "storage/api/disk_data_center.h"
@@ -20,7 +20,7 @@ class QueueFlusher {
  public:
   /// The references outlive this and every store.
   QueueFlusher(storage::DiskDataCenter& disk, QueueTable& queues, const MemoryBudget& memory,
-               AdmissionControl& gate, const TurnClock& clock, Logger& log)
+               AdmissionControl& gate, const LoopTime& clock, Logger& log)
       : disk_(disk), queues_(queues), memory_(memory), gate_(gate), clock_(clock), log_(log) {}
 
   /// Stores the queue's messages up to `through`, in time. Queue::is_written() says when.
@@ -39,7 +39,7 @@ class QueueFlusher {
   QueueTable& queues_;
   const MemoryBudget& memory_;
   AdmissionControl& gate_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   Logger& log_;
   std::map<QueueId, Sequence> wanted_;
   std::deque<QueueId> waiting_;  // those of wanted_ that have no store on the way

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "node/base/memory_budget.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/paging/queue_flusher.h"
 #include "node/paging/read_ahead.h"
 #include "node/queue/queue_table.h"
@@ -18,7 +18,7 @@ class Spiller {
  public:
   /// The references outlive this.
   Spiller(QueueTable& queues, const MemoryBudget& memory, QueueFlusher& storer,
-          const ReadAhead& read_ahead, const TurnClock& clock)
+          const ReadAhead& read_ahead, const LoopTime& clock)
       : queues_(queues), memory_(memory), storer_(storer), read_ahead_(read_ahead), clock_(clock) {}
 
   /// Cheap while there is enough memory. Once in every turn.
@@ -34,7 +34,7 @@ class Spiller {
   const MemoryBudget& memory_;
   QueueFlusher& storer_;
   const ReadAhead& read_ahead_;
-  const TurnClock& clock_;
+  const LoopTime& clock_;
   TimePoint next_try_{};
   std::size_t swept_ = 0;
 };

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/clock.h"
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 
 namespace segue::node {
 

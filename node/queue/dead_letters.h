@@ -4,7 +4,7 @@
 #include <map>
 #include <optional>
 
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <map>
 
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 
 namespace segue::node {
 

@@ -8,7 +8,7 @@
 
 #include "common/protocol/expiry.h"
 #include "common/protocol/message_batch.h"
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 
 namespace segue::node {
 

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 
 namespace segue::node {
 

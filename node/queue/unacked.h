@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 
 namespace segue::node {
 

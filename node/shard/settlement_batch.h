@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 #include "node/log/shard_commands.h"
 
 namespace segue::node {

@@ -10,7 +10,7 @@
 
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
-#include "node/base/turn_clock.h"
+#include "common/base/loop_time.h"
 #include "node/dedupe/producer_dedupe.h"
 #include "node/log/replicated_log.h"
 #include "node/log/shard_commands.h"
@@ -36,7 +36,7 @@ struct ShardContext {
   Logger& log;
   MemoryBudget& memory;
   AdmissionControl& gate;
-  const TurnClock& clock;
+  const LoopTime& clock;
   storage::MissingMessages& missing;
   std::vector<Shard*>& in_turn;  // shards whose end_turn() has something to do
 };

@@ -9,7 +9,7 @@
 #include "common/base/random.h"
 #include "common/catalog/catalog_state.h"
 #include "common/rules/catalog_rules.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 #include "router/nodes/node_table.h"
 #include "segue/v1/catalog.pb.h"
 
@@ -26,7 +26,7 @@ class CatalogRequests {
 
   /// `leader_wait`: how long operations wait for a leader that is away; `timeout`: for its answer.
   CatalogRequests(NodeTable& nodes, const CatalogState& catalog, Random& random,
-                  Duration leader_wait, Duration timeout, const Turn& turn)
+                  Duration leader_wait, Duration timeout, const LoopTime& turn)
       : nodes_(nodes),
         catalog_(catalog),
         rules_(UINT32_MAX, random),
@@ -60,7 +60,7 @@ class CatalogRequests {
   CatalogRules rules_;
   const Duration leader_wait_;
   const Duration timeout_;
-  const Turn& turn_;
+  const LoopTime& turn_;
   std::uint64_t next_id_ = 1;
   std::map<std::uint64_t, Open> open_;
 };

@@ -17,7 +17,7 @@ constexpr std::size_t kMaxRouteKey = 1024;
 
 }  // namespace
 
-CatalogView::CatalogView(const Turn& turn, Duration leader_patience)
+CatalogView::CatalogView(const LoopTime& turn, Duration leader_patience)
     : turn_(turn), leader_patience_(leader_patience), compiled_(state_) {
   state_.set_listener(this);
 }

@@ -15,7 +15,7 @@
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
 #include "common/routing/compiled_exchanges.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 
 namespace segue::router {
 
@@ -58,7 +58,7 @@ class CatalogView final : private CatalogState::Listener {
 
   /// `leader_patience`: for how long those who wait for the catalog wait for the leader too, from
   /// the first one on.
-  explicit CatalogView(const Turn& turn, Duration leader_patience = Duration{0});
+  explicit CatalogView(const LoopTime& turn, Duration leader_patience = Duration{0});
   ~CatalogView() override;
 
   void set_observer(Observer* observer) { observer_ = observer; }
@@ -113,7 +113,7 @@ class CatalogView final : private CatalogState::Listener {
   void wake_waiters();
   bool settled() const;
 
-  const Turn& turn_;
+  const LoopTime& turn_;
   Observer* observer_ = nullptr;
   const Duration leader_patience_;
   std::optional<TimePoint> leader_awaited_until_;

@@ -15,7 +15,7 @@ namespace segue::router {
 class ExclusiveQueues {
  public:
   ExclusiveQueues(const QueueLookup& lookup, CatalogRequests& leader, const SessionTable& sessions,
-                  const Turn& turn, Logger& log)
+                  const LoopTime& turn, Logger& log)
       : lookup_(lookup), leader_(leader), sessions_(sessions), turn_(turn), log_(log) {}
 
   /// The session is out of the table already.
@@ -39,7 +39,7 @@ class ExclusiveQueues {
   const QueueLookup& lookup_;
   CatalogRequests& leader_;
   const SessionTable& sessions_;
-  const Turn& turn_;
+  const LoopTime& turn_;
   Logger& log_;
   std::map<QueueId, Doomed> doomed_;
 };

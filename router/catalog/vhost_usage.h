@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "common/base/clock.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
 #include "router/nodes/node_requests.h"
 #include "router/nodes/node_table.h"
@@ -22,7 +22,7 @@ namespace segue::router {
 /// limit. A node that does not answer counts with what it said last. One thread.
 class VhostUsage {
  public:
-  VhostUsage(const CatalogView& catalog, NodeTable& nodes, NodeRequests& requests, const Turn& turn)
+  VhostUsage(const CatalogView& catalog, NodeTable& nodes, NodeRequests& requests, const LoopTime& turn)
       : catalog_(catalog), nodes_(nodes), requests_(requests), turn_(turn) {}
 
   void on_tick();
@@ -50,7 +50,7 @@ class VhostUsage {
   const CatalogView& catalog_;
   NodeTable& nodes_;
   NodeRequests& requests_;
-  const Turn& turn_;
+  const LoopTime& turn_;
   TimePoint next_look_{};
   std::map<std::string, Usage, std::less<>> usages_;
   std::map<std::string, std::shared_ptr<const Route>, std::less<>> refusals_;

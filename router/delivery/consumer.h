@@ -35,7 +35,7 @@ struct Consumer {
   std::uint64_t base = 0;
   std::uint64_t delivered = 0;
   /// Of those delivered, what the client has settled; a number that it settles again counts once.
-  segue::RangeSet settled;
+  RangeSet settled;
   /// Answers the Consume, until it is answered.
   Then on_subscribed;
   TimePoint deadline{};

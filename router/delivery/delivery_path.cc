@@ -43,7 +43,7 @@ Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
 
 DeliveryPath::DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeout,
                            CatalogView& catalog, NodeTable& nodes, SessionTable& sessions,
-                           NodeRequests& requests, const Turn& turn, Logger& log)
+                           NodeRequests& requests, const LoopTime& turn, Logger& log)
     : limits_(limits),
       subscribe_timeout_(subscribe_timeout),
       catalog_(catalog),
@@ -79,15 +79,16 @@ Status DeliveryPath::check_new(Session& session, std::uint64_t number) {
     return Status(Code::kNotAllowed, "consumer number 0 is not allowed: it stands for gets");
   }
   if (mine.by_number.size() >= limits_.max_consumers_per_session ||
-      mine.used_numbers.range_count() > limits_.max_consumers_per_session) {
+      mine.used_numbers.ranges().size() > limits_.max_consumers_per_session) {
     return Status(Code::kResourceError,
                   "the session has " + counted(mine.by_number.size(), "consumer") + ", " +
                       std::to_string(limits_.max_consumers_per_session) + " are allowed");
   }
-  if (!mine.used_numbers.insert(number)) {
+  if (mine.used_numbers.contains(number - 1)) {
     return Status(Code::kNotAllowed,
                   "consumer number " + std::to_string(number) + " was used before in this session");
   }
+  mine.used_numbers.add({number - 1, number - 1});
   return Status::ok();
 }
 

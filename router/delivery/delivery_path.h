@@ -10,8 +10,8 @@
 
 #include "common/config/config.h"
 #include "common/process/logging.h"
-#include "router/base/range_set.h"
-#include "router/base/turn.h"
+#include "common/base/range_set.h"
+#include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/consumer.h"
 #include "router/delivery/get_deliveries.h"
@@ -30,7 +30,7 @@ class DeliveryPath {
   using GotThen = std::function<void(const v1::Error* error, v1::GetOk& got, SharedBytes body)>;
 
   DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeout, CatalogView& catalog,
-               NodeTable& nodes, SessionTable& sessions, NodeRequests& requests, const Turn& turn,
+               NodeTable& nodes, SessionTable& sessions, NodeRequests& requests, const LoopTime& turn,
                Logger& log);
 
   // ---- from sessions; the queue exists and the session may use it
@@ -67,6 +67,7 @@ class DeliveryPath {
   /// What one session consumes.
   struct SessionConsumers {
     std::unordered_map<std::uint64_t, ConsumerId> by_number;
+    /// Every consumer number used so far, minus one because RangeSet cannot hold 2^64 - 1.
     RangeSet used_numbers;
     GetDeliveries gets;
     /// Of cancelled consumers: the last tag from before their node's link was reset.
@@ -105,7 +106,7 @@ class DeliveryPath {
   NodeTable& nodes_;
   SessionTable& sessions_;
   NodeRequests& requests_;
-  const Turn& turn_;
+  const LoopTime& turn_;
   Logger& log_;
   SettleConfirms confirms_;
   std::uint64_t next_id_ = 1;

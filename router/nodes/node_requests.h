@@ -9,7 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/base/status.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 #include "router/nodes/node_table.h"
 
 namespace segue::router {
@@ -30,7 +30,7 @@ class NodeRequests {
     bool never_forget = false;
   };
 
-  NodeRequests(Duration timeout, const Turn& turn) : timeout_(timeout), turn_(turn) {}
+  NodeRequests(Duration timeout, const LoopTime& turn) : timeout_(timeout), turn_(turn) {}
 
   /// `node` is where the queue's shard is, `node_id` its name for messages; null when the
   /// configuration does not have it. The request's id is filled in.
@@ -61,7 +61,7 @@ class NodeRequests {
   void fail(std::uint64_t id, const Then& then, Code code, std::string text);
 
   const Duration timeout_;
-  const Turn& turn_;
+  const LoopTime& turn_;
   std::uint64_t next_id_ = 1;
   std::map<std::uint64_t, Open> open_;
 };

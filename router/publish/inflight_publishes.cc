@@ -24,7 +24,7 @@ bool is_passing(const v1::Error& error) {
 
 }  // namespace
 
-InflightPublishes::InflightPublishes(NodeTable& nodes, Duration timeout, const Turn& turn,
+InflightPublishes::InflightPublishes(NodeTable& nodes, Duration timeout, const LoopTime& turn,
                                      Listener& listener, Logger& log)
     : nodes_(nodes), timeout_(timeout), turn_(turn), listener_(listener), log_(log) {}
 

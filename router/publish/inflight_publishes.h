@@ -11,7 +11,7 @@
 #include "common/base/clock.h"
 #include "common/base/ids.h"
 #include "common/process/logging.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 #include "router/nodes/node_table.h"
 #include "router/publish/pending_publish.h"
 
@@ -40,7 +40,7 @@ class InflightPublishes {
 
   /// `timeout`: how long a publish waits for a shard that is down or blocked. A shard that comes
   /// back does not begin the time anew, only one that then answers something.
-  InflightPublishes(NodeTable& nodes, Duration timeout, const Turn& turn, Listener& listener,
+  InflightPublishes(NodeTable& nodes, Duration timeout, const LoopTime& turn, Listener& listener,
                     Logger& log);
 
   /// Takes a publish for a shard that the node `node_id` leads; sets its batch_id.
@@ -120,7 +120,7 @@ class InflightPublishes {
 
   NodeTable& nodes_;
   const Duration timeout_;
-  const Turn& turn_;
+  const LoopTime& turn_;
   Listener& listener_;
   Logger& log_;
   std::uint64_t next_number_ = 1;

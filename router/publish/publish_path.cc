@@ -49,7 +49,7 @@ std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
 }  // namespace
 
 PublishPath::PublishPath(const LimitsConfig& limits, Duration shard_timeout, CatalogView& catalog,
-                         NodeTable& nodes, SessionTable& sessions, const Turn& turn, Logger& log)
+                         NodeTable& nodes, SessionTable& sessions, const LoopTime& turn, Logger& log)
     : limits_(limits),
       shard_timeout_ms_(static_cast<std::uint32_t>(
           std::chrono::duration_cast<std::chrono::milliseconds>(shard_timeout).count())),

@@ -8,7 +8,7 @@
 #include "common/config/config.h"
 #include "common/process/logging.h"
 #include "common/protocol/message_batch.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/publish/batch_split.h"
@@ -24,7 +24,7 @@ namespace segue::router {
 class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, Duration shard_timeout, CatalogView& catalog,
-              NodeTable& nodes, SessionTable& sessions, const Turn& turn, Logger& log);
+              NodeTable& nodes, SessionTable& sessions, const LoopTime& turn, Logger& log);
 
   /// Who knows which virtual hosts are full; outlives this.
   void set_usage(const VhostUsage& usage) { usage_ = &usage; }

@@ -3,14 +3,13 @@
 #include <algorithm>
 #include <chrono>
 
-#include "router/base/version.h"
 
 namespace segue::router {
 
 v1::ClusterStatusOk ClusterReport::report() const {
   v1::ClusterStatusOk status;
   status.set_cluster(catalog_.state().cluster());
-  status.set_version(std::string(kVersion));
+  status.set_version(SEGUE_VERSION);
   status.set_shard_count(catalog_.state().shard_count());
   status.set_catalog_index(catalog_.index().value);
   status.set_catalog_leader(self_.catalog_leader);

@@ -29,7 +29,7 @@ class ClusterReport {
   };
 
   ClusterReport(Self self, const CatalogView& catalog, NodeTable& nodes,
-                const InflightPublishes& shards, const SessionTable& sessions, const Turn& turn)
+                const InflightPublishes& shards, const SessionTable& sessions, const LoopTime& turn)
       : self_(std::move(self)),
         catalog_(catalog),
         nodes_(nodes),
@@ -50,7 +50,7 @@ class ClusterReport {
   NodeTable& nodes_;
   const InflightPublishes& shards_;
   const SessionTable& sessions_;
-  const Turn& turn_;
+  const LoopTime& turn_;
 };
 
 }  // namespace segue::router

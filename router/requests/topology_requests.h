@@ -4,7 +4,7 @@
 #include <string>
 
 #include "common/base/clock.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 #include "router/catalog/catalog_requests.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/queue_lookup.h"
@@ -19,7 +19,7 @@ namespace segue::router {
 class TopologyRequests {
  public:
   TopologyRequests(CatalogView& catalog, const QueueLookup& lookup, CatalogRequests& leader,
-                   NodeRequests& nodes, Duration view_timeout, const Turn& turn)
+                   NodeRequests& nodes, Duration view_timeout, const LoopTime& turn)
       : catalog_(catalog),
         lookup_(lookup),
         leader_(leader),
@@ -59,7 +59,7 @@ class TopologyRequests {
   CatalogRequests& leader_;
   NodeRequests& nodes_;
   const Duration view_timeout_;
-  const Turn& turn_;
+  const LoopTime& turn_;
 };
 
 }  // namespace segue::router

@@ -3,7 +3,7 @@
 namespace segue::router {
 
 Session::Session(Identity identity, const Link& link, PublishLedger::Options ledger,
-                 ClientOutput& output, const Turn& turn, EndedList& ended)
+                 ClientOutput& output, const LoopTime& turn, EndedList& ended)
     : identity_(std::move(identity)),
       link_(link),
       ledger_(std::make_shared<PublishLedger>(std::move(ledger))),

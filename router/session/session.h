@@ -11,7 +11,7 @@
 #include "common/base/status.h"
 #include "common/net/link.h"
 #include "router/base/ids.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 #include "router/session/client_output.h"
 #include "router/session/publish_ledger.h"
 #include "segue/v1/client.pb.h"
@@ -36,7 +36,7 @@ class Session {
   using EndedList = std::vector<SessionId>;
 
   Session(Identity identity, const Link& link, PublishLedger::Options ledger, ClientOutput& output,
-          const Turn& turn, EndedList& ended);
+          const LoopTime& turn, EndedList& ended);
 
   const Identity& identity() const { return identity_; }
   SessionId id() const { return identity_.id; }
@@ -113,7 +113,7 @@ class Session {
   Link link_;
   std::shared_ptr<PublishLedger> ledger_;
   ClientOutput& output_;
-  const Turn& turn_;
+  const LoopTime& turn_;
   EndedList& ended_list_;
   ReplyQueue reply_queue_;
   bool open_ = false;

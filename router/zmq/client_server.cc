@@ -6,7 +6,6 @@
 #include "common/catalog/password.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
-#include "router/base/version.h"
 #include "router/catalog/access.h"
 
 namespace segue::router {
@@ -33,7 +32,7 @@ std::uint32_t milliseconds(Duration duration) {
 }  // namespace
 
 ClientServer::ClientServer(Options options, const Paths& paths, CatalogView& catalog,
-                           SessionTable& sessions, ClientOutput& output, const Turn& turn,
+                           SessionTable& sessions, ClientOutput& output, const LoopTime& turn,
                            Logger& log)
     : options_(std::move(options)),
       paths_(paths),
@@ -240,7 +239,7 @@ void ClientServer::open(SessionId id, bool reached, const std::string& user,
   ok.set_max_unconfirmed(options_.limits.max_unconfirmed);
   ok.set_cluster(options_.cluster);
   ok.set_router_id(options_.router_id);
-  ok.set_server_version(std::string(kVersion));
+  ok.set_server_version(SEGUE_VERSION);
   session->send(frame);
 }
 

@@ -7,7 +7,7 @@
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
-#include "router/base/turn.h"
+#include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/exclusive_queues.h"
 #include "router/delivery/delivery_path.h"
@@ -38,7 +38,7 @@ class ClientServer {
   };
 
   ClientServer(Options options, const Paths& paths, CatalogView& catalog, SessionTable& sessions,
-               ClientOutput& output, const Turn& turn, Logger& log);
+               ClientOutput& output, const LoopTime& turn, Logger& log);
 
   void on_message(WireMessage& message);
   /// Heartbeats, and sessions that fell silent.
@@ -79,7 +79,7 @@ class ClientServer {
   CatalogView& catalog_;
   SessionTable& sessions_;
   ClientOutput& output_;
-  const Turn& turn_;
+  const LoopTime& turn_;
   Logger& log_;
   bool draining_ = false;
   bool users_changed_ = false;

@@ -1,4 +1,4 @@
-#include "node/base/range_set.h"
+#include "common/base/range_set.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
@@ -26,6 +26,22 @@ TEST(RangeSet, JoinsRangesThatTouchOrOverlap) {
   EXPECT_EQ(set.count(), 12u);
 }
 
+TEST(RangeSet, JoinsAdjacentNumbers) {
+RangeSet set; set.add({5, 5}); set.add({7, 7});
+EXPECT_EQ(set.ranges().size(), 2u);
+constexpr std::uint64_t kMax = UINT64_MAX - 1;
+for (const auto n : std::vector<std::uint64_t>{6, 6, kMax, 0, kMax}) set.add({n, n});
+EXPECT_EQ(ranges_of(set), (Ranges{{0, 0}, {5, 7}, {kMax, kMax}}));
+}
+
+RC_GTEST_PROP(RangeSet, ContainsExactlyTheAddedNumbers, (const std::vector<std::uint8_t>& numbers)) {
+RangeSet set; std::set<std::uint64_t> model;
+for (const std::uint8_t n : numbers) { RC_ASSERT(set.contains(n) != model.insert(n).second); set.add({n, n}); }
+std::size_t runs = 0;
+for (std::uint64_t n = 0; n < 256; ++n) { RC_ASSERT(set.contains(n) == model.contains(n)); if (model.contains(n) && !model.contains(n + 1)) ++runs; }
+RC_ASSERT(set.ranges().size() == runs);
+}
+
 TEST(RangeSet, RemovingFromTheMiddleLeavesBothSides) {
   RangeSet set;
   set.add({1, 10});
@@ -46,18 +62,18 @@ TEST(RangeSet, FindsTheRangeAtOrAboveANumber) {
   EXPECT_FALSE(set.find_from(8, &found));
 }
 
-RC_GTEST_PROP(RangeSet, IsASetOfNumbers, ()) {
+RC_GTEST_PROP(RangeSet, MatchesStdSet, ()) {
   RangeSet set;
   std::set<std::uint64_t> model;
   const auto steps = *rc::gen::container<std::vector<std::tuple<int, std::uint8_t, std::uint8_t>>>(
       rc::gen::tuple(rc::gen::inRange(0, 3), rc::gen::arbitrary<std::uint8_t>(),
                      rc::gen::inRange<std::uint8_t>(0, 20)));
-  for (const auto& [what, first, length] : steps) {
+  for (const auto& [operation, first, length] : steps) {
     const NumberRange range{first, static_cast<std::uint64_t>(first) + length};
-    if (what == 0) {
+    if (operation == 0) {
       set.add(range);
       for (auto n = range.first; n <= range.last; ++n) model.insert(n);
-    } else if (what == 1) {
+    } else if (operation == 1) {
       std::uint64_t removed = 0;
       for (auto n = range.first; n <= range.last; ++n) removed += model.erase(n);
       RC_ASSERT(set.remove(range) == removed);
@@ -68,15 +84,15 @@ RC_GTEST_PROP(RangeSet, IsASetOfNumbers, ()) {
     RC_ASSERT(set.count() == model.size());
     std::uint64_t before = 0;
     bool any = false;
-    std::set<std::uint64_t> has;
+    std::set<std::uint64_t> contents;
     for (const auto& [low, high] : set.ranges()) {
       RC_ASSERT(low <= high);
       RC_ASSERT(!any || low > before + 1);
       any = true;
       before = high;
-      for (auto n = low; n <= high; ++n) has.insert(n);
+      for (auto n = low; n <= high; ++n) contents.insert(n);
     }
-    RC_ASSERT(has == model);
+    RC_ASSERT(contents == model);
   }
 }
 

@@ -63,7 +63,7 @@ class CatalogViewTest : public ::testing::Test {
     return text;
   }
 
-  Turn turn{TimePoint(seconds(100)), 0};
+  LoopTime turn{TimePoint(seconds(100)), 0};
   CatalogView view{turn};
   v1::CatalogEntry entry;
 };
@@ -179,7 +179,7 @@ TEST_F(CatalogViewTest, CallsBackWhenAnIndexIsReachedOrTheDeadline) {
 }
 
 TEST(CatalogViewOfFollowers, LetsWaitersOnWhenTheLeaderHasFedItOrWasWaitedFor) {
-  Turn turn;
+  LoopTime turn;
   for (const bool comes : {true, false}) {
     CatalogView view(turn, seconds(5));
     int called = 0;
@@ -210,7 +210,7 @@ TEST(CatalogViewOfFollowers, LetsWaitersOnWhenTheLeaderHasFedItOrWasWaitedFor) {
 }
 
 TEST(CatalogViewOfFollowers, NobodyWaitsForALeaderThatLacksSomething) {
-  Turn turn{TimePoint(seconds(100)), 0};
+  LoopTime turn{TimePoint(seconds(100)), 0};
   CatalogView view(turn, seconds(5));
   int called = 0;
   const auto call = [&](bool /*reached*/) { ++called; };

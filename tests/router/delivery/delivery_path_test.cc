@@ -47,6 +47,12 @@ TEST_F(DeliveryPathTest, DoesNotLetANumberBeUsedAgainAfterItsConsumerEnded) {
   EXPECT_EQ(consume_error(), number(Code::kNotAllowed));
 }
 
+TEST_F(DeliveryPathTest, DetectsReuseOfTheLargestConsumerNumbers) {
+const std::uint64_t consumers[] = {UINT64_MAX, 1, UINT64_MAX - 1};
+for (const std::uint64_t consumer : consumers) consuming(consumer);
+for (const std::uint64_t consumer : consumers) { consume(consumer); EXPECT_EQ(consume_error(), number(Code::kNotAllowed)); }
+}
+
 TEST_F(DeliveryPathTest, BoundsTheConsumersOfASession) {
   LimitsConfig limits;
   limits.max_consumers_per_session = 2;
