@@ -106,6 +106,7 @@ struct Router::Parts final : CatalogView::Observer {
   }
 
   LoopTime turn;
+  bool node_went_down = false;  // see end_turn()
   Logger& log;
   const std::uint64_t incarnation;
   NodeTable nodes;
@@ -184,6 +185,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   Node* node = parts_->nodes.find(id);
   if (node == nullptr || !node->up) return;
   node->up = false;
+  parts_->node_went_down = true;
   node->down_reason = reason;
   node->outbox.clear();
   parts_->log.warn("node_down", {{"node", id}, {"reason", reason}});
@@ -245,9 +247,14 @@ void Router::on_tick() {
 }
 
 void Router::end_turn() {
-  parts_->publish.end_turn();
-  parts_->server.end_turn();
-  parts_->nodes.flush(parts_->catalog.state().position().history);
+  // A failed send takes the node down, which can queue more output for clients and other nodes.
+  // No event would wake the loop for that output, so repeat until no further node goes down.
+  do {
+    parts_->node_went_down = false;
+    parts_->publish.end_turn();
+    parts_->server.end_turn();
+    parts_->nodes.flush(parts_->catalog.state().position().history);
+  } while (parts_->node_went_down);
 }
 
 void Router::begin_drain() {

@@ -136,7 +136,7 @@ void RouterProcess::shut_down(ShutdownSignals& signals) {
   router_.begin_drain();
   const TimePoint deadline = clock_.now() + config_.timeouts.shutdown;
   while (!router_.drained() && clock_.now() < deadline && signals.take() == 0) {
-    if (!turn()) sleep();
+    if (!turn() && !router_.drained()) sleep();
   }
   router_.close_sessions();
   for (const auto& node : nodes_) node->link().close(clock_.now());

@@ -198,6 +198,7 @@ void CatalogView::set_complete() {
 void CatalogView::set_incomplete() {
   complete_ = false;
   leader_awaited_until_ = turn_.now;
+  wake_waiters();
 }
 
 void CatalogView::wake_waiters() {

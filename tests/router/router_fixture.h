@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -58,6 +59,7 @@ class FakeNode final : public NodeChannel {
   };
 
   void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override {
+    if (fail_send) return fail_send();
     Sent sent{std::move(frame), {}};
     for (const SharedBytes& piece : bodies) sent.bodies += piece.view();
     frames.push_back(std::move(sent));
@@ -122,6 +124,8 @@ class FakeNode final : public NodeChannel {
     return result;
   }
 
+  /// If set, send() drops the frame and calls this function instead.
+  std::function<void()> fail_send;
   std::vector<Sent> frames;
 
  private:

@@ -216,7 +216,6 @@ TEST(CatalogViewOfFollowers, NobodyWaitsForALeaderThatLacksSomething) {
   const auto call = [&](bool /*reached*/) { ++called; };
   view.when_reached(CatalogIndex(0), turn.now + seconds(10), call);
   view.set_incomplete();
-  view.on_tick();
   EXPECT_EQ(called, 1);
   view.set_complete();
   EXPECT_EQ(view.not_found("nothing").code(), Code::kNotFound);

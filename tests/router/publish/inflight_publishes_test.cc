@@ -70,6 +70,12 @@ TEST_F(ShardTableTest, KeepsPublishesOfADownNodeAndSendsThemInOrderOnItsReturn) 
   EXPECT_EQ(text_of(client->next_confirm().confirmed()), "2-4");
 }
 
+TEST_F(ShardTableTest, ReportsAFailedSendWithoutWaitingForATick) {
+  n1.fail_send = [&] { router->on_node_down("n1", "send failed"); };
+  client->publish_to("a", 1);
+  EXPECT_TRUE(client->next().has_blocked());
+}
+
 TEST_F(ShardTableTest, SendsTheUnconfirmedAgainAfterAResetBeforeAnythingNewer) {
   for (std::uint64_t seq = 1; seq <= 4; ++seq) client->publish_to("a", seq);
   auto first = n1.publishes();
