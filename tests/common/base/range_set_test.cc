@@ -5,7 +5,7 @@
 
 #include <set>
 
-namespace segue::node {
+namespace segue {
 namespace {
 
 using Ranges = std::vector<NumberRange>;
@@ -97,4 +97,4 @@ RC_GTEST_PROP(RangeSet, MatchesStdSet, ()) {
 }
 
 }  // namespace
-}  // namespace segue::node
+}  // namespace segue
