@@ -11,7 +11,7 @@ NodeConnection::NodeConnection(NodeLink::Options options, ZmqSocket::Options soc
       link_(std::move(options), transport_, *this, random, log) {}
 
 void NodeConnection::send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) {
-  // A link that is found down here tells so with on_down(), which puts things right.
+  // The result can be ignored because a failed send is also reported through on_down().
   (void)link_.send(frame, bodies, clock_.now());
 }
 
@@ -24,8 +24,8 @@ void NodeConnection::on_down(const Status& reason) {
 }
 
 void NodeConnection::on_frame(v1::NodeFrame& frame, SharedBytes bodies) {
-  const Status understood = router_.on_node_frame(link_.node_id(), frame, bodies);
-  if (!understood) link_.reset(understood, clock_.now());
+  const Status status = router_.on_node_frame(link_.node_id(), frame, bodies);
+  if (!status) link_.reset(status, clock_.now());
 }
 
 }  // namespace segue::router

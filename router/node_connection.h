@@ -13,11 +13,11 @@
 
 namespace segue::router {
 
-/// The router's link to one node over a socket: hands the link's events to the router and the
-/// router's frames to the link. The loop's thread.
+/// Connects the router to one node: passes link events to the router and outgoing frames to the
+/// link. Runs on the event loop thread.
 class NodeConnection final : public NodeChannel, private NodeLink::Events {
  public:
-  /// The references outlive the connection.
+  /// All references must outlive the connection.
   NodeConnection(NodeLink::Options options, ZmqSocket::Options socket, ZmqContext& context,
                  Poller& poller, Router& router, const Clock& clock, Random& random, Logger& log);
 

@@ -15,22 +15,21 @@
 
 namespace segue::router {
 
-/// A whole router without its sockets: sessions of clients on one side, links to nodes on the
-/// other, and the paths between. Composes the parts; has no rules of its own. The owner brings
-/// events and the time, and ends each turn with end_turn(), which sends what the turn collected.
-/// One thread.
+/// Wires the router's components together, without any sockets. The owner passes in client and node
+/// events, and calls end_iteration() after each loop iteration to flush the output. Not
+/// thread-safe.
 class Router {
  public:
-  /// The references outlive the router; `config` is copied.
+  /// Copies `config` and `router_id`. The other references must outlive the router.
   Router(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
          const Clock& clock, Random& random, Logger& log);
   ~Router();
   Router(const Router&) = delete;
   Router& operator=(const Router&) = delete;
 
-  /// The number of this life, for the nodes.
+  /// Returns the random id of this router incarnation, which lets nodes detect a restart.
   std::uint64_t incarnation() const;
-  /// Before any event; `channel` outlives the router.
+  /// Registers a node. Must be called before any event. `channel` must outlive the router.
   void add_node(const std::string& id, const std::string& endpoint, NodeChannel& channel);
 
   // ---- events
@@ -38,34 +37,37 @@ class Router {
   void on_client_message(WireMessage& message);
   void on_node_up(const std::string& node, const v1::PeerHelloOk& hello);
   void on_node_down(const std::string& node, const std::string& reason);
-  /// The frame may be taken apart. A failed Status: it makes no sense, reset the link.
+  /// Handles a frame and may move from it. Returns an error if the frame is invalid, in which case
+  /// the caller must reset the link.
   Status on_node_frame(const std::string& node, v1::NodeFrame& frame, const SharedBytes& bodies);
-  /// About every 50 ms.
+  /// Runs timeouts, retries and heartbeats. Call it about every 50 ms.
   void on_tick();
-  /// Once in every turn of the loop, after its events.
-  void end_turn();
+  /// Flushes all pending output and removes closed sessions. Call it at the end of every loop
+  /// iteration.
+  void end_iteration();
 
-  // ---- the end
+  // ---- shutdown
 
-  /// Takes no new sessions and publishes; what is on its way to nodes is still answered.
+  /// Stops accepting sessions and publishes. In-flight publishes are still confirmed.
   void begin_drain();
-  /// Nothing is on its way to a node any more.
+  /// Returns true if no publishes are in flight.
   bool drained() const;
-  /// Tells every client that the router stops.
+  /// Closes every session and notifies its client of the shutdown.
   void close_sessions();
 
   // ---- for tests and logs
 
   std::size_t session_count() const;
-  /// Everything that is kept on behalf of sessions, other than themselves; 0 when all have gone.
-  std::size_t kept_for_sessions() const;
+  /// Returns the number of publishes, consumers and requests held for sessions. Used to detect
+  /// leaks.
+  std::size_t retained_count() const;
 
  private:
-  struct Parts;
+  struct Components;
   void update_time();
 
   const Clock& clock_;
-  std::unique_ptr<Parts> parts_;
+  std::unique_ptr<Components> components_;
 };
 
 }  // namespace segue::router

@@ -6,29 +6,27 @@ namespace segue::router {
 
 namespace {
 
-// Frames of clients that one turn takes in; more of them share a frame to a node, but the first
-// waits for the last.
-constexpr int kClientFramesPerTurn = 64;
-constexpr std::size_t kNodeFramesPerTurn = 64;
+// A higher limit batches more client frames into each node frame, but adds latency.
+constexpr int kMaxClientFramesPerIteration = 64;
+constexpr std::size_t kMaxNodeFramesPerIteration = 64;
 constexpr Duration kTick = std::chrono::milliseconds(50);
-// What a client's connection takes while it is there, most of it ZeroMQ's (28 KiB, as measured).
+// Approximate memory per client connection, mostly ZeroMQ buffers (measured: 28 KiB).
 constexpr std::uint64_t kSessionBytes = 32u << 10;
-// How long goodbyes may take to leave.
+// How long shutdown waits for the final Close frames to be sent.
 constexpr std::chrono::milliseconds kLinger{500};
-// A client that has not read so many frames is taken for gone.
+// A client is disconnected when it has this many unread frames.
 constexpr int kClientHighWaterMark = 10'000;
-// Answers that a client has not read may take so many of the largest frames; then it is taken for
-// gone too.
+// A client is also disconnected when its unread replies exceed this multiple of max_frame_bytes.
 constexpr std::uint64_t kUnreadFrames = 2;
-// Frames of a node are bounded by windows, not by counts.
+// Deliberately high: flow-control windows limit the traffic on node links.
 constexpr int kNodeHighWaterMark = 100'000;
 
 ZmqSocket::Options client_socket(const LimitsConfig& limits) {
   ZmqSocket::Options options;
   options.high_water_mark = kClientHighWaterMark;
   options.max_unread_bytes = kUnreadFrames * limits.max_frame_bytes;
-  // Frames somewhat too large are answered with a Close that says so; far larger ones end the
-  // connection before they are read.
+  // A frame up to twice the limit gets a Close with an explanation. For a larger frame, ZeroMQ
+  // drops the connection without reading it.
   options.max_frame_bytes = static_cast<std::int64_t>(2 * limits.max_frame_bytes);
   options.linger = kLinger;
   return options;
@@ -94,35 +92,36 @@ bool RouterProcess::send(std::string_view peer, std::string header,
 void RouterProcess::run(ShutdownSignals& signals) {
   poller_.add_fd(signals.fd());
   while (true) {
-    if (turn()) continue;
-    // Only looked at when there is time, or else at each tick.
+    const TimePoint tick = next_tick_;
+    const bool more = run_iteration();
+    if (more && next_tick_ == tick) continue;
+    // Signals are checked when the loop is idle, and once per tick under load.
     if (const int signal = signals.take(); signal != 0) {
       log_.info("router_stopping", {{"signal", signal}, {"sessions", router_.session_count()}});
       return shut_down(signals);
     }
-    sleep();
+    if (!more) sleep();
   }
 }
 
-bool RouterProcess::turn() {
+bool RouterProcess::run_iteration() {
   WireMessage message;
   int frames = 0;
-  while (frames < kClientFramesPerTurn && clients_.receive(message)) {
+  while (frames < kMaxClientFramesPerIteration && clients_.receive(message)) {
     router_.on_client_message(message);
     ++frames;
   }
   bool more = frames > 0;
   const TimePoint now = clock_.now();
   for (const auto& node : nodes_) {
-    if (node->link().poll(now, kNodeFramesPerTurn)) more = true;
+    if (node->link().poll(now, kMaxNodeFramesPerIteration)) more = true;
   }
   if (now >= next_tick_) {
     next_tick_ = now + kTick;
     router_.on_tick();
     memory_.on_tick(now, kSessionBytes * router_.session_count());
-    more = false;
   }
-  router_.end_turn();
+  router_.end_iteration();
   return more;
 }
 
@@ -136,7 +135,7 @@ void RouterProcess::shut_down(ShutdownSignals& signals) {
   router_.begin_drain();
   const TimePoint deadline = clock_.now() + config_.timeouts.shutdown;
   while (!router_.drained() && clock_.now() < deadline && signals.take() == 0) {
-    if (!turn() && !router_.drained()) sleep();
+    if (!run_iteration() && !router_.drained()) sleep();
   }
   router_.close_sessions();
   for (const auto& node : nodes_) node->link().close(clock_.now());

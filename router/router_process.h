@@ -16,23 +16,23 @@
 
 namespace segue::router {
 
-/// A router with its sockets and its loop. Everything happens on the thread that calls run().
+/// Owns a Router, its sockets and its event loop. All work runs on the thread that calls run().
 class RouterProcess final : private ClientOutput {
  public:
-  /// The references outlive it. `router_id` is one of the configuration's.
+  /// Requires that `config` lists `router_id`. `config` and `log` must outlive this object.
   RouterProcess(const ClusterConfig& config, const std::string& router_id, Logger& log);
   ~RouterProcess() override;
 
-  /// Binds the endpoint. INVALID_CONFIG says why not.
+  /// Binds the client endpoint. Returns INVALID_CONFIG on failure.
   Status start();
-  /// Serves until a signal comes, then drains and stops within the configured time.
+  /// Serves clients until a shutdown signal arrives, then drains for at most timeouts.shutdown.
   void run(ShutdownSignals& signals);
 
  private:
   bool send(std::string_view peer, std::string header, const std::vector<SharedBytes>& bodies,
             bool with_bodies, ZmqSocket::Bound bound) override;
-  /// One turn of the loop; false: nothing came.
-  bool turn();
+  /// Runs one loop iteration. Returns true if more work may be pending.
+  bool run_iteration();
   void sleep();
   void shut_down(ShutdownSignals& signals);
 

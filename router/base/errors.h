@@ -8,12 +8,13 @@
 
 namespace segue::router {
 
-/// An error as the wire carries it. `entity` is the queue, exchange or field concerned.
+/// Builds a protocol error. `entity` names the affected queue, exchange or field.
 v1::Error make_error(Code code, std::string_view entity, std::string text);
 
 v1::Error make_error(const Status& status, std::string_view entity);
 
-/// A name from outside in quotes for a message: at most 80 bytes of it, control characters escaped.
+/// Quotes an untrusted name for an error message. Truncates it after 80 bytes and escapes control
+/// characters.
 std::string in_quotes(std::string_view name);
 
 }  // namespace segue::router

@@ -6,8 +6,8 @@
 
 namespace segue::router {
 
-/// A client's session. Never the same for two sessions, also across routers and their restarts: the
-/// high bits are random for each life of a router.
+/// Identifies a client session. Unique across routers and restarts, because each router incarnation
+/// picks the high bits at random.
 using SessionId = StrongId<struct SessionIdTag, std::uint64_t>;
 
 }  // namespace segue::router

@@ -1,5 +1,7 @@
 #include "router/catalog/access.h"
 
+#include <fmt/core.h>
+
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -17,47 +19,49 @@ namespace {
 
 using Right = Users::Right;
 
-/// Patterns cannot say "the exchange without a name".
+/// The name under which permission patterns match the default exchange, whose real name is empty.
 constexpr const char* kDefaultExchange = "amq.default";
 
 Status refused(std::string text) {
   return Status(Code::kAccessRefused, std::move(text));
 }
 
-/// What one user may do in one virtual host: the first thing that is refused is kept.
-class Rights {
+/// Runs a chain of permission checks for one user and virtual host, and keeps the first failure.
+class PermissionCheck {
  public:
-  Rights(const Users& users, const std::string& user, const std::string& vhost)
+  PermissionCheck(const Users& users, const std::string& user, const std::string& vhost)
       : users_(users), user_(user), vhost_(vhost) {}
 
-  Rights& queue(Right right, const std::string& name) {
+  PermissionCheck& queue(Right right, const std::string& name) {
     return check(right, "queue", name.empty() ? std::string(kMadeNamePrefix) : name);
   }
-  Rights& exchange(Right right, const std::string& name) {
+  PermissionCheck& exchange(Right right, const std::string& name) {
     return check(right, "exchange", name.empty() ? kDefaultExchange : name);
   }
-  /// Whoever may bind a queue to exchanges may as well publish to it by the default one.
-  Rights& publish(const std::string& to, const std::string& key) {
+  /// Checks write permission on the exchange. For the default exchange, write permission on the
+  /// target queue also suffices, since it would allow binding the queue anyway.
+  PermissionCheck& publish(const std::string& to, const std::string& key) {
     const bool to_any =
         !to.empty() || key.empty() || users_.may(user_, vhost_, Right::kWrite, kDefaultExchange);
     return to_any ? exchange(Right::kWrite, to) : queue(Right::kWrite, key);
   }
-  Status administrator(const char* what) const {
+  Status administrator(const char* action) const {
     if (users_.is_administrator(user_)) return {};
-    return refused(std::string(what) + " is for administrators, and user " + in_quotes(user_) +
-                   " is none");
+    return refused(fmt::format("{} requires an administrator, and user {} is not one", action,
+                               in_quotes(user_)));
   }
   const Status& status() const { return status_; }
 
  private:
-  Rights& check(Right right, const char* kind, const std::string& name) {
+  PermissionCheck& check(Right right, const char* kind, const std::string& name) {
     if (!status_.is_ok() || users_.may(user_, vhost_, right, name)) return *this;
-    const std::string which = right == Right::kConfigure ? "configure"
-                              : right == Right::kWrite   ? "write"
-                                                         : "read";
-    status_ = refused("user " + in_quotes(user_) + " has no " + which + " permission for " + kind +
-                      " " + in_quotes(name) + " in virtual host " + in_quotes(vhost_) +
-                      "; an administrator can give it (segue permission set)");
+    const std::string permission = right == Right::kConfigure ? "configure"
+                                   : right == Right::kWrite   ? "write"
+                                                              : "read";
+    status_ = refused(
+        fmt::format("user {} has no {} permission for {} {} in virtual host {}; an administrator "
+                    "can grant it (segue permission set)",
+                    in_quotes(user_), permission, kind, in_quotes(name), in_quotes(vhost_)));
     return *this;
   }
 
@@ -67,17 +71,18 @@ class Rights {
   Status status_;
 };
 
-/// What an argument says; nothing if it is not given.
+/// Returns the string value of an argument, or nullopt if the argument is absent.
 template <typename Arguments>
-std::optional<std::string> text_in(const Arguments& arguments, std::string_view name) {
+std::optional<std::string> string_argument(const Arguments& arguments, std::string_view name) {
   const auto found = arguments.find(std::string(name));
   if (found == arguments.end()) return std::nullopt;
   return found->second.string_value();
 }
 
-/// The message goes to a queue of one session, whose name a server made: nobody guesses it.
-bool answers_a_session(const CatalogState& catalog, const std::string& vhost,
-                       const v1::MessageHeader& header) {
+/// Returns true if the message targets an exclusive queue with a server-generated name. Such a name
+/// cannot be guessed, so knowing it counts as permission to reply.
+bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
+                         const v1::MessageHeader& header) {
   if (!header.exchange().empty() || !header.routing_key().starts_with(kMadeNamePrefix))
     return false;
   const v1::QueueDefinition* const queue = catalog.find_queue(vhost, header.routing_key());
@@ -85,7 +90,7 @@ bool answers_a_session(const CatalogState& catalog, const std::string& vhost,
 }
 
 template <typename BindingRequest>
-Status check_binding(Rights rights, const BindingRequest& binding) {
+Status check_binding(PermissionCheck rights, const BindingRequest& binding) {
   if (binding.to_exchange().empty()) {
     rights.queue(Right::kWrite, binding.queue());
   } else {
@@ -101,39 +106,44 @@ Result<std::string> log_in(const Users& users, const std::string& user,
   if (users.count() == 0) return std::string();
   if (user.empty()) {
     return refused(
-        "this cluster is for its users: log in with a name and a password (--user and "
+        "authentication required: log in with a name and a password (--user and "
         "--password-file, SEGUE_USER and SEGUE_PASSWORD, ConnectionOptions.user and password)");
   }
   if (password.empty()) {
-    return refused("the login of user " + in_quotes(user) +
-                   " is refused: it has no password (--password-file, SEGUE_PASSWORD, "
-                   "ConnectionOptions.password)");
+    return refused(
+        fmt::format("login failed for user {}: no password given (--password-file, SEGUE_PASSWORD, "
+                    "ConnectionOptions.password)",
+                    in_quotes(user)));
   }
   const v1::UserDefinition* const known = users.find(user);
   if (known != nullptr && is_password(password, known->password_hash())) return user;
-  return refused("the login of user " + in_quotes(user) +
-                 " is refused: there is no such user, or the password is wrong");
+  return refused(
+      fmt::format("login failed for user {}: there is no such user, or the password is wrong",
+                  in_quotes(user)));
 }
 
-Status check_entry(const Users& users, const std::string& user, const std::string& vhost) {
+Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost) {
   if (user.empty() || users.may_enter(user, vhost)) return {};
-  return refused("user " + in_quotes(user) + " may do nothing in virtual host " + in_quotes(vhost) +
-                 "; an administrator can change that (segue permission set)");
+  return refused(
+      fmt::format("user {} has no permissions in virtual host {}; an administrator can grant them "
+                  "(segue permission set)",
+                  in_quotes(user), in_quotes(vhost)));
 }
 
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header) {
   if (user.empty()) return nullptr;
-  Status status = Rights(catalog.users(), user, vhost)
+  Status status = PermissionCheck(catalog.users(), user, vhost)
                       .publish(header.exchange(), header.routing_key())
                       .status();
-  if (!status && answers_a_session(catalog, vhost, header)) status = {};
-  const std::string& said = header.properties().user_id();
-  if (status.is_ok() && !said.empty() && said != user) {
-    status = Status(Code::kPreconditionFailed, "the message's user_id is " + in_quotes(said) +
-                                                   ", but user " + in_quotes(user) +
-                                                   " publishes it: leave it out, or say the truth");
+  if (!status && targets_reply_queue(catalog, vhost, header)) status = {};
+  const std::string& claimed_user = header.properties().user_id();
+  if (status.is_ok() && !claimed_user.empty() && claimed_user != user) {
+    status = Status(Code::kPreconditionFailed,
+                    fmt::format("the message's user_id is {}, but the publisher is logged in as "
+                                "{}; correct or omit user_id",
+                                in_quotes(claimed_user), in_quotes(user)));
   }
   if (status.is_ok()) return nullptr;
   auto refusal = std::make_shared<Route>();
@@ -144,14 +154,14 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
 Status check_request(const Users& users, const std::string& user, const std::string& vhost,
                      const v1::Request& request) {
   if (user.empty()) return {};
-  Rights rights(users, user, vhost);
+  PermissionCheck rights(users, user, vhost);
   switch (request.operation_case()) {
     case v1::Request::kExchangeDeclare: {
       const v1::ExchangeDeclare& declare = request.exchange_declare();
       if (declare.passive()) return {};
       rights.exchange(Right::kConfigure, declare.name());
-      // What goes on from there was read here, and is written there.
-      if (const auto alternate = text_in(declare.arguments(), kAlternateExchange)) {
+      // Forwarding needs read permission on this exchange and write permission on the alternate.
+      if (const auto alternate = string_argument(declare.arguments(), kAlternateExchange)) {
         rights.exchange(Right::kRead, declare.name()).publish(*alternate, "");
       }
       return rights.status();
@@ -162,8 +172,9 @@ Status check_request(const Users& users, const std::string& user, const std::str
       const v1::QueueDeclare& declare = request.queue_declare();
       if (declare.passive()) return {};
       rights.queue(Right::kConfigure, declare.name());
-      if (const auto dead_letters = text_in(declare.arguments(), kDeadLetterExchange.name)) {
-        const auto key = text_in(declare.arguments(), kDeadLetterRoutingKey.name);
+      if (const auto dead_letters =
+              string_argument(declare.arguments(), kDeadLetterExchange.name)) {
+        const auto key = string_argument(declare.arguments(), kDeadLetterRoutingKey.name);
         rights.queue(Right::kRead, declare.name()).publish(*dead_letters, key.value_or(""));
       }
       return rights.status();
@@ -177,7 +188,7 @@ Status check_request(const Users& users, const std::string& user, const std::str
     case v1::Request::kQueuePurge:
       return rights.queue(Right::kRead, request.queue_purge().name()).status();
     case v1::Request::kConsume:
-      // Replies are for whoever asks.
+      // Every user may consume their own replies.
       if (is_reply_queue(request.consume().queue())) return {};
       return rights.queue(Right::kRead, request.consume().queue()).status();
     case v1::Request::kGet:
@@ -197,12 +208,12 @@ Status check_request(const Users& users, const std::string& user, const std::str
     case v1::Request::kListUsers:
     case v1::Request::kSetPermission:
     case v1::Request::kDeletePermission:
-      return rights.administrator("what is about users and permissions");
+      return rights.administrator("managing users and permissions");
     case v1::Request::kNodeBackup:
-      return rights.administrator("a backup of a node");
+      return rights.administrator("backing up a node");
     case v1::Request::kCollectGarbage:
       if (request.collect_garbage().action() == v1::CollectGarbage::ACTION_STATUS) return {};
-      return rights.administrator("controlling the collection of garbage");
+      return rights.administrator("controlling garbage collection");
     case v1::Request::kQueueStatus:
     case v1::Request::kCancel:
     case v1::Request::kQos:

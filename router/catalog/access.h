@@ -10,21 +10,21 @@
 
 namespace segue::router {
 
-// What the users of sessions may do, by the catalog as it is now. A session without a user, that
-// began while the cluster had none, may do everything. Refusals are ACCESS_REFUSED, and say what
-// an administrator can do about them.
+// Authentication and permission checks against the current catalog. An anonymous session (empty
+// user name, opened while the cluster had no users) may do everything. A failed check returns
+// ACCESS_REFUSED.
 
-/// Who a client is that says so: nobody (empty) while the cluster has no users.
+/// Verifies the credentials and returns the user name, or "" if the cluster has no users.
 Result<std::string> log_in(const Users& users, const std::string& user,
                            const std::string& password);
-/// Whether the user may have a session in the virtual host.
-Status check_entry(const Users& users, const std::string& user, const std::string& vhost);
-/// Whether the request may be asked.
+/// Checks that the user may open a session in the virtual host.
+Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost);
+/// Checks that the user has the permissions that `request` needs.
 Status check_request(const Users& users, const std::string& user, const std::string& vhost,
                      const v1::Request& request);
-/// In the place of the route of a message with this header; null if the user may publish it, as
-/// everybody may answer to a session's own queue. PRECONDITION_FAILED when it says that it is of
-/// another user.
+/// Returns null if the user may publish a message with this header, or else a route that holds the
+/// error. Anyone may publish to a session's reply queue. The error is PRECONDITION_FAILED if the
+/// message's user_id names another user.
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header);

@@ -24,7 +24,7 @@ bool CatalogFollower::follows_leader() const {
 }
 
 void CatalogFollower::on_node_up(Node& node) {
-  node.catalog_behind = false;
+  node.catalog_stale = false;
   if (node.hello.catalog_leader() || !follows_leader()) follow(node);
 }
 
@@ -35,21 +35,21 @@ void CatalogFollower::on_node_down(Node& node) {
 void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
   const auto followed = followed_.find(node.id);
   if (followed == followed_.end()) return;
-  if (!node.catalog_behind) take(node, feed, followed->second);
+  if (!node.catalog_stale) apply_feed(node, feed, followed->second);
   if (node.hello.catalog_leader()) node.outbox.catalog_applied(view_.index());
 }
 
-void CatalogFollower::take(Node& node, const v1::CatalogFeed& feed,
-                           std::vector<v1::CatalogEntry>& parts) {
-  // Histories are never mixed: numbers of queues mean others there.
+void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
+                                 std::vector<v1::CatalogEntry>& parts) {
+  // Never mix catalog histories: the same queue id refers to different queues in each.
   const bool other_history =
       view_.index().value > 0 && feed.history() != view_.state().position().history;
   if (node.leads_catalog() && (other_history || feed.standing() == v1::CATALOG_STANDING_BEHIND)) {
-    return refuse(node, feed);
+    return reject_stale_leader(node, feed);
   }
   if (other_history) return;
   if (feed.snapshot()) {
-    take_snapshot(node, feed, parts);
+    apply_snapshot(node, feed, parts);
     if (!feed.snapshot_end()) return;
   } else {
     view_.apply(feed.entries());
@@ -57,36 +57,36 @@ void CatalogFollower::take(Node& node, const v1::CatalogFeed& feed,
   if (node.leads_catalog() && feed.standing() == v1::CATALOG_STANDING_WHOLE) view_.set_complete();
 }
 
-void CatalogFollower::take_snapshot(Node& node, const v1::CatalogFeed& feed,
-                                    std::vector<v1::CatalogEntry>& parts) {
+void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
+                                     std::vector<v1::CatalogEntry>& parts) {
   parts.insert(parts.end(), feed.entries().begin(), feed.entries().end());
   if (!feed.snapshot_end()) return;
-  // A node sends one only to a view that does not fit its history.
+  // A node sends a snapshot only if its log cannot bring this view up to date.
   if (!parts.empty()) {
     const CatalogIndex index(parts.back().index());
     if (index > view_.index() || (index == view_.index() && node.hello.catalog_leader())) {
       view_.replace(parts, index);
     } else if (node.hello.catalog_leader() && index < view_.index()) {
-      refuse(node, feed);
+      reject_stale_leader(node, feed);
     }
   }
   parts.clear();
 }
 
-/// Nothing comes here that the leader did not have on its disk: it lost its data. To follow it
-/// would be to forget queues that are there, and to confirm messages to them as unroutable. A view
-/// that is complete stays so, unless another node has more than the leader ever told.
-void CatalogFollower::refuse(Node& leader, const v1::CatalogFeed& feed) {
-  leader.catalog_behind = true;
+/// Stops trusting a leader that has lost data. Entries are durable on the leader before a router
+/// sees them, so a healthy leader never lags. Following it would drop existing queues and confirm
+/// their messages as unroutable. A complete view stays complete, unless the leader reports that
+/// another node has newer entries.
+void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& feed) {
+  leader.catalog_stale = true;
   if (!view_.complete() || feed.standing() == v1::CATALOG_STANDING_BEHIND) view_.set_incomplete();
-  log_.error(
-      "catalog_leader_is_behind",
-      {{"node", leader.id},
-       {"index_here", view_.index()},
-       {"advice",
-        "its data directory was lost or is an old copy: give it the catalog.db of the node "
-        "that has most (docs/operations.md); if the whole cluster was begun anew, or brought "
-        "back from an older backup, restart the routers"}});
+  log_.error("catalog_leader_is_behind",
+             {{"node", leader.id},
+              {"router_index", view_.index()},
+              {"advice",
+               "the leader's data directory was lost or is an old copy: copy catalog.db to it from "
+               "the most up-to-date node (docs/how-to/recover-the-catalog.md); if the entire "
+               "cluster was recreated or restored from an older backup, restart the routers"}});
   follow_all();
 }
 

@@ -10,9 +10,9 @@
 
 namespace segue::router {
 
-/// Keeps the catalog view up to date from the leader's feed, or while that is away, or behind the
-/// other nodes, from all nodes' (each may be behind the others), so that a router can start without
-/// the leader. One thread.
+/// Keeps the catalog view up to date from the catalog leader's feed. While the leader is down or
+/// stale, follows all other nodes instead, since any one of them may lag. A router can therefore
+/// start without the leader. Not thread-safe.
 class CatalogFollower {
  public:
   CatalogFollower(NodeTable& nodes, CatalogView& view, Logger& log)
@@ -26,14 +26,15 @@ class CatalogFollower {
   bool follows_leader() const;
   void follow(Node& node);
   void follow_all();
-  void take(Node& node, const v1::CatalogFeed& feed, std::vector<v1::CatalogEntry>& parts);
-  void take_snapshot(Node& node, const v1::CatalogFeed& feed, std::vector<v1::CatalogEntry>& parts);
-  void refuse(Node& leader, const v1::CatalogFeed& feed);
+  void apply_feed(Node& node, const v1::CatalogFeed& feed, std::vector<v1::CatalogEntry>& parts);
+  void apply_snapshot(Node& node, const v1::CatalogFeed& feed,
+                      std::vector<v1::CatalogEntry>& parts);
+  void reject_stale_leader(Node& leader, const v1::CatalogFeed& feed);
 
   NodeTable& nodes_;
   CatalogView& view_;
   Logger& log_;
-  // By node that is followed: the part of a snapshot that has come.
+  // Maps each followed node to the snapshot entries received from it so far.
   std::map<std::string, std::vector<v1::CatalogEntry>> followed_;
 };
 

@@ -6,29 +6,29 @@
 
 namespace segue::router {
 
-void CatalogRequests::send(v1::CatalogOperation operation, Then then, bool only_known) {
-  if (only_known || nodes_.catalog_leader() == nullptr) {
-    if (auto outcome = known_outcome(operation)) return then(*outcome);
+void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bool no_op_only) {
+  if (no_op_only || nodes_.catalog_leader() == nullptr) {
+    if (auto outcome = no_op_outcome(operation)) return callback(*outcome);
   }
-  if (only_known) {
+  if (no_op_only) {
     v1::CatalogOutcome refused;
     *refused.mutable_error() = make_error(
         Code::kCatalogUnavailable, "",
-        "this router cannot tell yet who may change the catalog: its leader (segue status names "
-        "it) is down, or its data directory was lost or is an old copy");
-    return then(refused);
+        "this router cannot verify permissions for catalog changes yet: the catalog leader (see "
+        "segue status) is down, or its data directory was lost or is an old copy");
+    return callback(refused);
   }
   const std::uint64_t id = next_id_++;
-  Open& open = open_
-                   .emplace(id, Open{v1::CatalogRequest(), std::move(then), nullptr,
-                                     turn_.now + leader_wait_, false})
-                   .first->second;
-  open.request.set_request_id(id);
-  *open.request.mutable_operation() = std::move(operation);
-  if (Node* leader = nodes_.catalog_leader()) send_to(*leader, open);
+  Pending& pending = pending_
+                         .emplace(id, Pending{v1::CatalogRequest(), std::move(callback), nullptr,
+                                              time_.now + leader_wait_, false})
+                         .first->second;
+  pending.request.set_request_id(id);
+  *pending.request.mutable_operation() = std::move(operation);
+  if (Node* leader = nodes_.catalog_leader()) send_to(*leader, pending);
 }
 
-std::optional<v1::CatalogOutcome> CatalogRequests::known_outcome(
+std::optional<v1::CatalogOutcome> CatalogRequests::no_op_outcome(
     const v1::CatalogOperation& operation) {
   if (!operation.has_declare_queue() && !operation.has_declare_exchange() &&
       !operation.has_bind()) {
@@ -42,61 +42,60 @@ std::optional<v1::CatalogOutcome> CatalogRequests::known_outcome(
   return outcome;
 }
 
-void CatalogRequests::send_to(Node& leader, Open& open) {
-  open.sent_to = &leader;
-  open.deadline = turn_.now + timeout_;
-  leader.outbox.catalog_request(open.request);
+void CatalogRequests::send_to(Node& leader, Pending& pending) {
+  pending.sent_to = &leader;
+  pending.deadline = time_.now + timeout_;
+  leader.outbox.catalog_request(pending.request);
 }
 
 void CatalogRequests::on_reply(v1::CatalogReply& reply) {
-  const auto found = open_.find(reply.request_id());
-  if (found == open_.end()) return;
-  const Then then = std::move(found->second.then);
-  open_.erase(found);
-  then(*reply.mutable_outcome());
+  const auto found = pending_.find(reply.request_id());
+  if (found == pending_.end()) return;
+  const Callback callback = std::move(found->second.callback);
+  pending_.erase(found);
+  callback(*reply.mutable_outcome());
 }
 
 void CatalogRequests::on_node_up(Node& node) {
   if (!node.leads_catalog()) return;
-  for (auto& [id, open] : open_) {
-    if (open.sent_to == nullptr) send_to(node, open);
+  for (auto& [id, pending] : pending_) {
+    if (pending.sent_to == nullptr) send_to(node, pending);
   }
 }
 
 void CatalogRequests::on_node_down(Node& node) {
-  for (auto& [id, open] : open_) {
-    if (open.sent_to != &node) continue;
-    open.sent_to = nullptr;
-    open.asked_before = true;
-    open.deadline = turn_.now + leader_wait_;
+  for (auto& [id, pending] : pending_) {
+    if (pending.sent_to != &node) continue;
+    pending.sent_to = nullptr;
+    pending.sent_before = true;
+    pending.deadline = time_.now + leader_wait_;
   }
 }
 
 void CatalogRequests::on_tick() {
-  std::vector<std::pair<Then, v1::CatalogOutcome>> late;
-  for (auto at = open_.begin(); at != open_.end();) {
-    Open& open = at->second;
-    if (open.deadline > turn_.now) {
+  std::vector<std::pair<Callback, v1::CatalogOutcome>> expired;
+  for (auto at = pending_.begin(); at != pending_.end();) {
+    Pending& pending = at->second;
+    if (pending.deadline > time_.now) {
       ++at;
       continue;
     }
-    std::string text = open.sent_to != nullptr
-                           ? "the node that leads the catalog has not answered in time"
-                       : nodes_.leader_is_behind()
-                           ? "the node that leads the catalog lost its data, or has an old copy of "
-                             "it: nothing can be declared, bound or deleted until it is given the "
-                             "catalog.db of another node (docs/operations.md)"
-                           : "the node that leads the catalog is not reachable: nothing can be "
-                             "declared, bound or deleted until it is back";
-    if (open.sent_to != nullptr || open.asked_before) {
-      text += "; the operation may have been done";
+    std::string text = pending.sent_to != nullptr ? "the catalog leader did not reply in time"
+                       : nodes_.leader_is_stale()
+                           ? "the catalog leader lost its data or has an old copy: nothing can be "
+                             "declared, bound or deleted until you copy catalog.db to it from "
+                             "another node (docs/how-to/recover-the-catalog.md)"
+                           : "the catalog leader is not reachable: nothing can be declared, bound "
+                             "or deleted until it is back";
+    if (pending.sent_to != nullptr || pending.sent_before) {
+      text += "; the operation may have been applied";
     }
     v1::CatalogOutcome outcome;
     *outcome.mutable_error() = make_error(Code::kCatalogUnavailable, "", std::move(text));
-    late.emplace_back(std::move(open.then), std::move(outcome));
-    at = open_.erase(at);
+    expired.emplace_back(std::move(pending.callback), std::move(outcome));
+    at = pending_.erase(at);
   }
-  for (auto& [then, outcome] : late) then(outcome);
+  for (auto& [callback, outcome] : expired) callback(outcome);
 }
 
 }  // namespace segue::router

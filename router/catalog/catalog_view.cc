@@ -1,5 +1,7 @@
 #include "router/catalog/catalog_view.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -11,14 +13,14 @@ namespace segue::router {
 
 namespace {
 
-// Routes that are remembered at most, and how long the names of one may be.
+// Limits of the route cache: the number of entries, and the key size in bytes.
 constexpr std::size_t kMaxRoutes = 16 << 10;
 constexpr std::size_t kMaxRouteKey = 1024;
 
 }  // namespace
 
-CatalogView::CatalogView(const LoopTime& turn, Duration leader_patience)
-    : turn_(turn), leader_patience_(leader_patience), compiled_(state_) {
+CatalogView::CatalogView(const LoopTime& time, Duration leader_timeout)
+    : time_(time), leader_timeout_(leader_timeout), compiled_(state_) {
   state_.set_listener(this);
 }
 
@@ -112,15 +114,15 @@ Status CatalogView::not_found(std::string text) const {
   return Status(
       Code::kCatalogUnavailable,
       std::move(text) +
-          " as far as this router knows, but there may be more: the catalog's leader (segue "
-          "status names it) is down, or its data directory was lost or is an old copy");
+          " as far as this router knows, but its catalog may be incomplete: the catalog leader "
+          "(see segue status) is down, or its data directory was lost or is an old copy");
 }
 
 std::shared_ptr<const Route> CatalogView::route(std::string_view vhost, std::string_view exchange,
                                                 const RoutedMessage& message) {
-  bool by_key_alone = true;
+  bool cacheable = true;
   if (vhost.size() + exchange.size() + message.routing_key.size() > kMaxRouteKey) {
-    return compute(vhost, exchange, message, by_key_alone);
+    return compute(vhost, exchange, message, cacheable);
   }
   route_key_.clear();
   append_le(route_key_, static_cast<std::uint16_t>(vhost.size()));
@@ -128,15 +130,14 @@ std::shared_ptr<const Route> CatalogView::route(std::string_view vhost, std::str
   route_key_.append(vhost).append(exchange).append(message.routing_key);
   const auto known = routes_.find(route_key_);
   if (known != routes_.end()) return known->second;
-  std::shared_ptr<const Route> route = compute(vhost, exchange, message, by_key_alone);
-  if (!by_key_alone) return route;
+  std::shared_ptr<const Route> route = compute(vhost, exchange, message, cacheable);
+  if (!cacheable) return route;
   if (routes_.size() >= kMaxRoutes) routes_.clear();
   return routes_[route_key_] = std::move(route);
 }
 
 std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::string_view exchange,
-                                                  const RoutedMessage& message,
-                                                  bool& by_key_alone) {
+                                                  const RoutedMessage& message, bool& cacheable) {
   auto route = std::make_shared<Route>();
   const v1::ExchangeDefinition* definition = state_.find_exchange(vhost, exchange);
   if (definition == nullptr) {
@@ -145,17 +146,18 @@ std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::s
   }
   if (definition->internal()) {
     route->status =
-        Status(Code::kAccessRefused, "exchange " + in_quotes(exchange) +
-                                         " is internal: it takes messages from exchanges only");
+        Status(Code::kAccessRefused,
+               fmt::format("exchange {} is internal: it accepts messages only from other exchanges",
+                           in_quotes(exchange)));
     return route;
   }
   std::vector<QueueId> queues;
-  by_key_alone = compiled_.match(*definition, message, queues);
+  cacheable = compiled_.match(*definition, message, queues);
   for (const QueueId queue : queues) {
     const v1::QueueDefinition* found = state_.find_queue(queue);
     if (found == nullptr) continue;
     route->targets.push_back({queue, ShardId(static_cast<std::uint16_t>(found->shard()))});
-    route->needs = std::max(route->needs, needed_for(queue));
+    route->required_index = std::max(route->required_index, required_index_for(queue));
   }
   std::sort(route->targets.begin(), route->targets.end(),
             [](const Route::Target& a, const Route::Target& b) {
@@ -164,30 +166,30 @@ std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::s
   return route;
 }
 
-CatalogIndex CatalogView::needed_for(QueueId queue) const {
+CatalogIndex CatalogView::required_index_for(QueueId queue) const {
   const auto created = created_at_.find(queue);
   const CatalogIndex queue_at = created == created_at_.end() ? snapshot_index_ : created->second;
-  // A policy is in force for what comes after it.
+  // A policy must apply to every operation issued after the policy was set.
   return std::max(queue_at, policies_at_);
 }
 
 std::string CatalogView::queue_name(QueueId queue) const {
   const v1::QueueDefinition* definition = state_.find_queue(queue);
-  return definition != nullptr ? definition->name() : "queue " + std::to_string(queue.value);
+  return definition != nullptr ? definition->name() : fmt::format("queue {}", queue.value);
 }
 
 void CatalogView::when_reached(CatalogIndex index, TimePoint deadline,
-                               std::function<void(bool)> then) {
-  if (!leader_awaited_until_) leader_awaited_until_ = turn_.now + leader_patience_;
-  if (index <= state_.index() && settled()) {
-    then(true);
+                               std::function<void(bool)> callback) {
+  if (!leader_deadline_) leader_deadline_ = time_.now + leader_timeout_;
+  if (index <= state_.index() && leader_wait_over()) {
+    callback(true);
     return;
   }
-  waiters_.emplace(index, Waiter{deadline, std::move(then)});
+  waiters_.emplace(index, Waiter{deadline, std::move(callback)});
 }
 
-bool CatalogView::settled() const {
-  return complete_ || (leader_awaited_until_ && turn_.now >= *leader_awaited_until_);
+bool CatalogView::leader_wait_over() const {
+  return complete_ || (leader_deadline_ && time_.now >= *leader_deadline_);
 }
 
 void CatalogView::set_complete() {
@@ -197,30 +199,30 @@ void CatalogView::set_complete() {
 
 void CatalogView::set_incomplete() {
   complete_ = false;
-  leader_awaited_until_ = turn_.now;
+  leader_deadline_ = time_.now;
   wake_waiters();
 }
 
 void CatalogView::wake_waiters() {
-  while (settled() && !waiters_.empty() && waiters_.begin()->first <= state_.index()) {
-    const auto then = std::move(waiters_.begin()->second.then);
+  while (leader_wait_over() && !waiters_.empty() && waiters_.begin()->first <= state_.index()) {
+    const auto callback = std::move(waiters_.begin()->second.callback);
     waiters_.erase(waiters_.begin());
-    then(true);
+    callback(true);
   }
 }
 
 void CatalogView::on_tick() {
   wake_waiters();
-  std::vector<std::function<void(bool)>> late;
+  std::vector<std::function<void(bool)>> expired;
   for (auto waiter = waiters_.begin(); waiter != waiters_.end();) {
-    if (waiter->second.deadline <= turn_.now) {
-      late.push_back(std::move(waiter->second.then));
+    if (waiter->second.deadline <= time_.now) {
+      expired.push_back(std::move(waiter->second.callback));
       waiter = waiters_.erase(waiter);
     } else {
       ++waiter;
     }
   }
-  for (const auto& then : late) then(false);
+  for (const auto& callback : expired) callback(false);
 }
 
 }  // namespace segue::router

@@ -12,14 +12,14 @@
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "common/base/loop_time.h"
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
 #include "common/routing/compiled_exchanges.h"
-#include "common/base/loop_time.h"
 
 namespace segue::router {
 
-/// Where messages with one exchange and routing key go, as of one catalog index.
+/// The destination queues for one exchange and routing key, as of one catalog index.
 struct Route {
   struct Target {
     QueueId queue;
@@ -27,102 +27,102 @@ struct Route {
     bool operator==(const Target&) const = default;
   };
 
-  /// NOT_FOUND or ACCESS_REFUSED: such messages are rejected.
+  /// If not OK, messages with this route are rejected with this error.
   Status status;
-  /// Ordered by shard, then queue. Empty: unroutable.
+  /// Sorted by shard, then by queue. Empty if the message is unroutable.
   std::vector<Target> targets;
-  /// A node must know the catalog up to here to know the targets.
-  CatalogIndex needs;
+  /// The catalog index that a node must have applied to know all target queues.
+  CatalogIndex required_index;
 
   bool one_shard() const {
     return !targets.empty() && targets.front().shard == targets.back().shard;
   }
 };
 
-/// The router's copy of the catalog, fed by a node, and what is compiled from it. One thread.
+/// The router's replica of the catalog, with the routing tables compiled from it. Not thread-safe.
 class CatalogView final : private CatalogState::Listener {
  public:
-  /// Told of what ends or begins in the catalog.
+  /// Receives notifications of catalog changes.
   class Observer {
    public:
     virtual ~Observer() = default;
     virtual void on_queue_created(const v1::QueueDefinition& queue) = 0;
     virtual void on_queue_deleted(QueueId queue) = 0;
-    /// One is being deleted, or is gone.
+    /// Called when the deletion of a virtual host starts or finishes.
     virtual void on_vhost_closed() = 0;
-    /// One is gone, or may do less; or whether there are any is known for sure now.
+    /// Called when a user changes or loses access, and when the view becomes complete.
     virtual void on_users_changed() = 0;
-    /// Everything may have changed.
+    /// Called after a snapshot has replaced the entire catalog.
     virtual void on_catalog_replaced() = 0;
   };
 
-  /// `leader_patience`: for how long those who wait for the catalog wait for the leader too, from
-  /// the first one on.
-  explicit CatalogView(const LoopTime& turn, Duration leader_patience = Duration{0});
+  /// `leader_timeout` limits how long when_reached() waits for the leader's feed, measured from its
+  /// first call.
+  explicit CatalogView(const LoopTime& time, Duration leader_timeout = Duration{0});
   ~CatalogView() override;
 
   void set_observer(Observer* observer) { observer_ = observer; }
 
   const CatalogState& state() const { return state_; }
   CatalogIndex index() const { return state_.index(); }
-  /// The cluster's shards are known: routing works.
+  /// Returns true once the cluster's shards are known, which routing requires.
   bool ready() const { return state_.shard_count() > 0; }
-  /// A leader that has the whole catalog has fed it since this process started: nothing is missing
-  /// that was declared before that. What others have told may be behind, so what is not there may
-  /// be there all the same.
+  /// Returns true if an up-to-date leader has fed the view since this process started. Other nodes
+  /// may lag, so an object that is missing from an incomplete view may still exist.
   bool complete() const { return complete_; }
   void set_complete();
-  /// The leader turns out to lack something: nobody waits for it any longer.
+  /// Records that the leader's catalog is stale, and stops waiting for the leader.
   void set_incomplete();
-  /// What to answer when something is not there: NOT_FOUND with `text` ("no queue 'q'"), or
-  /// CATALOG_UNAVAILABLE when it may be there all the same.
+  /// Returns the error for a missing object: NOT_FOUND with `text` (such as "no queue 'q'"), or
+  /// CATALOG_UNAVAILABLE if the view is incomplete.
   Status not_found(std::string text) const;
 
-  /// Who waits is woken when all of them are applied.
+  /// Applies all `entries`, and only then runs the when_reached() callbacks that are due.
   void apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntry>& entries);
-  /// Replaces everything.
+  /// Replaces the entire catalog with `snapshot`.
   void replace(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index);
 
   std::shared_ptr<const Route> route(std::string_view vhost, std::string_view exchange,
                                      const RoutedMessage& message);
-  /// A node must know the catalog up to here to know the queue, and what policies say of it.
-  CatalogIndex needed_for(QueueId queue) const;
-  /// The queue's name for messages; "queue 17" when it is gone.
+  /// Returns the catalog index that a node must have applied to know the queue and its policies.
+  CatalogIndex required_index_for(QueueId queue) const;
+  /// Returns the queue's name for error messages, or "queue <id>" if it was deleted.
   std::string queue_name(QueueId queue) const;
 
-  /// How many queues each shard has.
+  /// Returns the number of queues on each shard.
   const std::vector<std::uint64_t>& queues_by_shard() const { return queues_by_shard_; }
 
-  /// Calls back once, with true when the view has reached `index` and is complete, or the leader
-  /// was waited for long enough (at once if so), with false if it has not reached it by `deadline`.
-  void when_reached(CatalogIndex index, TimePoint deadline, std::function<void(bool)> then);
+  /// Calls `callback` exactly once, possibly before returning. Passes true when the view has
+  /// reached `index` and either is complete or has given up on the leader. Passes false if
+  /// `deadline` expires first.
+  void when_reached(CatalogIndex index, TimePoint deadline, std::function<void(bool)> callback);
   void on_tick();
 
  private:
   struct Waiter {
     TimePoint deadline;
-    std::function<void(bool)> then;
+    std::function<void(bool)> callback;
   };
 
   void on_change(const v1::CatalogChange& change) override;
   void on_reset() override;
-  /// `by_key_alone`: it is the route of every message with this routing key.
+  /// Computes a route. Sets `cacheable` if the result depends only on the routing key.
   std::shared_ptr<const Route> compute(std::string_view vhost, std::string_view exchange,
-                                       const RoutedMessage& message, bool& by_key_alone);
+                                       const RoutedMessage& message, bool& cacheable);
   void count_queue(const v1::QueueDefinition& queue);
   void wake_waiters();
-  bool settled() const;
+  bool leader_wait_over() const;
 
-  const LoopTime& turn_;
+  const LoopTime& time_;
   Observer* observer_ = nullptr;
-  const Duration leader_patience_;
-  std::optional<TimePoint> leader_awaited_until_;
+  const Duration leader_timeout_;
+  std::optional<TimePoint> leader_deadline_;
   bool complete_ = false;
   CatalogState state_;
   CompiledExchanges compiled_;
   std::unordered_map<std::string, std::shared_ptr<const Route>> routes_;
   std::string route_key_;
-  // When each queue came, unless it came with the snapshot.
+  // The catalog index of each queue's creation or last update, if later than the snapshot.
   std::unordered_map<QueueId, CatalogIndex> created_at_;
   std::unordered_map<QueueId, std::uint32_t> shard_of_queue_;
   std::vector<std::uint64_t> queues_by_shard_;

@@ -10,38 +10,38 @@
 
 namespace segue::router {
 
-/// Has the exclusive queues of sessions that are gone deleted, and tries again until they are.
-/// Those of an earlier life of this router are the catalog leader's to delete. One thread.
+/// Deletes the exclusive queues of closed sessions, retrying until it succeeds. The catalog leader
+/// deletes the queues left by earlier incarnations of this router. Not thread-safe.
 class ExclusiveQueues {
  public:
   ExclusiveQueues(const QueueLookup& lookup, CatalogRequests& leader, const SessionTable& sessions,
-                  const LoopTime& turn, Logger& log)
-      : lookup_(lookup), leader_(leader), sessions_(sessions), turn_(turn), log_(log) {}
+                  const LoopTime& time, Logger& log)
+      : lookup_(lookup), leader_(leader), sessions_(sessions), time_(time), log_(log) {}
 
-  /// The session is out of the table already.
+  /// Deletes the session's exclusive queues. Requires that the session is no longer in the table.
   void on_session_ended(SessionId session);
   void on_queue_created(const v1::QueueDefinition& queue);
-  void on_queue_deleted(QueueId queue) { doomed_.erase(queue); }
+  void on_queue_deleted(QueueId queue) { deletions_.erase(queue); }
   void on_catalog_replaced();
   void on_tick();
 
-  std::size_t kept() const { return doomed_.size(); }
+  std::size_t retained_count() const { return deletions_.size(); }
 
  private:
-  struct Doomed {
-    bool asked = false;
+  struct PendingDeletion {
+    bool in_flight = false;
     TimePoint retry_at{};
   };
 
   bool is_orphan(const v1::QueueDefinition& queue) const;
-  void ask(QueueId queue, Doomed& doomed);
+  void request_deletion(QueueId queue, PendingDeletion& deletion);
 
   const QueueLookup& lookup_;
   CatalogRequests& leader_;
   const SessionTable& sessions_;
-  const LoopTime& turn_;
+  const LoopTime& time_;
   Logger& log_;
-  std::map<QueueId, Doomed> doomed_;
+  std::map<QueueId, PendingDeletion> deletions_;
 };
 
 }  // namespace segue::router

@@ -1,5 +1,7 @@
 #include "router/catalog/queue_lookup.h"
 
+#include <fmt/core.h>
+
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -9,11 +11,11 @@ Result<const v1::QueueDefinition*> QueueLookup::usable(const RequestContext& con
   const v1::QueueDefinition* queue = catalog_.state().find_queue(context.vhost(), name);
   if (queue == nullptr) return catalog_.not_found("no queue " + in_quotes(name));
   if (queue->exclusive()) {
-    const v1::SessionOwner& owns = queue->owner();
-    if (owns.router_id() != router_id_ || owns.router_incarnation() != incarnation_ ||
-        owns.session_id() != context.session().value) {
+    const v1::SessionOwner& queue_owner = queue->owner();
+    if (queue_owner.router_id() != router_id_ || queue_owner.router_incarnation() != incarnation_ ||
+        queue_owner.session_id() != context.session().value) {
       return Status(Code::kResourceLocked,
-                    "queue " + in_quotes(name) + " is exclusive to another session");
+                    fmt::format("queue {} is exclusive to another session", in_quotes(name)));
     }
   }
   return queue;

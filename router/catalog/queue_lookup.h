@@ -9,10 +9,10 @@
 
 namespace segue::router {
 
-/// Finds the queues and nodes that requests name. One thread.
+/// Resolves queue names to their definitions and hosting nodes. Not thread-safe.
 class QueueLookup {
  public:
-  /// `router_id` and `incarnation` say whose sessions own exclusive queues.
+  /// `router_id` and `incarnation` identify this router in the owner field of exclusive queues.
   QueueLookup(std::string router_id, std::uint64_t incarnation, const CatalogView& catalog,
               NodeTable& nodes)
       : router_id_(std::move(router_id)),
@@ -20,18 +20,19 @@ class QueueLookup {
         catalog_(catalog),
         nodes_(nodes) {}
 
-  /// NOT_FOUND without such a queue, RESOURCE_LOCKED when it is another session's exclusive one.
+  /// Returns the queue. Fails with NOT_FOUND if it does not exist, or RESOURCE_LOCKED if it is
+  /// exclusive to another session.
   Result<const v1::QueueDefinition*> usable(const RequestContext& context,
                                             const std::string& name) const;
-  /// Whose the session is, for the catalog.
+  /// Returns the cluster-wide identity of `session`, as stored in the catalog.
   v1::SessionOwner owner(SessionId session) const;
   const std::string& node_id(const v1::QueueDefinition& queue) const {
     return catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(queue.shard())));
   }
   Node* node(const v1::QueueDefinition& queue) const { return nodes_.find(node_id(queue)); }
-  /// What the catalog says of the queue; the counts are not known.
+  /// Returns the queue's description from the catalog, without message counts.
   v1::QueueDescription describe(const v1::QueueDefinition& queue) const;
-  /// Takes over the counts that a node told.
+  /// Copies the counters reported by a node into `to`.
   static void add_counts(const v1::QueueDescription& counts, v1::QueueDescription& to);
 
   const CatalogView& catalog() const { return catalog_; }

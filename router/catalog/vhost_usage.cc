@@ -1,5 +1,7 @@
 #include "router/catalog/vhost_usage.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -9,24 +11,25 @@ namespace segue::router {
 
 namespace {
 
-constexpr Duration kBetweenLooks = std::chrono::seconds(1);
+constexpr Duration kUsagePollInterval = std::chrono::seconds(1);
 
-v1::QueueRequest question_of(const std::vector<std::string>& vhosts) {
-  v1::QueueRequest question;
-  for (const std::string& vhost : vhosts) question.mutable_vhost_bytes()->add_vhosts(vhost);
-  return question;
+v1::QueueRequest make_usage_query(const std::vector<std::string>& vhosts) {
+  v1::QueueRequest query;
+  for (const std::string& vhost : vhosts) query.mutable_vhost_bytes()->add_vhosts(vhost);
+  return query;
 }
 
-/// How many of them have an answer.
-std::size_t answered(const std::vector<std::string>& vhosts, const v1::VhostBytesOk& answer) {
-  return std::min(vhosts.size(), static_cast<std::size_t>(answer.bytes_size()));
+/// Returns the number of virtual hosts for which the reply has a value.
+std::size_t reported_count(const std::vector<std::string>& vhosts,
+                           const v1::VhostBytesOk& reported) {
+  return std::min(vhosts.size(), static_cast<std::size_t>(reported.bytes_size()));
 }
 
 }  // namespace
 
 void VhostUsage::on_tick() {
-  if (turn_.now < next_look_) return;
-  next_look_ = turn_.now + kBetweenLooks;
+  if (time_.now < next_poll_) return;
+  next_poll_ = time_.now + kUsagePollInterval;
   const CatalogState& state = catalog_.state();
   const auto has_no_limit = [&](const auto& known) {
     const v1::VhostDefinition* definition = state.find_vhost(known.first);
@@ -39,20 +42,20 @@ void VhostUsage::on_tick() {
     if (vhost->has_max_bytes()) limited->push_back(vhost->name());
   }
   if (limited->empty()) return;
-  const v1::QueueRequest question = question_of(*limited);
+  const v1::QueueRequest query = make_usage_query(*limited);
   for (const auto& [id, node] : nodes_.all()) {
     if (!node->up) continue;
-    requests_.send(node.get(), id, question, {}, {},
+    requests_.send(node.get(), id, query, {}, {},
                    [this, limited, id = id](v1::QueueReply& reply, const SharedBytes&) {
-                     const v1::VhostBytesOk& answer = reply.vhost_bytes();
-                     for (std::size_t i = 0; i < answered(*limited, answer); ++i) {
-                       note((*limited)[i], id, answer.bytes(static_cast<int>(i)));
+                     const v1::VhostBytesOk& reported = reply.vhost_bytes();
+                     for (std::size_t i = 0; i < reported_count(*limited, reported); ++i) {
+                       record((*limited)[i], id, reported.bytes(static_cast<int>(i)));
                      }
                    });
   }
 }
 
-void VhostUsage::note(const std::string& vhost, const std::string& node, std::uint64_t bytes) {
+void VhostUsage::record(const std::string& vhost, const std::string& node, std::uint64_t bytes) {
   Usage& usage = usages_[vhost];
   usage.sum += bytes - std::exchange(usage.by_node[node], bytes);
   evaluate(vhost, usage.sum);
@@ -66,42 +69,41 @@ void VhostUsage::evaluate(const std::string& vhost, std::uint64_t bytes) {
     return;
   }
   auto refusal = std::make_shared<Route>();
-  refusal->status =
-      Status(Code::kResourceError,
-             "virtual host " + in_quotes(vhost) + " is full: its queues have " +
-                 std::to_string(bytes) + " bytes, and its max_bytes is " +
-                 std::to_string(definition->max_bytes()) + "; consume, or raise the limit");
+  refusal->status = Status(Code::kResourceError,
+                           fmt::format("virtual host {} is full: its queues have {} bytes, and its "
+                                       "max_bytes is {}; consume messages or raise the limit",
+                                       in_quotes(vhost), bytes, definition->max_bytes()));
   refusals_[vhost] = std::move(refusal);
 }
 
 void VhostUsage::measure(const std::vector<std::string>& vhosts,
-                         std::function<void(const std::vector<std::uint64_t>& bytes)> then) {
+                         std::function<void(const std::vector<std::uint64_t>& bytes)> callback) {
   struct Sums {
     std::vector<std::string> vhosts;
-    std::size_t open = 1;
+    std::size_t pending = 1;
     std::vector<std::uint64_t> bytes;
-    std::function<void(const std::vector<std::uint64_t>&)> then;
+    std::function<void(const std::vector<std::uint64_t>&)> callback;
   };
   auto sums = std::make_shared<Sums>();
   sums->vhosts = vhosts;
   sums->bytes.resize(vhosts.size());
-  sums->then = std::move(then);
-  const auto added = [sums] {
-    if (--sums->open == 0) sums->then(sums->bytes);
+  sums->callback = std::move(callback);
+  const auto finish_one = [sums] {
+    if (--sums->pending == 0) sums->callback(sums->bytes);
   };
-  const v1::QueueRequest question = question_of(vhosts);
+  const v1::QueueRequest query = make_usage_query(vhosts);
   for (const auto& [id, node] : nodes_.all()) {
-    ++sums->open;
-    requests_.send(node.get(), id, question, {}, {},
-                   [sums, added](v1::QueueReply& reply, const SharedBytes&) {
-                     const v1::VhostBytesOk& answer = reply.vhost_bytes();
-                     for (std::size_t i = 0; i < answered(sums->vhosts, answer); ++i) {
-                       sums->bytes[i] += answer.bytes(static_cast<int>(i));
+    ++sums->pending;
+    requests_.send(node.get(), id, query, {}, {},
+                   [sums, finish_one](v1::QueueReply& reply, const SharedBytes&) {
+                     const v1::VhostBytesOk& reported = reply.vhost_bytes();
+                     for (std::size_t i = 0; i < reported_count(sums->vhosts, reported); ++i) {
+                       sums->bytes[i] += reported.bytes(static_cast<int>(i));
                      }
-                     added();
+                     finish_one();
                    });
   }
-  added();
+  finish_one();
 }
 
 }  // namespace segue::router

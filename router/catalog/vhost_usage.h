@@ -16,42 +16,43 @@
 
 namespace segue::router {
 
-/// How many bytes of bodies are in the queues of virtual hosts. Of all that have a limit of them
-/// each node is asked once a second, in one request; a virtual host that has as many as it may
-/// takes no publishes until it has fewer. What is published between two looks goes beyond the
-/// limit. A node that does not answer counts with what it said last. One thread.
+/// Enforces the max_bytes limit of virtual hosts, which counts queued message bodies.
+///
+/// Polls each node once per second with a single request, so publishes between two polls can exceed
+/// the limit. If a node does not reply, its last reported value is used. Not thread-safe.
 class VhostUsage {
  public:
-  VhostUsage(const CatalogView& catalog, NodeTable& nodes, NodeRequests& requests, const LoopTime& turn)
-      : catalog_(catalog), nodes_(nodes), requests_(requests), turn_(turn) {}
+  VhostUsage(const CatalogView& catalog, NodeTable& nodes, NodeRequests& requests,
+             const LoopTime& time)
+      : catalog_(catalog), nodes_(nodes), requests_(requests), time_(time) {}
 
   void on_tick();
-  /// In the place of the route of a publish, while the virtual host is full; null while it is not.
+  /// Returns a route that rejects publishes if the virtual host is full, or else null.
   std::shared_ptr<const Route> refusal(std::string_view vhost) const {
     if (refusals_.empty()) return nullptr;
     const auto full = refusals_.find(vhost);
     return full == refusals_.end() ? nullptr : full->second;
   }
-  /// Asks all nodes; `then` gets the bytes of each virtual host, in the order of `vhosts`, as those
-  /// nodes have them that answered.
+  /// Queries all nodes and passes each virtual host's total bytes to `callback`, in the order of
+  /// `vhosts`. Nodes that do not reply are left out of the totals.
   void measure(const std::vector<std::string>& vhosts,
-               std::function<void(const std::vector<std::uint64_t>& bytes)> then);
+               std::function<void(const std::vector<std::uint64_t>& bytes)> callback);
 
  private:
-  /// Of a virtual host with a limit.
+  /// The queued bytes of one virtual host that has a limit.
   struct Usage {
     std::map<std::string, std::uint64_t, std::less<>> by_node;
     std::uint64_t sum = 0;
   };
 
-  void note(const std::string& vhost, const std::string& node, std::uint64_t bytes);
+  void record(const std::string& vhost, const std::string& node, std::uint64_t bytes);
   void evaluate(const std::string& vhost, std::uint64_t bytes);
 
   const CatalogView& catalog_;
   NodeTable& nodes_;
   NodeRequests& requests_;
-  const LoopTime& turn_;
-  TimePoint next_look_{};
+  const LoopTime& time_;
+  TimePoint next_poll_{};
   std::map<std::string, Usage, std::less<>> usages_;
   std::map<std::string, std::shared_ptr<const Route>, std::less<>> refusals_;
 };

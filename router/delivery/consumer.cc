@@ -1,5 +1,7 @@
 #include "router/delivery/consumer.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 namespace segue::router {
@@ -19,15 +21,15 @@ TranslatedSettle translate(const Consumer& consumer, const v1::Settle& settle) {
   TranslatedSettle result;
   result.settle.set_consumer(consumer.id.value);
   for (const v1::SettledTags& settled : settle.settled()) {
-    if (const char* wrong = check_settled_tags(settled)) {
-      result.wrong = wrong;
+    if (const char* invalid = check_settled_tags(settled)) {
+      result.invalid = invalid;
       continue;
     }
     std::uint64_t first = settled.tags().first();
     std::uint64_t last = settled.tags().last();
     if (last > consumer.last_tag()) {
-      result.wrong = "tag " + std::to_string(last) + " was not delivered, the last one was " +
-                     std::to_string(consumer.last_tag());
+      result.invalid = fmt::format("tag {} was not delivered; the last delivered tag is {}", last,
+                                   consumer.last_tag());
       last = consumer.last_tag();
       if (first > last) continue;
     }

@@ -12,38 +12,38 @@
 
 namespace segue::router {
 
-/// One consumer of a session, and its subscription at the node of its queue. Survives the node: the
-/// subscription is made again when the link is back, and the client's delivery tags go on by one.
+/// A client's consumer and its subscription on the queue's node. The consumer survives a link
+/// reset: the router resubscribes, and the client's delivery tags continue without a gap.
 struct Consumer {
   enum class State {
     kWaiting,     // the node is down
-    kSubscribed,  // asked for; deliveries come
-    kCancelling,  // the node has been told to stop; what was on the way still comes
-    kCancelled,   // nothing comes any more; what was delivered can be settled
+    kSubscribed,  // Subscribe was sent; deliveries may arrive
+    kCancelling,  // Unsubscribe was sent; in-flight deliveries may still arrive
+    kCancelled,   // no more deliveries arrive, but earlier ones can still be settled
   };
-  /// Null: done.
-  using Then = std::function<void(const v1::Error*)>;
+  /// Receives an error, or null on success.
+  using Callback = std::function<void(const v1::Error*)>;
 
-  ConsumerId id;  // the number that nodes know it by
+  ConsumerId id;  // identifies the consumer to nodes
   SessionId session;
-  std::uint64_t number = 0;  // the client's number for it
+  std::uint64_t number = 0;  // identifies the consumer to the client
   QueueId queue;
   Node* node = nullptr;
   v1::Subscribe subscribe;
   State state = State::kWaiting;
-  /// The tag of delivery n of the present subscription is base + n.
+  /// Delivery n of the current subscription has the client tag base + n.
   std::uint64_t base = 0;
   std::uint64_t delivered = 0;
-  /// Of those delivered, what the client has settled; a number that it settles again counts once.
+  /// The delivery numbers that the client has settled. A set, so that duplicates count once.
   RangeSet settled;
-  /// Answers the Consume, until it is answered.
-  Then on_subscribed;
+  /// Completes the Consume request. Empty once it has been called.
+  Callback on_subscribed;
   TimePoint deadline{};
-  /// Answers the Cancel.
-  Then on_cancelled;
+  /// Completes the Cancel request.
+  Callback on_cancelled;
 
   std::uint64_t last_tag() const { return base + delivered; }
-  /// The link is gone: what was delivered comes again in another subscription.
+  /// Resets the subscription after a link failure. The node redelivers unsettled messages.
   void end_subscription() {
     base += delivered;
     delivered = 0;
@@ -52,18 +52,18 @@ struct Consumer {
   }
 };
 
-/// Tags of a client's Settle, as numbers of the present subscription.
+/// A client's Settle, with its tags translated to delivery numbers of the current subscription.
 struct TranslatedSettle {
   v1::PeerSettle settle;
-  /// Some tags were of an earlier subscription: their messages come again.
+  /// True if some tags belong to an earlier subscription. Their messages will be redelivered.
   bool stale = false;
-  /// Some ranges were empty, or of tags never given out; which, for the message.
-  std::string wrong;
+  /// The error text if a range is malformed or has tags that were never delivered.
+  std::string invalid;
 };
 
 TranslatedSettle translate(const Consumer& consumer, const v1::Settle& settle);
 
-/// Null when it can be looked at; else what is wrong with a range of a Settle.
+/// Returns the reason why a Settle range is malformed, or null if it is valid.
 const char* check_settled_tags(const v1::SettledTags& tags);
 
 }  // namespace segue::router

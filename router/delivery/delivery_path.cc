@@ -1,5 +1,7 @@
 #include "router/delivery/delivery_path.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -10,15 +12,31 @@ namespace segue::router {
 
 namespace {
 
-/// What a consumer's arguments ask for. PRECONDITION_FAILED for others, and other values.
+// The maximum number of unsettled Get deliveries per session.
+constexpr std::size_t kMaxUnsettledGets = 65536;
+// The maximum number of settles per session that may await confirmation.
+constexpr std::size_t kMaxSettleConfirms = 65536;
+
+v1::Error stale_error() {
+  return make_error(Code::kShardUnavailable, "",
+                    "cannot settle deliveries made before the link to the node was reset; the "
+                    "messages will be redelivered");
+}
+
+v1::Error invalid_tags_error(const std::string& text) {
+  return make_error(Code::kPreconditionFailed, "", "settle: " + text);
+}
+
+/// Copies the consumer arguments into `subscription`. Returns PRECONDITION_FAILED for an unknown
+/// argument or an invalid value.
 Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
   for (const auto& [name, value] : consume.arguments()) {
     const std::int64_t number = value.int_value();
     if (name == "x-consumer-timeout") {
       if (number <= 0) {
-        return Status(Code::kPreconditionFailed,
-                      "consumer argument 'x-consumer-timeout' must be a whole number of "
-                      "milliseconds above 0");
+        return Status(
+            Code::kPreconditionFailed,
+            "consumer argument 'x-consumer-timeout' must be a positive integer (milliseconds)");
       }
       subscription.set_ack_timeout_ms(static_cast<std::uint64_t>(number));
     } else if (name == "x-priority") {
@@ -27,13 +45,14 @@ Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
                         number <= std::numeric_limits<std::int32_t>::max();
       if (!fits) {
         return Status(Code::kPreconditionFailed,
-                      "consumer argument 'x-priority' must be a whole number of 32 bits");
+                      "consumer argument 'x-priority' must be a 32-bit integer");
       }
       subscription.set_priority(static_cast<std::int32_t>(number));
     } else {
       return Status(Code::kPreconditionFailed,
-                    "consumer argument " + in_quotes(name) +
-                        " is not known; there are x-consumer-timeout, x-priority");
+                    fmt::format("unknown consumer argument {}; supported arguments are "
+                                "x-consumer-timeout, x-priority",
+                                in_quotes(name)));
     }
   }
   return {};
@@ -43,14 +62,14 @@ Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
 
 DeliveryPath::DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeout,
                            CatalogView& catalog, NodeTable& nodes, SessionTable& sessions,
-                           NodeRequests& requests, const LoopTime& turn, Logger& log)
+                           NodeRequests& requests, const LoopTime& time, Logger& log)
     : limits_(limits),
       subscribe_timeout_(subscribe_timeout),
       catalog_(catalog),
       nodes_(nodes),
       sessions_(sessions),
       requests_(requests),
-      turn_(turn),
+      time_(time),
       log_(log),
       confirms_(sessions) {}
 
@@ -65,53 +84,53 @@ DeliveryPath::SessionConsumers* DeliveryPath::consumers_of(const Session& sessio
 }
 
 Consumer* DeliveryPath::find(const Session& session, std::uint64_t number) {
-  SessionConsumers* mine = consumers_of(session);
-  if (mine == nullptr) return nullptr;
-  const auto found = mine->by_number.find(number);
-  return found == mine->by_number.end() ? nullptr : find(found->second);
+  SessionConsumers* state = consumers_of(session);
+  if (state == nullptr) return nullptr;
+  const auto found = state->by_number.find(number);
+  return found == state->by_number.end() ? nullptr : find(found->second);
 }
 
-// ---- consumers begin and end
+// ---- consumer lifecycle
 
 Status DeliveryPath::check_new(Session& session, std::uint64_t number) {
-  SessionConsumers& mine = sessions_consumers_[session.id()];
+  SessionConsumers& state = sessions_consumers_[session.id()];
   if (number == 0) {
-    return Status(Code::kNotAllowed, "consumer number 0 is not allowed: it stands for gets");
+    return Status(Code::kNotAllowed, "consumer number 0 is reserved for Get requests");
   }
-  if (mine.by_number.size() >= limits_.max_consumers_per_session ||
-      mine.used_numbers.ranges().size() > limits_.max_consumers_per_session) {
-    return Status(Code::kResourceError,
-                  "the session has " + counted(mine.by_number.size(), "consumer") + ", " +
-                      std::to_string(limits_.max_consumers_per_session) + " are allowed");
+  if (state.by_number.size() >= limits_.max_consumers_per_session ||
+      state.used_numbers.ranges().size() > limits_.max_consumers_per_session) {
+    return Status(Code::kResourceError, fmt::format("the session has {}; the limit is {}",
+                                                    counted(state.by_number.size(), "consumer"),
+                                                    limits_.max_consumers_per_session));
   }
-  if (mine.used_numbers.contains(number - 1)) {
+  if (state.used_numbers.contains(number - 1)) {
     return Status(Code::kNotAllowed,
-                  "consumer number " + std::to_string(number) + " was used before in this session");
+                  fmt::format("consumer number {} was already used in this session", number));
   }
-  mine.used_numbers.add({number - 1, number - 1});
+  state.used_numbers.add({number - 1, number - 1});
   return Status::ok();
 }
 
 void DeliveryPath::consume(Session& session, const v1::Consume& consume,
-                           const v1::QueueDefinition& queue, Then then) {
+                           const v1::QueueDefinition& queue, Callback callback) {
   const Status allowed = check_new(session, consume.consumer());
   if (!allowed) {
     const v1::Error error = make_error(allowed.code(), queue.name(), allowed.message());
-    return then(&error);
+    return callback(&error);
   }
   v1::Subscribe subscription;
-  if (const Status fine = read_arguments(consume, subscription); !fine) {
-    const v1::Error error = make_error(fine.code(), queue.name(), fine.message());
-    return then(&error);
+  if (const Status status = read_arguments(consume, subscription); !status) {
+    const v1::Error error = make_error(status.code(), queue.name(), status.message());
+    return callback(&error);
   }
   const std::string& node_id =
       catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(queue.shard())));
   Node* node = nodes_.find(node_id);
   if (node == nullptr) {
-    const v1::Error error =
-        make_error(Code::kShardUnavailable, queue.name(),
-                   "node " + in_quotes(node_id) + " is not in this router's configuration");
-    return then(&error);
+    const v1::Error error = make_error(
+        Code::kShardUnavailable, queue.name(),
+        fmt::format("node {} is not in this router's configuration", in_quotes(node_id)));
+    return callback(&error);
   }
   auto consumer = std::make_unique<Consumer>();
   consumer->id = ConsumerId(next_id_++);
@@ -125,35 +144,36 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   subscription.set_no_ack(consume.no_ack());
   if (subscription.priority() == 0) subscription.set_priority(consume.priority());
   subscription.set_exclusive(consume.exclusive());
-  subscription.set_window_bytes(window_of_next(session));
+  subscription.set_window_bytes(next_window_bytes(session));
   subscription.set_session(session.id().value);
   consumer->subscribe = std::move(subscription);
-  consumer->on_subscribed = std::move(then);
-  consumer->deadline = turn_.now + subscribe_timeout_;
+  consumer->on_subscribed = std::move(callback);
+  consumer->deadline = time_.now + subscribe_timeout_;
   sessions_consumers_[session.id()].by_number[consumer->number] = consumer->id;
   by_queue_[consumer->queue].insert(consumer->id);
   Consumer& added = *(consumers_[consumer->id] = std::move(consumer));
   if (node->up) subscribe(added);
 }
 
-// The more consumers a session has, the smaller the window of the next, so that all together they
-// hold not much more than the first few when nothing is read.
-std::uint64_t DeliveryPath::window_of_next(const Session& session) {
+// Returns the delivery window in bytes for the session's next consumer. Later consumers get smaller
+// windows, which bounds the memory held for a client that stops reading.
+std::uint64_t DeliveryPath::next_window_bytes(const Session& session) {
   constexpr std::uint64_t kFullWindows = 4;
-  constexpr std::uint64_t kLeastBytes = 256 << 10;
+  constexpr std::uint64_t kMinWindowBytes = 256 << 10;
   const std::uint64_t full = limits_.delivery_window_bytes;
-  const SessionConsumers* mine = consumers_of(session);
-  const std::uint64_t number = mine == nullptr ? 1 : mine->by_number.size() + 1;
+  const SessionConsumers* state = consumers_of(session);
+  const std::uint64_t number = state == nullptr ? 1 : state->by_number.size() + 1;
   if (number <= kFullWindows) return full;
   const std::uint64_t share = full * (kFullWindows * kFullWindows) / (number * number);
-  return std::max(share, std::min(kLeastBytes, full));
+  return std::max(share, std::min(kMinWindowBytes, full));
 }
 
 void DeliveryPath::subscribe(Consumer& consumer) {
   v1::ConsumerCommand command;
   command.set_consumer(consumer.id.value);
   *command.mutable_subscribe() = consumer.subscribe;
-  consumer.node->outbox.consumer_command(std::move(command), catalog_.needed_for(consumer.queue));
+  consumer.node->outbox.consumer_command(std::move(command),
+                                         catalog_.required_index_for(consumer.queue));
   consumer.state = Consumer::State::kSubscribed;
 }
 
@@ -165,37 +185,36 @@ void DeliveryPath::unsubscribe(Node& node, ConsumerId consumer, bool requeue) {
   node.outbox.consumer_command(std::move(command));
 }
 
-void DeliveryPath::cancel(Session& session, std::uint64_t number, Then then) {
+void DeliveryPath::cancel(Session& session, std::uint64_t number, Callback callback) {
   Consumer* consumer = find(session, number);
   if (consumer == nullptr || consumer->state == Consumer::State::kCancelling ||
       consumer->state == Consumer::State::kCancelled) {
-    const v1::Error error =
-        make_error(Code::kNotFound, "",
-                   "the session has no consumer " + std::to_string(number) + " to cancel");
-    return then(&error);
+    const v1::Error error = make_error(
+        Code::kNotFound, "", fmt::format("the session has no consumer {} to cancel", number));
+    return callback(&error);
   }
   if (consumer->on_subscribed) {
-    // Not answered yet: the Consume comes to nothing.
+    // The Consume request is still pending, so fail it.
     const v1::Error error = make_error(Code::kNotFound, "", "the consumer was cancelled");
     std::exchange(consumer->on_subscribed, nullptr)(&error);
   }
   if (consumer->state == Consumer::State::kWaiting) {
     remove_cancelled(*consumer);
-    return then(nullptr);
+    return callback(nullptr);
   }
-  consumer->on_cancelled = std::move(then);
+  consumer->on_cancelled = std::move(callback);
   consumer->state = Consumer::State::kCancelling;
   unsubscribe(*consumer->node, consumer->id, false);
   fence_cancel(*consumer);
 }
 
-// A question behind the unsubscribe: when its answer is here, so are the last deliveries.
+// Sends a status request after the unsubscribe as a barrier: its reply follows the last delivery.
 void DeliveryPath::fence_cancel(Consumer& consumer) {
   v1::QueueRequest request;
   request.set_queue_id(consumer.queue.value);
   request.mutable_status();
   NodeRequests::Options options;
-  options.never_forget = true;
+  options.no_timeout = true;
   requests_.send(consumer.node, consumer.node->id, std::move(request), {}, options,
                  [this, id = consumer.id](v1::QueueReply&, const SharedBytes&) { cancelled(id); });
 }
@@ -204,9 +223,9 @@ void DeliveryPath::cancelled(ConsumerId id) {
   Consumer* consumer = find(id);
   if (consumer == nullptr || consumer->state != Consumer::State::kCancelling) return;
   consumer->state = Consumer::State::kCancelled;
-  const Then then = std::move(consumer->on_cancelled);
+  const Callback callback = std::move(consumer->on_cancelled);
   remove_if_done(*consumer);
-  then(nullptr);
+  callback(nullptr);
 }
 
 void DeliveryPath::remove_if_done(Consumer& consumer) {
@@ -217,11 +236,11 @@ void DeliveryPath::remove_if_done(Consumer& consumer) {
 }
 
 void DeliveryPath::remove_cancelled(Consumer& consumer) {
-  const auto mine = sessions_consumers_.find(consumer.session);
-  if (mine != sessions_consumers_.end() && consumer.base > 0 && !consumer.subscribe.no_ack()) {
-    auto& lost_tags = mine->second.lost_tags;
-    lost_tags[consumer.number] = consumer.base;
-    if (lost_tags.size() > limits_.max_consumers_per_session) lost_tags.erase(lost_tags.begin());
+  const auto state = sessions_consumers_.find(consumer.session);
+  if (state != sessions_consumers_.end() && consumer.base > 0 && !consumer.subscribe.no_ack()) {
+    auto& stale_tags = state->second.stale_tags;
+    stale_tags[consumer.number] = consumer.base;
+    if (stale_tags.size() > limits_.max_consumers_per_session) stale_tags.erase(stale_tags.begin());
   }
   remove(consumer.id);
 }
@@ -241,8 +260,8 @@ void DeliveryPath::remove(ConsumerId id) {
 void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   Consumer* consumer = find(id);
   if (consumer == nullptr) return;
-  const Then on_subscribed = std::move(consumer->on_subscribed);
-  const Then on_cancelled = std::move(consumer->on_cancelled);
+  const Callback on_subscribed = std::move(consumer->on_subscribed);
+  const Callback on_cancelled = std::move(consumer->on_cancelled);
   const SessionId session_id = consumer->session;
   const bool was_active = consumer->state != Consumer::State::kCancelled;
   v1::RouterFrame frame;
@@ -259,13 +278,13 @@ void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   }
 }
 
-void DeliveryPath::qos(Session& session, const v1::Qos& qos, Then then) {
+void DeliveryPath::qos(Session& session, const v1::Qos& qos, Callback callback) {
   Consumer* consumer = find(session, qos.consumer());
   if (consumer == nullptr || consumer->state == Consumer::State::kCancelling ||
       consumer->state == Consumer::State::kCancelled) {
     const v1::Error error = make_error(
-        Code::kNotFound, "", "the session has no consumer " + std::to_string(qos.consumer()));
-    return then(&error);
+        Code::kNotFound, "", fmt::format("the session has no consumer {}", qos.consumer()));
+    return callback(&error);
   }
   consumer->subscribe.set_prefetch_count(qos.prefetch_count());
   consumer->subscribe.set_prefetch_bytes(qos.prefetch_bytes());
@@ -276,23 +295,23 @@ void DeliveryPath::qos(Session& session, const v1::Qos& qos, Then then) {
     command.mutable_set_prefetch()->set_prefetch_bytes(qos.prefetch_bytes());
     consumer->node->outbox.consumer_command(std::move(command));
   }
-  then(nullptr);
+  callback(nullptr);
 }
 
 void DeliveryPath::end_session(Session& session) {
   confirms_.end_session(session.id());
-  SessionConsumers* mine = consumers_of(session);
-  if (mine == nullptr) return;
+  SessionConsumers* state = consumers_of(session);
+  if (state == nullptr) return;
   std::vector<ConsumerId> ids;
-  for (const auto& [number, id] : mine->by_number) ids.push_back(id);
+  for (const auto& [number, id] : state->by_number) ids.push_back(id);
   for (const ConsumerId id : ids) {
     Consumer& consumer = *find(id);
     if (consumer.state != Consumer::State::kWaiting) unsubscribe(*consumer.node, id, true);
     remove(id);
   }
-  // A node does not answer the gets of a subscription that has ended.
-  for (const std::uint64_t request : mine->gets.open_requests) requests_.forget(request);
-  for (const auto& [queue, subscription] : mine->gets.subscriptions()) {
+  // The node does not reply to pending Get requests once their subscription has ended.
+  for (const std::uint64_t request : state->gets.pending_requests) requests_.forget(request);
+  for (const auto& [queue, subscription] : state->gets.subscriptions()) {
     unsubscribe(*subscription.node, subscription.id, true);
   }
   sessions_consumers_.erase(session.id());
@@ -308,26 +327,288 @@ void DeliveryPath::on_queue_deleted(QueueId queue) {
 }
 
 void DeliveryPath::on_catalog_replaced() {
-  std::vector<QueueId> gone;
+  std::vector<QueueId> deleted;
   for (const auto& [queue, ids] : by_queue_) {
-    if (catalog_.state().find_queue(queue) == nullptr) gone.push_back(queue);
+    if (catalog_.state().find_queue(queue) == nullptr) deleted.push_back(queue);
   }
-  for (const QueueId queue : gone) on_queue_deleted(queue);
+  for (const QueueId queue : deleted) on_queue_deleted(queue);
 }
 
 void DeliveryPath::on_tick() {
-  std::vector<ConsumerId> late;
+  std::vector<ConsumerId> expired;
   for (const auto& [id, consumer] : consumers_) {
-    if (consumer->on_subscribed && consumer->deadline <= turn_.now) late.push_back(id);
+    if (consumer->on_subscribed && consumer->deadline <= time_.now) expired.push_back(id);
   }
-  for (const ConsumerId id : late) {
+  for (const ConsumerId id : expired) {
     Consumer& consumer = *find(id);
     if (consumer.state != Consumer::State::kWaiting) unsubscribe(*consumer.node, id, true);
     const Node& node = *consumer.node;
-    ended(id, make_error(
-                  Code::kShardUnavailable, catalog_.queue_name(consumer.queue),
-                  node.up ? "node " + node.id + " has not answered in time" : node.unreachable()));
+    ended(id, make_error(Code::kShardUnavailable, catalog_.queue_name(consumer.queue),
+                         node.up ? fmt::format("node {} did not reply in time", node.id)
+                                 : node.unreachable()));
   }
+}
+
+// ---- deliveries
+
+Status DeliveryPath::on_deliveries(Node& node, v1::NodeDeliveries& deliveries,
+                                   const SharedBytes& bodies) {
+  std::uint64_t offset = 0;
+  for (v1::NodeDelivery& delivery : *deliveries.mutable_deliveries()) {
+    if (delivery.body_bytes() > bodies.size() - offset) {
+      return Status(Code::kFrameError,
+                    "deliveries declare more body bytes than the frame contains");
+    }
+    const SharedBytes slice = bodies.slice(offset, delivery.body_bytes());
+    offset += delivery.body_bytes();
+    Consumer* consumer = find(ConsumerId(delivery.consumer()));
+    // The consumer ended while this delivery was in flight. The node requeues the messages.
+    if (consumer == nullptr || consumer->node != &node) continue;
+    if (delivery.count() == 0 || delivery.first_number() != consumer->delivered + 1) {
+      return Status(Code::kFrameError,
+                    fmt::format("invalid delivery of {} starting at number {}; expected number {}",
+                                counted(delivery.count(), "message"), delivery.first_number(),
+                                consumer->delivered + 1));
+    }
+    deliver(*consumer, delivery, slice);
+  }
+  if (offset != bodies.size()) {
+    return Status(Code::kFrameError, "deliveries declare fewer body bytes than the frame contains");
+  }
+  return Status::ok();
+}
+
+void DeliveryPath::deliver(Consumer& consumer, v1::NodeDelivery& delivery,
+                           const SharedBytes& bodies) {
+  if (consumer.on_subscribed) subscribed(consumer);
+  v1::RawDeliver& deliver = *deliver_frame_.mutable_deliver();
+  deliver.set_consumer(consumer.number);
+  deliver.set_first_tag(consumer.base + delivery.first_number());
+  deliver.set_batch(std::move(*delivery.mutable_batch()));
+  consumer.delivered += delivery.count();
+  if (Session* session = sessions_.find(consumer.session)) session->send(deliver_frame_, bodies);
+}
+
+void DeliveryPath::subscribed(Consumer& consumer) {
+  consumer.subscribe.set_subscribed_ms(time_.wall_ms);
+  std::exchange(consumer.on_subscribed, nullptr)(nullptr);
+}
+
+void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& events) {
+  for (const v1::ConsumerEvent& event : events.events()) {
+    if (event.has_settle_ok() && event.settle_ok().confirm_id() != 0) {
+      confirms_.on_settle_ok(node, event.settle_ok());
+      continue;
+    }
+    Consumer* consumer = find(ConsumerId(event.consumer()));
+    if (consumer == nullptr || consumer->node != &node) continue;
+    if (event.has_settle_ok() && event.settle_ok().has_error()) {
+      send_settle_error(consumer->session, event.settle_ok().error());
+      continue;
+    }
+    if (event.has_cancelled()) {
+      ended(consumer->id, event.cancelled());
+    } else if (event.has_subscribed() && consumer->on_subscribed) {
+      subscribed(*consumer);
+    }
+  }
+}
+
+void DeliveryPath::on_node_up(Node& node) {
+  std::vector<ConsumerId> waiting;
+  for (const auto& [id, consumer] : consumers_) {
+    if (consumer->node != &node || consumer->state != Consumer::State::kWaiting) continue;
+    waiting.push_back(id);
+  }
+  // Resubscribe in creation order, so that the oldest consumer keeps its precedence.
+  std::sort(waiting.begin(), waiting.end());
+  for (const ConsumerId id : waiting) subscribe(*find(id));
+  node.outbox.consumers_resumed();
+  if (waiting.empty()) return;
+  log_.info("consumers_resumed", {{"node", node.id}, {"consumers", waiting.size()}});
+}
+
+void DeliveryPath::on_node_down(Node& node) {
+  confirms_.on_node_down(node);
+  std::vector<ConsumerId> cancelling;
+  std::vector<ConsumerId> done;
+  for (const auto& [id, consumer] : consumers_) {
+    if (consumer->node != &node) continue;
+    if (consumer->state == Consumer::State::kCancelling) {
+      cancelling.push_back(id);
+    } else if (consumer->state == Consumer::State::kCancelled) {
+      done.push_back(id);
+    }
+    consumer->end_subscription();
+  }
+  // The node requeues the messages of cancelled consumers, so they have nothing left to settle.
+  for (const ConsumerId id : done) remove_cancelled(*find(id));
+  for (const ConsumerId id : cancelling) {
+    const Callback callback = std::move(find(id)->on_cancelled);
+    remove_cancelled(*find(id));
+    callback(nullptr);
+  }
+  for (auto& [session, state] : sessions_consumers_) state.gets.on_node_down(node);
+}
+
+// ---- settles
+
+bool DeliveryPath::may_confirm(Session& session, const v1::Settle& settle) {
+  if (settle.confirm_id() == 0 || confirms_.pending_count(session.id()) < kMaxSettleConfirms)
+    return true;
+  session.close(Code::kResourceError,
+                fmt::format("more than {} settles are awaiting confirmation", kMaxSettleConfirms));
+  return false;
+}
+
+// Reports a failed settle to a client that did not request a confirmation.
+void DeliveryPath::send_settle_error(SessionId session_id, const v1::Error& error) {
+  Session* session = sessions_.find(session_id);
+  if (session == nullptr) return;
+  v1::RouterFrame frame;
+  *frame.mutable_settle_ok()->mutable_error() = error;
+  session->send(frame);
+}
+
+// Finishes a settle once all its parts are queued for nodes. `join` holds any validation error.
+void DeliveryPath::finish_settle(const SettleConfirms::JoinPtr& join, bool invalid) {
+  if (join->confirm_id != 0) {
+    confirms_.finish(join);
+  } else if (invalid) {
+    send_settle_error(join->session, *join->error);
+  }
+}
+
+void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
+  if (!may_confirm(session, settle)) return;
+  if (settle.consumer() == 0) return settle_gets(session, settle);
+  const auto join = SettleConfirms::begin(session.id(), settle.confirm_id());
+  Consumer* consumer = find(session, settle.consumer());
+  if (consumer == nullptr) return settle_removed(session, settle);
+  TranslatedSettle translated = translate(*consumer, settle);
+  if (translated.stale) join->error = stale_error();
+  if (!translated.invalid.empty()) join->error = invalid_tags_error(translated.invalid);
+  if (translated.settle.settled_size() > 0) {
+    for (const v1::SettledTags& settled : translated.settle.settled()) {
+      if (settled.outcome() == v1::OUTCOME_EXTEND) continue;
+      consumer->settled.add({settled.tags().first(), settled.tags().last()});
+    }
+    if (join->confirm_id != 0) {
+      translated.settle.set_confirm_id(confirms_.add(join, *consumer->node, consumer->id));
+    }
+    consumer->node->outbox.settle(std::move(translated.settle));
+    remove_if_done(*consumer);
+  }
+  finish_settle(join, !translated.invalid.empty());
+}
+
+// Handles a settle for an unknown or removed consumer. Tags from before a link reset are stale, as
+// for a live consumer. All other tags are invalid: already settled, or never delivered.
+void DeliveryPath::settle_removed(Session& session, const v1::Settle& settle) {
+  std::uint64_t stale_tag = 0;
+  if (const SessionConsumers* state = consumers_of(session)) {
+    const auto found = state->stale_tags.find(settle.consumer());
+    if (found != state->stale_tags.end()) stale_tag = found->second;
+  }
+  const auto join = SettleConfirms::begin(session.id(), settle.confirm_id());
+  bool invalid = stale_tag == 0;
+  for (const v1::SettledTags& settled : settle.settled()) {
+    invalid =
+        invalid || check_settled_tags(settled) != nullptr || settled.tags().last() > stale_tag;
+  }
+  join->error =
+      invalid ? invalid_tags_error(fmt::format(
+                    "the session has no consumer {} with unsettled deliveries", settle.consumer()))
+              : stale_error();
+  finish_settle(join, invalid);
+}
+
+void DeliveryPath::settle_gets(Session& session, const v1::Settle& settle) {
+  const bool confirm = settle.confirm_id() != 0;
+  const auto join = SettleConfirms::begin(session.id(), settle.confirm_id());
+  GetDeliveries::Settled settled = sessions_consumers_[session.id()].gets.settle(settle);
+  if (settled.stale) join->error = stale_error();
+  if (!settled.invalid.empty()) join->error = invalid_tags_error(settled.invalid);
+  for (GetDeliveries::Part& part : settled.parts) {
+    if (confirm) {
+      part.settle.set_confirm_id(
+          confirms_.add(join, *part.node, ConsumerId(part.settle.consumer())));
+    }
+    part.node->outbox.settle(std::move(part.settle));
+  }
+  finish_settle(join, !settled.invalid.empty());
+}
+
+void DeliveryPath::on_received(Session& session, const v1::Received& received) {
+  Consumer* consumer = find(session, received.consumer());
+  if (consumer == nullptr || consumer->state == Consumer::State::kWaiting) return;
+  if (received.tag() <= consumer->base || received.tag() > consumer->last_tag()) return;
+  v1::ConsumerCommand command;
+  command.set_consumer(consumer->id.value);
+  command.set_received(received.tag() - consumer->base);
+  consumer->node->outbox.consumer_command(std::move(command));
+}
+
+// ---- Get requests
+
+void DeliveryPath::get(Session& session, const v1::QueueDefinition& queue, bool no_ack,
+                       GetCallback callback) {
+  v1::GetOk empty;
+  GetDeliveries& gets = sessions_consumers_[session.id()].gets;
+  const std::string& node_id =
+      catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(queue.shard())));
+  Node* node = nodes_.find(node_id);
+  if (gets.unsettled() >= kMaxUnsettledGets) {
+    const v1::Error error =
+        make_error(Code::kResourceError, queue.name(),
+                   fmt::format("{} messages fetched with Get are unsettled; settle some first",
+                               gets.unsettled()));
+    return callback(&error, empty, {});
+  }
+  const QueueId id(queue.id());
+  v1::QueueRequest request;
+  request.set_queue_id(queue.id());
+  request.mutable_get()->set_no_ack(no_ack);
+  if (node != nullptr) {
+    GetDeliveries::Subscription* subscription = gets.find(id);
+    if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), *node);
+    request.mutable_get()->set_consumer(subscription->id.value);
+  }
+  NodeRequests::Options options;
+  options.wait_for_node = true;
+  options.no_timeout = true;
+  options.idempotent = !no_ack;
+  const std::uint64_t number =
+      requests_.send(node, node_id, std::move(request), catalog_.required_index_for(id), options,
+                     [this, session_id = session.id(), id, no_ack, callback = std::move(callback)](
+                         v1::QueueReply& reply, const SharedBytes& body) {
+                       on_get_reply(session_id, id, no_ack, reply, body, callback);
+                     });
+  // send() returns 0 if the request failed immediately.
+  if (number != 0) gets.pending_requests.insert(number);
+}
+
+void DeliveryPath::on_get_reply(SessionId session, QueueId queue, bool no_ack,
+                                v1::QueueReply& reply, const SharedBytes& body,
+                                const GetCallback& callback) {
+  v1::GetOk result;
+  const auto state = sessions_consumers_.find(session);
+  if (state == sessions_consumers_.end()) return;
+  state->second.gets.pending_requests.erase(reply.request_id());
+  if (reply.has_error()) return callback(&reply.error(), result, {});
+  result.set_remaining(reply.remaining());
+  if (reply.has_delivery()) {
+    result.set_found(true);
+    if (!result.mutable_batch()->ParseFromString(reply.delivery().batch())) {
+      const v1::Error error = make_error(Code::kInternalError, "", "cannot parse the node's reply");
+      return callback(&error, result, {});
+    }
+    GetDeliveries& gets = state->second.gets;
+    if (!no_ack) {
+      result.set_tag(gets.delivered(*gets.find(queue), queue, reply.delivery().first_number()));
+    }
+  }
+  callback(nullptr, result, body);
 }
 
 }  // namespace segue::router

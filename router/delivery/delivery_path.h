@@ -8,10 +8,10 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/base/loop_time.h"
+#include "common/base/range_set.h"
 #include "common/config/config.h"
 #include "common/process/logging.h"
-#include "common/base/range_set.h"
-#include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
 #include "router/delivery/consumer.h"
 #include "router/delivery/get_deliveries.h"
@@ -21,84 +21,86 @@
 
 namespace segue::router {
 
-/// The way of deliveries: consumers and polls of sessions, their deliveries (handed through without
-/// being looked into), and settles back to the nodes. Keeps consumers over resets of a node's link.
-/// One thread.
+/// Manages consumers and Get requests. Forwards deliveries to clients without parsing them, and
+/// settles to nodes. Consumers survive a reset of the link to their node. Not thread-safe.
 class DeliveryPath {
  public:
-  using Then = Consumer::Then;
-  using GotThen = std::function<void(const v1::Error* error, v1::GetOk& got, SharedBytes body)>;
+  using Callback = Consumer::Callback;
+  using GetCallback =
+      std::function<void(const v1::Error* error, v1::GetOk& result, SharedBytes body)>;
 
   DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeout, CatalogView& catalog,
-               NodeTable& nodes, SessionTable& sessions, NodeRequests& requests, const LoopTime& turn,
-               Logger& log);
+               NodeTable& nodes, SessionTable& sessions, NodeRequests& requests,
+               const LoopTime& time, Logger& log);
 
-  // ---- from sessions; the queue exists and the session may use it
+  // ---- client events; the caller has checked that the queue exists and is accessible
 
   void consume(Session& session, const v1::Consume& consume, const v1::QueueDefinition& queue,
-               Then then);
-  void cancel(Session& session, std::uint64_t number, Then then);
-  void qos(Session& session, const v1::Qos& qos, Then then);
-  void get(Session& session, const v1::QueueDefinition& queue, bool no_ack, GotThen then);
+               Callback callback);
+  void cancel(Session& session, std::uint64_t number, Callback callback);
+  void qos(Session& session, const v1::Qos& qos, Callback callback);
+  void get(Session& session, const v1::QueueDefinition& queue, bool no_ack, GetCallback callback);
   void on_settle(Session& session, const v1::Settle& settle);
   void on_received(Session& session, const v1::Received& received);
   void end_session(Session& session);
 
-  // ---- from nodes
+  // ---- node events
 
-  /// FRAME_ERROR: the frame makes no sense, the link should be reset.
+  /// Forwards deliveries to clients. Returns FRAME_ERROR if the frame is invalid, in which case the
+  /// caller must reset the link.
   Status on_deliveries(Node& node, v1::NodeDeliveries& deliveries, const SharedBytes& bodies);
   void on_consumer_events(Node& node, const v1::ConsumerEvents& events);
   void on_node_up(Node& node);
   void on_node_down(Node& node);
 
   void on_queue_deleted(QueueId queue);
-  /// Consumers of queues that no longer exist end.
+  /// Ends the consumers of queues that no longer exist.
   void on_catalog_replaced();
   void on_tick();
 
   std::size_t consumer_count() const { return consumers_.size(); }
-  /// Of everything that is kept for sessions: 0 when all have gone.
-  std::size_t kept() const {
-    return consumers_.size() + sessions_consumers_.size() + confirms_.open();
+  /// Returns the number of entries held for sessions. Used to detect leaks.
+  std::size_t retained_count() const {
+    return consumers_.size() + sessions_consumers_.size() + confirms_.pending();
   }
 
  private:
-  /// What one session consumes.
+  /// The consumers and Get deliveries of one session.
   struct SessionConsumers {
     std::unordered_map<std::uint64_t, ConsumerId> by_number;
     /// Every consumer number used so far, minus one because RangeSet cannot hold 2^64 - 1.
     RangeSet used_numbers;
     GetDeliveries gets;
-    /// Of cancelled consumers: the last tag from before their node's link was reset.
-    std::map<std::uint64_t, std::uint64_t> lost_tags;
+    /// Maps a cancelled consumer's number to the last tag that a link reset made stale.
+    std::map<std::uint64_t, std::uint64_t> stale_tags;
   };
 
   Consumer* find(ConsumerId id);
   Consumer* find(const Session& session, std::uint64_t number);
   SessionConsumers* consumers_of(const Session& session);
   Status check_new(Session& session, std::uint64_t number);
-  std::uint64_t window_of_next(const Session& session);
+  std::uint64_t next_window_bytes(const Session& session);
   void subscribe(Consumer& consumer);
   void unsubscribe(Node& node, ConsumerId consumer, bool requeue);
-  /// The node has confirmed it for the first time.
+  /// Completes the Consume request when the node first confirms the subscription.
   void subscribed(Consumer& consumer);
   void deliver(Consumer& consumer, v1::NodeDelivery& delivery, const SharedBytes& bodies);
   void fence_cancel(Consumer& consumer);
   void cancelled(ConsumerId id);
   void remove_if_done(Consumer& consumer);
-  /// A cancelled one goes; keeps in mind which of its tags can still be settled in vain.
+  /// Removes a cancelled consumer, but remembers its stale tags to recognize late settles.
   void remove_cancelled(Consumer& consumer);
   void remove(ConsumerId id);
-  /// The consumer has ended by itself: answers what is open, or tells the client.
+  /// Ends a consumer from the server side. Completes its pending request if there is one, and
+  /// otherwise sends ConsumerCancelled.
   void ended(ConsumerId id, const v1::Error& reason);
   void settle_removed(Session& session, const v1::Settle& settle);
   void settle_gets(Session& session, const v1::Settle& settle);
-  void tell_unasked(SessionId session_id, const v1::Error& error);
-  void finish_settle(const SettleConfirms::JoinPtr& join, bool wrong);
+  void send_settle_error(SessionId session_id, const v1::Error& error);
+  void finish_settle(const SettleConfirms::JoinPtr& join, bool invalid);
   bool may_confirm(Session& session, const v1::Settle& settle);
-  void on_got(SessionId session, QueueId queue, bool no_ack, v1::QueueReply& reply,
-              const SharedBytes& body, const GotThen& then);
+  void on_get_reply(SessionId session, QueueId queue, bool no_ack, v1::QueueReply& reply,
+                    const SharedBytes& body, const GetCallback& callback);
 
   const LimitsConfig limits_;
   const Duration subscribe_timeout_;
@@ -106,14 +108,14 @@ class DeliveryPath {
   NodeTable& nodes_;
   SessionTable& sessions_;
   NodeRequests& requests_;
-  const LoopTime& turn_;
+  const LoopTime& time_;
   Logger& log_;
   SettleConfirms confirms_;
   std::uint64_t next_id_ = 1;
   std::unordered_map<ConsumerId, std::unique_ptr<Consumer>> consumers_;
   std::unordered_map<QueueId, std::set<ConsumerId>> by_queue_;
   std::unordered_map<SessionId, SessionConsumers> sessions_consumers_;
-  v1::RawDeliverFrame deliver_frame_;  // memory used again
+  v1::RawDeliverFrame deliver_frame_;  // reused to avoid allocations
 };
 
 }  // namespace segue::router

@@ -1,5 +1,7 @@
 #include "router/delivery/get_deliveries.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "router/delivery/consumer.h"
@@ -20,15 +22,15 @@ GetDeliveries::Subscription& GetDeliveries::add(QueueId queue, ConsumerId id, No
 
 std::uint64_t GetDeliveries::delivered(const Subscription& subscription, QueueId queue,
                                        std::uint64_t number) {
-  tags_.emplace(++last_tag_, Delivery{queue, subscription.life, number});
+  tags_.emplace(++last_tag_, Delivery{queue, subscription.incarnation, number});
   return last_tag_;
 }
 
 GetDeliveries::Settled GetDeliveries::settle(const v1::Settle& settle) {
   Settled result;
   for (const v1::SettledTags& settled : settle.settled()) {
-    if (const char* wrong = check_settled_tags(settled)) {
-      result.wrong = wrong;
+    if (const char* invalid = check_settled_tags(settled)) {
+      result.invalid = invalid;
       continue;
     }
     const std::uint64_t first = settled.tags().first();
@@ -41,8 +43,8 @@ GetDeliveries::Settled GetDeliveries::settle(const v1::Settle& settle) {
       ++found;
     }
     if (found < last - first + 1 || last - first + 1 == 0) {
-      result.wrong = "a tag from " + std::to_string(first) + " to " + std::to_string(last) +
-                     " was not given out by a get, or is settled";
+      result.invalid = fmt::format(
+          "a tag in the range {} to {} is already settled or was not returned by Get", first, last);
     }
   }
   return result;
@@ -51,7 +53,7 @@ GetDeliveries::Settled GetDeliveries::settle(const v1::Settle& settle) {
 void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& settled,
                                Settled& result) {
   const Subscription& subscription = subscriptions_.at(delivery.queue);
-  if (delivery.life != subscription.life) {
+  if (delivery.incarnation != subscription.incarnation) {
     result.stale = true;
     return;
   }
@@ -79,7 +81,7 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
 
 void GetDeliveries::on_node_down(const Node& node) {
   for (auto& [queue, subscription] : subscriptions_) {
-    if (subscription.node == &node) ++subscription.life;
+    if (subscription.node == &node) ++subscription.incarnation;
   }
 }
 

@@ -12,17 +12,17 @@
 
 namespace segue::router {
 
-/// Messages that one session has polled with Get and not settled: the client knows them by tags of
-/// consumer 0, nodes by a subscription for each queue and its numbers. No I/O, one thread.
+/// Tracks the unsettled messages that one session fetched with Get. Maps the client's tags (of
+/// consumer 0) to delivery numbers in one node subscription per queue. Not thread-safe.
 class GetDeliveries {
  public:
   struct Subscription {
     ConsumerId id;
     Node* node = nullptr;
-    /// Goes up with each reset of the node's link: numbers start again.
-    std::uint64_t life = 0;
+    /// Incremented on each link reset, which restarts the delivery numbers.
+    std::uint64_t incarnation = 0;
   };
-  /// Part of a Settle for one subscription.
+  /// The part of a Settle that belongs to one subscription.
   struct Part {
     Node* node;
     v1::PeerSettle settle;
@@ -30,17 +30,17 @@ class GetDeliveries {
   struct Settled {
     std::vector<Part> parts;
     bool stale = false;
-    std::string wrong;
+    std::string invalid;
   };
 
   Subscription* find(QueueId queue);
   Subscription& add(QueueId queue, ConsumerId id, Node& node);
   const std::map<QueueId, Subscription>& subscriptions() const { return subscriptions_; }
 
-  /// Requests that nodes have not answered, by their number.
-  std::set<std::uint64_t> open_requests;
+  /// The ids of Get requests that await a node's reply.
+  std::set<std::uint64_t> pending_requests;
 
-  /// Notes a delivery of the subscription; returns its tag.
+  /// Records a delivery and returns its client tag.
   std::uint64_t delivered(const Subscription& subscription, QueueId queue, std::uint64_t number);
   std::size_t unsettled() const { return tags_.size(); }
   Settled settle(const v1::Settle& settle);
@@ -49,7 +49,7 @@ class GetDeliveries {
  private:
   struct Delivery {
     QueueId queue;
-    std::uint64_t life;
+    std::uint64_t incarnation;
     std::uint64_t number;
   };
 

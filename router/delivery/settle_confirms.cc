@@ -1,5 +1,7 @@
 #include "router/delivery/settle_confirms.h"
 
+#include <fmt/core.h>
+
 #include "router/base/errors.h"
 
 namespace segue::router {
@@ -13,14 +15,14 @@ SettleConfirms::JoinPtr SettleConfirms::begin(SessionId session, std::uint64_t c
 
 std::uint64_t SettleConfirms::add(const JoinPtr& join, Node& node, ConsumerId consumer) {
   const std::uint64_t id = next_id_++;
-  ++join->open;
-  ++open_of_session_[join->session];
-  open_.emplace(id, Open{&node, consumer, join});
+  ++join->pending;
+  ++pending_by_session_[join->session];
+  pending_.emplace(id, PendingPart{&node, consumer, join});
   return id;
 }
 
-void SettleConfirms::answer(Join& join) {
-  if (join.open > 0) return;
+void SettleConfirms::reply_if_complete(Join& join) {
+  if (join.pending > 0) return;
   Session* session = sessions_.find(join.session);
   if (session == nullptr) return;
   v1::RouterFrame frame;
@@ -29,51 +31,52 @@ void SettleConfirms::answer(Join& join) {
   session->send(frame);
 }
 
-void SettleConfirms::close_part(std::map<std::uint64_t, Open>::iterator part,
+void SettleConfirms::close_part(std::map<std::uint64_t, PendingPart>::iterator part,
                                 const v1::Error* error) {
   const JoinPtr join = part->second.join;
-  open_.erase(part);
-  const auto count = open_of_session_.find(join->session);
-  if (count != open_of_session_.end() && --count->second == 0) open_of_session_.erase(count);
+  pending_.erase(part);
+  const auto count = pending_by_session_.find(join->session);
+  if (count != pending_by_session_.end() && --count->second == 0) pending_by_session_.erase(count);
   if (error != nullptr && !join->error.has_value()) join->error = *error;
-  --join->open;
-  answer(*join);
+  --join->pending;
+  reply_if_complete(*join);
 }
 
 void SettleConfirms::on_settle_ok(const Node& node, const v1::SettleOk& settle_ok) {
-  const auto part = open_.find(settle_ok.confirm_id());
-  if (part == open_.end() || part->second.node != &node) return;
+  const auto part = pending_.find(settle_ok.confirm_id());
+  if (part == pending_.end() || part->second.node != &node) return;
   close_part(part, settle_ok.has_error() ? &settle_ok.error() : nullptr);
 }
 
 void SettleConfirms::on_node_down(const Node& node) {
   const v1::Error error = make_error(
       Code::kShardUnavailable, "",
-      "node " + node.id + " went away before it confirmed the settle: the messages may " +
-          "come again, flagged redelivered");
-  for (auto part = open_.begin(); part != open_.end();) {
-    const auto here = part++;
-    if (here->second.node == &node) close_part(here, &error);
+      fmt::format(
+          "node {} disconnected before it confirmed the settle; the messages may be redelivered",
+          node.id));
+  for (auto part = pending_.begin(); part != pending_.end();) {
+    const auto current = part++;
+    if (current->second.node == &node) close_part(current, &error);
   }
 }
 
 void SettleConfirms::on_consumer_gone(ConsumerId consumer) {
   const v1::Error error = make_error(Code::kNotFound, "", "the queue was deleted");
-  for (auto part = open_.begin(); part != open_.end();) {
-    const auto here = part++;
-    if (here->second.consumer == consumer) close_part(here, &error);
+  for (auto part = pending_.begin(); part != pending_.end();) {
+    const auto current = part++;
+    if (current->second.consumer == consumer) close_part(current, &error);
   }
 }
 
 void SettleConfirms::end_session(SessionId session) {
-  if (!open_of_session_.contains(session)) return;
-  std::erase_if(open_, [&](const auto& part) { return part.second.join->session == session; });
-  open_of_session_.erase(session);
+  if (!pending_by_session_.contains(session)) return;
+  std::erase_if(pending_, [&](const auto& part) { return part.second.join->session == session; });
+  pending_by_session_.erase(session);
 }
 
-std::size_t SettleConfirms::open_of(SessionId session) const {
-  const auto found = open_of_session_.find(session);
-  return found == open_of_session_.end() ? 0 : found->second;
+std::size_t SettleConfirms::pending_count(SessionId session) const {
+  const auto found = pending_by_session_.find(session);
+  return found == pending_by_session_.end() ? 0 : found->second;
 }
 
 }  // namespace segue::router

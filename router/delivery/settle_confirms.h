@@ -12,52 +12,51 @@
 
 namespace segue::router {
 
-/// SettleOk's that clients wait for: each stands for one or more settles at nodes, and goes out
-/// when the last has answered. One thread.
+/// Tracks the settles that clients want confirmed. A settle may span several nodes, and SettleOk is
+/// sent when all of them have replied. Not thread-safe.
 class SettleConfirms {
  public:
-  /// A client's Settle in the making. Copies stand for the same.
+  /// The state shared by all parts of one client Settle.
   struct Join {
     SessionId session;
     std::uint64_t confirm_id = 0;
-    std::uint32_t open = 0;
-    std::optional<v1::Error> error;  // the first
+    std::uint32_t pending = 0;
+    std::optional<v1::Error> error;  // the first error of any part
   };
   using JoinPtr = std::shared_ptr<Join>;
 
   explicit SettleConfirms(SessionTable& sessions) : sessions_(sessions) {}
 
   static JoinPtr begin(SessionId session, std::uint64_t confirm_id);
-  /// One more part of it goes to a node; returns the confirm_id for the node.
+  /// Registers one part of a settle. Returns the confirm_id to send to the node.
   std::uint64_t add(const JoinPtr& join, Node& node, ConsumerId consumer);
-  /// Every part is on its way: sends SettleOk if none is open.
-  void finish(const JoinPtr& join) { answer(*join); }
+  /// Sends SettleOk if no part is pending. Call it after the last add().
+  void finish(const JoinPtr& join) { reply_if_complete(*join); }
 
   void on_settle_ok(const Node& node, const v1::SettleOk& settle_ok);
-  /// The settles that the node has not confirmed are answered with an error: they may not be
-  /// durable.
+  /// Fails the settles that the node has not confirmed, because they may not be durable.
   void on_node_down(const Node& node);
-  /// The consumer's queue is gone.
+  /// Fails the consumer's pending settles after its queue was deleted.
   void on_consumer_gone(ConsumerId consumer);
   void end_session(SessionId session);
 
-  std::size_t open_of(SessionId session) const;
-  std::size_t open() const { return open_.size(); }
+  std::size_t pending_count(SessionId session) const;
+  std::size_t pending() const { return pending_.size(); }
 
  private:
-  struct Open {
+  struct PendingPart {
     const Node* node;
     ConsumerId consumer;
     JoinPtr join;
   };
 
-  void close_part(std::map<std::uint64_t, Open>::iterator part, const v1::Error* error);
-  void answer(Join& join);
+  void close_part(std::map<std::uint64_t, PendingPart>::iterator part, const v1::Error* error);
+  void reply_if_complete(Join& join);
 
   SessionTable& sessions_;
   std::uint64_t next_id_ = 1;
-  std::map<std::uint64_t, Open> open_;
-  std::unordered_map<SessionId, std::size_t> open_of_session_;
+  std::map<std::uint64_t, PendingPart> pending_;
+  std::unordered_map<SessionId, std::size_t> pending_by_session_;
 };
 
 }  // namespace segue::router

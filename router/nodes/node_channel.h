@@ -7,13 +7,12 @@
 
 namespace segue::router {
 
-/// The way to one node: a link that is up or down. The loop's thread.
+/// The sending side of the link to one node. Used only on the event loop thread.
 class NodeChannel {
  public:
   virtual ~NodeChannel() = default;
-  /// Sends one frame of the link's present life; the channel fills in the link header. `bodies`
-  /// stand back to back in frame 2. A frame that cannot be sent ends the link's life, which is told
-  /// later.
+  /// Fills in the link header and sends the frame, with `bodies` concatenated in a second ZeroMQ
+  /// frame. A failure resets the link and may call Router::on_node_down() before returning.
   virtual void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) = 0;
 };
 

@@ -8,13 +8,13 @@ namespace {
 
 using Kind = v1::PeerFrame::BodyCase;
 
-// A frame is cut here: large enough that its fixed costs vanish, far below any limit on frames.
+// The target frame size: large enough to amortize per-frame costs, and far below the frame limit.
 constexpr std::size_t kFrameBytes = 1 << 20;
-// Bodies that stand in one piece of this size go out without being copied if they are alone.
-constexpr std::size_t kAloneBytes = 64 << 10;
+// Bodies of at least this size get a frame of their own, which avoids copying them.
+constexpr std::size_t kMinZeroCopyBytes = 64 << 10;
 
-// Whether an item of one kind may overtake one of the other.
-bool may_overtake(Kind a, Kind b) {
+// Returns true if items of these two kinds may be reordered.
+bool may_reorder(Kind a, Kind b) {
   if (a == Kind::kCatalogRequests || b == Kind::kCatalogRequests) return true;
   if (a == Kind::kCatalogFollow || b == Kind::kCatalogFollow) return true;
   if (a == Kind::kCatalogApplied || b == Kind::kCatalogApplied) return true;
@@ -24,35 +24,36 @@ bool may_overtake(Kind a, Kind b) {
 
 }  // namespace
 
-NodeOutbox::Frame& NodeOutbox::frame_for(Kind kind, std::size_t bytes, CatalogIndex needs) {
+NodeOutbox::Frame& NodeOutbox::frame_for(Kind kind, std::size_t bytes,
+                                         CatalogIndex required_index) {
   Frame* found = nullptr;
   for (auto frame = frames_.rbegin(); frame != frames_.rend(); ++frame) {
-    const Kind there = frame->frame.body_case();
-    if (there == kind) {
+    const Kind queued_kind = frame->frame.body_case();
+    if (queued_kind == kind) {
       if (!frame->sealed && frame->bytes + bytes <= kFrameBytes) found = &*frame;
       break;
     }
-    if (!may_overtake(kind, there)) break;
+    if (!may_reorder(kind, queued_kind)) break;
   }
   if (found == nullptr) found = &frames_.emplace_back();
   found->bytes += bytes;
-  found->frame.set_catalog_index(std::max(found->frame.catalog_index(), needs.value));
+  found->frame.set_catalog_index(std::max(found->frame.catalog_index(), required_index.value));
   return *found;
 }
 
 void NodeOutbox::publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
-                         CatalogIndex needs) {
-  const bool alone = bodies.size() >= kAloneBytes;
+                         CatalogIndex required_index) {
+  const bool own_frame = bodies.size() >= kMinZeroCopyBytes;
   const std::size_t bytes =
-      alone ? kFrameBytes : bodies.size() + publish.batch().size() + 8 * publish.targets_size();
-  Frame& frame = frame_for(Kind::kPublishes, bytes, needs);
+      own_frame ? kFrameBytes : bodies.size() + publish.batch().size() + 8 * publish.targets_size();
+  Frame& frame = frame_for(Kind::kPublishes, bytes, required_index);
   *frame.frame.mutable_publishes()->add_publishes() = publish;
   if (!bodies.empty()) frame.bodies.push_back(bodies);
-  frame.sealed = alone;
+  frame.sealed = own_frame;
 }
 
-void NodeOutbox::consumer_command(v1::ConsumerCommand command, CatalogIndex needs) {
-  Frame& frame = frame_for(Kind::kConsumers, sizeof command, needs);
+void NodeOutbox::consumer_command(v1::ConsumerCommand command, CatalogIndex required_index) {
+  Frame& frame = frame_for(Kind::kConsumers, sizeof command, required_index);
   *frame.frame.mutable_consumers()->add_commands() = std::move(command);
 }
 
@@ -66,8 +67,8 @@ void NodeOutbox::settle(v1::PeerSettle settle) {
   *frame.frame.mutable_settles()->add_settles() = std::move(settle);
 }
 
-void NodeOutbox::queue_request(v1::QueueRequest request, CatalogIndex needs) {
-  Frame& frame = frame_for(Kind::kQueueRequests, sizeof request, needs);
+void NodeOutbox::queue_request(v1::QueueRequest request, CatalogIndex required_index) {
+  Frame& frame = frame_for(Kind::kQueueRequests, sizeof request, required_index);
   *frame.frame.mutable_queue_requests()->add_requests() = std::move(request);
 }
 
@@ -89,7 +90,7 @@ void NodeOutbox::catalog_applied(CatalogIndex index) {
 }
 
 void NodeOutbox::flush(NodeChannel& channel, std::uint64_t catalog_history) {
-  // Sending may find the link down, which clears the outbox meanwhile.
+  // Move the frames out first, because a failed send calls clear() reentrantly.
   std::vector<Frame> frames = std::move(frames_);
   frames_.clear();
   for (Frame& frame : frames) {

@@ -11,26 +11,28 @@
 
 namespace segue::router {
 
-/// What one turn of the loop has for one node: collected into as few frames as may be, sent at the
-/// end of the turn. Things of different kinds whose order matters (a publish and a purge, a settle
-/// and an unsubscribe) keep it. One thread.
+/// Batches one loop iteration's output for a node into as few frames as possible. Preserves order
+/// where it matters, such as between a publish and a purge, or a settle and an unsubscribe. Not
+/// thread-safe.
 class NodeOutbox {
  public:
-  /// `needs`: the node must know the catalog up to here to understand the item.
-  void publish(const v1::ShardPublish& publish, const SharedBytes& bodies, CatalogIndex needs);
-  void consumer_command(v1::ConsumerCommand command, CatalogIndex needs = {});
-  /// Behind the commands that bring back the consumers of the last link.
+  /// Queues a publish. The node processes it only after applying the catalog up to
+  /// `required_index`.
+  void publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
+               CatalogIndex required_index);
+  void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
+  /// Signals that all consumers have been resubscribed after a reconnect.
   void consumers_resumed();
   void settle(v1::PeerSettle settle);
-  void queue_request(v1::QueueRequest request, CatalogIndex needs);
+  void queue_request(v1::QueueRequest request, CatalogIndex required_index);
   void catalog_request(v1::CatalogRequest request);
   void catalog_follow(const CatalogPosition& after);
   void catalog_applied(CatalogIndex index);
 
   bool empty() const { return frames_.empty(); }
-  /// Forgets what was not sent.
+  /// Discards all unsent frames.
   void clear() { frames_.clear(); }
-  /// `catalog_history`: of the catalog that the items are about.
+  /// Sends the queued frames. `catalog_history` identifies the catalog that their indexes refer to.
   void flush(NodeChannel& channel, std::uint64_t catalog_history);
 
  private:
@@ -39,10 +41,10 @@ class NodeOutbox {
     v1::PeerFrame frame;
     std::vector<SharedBytes> bodies;
     std::size_t bytes = 0;
-    bool sealed = false;  // nothing may be added
+    bool sealed = false;  // accepts no further items
   };
 
-  Frame& frame_for(Kind kind, std::size_t bytes, CatalogIndex needs);
+  Frame& frame_for(Kind kind, std::size_t bytes, CatalogIndex required_index);
 
   std::vector<Frame> frames_;
 };

@@ -1,5 +1,7 @@
 #include "router/nodes/node_requests.h"
 
+#include <fmt/core.h>
+
 #include <utility>
 #include <vector>
 
@@ -7,29 +9,29 @@
 
 namespace segue::router {
 
-void NodeRequests::fail(std::uint64_t id, const Then& then, Code code, std::string text) {
+void NodeRequests::fail(std::uint64_t id, const Callback& callback, Code code, std::string text) {
   v1::QueueReply reply;
   reply.set_request_id(id);
   *reply.mutable_error() = make_error(code, "", std::move(text));
-  then(reply, {});
+  callback(reply, {});
 }
 
 std::uint64_t NodeRequests::send(Node* node, const std::string& node_id, v1::QueueRequest request,
-                                 CatalogIndex needs, Options options, Then then) {
+                                 CatalogIndex required_index, Options options, Callback callback) {
   if (node == nullptr) {
-    fail(0, then, Code::kShardUnavailable,
-         "node " + in_quotes(node_id) + " is not in this router's configuration");
+    fail(0, callback, Code::kShardUnavailable,
+         fmt::format("node {} is not in this router's configuration", in_quotes(node_id)));
     return 0;
   }
   if (!node->up && !options.wait_for_node) {
-    fail(0, then, Code::kShardUnavailable, node->unreachable());
+    fail(0, callback, Code::kShardUnavailable, node->unreachable());
     return 0;
   }
   const std::uint64_t id = next_id_++;
   request.set_request_id(id);
-  if (node->up) node->outbox.queue_request(request, needs);
-  open_.emplace(id, Open{node, std::move(request), needs, options, std::move(then),
-                         turn_.now + timeout_, node->up});
+  if (node->up) node->outbox.queue_request(request, required_index);
+  pending_.emplace(id, Pending{node, std::move(request), required_index, options,
+                               std::move(callback), time_.now + timeout_, node->up});
   return id;
 }
 
@@ -38,7 +40,7 @@ Status NodeRequests::on_replies(Node& node, v1::QueueReplies& replies, const Sha
   for (v1::QueueReply& reply : *replies.mutable_replies()) {
     const std::uint64_t size = reply.delivery().body_bytes();
     if (size > bodies.size() - offset) {
-      return Status(Code::kFrameError, "replies with more body bytes than the frame has");
+      return Status(Code::kFrameError, "replies declare more body bytes than the frame contains");
     }
     on_reply(node, reply, bodies.slice(offset, size));
     offset += size;
@@ -47,62 +49,62 @@ Status NodeRequests::on_replies(Node& node, v1::QueueReplies& replies, const Sha
 }
 
 void NodeRequests::on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies) {
-  const auto found = open_.find(reply.request_id());
-  if (found == open_.end() || found->second.node != &node || !found->second.sent) return;
-  const Then then = std::move(found->second.then);
-  open_.erase(found);
-  then(reply, std::move(bodies));
+  const auto found = pending_.find(reply.request_id());
+  if (found == pending_.end() || found->second.node != &node || !found->second.sent) return;
+  const Callback callback = std::move(found->second.callback);
+  pending_.erase(found);
+  callback(reply, std::move(bodies));
 }
 
 void NodeRequests::on_node_up(Node& node) {
-  for (auto& [id, open] : open_) {
-    if (open.node != &node || open.sent) continue;
-    open.sent = true;
-    node.outbox.queue_request(open.request, open.needs);
+  for (auto& [id, pending] : pending_) {
+    if (pending.node != &node || pending.sent) continue;
+    pending.sent = true;
+    node.outbox.queue_request(pending.request, pending.required_index);
   }
 }
 
 void NodeRequests::on_node_down(Node& node) {
-  std::vector<std::pair<std::uint64_t, Then>> lost;
-  for (auto at = open_.begin(); at != open_.end();) {
-    Open& open = at->second;
-    if (open.node != &node || !open.sent) {
+  std::vector<std::pair<std::uint64_t, Callback>> lost;
+  for (auto at = pending_.begin(); at != pending_.end();) {
+    Pending& pending = at->second;
+    if (pending.node != &node || !pending.sent) {
       ++at;
-    } else if (open.options.repeatable && open.options.wait_for_node) {
-      open.sent = false;
+    } else if (pending.options.idempotent && pending.options.wait_for_node) {
+      pending.sent = false;
       ++at;
     } else {
-      lost.emplace_back(at->first, std::move(open.then));
-      at = open_.erase(at);
+      lost.emplace_back(at->first, std::move(pending.callback));
+      at = pending_.erase(at);
     }
   }
-  for (const auto& [id, then] : lost) {
-    fail(id, then, Code::kShardUnavailable,
-         "node " + node.id + " went away before it answered: " + node.why_down());
+  for (const auto& [id, callback] : lost) {
+    fail(id, callback, Code::kShardUnavailable,
+         fmt::format("node {} disconnected before it replied: {}", node.id, node.why_down()));
   }
 }
 
 void NodeRequests::on_tick() {
-  struct Late {
+  struct Expired {
     std::uint64_t id;
-    Then then;
+    Callback callback;
     std::string text;
   };
-  std::vector<Late> late;
-  for (auto at = open_.begin(); at != open_.end();) {
-    Open& open = at->second;
-    if (open.deadline > turn_.now || (open.sent && open.options.never_forget)) {
+  std::vector<Expired> expired;
+  for (auto at = pending_.begin(); at != pending_.end();) {
+    Pending& pending = at->second;
+    if (pending.deadline > time_.now || (pending.sent && pending.options.no_timeout)) {
       ++at;
       continue;
     }
-    const std::string& node = open.node->id;
-    late.push_back(
-        {at->first, std::move(open.then),
-         open.sent ? "node " + node + " has not answered in time" : open.node->unreachable()});
-    at = open_.erase(at);
+    const std::string& node = pending.node->id;
+    expired.push_back({at->first, std::move(pending.callback),
+                       pending.sent ? fmt::format("node {} did not reply in time", node)
+                                    : pending.node->unreachable()});
+    at = pending_.erase(at);
   }
-  for (Late& one : late) {
-    fail(one.id, one.then, Code::kShardUnavailable, std::move(one.text));
+  for (Expired& request : expired) {
+    fail(request.id, request.callback, Code::kShardUnavailable, std::move(request.text));
   }
 }
 

@@ -8,62 +8,62 @@
 #include "common/base/bytes.h"
 #include "common/base/clock.h"
 #include "common/base/ids.h"
-#include "common/base/status.h"
 #include "common/base/loop_time.h"
+#include "common/base/status.h"
 #include "router/nodes/node_table.h"
 
 namespace segue::router {
 
-/// Questions about queues on their way to nodes and back. Each is answered once: by the node, or
-/// with an error when the node is not there or does not answer in time. One thread.
+/// Sends queue requests to nodes. Completes each exactly once, with the node's reply or with an
+/// error if the node is down or times out. Not thread-safe.
 class NodeRequests {
  public:
-  /// `reply.error` is set when it failed; `bodies` belong to `reply.delivery`. Both may be taken
-  /// apart.
-  using Then = std::function<void(v1::QueueReply& reply, SharedBytes bodies)>;
+  /// Receives the reply and may move from it. `reply.error` is set on failure. `bodies` holds the
+  /// message bodies of `reply.delivery`.
+  using Callback = std::function<void(v1::QueueReply& reply, SharedBytes bodies)>;
   struct Options {
-    /// With a node that is down: wait for its return until the timeout, or fail at once.
+    /// If the node is down, wait for it until the timeout instead of failing immediately.
     bool wait_for_node = false;
-    /// Asking twice does no harm: ask again after a reset of the link, instead of failing.
-    bool repeatable = false;
-    /// The answer hands something over (a message): wait for it as long as the link lives.
-    bool never_forget = false;
+    /// Together with `wait_for_node`, resend the request after a link reset instead of failing.
+    bool idempotent = false;
+    /// Wait for the reply as long as the link is up, for example because it carries a message.
+    bool no_timeout = false;
   };
 
-  NodeRequests(Duration timeout, const LoopTime& turn) : timeout_(timeout), turn_(turn) {}
+  NodeRequests(Duration timeout, const LoopTime& time) : timeout_(timeout), time_(time) {}
 
-  /// `node` is where the queue's shard is, `node_id` its name for messages; null when the
-  /// configuration does not have it. The request's id is filled in.
-  /// Returns a number for forget().
+  /// Sends `request` and returns its id for forget(), or 0 if it failed immediately. `node` is null
+  /// if the configuration lacks the node; `node_id` is then used in the error message.
   std::uint64_t send(Node* node, const std::string& node_id, v1::QueueRequest request,
-                     CatalogIndex needs, Options options, Then then);
-  /// Nobody waits for the answer any more; does nothing if it has come.
-  void forget(std::uint64_t id) { open_.erase(id); }
-  /// FRAME_ERROR: the frame makes no sense, the link should be reset.
+                     CatalogIndex required_index, Options options, Callback callback);
+  /// Abandons a request without running its callback. Does nothing if it has already completed.
+  void forget(std::uint64_t id) { pending_.erase(id); }
+  /// Runs the callbacks for `replies`. Returns FRAME_ERROR if the frame is invalid, in which case
+  /// the caller must reset the link.
   Status on_replies(Node& node, v1::QueueReplies& replies, const SharedBytes& bodies);
   void on_node_up(Node& node);
   void on_node_down(Node& node);
   void on_tick();
-  std::size_t open() const { return open_.size(); }
+  std::size_t pending() const { return pending_.size(); }
 
  private:
-  struct Open {
+  struct Pending {
     Node* node;
     v1::QueueRequest request;
-    CatalogIndex needs;
+    CatalogIndex required_index;
     Options options;
-    Then then;
+    Callback callback;
     TimePoint deadline;
     bool sent;
   };
 
   void on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies);
-  void fail(std::uint64_t id, const Then& then, Code code, std::string text);
+  void fail(std::uint64_t id, const Callback& callback, Code code, std::string text);
 
   const Duration timeout_;
-  const LoopTime& turn_;
+  const LoopTime& time_;
   std::uint64_t next_id_ = 1;
-  std::map<std::uint64_t, Open> open_;
+  std::map<std::uint64_t, Pending> pending_;
 };
 
 }  // namespace segue::router

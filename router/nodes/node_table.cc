@@ -1,5 +1,7 @@
 #include "router/nodes/node_table.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 namespace segue::router {
@@ -7,18 +9,18 @@ namespace segue::router {
 std::string Node::why_down() const {
   std::string_view rest = down_reason;
   const auto drop = [&rest](std::string_view prefix) {
-    const bool there = rest.starts_with(prefix);
-    if (there) rest.remove_prefix(prefix.size());
-    return there;
+    const bool matches = rest.starts_with(prefix);
+    if (matches) rest.remove_prefix(prefix.size());
+    return matches;
   };
   if (!drop("node " + id + " ")) return down_reason;
-  const std::string place = drop("at " + endpoint + " ") ? " (" + endpoint + ")" : "";
+  const std::string suffix = drop("at " + endpoint + " ") ? " (" + endpoint + ")" : "";
   const bool reason = drop("is gone: ") || drop("cannot be reached: ");
-  return (reason ? "" : "it ") + std::string(rest) + place;
+  return (reason ? "" : "it ") + std::string(rest) + suffix;
 }
 
 std::string Node::unreachable() const {
-  return "node " + id + " is not reachable: " + why_down();
+  return fmt::format("node {} is not reachable: {}", id, why_down());
 }
 
 Node& NodeTable::add(std::string id, std::string endpoint, NodeChannel& channel) {
@@ -34,9 +36,9 @@ Node* NodeTable::find(std::string_view id) {
   return found == nodes_.end() ? nullptr : found->second.get();
 }
 
-bool NodeTable::leader_is_behind() const {
+bool NodeTable::leader_is_stale() const {
   return std::any_of(nodes_.begin(), nodes_.end(), [](const auto& node) {
-    return node.second->up && node.second->catalog_behind;
+    return node.second->up && node.second->catalog_stale;
   });
 }
 

@@ -13,46 +13,46 @@
 
 namespace segue::router {
 
-/// One node as this router knows it.
+/// The router's state for one node.
 struct Node {
   std::string id;
   std::string endpoint;
   NodeChannel* channel = nullptr;
   bool up = false;
-  /// Why it is not up, as its link says it.
+  /// The link's last error while the node is down.
   std::string down_reason = "not connected yet";
-  /// When a frame of it came last; when the router started, before the first.
-  TimePoint heard{};
-  /// What it said when the link came up last, and of itself since.
+  /// The arrival time of the node's last frame. Initially the router's start time.
+  TimePoint last_frame_at{};
+  /// The node's latest handshake reply and latest state report.
   v1::PeerHelloOk hello;
   v1::NodeState state;
-  /// It leads the catalog, and what it has of it is older than what this router has seen: its data
-  /// directory was lost, or is an old copy.
-  bool catalog_behind = false;
+  /// True if the node is the catalog leader but its catalog is out of date, because its data
+  /// directory was lost or restored from an old copy.
+  bool catalog_stale = false;
   NodeOutbox outbox;
 
-  /// "node n3 is not reachable: the connection ended (tcp://n3:7101)".
+  /// Returns a message such as "node n3 is not reachable: <reason> (tcp://n3:7101)".
   std::string unreachable() const;
-  /// Why it is not up, without naming it again.
+  /// Returns `down_reason` without the leading node name.
   std::string why_down() const;
 
-  bool leads_catalog() const { return up && hello.catalog_leader() && !catalog_behind; }
+  bool leads_catalog() const { return up && hello.catalog_leader() && !catalog_stale; }
 };
 
-/// The nodes of the configuration. Nodes stay where they are as long as the table lives. One
-/// thread.
+/// Owns the state of all configured nodes. Node addresses are stable for the table's lifetime. Not
+/// thread-safe.
 class NodeTable {
  public:
-  /// `channel` outlives the table.
+  /// Adds a node. `channel` must outlive the table.
   Node& add(std::string id, std::string endpoint, NodeChannel& channel);
-  /// Null when the configuration has no such node.
+  /// Returns the node, or null if it is not configured.
   Node* find(std::string_view id);
-  /// The node that leads the catalog; null while its link is down, or its catalog is behind.
+  /// Returns the catalog leader, or null if it is down or its catalog is stale.
   Node* catalog_leader();
-  /// Its link is up, and its catalog is behind.
-  bool leader_is_behind() const;
+  /// Returns true if the catalog leader is connected but its catalog is stale.
+  bool leader_is_stale() const;
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }
-  /// Sends what the turn has collected.
+  /// Flushes the outbox of every connected node.
   void flush(std::uint64_t catalog_history);
 
  private:

@@ -14,24 +14,24 @@ namespace segue::router {
 /// The messages of a client's batch that go to queues of one shard.
 struct ShardPart {
   ShardId shard;
-  /// Places in the client's batch, rising. Empty: every message.
-  std::vector<std::uint32_t> places;
-  /// As in ShardPublish.targets; places are those in the part.
+  /// Ascending positions in the client's batch. Empty means every message.
+  std::vector<std::uint32_t> positions;
+  /// The value for ShardPublish.targets. Its message positions are relative to this part.
   std::vector<v1::QueueTarget> targets;
-  CatalogIndex needs;
+  CatalogIndex required_index;
 };
 
-/// All messages have this route.
+/// Splits by shard a batch whose messages all have the same route.
 std::vector<ShardPart> split_uniform(const Route& route);
 
-/// `routes[i]` is where message begin + i goes; null for one that goes nowhere. The parts come in
-/// the order of their shards.
+/// Groups messages by shard and returns the parts in shard order. `routes[i]` is the route of
+/// message begin + i, or null to skip that message.
 std::vector<ShardPart> split_by_shard(const std::vector<const Route*>& routes, std::uint32_t begin,
                                       std::uint32_t batch_count);
 
-/// The part as a batch of its own, with the bodies in one piece. The client's own bytes when the
-/// part is the whole batch; else copied, so that a part that waits does not keep the whole batch in
-/// memory.
+/// A part serialized as a separate batch with contiguous bodies. A part that covers the entire
+/// batch shares the client's buffer. A smaller part is copied, so that it does not pin the entire
+/// batch in memory while it waits.
 struct PartBatch {
   std::string batch;
   SharedBytes bodies;

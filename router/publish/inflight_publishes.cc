@@ -1,5 +1,7 @@
 #include "router/publish/inflight_publishes.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -9,24 +11,24 @@ namespace segue::router {
 
 namespace {
 
-// A batch id is a rising number with the shard below.
+// A batch id holds a counter in its high bits and the shard in its low bits.
 constexpr int kShardBits = 12;
 static_assert(kMaxShards <= (1 << kShardBits));
 
-constexpr Duration kFirstBackoff = std::chrono::milliseconds(50);
-constexpr Duration kLongestBackoff = std::chrono::seconds(1);
+constexpr Duration kMinBackoff = std::chrono::milliseconds(50);
+constexpr Duration kMaxBackoff = std::chrono::seconds(1);
 
-// The node may take the same publish later.
-bool is_passing(const v1::Error& error) {
+// Returns true if the node may accept the same publish later.
+bool is_temporary(const v1::Error& error) {
   return error.code() == static_cast<std::uint32_t>(Code::kShardBlocked) ||
          error.code() == static_cast<std::uint32_t>(Code::kShardUnavailable);
 }
 
 }  // namespace
 
-InflightPublishes::InflightPublishes(NodeTable& nodes, Duration timeout, const LoopTime& turn,
+InflightPublishes::InflightPublishes(NodeTable& nodes, Duration timeout, const LoopTime& time,
                                      Listener& listener, Logger& log)
-    : nodes_(nodes), timeout_(timeout), turn_(turn), listener_(listener), log_(log) {}
+    : nodes_(nodes), timeout_(timeout), time_(time), listener_(listener), log_(log) {}
 
 InflightPublishes::Peer& InflightPublishes::peer_of(Node& node) {
   Peer& peer = peers_[&node];
@@ -34,55 +36,58 @@ InflightPublishes::Peer& InflightPublishes::peer_of(Node& node) {
   return peer;
 }
 
-InflightPublishes::Line& InflightPublishes::line_of(ShardId shard, const std::string& node_id) {
-  const auto [found, added] = lines_.try_emplace(shard);
-  Line& line = found->second;
-  if (added || (line.pending.empty() && line.node_id != node_id)) {
-    line.shard = shard;
-    line.node_id = node_id;
+InflightPublishes::Backlog& InflightPublishes::backlog_of(ShardId shard,
+                                                          const std::string& node_id) {
+  const auto [found, added] = backlogs_.try_emplace(shard);
+  Backlog& backlog = found->second;
+  if (added || (backlog.pending.empty() && backlog.node_id != node_id)) {
+    backlog.shard = shard;
+    backlog.node_id = node_id;
     Node* node = nodes_.find(node_id);
-    line.peer = node == nullptr ? nullptr : &peer_of(*node);
+    backlog.peer = node == nullptr ? nullptr : &peer_of(*node);
   }
-  return line;
+  return backlog;
 }
 
-std::string InflightPublishes::unavailable_reason(const Line& line) const {
-  if (line.peer == nullptr) {
-    return "node " + in_quotes(line.node_id) + " is not in this router's configuration";
+std::string InflightPublishes::unavailable_reason(const Backlog& backlog) const {
+  if (backlog.peer == nullptr) {
+    return fmt::format("node {} is not in this router's configuration", in_quotes(backlog.node_id));
   }
-  const Node& node = *line.peer->node;
+  const Node& node = *backlog.peer->node;
   if (!node.up) return node.unreachable();
-  if (!line.peer->blocked_reason.empty()) {
-    return "node " + node.id + " takes no publishes: " + line.peer->blocked_reason;
+  if (!backlog.peer->blocked_reason.empty()) {
+    return fmt::format("node {} is not accepting publishes: {}", node.id,
+                       backlog.peer->blocked_reason);
   }
-  return line.held ? line.held_reason : std::string();
+  return backlog.paused ? backlog.pause_reason : std::string();
 }
 
 std::string InflightPublishes::unavailable_reason(ShardId shard, Node* node) const {
-  const auto line = lines_.find(shard);
-  if (line != lines_.end()) return unavailable_reason(line->second);
+  const auto backlog = backlogs_.find(shard);
+  if (backlog != backlogs_.end()) return unavailable_reason(backlog->second);
   if (node == nullptr) return "its node is not in this router's configuration";
   if (!node->up) return node->unreachable();
   return node->state.blocked_reason();
 }
 
-bool InflightPublishes::available(const Line& line) const {
-  return line.peer != nullptr && line.peer->node->up && line.peer->blocked_reason.empty() &&
-         !line.held;
+bool InflightPublishes::available(const Backlog& backlog) const {
+  return backlog.peer != nullptr && backlog.peer->node->up &&
+         backlog.peer->blocked_reason.empty() && !backlog.paused;
 }
 
-bool InflightPublishes::lasting(const Line& line) const {
-  return line.peer != nullptr && line.peer->node->up && line.peer->node->state.refuses_publishes();
+bool InflightPublishes::fails_fast(const Backlog& backlog) const {
+  return backlog.peer != nullptr && backlog.peer->node->up &&
+         backlog.peer->node->state.refuses_publishes();
 }
 
 bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
-  // A batch larger than the whole window goes alone.
+  // A batch larger than the window is sent when nothing else is in flight.
   return peer.in_flight_bytes == 0 || peer.in_flight_bytes + cost <= peer.window_bytes;
 }
 
 std::size_t InflightPublishes::pending() const {
   std::size_t count = 0;
-  for (const auto& [shard, line] : lines_) count += line.pending.size();
+  for (const auto& [shard, backlog] : backlogs_) count += backlog.pending.size();
   return count;
 }
 
@@ -90,181 +95,182 @@ std::size_t InflightPublishes::pending() const {
 
 void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish,
                                const std::string& node_id) {
-  Line& line = line_of(publish->shard(), node_id);
-  const std::uint64_t batch_id = next_number_++ << kShardBits | line.shard.value;
+  Backlog& backlog = backlog_of(publish->shard(), node_id);
+  const std::uint64_t batch_id = next_number_++ << kShardBits | backlog.shard.value;
   publish->wire.set_batch_id(batch_id);
-  if (lasting(line)) {
-    listener_.on_refused(*publish, refusal(line, *publish));
+  if (fails_fast(backlog)) {
+    listener_.on_refused(*publish, refusal(backlog, *publish));
     return;
   }
   ++publish->ledger->pending;
   PendingPublish& added = *publish;
-  line.pending.emplace_hint(line.pending.end(), batch_id, std::move(publish));
-  mark_unsent(line, added);
-  if (available(line)) {
-    run(line);
+  backlog.pending.emplace_hint(backlog.pending.end(), batch_id, std::move(publish));
+  mark_unsent(backlog, added);
+  if (available(backlog)) {
+    run(backlog);
   } else {
-    begin_waiting(line, added, unavailable_reason(line));
+    begin_waiting(backlog, added, unavailable_reason(backlog));
   }
 }
 
-void InflightPublishes::mark_unsent(Line& line, PendingPublish& publish) {
+void InflightPublishes::mark_unsent(Backlog& backlog, PendingPublish& publish) {
   publish.sent = false;
   const std::uint64_t batch_id = publish.wire.batch_id();
-  line.next_unsent = line.unsent == 0 ? batch_id : std::min(line.next_unsent, batch_id);
-  ++line.unsent;
+  backlog.next_unsent = backlog.unsent == 0 ? batch_id : std::min(backlog.next_unsent, batch_id);
+  ++backlog.unsent;
 }
 
-void InflightPublishes::run(Line& line) {
-  if (line.unsent == 0) return;
-  if (!line.runnable) {
-    line.runnable = true;
-    line.peer->runnable.push_back(&line);
+void InflightPublishes::run(Backlog& backlog) {
+  if (backlog.unsent == 0) return;
+  if (!backlog.runnable) {
+    backlog.runnable = true;
+    backlog.peer->runnable.push_back(&backlog);
   }
-  pump(*line.peer);
+  pump(*backlog.peer);
 }
 
 void InflightPublishes::pump(Peer& peer) {
-  // Shards take turns, so that a long queue of one does not hold up the others.
+  // Serve shards round-robin, so that one shard's backlog does not delay the others.
   while (!peer.runnable.empty()) {
-    Line& line = *peer.runnable.front();
-    if (line.unsent == 0 || !available(line)) {
-      line.runnable = false;
+    Backlog& backlog = *peer.runnable.front();
+    if (backlog.unsent == 0 || !available(backlog)) {
+      backlog.runnable = false;
       peer.runnable.pop_front();
       continue;
     }
-    PendingPublish& next = *line.pending.find(line.next_unsent)->second;
+    PendingPublish& next = *backlog.pending.find(backlog.next_unsent)->second;
     if (!has_room(peer, next.cost)) return;
     peer.runnable.pop_front();
-    send(line, next);
-    if (line.unsent > 0) {
-      peer.runnable.push_back(&line);
+    send(backlog, next);
+    if (backlog.unsent > 0) {
+      peer.runnable.push_back(&backlog);
     } else {
-      line.runnable = false;
+      backlog.runnable = false;
     }
   }
 }
 
-void InflightPublishes::send(Line& line, PendingPublish& publish) {
+void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   publish.sent = true;
-  ++line.in_flight;
+  ++backlog.in_flight;
   ++in_flight_;
-  line.peer->in_flight_bytes += publish.cost;
-  --line.unsent;
-  const auto next = std::next(line.pending.find(publish.wire.batch_id()));
-  line.next_unsent = next == line.pending.end() ? 0 : next->first;
-  publish.wire.set_resumes(std::exchange(line.resumes, false));
-  line.peer->node->outbox.publish(publish.wire, publish.bodies, publish.needs);
+  backlog.peer->in_flight_bytes += publish.cost;
+  --backlog.unsent;
+  const auto next = std::next(backlog.pending.find(publish.wire.batch_id()));
+  backlog.next_unsent = next == backlog.pending.end() ? 0 : next->first;
+  publish.wire.set_resumes(std::exchange(backlog.resumes, false));
+  backlog.peer->node->outbox.publish(publish.wire, publish.bodies, publish.required_index);
 }
 
-// ---- answers
+// ---- replies
 
 void InflightPublishes::on_confirm(Node& node, const v1::ShardConfirm& confirm) {
   const ShardId shard(static_cast<std::uint16_t>(confirm.batch_id() & ((1 << kShardBits) - 1)));
-  const auto known = lines_.find(shard);
-  if (known == lines_.end()) return;
-  Line& line = known->second;
-  const auto found = line.pending.find(confirm.batch_id());
-  if (found == line.pending.end() || !found->second->sent || line.peer == nullptr ||
-      line.peer->node != &node) {
+  const auto known = backlogs_.find(shard);
+  if (known == backlogs_.end()) return;
+  Backlog& backlog = known->second;
+  const auto found = backlog.pending.find(confirm.batch_id());
+  if (found == backlog.pending.end() || !found->second->sent || backlog.peer == nullptr ||
+      backlog.peer->node != &node) {
     return;
   }
   if (confirm.has_error()) {
-    on_refusal(line, found, confirm);
+    on_refusal(backlog, found, confirm);
   } else {
-    if (line.held) refuse_overtaken(line, *found->second);
-    line.backoff = kFirstBackoff;
+    if (backlog.paused) refuse_overtaken(backlog, *found->second);
+    backlog.backoff = kMinBackoff;
     listener_.on_stored(*found->second, confirm);
-    answered(line, found);
+    complete(backlog, found);
   }
-  if (line.held) try_again(line);
-  pump(*line.peer);
+  if (backlog.paused) retry_if_due(backlog);
+  pump(*backlog.peer);
 }
 
-void InflightPublishes::on_refusal(Line& line, Pending::iterator found,
+void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
                                    const v1::ShardConfirm& confirm) {
   const v1::Error& error = confirm.error();
-  const bool passing = is_passing(error);
-  if (passing) hold(line, error);
-  if (passing && !confirm.refused() && !found->second->ledger->closed()) {
-    keep_refused(line, *found->second);
+  const bool temporary = is_temporary(error);
+  if (temporary) pause(backlog, error);
+  if (temporary && !confirm.refused() && !found->second->ledger->closed()) {
+    keep_refused(backlog, *found->second);
   } else {
     listener_.on_refused(*found->second, error);
-    answered(line, found);
+    complete(backlog, found);
   }
 }
 
-void InflightPublishes::answered(Line& line, Pending::iterator found) {
+void InflightPublishes::complete(Backlog& backlog, Pending::iterator found) {
   PendingPublish& publish = *found->second;
-  --line.in_flight;
+  --backlog.in_flight;
   --in_flight_;
-  line.peer->in_flight_bytes -= publish.cost;
+  backlog.peer->in_flight_bytes -= publish.cost;
   --publish.ledger->pending;
-  line.answered_at = turn_.now;
-  line.pending.erase(found);
+  backlog.last_reply_at = time_.now;
+  backlog.pending.erase(found);
 }
 
-// The node refuses everything behind a refused one, until it is told that this is known.
-void InflightPublishes::hold(Line& line, const v1::Error& error) {
-  if (line.held) return;
-  line.held = true;
-  line.held_reason = "node " + line.node_id + ": " + error.text();
-  line.backoff = std::clamp(line.backoff, kFirstBackoff, kLongestBackoff);
-  line.retry_at = turn_.now + line.backoff;
-  line.backoff *= 2;
-  tell_waiting(line);
+// Pauses the shard with exponential backoff. After one refusal, the node refuses all later
+// publishes until one arrives with the `resumes` flag.
+void InflightPublishes::pause(Backlog& backlog, const v1::Error& error) {
+  if (backlog.paused) return;
+  backlog.paused = true;
+  backlog.pause_reason = fmt::format("node {}: {}", backlog.node_id, error.text());
+  backlog.backoff = std::clamp(backlog.backoff, kMinBackoff, kMaxBackoff);
+  backlog.retry_at = time_.now + backlog.backoff;
+  backlog.backoff *= 2;
+  notify_waiting(backlog);
 }
 
-void InflightPublishes::keep_refused(Line& line, PendingPublish& publish) {
-  --line.in_flight;
+void InflightPublishes::keep_refused(Backlog& backlog, PendingPublish& publish) {
+  --backlog.in_flight;
   --in_flight_;
-  line.peer->in_flight_bytes -= publish.cost;
+  backlog.peer->in_flight_bytes -= publish.cost;
   publish.sent_before = true;
-  mark_unsent(line, publish);
-  begin_waiting(line, publish, line.held_reason);
+  mark_unsent(backlog, publish);
+  begin_waiting(backlog, publish, backlog.pause_reason);
 }
 
-void InflightPublishes::refuse_overtaken(Line& line, const PendingPublish& stored) {
-  for (auto earlier = line.pending.begin();
-       earlier != line.pending.end() && earlier->first < stored.wire.batch_id();) {
+void InflightPublishes::refuse_overtaken(Backlog& backlog, const PendingPublish& stored) {
+  for (auto earlier = backlog.pending.begin();
+       earlier != backlog.pending.end() && earlier->first < stored.wire.batch_id();) {
     const PendingPublish& publish = *earlier->second;
     if (publish.sent || publish.ledger != stored.ledger) {
       ++earlier;
       continue;
     }
-    listener_.on_refused(publish, refusal(line, publish));
-    earlier = remove_unsent(line, earlier);
+    listener_.on_refused(publish, refusal(backlog, publish));
+    earlier = remove_unsent(backlog, earlier);
   }
 }
 
-InflightPublishes::Pending::iterator InflightPublishes::remove_unsent(Line& line,
+InflightPublishes::Pending::iterator InflightPublishes::remove_unsent(Backlog& backlog,
                                                                       Pending::iterator found) {
-  --line.unsent;
+  --backlog.unsent;
   --found->second->ledger->pending;
-  const bool was_next = found->first == line.next_unsent;
-  auto next = line.pending.erase(found);
+  const bool was_next = found->first == backlog.next_unsent;
+  auto next = backlog.pending.erase(found);
   if (was_next) {
     auto unsent = next;
-    while (unsent != line.pending.end() && unsent->second->sent) ++unsent;
-    line.next_unsent = unsent == line.pending.end() ? 0 : unsent->first;
+    while (unsent != backlog.pending.end() && unsent->second->sent) ++unsent;
+    backlog.next_unsent = unsent == backlog.pending.end() ? 0 : unsent->first;
   }
   return next;
 }
 
-void InflightPublishes::try_again(Line& line) {
-  // What was sent after the refused one is answered first; then the order is ours again.
-  if (line.in_flight > 0 || turn_.now < line.retry_at) return;
-  line.held = false;
-  line.held_reason.clear();
-  line.resumes = true;
-  if (available(line)) resume(line);
+void InflightPublishes::retry_if_due(Backlog& backlog) {
+  // Wait for replies to all in-flight publishes first, so that resending preserves order.
+  if (backlog.in_flight > 0 || time_.now < backlog.retry_at) return;
+  backlog.paused = false;
+  backlog.pause_reason.clear();
+  backlog.resumes = true;
+  if (available(backlog)) resume(backlog);
 }
 
-v1::Error InflightPublishes::refusal(const Line& line, const PendingPublish& publish) const {
-  const bool reachable = line.peer != nullptr && line.peer->node->up;
-  std::string text = "shard " + std::to_string(line.shard.value) + ": " + unavailable_reason(line);
+v1::Error InflightPublishes::refusal(const Backlog& backlog, const PendingPublish& publish) const {
+  const bool reachable = backlog.peer != nullptr && backlog.peer->node->up;
+  std::string text = fmt::format("shard {}: {}", backlog.shard.value, unavailable_reason(backlog));
   if (!reachable && publish.sent_before) {
-    text += "; it was on the way when the node went away and may have been stored";
+    text += "; the message was in flight when the node disconnected and may have been stored";
   }
   return make_error(reachable ? Code::kShardBlocked : Code::kShardUnavailable, "", std::move(text));
 }
@@ -276,12 +282,12 @@ void InflightPublishes::on_node_up(Node& node) {
   peer.window_bytes = node.hello.publish_window_bytes();
   peer.in_flight_bytes = 0;
   peer.blocked_reason = node.state.blocked_reason();
-  for (auto& [shard, line] : lines_) {
-    if (line.peer != &peer) continue;
+  for (auto& [shard, backlog] : backlogs_) {
+    if (backlog.peer != &peer) continue;
     if (peer.blocked_reason.empty()) {
-      resume(line);
-    } else if (lasting(line)) {
-      refuse_unsent(line, Duration::zero());
+      resume(backlog);
+    } else if (fails_fast(backlog)) {
+      refuse_unsent(backlog, Duration::zero());
     }
   }
 }
@@ -289,23 +295,23 @@ void InflightPublishes::on_node_up(Node& node) {
 void InflightPublishes::on_node_down(Node& node) {
   Peer& peer = peer_of(node);
   peer.in_flight_bytes = 0;
-  for (Line* line : peer.runnable) line->runnable = false;
+  for (Backlog* backlog : peer.runnable) backlog->runnable = false;
   peer.runnable.clear();
-  for (auto& [shard, line] : lines_) {
-    if (line.peer != &peer) continue;
-    in_flight_ -= line.in_flight;
-    line.in_flight = 0;
-    line.held = false;
-    line.resumes = false;
-    for (auto publish = line.pending.begin(); publish != line.pending.end();) {
+  for (auto& [shard, backlog] : backlogs_) {
+    if (backlog.peer != &peer) continue;
+    in_flight_ -= backlog.in_flight;
+    backlog.in_flight = 0;
+    backlog.paused = false;
+    backlog.resumes = false;
+    for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
       if (publish->second->sent) {
         publish->second->sent_before = true;
-        mark_unsent(line, *publish->second);
+        mark_unsent(backlog, *publish->second);
       }
-      const bool nobody_waits = publish->second->ledger->closed();
-      publish = nobody_waits ? remove_unsent(line, publish) : std::next(publish);
+      const bool session_closed = publish->second->ledger->closed();
+      publish = session_closed ? remove_unsent(backlog, publish) : std::next(publish);
     }
-    became_unavailable(line);
+    became_unavailable(backlog);
   }
 }
 
@@ -319,79 +325,79 @@ void InflightPublishes::on_node_state(Node& node) {
     log_.warn(is_blocked ? "node_blocked" : "node_unblocked",
               {{"node", node.id}, {"reason", peer.blocked_reason}});
   }
-  for (auto& [shard, line] : lines_) {
-    if (line.peer != &peer) continue;
+  for (auto& [shard, backlog] : backlogs_) {
+    if (backlog.peer != &peer) continue;
     if (!is_blocked) {
-      if (line.held) {
-        try_again(line);
+      if (backlog.paused) {
+        retry_if_due(backlog);
       } else {
-        resume(line);
+        resume(backlog);
       }
     } else if (!was_blocked) {
-      became_unavailable(line);
-    } else if (lasting(line)) {
-      refuse_unsent(line, Duration::zero());
+      became_unavailable(backlog);
+    } else if (fails_fast(backlog)) {
+      refuse_unsent(backlog, Duration::zero());
     }
   }
 }
 
-void InflightPublishes::became_unavailable(Line& line) {
-  if (lasting(line)) {
-    refuse_unsent(line, Duration::zero());
+void InflightPublishes::became_unavailable(Backlog& backlog) {
+  if (fails_fast(backlog)) {
+    refuse_unsent(backlog, Duration::zero());
   } else {
-    tell_waiting(line);
+    notify_waiting(backlog);
   }
 }
 
-void InflightPublishes::tell_waiting(Line& line) {
-  if (line.unsent == 0) return;
-  const std::string reason = unavailable_reason(line);
-  for (const auto& [batch_id, publish] : line.pending) {
-    if (!publish->sent) begin_waiting(line, *publish, reason);
+void InflightPublishes::notify_waiting(Backlog& backlog) {
+  if (backlog.unsent == 0) return;
+  const std::string reason = unavailable_reason(backlog);
+  for (const auto& [batch_id, publish] : backlog.pending) {
+    if (!publish->sent) begin_waiting(backlog, *publish, reason);
   }
 }
 
-void InflightPublishes::begin_waiting(Line& line, PendingPublish& publish,
+void InflightPublishes::begin_waiting(Backlog& backlog, PendingPublish& publish,
                                       const std::string& reason) {
-  if (publish.waiting_since == TimePoint{}) publish.waiting_since = turn_.now;
+  if (publish.waiting_since == TimePoint{}) publish.waiting_since = time_.now;
   const SessionId session = publish.ledger->options().session;
-  if (line.told.insert(session).second) listener_.on_waiting(session, line.shard, reason);
+  if (backlog.notified.insert(session).second) listener_.on_waiting(session, backlog.shard, reason);
 }
 
-void InflightPublishes::resume(Line& line) {
-  for (const SessionId session : line.told) listener_.on_resumed(session, line.shard);
-  line.told.clear();
-  run(line);
+void InflightPublishes::resume(Backlog& backlog) {
+  for (const SessionId session : backlog.notified) listener_.on_resumed(session, backlog.shard);
+  backlog.notified.clear();
+  run(backlog);
 }
 
 void InflightPublishes::forget(PublishLedger& ledger) {
-  for (auto& [shard, line] : lines_) {
-    line.told.erase(ledger.options().session);
+  for (auto& [shard, backlog] : backlogs_) {
+    backlog.notified.erase(ledger.options().session);
     if (ledger.pending == 0) continue;
-    for (auto publish = line.pending.begin(); publish != line.pending.end();) {
+    for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
       const bool drop = !publish->second->sent && publish->second->ledger.get() == &ledger;
-      publish = drop ? remove_unsent(line, publish) : std::next(publish);
+      publish = drop ? remove_unsent(backlog, publish) : std::next(publish);
     }
   }
 }
 
-void InflightPublishes::refuse_unsent(Line& line, Duration waited) {
-  for (auto publish = line.pending.begin(); publish != line.pending.end();) {
+void InflightPublishes::refuse_unsent(Backlog& backlog, Duration waited) {
+  for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
     if (publish->second->sent) {
       ++publish;
       continue;
     }
-    const TimePoint since = std::max(publish->second->waiting_since, line.answered_at);
-    if (turn_.now - since < waited) return;
-    listener_.on_refused(*publish->second, refusal(line, *publish->second));
-    publish = remove_unsent(line, publish);
+    const TimePoint since = std::max(publish->second->waiting_since, backlog.last_reply_at);
+    if (time_.now - since < waited) return;
+    listener_.on_refused(*publish->second, refusal(backlog, *publish->second));
+    publish = remove_unsent(backlog, publish);
   }
 }
 
 void InflightPublishes::on_tick() {
-  for (auto& [shard, line] : lines_) {
-    if (line.held) try_again(line);
-    if (line.unsent > 0 && !available(line)) refuse_unsent(line, timeout_);
+  for (auto& [shard, backlog] : backlogs_) {
+    if (backlog.paused) retry_if_due(backlog);
+    if (backlog.unsent > 0 && !available(backlog)) refuse_unsent(backlog, timeout_);
   }
 }
 

@@ -14,8 +14,7 @@
 
 namespace segue::router {
 
-/// A client's batch with messages that go to several shards: counts, for each message, the shards
-/// that have not answered.
+/// Collects the replies for a client batch in which some messages go to several shards.
 struct SplitBatch {
   struct Refusal {
     v1::Error error;
@@ -23,37 +22,36 @@ struct SplitBatch {
   };
 
   std::uint64_t first_seq = 0;
-  /// By place in the client's batch.
-  std::vector<std::uint16_t> unanswered;
+  /// The number of shards that have yet to reply, indexed by position in the client's batch.
+  std::vector<std::uint16_t> pending_shards;
   std::vector<std::uint32_t> costs;
   std::map<std::uint32_t, Refusal> refused;
-  /// The weakest of the shards that have answered.
+  /// The weakest durability that any shard has reported so far.
   v1::Durability durability = v1::DURABILITY_UNSPECIFIED;
 };
 
-/// Messages of one session for queues of one shard, from when they were taken in until the node (or
-/// a deadline) has answered.
+/// One session's messages for one shard, held until the node replies or the publish times out.
 struct PendingPublish {
-  /// What the node gets. Its batch_id is rising in the order of publishing.
+  /// The request sent to the node. Batch ids increase in publish order.
   v1::ShardPublish wire;
   SharedBytes bodies;
-  CatalogIndex needs;
+  CatalogIndex required_index;
   std::shared_ptr<PublishLedger> ledger;
   std::uint32_t count = 0;
-  /// What it takes of the node's window, and (without `split`) of the session's credit.
+  /// Bytes charged to the node's window and, if `split` is null, to the session's credit.
   std::uint64_t cost = 0;
-  /// Counted in the ledger's batch bytes until it is answered.
+  /// Bytes charged to the ledger's max_batch_bytes limit until the publish completes.
   std::uint64_t held_bytes = 0;
-  /// Set when a message of the client's batch went to other shards too; then `places` says which
-  /// messages of the client's batch these are.
+  /// Set if a message of the client's batch also went to other shards. `positions` then maps these
+  /// messages to the client's batch.
   std::shared_ptr<SplitBatch> split;
-  std::vector<std::uint32_t> places;
+  std::vector<std::uint32_t> positions;
 
-  /// When it had to wait for its shard first: to be up, or not to be blocked.
+  /// The time when the publish first found its shard down or blocked.
   TimePoint waiting_since{};
-  /// On the way to the node in the present life of the link.
+  /// True while the publish is in flight on the current connection.
   bool sent = false;
-  /// Sent in an earlier life, or refused: the node may have it.
+  /// True if an earlier attempt was interrupted or refused. The node may have stored the messages.
   bool sent_before = false;
 
   ShardId shard() const { return ShardId(static_cast<std::uint16_t>(wire.shard())); }

@@ -1,5 +1,7 @@
 #include "router/publish/property_checks.h"
 
+#include <fmt/core.h>
+
 #include <string>
 
 #include "common/protocol/expiry.h"
@@ -12,19 +14,20 @@ namespace {
 
 std::optional<v1::Error> bad_expiration(const std::string& expiration) {
   if (expiration.empty() || parse_expiration(expiration)) return {};
-  return make_error(Code::kPreconditionFailed, "expiration",
-                    "the message's expiration is " + in_quotes(expiration) +
-                        ": a whole number of milliseconds from 0 to " +
-                        std::to_string(kMaxExpirationMs) + " is needed");
+  return make_error(
+      Code::kPreconditionFailed, "expiration",
+      fmt::format(
+          "the message's expiration is {}; it must be an integer from 0 to {} (milliseconds)",
+          in_quotes(expiration), kMaxExpirationMs));
 }
 
-std::optional<v1::Error> bad_time(const char* name, const char* what, std::int64_t value,
-                                  std::int64_t most) {
-  if (value >= 0 && value <= most) return {};
-  return make_error(Code::kPreconditionFailed, name,
-                    std::string("the message's ") + what + " is " + std::to_string(value) +
-                        ": a whole number of milliseconds from 0 to " + std::to_string(most) +
-                        " is needed");
+std::optional<v1::Error> bad_time(const char* name, const char* description, std::int64_t value,
+                                  std::int64_t max) {
+  if (value >= 0 && value <= max) return {};
+  return make_error(
+      Code::kPreconditionFailed, name,
+      fmt::format("the message's {} is {}; it must be an integer from 0 to {} (milliseconds)",
+                  description, value, max));
 }
 
 std::optional<v1::Error> bad_deduplication_id(const v1::Properties& properties) {
@@ -33,18 +36,19 @@ std::optional<v1::Error> bad_deduplication_id(const v1::Properties& properties) 
   const auto found = properties.headers().find(name);
   if (found == properties.headers().end()) return {};
   const v1::FieldValue& value = found->second;
-  std::string what;
+  std::string description;
   if (value.has_string_value() || value.has_bytes_value()) {
     const std::size_t size =
         value.has_string_value() ? value.string_value().size() : value.bytes_value().size();
     if (size > 0 && size <= kMaxDeduplicationId) return {};
-    what = "has " + std::to_string(size) + " bytes";
+    description = fmt::format("has {} bytes", size);
   } else {
-    what = "is neither a text nor bytes";
+    description = "has the wrong type";
   }
-  return make_error(Code::kPreconditionFailed, name,
-                    "the message's header " + name + " " + what + ": a text or bytes, 1 to " +
-                        std::to_string(kMaxDeduplicationId) + " bytes long, is needed");
+  return make_error(
+      Code::kPreconditionFailed, name,
+      fmt::format("the message's header {} {}; it must be a string or byte array of 1 to {} bytes",
+                  name, description, kMaxDeduplicationId));
 }
 
 }  // namespace
@@ -54,8 +58,8 @@ std::optional<v1::Error> bad_property(const v1::Properties& properties) {
   if (auto error = bad_time("delay", "delay", properties.delay_ms(), kMaxExpirationMs)) {
     return error;
   }
-  if (auto error = bad_time("deliver_at", "time to deliver at", properties.deliver_at_ms(),
-                            kLatestDeliverAtMs)) {
+  if (auto error =
+          bad_time("deliver_at", "delivery time", properties.deliver_at_ms(), kLatestDeliverAtMs)) {
     return error;
   }
   return bad_deduplication_id(properties);

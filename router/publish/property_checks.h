@@ -6,7 +6,7 @@
 
 namespace segue::router {
 
-/// Why a message with these properties is rejected (406); nothing if they make sense.
+/// Validates message properties. Returns a PRECONDITION_FAILED error, or nullopt if they are valid.
 std::optional<v1::Error> bad_property(const v1::Properties& properties);
 
 }  // namespace segue::router

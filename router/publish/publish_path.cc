@@ -1,5 +1,6 @@
 #include "router/publish/publish_path.h"
 
+#include <fmt/core.h>
 #include <google/protobuf/io/coded_stream.h>
 
 #include <algorithm>
@@ -18,13 +19,13 @@ namespace segue::router {
 
 namespace {
 
-// A header's tables may be nested so deep: a consumer reads them inside four more messages, and
-// protobuf's readers stop at 100.
+// The maximum nesting depth of a header. Protobuf parsers stop at 100, and a delivery wraps the
+// header in four more messages.
 constexpr int kMaxHeaderNesting = 64;
 constexpr std::size_t kMaxHeaderBytes = 64 << 10;
-// A mixed batch is cut where the lists of who gets which message become this long.
+// A batch with mixed routes is processed in chunks of about this many (message, queue) pairs.
 constexpr std::size_t kMaxListedTargets = 256 << 10;
-// Headers and sizes of unanswered publishes may take this times the session's credit.
+// The metadata of unconfirmed batches may use up to this multiple of the session's credit.
 constexpr std::uint64_t kBatchBytesPerCredit = 4;
 
 bool parse_header(std::string_view bytes, v1::MessageHeader& header) {
@@ -49,13 +50,14 @@ std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
 }  // namespace
 
 PublishPath::PublishPath(const LimitsConfig& limits, Duration shard_timeout, CatalogView& catalog,
-                         NodeTable& nodes, SessionTable& sessions, const LoopTime& turn, Logger& log)
+                         NodeTable& nodes, SessionTable& sessions, const LoopTime& time,
+                         Logger& log)
     : limits_(limits),
       shard_timeout_ms_(static_cast<std::uint32_t>(
           std::chrono::duration_cast<std::chrono::milliseconds>(shard_timeout).count())),
       catalog_(catalog),
       sessions_(sessions),
-      shards_(nodes, shard_timeout, turn, *this, log) {}
+      shards_(nodes, shard_timeout, time, *this, log) {}
 
 PublishLedger::Options PublishPath::ledger_options(const Session::Identity& identity) const {
   PublishLedger::Options options;
@@ -66,7 +68,7 @@ PublishLedger::Options PublishPath::ledger_options(const Session::Identity& iden
   return options;
 }
 
-// ---- taking in
+// ---- incoming batches
 
 void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies) {
   const std::size_t body_bytes = bodies.size();
@@ -75,9 +77,9 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   if (!batch) return session.close(Code::kFrameError, batch.status().message());
   const std::uint32_t count = batch.value()->count();
   if (count > limits_.max_batch_messages) {
-    return session.close(Code::kFrameError, "publish: a batch of " + counted(count, "message") +
-                                                ", " + std::to_string(limits_.max_batch_messages) +
-                                                " are allowed");
+    return session.close(Code::kFrameError,
+                         fmt::format("publish: the batch has {}; the limit is {}",
+                                     counted(count, "message"), limits_.max_batch_messages));
   }
   const std::uint64_t cost = body_bytes + kMessageCost * count;
   const Status admitted =
@@ -91,18 +93,19 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   } else {
     publish_mixed(incoming);
   }
-  if (session.ledger()->has_answers()) list(session.ledger());
+  if (session.ledger()->has_results()) schedule_flush(session.ledger());
 }
 
 bool PublishPath::read_headers(Incoming& incoming) {
   const auto& headers = incoming.batch->distinct_headers();
   incoming.headers.resize(headers.size());
-  std::vector<std::size_t> asking;  // for replies, by the pseudo queue's name
+  std::vector<std::size_t> reply_headers;  // headers whose reply_to is amq.reply-to
   for (std::size_t i = 0; i < headers.size(); ++i) {
     if (!parse_header(headers[i], parsed_header_)) {
-      incoming.session.close(Code::kFrameError, "publish: header " + std::to_string(i) +
-                                                    " of the batch is not a MessageHeader, or its "
-                                                    "tables are nested too deep");
+      incoming.session.close(Code::kFrameError,
+                             fmt::format("publish: header {} of the batch is not a MessageHeader, "
+                                         "or its tables are nested too deeply",
+                                         i));
       return false;
     }
     Header& header = incoming.headers[i];
@@ -110,11 +113,11 @@ bool PublishPath::read_headers(Incoming& incoming) {
     header.too_large = headers[i].size() > kMaxHeaderBytes;
     header.exchange = parsed_header_.exchange();
     header.bad_property = bad_property(parsed_header_.properties()).has_value();
-    if (is_reply_queue(parsed_header_.properties().reply_to())) asking.push_back(i);
+    if (is_reply_queue(parsed_header_.properties().reply_to())) reply_headers.push_back(i);
     header.route = catalog_.route(incoming.session.identity().vhost, header.exchange,
                                   {parsed_header_.routing_key(), parsed_header_.properties()});
-    // A queue that is known is there; what an exchange's bindings are, or that there is no queue,
-    // is not known for sure.
+    // An incomplete catalog may lack queues and bindings, so only a route through the default
+    // exchange to a known queue can be trusted.
     if (!catalog_.complete() && (!header.exchange.empty() || header.route->targets.empty())) {
       auto unknown = std::make_shared<Route>();
       unknown->status =
@@ -132,22 +135,23 @@ bool PublishPath::read_headers(Incoming& incoming) {
     auto full = usage_->refusal(vhost);
     if (full != nullptr) header.route = std::move(full);
   }
-  return asking.empty() || name_reply_queue(incoming, asking);
+  return reply_headers.empty() || rewrite_reply_to(incoming, reply_headers);
 }
 
-// The headers ask for replies: they get the name of the session's own queue.
-bool PublishPath::name_reply_queue(Incoming& incoming, const std::vector<std::size_t>& headers) {
+// Replaces amq.reply-to in `headers` with the name of the session's reply queue. Returns false if
+// that fails and closes the session.
+bool PublishPath::rewrite_reply_to(Incoming& incoming, const std::vector<std::size_t>& headers) {
   const std::string& name = incoming.session.reply_queue().name;
   if (name.empty()) {
-    for (const std::size_t i : headers) incoming.headers[i].replies_nowhere = true;
+    for (const std::size_t i : headers) incoming.headers[i].no_reply_queue = true;
     return true;
   }
-  auto named = with_reply_to(*incoming.batch, headers, name);
-  if (named) {
-    incoming.batch = *std::move(named);
+  auto rewritten = with_reply_to(*incoming.batch, headers, name);
+  if (rewritten) {
+    incoming.batch = *std::move(rewritten);
     return true;
   }
-  incoming.session.close(named.status().code(), named.status().message());
+  incoming.session.close(rewritten.status().code(), rewritten.status().message());
   return false;
 }
 
@@ -155,7 +159,7 @@ bool PublishPath::is_uniform(const Incoming& incoming) const {
   const Route& first = *incoming.headers[0].route;
   if (!first.status.is_ok() || first.targets.empty()) return false;
   for (const Header& header : incoming.headers) {
-    if (header.too_large || header.bad_property || header.replies_nowhere ||
+    if (header.too_large || header.bad_property || header.no_reply_queue ||
         header.route->targets != first.targets) {
       return false;
     }
@@ -175,7 +179,7 @@ void PublishPath::publish_uniform(Incoming& incoming) {
     const MessageBatch& batch = *incoming.batch;
     split = std::make_shared<SplitBatch>();
     split->first_seq = incoming.first_seq;
-    split->unanswered.assign(batch.count(), static_cast<std::uint16_t>(shard_count(route)));
+    split->pending_shards.assign(batch.count(), static_cast<std::uint16_t>(shard_count(route)));
     for (std::uint32_t i = 0; i < batch.count(); ++i) {
       split->costs.push_back(static_cast<std::uint32_t>(message_cost(batch, i)));
     }
@@ -195,13 +199,13 @@ void PublishPath::publish_mixed(Incoming& incoming) {
     if (several_shards && split == nullptr) {
       split = std::make_shared<SplitBatch>();
       split->first_seq = incoming.first_seq;
-      split->unanswered.resize(count);
+      split->pending_shards.resize(count);
       split->costs.resize(count);
     }
     for (std::uint32_t i = begin; several_shards && i < end; ++i) {
       const Route* route = routes[i - begin];
       if (route == nullptr) continue;
-      split->unanswered[i] = static_cast<std::uint16_t>(shard_count(*route));
+      split->pending_shards[i] = static_cast<std::uint16_t>(shard_count(*route));
       split->costs[i] = static_cast<std::uint32_t>(message_cost(*incoming.batch, i));
     }
     submit(incoming, split_by_shard(routes, begin, count), several_shards ? split : nullptr);
@@ -209,15 +213,15 @@ void PublishPath::publish_mixed(Incoming& incoming) {
   }
 }
 
-// Finds the routes of the messages from `begin`, and answers those that go nowhere. Returns where
-// the next chunk begins.
+// Routes the chunk that starts at message `begin`, and completes its invalid and unroutable
+// messages. Returns the start of the next chunk.
 std::uint32_t PublishPath::route_chunk(Incoming& incoming, std::uint32_t begin,
                                        std::vector<const Route*>& routes) {
   routes.clear();
   std::size_t listed = 0;
   std::uint32_t message = begin;
   for (; message < incoming.batch->count() && (listed < kMaxListedTargets); ++message) {
-    if (answer_at_once(incoming, message)) {
+    if (complete_locally(incoming, message)) {
       routes.push_back(nullptr);
       continue;
     }
@@ -227,7 +231,7 @@ std::uint32_t PublishPath::route_chunk(Incoming& incoming, std::uint32_t begin,
   return message;
 }
 
-bool PublishPath::answer_at_once(Incoming& incoming, std::uint32_t message) {
+bool PublishPath::complete_locally(Incoming& incoming, std::uint32_t message) {
   const Header& header = incoming.header_of(message);
   const std::uint64_t seq = incoming.first_seq + message;
   const std::uint64_t cost = message_cost(*incoming.batch, message);
@@ -236,21 +240,21 @@ bool PublishPath::answer_at_once(Incoming& incoming, std::uint32_t message) {
   if (size > limits_.max_message_bytes) {
     ledger.reject(seq, seq, cost,
                   make_error(Code::kContentTooLarge, header.exchange,
-                             "the message has " + std::to_string(size) + " bytes, " +
-                                 std::to_string(limits_.max_message_bytes) + " are allowed"),
+                             fmt::format("the message has {} bytes; the limit is {}", size,
+                                         limits_.max_message_bytes)),
                   {});
   } else if (header.too_large) {
-    ledger.reject(seq, seq, cost,
-                  make_error(Code::kContentTooLarge, header.exchange,
-                             "the message's header has more than " +
-                                 std::to_string(kMaxHeaderBytes) + " bytes"),
-                  {});
+    ledger.reject(
+        seq, seq, cost,
+        make_error(Code::kContentTooLarge, header.exchange,
+                   fmt::format("the message's header has more than {} bytes", kMaxHeaderBytes)),
+        {});
   } else if (!header.route->status.is_ok()) {
     const Status& status = header.route->status;
     ledger.reject(seq, seq, cost, make_error(status.code(), header.exchange, status.message()), {});
   } else if (header.bad_property) {
     reject_property(incoming, message);
-  } else if (header.replies_nowhere) {
+  } else if (header.no_reply_queue) {
     reject_reply_to(incoming, message);
   } else if (header.route->targets.empty()) {
     if (header.mandatory) send_return(incoming, message);
@@ -262,7 +266,7 @@ bool PublishPath::answer_at_once(Incoming& incoming, std::uint32_t message) {
 }
 
 void PublishPath::reject_property(Incoming& incoming, std::uint32_t message) {
-  // read_headers() has parsed it before.
+  // Parsing cannot fail, because read_headers() has accepted this header.
   v1::MessageHeader header;
   parse_header(incoming.batch->header(message), header);
   const std::uint64_t seq = incoming.first_seq + message;
@@ -275,8 +279,8 @@ void PublishPath::reject_reply_to(Incoming& incoming, std::uint32_t message) {
   incoming.session.ledger()->reject(
       seq, seq, message_cost(*incoming.batch, message),
       make_error(Code::kPreconditionFailed, "reply_to",
-                 "the message asks for a reply, and the session does not consume replies: begin to "
-                 "consume from amq.reply-to first (after a reconnect, again)"),
+                 "the message requests a direct reply, but the session has no reply consumer; "
+                 "consume from amq.reply-to first, and again after each reconnect"),
       {});
 }
 
@@ -284,12 +288,13 @@ void PublishPath::send_return(Incoming& incoming, std::uint32_t message) {
   v1::RouterFrame frame;
   v1::Return& returned = *frame.mutable_return_message();
   returned.set_seq(incoming.first_seq + message);
-  // read_headers() has parsed it before.
+  // Parsing cannot fail, because read_headers() has accepted this header.
   parse_header(incoming.batch->header(message), *returned.mutable_header());
   *returned.mutable_error() =
       make_error(Code::kNoRoute, returned.header().exchange(),
-                 "no queue is bound to exchange " + in_quotes(returned.header().exchange()) +
-                     " for routing key " + in_quotes(returned.header().routing_key()));
+                 fmt::format("no queue is bound to exchange {} for routing key {}",
+                             in_quotes(returned.header().exchange()),
+                             in_quotes(returned.header().routing_key())));
   incoming.session.send(frame, {incoming.batch->body_run(message, 1)}, true);
 }
 
@@ -307,33 +312,33 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
     wire.set_body_bytes(batch.bodies.size());
     wire.set_batch(std::move(batch.batch));
     for (v1::QueueTarget& target : part.targets) *wire.add_targets() = std::move(target);
-    publish->count = part.places.empty() ? incoming.batch->count()
-                                         : static_cast<std::uint32_t>(part.places.size());
-    wire.set_first_seq(incoming.first_seq + (part.places.empty() ? 0 : part.places.front()));
-    const bool has_holes =
-        !part.places.empty() && part.places.back() - part.places.front() + 1 != publish->count;
-    for (std::size_t i = 0; has_holes && i < part.places.size(); ++i) {
-      wire.add_seqs(incoming.first_seq + part.places[i]);
+    publish->count = part.positions.empty() ? incoming.batch->count()
+                                            : static_cast<std::uint32_t>(part.positions.size());
+    wire.set_first_seq(incoming.first_seq + (part.positions.empty() ? 0 : part.positions.front()));
+    const bool has_holes = !part.positions.empty() &&
+                           part.positions.back() - part.positions.front() + 1 != publish->count;
+    for (std::size_t i = 0; has_holes && i < part.positions.size(); ++i) {
+      wire.add_seqs(incoming.first_seq + part.positions[i]);
     }
     publish->bodies = std::move(batch.bodies);
-    publish->needs = part.needs;
+    publish->required_index = part.required_index;
     publish->ledger = ledger;
     publish->cost = publish->bodies.size() + kMessageCost * publish->count;
-    publish->held_bytes = wire.batch().size() + part.places.size() * sizeof(part.places[0]);
+    publish->held_bytes = wire.batch().size() + part.positions.size() * sizeof(part.positions[0]);
     publish->split = split;
-    publish->places = std::move(part.places);
+    publish->positions = std::move(part.positions);
     ledger->hold_batch_bytes(publish->held_bytes);
     shards_.submit(std::move(publish), catalog_.state().node_of(part.shard));
   }
 }
 
-// ---- answers
+// ---- replies from nodes
 
 void PublishPath::on_confirms(Node& node, const v1::ShardConfirms& confirms) {
   for (const v1::ShardConfirm& confirm : confirms.confirms()) shards_.on_confirm(node, confirm);
 }
 
-/// By place in the publish's batch.
+/// The refused messages of one publish, indexed by position in its batch.
 class PublishPath::Refusals {
  public:
   struct Refusal {
@@ -341,10 +346,10 @@ class PublishPath::Refusals {
     std::vector<std::string> queues;
   };
 
-  /// All of the messages.
+  /// Marks every message as refused with `error`.
   Refusals(const PublishPath& path, const PendingPublish& publish, const v1::Error& error)
       : path_(path), publish_(publish), all_(&error) {}
-  /// Those that the confirm names.
+  /// Marks the messages listed in confirm.refusals() as refused.
   Refusals(const PublishPath& path, const PendingPublish& publish, const v1::ShardConfirm& confirm)
       : path_(path), publish_(publish) {
     for (const v1::QueueRefusal& refusal : confirm.refusals()) {
@@ -358,7 +363,7 @@ class PublishPath::Refusals {
   }
 
   bool empty() const { return all_ == nullptr && some_.empty(); }
-  /// Nothing if the message was taken.
+  /// Returns the message's refusal, or nullopt if it was accepted.
   std::optional<Refusal> of(std::uint32_t message) const {
     if (all_ != nullptr) return Refusal{all_, path_.queues_of(publish_, message)};
     const auto found = some_.find(message);
@@ -378,18 +383,18 @@ void PublishPath::on_stored(const PendingPublish& publish, const v1::ShardConfir
   if (ledger.closed()) return;
   const Refusals refusals(*this, publish, confirm);
   if (publish.split != nullptr) {
-    answer_split(publish, refusals, confirm.durability());
+    complete_split(publish, refusals, confirm.durability());
   } else if (publish.wire.seqs().empty() && refusals.empty()) {
     const std::uint64_t first = publish.wire.first_seq();
     ledger.confirm(first, first + publish.count - 1, publish.cost, confirm.durability());
   } else {
-    answer_each(publish, refusals, confirm.durability());
+    complete_each(publish, refusals, confirm.durability());
   }
-  list(publish.ledger);
+  schedule_flush(publish.ledger);
 }
 
-void PublishPath::answer_each(const PendingPublish& publish, const Refusals& refusals,
-                              v1::Durability durability) {
+void PublishPath::complete_each(const PendingPublish& publish, const Refusals& refusals,
+                                v1::Durability durability) {
   PublishLedger& ledger = *publish.ledger;
   std::uint64_t cost = publish.cost;
   for (std::uint32_t i = 0; i < publish.count; ++i) {
@@ -416,31 +421,31 @@ void PublishPath::on_refused(const PendingPublish& publish, const v1::Error& err
   }
   const Refusals refusals(*this, publish, error);
   if (publish.split != nullptr) {
-    answer_split(publish, refusals, v1::DURABILITY_UNSPECIFIED);
+    complete_split(publish, refusals, v1::DURABILITY_UNSPECIFIED);
   } else {
-    answer_each(publish, refusals, v1::DURABILITY_UNSPECIFIED);
+    complete_each(publish, refusals, v1::DURABILITY_UNSPECIFIED);
   }
-  list(publish.ledger);
+  schedule_flush(publish.ledger);
 }
 
-void PublishPath::answer_split(const PendingPublish& publish, const Refusals& refusals,
-                               v1::Durability durability) {
+void PublishPath::complete_split(const PendingPublish& publish, const Refusals& refusals,
+                                 v1::Durability durability) {
   SplitBatch& split = *publish.split;
   for (std::uint32_t i = 0; i < publish.count; ++i) {
-    const std::uint32_t place = publish.places.empty() ? i : publish.places[i];
+    const std::uint32_t position = publish.positions.empty() ? i : publish.positions[i];
     if (auto refused_here = refusals.of(i)) {
-      SplitBatch::Refusal& refusal = split.refused[place];
+      SplitBatch::Refusal& refusal = split.refused[position];
       if (refusal.queues.empty()) refusal.error = *refused_here->error;
       for (std::string& queue : refused_here->queues) refusal.queues.push_back(std::move(queue));
     }
     split.durability = std::max(split.durability, durability);
-    if (--split.unanswered[place] > 0) continue;
-    const std::uint64_t seq = split.first_seq + place;
-    const auto refused = split.refused.find(place);
+    if (--split.pending_shards[position] > 0) continue;
+    const std::uint64_t seq = split.first_seq + position;
+    const auto refused = split.refused.find(position);
     if (refused == split.refused.end()) {
-      publish.ledger->confirm(seq, seq, split.costs[place], split.durability);
+      publish.ledger->confirm(seq, seq, split.costs[position], split.durability);
     } else {
-      publish.ledger->reject(seq, seq, split.costs[place], refused->second.error,
+      publish.ledger->reject(seq, seq, split.costs[position], refused->second.error,
                              refused->second.queues);
       split.refused.erase(refused);
     }
@@ -467,19 +472,19 @@ void PublishPath::on_resumed(SessionId session, ShardId shard) {
   notices_.push_back({session, shard, false, {}});
 }
 
-// ---- towards sessions
+// ---- output to clients
 
-void PublishPath::list(const std::shared_ptr<PublishLedger>& ledger) {
+void PublishPath::schedule_flush(const std::shared_ptr<PublishLedger>& ledger) {
   if (ledger->listed) return;
   ledger->listed = true;
-  with_answers_.push_back(ledger);
+  ledgers_to_flush_.push_back(ledger);
 }
 
 void PublishPath::flush(Session& session) {
   PublishLedger& ledger = *session.ledger();
-  if (!ledger.has_answers()) return;
+  if (!ledger.has_results()) return;
   v1::RouterFrame frame;
-  ledger.take_answers(*frame.mutable_confirm());
+  ledger.take_results(*frame.mutable_confirm());
   if (session.ended()) {
     session.send_before_close(frame);
   } else {
@@ -492,14 +497,14 @@ void PublishPath::end_session(Session& session) {
   shards_.forget(*session.ledger());
 }
 
-void PublishPath::end_turn() {
+void PublishPath::end_iteration() {
   send_notices();
-  for (const std::shared_ptr<PublishLedger>& ledger : with_answers_) {
+  for (const std::shared_ptr<PublishLedger>& ledger : ledgers_to_flush_) {
     ledger->listed = false;
     if (ledger->closed()) continue;
     if (Session* session = sessions_.find(ledger->options().session)) flush(*session);
   }
-  with_answers_.clear();
+  ledgers_to_flush_.clear();
 }
 
 void PublishPath::send_notices() {

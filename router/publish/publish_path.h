@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
+#include "common/base/loop_time.h"
 #include "common/config/config.h"
 #include "common/process/logging.h"
 #include "common/protocol/message_batch.h"
-#include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/publish/batch_split.h"
@@ -18,45 +18,45 @@
 
 namespace segue::router {
 
-/// The way of publishes: takes in a client's batch, finds each message's queues, hands the parts to
-/// the shard table, and turns the nodes' answers into Confirms, one for each session and turn.
-/// One thread.
+/// Validates and routes client batches, splits them by shard and submits the parts to
+/// InflightPublishes. Merges the nodes' replies into one Confirm per session and loop iteration.
+/// Not thread-safe.
 class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, Duration shard_timeout, CatalogView& catalog,
-              NodeTable& nodes, SessionTable& sessions, const LoopTime& turn, Logger& log);
+              NodeTable& nodes, SessionTable& sessions, const LoopTime& time, Logger& log);
 
-  /// Who knows which virtual hosts are full; outlives this.
+  /// Enables the size limits of virtual hosts. `usage` must outlive this object.
   void set_usage(const VhostUsage& usage) { usage_ = &usage; }
-  /// How a new session's books are to be made.
+  /// Returns the ledger options for a new session.
   PublishLedger::Options ledger_options(const Session::Identity& identity) const;
 
-  /// A session that breaks a rule is marked closed.
+  /// Handles a Publish frame. Closes the session on a protocol violation.
   void on_publish(Session& session, v1::RawPublish& publish, SharedBytes bodies);
   void on_confirms(Node& node, const v1::ShardConfirms& confirms);
   InflightPublishes& shards() { return shards_; }
   const InflightPublishes& shards() const { return shards_; }
 
-  /// Sends the answers that the session has now.
+  /// Sends the session's pending confirms and rejections immediately.
   void flush(Session& session);
   void end_session(Session& session);
-  /// Sends what the turn has for sessions.
-  void end_turn();
+  /// Sends the confirms and the Blocked and Unblocked notices collected in this loop iteration.
+  void end_iteration();
 
-  /// What sessions have published and have no answer for.
+  /// Returns the number of unconfirmed messages across all sessions.
   std::uint64_t unconfirmed() const;
 
  private:
-  /// One of a batch's distinct headers.
+  /// The routing and validation result for one distinct header of a batch.
   struct Header {
     std::shared_ptr<const Route> route;
     bool mandatory = false;
     bool too_large = false;
     bool bad_property = false;
-    bool replies_nowhere = false;  // asks for replies, and the session does not consume them
+    bool no_reply_queue = false;  // uses amq.reply-to, but the session has no reply queue
     std::string exchange;
   };
-  /// A batch on its way through on_publish().
+  /// The state of a batch during on_publish().
   struct Incoming {
     Session& session;
     MessageBatchPtr batch;
@@ -81,26 +81,25 @@ class PublishPath final : private InflightPublishes::Listener {
   void on_resumed(SessionId session, ShardId shard) override;
 
   bool read_headers(Incoming& incoming);
-  static bool name_reply_queue(Incoming& incoming, const std::vector<std::size_t>& headers);
+  static bool rewrite_reply_to(Incoming& incoming, const std::vector<std::size_t>& headers);
   bool is_uniform(const Incoming& incoming) const;
   void publish_uniform(Incoming& incoming);
   void publish_mixed(Incoming& incoming);
   std::uint32_t route_chunk(Incoming& incoming, std::uint32_t begin,
                             std::vector<const Route*>& routes);
-  bool answer_at_once(Incoming& incoming, std::uint32_t message);
+  bool complete_locally(Incoming& incoming, std::uint32_t message);
   static void reject_property(Incoming& incoming, std::uint32_t message);
   static void reject_reply_to(Incoming& incoming, std::uint32_t message);
   void send_return(Incoming& incoming, std::uint32_t message);
   void submit(Incoming& incoming, std::vector<ShardPart> parts,
               const std::shared_ptr<SplitBatch>& split);
-  /// What became of the messages of a publish that a node has answered. One thread.
   class Refusals;
-  void answer_each(const PendingPublish& publish, const Refusals& refusals,
-                   v1::Durability durability);
-  void answer_split(const PendingPublish& publish, const Refusals& refusals,
-                    v1::Durability durability);
+  void complete_each(const PendingPublish& publish, const Refusals& refusals,
+                     v1::Durability durability);
+  void complete_split(const PendingPublish& publish, const Refusals& refusals,
+                      v1::Durability durability);
   std::vector<std::string> queues_of(const PendingPublish& publish, std::uint32_t message) const;
-  void list(const std::shared_ptr<PublishLedger>& ledger);
+  void schedule_flush(const std::shared_ptr<PublishLedger>& ledger);
   void send_notices();
 
   const LimitsConfig limits_;
@@ -109,8 +108,8 @@ class PublishPath final : private InflightPublishes::Listener {
   SessionTable& sessions_;
   InflightPublishes shards_;
   const VhostUsage* usage_ = nullptr;
-  v1::MessageHeader parsed_header_;  // memory used again for the next one
-  std::vector<std::shared_ptr<PublishLedger>> with_answers_;
+  v1::MessageHeader parsed_header_;  // reused to avoid allocations
+  std::vector<std::shared_ptr<PublishLedger>> ledgers_to_flush_;
   std::vector<Notice> notices_;
 };
 

@@ -13,13 +13,13 @@ Result<MessageBatchPtr> with_reply_to(const MessageBatch& batch,
   v1::RawMessageBatch raw;
   const SharedBytes& serialized = batch.serialized();
   if (!raw.ParseFromArray(serialized.data(), static_cast<int>(serialized.size()))) {
-    return Status(Code::kInternalError, "a batch that was read before cannot be read");
+    return Status(Code::kInternalError, "cannot parse a batch that was already validated");
   }
   for (const std::size_t number : headers) {
     std::string& bytes = *raw.mutable_headers(static_cast<int>(number));
     v1::MessageHeader header;
     if (!header.ParseFromString(bytes)) {
-      return Status(Code::kInternalError, "a header that was read before cannot be read");
+      return Status(Code::kInternalError, "cannot parse a header that was already validated");
     }
     header.mutable_properties()->set_reply_to(reply_to);
     bytes = header.SerializeAsString();

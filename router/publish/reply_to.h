@@ -9,8 +9,8 @@
 
 namespace segue::router {
 
-/// The batch, but its distinct headers of the numbers in `headers` have `reply_to`; the bodies are
-/// the same bytes.
+/// Returns a copy of `batch` with `reply_to` set in the distinct headers whose indexes are listed
+/// in `headers`. The copy shares the message bodies.
 Result<MessageBatchPtr> with_reply_to(const MessageBatch& batch,
                                       const std::vector<std::size_t>& headers,
                                       const std::string& reply_to);

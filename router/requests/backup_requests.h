@@ -6,7 +6,7 @@
 
 namespace segue::router {
 
-/// Requests about backups: each goes to the node that it names. One thread.
+/// Forwards each backup request to the node that it names. Not thread-safe.
 class BackupRequests {
  public:
   BackupRequests(NodeTable& nodes, NodeRequests& requests) : nodes_(nodes), requests_(requests) {}

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <chrono>
 
-
 namespace segue::router {
 
 v1::ClusterStatusOk ClusterReport::report() const {
@@ -21,8 +20,8 @@ v1::ClusterStatusOk ClusterReport::report() const {
   return status;
 }
 
-std::uint64_t ClusterReport::milliseconds_since(TimePoint then) const {
-  const auto since = std::chrono::duration_cast<std::chrono::milliseconds>(turn_.now - then);
+std::uint64_t ClusterReport::milliseconds_since(TimePoint start) const {
+  const auto since = std::chrono::duration_cast<std::chrono::milliseconds>(time_.now - start);
   return static_cast<std::uint64_t>(std::max<std::int64_t>(0, since.count()));
 }
 
@@ -50,7 +49,7 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_id(id);
     description.set_endpoint(node->endpoint);
     description.set_connected(node->up);
-    description.set_silent_ms(milliseconds_since(node->heard));
+    description.set_silent_ms(milliseconds_since(node->last_frame_at));
     std::uint32_t shards = 0;
     for (std::uint32_t shard = 0; shard < catalog_.state().shard_count(); ++shard) {
       if (catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(shard))) == id) ++shards;

@@ -15,7 +15,7 @@
 
 namespace segue::router {
 
-/// Tells how the cluster looks from this router. One thread.
+/// Builds the cluster status reply from this router's state. Not thread-safe.
 class ClusterReport {
  public:
   struct Self {
@@ -29,18 +29,18 @@ class ClusterReport {
   };
 
   ClusterReport(Self self, const CatalogView& catalog, NodeTable& nodes,
-                const InflightPublishes& shards, const SessionTable& sessions, const LoopTime& turn)
+                const InflightPublishes& shards, const SessionTable& sessions, const LoopTime& time)
       : self_(std::move(self)),
         catalog_(catalog),
         nodes_(nodes),
         shards_(shards),
         sessions_(sessions),
-        turn_(turn) {}
+        time_(time) {}
 
   v1::ClusterStatusOk report() const;
 
  private:
-  std::uint64_t milliseconds_since(TimePoint then) const;
+  std::uint64_t milliseconds_since(TimePoint start) const;
   void add_routers(v1::ClusterStatusOk& status) const;
   void add_nodes(v1::ClusterStatusOk& status) const;
   void add_shards(v1::ClusterStatusOk& status) const;
@@ -50,7 +50,7 @@ class ClusterReport {
   NodeTable& nodes_;
   const InflightPublishes& shards_;
   const SessionTable& sessions_;
-  const LoopTime& turn_;
+  const LoopTime& time_;
 };
 
 }  // namespace segue::router

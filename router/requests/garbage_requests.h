@@ -11,8 +11,8 @@
 
 namespace segue::router {
 
-/// Requests about the files of queues and the collection of their garbage: one queue's go to its
-/// node, the others to all nodes at once. One thread.
+/// Handles segment listing and garbage collection requests. A request that names a queue goes to
+/// that queue's node, and any other goes to all nodes in parallel. Not thread-safe.
 class GarbageRequests {
  public:
   GarbageRequests(const QueueLookup& lookup, NodeTable& nodes, NodeRequests& requests)
@@ -22,20 +22,22 @@ class GarbageRequests {
   void collect(const RequestContext& context, const v1::CollectGarbage& request);
 
  private:
-  /// Answers of all nodes, which are on their way.
-  struct Gathering {
+  /// Collects the replies to a request that was sent to all nodes.
+  struct ScatterGather {
     RequestContext context;
     v1::CollectGarbageOk all;
-    std::size_t open = 0;
+    std::size_t pending = 0;
   };
 
   void collect_queue(const RequestContext& context, const v1::CollectGarbage& request);
-  static void gathered(const std::shared_ptr<Gathering>& gathering);
-  /// Makes the reply of the node's answer, which is no error.
-  using Answered = void (*)(v1::QueueReply& answer, const std::string& node, v1::Reply& reply);
-  /// Asks the node of the queue; answers the request, also when there is no such queue.
-  void ask_node_of(const RequestContext& context, const std::string& name,
-                   v1::QueueRequest question, Answered answered);
+  static void finish_one(const std::shared_ptr<ScatterGather>& gather);
+  /// Converts a node's successful reply into the reply for the client.
+  using ConvertReply = void (*)(v1::QueueReply& node_reply, const std::string& node,
+                                v1::Reply& reply);
+  /// Forwards a request to the queue's node and replies to the client. Replies with an error if the
+  /// queue does not exist.
+  void forward_to_node(const RequestContext& context, const std::string& name,
+                       v1::QueueRequest query, ConvertReply convert);
 
   const QueueLookup& lookup_;
   NodeTable& nodes_;

@@ -11,12 +11,12 @@ namespace segue::router {
 namespace {
 
 constexpr std::size_t kMaxPage = 1000;
-// A page is cut where it becomes this large, whatever its limit.
+// A page ends once it exceeds this size, even if the client asked for more entries.
 constexpr std::size_t kMaxPageBytes = 4 << 20;
-constexpr std::size_t kMaxCounting = 4;
+constexpr std::size_t kMaxConcurrentPages = 4;
 
-std::size_t page_limit(std::uint32_t wanted) {
-  return wanted == 0 ? kMaxPage : std::min<std::size_t>(wanted, kMaxPage);
+std::size_t page_limit(std::uint32_t requested) {
+  return requested == 0 ? kMaxPage : std::min<std::size_t>(requested, kMaxPage);
 }
 
 }  // namespace
@@ -25,65 +25,65 @@ void ListRequests::queues(const RequestContext& context, const v1::ListQueues& r
   const CatalogState& state = lookup_.catalog().state();
   const std::size_t limit = page_limit(request.limit());
   const auto found = state.list_queues(context.vhost(), request.after(), limit + 1);
-  auto counting = std::make_shared<Counting>(Counting{context, {}, 0});
+  auto page = std::make_shared<PendingPage>(PendingPage{context, {}, 0});
   std::size_t bytes = 0;
   for (const v1::QueueDefinition* queue : found) {
-    if (static_cast<std::size_t>(counting->list.queues_size()) == limit || bytes > kMaxPageBytes) {
-      counting->list.set_more(true);
+    if (static_cast<std::size_t>(page->list.queues_size()) == limit || bytes > kMaxPageBytes) {
+      page->list.set_more(true);
       break;
     }
-    v1::QueueDescription& description = *counting->list.add_queues();
+    v1::QueueDescription& description = *page->list.add_queues();
     description = lookup_.describe(*queue);
     bytes += description.ByteSizeLong();
   }
-  if (request.names_only() || counting->list.queues().empty()) {
+  if (request.names_only() || page->list.queues().empty()) {
     v1::Reply reply;
-    *reply.mutable_list_queues_ok() = std::move(counting->list);
+    *reply.mutable_list_queues_ok() = std::move(page->list);
     return context.reply(std::move(reply));
   }
-  if (running_ < kMaxCounting) {
-    start_counting(counting);
+  if (running_ < kMaxConcurrentPages) {
+    fetch_counts(page);
   } else {
-    waiting_.push_back(counting);
+    waiting_.push_back(page);
   }
 }
 
-void ListRequests::start_counting(const std::shared_ptr<Counting>& counting) {
+void ListRequests::fetch_counts(const std::shared_ptr<PendingPage>& page) {
   ++running_;
-  // One more than there are queues: an answer may come at once.
-  counting->open = static_cast<std::size_t>(counting->list.queues_size()) + 1;
-  for (int i = 0; i < counting->list.queues_size(); ++i) {
-    const QueueId id(counting->list.queues(i).id());
+  // The extra count keeps a synchronous callback from completing the page inside the loop.
+  page->pending = static_cast<std::size_t>(page->list.queues_size()) + 1;
+  for (int i = 0; i < page->list.queues_size(); ++i) {
+    const QueueId id(page->list.queues(i).id());
     const v1::QueueDefinition* queue = lookup_.catalog().state().find_queue(id);
     if (queue == nullptr) {  // deleted while the list waited
-      counted(counting);
+      finish_one(page);
       continue;
     }
-    v1::QueueRequest question;
-    question.set_queue_id(id.value);
-    question.mutable_status();
-    nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(question),
-                lookup_.catalog().needed_for(id), {},
-                [this, counting, i](v1::QueueReply& answer, const SharedBytes&) {
-                  if (!answer.has_error()) {
-                    QueueLookup::add_counts(answer.queue(), *counting->list.mutable_queues(i));
+    v1::QueueRequest query;
+    query.set_queue_id(id.value);
+    query.mutable_status();
+    nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
+                lookup_.catalog().required_index_for(id), {},
+                [this, page, i](v1::QueueReply& node_reply, const SharedBytes&) {
+                  if (!node_reply.has_error()) {
+                    QueueLookup::add_counts(node_reply.queue(), *page->list.mutable_queues(i));
                   }
-                  counted(counting);
+                  finish_one(page);
                 });
   }
-  counted(counting);
+  finish_one(page);
 }
 
-void ListRequests::counted(const std::shared_ptr<Counting>& counting) {
-  if (--counting->open > 0) return;
+void ListRequests::finish_one(const std::shared_ptr<PendingPage>& page) {
+  if (--page->pending > 0) return;
   --running_;
   v1::Reply reply;
-  *reply.mutable_list_queues_ok() = std::move(counting->list);
-  counting->context.reply(std::move(reply));
-  if (running_ < kMaxCounting && !waiting_.empty()) {
-    const std::shared_ptr<Counting> next = waiting_.front();
+  *reply.mutable_list_queues_ok() = std::move(page->list);
+  page->context.reply(std::move(reply));
+  if (running_ < kMaxConcurrentPages && !waiting_.empty()) {
+    const std::shared_ptr<PendingPage> next = waiting_.front();
     waiting_.pop_front();
-    start_counting(next);
+    fetch_counts(next);
   }
 }
 
@@ -148,13 +148,13 @@ void ListRequests::bindings(const RequestContext& context, const v1::ListBinding
     return context.reply(std::move(reply));
   }
   std::uint64_t after = request.after_number();
-  for (bool go_on = true; go_on;) {
+  for (bool more = true; more;) {
     const auto found = state.list_bindings(after, kMaxPage);
     for (const v1::BindingDefinition* binding : found) {
       after = binding->number();
-      if (!(go_on = add(*binding))) break;
+      if (!(more = add(*binding))) break;
     }
-    go_on = go_on && found.size() == kMaxPage;
+    more = more && found.size() == kMaxPage;
   }
   context.reply(std::move(reply));
 }

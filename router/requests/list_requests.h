@@ -13,9 +13,9 @@
 
 namespace segue::router {
 
-/// Lists of queues, exchanges, bindings, policies, virtual hosts and users, in pages. The counts of
-/// a page's queues are asked of their nodes at the same time; few such lists run at once, the
-/// others wait their turn. One thread.
+/// Serves paginated lists of queues, exchanges, bindings, policies, virtual hosts and users. The
+/// message counts for a page of queues are fetched from the nodes in parallel, for a limited number
+/// of pages at a time. Not thread-safe.
 class ListRequests {
  public:
   ListRequests(const QueueLookup& lookup, NodeRequests& nodes, VhostUsage& usage,
@@ -30,22 +30,22 @@ class ListRequests {
   void users(const RequestContext& context, const v1::ListUsers& request);
 
  private:
-  /// A page of queues whose counts are on their way.
-  struct Counting {
+  /// A page of queues that is waiting for message counts from the nodes.
+  struct PendingPage {
     RequestContext context;
     v1::ListQueuesOk list;
-    std::size_t open = 0;
+    std::size_t pending = 0;
   };
 
-  void start_counting(const std::shared_ptr<Counting>& counting);
-  void counted(const std::shared_ptr<Counting>& counting);
+  void fetch_counts(const std::shared_ptr<PendingPage>& page);
+  void finish_one(const std::shared_ptr<PendingPage>& page);
 
   const QueueLookup& lookup_;
   NodeRequests& nodes_;
   VhostUsage& usage_;
   const SessionTable& sessions_;
   std::size_t running_ = 0;
-  std::deque<std::shared_ptr<Counting>> waiting_;
+  std::deque<std::shared_ptr<PendingPage>> waiting_;
 };
 
 }  // namespace segue::router

@@ -4,7 +4,7 @@
 
 namespace segue::router {
 
-// Null: the request has been answered with the reason.
+// Returns the queue if the session may use it. Otherwise fails the request and returns null.
 const v1::QueueDefinition* QueueRequestsPath::usable(const RequestContext& context,
                                                      const std::string& name) const {
   const auto queue = lookup_.usable(context, name);
@@ -16,17 +16,17 @@ const v1::QueueDefinition* QueueRequestsPath::usable(const RequestContext& conte
 void QueueRequestsPath::purge(const RequestContext& context, const v1::QueuePurge& request) {
   const v1::QueueDefinition* queue = usable(context, request.name());
   if (queue == nullptr) return;
-  v1::QueueRequest question;
-  question.set_queue_id(queue->id());
-  *question.mutable_purge() = request;
+  v1::QueueRequest query;
+  query.set_queue_id(queue->id());
+  *query.mutable_purge() = request;
   NodeRequests::Options options;
   options.wait_for_node = true;
-  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(question),
-              lookup_.catalog().needed_for(QueueId(queue->id())), options,
-              [context](v1::QueueReply& answer, const SharedBytes&) {
-                if (answer.has_error()) return context.fail(answer.error());
+  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
+              lookup_.catalog().required_index_for(QueueId(queue->id())), options,
+              [context](v1::QueueReply& node_reply, const SharedBytes&) {
+                if (node_reply.has_error()) return context.fail(node_reply.error());
                 v1::Reply reply;
-                reply.mutable_queue_purge_ok()->set_messages(answer.purged());
+                reply.mutable_queue_purge_ok()->set_messages(node_reply.purged());
                 context.reply(std::move(reply));
               });
 }
@@ -38,17 +38,17 @@ void QueueRequestsPath::status(const RequestContext& context, const v1::QueueSta
     return context.fail(make_error(
         lookup_.catalog().not_found("no queue " + in_quotes(request.name())), request.name()));
   }
-  v1::QueueRequest question;
-  question.set_queue_id(queue->id());
-  question.mutable_status();
-  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(question),
-              lookup_.catalog().needed_for(QueueId(queue->id())), {},
-              [context, description = lookup_.describe(*queue)](v1::QueueReply& answer,
+  v1::QueueRequest query;
+  query.set_queue_id(queue->id());
+  query.mutable_status();
+  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
+              lookup_.catalog().required_index_for(QueueId(queue->id())), {},
+              [context, description = lookup_.describe(*queue)](v1::QueueReply& node_reply,
                                                                 const SharedBytes&) {
                 v1::Reply reply;
                 v1::QueueDescription& full = *reply.mutable_queue_status_ok()->mutable_queue();
                 full = description;
-                if (!answer.has_error()) QueueLookup::add_counts(answer.queue(), full);
+                if (!node_reply.has_error()) QueueLookup::add_counts(node_reply.queue(), full);
                 context.reply(std::move(reply));
               });
 }
@@ -56,23 +56,23 @@ void QueueRequestsPath::status(const RequestContext& context, const v1::QueueSta
 void QueueRequestsPath::browse(const RequestContext& context, const v1::Browse& request) {
   const v1::QueueDefinition* queue = usable(context, request.queue());
   if (queue == nullptr) return;
-  v1::QueueRequest question;
-  question.set_queue_id(queue->id());
-  *question.mutable_browse() = request;
+  v1::QueueRequest query;
+  query.set_queue_id(queue->id());
+  *query.mutable_browse() = request;
   NodeRequests::Options options;
-  options.repeatable = true;
+  options.idempotent = true;
   options.wait_for_node = true;
-  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(question),
-              lookup_.catalog().needed_for(QueueId(queue->id())), options,
-              [context](v1::QueueReply& answer, const SharedBytes& bodies) {
-                if (answer.has_error()) return context.fail(answer.error());
+  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
+              lookup_.catalog().required_index_for(QueueId(queue->id())), options,
+              [context](v1::QueueReply& node_reply, const SharedBytes& bodies) {
+                if (node_reply.has_error()) return context.fail(node_reply.error());
                 v1::Reply reply;
                 v1::BrowseOk& browsed = *reply.mutable_browse_ok();
-                browsed = std::move(*answer.mutable_browse());
-                if (!answer.has_delivery()) return context.reply(std::move(reply));
-                if (!browsed.mutable_batch()->ParseFromString(answer.delivery().batch())) {
+                browsed = std::move(*node_reply.mutable_browse());
+                if (!node_reply.has_delivery()) return context.reply(std::move(reply));
+                if (!browsed.mutable_batch()->ParseFromString(node_reply.delivery().batch())) {
                   return context.fail(
-                      make_error(Code::kInternalError, "", "the node's answer cannot be read"));
+                      make_error(Code::kInternalError, "", "cannot parse the node's reply"));
                 }
                 context.reply_with_body(std::move(reply), bodies);
               });
@@ -82,17 +82,17 @@ void QueueRequestsPath::cancel_delayed(const RequestContext& context,
                                        const v1::CancelDelayed& request) {
   const v1::QueueDefinition* queue = usable(context, request.queue());
   if (queue == nullptr) return;
-  v1::QueueRequest question;
-  question.set_queue_id(queue->id());
-  *question.mutable_cancel_delayed() = request;
+  v1::QueueRequest query;
+  query.set_queue_id(queue->id());
+  *query.mutable_cancel_delayed() = request;
   NodeRequests::Options options;
   options.wait_for_node = true;
-  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(question),
-              lookup_.catalog().needed_for(QueueId(queue->id())), options,
-              [context](v1::QueueReply& answer, const SharedBytes&) {
-                if (answer.has_error()) return context.fail(answer.error());
+  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
+              lookup_.catalog().required_index_for(QueueId(queue->id())), options,
+              [context](v1::QueueReply& node_reply, const SharedBytes&) {
+                if (node_reply.has_error()) return context.fail(node_reply.error());
                 v1::Reply reply;
-                reply.mutable_cancel_delayed_ok()->set_cancelled(answer.purged());
+                reply.mutable_cancel_delayed_ok()->set_cancelled(node_reply.purged());
                 context.reply(std::move(reply));
               });
 }
@@ -129,10 +129,10 @@ void QueueRequestsPath::get(const RequestContext& context, Session& session,
   const v1::QueueDefinition* queue = usable(context, request.queue());
   if (queue == nullptr) return;
   deliveries_.get(session, *queue, request.no_ack(),
-                  [context](const v1::Error* error, v1::GetOk& got, const SharedBytes& body) {
+                  [context](const v1::Error* error, v1::GetOk& result, const SharedBytes& body) {
                     if (error != nullptr) return context.fail(*error);
                     v1::Reply reply;
-                    *reply.mutable_get_ok() = std::move(got);
+                    *reply.mutable_get_ok() = std::move(result);
                     if (!reply.get_ok().found()) return context.reply(std::move(reply));
                     context.reply_with_body(std::move(reply), body);
                   });

@@ -7,8 +7,8 @@
 
 namespace segue::router {
 
-/// Requests about one queue that its node answers: purge, status, browse; and those of consumers
-/// and polls, which the delivery path does. One thread.
+/// Handles requests for a single queue. Forwards purge, status, browse and cancel-delayed requests
+/// to the queue's node, and consumer and Get requests to DeliveryPath. Not thread-safe.
 class QueueRequestsPath {
  public:
   QueueRequestsPath(const QueueLookup& lookup, NodeRequests& nodes, DeliveryPath& deliveries)

@@ -1,46 +1,49 @@
 #include "router/requests/reply_queues.h"
 
+#include <fmt/core.h>
+
 #include "router/base/errors.h"
 
 namespace segue::router {
 
 void ReplyQueues::consume(const RequestContext& context, Session& session, v1::Consume& request) {
   if (!request.no_ack()) {
-    return context.fail(make_error(Code::kPreconditionFailed, request.queue(),
-                                   "replies come without acknowledgement: consume from " +
-                                       in_quotes(request.queue()) + " with no_ack"));
-  }
-  Session::ReplyQueue& mine = session.reply_queue();
-  if (mine.being_made) {
     return context.fail(
-        make_error(Code::kAccessRefused, request.queue(),
-                   "the session is beginning to consume replies; wait for its answer"));
+        make_error(Code::kPreconditionFailed, request.queue(),
+                   fmt::format("direct replies cannot be acknowledged; consume from {} with no_ack",
+                               in_quotes(request.queue()))));
   }
-  if (!mine.name.empty()) {
-    request.set_queue(mine.name);
+  Session::ReplyQueue& queue = session.reply_queue();
+  if (queue.declaring) {
+    return context.fail(make_error(
+        Code::kAccessRefused, request.queue(),
+        "the session is already starting a reply consumer; wait for that request to finish"));
+  }
+  if (!queue.name.empty()) {
+    request.set_queue(queue.name);
     request.set_exclusive(true);
     return queues_.consume(context, session, request);
   }
-  mine.being_made = true;
+  queue.declaring = true;
   v1::QueueDeclare declare;
   declare.set_exclusive(true);
-  const RequestContext making(
-      context.session(), context.vhost(), context.user_unsure(),
-      [this, context, request](v1::Reply& made, const SharedBytes&, bool) mutable {
-        on_made(context, request, made);
+  const RequestContext declare_context(
+      context.session(), context.vhost(), context.provisional_login(),
+      [this, context, request](v1::Reply& declared, const SharedBytes&, bool) mutable {
+        on_declared(context, request, declared);
       });
-  topology_.queue_declare(making, declare);
+  topology_.queue_declare(declare_context, declare);
 }
 
-void ReplyQueues::on_made(const RequestContext& context, v1::Consume& request,
-                          const v1::Reply& made) {
+void ReplyQueues::on_declared(const RequestContext& context, v1::Consume& request,
+                              const v1::Reply& declared) {
   Session* session = sessions_.find(context.session());
-  // Without its session the queue goes as any exclusive one.
+  // If the session has closed, ExclusiveQueues deletes the new queue.
   if (session == nullptr || session->ended()) return context.done();
-  session->reply_queue().being_made = false;
-  if (made.has_error()) return context.fail(made.error());
-  session->reply_queue().name = made.queue_declare_ok().name();
-  request.set_queue(made.queue_declare_ok().name());
+  session->reply_queue().declaring = false;
+  if (declared.has_error()) return context.fail(declared.error());
+  session->reply_queue().name = declared.queue_declare_ok().name();
+  request.set_queue(declared.queue_declare_ok().name());
   // A second consumer would get some of the first one's replies.
   request.set_exclusive(true);
   queues_.consume(context, *session, request);

@@ -7,8 +7,8 @@
 
 namespace segue::router {
 
-/// Consumers of the pseudo queue for replies (reply_to.h): has a session's own exclusive queue made
-/// when it consumes from the pseudo queue for the first time, and consumes from that. One thread.
+/// Implements direct reply-to. The first time a session consumes from the pseudo-queue
+/// amq.reply-to, declares an exclusive queue for it and consumes from that queue. Not thread-safe.
 class ReplyQueues {
  public:
   ReplyQueues(TopologyRequests& topology, QueueRequestsPath& queues, SessionTable& sessions)
@@ -17,7 +17,7 @@ class ReplyQueues {
   void consume(const RequestContext& context, Session& session, v1::Consume& request);
 
  private:
-  void on_made(const RequestContext& context, v1::Consume& request, const v1::Reply& made);
+  void on_declared(const RequestContext& context, v1::Consume& request, const v1::Reply& declared);
 
   TopologyRequests& topology_;
   QueueRequestsPath& queues_;

@@ -1,5 +1,7 @@
 #include "router/requests/request_path.h"
 
+#include <fmt/core.h>
+
 #include "common/protocol/reply_queue.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -8,13 +10,14 @@
 namespace segue::router {
 
 void RequestPath::on_request(Session& session, v1::Request& request) {
-  const auto open = in_flight_.find(session.id());
-  const bool too_many = open != in_flight_.end() && open->second >= max_in_flight_;
+  const auto pending = in_flight_.find(session.id());
+  const bool too_many = pending != in_flight_.end() && pending->second >= max_in_flight_;
   const RequestContext context = begin(session, request.request_id());
   if (too_many) {
-    return context.fail(make_error(Code::kResourceError, "",
-                                   "the session has " + std::to_string(max_in_flight_) +
-                                       " requests open, as many as are allowed; wait for replies"));
+    return context.fail(make_error(
+        Code::kResourceError, "",
+        fmt::format("the session has reached its limit of {} pending requests; wait for replies",
+                    max_in_flight_)));
   }
   const Status allowed =
       check_request(catalog_.state().users(), session.user(), session.identity().vhost, request);
@@ -24,17 +27,17 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
 
 RequestContext RequestPath::begin(const Session& session, std::uint64_t request_id) {
   ++in_flight_[session.id()];
-  return RequestContext(session.id(), session.identity().vhost, session.user_unsure(),
+  return RequestContext(session.id(), session.identity().vhost, session.provisional_login(),
                         [this, id = session.id(), request_id](
                             v1::Reply& reply, const SharedBytes& body, bool with_bodies) {
-                          answer(id, request_id, reply, body, with_bodies);
+                          send_reply(id, request_id, reply, body, with_bodies);
                         });
 }
 
-void RequestPath::answer(SessionId session_id, std::uint64_t request_id, v1::Reply& reply,
-                         const SharedBytes& body, bool with_bodies) {
-  const auto open = in_flight_.find(session_id);
-  if (open != in_flight_.end() && --open->second == 0) in_flight_.erase(open);
+void RequestPath::send_reply(SessionId session_id, std::uint64_t request_id, v1::Reply& reply,
+                             const SharedBytes& body, bool with_bodies) {
+  const auto pending = in_flight_.find(session_id);
+  if (pending != in_flight_.end() && --pending->second == 0) in_flight_.erase(pending);
   Session* session = sessions_.find(session_id);
   if (session == nullptr) return;
   reply.set_request_id(request_id);
@@ -119,9 +122,8 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
     case v1::Request::OPERATION_NOT_SET:
       break;
   }
-  context.fail(
-      make_error(Code::kNotImplemented, "",
-                 "this router does not know the requested operation; it speaks version 1"));
+  context.fail(make_error(Code::kNotImplemented, "",
+                          "unknown operation; this router supports protocol version 1"));
 }
 
 }  // namespace segue::router

@@ -14,8 +14,8 @@
 
 namespace segue::router {
 
-/// The way of requests: hands each that the session's user may ask to the part that does it, bounds
-/// how many a session may have open, and sends the replies. One thread.
+/// Checks the permissions for each client request, dispatches it to its handler and sends the
+/// reply. Limits the number of pending requests per session. Not thread-safe.
 class RequestPath {
  public:
   RequestPath(std::uint32_t max_in_flight, const CatalogView& catalog, SessionTable& sessions,
@@ -32,18 +32,18 @@ class RequestPath {
         cluster_(cluster),
         replies_(topology, queues, sessions) {}
 
-  /// The request may be taken apart.
+  /// Handles a request. May move from `request`.
   void on_request(Session& session, v1::Request& request);
   void end_session(const Session& session) { in_flight_.erase(session.id()); }
-  /// Whether requests of the session are not answered yet.
-  bool has_open(const Session& session) const { return in_flight_.contains(session.id()); }
-  /// Sessions with open requests.
-  std::size_t kept() const { return in_flight_.size(); }
+  /// Returns true if the session has pending requests.
+  bool has_pending(const Session& session) const { return in_flight_.contains(session.id()); }
+  /// Returns the number of sessions with pending requests.
+  std::size_t retained_count() const { return in_flight_.size(); }
 
  private:
   RequestContext begin(const Session& session, std::uint64_t request_id);
-  void answer(SessionId session, std::uint64_t request_id, v1::Reply& reply,
-              const SharedBytes& body, bool with_bodies);
+  void send_reply(SessionId session, std::uint64_t request_id, v1::Reply& reply,
+                  const SharedBytes& body, bool with_bodies);
   void dispatch(const RequestContext& context, Session& session, v1::Request& request);
 
   const std::uint32_t max_in_flight_;

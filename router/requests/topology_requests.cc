@@ -1,28 +1,32 @@
 #include "router/requests/topology_requests.h"
 
+#include <fmt/core.h>
+
 #include "router/base/errors.h"
 
 namespace segue::router {
 
 void TopologyRequests::change(const RequestContext& context, v1::CatalogOperation operation,
-                              Done then) {
+                              Done callback) {
   *operation.mutable_asker() = lookup_.owner(context.session());
-  // Who is let in because no users are known changes nothing where there may be some.
-  const bool only_known = context.user_unsure();
+  // A session admitted without a login on an incomplete catalog must not change anything, because
+  // the cluster may have users after all.
+  const bool no_op_only = context.provisional_login();
   leader_.send(
       std::move(operation),
-      [this, context, then = std::move(then)](v1::CatalogOutcome& outcome) {
+      [this, context, callback = std::move(callback)](v1::CatalogOutcome& outcome) {
         if (outcome.has_error()) return context.fail(outcome.error());
         const CatalogIndex index(outcome.index());
-        const auto when = [context, then, outcome](bool reached) {
-          if (reached) return then(outcome);
+        const auto on_reached = [context, callback, outcome](bool reached) {
+          if (reached) return callback(outcome);
           context.fail(make_error(Code::kTimeout, "",
-                                  "done at catalog index " + std::to_string(outcome.index()) +
-                                      ", which this router has not reached yet"));
+                                  fmt::format("the change was applied at catalog index {}, which "
+                                              "this router has not reached yet",
+                                              outcome.index())));
         };
-        catalog_.when_reached(index, turn_.now + view_timeout_, when);
+        catalog_.when_reached(index, time_.now + view_timeout_, on_reached);
       },
-      only_known);
+      no_op_only);
 }
 
 void TopologyRequests::change(const RequestContext& context, v1::CatalogOperation operation) {
@@ -96,22 +100,22 @@ void TopologyRequests::reply_declared(const RequestContext& context,
   v1::Reply reply;
   reply.set_catalog_index(index);
   const bool created = known.created();
-  // What was changed is in force when the client hears of it.
-  const CatalogIndex needed =
-      std::max(catalog_.needed_for(QueueId(queue.id())), CatalogIndex(known.updated() ? index : 0));
+  // The node must apply an update before the client gets the reply.
+  const CatalogIndex needed = std::max(catalog_.required_index_for(QueueId(queue.id())),
+                                       CatalogIndex(known.updated() ? index : 0));
   v1::QueueDeclareOk& declared = *reply.mutable_queue_declare_ok();
   declared = std::move(known);
   declared.set_name(queue.name());
   declared.set_shard(queue.shard());
   declared.set_node(lookup_.node_id(queue));
-  if (created) return context.reply(std::move(reply));  // empty, without consumers
+  if (created) return context.reply(std::move(reply));  // a new queue's counts are all zero
 
   v1::QueueRequest request;
   request.set_queue_id(queue.id());
   request.mutable_status()->set_declared(index > 0);
   NodeRequests::Options options;
   options.wait_for_node = true;
-  options.repeatable = true;
+  options.idempotent = true;
   nodes_.send(lookup_.node(queue), lookup_.node_id(queue), std::move(request), needed, options,
               [context, reply](v1::QueueReply& counts, const SharedBytes&) {
                 if (counts.has_error()) return context.fail(counts.error());
@@ -125,7 +129,7 @@ void TopologyRequests::reply_declared(const RequestContext& context,
 void TopologyRequests::queue_delete(const RequestContext& context, const v1::QueueDelete& request) {
   const auto found = lookup_.usable(context, request.name());
   if (!found && found.status().code() == Code::kNotFound) {
-    // As with AMQP's brokers: what is gone is deleted.
+    // Deleting a missing queue succeeds, as in RabbitMQ.
     v1::Reply reply;
     reply.mutable_queue_delete_ok();
     return context.reply(std::move(reply));
@@ -135,24 +139,25 @@ void TopologyRequests::queue_delete(const RequestContext& context, const v1::Que
         make_error(found.status().code(), request.name(), found.status().message()));
   }
   const v1::QueueDefinition& queue = *found.value();
-  const bool conditions = request.if_unused() || request.if_empty();
-  v1::QueueRequest question;
-  question.set_queue_id(queue.id());
-  *question.mutable_check_delete() = request;
+  const bool conditional = request.if_unused() || request.if_empty();
+  v1::QueueRequest query;
+  query.set_queue_id(queue.id());
+  *query.mutable_check_delete() = request;
   NodeRequests::Options options;
-  options.wait_for_node = conditions;
-  options.repeatable = true;
-  nodes_.send(lookup_.node(queue), lookup_.node_id(queue), std::move(question),
-              catalog_.needed_for(QueueId(queue.id())), options,
-              [this, context, queue, conditions](v1::QueueReply& answer, const SharedBytes&) {
-                // Without conditions only the count is missing.
-                const bool away =
-                    answer.has_error() &&
-                    answer.error().code() == static_cast<std::uint32_t>(Code::kShardUnavailable);
-                if (answer.has_error() && (conditions || !away)) {
-                  return context.fail(answer.error());
+  options.wait_for_node = conditional;
+  options.idempotent = true;
+  nodes_.send(lookup_.node(queue), lookup_.node_id(queue), std::move(query),
+              catalog_.required_index_for(QueueId(queue.id())), options,
+              [this, context, queue, conditional](v1::QueueReply& node_reply, const SharedBytes&) {
+                // An unconditional delete needs the node only for the message count, so it can
+                // proceed while the node is down.
+                const bool node_down = node_reply.has_error() &&
+                                       node_reply.error().code() ==
+                                           static_cast<std::uint32_t>(Code::kShardUnavailable);
+                if (node_reply.has_error() && (conditional || !node_down)) {
+                  return context.fail(node_reply.error());
                 }
-                delete_queue(context, queue, answer.queue().ready());
+                delete_queue(context, queue, node_reply.queue().ready());
               });
 }
 

@@ -13,19 +13,19 @@
 
 namespace segue::router {
 
-/// Requests that change what exists: exchanges, queues, bindings, policies, virtual hosts, users.
-/// Done by the catalog's leader; the answer goes out when this router's view has the change, so
-/// that what the session does next counts on it. One thread.
+/// Handles requests that change exchanges, queues, bindings, policies, virtual hosts and users. The
+/// catalog leader applies each change. The reply waits until this router's view includes the
+/// change, so that the session's next request sees it. Not thread-safe.
 class TopologyRequests {
  public:
   TopologyRequests(CatalogView& catalog, const QueueLookup& lookup, CatalogRequests& leader,
-                   NodeRequests& nodes, Duration view_timeout, const LoopTime& turn)
+                   NodeRequests& nodes, Duration view_timeout, const LoopTime& time)
       : catalog_(catalog),
         lookup_(lookup),
         leader_(leader),
         nodes_(nodes),
         view_timeout_(view_timeout),
-        turn_(turn) {}
+        time_(time) {}
 
   void exchange_declare(const RequestContext& context, v1::ExchangeDeclare& request);
   void exchange_delete(const RequestContext& context, const v1::ExchangeDelete& request);
@@ -45,10 +45,12 @@ class TopologyRequests {
  private:
   using Done = std::function<void(const v1::CatalogOutcome& outcome)>;
 
-  /// Has the leader do it; `then` runs when the view has the outcome. Failures are answered.
-  void change(const RequestContext& context, v1::CatalogOperation operation, Done then);
+  /// Sends `operation` to the leader and calls `callback` once the view includes its result. On
+  /// failure, sends the error to the client instead.
+  void change(const RequestContext& context, v1::CatalogOperation operation, Done callback);
   void change(const RequestContext& context, v1::CatalogOperation operation);
-  /// `index`: of the catalog with the declare's effect; 0: nothing was declared, only looked for.
+  /// Replies to a queue declare. `index` is the declare's catalog index, or 0 for a passive
+  /// declare.
   void reply_declared(const RequestContext& context, const v1::QueueDefinition& queue,
                       v1::QueueDeclareOk known, std::uint64_t index);
   void delete_queue(const RequestContext& context, const v1::QueueDefinition& queue,
@@ -59,7 +61,7 @@ class TopologyRequests {
   CatalogRequests& leader_;
   NodeRequests& nodes_;
   const Duration view_timeout_;
-  const LoopTime& turn_;
+  const LoopTime& time_;
 };
 
 }  // namespace segue::router

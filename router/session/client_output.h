@@ -9,14 +9,16 @@
 
 namespace segue::router {
 
-/// Where frames to clients go out: the clients' ROUTER socket, or a test. The loop's thread.
+/// The destination of frames for clients: the ZeroMQ ROUTER socket, or a fake in tests. Used only
+/// on the event loop thread.
 class ClientOutput {
  public:
   virtual ~ClientOutput() = default;
-  /// Sends without waiting. `peer` is the client's routing id; `header` a serialized RouterFrame;
-  /// `bodies` stand back to back in frame 2, which `with_bodies` sends even when it is empty.
-  /// `bound` says what keeps frames from piling up for a client that does not read. False: the
-  /// client is gone or does not read, and nothing was sent.
+  /// Sends `header`, a serialized RouterFrame, to the client with routing id `peer`. Never blocks.
+  ///
+  /// `bodies` are concatenated in a second frame, which `with_bodies` forces even if it is empty.
+  /// `bound` selects the limit on unread data. Returns false, having sent nothing, if the client
+  /// has disconnected or stopped reading.
   virtual bool send(std::string_view peer, std::string header,
                     const std::vector<SharedBytes>& bodies, bool with_bodies,
                     ZmqSocket::Bound bound) = 0;

@@ -1,5 +1,7 @@
 #include "router/session/publish_ledger.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -8,32 +10,31 @@ namespace segue::router {
 Status PublishLedger::admit(std::uint64_t first_seq, std::uint32_t count, std::uint64_t cost,
                             std::uint64_t batch_bytes) {
   if (first_seq < next_seq_) {
-    return Status(Code::kFrameError, "publish: first_seq is " + std::to_string(first_seq) +
-                                         ", but seqs rise within a " + "session: at least " +
-                                         std::to_string(next_seq_) +
-                                         " was due; publishes are repeated only in a new session");
+    return Status(Code::kFrameError,
+                  fmt::format("publish: first_seq is {}, expected at least {}; sequence numbers "
+                              "must increase within a session, so resend only in a new session",
+                              first_seq, next_seq_));
   }
   if (first_seq > std::numeric_limits<std::uint64_t>::max() - count) {
     return Status(Code::kFrameError, "publish: first_seq is too large for the batch");
   }
   if (unconfirmed_ + count > options_.max_unconfirmed) {
-    return Status(Code::kNoCredit, "publish: " + std::to_string(unconfirmed_ + count) +
-                                       " publishes would be unconfirmed, " +
-                                       std::to_string(options_.max_unconfirmed) +
-                                       " are allowed (HelloOk.max_unconfirmed)");
+    return Status(
+        Code::kNoCredit,
+        fmt::format(
+            "publish: {} publishes would be unconfirmed; the limit is {} (HelloOk.max_unconfirmed)",
+            unconfirmed_ + count, options_.max_unconfirmed));
   }
   if (cost > granted_bytes_ - published_bytes_) {
-    return Status(Code::kNoCredit, "publish: the batch costs " + std::to_string(cost) +
-                                       " bytes of credit, " +
-                                       std::to_string(granted_bytes_ - published_bytes_) +
-                                       " are left; wait for Confirm.granted_bytes");
+    return Status(Code::kNoCredit, fmt::format("publish: the batch costs {} bytes of credit, but "
+                                               "only {} are left; wait for Confirm.granted_bytes",
+                                               cost, granted_bytes_ - published_bytes_));
   }
   if (batch_bytes_ + batch_bytes > options_.max_batch_bytes) {
     return Status(Code::kResourceError,
-                  "publish: headers of unconfirmed messages would take " +
-                      std::to_string(batch_bytes_ + batch_bytes) + " bytes, " +
-                      std::to_string(options_.max_batch_bytes) +
-                      " are allowed; use smaller headers or fewer unconfirmed messages");
+                  fmt::format("publish: headers of unconfirmed messages would take {} bytes, over "
+                              "the limit of {}; use smaller headers or fewer unconfirmed messages",
+                              batch_bytes_ + batch_bytes, options_.max_batch_bytes));
   }
   next_seq_ = first_seq + count;
   unconfirmed_ += count;
@@ -41,7 +42,7 @@ Status PublishLedger::admit(std::uint64_t first_seq, std::uint32_t count, std::u
   return Status::ok();
 }
 
-void PublishLedger::answered(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost) {
+void PublishLedger::refund(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost) {
   unconfirmed_ -= last_seq - first_seq + 1;
   granted_bytes_ += cost;
 }
@@ -56,26 +57,27 @@ void PublishLedger::append(std::vector<SeqRange>& ranges, std::uint64_t first, s
 
 void PublishLedger::confirm(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost,
                             v1::Durability durability) {
-  answered(first_seq, last_seq, cost);
+  refund(first_seq, last_seq, cost);
   durability_ = std::max(durability_, durability);
   append(confirmed_, first_seq, last_seq);
 }
 
 void PublishLedger::confirm_unroutable(std::uint64_t seq, std::uint64_t cost) {
-  answered(seq, seq, cost);
+  refund(seq, seq, cost);
   append(confirmed_, seq, seq);
   append(unroutable_, seq, seq);
 }
 
 void PublishLedger::reject(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost,
                            const v1::Error& error, const std::vector<std::string>& queues) {
-  answered(first_seq, last_seq, cost);
+  refund(first_seq, last_seq, cost);
   if (!rejected_.empty()) {
-    v1::Rejected& before = rejected_.back();
-    if (before.seqs().last() + 1 == first_seq && before.error().code() == error.code() &&
-        before.error().entity() == error.entity() && before.error().text() == error.text() &&
-        std::equal(before.queues().begin(), before.queues().end(), queues.begin(), queues.end())) {
-      before.mutable_seqs()->set_last(last_seq);
+    v1::Rejected& previous = rejected_.back();
+    if (previous.seqs().last() + 1 == first_seq && previous.error().code() == error.code() &&
+        previous.error().entity() == error.entity() && previous.error().text() == error.text() &&
+        std::equal(previous.queues().begin(), previous.queues().end(), queues.begin(),
+                   queues.end())) {
+      previous.mutable_seqs()->set_last(last_seq);
       return;
     }
   }
@@ -105,7 +107,7 @@ void PublishLedger::write(std::vector<SeqRange>& ranges,
   ranges.clear();
 }
 
-void PublishLedger::take_answers(v1::Confirm& confirm) {
+void PublishLedger::take_results(v1::Confirm& confirm) {
   write(confirmed_, *confirm.mutable_confirmed());
   write(unroutable_, *confirm.mutable_unroutable());
   for (v1::Rejected& rejected : rejected_) *confirm.add_rejected() = std::move(rejected);

@@ -11,27 +11,29 @@
 
 namespace segue::router {
 
-/// A client's request that is being worked on. Copies stand for the same; answered once, by
-/// whichever part of the router finishes it. An answer for a session that has gone goes nowhere.
+/// A copyable handle to a pending client request. Exactly one reply must be sent, through any copy.
+/// The reply is dropped if the session has closed.
 class RequestContext {
  public:
-  /// `reply.request_id` is filled in. `with_bodies`: a frame 2 goes along.
-  using Answer = std::function<void(v1::Reply& reply, const SharedBytes& body, bool with_bodies)>;
+  /// Sets `reply.request_id` and sends the reply, followed by a body frame if `with_bodies` is
+  /// true.
+  using SendReply =
+      std::function<void(v1::Reply& reply, const SharedBytes& body, bool with_bodies)>;
 
-  /// `user_unsure`: as Session says.
-  RequestContext(SessionId session, std::string vhost, bool user_unsure, Answer answer)
+  /// See Session::set_user() for `provisional_login`.
+  RequestContext(SessionId session, std::string vhost, bool provisional_login, SendReply send_reply)
       : session_(session),
         vhost_(std::move(vhost)),
-        user_unsure_(user_unsure),
-        answer_(std::move(answer)) {}
+        provisional_login_(provisional_login),
+        send_reply_(std::move(send_reply)) {}
 
   SessionId session() const { return session_; }
   const std::string& vhost() const { return vhost_; }
-  bool user_unsure() const { return user_unsure_; }
+  bool provisional_login() const { return provisional_login_; }
 
-  void reply(v1::Reply reply) const { answer_(reply, {}, false); }
+  void reply(v1::Reply reply) const { send_reply_(reply, {}, false); }
   void reply_with_body(v1::Reply reply, const SharedBytes& body) const {
-    answer_(reply, body, true);
+    send_reply_(reply, body, true);
   }
   void done() const { reply({}); }
   void fail(const v1::Error& error) const {
@@ -43,8 +45,8 @@ class RequestContext {
  private:
   SessionId session_;
   std::string vhost_;
-  bool user_unsure_;
-  Answer answer_;
+  bool provisional_login_;
+  SendReply send_reply_;
 };
 
 }  // namespace segue::router

@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "common/base/bytes.h"
+#include "common/base/loop_time.h"
 #include "common/base/status.h"
 #include "common/net/link.h"
 #include "router/base/ids.h"
-#include "common/base/loop_time.h"
 #include "router/session/client_output.h"
 #include "router/session/publish_ledger.h"
 #include "segue/v1/client.pb.h"
@@ -19,9 +19,9 @@
 
 namespace segue::router {
 
-/// One client's session: who it is, its end of the link, its publishing books. A session that is to
-/// end is only marked (close(), or a send that fails); the client server takes it down when nothing
-/// else is on the stack. One thread.
+/// One client's session: its identity, link state and publish ledger. close() and a failed send
+/// only mark the session as ended. ClientServer destroys it later, when no caller still uses it.
+/// Not thread-safe.
 class Session {
  public:
   struct Identity {
@@ -29,98 +29,99 @@ class Session {
     std::string peer;  // routing id of the client's socket
     std::string client_name;
     std::string vhost;
-    /// As the client gave it, until SessionTable::name_producer().
+    /// The id from Hello, until SessionTable::register_producer() sets the user-qualified id.
     std::string producer_id;
   };
-  /// Where marked sessions are listed; outlives the session.
+  /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;
 
   Session(Identity identity, const Link& link, PublishLedger::Options ledger, ClientOutput& output,
-          const LoopTime& turn, EndedList& ended);
+          const LoopTime& time, EndedList& ended);
 
   const Identity& identity() const { return identity_; }
   SessionId id() const { return identity_.id; }
   Link& link() { return link_; }
   const std::shared_ptr<PublishLedger>& ledger() const { return ledger_; }
 
-  /// `session` goes up with each session of a producer, over all routers.
+  /// Sets the producer identity. `session` increases with each reconnect of the producer, across
+  /// all routers.
   void set_producer(std::string id, std::uint64_t session) {
     identity_.producer_id = std::move(id);
     ledger_->set_producer(identity_.producer_id, session);
   }
 
-  /// Who logged in; empty: nobody, as the cluster had no users when the session began.
+  /// Returns the logged-in user, or "" if the cluster had no users when the session opened.
   const std::string& user() const { return user_; }
-  /// `unsure`: nobody, as far as this router knows the catalog; there may be users all the same.
-  void set_user(std::string user, bool unsure) {
+  /// Sets the user. `provisional` means that no login was required only because an incomplete
+  /// catalog listed no users.
+  void set_user(std::string user, bool provisional) {
     user_ = std::move(user);
-    user_unsure_ = unsure;
+    provisional_login_ = provisional;
   }
-  bool user_unsure() const { return user_unsure_; }
-  /// The user may not be here any more: the session ends when its requests are answered, and by
-  /// `deadline` in any case.
-  struct Leaving {
+  bool provisional_login() const { return provisional_login_; }
+  /// Set when the user loses access. The session closes once its pending requests complete, or at
+  /// `deadline` at the latest.
+  struct Revocation {
     Status reason;
     TimePoint deadline;
   };
-  std::optional<Leaving>& leaving() { return leaving_; }
+  std::optional<Revocation>& revocation() { return revocation_; }
 
-  /// HelloOk was sent.
+  /// Returns true once HelloOk has been sent.
   bool open() const { return open_; }
   void set_open() {
     open_ = true;
-    opened_at_ = turn_.now;
+    opened_at_ = time_.now;
   }
-  /// Where replies go that the session asks for with the pseudo queue's name (reply_to.h).
+  /// The exclusive queue that backs the pseudo-queue amq.reply-to for this session.
   struct ReplyQueue {
-    std::string name;  // empty: it has none
-    bool being_made = false;
+    std::string name;  // empty until the queue is declared
+    bool declaring = false;
   };
   ReplyQueue& reply_queue() { return reply_queue_; }
 
-  Duration open_for() const { return turn_.now - opened_at_; }
-  /// Its beginning stands in the log; its end will too.
+  Duration open_for() const { return time_.now - opened_at_; }
+  /// Returns true if session_opened was logged, in which case session_closed is logged too.
   bool logged() const { return logged_; }
   void set_logged() { logged_ = true; }
 
-  /// Stamps and sends a frame; the link header is filled in. Does nothing once the session has
-  /// ended.
+  /// Fills in the link header and sends the frame. Does nothing once the session has ended.
   void send(v1::RouterFrame& frame) { send(frame, {}, false); }
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies);
   void send(v1::RawDeliverFrame& frame, const SharedBytes& bodies);
 
-  /// Marks the session's end; the client is told with Close.
+  /// Marks the session as ended. The client will receive a Close frame.
   void close(Code code, std::string text);
-  /// Marks the session's end without a word: the client has gone, or a new session took its place.
+  /// Marks the session as ended without notifying the client, which has disconnected or opened a
+  /// new session.
   void drop(Status reason);
   bool ended() const { return ended_; }
   const Status& end_reason() const { return end_reason_; }
-  /// For the client server when it takes the session down, if the client is to be told at all: a
-  /// frame before the last, and the last, a Close.
+  /// Sends a frame on an ended session, ahead of send_close(). Both do nothing after drop().
   void send_before_close(v1::RouterFrame& frame);
   void send_close();
 
  private:
-  void end(Status reason, bool tell);
+  void end(Status reason, bool notify);
   template <typename Frame>
   void transmit(Frame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies,
                 ZmqSocket::Bound bound);
 
   Identity identity_;
   std::string user_;
-  bool user_unsure_ = false;
-  std::optional<Leaving> leaving_;
+  bool provisional_login_ = false;
+  std::optional<Revocation> revocation_;
   Link link_;
   std::shared_ptr<PublishLedger> ledger_;
   ClientOutput& output_;
-  const LoopTime& turn_;
+  const LoopTime& time_;
   EndedList& ended_list_;
   ReplyQueue reply_queue_;
   bool open_ = false;
   TimePoint opened_at_{};
   bool logged_ = false;
   bool ended_ = false;
-  bool tell_client_ = false;
+  bool notify_client_ = false;
   Status end_reason_;
 };
 

@@ -32,8 +32,8 @@ Session& SessionTable::add(std::unique_ptr<Session> session) {
   return added;
 }
 
-void SessionTable::name_producer(Session& session, const std::string& producer_id,
-                                 std::int64_t wall_ms) {
+void SessionTable::register_producer(Session& session, const std::string& producer_id,
+                                     std::int64_t wall_ms) {
   if (!producer_id.empty()) SEGUE_CHECK(by_producer_.emplace(producer_id, &session).second);
   session.set_producer(producer_id, next_producer_session(wall_ms));
 }
@@ -43,7 +43,7 @@ void SessionTable::remove(SessionId id) {
   if (found == by_id_.end()) return;
   const Session::Identity& identity = found->second->identity();
   by_peer_.erase(identity.peer);
-  // One that was never named may have the id of another.
+  // A session that never finished its handshake may carry another session's producer id.
   const auto producer = by_producer_.find(identity.producer_id);
   if (producer != by_producer_.end() && producer->second == found->second.get()) {
     by_producer_.erase(producer);

@@ -12,19 +12,19 @@
 
 namespace segue::router {
 
-/// Every session of this router. Knows no rules but this: a producer id has one session at a time,
-/// and so has a client's socket. One thread.
+/// Owns all sessions of this router. Each producer id and each client socket has at most one
+/// session. Not thread-safe.
 class SessionTable {
  public:
-  /// `id_base`: random; the ids of this router's life count up from it.
+  /// Session ids count up from `id_base`, which must be random for each router incarnation.
   explicit SessionTable(std::uint64_t id_base) : next_id_(id_base | 1) {}
 
   SessionId next_id() { return SessionId(next_id_++); }
 
-  /// No other session has the same peer (see below: it is taken down first).
+  /// Adds a session. Requires that no other session has the same peer.
   Session& add(std::unique_ptr<Session> session);
-  /// From here on this is the producer's session, and no other has the same id (see below).
-  void name_producer(Session& session, const std::string& producer_id, std::int64_t wall_ms);
+  /// Assigns `producer_id` to the session. Requires that no other session holds that id.
+  void register_producer(Session& session, const std::string& producer_id, std::int64_t wall_ms);
   void remove(SessionId id);
 
   Session* find(SessionId id);
@@ -33,13 +33,13 @@ class SessionTable {
 
   bool contains(SessionId id) const { return by_id_.contains(id); }
   std::size_t size() const { return by_id_.size(); }
-  /// Those of a virtual host.
+  /// Returns the number of sessions in the virtual host.
   std::size_t size(std::string_view vhost) const;
   void for_each(const std::function<void(Session&)>& visit) const;
 
  private:
-  /// A number for a producer's new session, higher than any before at whatever router, as far as
-  /// the routers' clocks agree: milliseconds since 1970 with room for 2^20 sessions in each.
+  /// Returns a producer session number: the Unix time in milliseconds, followed by a 20-bit
+  /// counter. The numbers increase across routers, provided that their clocks agree.
   std::uint64_t next_producer_session(std::int64_t wall_ms);
 
   std::uint64_t next_id_;

@@ -4,10 +4,10 @@
 #include <string>
 #include <vector>
 
+#include "common/base/loop_time.h"
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
-#include "common/base/loop_time.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/exclusive_queues.h"
 #include "router/delivery/delivery_path.h"
@@ -18,14 +18,15 @@
 
 namespace segue::router {
 
-/// The clients' door: reads frames, checks the link, opens sessions and takes them down, hands what
-/// is in the frames to the paths. Whatever a client sends, the others' sessions go on. One thread.
+/// The server side of the ZeroMQ client protocol. Parses and validates frames, opens and closes
+/// sessions, and dispatches publishes, settles and requests. Invalid input affects only the
+/// sender's session. Not thread-safe.
 class ClientServer {
  public:
   struct Options {
     LimitsConfig limits;
     Duration heartbeat = std::chrono::seconds(10);
-    /// How long a hello waits for the catalog index that it names.
+    /// How long a Hello waits for the router to reach the catalog index that the client has seen.
     Duration catalog_wait = std::chrono::seconds(10);
     std::string cluster;
     std::string router_id;
@@ -38,22 +39,22 @@ class ClientServer {
   };
 
   ClientServer(Options options, const Paths& paths, CatalogView& catalog, SessionTable& sessions,
-               ClientOutput& output, const LoopTime& turn, Logger& log);
+               ClientOutput& output, const LoopTime& time, Logger& log);
 
   void on_message(WireMessage& message);
-  /// Heartbeats, and sessions that fell silent.
+  /// Sends heartbeats and closes sessions that have timed out.
   void on_tick();
-  /// Takes down the sessions that were marked ended.
-  void end_turn();
+  /// Destroys the sessions that are marked as ended.
+  void end_iteration();
 
-  /// No new sessions and no new publishes from here on.
+  /// Stops accepting new sessions and publishes.
   void begin_drain() { draining_ = true; }
-  /// Ends the sessions of virtual hosts that are gone or being deleted.
+  /// Closes the sessions of virtual hosts that are deleted or being deleted.
   void on_vhost_closed();
-  /// The turn's end will end the sessions of users that are gone, or may not be where they are any
-  /// longer, and of nobody where it turns out that there are users.
+  /// Makes end_iteration() recheck all sessions. It closes sessions whose user lost access, and
+  /// provisional sessions if the cluster turns out to have users.
   void on_users_changed() { users_changed_ = true; }
-  /// Ends every session, telling the clients.
+  /// Closes every session and notifies its client.
   void close_all(Code code, const std::string& text);
 
  private:
@@ -61,16 +62,16 @@ class ClientServer {
   void on_hello(const std::string& peer, const v1::LinkHeader& link, v1::Hello& hello);
   Status check_hello(const v1::LinkHeader& link, const v1::Hello& hello) const;
   Status check_login(const v1::Hello& hello) const;
-  void name_producer(Session& session);
+  void register_producer(Session& session);
   void open(SessionId id, bool reached, const std::string& user, const std::string& password);
   Status check_vhost(const Session& session) const;
-  void take_place_of(Session* other, bool same_socket);
-  void broken(Session* session, const std::string& peer, const std::string& text);
-  /// A Close to a socket that has no session.
+  void replace_session(Session* other, bool same_socket);
+  void reject_frame(Session* session, const std::string& peer, const std::string& text);
+  /// Sends a Close frame outside any session.
   void refuse(const std::string& peer, std::uint64_t epoch, Code code, const std::string& text);
-  void end_refused_sessions();
-  void end_if_left(Session& session);
-  void take_down(SessionId id);
+  void recheck_access();
+  void close_if_revoked(Session& session);
+  void destroy_session(SessionId id);
   void log_opened(Session& session);
   void log_closed(const Session& session);
 
@@ -79,12 +80,12 @@ class ClientServer {
   CatalogView& catalog_;
   SessionTable& sessions_;
   ClientOutput& output_;
-  const LoopTime& turn_;
+  const LoopTime& time_;
   Logger& log_;
   bool draining_ = false;
   bool users_changed_ = false;
   Session::EndedList ended_;
-  v1::RawClientFrame frame_;  // memory used again
+  v1::RawClientFrame frame_;  // reused to avoid allocations
 };
 
 }  // namespace segue::router

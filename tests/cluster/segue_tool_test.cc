@@ -185,10 +185,10 @@ TEST_F(SegueTool, SaysThatNoNodeIsUpWhereTheRouterIs) {
   const std::string use = "SEGUE_ROUTER=" + cluster.endpoint("r1");
   Process status("segue", {"status", "--timeout", "3s"}, {use});
   EXPECT_EQ(status.wait(), 69);
-  EXPECT_NE(status.stderr_text().find("no node has told it of the cluster yet"), std::string::npos)
+  EXPECT_NE(status.stderr_text().find("no node has sent it the catalog yet"), std::string::npos)
       << status.stderr_text();
   Process declare("segue", {"queue", "declare", "q", "--timeout", "60s"}, {use});
-  EXPECT_TRUE(declare.wait_for_stderr("no node has told it")) << declare.stderr_text();
+  EXPECT_TRUE(declare.wait_for_stderr("no node has sent it")) << declare.stderr_text();
   cluster.start("n1");
   EXPECT_EQ(declare.wait(), 0) << declare.stderr_text();
 }

@@ -102,7 +102,7 @@ void send(segue::router::Router& router, std::string header, std::string_view bo
   message.header = SharedBytes::from(std::move(header));
   if (!bodies.empty()) message.bodies = SharedBytes::from(std::string(bodies));
   router.on_client_message(message);
-  router.end_turn();
+  router.end_iteration();
 }
 
 }  // namespace
@@ -142,15 +142,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     node.answer(router);
     clock.time += std::chrono::milliseconds(100);
     router.on_tick();
-    router.end_turn();
+    router.end_iteration();
   }
   router.close_sessions();
   node.answer(router);
   router.on_node_down("n1", "the end");
   clock.time += std::chrono::minutes(1);
   router.on_tick();
-  router.end_turn();
+  router.end_iteration();
   SEGUE_CHECK(router.session_count() == 0);
-  SEGUE_CHECK(router.kept_for_sessions() == 0);
+  SEGUE_CHECK(router.retained_count() == 0);
   return 0;
 }

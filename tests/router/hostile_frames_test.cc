@@ -5,7 +5,7 @@
 namespace segue::router {
 namespace {
 
-// Whatever a client sends, the router lives, and the next client is served.
+// Checks that malformed client input neither crashes the router nor affects other clients.
 class HostileFramesTest : public RouterFixture {
  protected:
   void SetUp() override {
@@ -17,7 +17,7 @@ class HostileFramesTest : public RouterFixture {
     create_binding("e", "c", "x.*");
   }
 
-  /// One frame of each kind, and requests of each kind, as a client would send them after Hello.
+  /// Returns valid sample frames and requests, each paired with its message bodies.
   static std::vector<std::pair<v1::ClientFrame, std::string>> frames() {
     std::vector<std::pair<v1::ClientFrame, std::string>> all;
     const auto add = [&](const v1::ClientFrame& frame, const std::string& bodies = "") {
@@ -82,9 +82,9 @@ class HostileFramesTest : public RouterFixture {
     return all;
   }
 
-  /// Sends the bytes as the second frame of a fresh session, then makes sure that all is well.
+  /// Sends the bytes as the first frame after Hello in a new session.
   void attack(const std::string& header, const std::string& bodies) {
-    // A session of another epoch takes the place of what the attack before has left.
+    // A Hello with a different epoch replaces any session left by the previous attack.
     TestClient(*router, clients, "attacker", 78).hello();
     clients.frames.clear();
     TestClient attacker(*router, clients, "attacker");
@@ -111,20 +111,20 @@ class HostileFramesTest : public RouterFixture {
 
 TEST_F(HostileFramesTest, SurvivesEveryFrameCutAtEveryByte) {
   for (const auto& [frame, bodies] : frames()) {
-    const std::string whole = stamped(frame);
-    for (std::size_t size = 0; size < whole.size(); ++size) attack(whole.substr(0, size), bodies);
-    for (std::size_t size = 0; size < bodies.size(); ++size) attack(whole, bodies.substr(0, size));
-    attack(whole, bodies + "more");
+    const std::string intact = stamped(frame);
+    for (std::size_t size = 0; size < intact.size(); ++size) attack(intact.substr(0, size), bodies);
+    for (std::size_t size = 0; size < bodies.size(); ++size) attack(intact, bodies.substr(0, size));
+    attack(intact, bodies + "more");
   }
   expect_alive();
 }
 
 TEST_F(HostileFramesTest, SurvivesEveryByteOfEveryFrameChanged) {
   for (const auto& [frame, bodies] : frames()) {
-    const std::string whole = stamped(frame);
-    for (std::size_t at = 0; at < whole.size(); ++at) {
+    const std::string intact = stamped(frame);
+    for (std::size_t at = 0; at < intact.size(); ++at) {
       for (const int change : {0x01, 0x02, 0x08, 0x40, 0x80, 0xff}) {
-        std::string changed = whole;
+        std::string changed = intact;
         changed[at] = static_cast<char>(changed[at] ^ change);
         attack(changed, bodies);
       }
@@ -133,15 +133,15 @@ TEST_F(HostileFramesTest, SurvivesEveryByteOfEveryFrameChanged) {
   expect_alive();
 }
 
-TEST_F(HostileFramesTest, SurvivesFramesFromNobody) {
+TEST_F(HostileFramesTest, SurvivesFramesWithoutASession) {
   for (const auto& [frame, bodies] : frames()) {
-    TestClient stranger(*router, clients, "stranger");
-    stranger.send_raw(stamped(frame), bodies);
+    TestClient unauthenticated(*router, clients, "unauthenticated");
+    unauthenticated.send_raw(stamped(frame), bodies);
     WireMessage malformed;
-    malformed.peer = "stranger";
+    malformed.peer = "unauthenticated";
     malformed.malformed = true;
     router->on_client_message(malformed);
-    router->end_turn();
+    router->end_iteration();
   }
   expect_alive();
 }

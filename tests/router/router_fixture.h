@@ -21,7 +21,7 @@
 
 namespace segue::router {
 
-/// What clients get, by socket.
+/// Records the frames sent to each client socket.
 class FakeClients final : public ClientOutput {
  public:
   struct Sent {
@@ -32,20 +32,20 @@ class FakeClients final : public ClientOutput {
 
   bool send(std::string_view peer, std::string header, const std::vector<SharedBytes>& bodies,
             bool with_bodies, ZmqSocket::Bound) override {
-    if (gone.contains(std::string(peer))) return false;
+    if (disconnected.contains(std::string(peer))) return false;
     Sent sent;
     EXPECT_TRUE(sent.frame.ParseFromString(header));
-    for (const SharedBytes& piece : bodies) sent.body += piece.view();
+    for (const SharedBytes& chunk : bodies) sent.body += chunk.view();
     sent.with_bodies = with_bodies || !bodies.empty();
     frames[std::string(peer)].push_back(std::move(sent));
     return true;
   }
 
-  std::set<std::string> gone;
+  std::set<std::string> disconnected;
   std::map<std::string, std::deque<Sent>> frames;
 };
 
-/// What a node gets.
+/// Records the frames sent to a node.
 class FakeNode final : public NodeChannel {
  public:
   struct Sent {
@@ -61,11 +61,12 @@ class FakeNode final : public NodeChannel {
   void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override {
     if (fail_send) return fail_send();
     Sent sent{std::move(frame), {}};
-    for (const SharedBytes& piece : bodies) sent.bodies += piece.view();
+    for (const SharedBytes& chunk : bodies) sent.bodies += chunk.view();
     frames.push_back(std::move(sent));
   }
 
-  /// Everything of one kind that came since the last call of this; the rest is kept.
+  /// Removes and returns the recorded publishes. The functions below do the same for other frame
+  /// types.
   std::vector<Publish> publishes() {
     std::vector<Publish> result;
     for (Sent& sent : take(v1::PeerFrame::kPublishes)) {
@@ -115,7 +116,7 @@ class FakeNode final : public NodeChannel {
     return result;
   }
 
-  /// What the router says to have applied of the catalog.
+  /// Removes and returns the catalog indexes that the router has acknowledged.
   std::vector<std::uint64_t> applied() {
     std::vector<std::uint64_t> result;
     for (Sent& sent : take(v1::PeerFrame::kCatalogApplied)) {
@@ -140,8 +141,8 @@ class FakeNode final : public NodeChannel {
   }
 };
 
-/// A router with two nodes, n1 (the catalog's leader) and n2, and four shards; time stands still.
-/// Shards 0 and 1 are on n1, 2 and 3 on n2.
+/// A router with a manual clock and two fake nodes. n1 is the catalog leader and hosts shards 0 and
+/// 1; n2 hosts shards 2 and 3.
 class RouterFixture : public ::testing::Test {
  protected:
   static constexpr std::uint16_t kShards = 4;
@@ -149,13 +150,13 @@ class RouterFixture : public ::testing::Test {
   RouterFixture() { start({}); }
 
   static ClusterConfig make_config() {
-    ClusterConfig made;
-    made.cluster = "test";
-    made.shards = kShards;
-    made.routers.push_back({"r1", "tcp://127.0.0.1:1", "tcp://127.0.0.1:1"});
-    made.nodes.push_back({"n1", "tcp://127.0.0.1:2", "", "", 0});
-    made.nodes.push_back({"n2", "tcp://127.0.0.1:3", "", "", 0});
-    return made;
+    ClusterConfig result;
+    result.cluster = "test";
+    result.shards = kShards;
+    result.routers.push_back({"r1", "tcp://127.0.0.1:1", "tcp://127.0.0.1:1"});
+    result.nodes.push_back({"n1", "tcp://127.0.0.1:2", "", "", 0});
+    result.nodes.push_back({"n2", "tcp://127.0.0.1:3", "", "", 0});
+    return result;
   }
 
   void start(const LimitsConfig& limits) {
@@ -185,15 +186,15 @@ class RouterFixture : public ::testing::Test {
     hello.mutable_state()->set_blocked_reason(blocked);
     hello.mutable_state()->set_refuses_publishes(refuses);
     router->on_node_up(node, hello);
-    router->end_turn();
+    router->end_iteration();
   }
   void down(const std::string& node) {
     router->on_node_down(node, "test");
-    router->end_turn();
+    router->end_iteration();
   }
   void from_node(const std::string& node, v1::NodeFrame frame, const std::string& bodies = "") {
     EXPECT_EQ(router->on_node_frame(node, frame, SharedBytes::from(bodies)), Status::ok());
-    router->end_turn();
+    router->end_iteration();
   }
   void node_state(const std::string& node, const std::string& blocked) {
     v1::NodeFrame frame;
@@ -208,7 +209,7 @@ class RouterFixture : public ::testing::Test {
     one.set_durability(durability);
     from_node(node, frame);
   }
-  /// A confirm that names messages which a queue had no room for.
+  /// Confirms a batch, except for the `refused` messages, which fail with QUEUE_FULL.
   void confirm_part(const std::string& node, std::uint64_t batch_id, std::uint64_t queue,
                     const std::vector<std::uint32_t>& refused) {
     v1::NodeFrame frame;
@@ -245,7 +246,7 @@ class RouterFixture : public ::testing::Test {
     *frame.mutable_catalog_feed()->add_entries() = entry;
     frame.mutable_catalog_feed()->set_standing(entry_standing);
     from_node(feeding_node, frame);
-    // The leader hears of each; tests look at what else a node gets.
+    // Set the acknowledgement aside, so that it does not appear among the frames that tests check.
     if (feeding_node == "n1") last_applied = n1.applied();
   }
   void create_cluster() {
@@ -260,7 +261,7 @@ class RouterFixture : public ::testing::Test {
     }
     feed();
   }
-  /// A queue on a shard of the test's choice.
+  /// Adds a queue on `shard` to the catalog and returns its id.
   std::uint64_t create_queue(const std::string& name, std::uint32_t shard,
                              const v1::SessionOwner* owner = nullptr) {
     v1::QueueDefinition& queue = *next_entry().add_changes()->mutable_queue_created();
@@ -311,7 +312,7 @@ class RouterFixture : public ::testing::Test {
   void advance(Duration by) {
     clock.advance(by);
     router->on_tick();
-    router->end_turn();
+    router->end_iteration();
   }
 
   ManualClock clock;
@@ -322,10 +323,10 @@ class RouterFixture : public ::testing::Test {
   FakeNode n1;
   FakeNode n2;
   std::unique_ptr<Router> router;
-  std::string feeding_node = "n1";                                  // it leads the catalog
-  v1::CatalogStanding entry_standing = v1::CATALOG_STANDING_WHOLE;  // said with each entry
+  std::string feeding_node = "n1";  // the node that feed() sends from
+  v1::CatalogStanding entry_standing = v1::CATALOG_STANDING_WHOLE;  // sent by feed()
   std::uint64_t window_bytes = 64ull << 20;
-  std::vector<std::uint64_t> last_applied;  // what the router said after the last feed
+  std::vector<std::uint64_t> last_applied;  // indexes acknowledged after the last feed()
   v1::CatalogEntry entry;
   std::uint64_t catalog_index = 0;
   std::uint64_t next_queue_id = 1;
@@ -333,13 +334,13 @@ class RouterFixture : public ::testing::Test {
   std::map<std::string, v1::QueueDefinition> queues;
 };
 
-/// A client as the protocol's text describes one.
+/// A minimal protocol client that calls the router directly.
 class TestClient {
  public:
   TestClient(Router& router, FakeClients& clients, std::string peer, std::uint64_t epoch = 77)
       : router_(router), clients_(clients), peer_(std::move(peer)), epoch_(epoch) {}
 
-  /// Sends the frame stamped, ends the router's turn.
+  /// Fills in the link header, sends the frame and ends the router's loop iteration.
   void send(v1::ClientFrame frame, const std::string& bodies = "") {
     frame.mutable_link()->set_epoch(epoch_);
     frame.mutable_link()->set_sequence(++sequence_);
@@ -351,7 +352,7 @@ class TestClient {
     message.header = SharedBytes::from(header);
     if (!bodies.empty()) message.bodies = SharedBytes::from(bodies);
     router_.on_client_message(message);
-    router_.end_turn();
+    router_.end_iteration();
   }
 
   void hello(const std::string& producer = "", std::uint64_t catalog_index = 0) {
@@ -362,7 +363,7 @@ class TestClient {
     frame.mutable_hello()->set_catalog_index(catalog_index);
     send(frame);
   }
-  /// Says hello and expects to be let in.
+  /// Sends Hello and expects HelloOk.
   v1::HelloOk open(const std::string& producer = "") {
     hello(producer);
     const auto frame = next();
@@ -419,17 +420,17 @@ class TestClient {
     send(frame);
   }
 
-  /// The next frame from the router; an empty one when there is none.
+  /// Returns the next frame from the router, or an empty frame if there is none.
   v1::RouterFrame next() {
-    auto& mine = clients_.frames[peer_];
-    if (mine.empty()) return {};
-    v1::RouterFrame frame = std::move(mine.front().frame);
-    last_body = std::move(mine.front().body);
-    mine.pop_front();
+    auto& inbox = clients_.frames[peer_];
+    if (inbox.empty()) return {};
+    v1::RouterFrame frame = std::move(inbox.front().frame);
+    last_body = std::move(inbox.front().body);
+    inbox.pop_front();
     return frame;
   }
   bool quiet() const { return clients_.frames[peer_].empty(); }
-  /// The next frame, which is to be a Confirm.
+  /// Returns the next frame, which must be a Confirm.
   v1::Confirm next_confirm() {
     const auto frame = next();
     EXPECT_TRUE(frame.has_confirm()) << frame.DebugString();
@@ -440,7 +441,7 @@ class TestClient {
     EXPECT_TRUE(frame.has_reply()) << frame.DebugString();
     return frame.reply();
   }
-  /// The code of the next frame, which is to be a Close; 0 when it is none.
+  /// Returns the error code of the next frame, which must be a Close.
   std::uint32_t next_close() {
     const auto frame = next();
     EXPECT_TRUE(frame.has_close()) << frame.DebugString();
@@ -459,7 +460,7 @@ class TestClient {
   std::uint64_t epoch_;
 };
 
-/// "1-3,7": ranges as text.
+/// Formats ranges as text, such as "1-3,7".
 template <typename Ranges>
 std::string text_of(const Ranges& ranges) {
   std::string text;

@@ -20,7 +20,7 @@ class AccessTest : public testing::Test {
     user.set_password_hash(hash_password("b"));
     user.set_administrator(false);
     apply(change);
-    may("^made$", "^written$", "^read$");
+    grant("^made$", "^written$", "^read$");
   }
 
   void apply(const v1::CatalogChange& change) {
@@ -30,7 +30,7 @@ class AccessTest : public testing::Test {
     state_.apply(entry);
   }
 
-  void may(const std::string& configure, const std::string& write, const std::string& read) {
+  void grant(const std::string& configure, const std::string& write, const std::string& read) {
     v1::CatalogChange change;
     v1::PermissionDefinition& permission = *change.mutable_permission_set();
     permission.set_vhost("/");
@@ -56,32 +56,32 @@ class AccessTest : public testing::Test {
   const Users& users_ = state_.users();
 };
 
-TEST_F(AccessTest, ALoginIsLookedAtOnlyWhereThereAreUsers) {
+TEST_F(AccessTest, ChecksCredentialsOnlyIfUsersExist) {
   EXPECT_EQ(*log_in(Users(), "anybody", "anything"), "");
   EXPECT_EQ(*log_in(users_, "bob", "b"), "bob");
   for (const auto& [user, password] :
        {std::pair("", ""), std::pair("bob", "a"), std::pair("bob", ""), std::pair("eve", "b")}) {
     EXPECT_EQ(log_in(users_, user, password).status().code(), Code::kAccessRefused) << user;
   }
-  EXPECT_TRUE(check_entry(users_, "bob", "/").is_ok());
-  EXPECT_FALSE(check_entry(users_, "bob", "other").is_ok());
-  EXPECT_TRUE(check_entry(users_, "ann", "other").is_ok());
-  EXPECT_TRUE(check_entry(users_, "", "other").is_ok());
+  EXPECT_TRUE(check_vhost_access(users_, "bob", "/").is_ok());
+  EXPECT_FALSE(check_vhost_access(users_, "bob", "other").is_ok());
+  EXPECT_TRUE(check_vhost_access(users_, "ann", "other").is_ok());
+  EXPECT_TRUE(check_vhost_access(users_, "", "other").is_ok());
 }
 
-TEST_F(AccessTest, PublishingNeedsWriteForTheExchangeOrTheQueueThatIsNamed) {
+TEST_F(AccessTest, PublishingNeedsWritePermissionOnTheExchangeOrQueue) {
   EXPECT_TRUE(may_publish("written", "any"));
   EXPECT_FALSE(may_publish("other", "written"));
   EXPECT_TRUE(may_publish("", "written"));
   EXPECT_FALSE(may_publish("", "other"));
   EXPECT_FALSE(may_publish("", ""));
-  may("", "^amq\\.default$", "");
+  grant("", "^amq\\.default$", "");
   EXPECT_TRUE(may_publish("", "other"));
   EXPECT_TRUE(may_publish("", ""));
   EXPECT_FALSE(may_publish("other", ""));
 }
 
-TEST_F(AccessTest, WhoAnswersASessionNeedsNoPermission) {
+TEST_F(AccessTest, PublishingToAReplyQueueNeedsNoPermission) {
   const std::string name = "amq.gen-0123456789abcdef";
   EXPECT_FALSE(may_publish("", name));
   v1::CatalogChange change;
@@ -98,7 +98,7 @@ TEST_F(AccessTest, WhoAnswersASessionNeedsNoPermission) {
   EXPECT_FALSE(may_publish("amq.direct", name));
 }
 
-TEST_F(AccessTest, NobodyPublishesForAnother) {
+TEST_F(AccessTest, RejectsAForgedUserId) {
   v1::MessageHeader header;
   header.set_exchange("written");
   header.mutable_properties()->set_user_id("bob");
@@ -108,7 +108,7 @@ TEST_F(AccessTest, NobodyPublishesForAnother) {
   EXPECT_EQ(publish_refusal(state_, "", "/", header), nullptr);
 }
 
-TEST_F(AccessTest, QueuesAndExchangesHaveTheirPermissions) {
+TEST_F(AccessTest, EachOperationNeedsItsPermission) {
   const auto check = [&](const char* right, auto make) {
     for (const std::string name : {"made", "written", "read", "none"}) {
       v1::Request request;
@@ -139,13 +139,13 @@ TEST_F(AccessTest, QueuesAndExchangesHaveTheirPermissions) {
   });
 }
 
-TEST_F(AccessTest, WhatLeadsOnIsReadHereAndWrittenThere) {
+TEST_F(AccessTest, ForwardingNeedsReadOnTheSourceAndWriteOnTheTarget) {
   v1::Request queue;
   queue.mutable_queue_declare()->set_name("made");
   auto& arguments = *queue.mutable_queue_declare()->mutable_arguments();
   arguments["x-dead-letter-exchange"].set_string_value("written");
   EXPECT_FALSE(allowed(queue));
-  may("^made$", "^written$", "^made$");
+  grant("^made$", "^written$", "^made$");
   EXPECT_TRUE(allowed(queue));
   arguments["x-dead-letter-exchange"].set_string_value("");
   EXPECT_FALSE(allowed(queue));
@@ -157,23 +157,23 @@ TEST_F(AccessTest, WhatLeadsOnIsReadHereAndWrittenThere) {
   (*exchange.mutable_exchange_declare()->mutable_arguments())["alternate-exchange"]
       .set_string_value("written");
   EXPECT_TRUE(allowed(exchange));
-  may("^made$", "", "^made$");
+  grant("^made$", "", "^made$");
   EXPECT_FALSE(allowed(exchange));
 }
 
-TEST_F(AccessTest, ServerMadeNamesAndRepliesAreForWhoeverMay) {
+TEST_F(AccessTest, ServerNamedQueuesNeedPermissionButReplyConsumersDoNot) {
   v1::Request unnamed;
   unnamed.mutable_queue_declare();
   EXPECT_FALSE(allowed(unnamed));
-  may("^amq\\.gen-", "", "");
+  grant("^amq\\.gen-", "", "");
   EXPECT_TRUE(allowed(unnamed));
   v1::Request replies;
   replies.mutable_consume()->set_queue("amq.reply-to");
   EXPECT_TRUE(allowed(replies));
 }
 
-TEST_F(AccessTest, WhatIsOfTheWholeClusterIsForAdministrators) {
-  may(".", ".", ".");
+TEST_F(AccessTest, ClusterWideOperationsRequireAnAdministrator) {
+  grant(".", ".", ".");
   std::vector<v1::Request> requests(11);
   requests[0].mutable_set_policy();
   requests[1].mutable_delete_policy();

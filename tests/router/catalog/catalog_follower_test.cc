@@ -6,12 +6,12 @@ namespace {
 using CatalogFollowerTest = RouterFixture;
 using Indexes = std::vector<std::uint64_t>;
 
-TEST_F(CatalogFollowerTest, TellsTheLeaderByWhatItActs) {
+TEST_F(CatalogFollowerTest, ReportsTheAppliedIndexToTheLeader) {
   begin();
   EXPECT_EQ(last_applied, Indexes{1});
   create_queue("q", 0);
   EXPECT_EQ(last_applied, Indexes{2});
-  // An answer without anything new.
+  // An empty feed is acknowledged too.
   v1::NodeFrame frame;
   frame.mutable_catalog_feed();
   from_node("n1", frame);
@@ -19,7 +19,7 @@ TEST_F(CatalogFollowerTest, TellsTheLeaderByWhatItActs) {
   EXPECT_EQ(n2.applied(), Indexes{});
 }
 
-TEST_F(CatalogFollowerTest, TellsTheLeaderOfASnapshotWhenItIsThere) {
+TEST_F(CatalogFollowerTest, AcknowledgesASnapshotOnlyWhenComplete) {
   begin();
   v1::NodeFrame frame;
   v1::CatalogFeed& feed = *frame.mutable_catalog_feed();
@@ -32,15 +32,15 @@ TEST_F(CatalogFollowerTest, TellsTheLeaderOfASnapshotWhenItIsThere) {
   EXPECT_EQ(n1.applied(), Indexes{9});
 }
 
-/// How the leader of the catalog stands, and what a router makes of it for its clients.
-class LeaderStandingTest : public RouterFixture {
+/// Tests how the router treats clients when the catalog leader is stale or not yet verified.
+class StaleLeaderTest : public RouterFixture {
  protected:
-  void leader_says(v1::CatalogStanding standing) {
+  void leader_reports(v1::CatalogStanding standing) {
     v1::NodeFrame frame;
     frame.mutable_catalog_feed()->set_standing(standing);
     from_node("n1", frame);
   }
-  /// A message through the default exchange to a queue that the router does not know.
+  /// Publishes through the default exchange to a queue that the router does not know.
   v1::Confirm publish_to_unknown(TestClient& client) {
     client.publish_to("unknown", ++seq_);
     return client.next_confirm();
@@ -56,35 +56,35 @@ class LeaderStandingTest : public RouterFixture {
   std::uint64_t seq_ = 0;
 };
 
-TEST_F(LeaderStandingTest, SessionsWaitUntilANewLeaderIsSure) {
+TEST_F(StaleLeaderTest, SessionsWaitUntilANewLeaderIsVerified) {
   up("n1");
   entry_standing = v1::CATALOG_STANDING_UNSURE;
   create_cluster();
   TestClient client(*router, clients, "c1");
   client.hello();
   EXPECT_TRUE(client.quiet());
-  leader_says(v1::CATALOG_STANDING_WHOLE);
+  leader_reports(v1::CATALOG_STANDING_WHOLE);
   EXPECT_TRUE(client.next().has_hello_ok());
   EXPECT_TRUE(catalog_available(client));
-  // It was started again; what the router knew it still knows.
-  leader_says(v1::CATALOG_STANDING_UNSURE);
+  // The router's view stays complete when the leader restarts.
+  leader_reports(v1::CATALOG_STANDING_UNSURE);
   EXPECT_EQ(text_of(publish_to_unknown(client).unroutable()), "1");
 }
 
-TEST_F(LeaderStandingTest, ALeaderThatIsBehindIsNotBelievedWhenSomethingIsMissing) {
+TEST_F(StaleLeaderTest, RejectsPublishesToUnknownQueuesWhileTheLeaderIsStale) {
   begin();
   TestClient client(*router, clients, "c1");
   client.open();
   EXPECT_EQ(text_of(publish_to_unknown(client).unroutable()), "1");
   EXPECT_TRUE(n2.follows().empty());
 
-  leader_says(v1::CATALOG_STANDING_BEHIND);
+  leader_reports(v1::CATALOG_STANDING_BEHIND);
   EXPECT_EQ(n2.follows(), Indexes{1});
   EXPECT_FALSE(catalog_available(client));
   const v1::Confirm refused = publish_to_unknown(client);
   ASSERT_EQ(refused.rejected_size(), 1);
   EXPECT_EQ(refused.rejected(0).error().code(), number(Code::kCatalogUnavailable));
-  leader_says(v1::CATALOG_STANDING_WHOLE);  // not from it
+  leader_reports(v1::CATALOG_STANDING_WHOLE);  // ignored until the leader reconnects
   EXPECT_FALSE(catalog_available(client));
 
   feeding_node = "n2";
@@ -94,11 +94,11 @@ TEST_F(LeaderStandingTest, ALeaderThatIsBehindIsNotBelievedWhenSomethingIsMissin
 
   down("n1");
   up("n1");
-  leader_says(v1::CATALOG_STANDING_WHOLE);
+  leader_reports(v1::CATALOG_STANDING_WHOLE);
   EXPECT_TRUE(catalog_available(client));
 }
 
-TEST_F(LeaderStandingTest, ALeaderWithAnotherHistoryIsNotFollowedWhateverItsIndex) {
+TEST_F(StaleLeaderTest, IgnoresALeaderWithADifferentHistory) {
   begin();
   create_queue("q", 2);
   v1::NodeFrame frame;
@@ -111,15 +111,15 @@ TEST_F(LeaderStandingTest, ALeaderWithAnotherHistoryIsNotFollowedWhateverItsInde
   TestClient client(*router, clients, "c1");
   client.open();
   EXPECT_FALSE(catalog_available(client));
-  // What was complete stays so.
+  // The view remains complete.
   EXPECT_EQ(text_of(publish_to_unknown(client).unroutable()), "1");
-  // Nor is another node that follows that leader.
+  // A node that relays the same foreign history is ignored too.
   from_node("n2", frame);
   client.publish_to("q", 2);
   EXPECT_EQ(n2.publishes().size(), 1u);
 }
 
-TEST_F(LeaderStandingTest, ALeaderWithLessThanOtherNodesNeverCompletesTheCatalog) {
+TEST_F(StaleLeaderTest, ALeaderOlderThanOtherNodesNeverCompletesTheView) {
   up("n2");
   feeding_node = "n2";
   create_cluster();
@@ -131,7 +131,7 @@ TEST_F(LeaderStandingTest, ALeaderWithLessThanOtherNodesNeverCompletesTheCatalog
   feed.set_snapshot_end(true);
   feed.add_entries()->set_index(1);
   from_node("n1", frame);
-  leader_says(v1::CATALOG_STANDING_WHOLE);
+  leader_reports(v1::CATALOG_STANDING_WHOLE);
   TestClient client(*router, clients, "c1");
   client.open();
   EXPECT_FALSE(catalog_available(client));

@@ -24,9 +24,9 @@ class CatalogViewTest : public ::testing::Test {
     queue.set_name(name);
     queue.set_shard(shard);
   }
-  void apply(const v1::CatalogEntry& what) {
+  void apply(const v1::CatalogEntry& applied) {
     v1::CatalogFeed feed;
-    *feed.add_entries() = what;
+    *feed.add_entries() = applied;
     view.apply(feed.entries());
   }
   void create_cluster() {
@@ -63,8 +63,8 @@ class CatalogViewTest : public ::testing::Test {
     return text;
   }
 
-  LoopTime turn{TimePoint(seconds(100)), 0};
-  CatalogView view{turn};
+  LoopTime time{TimePoint(seconds(100)), 0};
+  CatalogView view{time};
   v1::CatalogEntry entry;
 };
 
@@ -87,7 +87,7 @@ TEST_F(CatalogViewTest, RoutesByNameAndByBindings) {
   EXPECT_EQ(route("amq.topic", std::string(5000, 'k')), "3:2 ");
 }
 
-TEST_F(CatalogViewTest, ForgetsAnExchangeThatIsMadeAgainWithAnotherType) {
+TEST_F(CatalogViewTest, RecompilesAnExchangeRecreatedWithAnotherType) {
   create_cluster();
   queue(1, "a", 0);
   auto& exchange = *next().add_changes()->mutable_exchange_created();
@@ -110,19 +110,20 @@ TEST_F(CatalogViewTest, ForgetsAnExchangeThatIsMadeAgainWithAnotherType) {
   EXPECT_EQ(route("e", "other"), "0:1 ");
 }
 
-TEST_F(CatalogViewTest, KnowsWhatANodeMustKnowOfEachQueue) {
+TEST_F(CatalogViewTest, TracksTheCatalogIndexThatEachQueueRequires) {
   create_cluster();
   queue(1, "a", 0);
   queue(2, "b", 0);
   bind(1, "amq.fanout", "a", "");
-  EXPECT_EQ(view.needed_for(QueueId(1)), CatalogIndex(2));
-  EXPECT_EQ(view.route("/", "", {"b", v1::Properties::default_instance()})->needs, CatalogIndex(3));
-  // A younger binding is the router's business alone.
-  EXPECT_EQ(view.route("/", "amq.fanout", {"", v1::Properties::default_instance()})->needs,
+  EXPECT_EQ(view.required_index_for(QueueId(1)), CatalogIndex(2));
+  EXPECT_EQ(view.route("/", "", {"b", v1::Properties::default_instance()})->required_index,
+            CatalogIndex(3));
+  // Only the router evaluates bindings, so a newer binding does not raise the index.
+  EXPECT_EQ(view.route("/", "amq.fanout", {"", v1::Properties::default_instance()})->required_index,
             CatalogIndex(2));
 }
 
-TEST_F(CatalogViewTest, StartsAnewFromASnapshot) {
+TEST_F(CatalogViewTest, ASnapshotReplacesAllState) {
   create_cluster();
   queue(1, "a", 0);
   bind(1, "amq.fanout", "a", "");
@@ -136,7 +137,7 @@ TEST_F(CatalogViewTest, StartsAnewFromASnapshot) {
   EXPECT_EQ(route("amq.fanout", ""), "");
   EXPECT_EQ(route("", "a"), "");
   EXPECT_EQ(route("", "z"), "2:9 ");
-  EXPECT_EQ(view.needed_for(QueueId(9)), CatalogIndex(50));
+  EXPECT_EQ(view.required_index_for(QueueId(9)), CatalogIndex(50));
 }
 
 TEST_F(CatalogViewTest, CountsQueuesByShard) {
@@ -151,7 +152,7 @@ TEST_F(CatalogViewTest, CountsQueuesByShard) {
   EXPECT_EQ(view.queues_by_shard()[1], 1u);
 }
 
-TEST_F(CatalogViewTest, IgnoresEntriesThatItHas) {
+TEST_F(CatalogViewTest, IgnoresEntriesAlreadyApplied) {
   create_cluster();
   queue(1, "a", 0);
   v1::CatalogEntry old = entry;
@@ -165,56 +166,56 @@ TEST_F(CatalogViewTest, CallsBackWhenAnIndexIsReachedOrTheDeadline) {
   const auto note = [&](const std::string& name) {
     return [&calls, name](bool reached) { calls.push_back(name + (reached ? "+" : "-")); };
   };
-  view.when_reached(CatalogIndex(0), turn.now, note("now"));
-  view.when_reached(CatalogIndex(1), turn.now + seconds(5), note("one"));
-  view.when_reached(CatalogIndex(2), turn.now + seconds(5), note("two"));
+  view.when_reached(CatalogIndex(0), time.now, note("now"));
+  view.when_reached(CatalogIndex(1), time.now + seconds(5), note("one"));
+  view.when_reached(CatalogIndex(2), time.now + seconds(5), note("two"));
   EXPECT_EQ(calls, (std::vector<std::string>{"now+"}));
   create_cluster();
   EXPECT_EQ(calls.back(), "one+");
-  turn.now += seconds(5);
+  time.now += seconds(5);
   view.on_tick();
   EXPECT_EQ(calls.back(), "two-");
   queue(1, "a", 0);
   EXPECT_EQ(calls.size(), 3u);
 }
 
-TEST(CatalogViewOfFollowers, LetsWaitersOnWhenTheLeaderHasFedItOrWasWaitedFor) {
-  LoopTime turn;
-  for (const bool comes : {true, false}) {
-    CatalogView view(turn, seconds(5));
+TEST(IncompleteCatalogView, WakesWaitersOnTheLeadersFeedOrOnTimeout) {
+  LoopTime time;
+  for (const bool leader_connects : {true, false}) {
+    CatalogView view(time, seconds(5));
     int called = 0;
     const auto wait = [&] {
-      view.when_reached(CatalogIndex(0), turn.now + seconds(10), [&](bool reached) {
+      view.when_reached(CatalogIndex(0), time.now + seconds(10), [&](bool reached) {
         EXPECT_TRUE(reached);
         ++called;
       });
     };
     wait();
-    turn.now += seconds(4);
+    time.now += seconds(4);
     view.on_tick();
     EXPECT_EQ(called, 0);
     EXPECT_EQ(view.not_found("nothing").code(), Code::kCatalogUnavailable);
-    if (comes) {
+    if (leader_connects) {
       view.set_complete();
     } else {
-      turn.now += seconds(1);
+      time.now += seconds(1);
       view.on_tick();
     }
     EXPECT_EQ(called, 1);
-    // Those who come later do not wait again.
+    // Later callers do not wait for the leader again.
     wait();
     EXPECT_EQ(called, 2);
     EXPECT_EQ(view.not_found("nothing").code(),
-              comes ? Code::kNotFound : Code::kCatalogUnavailable);
+              leader_connects ? Code::kNotFound : Code::kCatalogUnavailable);
   }
 }
 
-TEST(CatalogViewOfFollowers, NobodyWaitsForALeaderThatLacksSomething) {
-  LoopTime turn{TimePoint(seconds(100)), 0};
-  CatalogView view(turn, seconds(5));
+TEST(IncompleteCatalogView, WakesWaitersAsSoonAsTheLeaderIsFoundStale) {
+  LoopTime time{TimePoint(seconds(100)), 0};
+  CatalogView view(time, seconds(5));
   int called = 0;
   const auto call = [&](bool /*reached*/) { ++called; };
-  view.when_reached(CatalogIndex(0), turn.now + seconds(10), call);
+  view.when_reached(CatalogIndex(0), time.now + seconds(10), call);
   view.set_incomplete();
   EXPECT_EQ(called, 1);
   view.set_complete();
@@ -223,7 +224,7 @@ TEST(CatalogViewOfFollowers, NobodyWaitsForALeaderThatLacksSomething) {
   EXPECT_EQ(view.not_found("nothing").code(), Code::kCatalogUnavailable);
 }
 
-TEST(Quoted, ShowsNamesWithoutWhatUpsetsATerminal) {
+TEST(Quoted, EscapesControlCharactersAndTruncates) {
   EXPECT_EQ(in_quotes("plain"), "'plain'");
   EXPECT_EQ(in_quotes(std::string("a\0b", 3)), "'a\\x00b'");
   EXPECT_EQ(in_quotes("tab\t\xff"), "'tab\\x09\\xff'");

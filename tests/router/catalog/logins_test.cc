@@ -1,4 +1,4 @@
-// Who is let in, and who has to go, when a router learns of users.
+// Tests which sessions the router admits or closes as users are created and deleted.
 #include "common/catalog/password.h"
 #include "tests/router/router_fixture.h"
 
@@ -19,8 +19,8 @@ class Logins : public RouterFixture {
     user.set_administrator(administrator);
     feed();
   }
-  /// Another node tells of the catalog; the leader was waited for.
-  void come_in_without_the_leader(TestClient& client) {
+  /// Opens a session using a follower's catalog, after the wait for the leader times out.
+  void open_without_leader(TestClient& client) {
     up("n2");
     feeding_node = "n2";
     create_cluster();
@@ -34,7 +34,7 @@ class Logins : public RouterFixture {
     request.mutable_delete_user()->set_name(user);
     return request;
   }
-  /// With its name as the password, unless another is given.
+  /// Sends Hello with credentials. The password defaults to the user name.
   static void log_in(TestClient& client, const std::string& name, const std::string& producer = "",
                      const std::string& password = "", std::uint64_t catalog_index = 0) {
     v1::ClientFrame frame;
@@ -47,11 +47,11 @@ class Logins : public RouterFixture {
   }
 };
 
-TEST_F(Logins, NobodyGetsInWithAPartOfWhatANodeTells) {
+TEST_F(Logins, AppliesTheEntireFeedBeforeAdmittingSessions) {
   up("n1");
   TestClient early(*router, clients, "c1");
   early.hello();
-  advance(seconds(6));  // nobody waits for the leader any longer
+  advance(seconds(6));  // the wait for the leader times out
   TestClient client(*router, clients, "c2");
   client.hello();
   EXPECT_TRUE(client.quiet());
@@ -68,9 +68,9 @@ TEST_F(Logins, NobodyGetsInWithAPartOfWhatANodeTells) {
   EXPECT_EQ(client.next_close(), number(Code::kAccessRefused));
 }
 
-TEST_F(Logins, WhoCameInByAnOldCatalogChangesNothingAndGoesWhenThereAreUsers) {
+TEST_F(Logins, AProvisionalSessionCannotChangeTheCatalogAndClosesIfUsersExist) {
   TestClient client(*router, clients, "c1");
-  come_in_without_the_leader(client);
+  open_without_leader(client);
   v1::Request request;
   request.mutable_set_user()->set_name("eve");
   client.request(1, std::move(request));
@@ -82,9 +82,9 @@ TEST_F(Logins, WhoCameInByAnOldCatalogChangesNothingAndGoesWhenThereAreUsers) {
   EXPECT_EQ(client.next_close(), number(Code::kAccessRefused));
 }
 
-TEST_F(Logins, WhoCameInByAnOldCatalogStaysWhereThereAreNone) {
+TEST_F(Logins, AProvisionalSessionStaysOpenIfNoUsersExist) {
   TestClient client(*router, clients, "c1");
-  come_in_without_the_leader(client);
+  open_without_leader(client);
   up("n1");
   feeding_node = "n1";
   create_queue("q", 0);
@@ -92,12 +92,12 @@ TEST_F(Logins, WhoCameInByAnOldCatalogStaysWhereThereAreNone) {
   request.mutable_set_user()->set_name("ann");
   client.request(1, std::move(request));
   EXPECT_EQ(n1.catalog_requests().size(), 1u);
-  // From here on whoever comes logs in, and who is there goes on.
+  // Creating the first user does not close existing sessions.
   make_user("ann", true);
   EXPECT_TRUE(client.quiet());
 }
 
-TEST_F(Logins, WhoDeletesHimselfHearsThatItIsDone) {
+TEST_F(Logins, UsersWhoDeleteThemselvesGetTheReply) {
   begin();
   make_user("ann", true);
   make_user("bob", true);
@@ -105,14 +105,14 @@ TEST_F(Logins, WhoDeletesHimselfHearsThatItIsDone) {
   log_in(bob, "bob");
   ASSERT_TRUE(bob.next().has_hello_ok());
   bob.request(1, deletion("bob"));
-  const auto asked = n1.catalog_requests();
-  ASSERT_EQ(asked.size(), 1u);
+  const auto forwarded = n1.catalog_requests();
+  ASSERT_EQ(forwarded.size(), 1u);
   next_entry().add_changes()->set_user_deleted("bob");
   feed();
   EXPECT_TRUE(bob.quiet());
   v1::NodeFrame frame;
   v1::CatalogReply& reply = *frame.mutable_catalog_replies()->add_replies();
-  reply.set_request_id(asked[0].request_id());
+  reply.set_request_id(forwarded[0].request_id());
   reply.mutable_outcome()->set_index(catalog_index);
   from_node("n1", frame);
   EXPECT_FALSE(bob.next_reply().has_error());
@@ -120,7 +120,7 @@ TEST_F(Logins, WhoDeletesHimselfHearsThatItIsDone) {
   EXPECT_EQ(bob.next_close(), number(Code::kAccessRefused));
 }
 
-TEST_F(Logins, WhoIsGoneDoesNotStayByAsking) {
+TEST_F(Logins, APendingRequestDoesNotKeepADeletedUserConnected) {
   begin();
   make_user("ann", true);
   make_user("bob", true);
@@ -135,7 +135,7 @@ TEST_F(Logins, WhoIsGoneDoesNotStayByAsking) {
   EXPECT_EQ(bob.next_close(), number(Code::kAccessRefused));
 }
 
-TEST_F(Logins, StrangersTakeNoPlaceAndNobodysProducer) {
+TEST_F(Logins, FailedLoginsTakeNoSessionSlotOrProducerId) {
   LimitsConfig limits;
   limits.max_sessions = 2;
   start(limits);
@@ -145,15 +145,15 @@ TEST_F(Logins, StrangersTakeNoPlaceAndNobodysProducer) {
   log_in(ann, "ann", "p");
   ASSERT_TRUE(ann.next().has_hello_ok());
   for (int i = 0; i < 3; ++i) {
-    TestClient stranger(*router, clients, "stranger" + std::to_string(i));
-    log_in(stranger, "ann", "p", "wrong", 1'000'000);
-    EXPECT_EQ(stranger.next_close(), number(Code::kAccessRefused));
+    TestClient unauthenticated(*router, clients, "unauthenticated" + std::to_string(i));
+    log_in(unauthenticated, "ann", "p", "wrong", 1'000'000);
+    EXPECT_EQ(unauthenticated.next_close(), number(Code::kAccessRefused));
   }
   EXPECT_TRUE(ann.quiet());
   EXPECT_EQ(router->session_count(), 1u);
 }
 
-TEST_F(Logins, AProducersIdIsItsUsersOwn) {
+TEST_F(Logins, ProducerIdsAreScopedToTheUser) {
   begin();
   create_queue("q", 0);
   make_user("ann", true);
@@ -170,7 +170,7 @@ TEST_F(Logins, AProducersIdIsItsUsersOwn) {
   const auto publishes = n1.publishes();
   ASSERT_EQ(publishes.size(), 2u);
   EXPECT_NE(publishes[0].publish.producer_id(), publishes[1].publish.producer_id());
-  // The same user's next session takes the place of the first, and is the same producer.
+  // A second session of the same user replaces the first and keeps its producer identity.
   TestClient again(*router, clients, "c3");
   log_in(again, "ann", "p");
   ASSERT_TRUE(again.next().has_hello_ok());

@@ -25,7 +25,8 @@ class VhostUsageTest : public RouterFixture {
     queue.set_durable(true);
     feed();
   }
-  /// The one request that the node got since the last call; none: id 0.
+  /// Returns the only request sent to `node` since the last call, or one with id 0 if there was
+  /// none.
   static v1::QueueRequest only_request(FakeNode& node) {
     const std::vector<v1::QueueRequest> all = node.requests();
     EXPECT_LE(all.size(), 1u);
@@ -36,7 +37,7 @@ class VhostUsageTest : public RouterFixture {
     const auto& names = request.vhost_bytes().vhosts();
     return {names.begin(), names.end()};
   }
-  void answer(const std::string& node, const v1::QueueRequest& request,
+  void report(const std::string& node, const v1::QueueRequest& request,
               const std::vector<std::uint64_t>& bytes) {
     v1::NodeFrame frame;
     v1::QueueReply& reply = *frame.mutable_queue_replies()->add_replies();
@@ -53,9 +54,9 @@ class VhostUsageTest : public RouterFixture {
   }
 };
 
-TEST_F(VhostUsageTest, AsksEachNodeOnceASecondForAllThatHaveALimit) {
+TEST_F(VhostUsageTest, PollsEachNodeOnceASecondForLimitedVhosts) {
   advance(seconds(1));
-  EXPECT_EQ(only_request(n1).request_id(), 0u);  // none has one
+  EXPECT_EQ(only_request(n1).request_id(), 0u);  // no virtual host has a limit yet
   std::vector<std::string> limited;
   for (int i = 0; i < 999; ++i) {
     const std::string name = "v" + std::to_string(1000 + i);
@@ -78,14 +79,14 @@ TEST_F(VhostUsageTest, RefusesPublishesWhileTheSumOfTheNodesIsAtTheLimit) {
   TestClient in_b(*router, clients, "c2");
   open_in(in_a, "a");
   open_in(in_b, "b");
-  const auto look = [&](const std::vector<std::uint64_t>& first,
+  const auto poll = [&](const std::vector<std::uint64_t>& first,
                         const std::vector<std::uint64_t>& second) {
     advance(seconds(1));
-    answer("n1", only_request(n1), first);
-    answer("n2", only_request(n2), second);
+    report("n1", only_request(n1), first);
+    report("n2", only_request(n2), second);
   };
   std::uint64_t seq = 0;
-  // Gives the text of the refusal.
+  // Publishes a message and returns the rejection text, or "" if it was accepted.
   const auto refusal = [&](TestClient& client) -> std::string {
     client.publish_to("q", ++seq);
     if (!n1.publishes().empty()) return "";
@@ -93,24 +94,24 @@ TEST_F(VhostUsageTest, RefusesPublishesWhileTheSumOfTheNodesIsAtTheLimit) {
     if (!frame.has_confirm() || frame.confirm().rejected_size() == 0) return "?";
     return frame.confirm().rejected(0).error().text();
   };
-  look({400, 999}, {500, 0});
+  poll({400, 999}, {500, 0});
   EXPECT_EQ(refusal(in_a), "");
-  look({400, 999}, {600, 0});
+  poll({400, 999}, {600, 0});
   EXPECT_NE(refusal(in_a).find("its queues have 1000 bytes, and its max_bytes is 1000"),
             std::string::npos);
   seq = 0;
   EXPECT_EQ(refusal(in_b), "");
-  // Who does not answer counts with what it said last.
+  // n2 does not reply, so its last reported value is used.
   advance(seconds(1));
-  answer("n1", only_request(n1), {500, 0});
+  report("n1", only_request(n1), {500, 0});
   n2.requests();
   seq = 2;
   EXPECT_NE(refusal(in_a).find("1100 bytes"), std::string::npos);
-  look({0, 0}, {600, 0});
+  poll({0, 0}, {600, 0});
   EXPECT_EQ(refusal(in_a), "");
 }
 
-TEST_F(VhostUsageTest, AListAsksEachNodeOnceForAllOfAPage) {
+TEST_F(VhostUsageTest, ListingQueriesEachNodeOncePerPage) {
   vhost("a", 1000);
   vhost("b", std::nullopt);
   TestClient client(*router, clients, "c1");
@@ -121,9 +122,9 @@ TEST_F(VhostUsageTest, AListAsksEachNodeOnceForAllOfAPage) {
   const v1::QueueRequest first = only_request(n1);
   const v1::QueueRequest second = only_request(n2);
   EXPECT_EQ(names_of(first), (std::vector<std::string>{"/", "a", "b"}));
-  answer("n1", first, {1, 2, 3});
+  report("n1", first, {1, 2, 3});
   EXPECT_TRUE(client.quiet());
-  answer("n2", second, {10, 20, 30});
+  report("n2", second, {10, 20, 30});
   const v1::Reply reply = client.next_reply();
   ASSERT_EQ(reply.list_vhosts_ok().vhosts_size(), 3);
   EXPECT_EQ(reply.list_vhosts_ok().vhosts(0).bytes(), 11u);

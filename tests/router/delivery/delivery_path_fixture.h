@@ -10,7 +10,7 @@ namespace segue::router {
 
 using std::chrono::seconds;
 
-/// A client session, and the queues `a` and `c` on shards of different nodes.
+/// Provides an open client session and the queues `a` (on n1) and `c` (on n2).
 class DeliveryPathTest : public RouterFixture {
  protected:
   void SetUp() override {
@@ -28,8 +28,8 @@ class DeliveryPathTest : public RouterFixture {
     frame.mutable_consume()->set_prefetch_count(100);
     client->request(request, frame);
   }
-  /// Consumes, with the node's agreement; gives the node's number for the consumer.
-  std::uint64_t consuming(std::uint64_t consumer, bool no_ack = false) {
+  /// Starts a consumer on queue `a`, confirms it from n1 and returns its node-side id.
+  std::uint64_t start_consumer(std::uint64_t consumer, bool no_ack = false) {
     v1::Request frame;
     frame.mutable_consume()->set_queue("a");
     frame.mutable_consume()->set_consumer(consumer);

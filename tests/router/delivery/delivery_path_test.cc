@@ -5,7 +5,7 @@ namespace {
 
 TEST_F(DeliveryPathTest, SubscribesAtTheQueuesNode) {
   consume(7);
-  ASSERT_EQ(n1.frames.size(), 3u);  // following the catalog, nobody to bring back, and this
+  ASSERT_EQ(n1.frames.size(), 3u);  // catalog follow, consumers resumed, subscribe
   EXPECT_EQ(n1.frames.back().frame.catalog_index(), 2u);
   const auto commands = n1.commands();
   ASSERT_EQ(commands.size(), 1u);
@@ -40,7 +40,7 @@ TEST_F(DeliveryPathTest, RefusesConsumersThatBreakTheRules) {
 }
 
 TEST_F(DeliveryPathTest, DoesNotLetANumberBeUsedAgainAfterItsConsumerEnded) {
-  const std::uint64_t id = consuming(5);
+  const std::uint64_t id = start_consumer(5);
   cancelled("n1", id, Code::kNotFound);
   EXPECT_EQ(client->next().consumer_cancelled().consumer(), 5u);
   consume(5);
@@ -48,9 +48,12 @@ TEST_F(DeliveryPathTest, DoesNotLetANumberBeUsedAgainAfterItsConsumerEnded) {
 }
 
 TEST_F(DeliveryPathTest, DetectsReuseOfTheLargestConsumerNumbers) {
-const std::uint64_t consumers[] = {UINT64_MAX, 1, UINT64_MAX - 1};
-for (const std::uint64_t consumer : consumers) consuming(consumer);
-for (const std::uint64_t consumer : consumers) { consume(consumer); EXPECT_EQ(consume_error(), number(Code::kNotAllowed)); }
+  const std::uint64_t consumers[] = {UINT64_MAX, 1, UINT64_MAX - 1};
+  for (const std::uint64_t consumer : consumers) start_consumer(consumer);
+  for (const std::uint64_t consumer : consumers) {
+    consume(consumer);
+    EXPECT_EQ(consume_error(), number(Code::kNotAllowed));
+  }
 }
 
 TEST_F(DeliveryPathTest, BoundsTheConsumersOfASession) {
@@ -80,7 +83,7 @@ TEST_F(DeliveryPathTest, GivesTheManyConsumersOfASessionSmallerWindows) {
   EXPECT_EQ(windows[199], 256u << 10);
 }
 
-TEST_F(DeliveryPathTest, PassesTheNodesRefusalOn) {
+TEST_F(DeliveryPathTest, ForwardsTheNodesRefusal) {
   consume(1);
   const auto commands = n1.commands();
   cancelled("n1", commands.at(0).consumer(), Code::kAccessRefused);
@@ -88,8 +91,8 @@ TEST_F(DeliveryPathTest, PassesTheNodesRefusalOn) {
   EXPECT_TRUE(client->quiet());
 }
 
-TEST_F(DeliveryPathTest, HandsDeliveriesThroughWithoutLookingInside) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, ForwardsDeliveriesUnchanged) {
+  const std::uint64_t id = start_consumer(7);
   v1::NodeFrame frame = delivery(id, 1, 2, "aabb");
   const std::string batch = frame.deliveries().deliveries(0).batch();
   from_node("n1", frame, "aabb");
@@ -102,7 +105,7 @@ TEST_F(DeliveryPathTest, HandsDeliveriesThroughWithoutLookingInside) {
 }
 
 TEST_F(DeliveryPathTest, SharesTheBodiesOfAFrameAmongItsDeliveries) {
-  const std::uint64_t id = consuming(7);
+  const std::uint64_t id = start_consumer(7);
   v1::NodeFrame frame = delivery(id, 1, 1, "first");
   *frame.mutable_deliveries()->add_deliveries() =
       delivery(id, 2, 1, "second").deliveries().deliveries(0);
@@ -113,8 +116,8 @@ TEST_F(DeliveryPathTest, SharesTheBodiesOfAFrameAmongItsDeliveries) {
   EXPECT_EQ(client->last_body, "second");
 }
 
-TEST_F(DeliveryPathTest, RefusesDeliveriesThatMakeNoSense) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, RejectsInvalidDeliveries) {
+  const std::uint64_t id = start_consumer(7);
   const auto status_of = [&](v1::NodeFrame frame, const std::string& bodies) {
     return router->on_node_frame("n1", frame, SharedBytes::from(bodies)).code();
   };
@@ -123,7 +126,7 @@ TEST_F(DeliveryPathTest, RefusesDeliveriesThatMakeNoSense) {
   EXPECT_EQ(status_of(delivery(id, 5, 1, "x"), "x"), Code::kFrameError);
 }
 
-TEST_F(DeliveryPathTest, AnswersTheConsumeBeforeADeliveryThatOvertookTheEvent) {
+TEST_F(DeliveryPathTest, RepliesToConsumeBeforeForwardingAnEarlyDelivery) {
   consume(7);
   const std::uint64_t id = n1.commands().at(0).consumer();
   deliver(id, 1, 1);
@@ -133,8 +136,8 @@ TEST_F(DeliveryPathTest, AnswersTheConsumeBeforeADeliveryThatOvertookTheEvent) {
   EXPECT_TRUE(client->quiet());
 }
 
-TEST_F(DeliveryPathTest, TellsTheNodeWhatTheClientHasReceived) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, ForwardsReceiptsToTheNode) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 5);
   client->next();
   v1::ClientFrame frame;
@@ -149,10 +152,10 @@ TEST_F(DeliveryPathTest, TellsTheNodeWhatTheClientHasReceived) {
   EXPECT_TRUE(n1.commands().empty());
 }
 
-// ---- the node goes and comes back
+// ---- node disconnects and reconnects
 
-TEST_F(DeliveryPathTest, ResumesConsumersWithTagsThatGoOn) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, ResumesConsumersWithContinuousTags) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 3);
   client->next();
   down("n1");
@@ -170,14 +173,14 @@ TEST_F(DeliveryPathTest, ResumesConsumersWithTagsThatGoOn) {
   EXPECT_EQ(n1.settles().at(0).settled(0).tags().first(), 1u);
 }
 
-TEST_F(DeliveryPathTest, ResumesConsumersInTheOrderInWhichTheyCameAndSaysWhen) {
+TEST_F(DeliveryPathTest, ResumesConsumersInOrderWithTheirSubscriptionTimes) {
   std::vector<std::uint64_t> ids;
   for (std::uint64_t number = 1; number <= 20; ++number) {
-    ids.push_back(consuming(number));
+    ids.push_back(start_consumer(number));
     clock.advance(std::chrono::milliseconds(1));
   }
   down("n1");
-  consume(21);  // a new one
+  consume(21);  // created while the node is down
   up("n1");
   EXPECT_TRUE(std::any_of(n1.frames.begin(), n1.frames.end(), [](const auto& sent) {
     return sent.frame.consumers().resumed() && sent.frame.consumers().commands_size() == 21;
@@ -193,7 +196,7 @@ TEST_F(DeliveryPathTest, ResumesConsumersInTheOrderInWhichTheyCameAndSaysWhen) {
   EXPECT_EQ(commands[20].subscribe().subscribed_ms(), 0);
 }
 
-TEST_F(DeliveryPathTest, LetsAConsumeWaitForItsNodeAWhile) {
+TEST_F(DeliveryPathTest, ConsumeWaitsForItsNodeUntilTheTimeout) {
   down("n1");
   consume(1);
   advance(seconds(5));
@@ -211,35 +214,35 @@ TEST_F(DeliveryPathTest, LetsAConsumeWaitForItsNodeAWhile) {
   if (frame.has_heartbeat()) frame = client->next();
   EXPECT_EQ(frame.reply().error().code(), number(Code::kShardUnavailable));
   up("n1");
-  EXPECT_EQ(n1.commands().size(), 1u);  // the first consumer's
+  EXPECT_EQ(n1.commands().size(), 1u);  // only the first consumer is resubscribed
 }
 
-TEST_F(DeliveryPathTest, TellsWhenAQueueIsDeletedAlsoWithItsNodeDown) {
-  consuming(7);
+TEST_F(DeliveryPathTest, CancelsConsumersOfADeletedQueueWhileItsNodeIsDown) {
+  start_consumer(7);
   down("n1");
   v1::CatalogEntry& deletion = next_entry();
   deletion.add_changes()->set_queue_deleted(a);
   v1::NodeFrame frame;
   *frame.mutable_catalog_feed()->add_entries() = deletion;
-  from_node("n2", frame);  // the feed that is left
-  const auto told = client->next();
-  EXPECT_EQ(told.consumer_cancelled().consumer(), 7u);
-  EXPECT_EQ(told.consumer_cancelled().reason().code(), number(Code::kNotFound));
+  from_node("n2", frame);  // the router now follows n2
+  const auto notice = client->next();
+  EXPECT_EQ(notice.consumer_cancelled().consumer(), 7u);
+  EXPECT_EQ(notice.consumer_cancelled().reason().code(), number(Code::kNotFound));
   up("n1");
   EXPECT_TRUE(n1.commands().empty());
 }
 
-// ---- cancel, qos, the session's end
+// ---- cancel, QoS and session close
 
-TEST_F(DeliveryPathTest, AnswersACancelBehindTheLastDelivery) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, RepliesToCancelAfterTheLastDelivery) {
+  const std::uint64_t id = start_consumer(7);
   cancel(7, 2);
   const auto commands = n1.commands();
   ASSERT_EQ(commands.size(), 1u);
   EXPECT_FALSE(commands[0].unsubscribe().requeue());
   const auto fence = n1.requests();
   ASSERT_EQ(fence.size(), 1u);
-  deliver(id, 1, 2);  // was on its way
+  deliver(id, 1, 2);  // already in flight when the cancel was sent
   EXPECT_TRUE(client->next().has_deliver());
   v1::QueueReply reply;
   reply.set_request_id(fence[0].request_id());
@@ -247,14 +250,14 @@ TEST_F(DeliveryPathTest, AnswersACancelBehindTheLastDelivery) {
   EXPECT_EQ(client->next_reply().request_id(), 2u);
   settle(7, 1, 2);
   EXPECT_EQ(n1.settles().size(), 1u);
-  settle(7, 1, 2, 5);  // it is gone with its last delivery settled
+  settle(7, 1, 2, 5);  // settling the last delivery removed the consumer
   EXPECT_TRUE(client->next().settle_ok().has_error());
   cancel(7, 3);
   EXPECT_EQ(client->next_reply().error().code(), number(Code::kNotFound));
 }
 
 TEST_F(DeliveryPathTest, CancelsAtOnceWhileTheNodeIsDown) {
-  consuming(7);
+  start_consumer(7);
   down("n1");
   cancel(7, 2);
   EXPECT_EQ(client->next_reply().request_id(), 2u);
@@ -262,8 +265,8 @@ TEST_F(DeliveryPathTest, CancelsAtOnceWhileTheNodeIsDown) {
   EXPECT_TRUE(n1.commands().empty());
 }
 
-TEST_F(DeliveryPathTest, EndsACancelWhoseNodeGoesAway) {
-  consuming(7);
+TEST_F(DeliveryPathTest, CompletesACancelWhenTheNodeDisconnects) {
+  start_consumer(7);
   cancel(7, 2);
   down("n1");
   EXPECT_EQ(client->next_reply().request_id(), 2u);
@@ -271,7 +274,7 @@ TEST_F(DeliveryPathTest, EndsACancelWhoseNodeGoesAway) {
 }
 
 TEST_F(DeliveryPathTest, ChangesThePrefetch) {
-  const std::uint64_t id = consuming(7);
+  const std::uint64_t id = start_consumer(7);
   v1::Request frame;
   frame.mutable_qos()->set_consumer(7);
   frame.mutable_qos()->set_prefetch_count(3);
@@ -288,8 +291,8 @@ TEST_F(DeliveryPathTest, ChangesThePrefetch) {
   EXPECT_EQ(client->next_reply().error().code(), number(Code::kNotFound));
 }
 
-TEST_F(DeliveryPathTest, RequeuesWhatASessionLeavesBehindItsSettles) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, SendsSettlesBeforeRequeueingOnSessionClose) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 3);
   v1::ClientFrame frame;
   frame.mutable_settle()->set_consumer(7);
@@ -304,12 +307,10 @@ TEST_F(DeliveryPathTest, RequeuesWhatASessionLeavesBehindItsSettles) {
   ASSERT_EQ(n1.frames.size(), 2u);
   EXPECT_TRUE(n1.frames[0].frame.has_settles());
   EXPECT_TRUE(n1.frames[1].frame.consumers().commands(0).unsubscribe().requeue());
-  EXPECT_EQ(router->kept_for_sessions(), 0u);
-  deliver(id, 4, 1);  // on its way: the node requeues it
+  EXPECT_EQ(router->retained_count(), 0u);
+  deliver(id, 4, 1);  // a late delivery is dropped; the node requeues it
   EXPECT_EQ(router->session_count(), 0u);
 }
-
-// ---- gets
 
 }  // namespace
 }  // namespace segue::router

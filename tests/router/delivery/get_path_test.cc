@@ -58,7 +58,7 @@ TEST_F(DeliveryPathTest, JoinsTheConfirmsOfGetsFromSeveralNodes) {
   EXPECT_EQ(client->next().settle_ok().confirm_id(), 9u);
 }
 
-TEST_F(DeliveryPathTest, SaysWhenAPolledQueueIsEmpty) {
+TEST_F(DeliveryPathTest, GetReportsAnEmptyQueue) {
   v1::Request get;
   get.mutable_get()->set_queue("a");
   client->request(2, get);
@@ -80,7 +80,7 @@ TEST_F(DeliveryPathTest, RequeuesPolledMessagesWhenTheSessionEnds) {
   const auto commands = n1.commands();
   EXPECT_EQ(commands.at(0).consumer(), subscription);
   EXPECT_TRUE(commands.at(0).unsubscribe().requeue());
-  EXPECT_EQ(router->kept_for_sessions(), 0u);
+  EXPECT_EQ(router->retained_count(), 0u);
 }
 
 }  // namespace

@@ -4,7 +4,7 @@ namespace segue::router {
 namespace {
 
 TEST_F(DeliveryPathTest, SettlesInRanges) {
-  const std::uint64_t id = consuming(7);
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 10);
   client->next();
   settle(7, 2, 5, 0, v1::OUTCOME_REJECT);
@@ -19,7 +19,7 @@ TEST_F(DeliveryPathTest, SettlesInRanges) {
 }
 
 TEST_F(DeliveryPathTest, ConfirmsASettleWhenTheNodeDoes) {
-  const std::uint64_t id = consuming(7);
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 2);
   client->next();
   settle(7, 1, 2, 99);
@@ -32,8 +32,8 @@ TEST_F(DeliveryPathTest, ConfirmsASettleWhenTheNodeDoes) {
   EXPECT_FALSE(ok.settle_ok().has_error());
 }
 
-TEST_F(DeliveryPathTest, TellsOfTagsThatWereNeverDelivered) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, ReportsTagsThatWereNeverDelivered) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 2);
   client->next();
   settle(7, 2, 9, 99);
@@ -46,7 +46,7 @@ TEST_F(DeliveryPathTest, TellsOfTagsThatWereNeverDelivered) {
   EXPECT_TRUE(n1.settles().empty());
   settle(8, 1, 1, 101);
   EXPECT_EQ(client->next().settle_ok().confirm_id(), 101u);
-  settle(7, 50, 50);  // not asked for, told all the same
+  settle(7, 50, 50);  // errors are reported even without a confirm_id
   const auto unasked = client->next();
   EXPECT_EQ(unasked.settle_ok().confirm_id(), 0u);
   EXPECT_TRUE(unasked.settle_ok().has_error());
@@ -60,8 +60,8 @@ TEST_F(DeliveryPathTest, TellsOfTagsThatWereNeverDelivered) {
   EXPECT_EQ(n1.settles().at(0).settled(0).tags().last(), 2u);
 }
 
-TEST_F(DeliveryPathTest, PassesTheNodesSettleErrorsOn) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, ForwardsTheNodesSettleErrors) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 2);
   client->next();
   settle(7, 1, 2, 99);
@@ -72,14 +72,14 @@ TEST_F(DeliveryPathTest, PassesTheNodesSettleErrorsOn) {
   EXPECT_TRUE(client->next().settle_ok().has_error());
 }
 
-TEST_F(DeliveryPathTest, TakesSettlesOfLostDeliveriesSilentlyUnlessAskedForAConfirm) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, IgnoresStaleTagsUnlessAConfirmIsRequested) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 3);
   client->next();
   down("n1");
   settle(7, 1, 2);
   EXPECT_TRUE(client->quiet());
-  // A confirmed settle is never delivered again; these are.
+  // Confirming would promise no redelivery, but this message will be redelivered.
   settle(7, 3, 3, 50);
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
   up("n1");
@@ -95,9 +95,9 @@ TEST_F(DeliveryPathTest, TakesSettlesOfLostDeliveriesSilentlyUnlessAskedForAConf
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
 }
 
-TEST_F(DeliveryPathTest, TakesSettlesOfLostDeliveriesOfCancelledConsumersLikeOthers) {
-  // Cancelled, then the node goes.
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, RecognizesStaleTagsOfCancelledConsumers) {
+  // Cancel the consumer, then disconnect the node.
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 3);
   client->next();
   cancel(7, 2);
@@ -111,7 +111,7 @@ TEST_F(DeliveryPathTest, TakesSettlesOfLostDeliveriesOfCancelledConsumersLikeOth
   up("n1");
   settle(7, 2, 3, 50);
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
-  // What was never delivered is wrong as ever, and so is a consumer that never was.
+  // An undelivered tag and an unknown consumer are still invalid.
   settle(7, 3, 4, 51);
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kPreconditionFailed));
   settle(9, 1, 1, 52);
@@ -119,10 +119,10 @@ TEST_F(DeliveryPathTest, TakesSettlesOfLostDeliveriesOfCancelledConsumersLikeOth
   EXPECT_TRUE(n1.settles().empty());
 }
 
-TEST_F(DeliveryPathTest, TakesSettlesOfLostDeliveriesOfConsumersCancelledWithTheNode) {
-  // The node goes while one is being cancelled, and another is cancelled while it is away.
-  const std::uint64_t first = consuming(7);
-  const std::uint64_t second = consuming(8);
+TEST_F(DeliveryPathTest, RecognizesStaleTagsOfConsumersCancelledDuringAnOutage) {
+  // The node disconnects during the first cancel, and is still down during the second.
+  const std::uint64_t first = start_consumer(7);
+  const std::uint64_t second = start_consumer(8);
   for (const std::uint64_t id : {first, second}) {
     deliver(id, 1, 3);
     client->next();
@@ -140,8 +140,8 @@ TEST_F(DeliveryPathTest, TakesSettlesOfLostDeliveriesOfConsumersCancelledWithThe
   EXPECT_TRUE(n1.settles().empty());
 }
 
-TEST_F(DeliveryPathTest, TellsOfSettlesOfCancelledConsumersWithNothingLeft) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, RejectsSettlesForAFullySettledCancelledConsumer) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 3);
   client->next();
   settle(7, 1, 3);
@@ -156,9 +156,9 @@ TEST_F(DeliveryPathTest, TellsOfSettlesOfCancelledConsumersWithNothingLeft) {
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kPreconditionFailed));
 }
 
-// What is left of a cancelled consumer can still be settled, and goes back with the session.
-TEST_F(DeliveryPathTest, ATagThatIsSettledTwiceDoesNotStandForAnother) {
-  const std::uint64_t id = consuming(7);
+// A duplicate settle must not remove a cancelled consumer that still has unsettled deliveries.
+TEST_F(DeliveryPathTest, ATagSettledTwiceCountsOnce) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 2);
   client->next();
   settle(7, 1, 1);
@@ -177,8 +177,8 @@ TEST_F(DeliveryPathTest, ATagThatIsSettledTwiceDoesNotStandForAnother) {
   EXPECT_EQ(n1.settles().size(), 1u);
 }
 
-TEST_F(DeliveryPathTest, AnswersSettlesThatTheNodeCanNoLongerConfirm) {
-  const std::uint64_t id = consuming(7);
+TEST_F(DeliveryPathTest, FailsUnconfirmedSettlesWhenTheNodeDisconnects) {
+  const std::uint64_t id = start_consumer(7);
   deliver(id, 1, 3);
   client->next();
   settle(7, 1, 3, 50);

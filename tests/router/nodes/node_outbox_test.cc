@@ -11,12 +11,12 @@ using Kinds = std::vector<v1::PeerFrame::BodyCase>;
 
 class NodeOutboxTest : public ::testing::Test {
  protected:
-  void publish(std::size_t bytes, std::uint64_t needs = 0) {
+  void publish(std::size_t bytes, std::uint64_t required_index = 0) {
     v1::ShardPublish publish_message;
     publish_message.set_batch_id(++last_id);
     publish_message.set_body_bytes(bytes);
     outbox.publish(publish_message, SharedBytes::from(std::string(bytes, 'x')),
-                   CatalogIndex(needs));
+                   CatalogIndex(required_index));
   }
   void settle() { outbox.settle({}); }
   void command() { outbox.consumer_command({}); }
@@ -50,7 +50,7 @@ TEST_F(NodeOutboxTest, PutsEachKindIntoOneFrame) {
   EXPECT_TRUE(outbox.empty());
 }
 
-TEST_F(NodeOutboxTest, KeepsTheOrderThatMatters) {
+TEST_F(NodeOutboxTest, PreservesTheOrderOfDependentItems) {
   settle();
   command();
   settle();
@@ -64,7 +64,7 @@ TEST_F(NodeOutboxTest, KeepsTheOrderThatMatters) {
                             v1::PeerFrame::kPublishes, v1::PeerFrame::kConsumers}));
 }
 
-TEST_F(NodeOutboxTest, CutsFramesThatGrowLarge) {
+TEST_F(NodeOutboxTest, SplitsLargeFrames) {
   for (int i = 0; i < 40; ++i) publish(60'000);
   EXPECT_EQ(flush().size(), 3u);
   std::uint64_t id = 0;

@@ -5,7 +5,7 @@
 namespace segue::router {
 namespace {
 
-TEST(NodeTable, SaysOnceWhyANodeIsNotReachable) {
+TEST(NodeTable, NamesAnUnreachableNodeOnlyOnce) {
   Node node;
   node.id = "n3";
   node.endpoint = "ipc://n3";

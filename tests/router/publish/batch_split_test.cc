@@ -5,19 +5,20 @@
 namespace segue::router {
 namespace {
 
-using Places = std::vector<std::uint32_t>;
+using Positions = std::vector<std::uint32_t>;
 
-Route route_to(std::vector<std::pair<int, int>> queues_on_shards, std::uint64_t needs = 1) {
+Route route_to(std::vector<std::pair<int, int>> queues_on_shards,
+               std::uint64_t required_index = 1) {
   Route route;
   for (const auto& [queue, shard] : queues_on_shards) {
     route.targets.push_back(
         {QueueId(static_cast<std::uint64_t>(queue)), ShardId(static_cast<std::uint16_t>(shard))});
   }
-  route.needs = CatalogIndex(needs);
+  route.required_index = CatalogIndex(required_index);
   return route;
 }
 
-Places places_of(const v1::QueueTarget& target) {
+Positions positions_of(const v1::QueueTarget& target) {
   return {target.messages().begin(), target.messages().end()};
 }
 
@@ -26,33 +27,33 @@ TEST(BatchSplit, GivesEachShardEveryMessageOfAUniformBatch) {
   ASSERT_EQ(parts.size(), 2u);
   EXPECT_EQ(parts[0].shard, ShardId(0));
   EXPECT_EQ(parts[0].targets.size(), 2u);
-  EXPECT_TRUE(parts[0].places.empty());
+  EXPECT_TRUE(parts[0].positions.empty());
   EXPECT_TRUE(parts[0].targets[0].messages().empty());
   EXPECT_EQ(parts[1].shard, ShardId(4));
-  EXPECT_EQ(parts[1].needs, CatalogIndex(9));
+  EXPECT_EQ(parts[1].required_index, CatalogIndex(9));
 }
 
-TEST(BatchSplit, SaysWhichMessagesGoWhere) {
+TEST(BatchSplit, AssignsMessagesToShardsAndQueues) {
   const Route a = route_to({{1, 0}}, 5);
   const Route b = route_to({{2, 0}, {3, 4}}, 7);
   const auto parts = split_by_shard({&a, &b, nullptr, &a, &b}, 0, 5);
   ASSERT_EQ(parts.size(), 2u);
-  EXPECT_EQ(parts[0].places, (Places{0, 1, 3, 4}));
+  EXPECT_EQ(parts[0].positions, (Positions{0, 1, 3, 4}));
   ASSERT_EQ(parts[0].targets.size(), 2u);
-  EXPECT_EQ(places_of(parts[0].targets[0]), (Places{0, 2}));
-  EXPECT_EQ(places_of(parts[0].targets[1]), (Places{1, 3}));
-  EXPECT_EQ(parts[0].needs, CatalogIndex(7));
-  EXPECT_EQ(parts[1].places, (Places{1, 4}));
+  EXPECT_EQ(positions_of(parts[0].targets[0]), (Positions{0, 2}));
+  EXPECT_EQ(positions_of(parts[0].targets[1]), (Positions{1, 3}));
+  EXPECT_EQ(parts[0].required_index, CatalogIndex(7));
+  EXPECT_EQ(parts[1].positions, (Positions{1, 4}));
   EXPECT_TRUE(parts[1].targets[0].messages().empty());
 }
 
-TEST(BatchSplit, CountsPlacesInTheWholeBatchForALaterChunk) {
+TEST(BatchSplit, PositionsInALaterChunkAreRelativeToTheBatch) {
   const Route a = route_to({{1, 0}});
   const auto parts = split_by_shard({&a, &a}, 10, 12);
-  EXPECT_EQ(parts[0].places, (Places{10, 11}));
+  EXPECT_EQ(parts[0].positions, (Positions{10, 11}));
 }
 
-TEST(BatchSplit, HandsTheWholeBatchThroughAndCopiesAPart) {
+TEST(BatchSplit, SharesAnEntireBatchAndCopiesAPart) {
   v1::MessageBatch wire;
   wire.add_headers()->set_routing_key("x");
   wire.add_headers()->set_routing_key("y");
@@ -61,12 +62,12 @@ TEST(BatchSplit, HandsTheWholeBatchThroughAndCopiesAPart) {
   const auto batch = MessageBatch::parse(SharedBytes::from(wire.SerializeAsString()),
                                          SharedBytes::from("abbcccdddd"));
   ASSERT_TRUE(batch.is_ok());
-  ShardPart whole;
-  const PartBatch through = batch_of(whole, batch.value());
-  EXPECT_EQ(through.batch, wire.SerializeAsString());
-  EXPECT_EQ(through.bodies.data(), batch.value()->bodies().data());
+  ShardPart entire;
+  const PartBatch shared = batch_of(entire, batch.value());
+  EXPECT_EQ(shared.batch, wire.SerializeAsString());
+  EXPECT_EQ(shared.bodies.data(), batch.value()->bodies().data());
   ShardPart part;
-  part.places = {0, 1, 3};
+  part.positions = {0, 1, 3};
   const PartBatch copied = batch_of(part, batch.value());
   EXPECT_EQ(copied.bodies.view(), "abbdddd");
   v1::MessageBatch got;

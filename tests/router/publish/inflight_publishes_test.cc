@@ -10,8 +10,8 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-// The rules of waiting and sending again, seen from a client and a node.
-class ShardTableTest : public RouterFixture {
+// Tests buffering, retries and timeouts of publishes, as observed by a client and a node.
+class InflightPublishesTest : public RouterFixture {
  protected:
   void SetUp() override {
     begin();
@@ -29,8 +29,8 @@ class ShardTableTest : public RouterFixture {
     }
     return seqs;
   }
-  // Time goes by, and the client stays alive; its heartbeats and the router's are taken away.
-  void pass(Duration time) {
+  // Advances the clock while sending client heartbeats and discarding the router's.
+  void elapse(Duration time) {
     for (; time > Duration::zero(); time -= seconds(1)) {
       v1::ClientFrame heartbeat;
       heartbeat.mutable_heartbeat();
@@ -46,7 +46,7 @@ class ShardTableTest : public RouterFixture {
   std::map<std::uint64_t, std::uint64_t> ids;  // first seq -> batch id
 };
 
-TEST_F(ShardTableTest, KeepsPublishesOfADownNodeAndSendsThemInOrderOnItsReturn) {
+TEST_F(InflightPublishesTest, KeepsPublishesOfADownNodeAndSendsThemInOrderOnItsReturn) {
   down("n1");
   client->publish_to("a", 1);
   client->publish_to("a", 2, 3);
@@ -54,9 +54,9 @@ TEST_F(ShardTableTest, KeepsPublishesOfADownNodeAndSendsThemInOrderOnItsReturn) 
   ASSERT_TRUE(blocked.has_blocked());
   EXPECT_EQ(blocked.blocked().shards(0), 0u);
   EXPECT_NE(blocked.blocked().reason().find("n1"), std::string::npos);
-  EXPECT_TRUE(client->quiet());  // told once
+  EXPECT_TRUE(client->quiet());  // Blocked is sent only once
   client->publish_to("c", 5);
-  EXPECT_EQ(first_seqs(n2), Seqs{5});  // other shards go on
+  EXPECT_EQ(first_seqs(n2), Seqs{5});  // other shards are unaffected
   EXPECT_TRUE(first_seqs(n1).empty());
 
   up("n1");
@@ -70,13 +70,13 @@ TEST_F(ShardTableTest, KeepsPublishesOfADownNodeAndSendsThemInOrderOnItsReturn) 
   EXPECT_EQ(text_of(client->next_confirm().confirmed()), "2-4");
 }
 
-TEST_F(ShardTableTest, ReportsAFailedSendWithoutWaitingForATick) {
+TEST_F(InflightPublishesTest, ReportsAFailedSendWithoutWaitingForATick) {
   n1.fail_send = [&] { router->on_node_down("n1", "send failed"); };
   client->publish_to("a", 1);
   EXPECT_TRUE(client->next().has_blocked());
 }
 
-TEST_F(ShardTableTest, SendsTheUnconfirmedAgainAfterAResetBeforeAnythingNewer) {
+TEST_F(InflightPublishesTest, SendsTheUnconfirmedAgainAfterAResetBeforeAnythingNewer) {
   for (std::uint64_t seq = 1; seq <= 4; ++seq) client->publish_to("a", seq);
   auto first = n1.publishes();
   ASSERT_EQ(first.size(), 4u);
@@ -95,61 +95,61 @@ TEST_F(ShardTableTest, SendsTheUnconfirmedAgainAfterAResetBeforeAnythingNewer) {
   EXPECT_EQ(again[0].bodies, first[0].bodies);
 }
 
-TEST_F(ShardTableTest, RejectsAfterTheDeadlineOnlyWhatHasWaitedSoLong) {
+TEST_F(InflightPublishesTest, RejectsOnlyPublishesThatHaveTimedOut) {
   client->publish_to("a", 1);
   EXPECT_EQ(first_seqs(n1), Seqs{1});
-  pass(seconds(4));
+  elapse(seconds(4));
   down("n1");
   ASSERT_TRUE(client->next().has_blocked());
-  pass(seconds(5));
+  elapse(seconds(5));
   client->publish_to("a", 2);
-  pass(seconds(24));
+  elapse(seconds(24));
   EXPECT_TRUE(client->quiet());
-  pass(seconds(1));  // 30 s after the link went down
-  const v1::Confirm answer = client->next_confirm();
-  ASSERT_EQ(answer.rejected_size(), 1);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 1u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kShardUnavailable));
-  EXPECT_NE(answer.rejected(0).error().text().find("may have been stored"), std::string::npos);
-  EXPECT_EQ(answer.rejected(0).queues(0), "a");
+  elapse(seconds(1));  // 30 s after the link went down
+  const v1::Confirm result = client->next_confirm();
+  ASSERT_EQ(result.rejected_size(), 1);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 1u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kShardUnavailable));
+  EXPECT_NE(result.rejected(0).error().text().find("may have been stored"), std::string::npos);
+  EXPECT_EQ(result.rejected(0).queues(0), "a");
   up("n1");
   EXPECT_EQ(first_seqs(n1), Seqs{2});
 }
 
-// A node may take a link and end it as soon as the publish comes.
-TEST_F(ShardTableTest, ANodeThatComesBackOnlyForAMomentDoesNotBeginTheDeadlineAnew) {
+// A node may repeatedly accept the connection and then drop it on the first publish.
+TEST_F(InflightPublishesTest, ABriefReconnectDoesNotRestartTheTimeout) {
   client->publish_to("a", 1);
   down("n1");
-  pass(seconds(20));
+  elapse(seconds(20));
   up("n1");
   EXPECT_EQ(first_seqs(n1), (Seqs{1, 1}));
   down("n1");
   auto& frames = clients.frames[client->peer()];
   std::erase_if(frames, [](const auto& sent) { return !sent.frame.has_confirm(); });
-  pass(seconds(9));
+  elapse(seconds(9));
   EXPECT_TRUE(client->quiet());
-  pass(seconds(1));
+  elapse(seconds(1));
   EXPECT_EQ(client->next_confirm().rejected(0).error().code(), number(Code::kShardUnavailable));
 }
 
-TEST_F(ShardTableTest, ANodeThatAnswersBetweenTwoBreaksBeginsTheDeadlineAnew) {
+TEST_F(InflightPublishesTest, AConfirmBetweenOutagesRestartsTheTimeout) {
   client->publish_to("a", 1);
   client->publish_to("a", 2);
   down("n1");
-  pass(seconds(20));
+  elapse(seconds(20));
   up("n1");
   EXPECT_EQ(first_seqs(n1), (Seqs{1, 2, 1, 2}));
   confirm("n1", ids[1]);
   down("n1");
   auto& frames = clients.frames[client->peer()];
   frames.clear();
-  pass(seconds(29));
+  elapse(seconds(29));
   EXPECT_TRUE(client->quiet());
-  pass(seconds(1));
+  elapse(seconds(1));
   EXPECT_EQ(client->next_confirm().rejected(0).seqs().first(), 2u);
 }
 
-TEST_F(ShardTableTest, HoldsPublishesWhileANodeIsShortOfMemory) {
+TEST_F(InflightPublishesTest, HoldsPublishesWhileANodeIsShortOfMemory) {
   node_state("n1", "memory limit reached");
   client->publish_to("a", 1);
   EXPECT_TRUE(first_seqs(n1).empty());
@@ -161,32 +161,32 @@ TEST_F(ShardTableTest, HoldsPublishesWhileANodeIsShortOfMemory) {
   EXPECT_TRUE(client->next().has_unblocked());
 }
 
-TEST_F(ShardTableTest, RejectsWhatWaitsTooLongForABlockedNode) {
+TEST_F(InflightPublishesTest, RejectsAPublishToABlockedNodeAfterTheTimeout) {
   up("n1", "memory limit reached");
   client->publish_to("a", 1);
   ASSERT_TRUE(client->next().has_blocked());
-  pass(seconds(29));
+  elapse(seconds(29));
   EXPECT_TRUE(client->quiet());
-  pass(seconds(1));
+  elapse(seconds(1));
   EXPECT_EQ(client->next_confirm().rejected(0).error().code(), number(Code::kShardBlocked));
 }
 
-TEST_F(ShardTableTest, RejectsAtOnceWhileADiskIsFull) {
+TEST_F(InflightPublishesTest, RejectsAtOnceWhileADiskIsFull) {
   down("n1");
   client->publish_to("a", 1);
   ASSERT_TRUE(client->next().has_blocked());
   up("n1", "disk: no space left", true);
   EXPECT_EQ(client->next_confirm().rejected(0).error().code(), number(Code::kShardBlocked));
   client->publish_to("a", 2);
-  const v1::Confirm answer = client->next_confirm();
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 2u);
-  EXPECT_NE(answer.rejected(0).error().text().find("disk: no space left"), std::string::npos);
+  const v1::Confirm result = client->next_confirm();
+  EXPECT_EQ(result.rejected(0).seqs().first(), 2u);
+  EXPECT_NE(result.rejected(0).error().text().find("disk: no space left"), std::string::npos);
   node_state("n1", "");
   client->publish_to("a", 3);
   EXPECT_EQ(first_seqs(n1), Seqs{3});
 }
 
-TEST_F(ShardTableTest, TriesARefusedPublishAgainWhenNothingSentAfterItIsOpen) {
+TEST_F(InflightPublishesTest, RetriesARefusedPublishOnceNothingIsInFlight) {
   client->publish_to("a", 1);
   client->publish_to("a", 2);
   EXPECT_EQ(first_seqs(n1), (Seqs{1, 2}));
@@ -194,13 +194,13 @@ TEST_F(ShardTableTest, TriesARefusedPublishAgainWhenNothingSentAfterItIsOpen) {
   ASSERT_TRUE(client->next().has_blocked());
   client->publish_to("a", 3);
   advance(seconds(2));
-  EXPECT_TRUE(first_seqs(n1).empty());  // 2 is open
+  EXPECT_TRUE(first_seqs(n1).empty());  // publish 2 is still in flight
   refuse("n1", ids[2], Code::kShardBlocked, "memory");
   EXPECT_EQ(first_seqs(n1), (Seqs{1, 2, 3}));
   EXPECT_TRUE(client->next().has_unblocked());
 }
 
-TEST_F(ShardTableTest, WaitsABitBeforeItTriesAgain) {
+TEST_F(InflightPublishesTest, RetriesWithExponentialBackoff) {
   client->publish_to("a", 1);
   EXPECT_EQ(first_seqs(n1), Seqs{1});
   refuse("n1", ids[1], Code::kShardBlocked, "memory");
@@ -214,7 +214,7 @@ TEST_F(ShardTableTest, WaitsABitBeforeItTriesAgain) {
   EXPECT_EQ(first_seqs(n1), Seqs{1});
 }
 
-TEST_F(ShardTableTest, RefusesForGoodWhatANewerStoredPublishOfTheSessionHasOvertaken) {
+TEST_F(InflightPublishesTest, RejectsARefusedPublishOnceANewerOneIsStored) {
   TestClient other(*router, clients, "c2", 5);
   other.open("other");
   client->publish_to("a", 1);
@@ -225,16 +225,16 @@ TEST_F(ShardTableTest, RefusesForGoodWhatANewerStoredPublishOfTheSessionHasOvert
   refuse("n1", ids[100], Code::kShardBlocked, "memory");
   ASSERT_TRUE(client->next().has_blocked());
   confirm("n1", ids[2]);
-  const v1::Confirm answer = client->next_confirm();
-  EXPECT_EQ(text_of(answer.confirmed()), "2");
-  ASSERT_EQ(answer.rejected_size(), 1);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 1u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kShardBlocked));
+  const v1::Confirm result = client->next_confirm();
+  EXPECT_EQ(text_of(result.confirmed()), "2");
+  ASSERT_EQ(result.rejected_size(), 1);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 1u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kShardBlocked));
   advance(milliseconds(50));
   EXPECT_EQ(first_seqs(n1), Seqs{100});
 }
 
-TEST_F(ShardTableTest, KeepsWithinTheNodesWindow) {
+TEST_F(InflightPublishesTest, KeepsWithinTheNodesWindow) {
   window_bytes = 1000;
   down("n1");
   up("n1");
@@ -244,16 +244,16 @@ TEST_F(ShardTableTest, KeepsWithinTheNodesWindow) {
   client->publish_to("a", 4, 1, std::string(400, 'x'));
   client->publish_to("b", 5, 1, std::string(400, 'x'));
   EXPECT_EQ(first_seqs(n1), (Seqs{1, 2}));
-  EXPECT_TRUE(client->quiet());  // waiting for room is not being blocked
+  EXPECT_TRUE(client->quiet());  // a full window does not trigger Blocked
   confirm("n1", ids[1]);
   EXPECT_EQ(first_seqs(n1), Seqs{3});
   confirm("n1", ids[2]);
-  EXPECT_EQ(first_seqs(n1), Seqs{5});  // shards take turns
+  EXPECT_EQ(first_seqs(n1), Seqs{5});  // shards are served round-robin
   confirm("n1", ids[3]);
   EXPECT_EQ(first_seqs(n1), Seqs{4});
 }
 
-TEST_F(ShardTableTest, SendsABatchLargerThanTheWindowAlone) {
+TEST_F(InflightPublishesTest, SendsABatchLargerThanTheWindowAlone) {
   window_bytes = 1000;
   down("n1");
   up("n1");
@@ -264,24 +264,24 @@ TEST_F(ShardTableTest, SendsABatchLargerThanTheWindowAlone) {
   EXPECT_EQ(first_seqs(n1), Seqs{2});
 }
 
-TEST_F(ShardTableTest, DropsWhatASessionThatIsGoneHasNotSent) {
+TEST_F(InflightPublishesTest, DropsUnsentPublishesOfAClosedSession) {
   client->publish_to("b", 1);
   EXPECT_EQ(first_seqs(n1), Seqs{1});
   node_state("n1", "memory");
   client->publish_to("a", 2);
-  clients.gone.insert("c1");
+  clients.disconnected.insert("c1");
   v1::ClientFrame close;
   close.mutable_close();
   client->send(close);
   EXPECT_EQ(router->session_count(), 0u);
-  EXPECT_EQ(router->kept_for_sessions(), 1u);  // what is on the way finishes
+  EXPECT_EQ(router->retained_count(), 1u);  // the in-flight publish is kept
   node_state("n1", "");
   EXPECT_TRUE(first_seqs(n1).empty());
   confirm("n1", ids[1]);
-  EXPECT_EQ(router->kept_for_sessions(), 0u);
+  EXPECT_EQ(router->retained_count(), 0u);
 }
 
-TEST_F(ShardTableTest, DoesNotSendAgainForASessionThatIsGone) {
+TEST_F(InflightPublishesTest, DoesNotResendForAClosedSession) {
   client->publish_to("a", 1);
   EXPECT_EQ(first_seqs(n1), Seqs{1});
   v1::ClientFrame close;
@@ -290,13 +290,13 @@ TEST_F(ShardTableTest, DoesNotSendAgainForASessionThatIsGone) {
   down("n1");
   up("n1");
   EXPECT_TRUE(first_seqs(n1).empty());
-  EXPECT_EQ(router->kept_for_sessions(), 0u);
+  EXPECT_EQ(router->retained_count(), 0u);
 }
 
-TEST_F(ShardTableTest, IgnoresConfirmsOfWhatIsNotOnTheWay) {
+TEST_F(InflightPublishesTest, IgnoresConfirmsForPublishesNotInFlight) {
   client->publish_to("a", 1);
   EXPECT_EQ(first_seqs(n1), Seqs{1});
-  confirm("n2", ids[1]);  // not the node that has it
+  confirm("n2", ids[1]);  // from the wrong node
   confirm("n1", 0);
   confirm("n1", ids[1] + (1 << 12));
   EXPECT_TRUE(client->quiet());

@@ -19,7 +19,7 @@ v1::FieldValue text(const std::string& text) {
   return value;
 }
 
-TEST(PropertyChecks, ADeduplicationIdIsATextOrBytesOfAtMost255) {
+TEST(PropertyChecks, ADeduplicationIdIsAStringOfAtMost255Bytes) {
   EXPECT_FALSE(bad_property({}));
   EXPECT_FALSE(bad_property(with_id(text("x"))));
   EXPECT_FALSE(bad_property(with_id(text(std::string(255, 'x')))));
@@ -37,7 +37,7 @@ TEST(PropertyChecks, ADeduplicationIdIsATextOrBytesOfAtMost255) {
   }
 }
 
-TEST(PropertyChecks, AnExpirationIsAWholeNumberOfMilliseconds) {
+TEST(PropertyChecks, AnExpirationIsAnInteger) {
   v1::Properties properties;
   properties.set_expiration("60000");
   EXPECT_FALSE(bad_property(properties));

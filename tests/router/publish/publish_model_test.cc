@@ -12,8 +12,8 @@ namespace {
 
 using std::chrono::seconds;
 
-// A node as far as publishing goes: takes batches in the order of its link, enqueues each
-// (producer, seq) once per queue, refuses while it is blocked, and answers when the test lets it.
+// Models a node's publish handling. Processes batches in arrival order, deduplicates per queue,
+// refuses publishes while blocked, and holds its replies until the test takes them.
 class NodeModel {
  public:
   explicit NodeModel(FakeNode& channel) : channel_(channel) {}
@@ -24,14 +24,14 @@ class NodeModel {
   bool blocked = false;
   bool up = true;
 
-  /// Handles the next batch that came; the answer is kept until answer().
+  /// Processes the next batch and queues its reply for take_reply().
   void handle() {
     if (incoming_.empty()) return;
     const FakeNode::Publish next = std::move(incoming_.front());
     incoming_.pop_front();
     v1::ShardConfirm confirm;
     confirm.set_batch_id(next.publish.batch_id());
-    // As nodes do: what stands behind a refused one is refused too, until the router knows.
+    // Like a real node, keep refusing after one refusal until a publish has the `resumes` flag.
     if (next.publish.resumes()) refusing_.erase(next.publish.shard());
     if (blocked || refusing_.contains(next.publish.shard())) {
       refusing_.insert(next.publish.shard());
@@ -41,19 +41,19 @@ class NodeModel {
       enqueue(next);
       confirm.set_durability(v1::DURABILITY_SYNC);
     }
-    answers_.push_back(std::move(confirm));
+    replies_.push_back(std::move(confirm));
   }
-  bool take_answer(v1::ShardConfirm& answer) {
-    if (answers_.empty()) return false;
-    answer = std::move(answers_.front());
-    answers_.pop_front();
+  bool take_reply(v1::ShardConfirm& reply) {
+    if (replies_.empty()) return false;
+    reply = std::move(replies_.front());
+    replies_.pop_front();
     return true;
   }
-  /// The link is reset: what came and was not handled is lost, and so are the answers.
+  /// Simulates a link reset, which loses unprocessed batches and unsent replies.
   void reset() {
     channel_.frames.clear();
     incoming_.clear();
-    answers_.clear();
+    replies_.clear();
     refusing_.clear();
   }
 
@@ -68,15 +68,15 @@ class NodeModel {
       const std::uint64_t seq = sent.publish.seqs().empty()
                                     ? sent.publish.first_seq() + static_cast<std::uint64_t>(i)
                                     : sent.publish.seqs(i);
-      // Every body names its seq: what arrives is what was published.
+      // Each body contains its sequence number, which exposes mixed-up bodies.
       RC_ASSERT(sent.bodies.substr(offset, batch.sizes(i)) == "seq" + std::to_string(seq));
       offset += batch.sizes(i);
       for (const auto& target : sent.publish.targets()) {
         const auto& messages = target.messages();
-        const bool mine =
+        const bool targeted =
             messages.empty() || std::find(messages.begin(), messages.end(),
                                           static_cast<std::uint32_t>(i)) != messages.end();
-        if (mine && known_[target.queue_id()].insert(seq).second) {
+        if (targeted && known_[target.queue_id()].insert(seq).second) {
           queues[target.queue_id()].push_back(seq);
         }
       }
@@ -85,7 +85,7 @@ class NodeModel {
 
   FakeNode& channel_;
   std::deque<FakeNode::Publish> incoming_;
-  std::deque<v1::ShardConfirm> answers_;
+  std::deque<v1::ShardConfirm> replies_;
   std::set<std::uint32_t> refusing_;
   std::map<std::uint64_t, std::set<std::uint64_t>> known_;
 };
@@ -109,7 +109,7 @@ class PublishModel : public RouterFixture {
     client.emplace(*router, clients, "c1");
     client->open("producer");
     for (const auto& [op, argument] : steps) step(op, argument);
-    settle_all();
+    recover_and_drain();
     check();
   }
 
@@ -130,7 +130,7 @@ class PublishModel : public RouterFixture {
         break;
       case 5:
       case 6:
-        answer(argument);
+        reply(argument);
         break;
       case 7:
         toggle_link(argument);
@@ -139,7 +139,7 @@ class PublishModel : public RouterFixture {
         toggle_blocked(argument);
         break;
       default:
-        pass(std::chrono::milliseconds(20 * argument));
+        elapse(std::chrono::milliseconds(20 * argument));
         break;
     }
     model1.collect();
@@ -148,7 +148,7 @@ class PublishModel : public RouterFixture {
   }
 
   void publish(std::uint8_t argument) {
-    static const std::vector<std::pair<std::string, std::string>> kWays = {
+    static const std::vector<std::pair<std::string, std::string>> kRoutes = {
         {"", "q0"},      {"", "q1"},      {"", "q2"},      {"", "p0"},
         {"all", "x"},    {"some", "a.b"}, {"some", "c.b"}, {"some", ""},
         {"missing", ""}, {"", "p3"},      {"all", "x"},    {"amq.topic", ""}};
@@ -156,9 +156,9 @@ class PublishModel : public RouterFixture {
     const std::uint64_t first = next_seq;
     const int count = 1 + argument % 5;
     for (int i = 0; i < count; ++i) {
-      const auto& [exchange, key] = kWays[(argument / 3 + (argument % 2) * i) % kWays.size()];
+      const auto& [exchange, key] = kRoutes[(argument / 3 + (argument % 2) * i) % kRoutes.size()];
       messages.push_back({exchange, key, "seq" + std::to_string(next_seq), false});
-      wanted[next_seq] = targets(exchange, key);
+      expected[next_seq] = targets(exchange, key);
       ++next_seq;
     }
     client->publish(first, messages);
@@ -171,12 +171,12 @@ class PublishModel : public RouterFixture {
     return {};
   }
 
-  void answer(std::uint8_t argument) {
+  void reply(std::uint8_t argument) {
     NodeModel& model = node(argument);
     v1::NodeFrame frame;
     for (int i = 0; i <= argument / 2 % 4; ++i) {
       v1::ShardConfirm one;
-      if (!model.take_answer(one)) break;
+      if (!model.take_reply(one)) break;
       *frame.mutable_confirms()->add_confirms() = one;
     }
     if (frame.has_confirms()) from_node(name(argument), frame);
@@ -197,11 +197,11 @@ class PublishModel : public RouterFixture {
   void toggle_blocked(std::uint8_t argument) {
     NodeModel& model = node(argument);
     model.blocked = !model.blocked;
-    // The news may come later than the refusals, or at once.
+    // Half the time, skip the state report so that the router learns only from refusals.
     if (model.up && argument / 2 % 2 == 0)
       node_state(name(argument), model.blocked ? "memory" : "");
   }
-  void pass(Duration time) {
+  void elapse(Duration time) {
     v1::ClientFrame heartbeat;
     heartbeat.mutable_heartbeat();
     client->send(heartbeat);
@@ -214,40 +214,40 @@ class PublishModel : public RouterFixture {
       if (!frame.has_confirm()) continue;
       for (const v1::Range& range : frame.confirm().confirmed()) {
         for (std::uint64_t seq = range.first(); seq <= range.last(); ++seq) {
-          RC_ASSERT(answered.insert(seq).second);
+          RC_ASSERT(completed.insert(seq).second);
           confirmed.insert(seq);
         }
       }
       for (const v1::Rejected& rejected : frame.confirm().rejected()) {
         for (std::uint64_t seq = rejected.seqs().first(); seq <= rejected.seqs().last(); ++seq) {
-          RC_ASSERT(answered.insert(seq).second);
+          RC_ASSERT(completed.insert(seq).second);
         }
       }
     }
   }
-  // Everything becomes well, and time goes by.
-  void settle_all() {
+  // Reconnects and unblocks both nodes, then runs until every publish has a result.
+  void recover_and_drain() {
     for (const std::uint8_t which : {0, 1}) {
       NodeModel& model = node(which);
       model.blocked = false;
       if (!model.up) toggle_link(which);
       node_state(name(which), "");
     }
-    for (int round = 0; round < 100 && answered.size() < wanted.size(); ++round) {
+    for (int round = 0; round < 100 && completed.size() < expected.size(); ++round) {
       for (const std::uint8_t which : {0, 1}) {
         for (int i = 0; i < 50; ++i) {
           node(which).collect();
           node(which).handle();
-          answer(which);
+          reply(which);
         }
       }
-      pass(std::chrono::milliseconds(100));
+      elapse(std::chrono::milliseconds(100));
       read();
     }
   }
 
   void check() {
-    RC_ASSERT(answered.size() == wanted.size());
+    RC_ASSERT(completed.size() == expected.size());
     std::map<std::string, std::vector<std::uint64_t>> contents;
     for (NodeModel* model : {&model1, &model2}) {
       for (const auto& [id, seqs] : model->queues) {
@@ -258,29 +258,29 @@ class PublishModel : public RouterFixture {
     }
     for (const auto& [queue, seqs] : contents) {
       RC_ASSERT(std::is_sorted(seqs.begin(), seqs.end()));
-      for (const std::uint64_t seq : seqs) RC_ASSERT(wanted[seq].contains(queue));
+      for (const std::uint64_t seq : seqs) RC_ASSERT(expected[seq].contains(queue));
     }
     for (const std::uint64_t seq : confirmed) {
-      for (const std::string& queue : wanted[seq]) {
+      for (const std::string& queue : expected[seq]) {
         const auto& seqs = contents[queue];
         RC_ASSERT(std::binary_search(seqs.begin(), seqs.end(), seq));
       }
     }
-    RC_ASSERT(router->kept_for_sessions() == 0u);
+    RC_ASSERT(router->retained_count() == 0u);
   }
 
   NodeModel model1{n1};
   NodeModel model2{n2};
   std::optional<TestClient> client;
   std::uint64_t next_seq = 1;
-  std::map<std::uint64_t, std::set<std::string>> wanted;
-  std::set<std::uint64_t> answered;
+  std::map<std::uint64_t, std::set<std::string>> expected;
+  std::set<std::uint64_t> completed;
   std::set<std::uint64_t> confirmed;
 };
 
-// Each seq is answered once, a confirmed one is in every queue that it was routed to, once, and
-// each queue has its messages in the order of publishing: whatever nodes and links do.
-TEST(PublishModelTest, AnswersOnceAndKeepsOrderOverResetsAndRefusals) {
+// Under any sequence of link resets and refusals: each message gets exactly one result, a confirmed
+// message is in each target queue exactly once, and queues keep publish order.
+TEST(PublishModelTest, RepliesOnceAndKeepsOrderAcrossResetsAndRefusals) {
   const auto held = rc::check([] {
     const auto steps = *rc::gen::resize(
         200, rc::gen::container<std::vector<std::pair<std::uint8_t, std::uint8_t>>>(rc::gen::pair(

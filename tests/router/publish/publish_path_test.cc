@@ -27,7 +27,7 @@ class PublishPathTest : public RouterFixture {
   std::optional<TestClient> client;
 };
 
-TEST_F(PublishPathTest, HandsABatchForOneShardThroughUntouched) {
+TEST_F(PublishPathTest, ForwardsASingleShardBatchUnchanged) {
   std::string bodies;
   v1::ClientFrame frame =
       TestClient::publish_frame(5, {{"", "a", "one"}, {"", "a", "two"}}, bodies);
@@ -56,14 +56,14 @@ TEST_F(PublishPathTest, HandsABatchForOneShardThroughUntouched) {
   EXPECT_EQ(confirmed.granted_bytes(), config.limits.publish_credit_bytes + 6 + 2 * 64);
 }
 
-TEST_F(PublishPathTest, TellsTheNodeWhatItMustKnowOfTheCatalog) {
+TEST_F(PublishPathTest, SendsTheRequiredCatalogIndex) {
   client->publish_to("b", 1);
   const auto sent = n1.publishes();
   ASSERT_EQ(sent.size(), 1u);
-  EXPECT_EQ(sent[0].catalog_index, 3u);  // the cluster, a, b
+  EXPECT_EQ(sent[0].catalog_index, 3u);  // entries 1 to 3 create the cluster, a and b
 }
 
-TEST_F(PublishPathTest, PutsWhatATurnHasForANodeIntoOneFrame) {
+TEST_F(PublishPathTest, BatchesOneIterationsPublishesIntoOneFrame) {
   TestClient other(*router, clients, "c2");
   other.open();
   std::string bodies1;
@@ -85,7 +85,7 @@ TEST_F(PublishPathTest, PutsWhatATurnHasForANodeIntoOneFrame) {
   second.bodies = SharedBytes::from(bodies2);
   router->on_client_message(second);
   n1.frames.clear();
-  router->end_turn();
+  router->end_iteration();
   ASSERT_EQ(n1.frames.size(), 1u);
   EXPECT_EQ(n1.frames[0].frame.publishes().publishes_size(), 2);
 }
@@ -154,14 +154,14 @@ TEST_F(PublishPathTest, RejectsWhenAnyShardRefusesAndNamesTheQueues) {
   refuse("n2", to_n2[0].publish.batch_id(), Code::kQueueFull, "full");
   EXPECT_TRUE(client->quiet());
   confirm("n1", to_n1[0].publish.batch_id());
-  const v1::Confirm answer = client->next_confirm();
-  EXPECT_TRUE(answer.confirmed().empty());
-  ASSERT_EQ(answer.rejected_size(), 1);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 1u);
-  EXPECT_EQ(answer.rejected(0).seqs().last(), 2u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kQueueFull));
-  ASSERT_EQ(answer.rejected(0).queues_size(), 1);
-  EXPECT_EQ(answer.rejected(0).queues(0), "c");
+  const v1::Confirm result = client->next_confirm();
+  EXPECT_TRUE(result.confirmed().empty());
+  ASSERT_EQ(result.rejected_size(), 1);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 1u);
+  EXPECT_EQ(result.rejected(0).seqs().last(), 2u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kQueueFull));
+  ASSERT_EQ(result.rejected(0).queues_size(), 1);
+  EXPECT_EQ(result.rejected(0).queues(0), "c");
 }
 
 TEST_F(PublishPathTest, RejectsThePartOfABatchThatAQueueHadNoRoomFor) {
@@ -169,44 +169,44 @@ TEST_F(PublishPathTest, RejectsThePartOfABatchThatAQueueHadNoRoomFor) {
   const auto sent = n1.publishes();
   ASSERT_EQ(sent.size(), 1u);
   confirm_part("n1", sent[0].publish.batch_id(), a, {3, 4});
-  const v1::Confirm answer = client->next_confirm();
-  EXPECT_EQ(text_of(answer.confirmed()), "1-3");
-  ASSERT_EQ(answer.rejected_size(), 1);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 4u);
-  EXPECT_EQ(answer.rejected(0).seqs().last(), 5u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kQueueFull));
-  ASSERT_EQ(answer.rejected(0).queues_size(), 1);
-  EXPECT_EQ(answer.rejected(0).queues(0), "a");
-  EXPECT_EQ(answer.granted_bytes(), config.limits.publish_credit_bytes + 5 * (4 + 64));
+  const v1::Confirm result = client->next_confirm();
+  EXPECT_EQ(text_of(result.confirmed()), "1-3");
+  ASSERT_EQ(result.rejected_size(), 1);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 4u);
+  EXPECT_EQ(result.rejected(0).seqs().last(), 5u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kQueueFull));
+  ASSERT_EQ(result.rejected(0).queues_size(), 1);
+  EXPECT_EQ(result.rejected(0).queues(0), "a");
+  EXPECT_EQ(result.granted_bytes(), config.limits.publish_credit_bytes + 5 * (4 + 64));
 }
 
-TEST_F(PublishPathTest, OfSeveralShardsThoseThatHadNoRoomAreNamed) {
+TEST_F(PublishPathTest, ARejectionNamesTheFullQueuesOfAllShards) {
   create_binding("amq.fanout", "a", "");
   create_binding("amq.fanout", "c", "");
   client->publish(1, {{"amq.fanout", "x"}, {"amq.fanout", "x"}, {"amq.fanout", "x"}});
   confirm_part("n1", n1.publishes()[0].publish.batch_id(), a, {1});
   confirm_part("n2", n2.publishes()[0].publish.batch_id(), c, {1, 2});
-  const v1::Confirm answer = client->next_confirm();
-  EXPECT_EQ(text_of(answer.confirmed()), "1");
-  ASSERT_EQ(answer.rejected_size(), 2);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 2u);
-  EXPECT_EQ(answer.rejected(0).queues_size(), 2);
-  EXPECT_EQ(answer.rejected(1).seqs().first(), 3u);
-  ASSERT_EQ(answer.rejected(1).queues_size(), 1);
-  EXPECT_EQ(answer.rejected(1).queues(0), "c");
+  const v1::Confirm result = client->next_confirm();
+  EXPECT_EQ(text_of(result.confirmed()), "1");
+  ASSERT_EQ(result.rejected_size(), 2);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 2u);
+  EXPECT_EQ(result.rejected(0).queues_size(), 2);
+  EXPECT_EQ(result.rejected(1).seqs().first(), 3u);
+  ASSERT_EQ(result.rejected(1).queues_size(), 1);
+  EXPECT_EQ(result.rejected(1).queues(0), "c");
 }
 
-TEST_F(PublishPathTest, RejectsAMessageWhoseExpirationMakesNoSense) {
+TEST_F(PublishPathTest, RejectsAnInvalidExpiration) {
   const auto with = [](const std::string& expiration) {
     return Message{"", "a", "body", false, expiration};
   };
   client->publish(1, {with("-1"), with("60000"), with("soon"), with("0"), with("")});
-  const v1::Confirm answer = client->next_confirm();
-  ASSERT_EQ(answer.rejected_size(), 2);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 1u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kPreconditionFailed));
-  EXPECT_NE(answer.rejected(0).error().text().find("expiration is '-1'"), std::string::npos);
-  EXPECT_EQ(answer.rejected(1).seqs().first(), 3u);
+  const v1::Confirm result = client->next_confirm();
+  ASSERT_EQ(result.rejected_size(), 2);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 1u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kPreconditionFailed));
+  EXPECT_NE(result.rejected(0).error().text().find("expiration is '-1'"), std::string::npos);
+  EXPECT_EQ(result.rejected(1).seqs().first(), 3u);
   const auto sent = n1.publishes();
   ASSERT_EQ(sent.size(), 1u);
   confirm("n1", sent[0].publish.batch_id());
@@ -228,16 +228,16 @@ TEST_F(PublishPathTest, ConfirmsUnroutableMessagesAndReturnsMandatoryOnesFirst) 
   EXPECT_EQ(confirmed.granted_bytes(), config.limits.publish_credit_bytes + 8 + 2 * 64);
 }
 
-TEST_F(PublishPathTest, RejectsOnlyTheMessagesThatAreWrong) {
+TEST_F(PublishPathTest, RejectsOnlyTheInvalidMessagesOfABatch) {
   create_exchange("inner", "fanout", true);
   client->publish(1, {{"nowhere", "x"}, {"", "a"}, {"inner", "x"}});
-  const v1::Confirm answer = client->next_confirm();
-  ASSERT_EQ(answer.rejected_size(), 2);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 1u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kNotFound));
-  EXPECT_EQ(answer.rejected(0).error().entity(), "nowhere");
-  EXPECT_EQ(answer.rejected(1).seqs().first(), 3u);
-  EXPECT_EQ(answer.rejected(1).error().code(), number(Code::kAccessRefused));
+  const v1::Confirm result = client->next_confirm();
+  ASSERT_EQ(result.rejected_size(), 2);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 1u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kNotFound));
+  EXPECT_EQ(result.rejected(0).error().entity(), "nowhere");
+  EXPECT_EQ(result.rejected(1).seqs().first(), 3u);
+  EXPECT_EQ(result.rejected(1).error().code(), number(Code::kAccessRefused));
   const auto sent = n1.publishes();
   ASSERT_EQ(sent.size(), 1u);
   EXPECT_EQ(sent[0].publish.first_seq(), 2u);
@@ -254,22 +254,22 @@ TEST_F(PublishPathTest, RejectsATooLargeMessageOnly) {
   TestClient small(*router, clients, "c1");
   small.open();
   small.publish(1, {{"", "a", "short"}, {"", "a", "far too long"}});
-  const v1::Confirm answer = small.next_confirm();
-  ASSERT_EQ(answer.rejected_size(), 1);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 2u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kContentTooLarge));
+  const v1::Confirm result = small.next_confirm();
+  ASSERT_EQ(result.rejected_size(), 1);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 2u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kContentTooLarge));
   EXPECT_EQ(n1.publishes().size(), 1u);
 }
 
 TEST_F(PublishPathTest, RejectsATooLargeHeaderOnly) {
   client->publish(1, {{"", "a"}, {"amq.topic", std::string(70'000, 'k')}});
-  const v1::Confirm answer = client->next_confirm();
-  ASSERT_EQ(answer.rejected_size(), 1);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 2u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kContentTooLarge));
+  const v1::Confirm result = client->next_confirm();
+  ASSERT_EQ(result.rejected_size(), 1);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 2u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kContentTooLarge));
 }
 
-TEST_F(PublishPathTest, FollowsBindingsAsTheyCome) {
+TEST_F(PublishPathTest, FollowsBindingChanges) {
   client->publish(1, {{"amq.topic", "a.b"}});
   EXPECT_EQ(text_of(client->next_confirm().unroutable()), "1");
   const std::uint64_t binding = create_binding("amq.topic", "a", "a.*");
@@ -281,8 +281,8 @@ TEST_F(PublishPathTest, FollowsBindingsAsTheyCome) {
   EXPECT_EQ(text_of(client->next_confirm().unroutable()), "3");
 }
 
-// What other nodes tell may be behind: a message that seems to go nowhere may be wanted.
-TEST_F(PublishPathTest, KnowsWhatIsNotThereOnlyFromTheLeader) {
+// A follower's catalog may lag, so a message that looks unroutable may have a destination.
+TEST_F(PublishPathTest, ReportsUnroutableOnlyAfterTheLeadersFeed) {
   start(config.limits);
   up("n2");
   feeding_node = "n2";
@@ -294,12 +294,12 @@ TEST_F(PublishPathTest, KnowsWhatIsNotThereOnlyFromTheLeader) {
   advance(config.timeouts.request / 2);
   ASSERT_TRUE(client->next().has_hello_ok());
   client->publish(1, {{"amq.fanout", ""}, {"", "c"}, {"", "missing", "body", true}});
-  const v1::Confirm answer = client->next_confirm();
-  ASSERT_EQ(answer.rejected_size(), 2);
-  EXPECT_EQ(answer.rejected(0).seqs().first(), 1u);
-  EXPECT_EQ(answer.rejected(0).error().code(), number(Code::kCatalogUnavailable));
-  EXPECT_EQ(answer.rejected(1).seqs().first(), 3u);
-  EXPECT_EQ(answer.rejected(1).error().code(), number(Code::kCatalogUnavailable));
+  const v1::Confirm result = client->next_confirm();
+  ASSERT_EQ(result.rejected_size(), 2);
+  EXPECT_EQ(result.rejected(0).seqs().first(), 1u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kCatalogUnavailable));
+  EXPECT_EQ(result.rejected(1).seqs().first(), 3u);
+  EXPECT_EQ(result.rejected(1).error().code(), number(Code::kCatalogUnavailable));
   ASSERT_EQ(n2.publishes().size(), 1u);
 
   up("n1");
@@ -312,7 +312,7 @@ TEST_F(PublishPathTest, KnowsWhatIsNotThereOnlyFromTheLeader) {
   EXPECT_EQ(text_of(client->next_confirm().unroutable()), "4");
 }
 
-TEST_F(PublishPathTest, MergesConfirmsOfATurnIntoRanges) {
+TEST_F(PublishPathTest, MergesOneIterationsConfirmsIntoRanges) {
   client->publish_to("a", 1, 2);
   client->publish_to("b", 3, 2);
   client->publish_to("a", 5, 1);
@@ -327,7 +327,7 @@ TEST_F(PublishPathTest, MergesConfirmsOfATurnIntoRanges) {
   EXPECT_TRUE(client->quiet());
 }
 
-// ---- rules that close the session
+// ---- protocol violations that close the session
 
 TEST_F(PublishPathTest, ClosesASessionThatOverrunsItsCredit) {
   LimitsConfig limits;
@@ -409,7 +409,7 @@ TEST_F(PublishPathTest, ClosesASessionWhoseHeadersFillTheMemory) {
   EXPECT_EQ(greedy.next_close(), number(Code::kResourceError));
 }
 
-TEST_F(PublishPathTest, SendsTheAnswersThatItHasBeforeAClose) {
+TEST_F(PublishPathTest, SendsPendingResultsBeforeClose) {
   client->publish(1, {{"nowhere", "x"}});
   EXPECT_EQ(client->next_confirm().rejected_size(), 1);
   client->publish(2, {{"nowhere", "x"}});
@@ -418,11 +418,11 @@ TEST_F(PublishPathTest, SendsTheAnswersThatItHasBeforeAClose) {
   EXPECT_EQ(client->next_close(), number(Code::kFrameError));
 }
 
-TEST_F(PublishPathTest, ClosesASessionThatANewerOneHasOvertakenElsewhere) {
+TEST_F(PublishPathTest, ClosesASessionSupersededOnAnotherRouter) {
   client->publish_to("a", 1);
   refuse("n1", n1.publishes().at(0).publish.batch_id(), Code::kStaleEpoch, "older session");
   EXPECT_EQ(client->next_close(), number(Code::kStaleEpoch));
-  EXPECT_EQ(router->kept_for_sessions(), 0u);
+  EXPECT_EQ(router->retained_count(), 0u);
 }
 
 }  // namespace

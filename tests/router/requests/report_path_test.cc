@@ -3,7 +3,7 @@
 namespace segue::router {
 namespace {
 
-TEST_F(RequestPathTest, TellsAQueuesStatusWithOrWithoutItsNode) {
+TEST_F(RequestPathTest, ReportsQueueStatusWithOrWithoutItsNode) {
   v1::Request request;
   request.mutable_queue_status()->set_name("c");
   client->request(1, request);
@@ -24,7 +24,7 @@ TEST_F(RequestPathTest, TellsAQueuesStatusWithOrWithoutItsNode) {
   EXPECT_EQ(client->next_reply().error().code(), number(Code::kNotFound));
 }
 
-TEST_F(RequestPathTest, ListsQueuesInPagesWithTheCountsThatCanBeHad) {
+TEST_F(RequestPathTest, ListsQueuesInPagesWithAvailableCounts) {
   v1::Request request;
   request.mutable_list_queues()->set_limit(1);
   down("n2");
@@ -49,7 +49,7 @@ TEST_F(RequestPathTest, ListsQueuesInPagesWithTheCountsThatCanBeHad) {
   EXPECT_TRUE(n1.requests().empty());
 }
 
-TEST_F(RequestPathTest, CountsForFewListsAtATime) {
+TEST_F(RequestPathTest, LimitsConcurrentQueueListings) {
   v1::Request request;
   request.mutable_list_queues();
   for (std::uint64_t id = 1; id <= 6; ++id) client->request(id, request);
@@ -65,7 +65,7 @@ TEST_F(RequestPathTest, CountsForFewListsAtATime) {
   client->send(close);
   down("n1");
   down("n2");
-  EXPECT_EQ(router->kept_for_sessions(), 0u);
+  EXPECT_EQ(router->retained_count(), 0u);
 }
 
 TEST_F(RequestPathTest, ListsExchangesAndBindings) {
@@ -133,15 +133,15 @@ TEST_F(RequestPathTest, AsksTheNodeOfAQueueForItsFiles) {
   request.mutable_list_segments()->set_queue("c");
   request.mutable_list_segments()->set_after(5);
   client->request(7, request);
-  const auto asked = n2.requests();
-  ASSERT_EQ(asked.size(), 1u);
-  EXPECT_EQ(asked[0].queue_id(), queues["c"].id());
-  EXPECT_EQ(asked[0].list_segments().after(), 5u);
-  v1::QueueReply answer;
-  answer.set_request_id(asked[0].request_id());
-  answer.mutable_segments()->add_segments()->set_first(6);
-  answer.mutable_segments()->set_more(true);
-  queue_reply("n2", answer);
+  const auto forwarded = n2.requests();
+  ASSERT_EQ(forwarded.size(), 1u);
+  EXPECT_EQ(forwarded[0].queue_id(), queues["c"].id());
+  EXPECT_EQ(forwarded[0].list_segments().after(), 5u);
+  v1::QueueReply node_reply;
+  node_reply.set_request_id(forwarded[0].request_id());
+  node_reply.mutable_segments()->add_segments()->set_first(6);
+  node_reply.mutable_segments()->set_more(true);
+  queue_reply("n2", node_reply);
   const v1::Reply reply = client->next_reply();
   EXPECT_EQ(reply.list_segments_ok().node(), "n2");
   EXPECT_TRUE(reply.list_segments_ok().more());
@@ -155,20 +155,20 @@ TEST_F(RequestPathTest, AsksTheNodeOfAQueueForItsFiles) {
   EXPECT_EQ(client->next_reply().error().code(), number(Code::kShardUnavailable));
 }
 
-TEST_F(RequestPathTest, GathersWhatAllNodesSayOfTheirGarbageAndNamesThoseThatAreSilent) {
+TEST_F(RequestPathTest, GathersGcStatusAndReportsUnreachableNodes) {
   down("n2");
   v1::Request request;
   request.mutable_collect_garbage()->set_action(v1::CollectGarbage::ACTION_PAUSE);
   client->request(7, request);
-  const auto asked = n1.requests();
-  ASSERT_EQ(asked.size(), 1u);
-  EXPECT_EQ(asked[0].queue_id(), 0u);
-  EXPECT_EQ(asked[0].collect_garbage().action(), v1::CollectGarbage::ACTION_PAUSE);
+  const auto forwarded = n1.requests();
+  ASSERT_EQ(forwarded.size(), 1u);
+  EXPECT_EQ(forwarded[0].queue_id(), 0u);
+  EXPECT_EQ(forwarded[0].collect_garbage().action(), v1::CollectGarbage::ACTION_PAUSE);
   EXPECT_TRUE(client->quiet());
-  v1::QueueReply answer;
-  answer.set_request_id(asked[0].request_id());
-  answer.mutable_garbage()->set_debt_bytes(12);
-  queue_reply("n1", answer);
+  v1::QueueReply node_reply;
+  node_reply.set_request_id(forwarded[0].request_id());
+  node_reply.mutable_garbage()->set_debt_bytes(12);
+  queue_reply("n1", node_reply);
   const v1::CollectGarbageOk all = client->next_reply().collect_garbage_ok();
   ASSERT_EQ(all.nodes_size(), 2);
   EXPECT_EQ(all.nodes(0).node(), "n1");
@@ -178,28 +178,28 @@ TEST_F(RequestPathTest, GathersWhatAllNodesSayOfTheirGarbageAndNamesThoseThatAre
   EXPECT_EQ(all.nodes(1).error().code(), number(Code::kShardUnavailable));
 }
 
-TEST_F(RequestPathTest, HasOneNodeCollectAQueuesGarbage) {
+TEST_F(RequestPathTest, SendsAQueuesGcRequestOnlyToItsNode) {
   v1::Request request;
   request.mutable_collect_garbage()->set_action(v1::CollectGarbage::ACTION_RUN);
   request.mutable_collect_garbage()->set_queue("c");
   client->request(7, request);
   EXPECT_TRUE(n1.requests().empty());
-  const auto asked = n2.requests();
-  ASSERT_EQ(asked.size(), 1u);
-  EXPECT_EQ(asked[0].queue_id(), queues["c"].id());
-  v1::QueueReply answer;
-  answer.set_request_id(asked[0].request_id());
-  answer.mutable_garbage()->set_running(true);
-  queue_reply("n2", answer);
+  const auto forwarded = n2.requests();
+  ASSERT_EQ(forwarded.size(), 1u);
+  EXPECT_EQ(forwarded[0].queue_id(), queues["c"].id());
+  v1::QueueReply node_reply;
+  node_reply.set_request_id(forwarded[0].request_id());
+  node_reply.mutable_garbage()->set_running(true);
+  queue_reply("n2", node_reply);
   const v1::CollectGarbageOk all = client->next_reply().collect_garbage_ok();
   ASSERT_EQ(all.nodes_size(), 1);
   EXPECT_EQ(all.nodes(0).node(), "n2");
   EXPECT_TRUE(all.nodes(0).running());
   client->request(8, request);
-  answer.set_request_id(n2.requests().at(0).request_id());
-  answer.mutable_error()->set_code(406);
-  answer.mutable_error()->set_text("collecting is paused");
-  queue_reply("n2", answer);
+  node_reply.set_request_id(n2.requests().at(0).request_id());
+  node_reply.mutable_error()->set_code(406);
+  node_reply.mutable_error()->set_text("collecting is paused");
+  queue_reply("n2", node_reply);
   EXPECT_EQ(client->next_reply().error().code(), 406u);
 }
 

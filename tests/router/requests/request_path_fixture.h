@@ -10,7 +10,7 @@ namespace segue::router {
 
 using std::chrono::seconds;
 
-/// A client session, and the queues `a` and `c` on shards of different nodes.
+/// Provides an open client session and the queues `a` (on n1) and `c` (on n2).
 class RequestPathTest : public RouterFixture {
  protected:
   void SetUp() override {

@@ -3,11 +3,11 @@
 namespace segue::router {
 namespace {
 
-TEST_F(RequestPathTest, DeclaresAQueueAndAnswersWhenItsViewHasIt) {
+TEST_F(RequestPathTest, RepliesToADeclareOnceTheViewHasTheQueue) {
   declare("new", true);
-  const auto asked = n1.catalog_requests();
-  ASSERT_EQ(asked.size(), 1u);
-  const v1::CatalogOperation& operation = asked[0].operation();
+  const auto forwarded = n1.catalog_requests();
+  ASSERT_EQ(forwarded.size(), 1u);
+  const v1::CatalogOperation& operation = forwarded[0].operation();
   EXPECT_EQ(operation.declare_queue().queue().name(), "new");
   EXPECT_EQ(operation.declare_queue().queue().vhost(), "/");
   EXPECT_TRUE(operation.declare_queue().queue().durable());
@@ -21,7 +21,7 @@ TEST_F(RequestPathTest, DeclaresAQueueAndAnswersWhenItsViewHasIt) {
   done.mutable_queue()->set_name("new");
   done.mutable_queue()->set_id(next_queue_id);
   done.mutable_queue()->set_shard(3);
-  outcome(asked[0].request_id(), done);
+  outcome(forwarded[0].request_id(), done);
   EXPECT_TRUE(client->quiet());
   create_queue("new", 3);
   const v1::Reply reply = client->next_reply();
@@ -55,7 +55,7 @@ TEST_F(RequestPathTest, LetsARedeclareWaitForItsNodeAndThenFail) {
   up("n2");
   const auto requests = n2.requests();
   ASSERT_EQ(requests.size(), 1u);
-  down("n2");  // asked again: it does no harm
+  down("n2");  // the status request is idempotent, so it is resent
   up("n2");
   counts("n2", n2.requests().at(0), 1, 0);
   EXPECT_EQ(client->next_reply().queue_declare_ok().ready(), 1u);
@@ -81,19 +81,19 @@ TEST_F(RequestPathTest, AnswersPassiveDeclaresFromItsViewAlsoWithoutTheLeader) {
   EXPECT_EQ(client->next_reply().error().code(), number(Code::kNotFound));
 }
 
-TEST_F(RequestPathTest, PassesTheLeadersRefusalOn) {
+TEST_F(RequestPathTest, ForwardsTheLeadersRefusal) {
   v1::Request request;
   request.mutable_bind()->set_exchange("e");
   request.mutable_bind()->set_queue("a");
   request.mutable_bind()->set_routing_key("k");
   client->request(9, request);
-  const auto asked = n1.catalog_requests();
-  EXPECT_EQ(asked.at(0).operation().bind().exchange(), "e");
-  EXPECT_EQ(asked[0].operation().bind().routing_key(), "k");
+  const auto forwarded = n1.catalog_requests();
+  EXPECT_EQ(forwarded.at(0).operation().bind().exchange(), "e");
+  EXPECT_EQ(forwarded[0].operation().bind().routing_key(), "k");
   v1::CatalogOutcome refused;
   refused.mutable_error()->set_code(404);
   refused.mutable_error()->set_text("no exchange 'e'");
-  outcome(asked[0].request_id(), refused);
+  outcome(forwarded[0].request_id(), refused);
   const v1::Reply reply = client->next_reply();
   EXPECT_EQ(reply.request_id(), 9u);
   EXPECT_EQ(reply.error().code(), 404u);
@@ -111,13 +111,13 @@ TEST_F(RequestPathTest, SendsEveryKindOfChangeToTheLeader) {
   request.mutable_unbind()->set_exchange("e");
   request.mutable_unbind()->set_queue("q");
   client->request(3, request);
-  const auto asked = n1.catalog_requests();
-  ASSERT_EQ(asked.size(), 3u);
-  EXPECT_EQ(asked[0].operation().declare_exchange().exchange().type(), "topic");
-  EXPECT_TRUE(asked[0].operation().declare_exchange().exchange().internal());
-  EXPECT_TRUE(asked[1].operation().delete_exchange().if_unused());
-  EXPECT_EQ(asked[2].operation().unbind().queue(), "q");
-  for (const auto& one : asked) {
+  const auto forwarded = n1.catalog_requests();
+  ASSERT_EQ(forwarded.size(), 3u);
+  EXPECT_EQ(forwarded[0].operation().declare_exchange().exchange().type(), "topic");
+  EXPECT_TRUE(forwarded[0].operation().declare_exchange().exchange().internal());
+  EXPECT_TRUE(forwarded[1].operation().delete_exchange().if_unused());
+  EXPECT_EQ(forwarded[2].operation().unbind().queue(), "q");
+  for (const auto& one : forwarded) {
     v1::CatalogOutcome done;
     done.set_index(catalog_index);
     outcome(one.request_id(), done);
@@ -125,24 +125,24 @@ TEST_F(RequestPathTest, SendsEveryKindOfChangeToTheLeader) {
   }
 }
 
-TEST_F(RequestPathTest, WaitsForALeaderThatIsAwayOnlyShortly) {
+TEST_F(RequestPathTest, WaitsOnlyBrieflyForAnUnavailableLeader) {
   down("n1");
   declare("new");
   EXPECT_TRUE(client->quiet());
   advance(seconds(3));
   const v1::Reply late = client->next_reply();
   EXPECT_EQ(late.error().code(), number(Code::kCatalogUnavailable));
-  EXPECT_EQ(late.error().text().find("may have been done"), std::string::npos);
+  EXPECT_EQ(late.error().text().find("may have been applied"), std::string::npos);
   declare("new");
   up("n1");
   EXPECT_EQ(n1.catalog_requests().size(), 1u);
 }
 
-TEST_F(RequestPathTest, ADeclareOfWhatIsThereAsItIsWantedNeedsNoLeader) {
+TEST_F(RequestPathTest, AnIdenticalRedeclareNeedsNoLeader) {
   down("n1");
   declare("c");
-  EXPECT_EQ(n2.requests().size(), 1u);  // how many messages it has
-  // Otherwise than it is there, and not there at all.
+  EXPECT_EQ(n2.requests().size(), 1u);  // fetches the message count
+  // A conflicting declare and a new queue both need the leader.
   declare("c", true);
   declare("new");
   EXPECT_TRUE(client->quiet());
@@ -160,10 +160,10 @@ TEST_F(RequestPathTest, AsksTheLeaderAgainAfterAReset) {
   advance(seconds(3));
   const v1::Reply late = client->next_reply();
   EXPECT_EQ(late.error().code(), number(Code::kCatalogUnavailable));
-  EXPECT_NE(late.error().text().find("may have been done"), std::string::npos);
+  EXPECT_NE(late.error().text().find("may have been applied"), std::string::npos);
 }
 
-TEST_F(RequestPathTest, SaysWhenItsViewDoesNotReachAnOutcome) {
+TEST_F(RequestPathTest, TimesOutIfTheViewNeverReceivesTheChange) {
   declare("new");
   v1::CatalogOutcome done;
   done.set_index(catalog_index + 10);
@@ -179,11 +179,11 @@ TEST_F(RequestPathTest, DeletesAQueueAfterAskingItsNode) {
   request.mutable_queue_delete()->set_name("c");
   request.mutable_queue_delete()->set_if_unused(true);
   client->request(1, request);
-  const auto asked = n2.requests();
-  ASSERT_EQ(asked.size(), 1u);
-  EXPECT_TRUE(asked[0].check_delete().if_unused());
+  const auto forwarded = n2.requests();
+  ASSERT_EQ(forwarded.size(), 1u);
+  EXPECT_TRUE(forwarded[0].check_delete().if_unused());
   EXPECT_TRUE(n1.catalog_requests().empty());
-  counts("n2", asked[0], 5, 0);
+  counts("n2", forwarded[0], 5, 0);
   const auto operation = n1.catalog_requests();
   ASSERT_EQ(operation.size(), 1u);
   EXPECT_EQ(operation[0].operation().delete_queue().id(), queues["c"].id());
@@ -218,7 +218,7 @@ TEST_F(RequestPathTest, DeletesAQueueOfADownNodeOnlyWithoutConditions) {
   EXPECT_TRUE(n1.catalog_requests().empty());
 }
 
-TEST_F(RequestPathTest, DeletesAMissingQueueWithoutFuss) {
+TEST_F(RequestPathTest, DeletingAMissingQueueSucceeds) {
   v1::Request request;
   request.mutable_queue_delete()->set_name("missing");
   client->request(1, request);
@@ -231,10 +231,10 @@ TEST_F(RequestPathTest, PurgesAQueue) {
   v1::Request request;
   request.mutable_queue_purge()->set_name("a");
   client->request(1, request);
-  const auto asked = n1.requests();
-  EXPECT_TRUE(asked.at(0).has_purge());
+  const auto forwarded = n1.requests();
+  EXPECT_TRUE(forwarded.at(0).has_purge());
   v1::QueueReply reply;
-  reply.set_request_id(asked[0].request_id());
+  reply.set_request_id(forwarded[0].request_id());
   reply.set_purged(12);
   queue_reply("n1", reply);
   EXPECT_EQ(client->next_reply().queue_purge_ok().messages(), 12u);
@@ -242,7 +242,7 @@ TEST_F(RequestPathTest, PurgesAQueue) {
 
 TEST_F(RequestPathTest, KeepsAPublishAndAPurgeInOrder) {
   n1.frames.clear();
-  // One turn: publish, purge, publish.
+  // Publish, purge and publish within one loop iteration.
   std::uint64_t sequence = client->sequence_;
   const auto send = [&](v1::ClientFrame frame, const std::string& bodies) {
     frame.mutable_link()->set_epoch(client->epoch());
@@ -261,7 +261,7 @@ TEST_F(RequestPathTest, KeepsAPublishAndAPurgeInOrder) {
   send(purge, "");
   bodies.clear();
   send(TestClient::publish_frame(2, {{"", "a"}}, bodies), bodies);
-  router->end_turn();
+  router->end_iteration();
   ASSERT_EQ(n1.frames.size(), 3u);
   EXPECT_TRUE(n1.frames[0].frame.has_publishes());
   EXPECT_TRUE(n1.frames[1].frame.has_queue_requests());
@@ -289,8 +289,6 @@ TEST_F(RequestPathTest, BoundsTheRequestsOfASession) {
   declare("z");
   EXPECT_TRUE(client->quiet());
 }
-
-// ---- exclusive queues
 
 }  // namespace
 }  // namespace segue::router

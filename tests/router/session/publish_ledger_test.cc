@@ -16,7 +16,7 @@ PublishLedger make_ledger() {
   return PublishLedger(options);
 }
 
-TEST(PublishLedger, GivesCreditBackWithTheAnswers) {
+TEST(PublishLedger, RefundsCreditOnConfirm) {
   PublishLedger ledger = make_ledger();
   ASSERT_TRUE(ledger.admit(1, 2, 900, 0).is_ok());
   EXPECT_EQ(ledger.admit(3, 1, 101, 0).code(), Code::kNoCredit);
@@ -35,7 +35,7 @@ TEST(PublishLedger, BoundsTheUnconfirmed) {
   EXPECT_TRUE(ledger.admit(11, 1, 0, 0).is_ok());
 }
 
-TEST(PublishLedger, WantsRisingSeqs) {
+TEST(PublishLedger, RequiresIncreasingSequenceNumbers) {
   PublishLedger ledger = make_ledger();
   EXPECT_EQ(ledger.admit(0, 1, 0, 0).code(), Code::kFrameError);
   EXPECT_TRUE(ledger.admit(7, 2, 0, 0).is_ok());
@@ -54,10 +54,10 @@ TEST(PublishLedger, BoundsTheMemoryOfHeaders) {
   EXPECT_TRUE(ledger.admit(2, 1, 0, 60).is_ok());
 }
 
-TEST(PublishLedger, JoinsAnswersThatCameInAnyOrder) {
+TEST(PublishLedger, MergesOutOfOrderResults) {
   PublishLedger ledger = make_ledger();
   ASSERT_TRUE(ledger.admit(1, 9, 0, 0).is_ok());
-  EXPECT_FALSE(ledger.has_answers());
+  EXPECT_FALSE(ledger.has_results());
   ledger.confirm(7, 9, 0, v1::DURABILITY_SYNC);
   ledger.confirm(1, 2, 0, v1::DURABILITY_INTERVAL);
   ledger.confirm(3, 3, 0, v1::DURABILITY_SYNC);
@@ -65,14 +65,14 @@ TEST(PublishLedger, JoinsAnswersThatCameInAnyOrder) {
   ledger.reject(4, 4, 0, full, {"q"});
   ledger.reject(5, 5, 0, full, {"q"});
   ledger.reject(6, 6, 0, full, {"other"});
-  ASSERT_TRUE(ledger.has_answers());
+  ASSERT_TRUE(ledger.has_results());
   v1::Confirm confirm;
-  ledger.take_answers(confirm);
+  ledger.take_results(confirm);
   EXPECT_EQ(text_of(confirm.confirmed()), "1-3,7-9");
   EXPECT_EQ(confirm.durability(), v1::DURABILITY_INTERVAL);
   ASSERT_EQ(confirm.rejected_size(), 2);
   EXPECT_EQ(confirm.rejected(0).seqs().last(), 5u);
-  EXPECT_FALSE(ledger.has_answers());
+  EXPECT_FALSE(ledger.has_results());
   EXPECT_EQ(ledger.unconfirmed(), 0u);
 }
 

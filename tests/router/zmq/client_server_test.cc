@@ -15,7 +15,7 @@ class ClientServerTest : public RouterFixture {
   void SetUp() override { begin(); }
 };
 
-TEST_F(ClientServerTest, AnswersHelloWithWhatTheClientMayDo) {
+TEST_F(ClientServerTest, RepliesToHelloWithTheSessionLimits) {
   TestClient client(*router, clients, "c1");
   const v1::HelloOk ok = client.open("p");
   EXPECT_GT(ok.session_id(), 1u << 24);
@@ -53,7 +53,7 @@ TEST_F(ClientServerTest, WaitsForTheCatalogBeforeItLetsClientsIn) {
   EXPECT_TRUE(early.next().has_hello_ok());
 }
 
-TEST_F(ClientServerTest, SaysWhileTheClientListensThatNoNodeIsThere) {
+TEST_F(ClientServerTest, FailsHelloQuicklyIfNoNodeIsUp) {
   start({});
   TestClient early(*router, clients, "c1");
   early.hello();
@@ -143,7 +143,7 @@ TEST_F(ClientServerTest, AVirtualHostThatIsClosingHasNoSessions) {
   EXPECT_EQ(router->session_count(), 1u);
 }
 
-TEST_F(ClientServerTest, TellsAClientWhoseSessionItDoesNotKnow) {
+TEST_F(ClientServerTest, RejectsAFrameForAnUnknownSession) {
   TestClient client(*router, clients, "c1");
   client.sequence_ = 41;
   client.publish_to("a", 1);
@@ -155,7 +155,7 @@ TEST_F(ClientServerTest, TellsAClientWhoseSessionItDoesNotKnow) {
   v1::ClientFrame close;
   close.mutable_close();
   client.send(close);
-  EXPECT_TRUE(client.quiet());  // a goodbye needs no answer
+  EXPECT_TRUE(client.quiet());  // Close gets no reply
 }
 
 TEST_F(ClientServerTest, EndsTheSessionWhenFramesWereLost) {
@@ -199,7 +199,7 @@ TEST_F(ClientServerTest, ClosesTheOlderSessionOfAProducer) {
   EXPECT_EQ(router->session_count(), 3u);
 }
 
-TEST_F(ClientServerTest, GivesProducerSessionsThatRiseOverRouters) {
+TEST_F(ClientServerTest, ProducerSessionNumbersIncreaseAcrossRouters) {
   create_queue("a", 0);
   std::uint64_t last = 0;
   for (int i = 0; i < 3; ++i) {
@@ -220,7 +220,7 @@ TEST_F(ClientServerTest, GivesProducerSessionsThatRiseOverRouters) {
   EXPECT_GT(n1.publishes().at(0).publish.producer_session(), last);
 }
 
-TEST_F(ClientServerTest, KeepsToTheMostSessions) {
+TEST_F(ClientServerTest, EnforcesMaxSessions) {
   LimitsConfig limits;
   limits.max_sessions = 2;
   start(limits);
@@ -272,10 +272,10 @@ TEST_F(ClientServerTest, EndsTheSessionOfAClientThatDoesNotRead) {
   TestClient client(*router, clients, "c1");
   client.open();
   client.publish_to("a", 1);
-  clients.gone.insert("c1");
+  clients.disconnected.insert("c1");
   confirm("n1", n1.publishes().at(0).publish.batch_id());
   EXPECT_EQ(router->session_count(), 0u);
-  EXPECT_EQ(router->kept_for_sessions(), 0u);
+  EXPECT_EQ(router->retained_count(), 0u);
 }
 
 TEST_F(ClientServerTest, ClosesASessionForAFrameThatItCannotRead) {
@@ -311,7 +311,7 @@ TEST_F(ClientServerTest, ClosesASessionForAFrameBeforeHelloOk) {
   EXPECT_EQ(client.next_close(), number(Code::kFrameError));
 }
 
-TEST_F(ClientServerTest, ClosesASessionForBodiesWhereNoneBelong) {
+TEST_F(ClientServerTest, ClosesASessionForAnUnexpectedBodyFrame) {
   TestClient client(*router, clients, "c1");
   client.open();
   v1::ClientFrame frame;
@@ -333,7 +333,7 @@ TEST_F(ClientServerTest, ClosesASessionForAFrameThatIsTooLarge) {
   EXPECT_NE(frame.close().text().find("1001"), std::string::npos);
 }
 
-TEST_F(ClientServerTest, AnswersAnUnknownOperationAndGoesOn) {
+TEST_F(ClientServerTest, RejectsAnUnknownOperationAndKeepsTheSession) {
   TestClient client(*router, clients, "c1");
   client.open();
   client.request(7, v1::Request());
@@ -343,7 +343,7 @@ TEST_F(ClientServerTest, AnswersAnUnknownOperationAndGoesOn) {
   EXPECT_EQ(router->session_count(), 1u);
 }
 
-TEST_F(ClientServerTest, KeepsNothingOfAThousandSessionsThatCameAndVanished) {
+TEST_F(ClientServerTest, LeaksNothingAfterAThousandClientsDisconnect) {
   create_queue("a", 0);
   create_queue("c", 2);
   for (int i = 0; i < 1000; ++i) {
@@ -357,17 +357,17 @@ TEST_F(ClientServerTest, KeepsNothingOfAThousandSessionsThatCameAndVanished) {
     v1::Request get;
     get.mutable_get()->set_queue("c");
     client.request(2, get);
-    clients.gone.insert(client.peer());
+    clients.disconnected.insert(client.peer());
   }
   EXPECT_EQ(router->session_count(), 1000u);
   for (int i = 0; i < 40; ++i) advance(seconds(1));
   EXPECT_EQ(router->session_count(), 0u);
-  // What is on its way to a node is the node's to answer.
+  // In-flight publishes are kept until the node replies.
   for (const auto& sent : n1.publishes()) confirm("n1", sent.publish.batch_id());
-  EXPECT_EQ(router->kept_for_sessions(), 0u);
+  EXPECT_EQ(router->retained_count(), 0u);
 }
 
-TEST_F(ClientServerTest, StopsAfterWhatIsOnItsWay) {
+TEST_F(ClientServerTest, DrainsInFlightPublishesOnShutdown) {
   create_queue("a", 0);
   TestClient client(*router, clients, "c1");
   client.open();
