@@ -7,9 +7,9 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/base/loop_time.h"
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
-#include "common/base/loop_time.h"
 #include "node/dead_letter/dead_letter_stream.h"
 #include "node/dead_letter/dead_letter_transport.h"
 #include "node/queue/queue_table.h"
@@ -37,8 +37,7 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
 
   /// The references outlive this.
   DeadLetterForwarder(const Options& options, storage::DiskDataCenter& disk, QueueTable& queues,
-                      ShardTable& shards, MemoryBudget& memory, const LoopTime& clock,
-                      Logger& log);
+                      ShardTable& shards, MemoryBudget& memory, const LoopTime& clock, Logger& log);
   ~DeadLetterForwarder() override;
 
   /// The catalog is known: letters can go. Until then they wait.

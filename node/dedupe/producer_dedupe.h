@@ -8,8 +8,8 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/base/status.h"
 #include "common/base/range_set.h"
+#include "common/base/status.h"
 #include "segue/v1/shard_state.pb.h"
 
 namespace segue::node {

@@ -8,9 +8,9 @@
 #include <unordered_map>
 #include <vector>
 
+#include "common/base/loop_time.h"
 #include "common/process/logging.h"
 #include "node/base/incremental_task_queue.h"
-#include "common/base/loop_time.h"
 #include "node/delivery/held_subscriptions.h"
 #include "node/lifecycle/auto_delete.h"
 #include "node/lifecycle/unused_queues.h"

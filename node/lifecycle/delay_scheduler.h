@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/loop_time.h"
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
-#include "common/base/loop_time.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/admission_control.h"
 #include "node/shard/shard_table.h"

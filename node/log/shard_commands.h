@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/base/range_set.h"
 #include "common/base/status.h"
 #include "common/protocol/message_batch.h"
-#include "common/base/range_set.h"
 #include "node/dedupe/dedupe_limits.h"
 #include "segue/v1/types.pb.h"
 

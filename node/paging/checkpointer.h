@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "common/process/logging.h"
 #include "common/base/loop_time.h"
+#include "common/process/logging.h"
 #include "node/paging/queue_flusher.h"
 #include "node/shard/admission_control.h"
 #include "node/shard/shard_table.h"

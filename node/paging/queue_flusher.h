@@ -4,9 +4,9 @@
 #include <deque>
 #include <map>
 
+#include "common/base/loop_time.h"
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
-#include "common/base/loop_time.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/admission_control.h"
 #include "storage/api/disk_data_center.h"

@@ -3,8 +3,8 @@
 #include <cstddef>
 #include <vector>
 
-#include "node/base/memory_budget.h"
 #include "common/base/loop_time.h"
+#include "node/base/memory_budget.h"
 #include "node/paging/queue_flusher.h"
 #include "node/paging/read_ahead.h"
 #include "node/queue/queue_table.h"

@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/base/range_set.h"
 #include "common/protocol/message_batch.h"
 #include "node/base/memory_budget.h"
-#include "common/base/range_set.h"
 #include "node/peer/peer_output.h"
 
 namespace segue::node {

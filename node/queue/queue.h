@@ -12,9 +12,9 @@
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "common/base/range_set.h"
 #include "common/protocol/expiry.h"
 #include "common/protocol/message_batch.h"
-#include "common/base/range_set.h"
 #include "node/queue/dead_letters.h"
 #include "node/queue/delivery_counts.h"
 #include "node/queue/queue_messages.h"

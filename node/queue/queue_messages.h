@@ -6,9 +6,9 @@
 #include <optional>
 #include <vector>
 
+#include "common/base/range_set.h"
 #include "common/protocol/expiry.h"
 #include "common/protocol/message_batch.h"
-#include "common/base/range_set.h"
 
 namespace segue::node {
 

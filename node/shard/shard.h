@@ -8,9 +8,9 @@
 #include <variant>
 #include <vector>
 
+#include "common/base/loop_time.h"
 #include "common/process/logging.h"
 #include "node/base/memory_budget.h"
-#include "common/base/loop_time.h"
 #include "node/dedupe/producer_dedupe.h"
 #include "node/log/replicated_log.h"
 #include "node/log/shard_commands.h"

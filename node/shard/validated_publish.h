@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "common/base/bytes.h"
+#include "common/base/range_set.h"
 #include "common/base/status.h"
 #include "common/protocol/message_batch.h"
 #include "node/base/memory_budget.h"
-#include "common/base/range_set.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::node {

@@ -27,19 +27,29 @@ TEST(RangeSet, JoinsRangesThatTouchOrOverlap) {
 }
 
 TEST(RangeSet, JoinsAdjacentNumbers) {
-RangeSet set; set.add({5, 5}); set.add({7, 7});
-EXPECT_EQ(set.ranges().size(), 2u);
-constexpr std::uint64_t kMax = UINT64_MAX - 1;
-for (const auto n : std::vector<std::uint64_t>{6, 6, kMax, 0, kMax}) set.add({n, n});
-EXPECT_EQ(ranges_of(set), (Ranges{{0, 0}, {5, 7}, {kMax, kMax}}));
+  RangeSet set;
+  set.add({5, 5});
+  set.add({7, 7});
+  EXPECT_EQ(set.ranges().size(), 2u);
+  constexpr std::uint64_t kMax = UINT64_MAX - 1;
+  for (const auto n : std::vector<std::uint64_t>{6, 6, kMax, 0, kMax}) set.add({n, n});
+  EXPECT_EQ(ranges_of(set), (Ranges{{0, 0}, {5, 7}, {kMax, kMax}}));
 }
 
-RC_GTEST_PROP(RangeSet, ContainsExactlyTheAddedNumbers, (const std::vector<std::uint8_t>& numbers)) {
-RangeSet set; std::set<std::uint64_t> model;
-for (const std::uint8_t n : numbers) { RC_ASSERT(set.contains(n) != model.insert(n).second); set.add({n, n}); }
-std::size_t runs = 0;
-for (std::uint64_t n = 0; n < 256; ++n) { RC_ASSERT(set.contains(n) == model.contains(n)); if (model.contains(n) && !model.contains(n + 1)) ++runs; }
-RC_ASSERT(set.ranges().size() == runs);
+RC_GTEST_PROP(RangeSet, ContainsExactlyTheAddedNumbers,
+              (const std::vector<std::uint8_t>& numbers)) {
+  RangeSet set;
+  std::set<std::uint64_t> model;
+  for (const std::uint8_t n : numbers) {
+    RC_ASSERT(set.contains(n) != model.insert(n).second);
+    set.add({n, n});
+  }
+  std::size_t runs = 0;
+  for (std::uint64_t n = 0; n < 256; ++n) {
+    RC_ASSERT(set.contains(n) == model.contains(n));
+    if (model.contains(n) && !model.contains(n + 1)) ++runs;
+  }
+  RC_ASSERT(set.ranges().size() == runs);
 }
 
 TEST(RangeSet, RemovingFromTheMiddleLeavesBothSides) {
