@@ -39,25 +39,24 @@ using segue::node::kExitUnavailable;
 using segue::node::kExitUsage;
 
 constexpr const char* kFooter =
-    "The configuration describes the whole cluster; the node finds itself in it by its id and "
-    "keeps\n"
-    "its data in the directory that stands there. SIGTERM or SIGINT stops it cleanly,\n"
-    "a second signal at once; nothing confirmed is lost by that either.\n"
+    "The configuration file describes the entire cluster; --id selects this node's entry,\n"
+    "including its data directory. SIGTERM or SIGINT stops the node cleanly. A second signal\n"
+    "stops it immediately, without losing confirmed messages.\n"
     "\n"
     "Exit codes:\n"
     "   0  stopped by a signal, the configuration is valid (--check), or the data is\n"
-    "      whole (--check-data)\n"
-    "   1  --check-data has found problems, --repair could not repair all, or the backup is\n"
+    "      intact (--check-data)\n"
+    "   1  --check-data found problems, --repair could not fix them all, or the backup is\n"
     "      damaged (--restore)\n"
-    "   2  --repair has repaired something, and no message is lost\n"
-    "   4  --repair: the node starts, but messages are lost, or may be, or are damaged\n"
-    "  64  wrong arguments\n"
+    "   2  --repair fixed problems without losing messages\n"
+    "   4  --repair: the node can start, but messages may be lost or damaged\n"
+    "  64  invalid arguments\n"
+    "  66  --check-data, --back-up, --restore: the input does not exist\n"
     "  69  cannot listen on its endpoint\n"
-    "  66  --check-data, --back-up, --restore: what is to be read is not there\n"
-    "  71  the disk fails, is full, or what is on it is damaged\n"
-    "  73  the data directory is in use, or another node's or cluster's\n"
-    "  78  the configuration is wrong, or a document of definitions that it names, or the data\n"
-    "      directory that it names cannot be made\n"
+    "  71  I/O error, full disk or corrupt data\n"
+    "  73  the data directory is in use, or belongs to another node or cluster\n"
+    "  78  the configuration or a definitions file is invalid, or the data directory\n"
+    "      cannot be created\n"
     "\n"
     "Example:\n"
     "  segue-node --config cluster.yaml --id n1\n"
@@ -80,28 +79,28 @@ void complain(const std::string& text) {
   segue::tell_program_error("segue-node", text);
 }
 
-/// What the options do not say by themselves.
+/// Validates combinations of options. Returns an exit code if they are invalid.
 std::optional<int> check(const Arguments& arguments) {
   if (arguments.dry_run && !arguments.repair) {
-    complain("--dry-run goes with --repair only");
+    complain("--dry-run requires --repair");
     return kExitUsage;
   }
   if (!arguments.back_up.empty() || !arguments.restore.empty()) {
     if (!arguments.to.empty()) return std::nullopt;
-    complain("--back-up and --restore need --to: the directory to write to");
+    complain("--back-up and --restore require --to, the destination directory");
     return kExitUsage;
   }
   if (!arguments.check_data.empty()) return std::nullopt;
   if (arguments.repair) {
-    complain("--repair goes with --check-data only");
+    complain("--repair requires --check-data");
     return kExitUsage;
   }
   if (arguments.config.empty()) {
-    complain("--config is required; --help tells more");
+    complain("--config is required; see --help");
     return kExitUsage;
   }
   if (arguments.json) {
-    complain("--json goes with --check-data, --back-up and --restore only");
+    complain("--json requires --check-data, --back-up or --restore");
     return kExitUsage;
   }
   if (const Status valid = segue::check_server_arguments(arguments); !valid) {
@@ -111,42 +110,39 @@ std::optional<int> check(const Arguments& arguments) {
   return std::nullopt;
 }
 
-/// An exit code when there is nothing to run.
+/// Parses the command line. Returns an exit code if the program should exit now.
 std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
   CLI::App app(
       "segue-node: a node of a Segue cluster. Holds shards: queues, their messages, and "
       "a copy of the catalog.");
   app.footer(kFooter);
   app.add_option("-c,--config", arguments.config, "The cluster's YAML file")->type_name("FILE");
-  app.add_option("-i,--id", arguments.id, "Which of the file's nodes this is")->type_name("ID");
+  app.add_option("-i,--id", arguments.id, "This node's id in the configuration")->type_name("ID");
   app.add_option("--log-level", arguments.log_level,
-                 "trace, debug, info, warn, error or off; goes before the file's logging.level")
+                 "trace, debug, info, warn, error or off; overrides logging.level")
       ->type_name("LEVEL");
-  app.add_option(
-         "--definitions", arguments.definitions,
-         "One more document, beside those of the file's key definitions; may be given again")
+  app.add_option("--definitions", arguments.definitions,
+                 "A definitions file to apply in addition to the configured ones; repeatable")
       ->type_name("FILE");
   app.add_flag("--check", arguments.check,
-               "Only check the configuration, and the definitions that it names: prints what is "
-               "wrong and where");
-  app.add_option(
-         "--check-data", arguments.check_data,
-         "Only verify the data directory of a node that does not run, or of all nodes right "
-         "below: prints what is damaged, and changes nothing. Needs no configuration")
+               "Validate the configuration and its definitions files, then exit");
+  app.add_option("--check-data", arguments.check_data,
+                 "Check a stopped node's data directory, or each one directly under DIR, then "
+                 "exit. Read-only; needs no configuration")
       ->type_name("DIR");
   app.add_flag("--repair", arguments.repair,
-               "With --check-data: makes a directory that the node refuses to start on one that it "
-               "starts on, and keeps what it replaces in a folder of it");
+               "With --check-data: repair the directory so that the node can start. Replaced files "
+               "are kept in a subdirectory");
   app.add_flag("--dry-run", arguments.dry_run,
-               "With --repair: only tells what it would do, and changes nothing");
+               "With --repair: print the planned repairs without changing anything");
   app.add_option("--back-up", arguments.back_up,
-                 "Only copy the data directory of a node that does not run to the directory --to, "
-                 "with a manifest")
+                 "Copy a stopped node's data directory to --to, with a manifest, then exit")
       ->type_name("DIR");
   app.add_option("--restore", arguments.restore,
-                 "Only make a data directory, --to, out of such a copy")
+                 "Restore a backup into the data directory --to, then exit")
       ->type_name("BACKUP");
-  app.add_option("--to", arguments.to, "With --back-up and --restore: empty, or not there yet")
+  app.add_option("--to", arguments.to,
+                 "Destination of --back-up or --restore; must be new or empty")
       ->type_name("DIR");
   app.add_flag("--json", arguments.json, "With --check-data, --back-up, --restore: print JSON");
   app.set_version_flag("--version", "segue-node " SEGUE_VERSION);
@@ -154,35 +150,34 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app.exit(error);
-    complain(std::string(error.what()) + "; --help tells more");
+    complain(std::string(error.what()) + "; see --help");
     return kExitUsage;
   }
   return check(arguments);
 }
 
 constexpr std::string_view kDamageAdvice =
-    " tells everything that is damaged. Restore the node's data directory from a backup, or let "
-    "segue check --repair make of this one what the node starts on (--dry-run: tell only); "
-    "docs/operations.md, section 'A damaged data directory'";
+    " lists all damage. Restore the node's data directory from a backup, or fix it with segue "
+    "check --repair (add --dry-run to preview); see docs/how-to/check-and-repair.md";
 
-constexpr std::string_view kUnmadeAdvice =
-    "the data directory cannot be made: point storage.data_dir, or the node's own data_dir, to a "
-    "place where this user may write";
+constexpr std::string_view kNoDirectoryAdvice =
+    "the data directory cannot be created: set storage.data_dir, or the node's own data_dir, to a "
+    "path that this user can write to";
 
-/// Tells why the node did not start: the exit code.
-int refuse(const Status& reason, StartFailure failure, const std::string& data_dir,
+/// Logs why the node did not start and returns the exit code.
+int report_start_failure(const Status& reason, StartFailure failure, const std::string& data_dir,
            const std::string& id, Logger& log) {
   std::error_code ignored;
-  const bool unmade =
+  const bool no_directory =
       failure == StartFailure::kStorage && !std::filesystem::is_directory(data_dir, ignored);
   log.error("node_not_started", {{"node", id}, {"reason", reason}});
   if (reason.code() == segue::Code::kCorruption) {
-    log.error("what_to_do",
+    log.error("startup_hint",
               {{"node", id}, {"advice", "segue check " + data_dir + std::string(kDamageAdvice)}});
   }
-  if (unmade) log.error("what_to_do", {{"node", id}, {"advice", kUnmadeAdvice}});
+  if (no_directory) log.error("startup_hint", {{"node", id}, {"advice", kNoDirectoryAdvice}});
   log.flush();
-  if (unmade) return kExitConfig;
+  if (no_directory) return kExitConfig;
   switch (failure) {
     case StartFailure::kDataDirectory:
       return kExitDataDirectory;
@@ -194,10 +189,10 @@ int refuse(const Status& reason, StartFailure failure, const std::string& data_d
   return kExitStorage;
 }
 
-/// The documents that the node makes, or nothing after it was said what is wrong with one.
+/// Returns the definitions to apply at startup, or prints an error and returns nullopt.
 std::optional<std::vector<DefinitionsDocument>> load_definitions(const ClusterConfig& config,
                                                                  const Arguments& arguments) {
-  // Other nodes need not have them.
+  // Only the catalog leader needs the files.
   if (!arguments.id.empty() && arguments.id != config.catalog_leader) {
     return std::vector<DefinitionsDocument>();
   }
@@ -223,11 +218,12 @@ int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definition
       {config, arguments.id, std::move(definitions), context, files, signals, clock, random, log});
 
   StartFailure failure{};
-  std::optional<segue::node::StartupSignalGuard> cut_off(std::in_place, signals, log);
+  std::optional<segue::node::StartupSignalGuard> signal_guard(std::in_place, signals, log);
   const Status started = node.start(failure);
-  cut_off.reset();
+  signal_guard.reset();
   if (!started.is_ok()) {
-    return refuse(started, failure, config.find_node(arguments.id)->data_dir, arguments.id, log);
+    return report_start_failure(started, failure, config.find_node(arguments.id)->data_dir,
+                                arguments.id, log);
   }
   node.run();
   log.info("node_stopped", {{"node", arguments.id}});

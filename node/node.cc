@@ -1,5 +1,6 @@
 #include "node/node.h"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,20 +15,20 @@
 namespace segue::node {
 namespace {
 
-// A frame of a peer has the messages of several publishes; a snapshot of the catalog is larger yet.
-constexpr std::int64_t kMostFrameBytes = 256ll << 20;
+// Large enough for a frame with several publishes, or for a catalog snapshot.
+constexpr std::int64_t kMaxPeerFrameBytes = 256ll << 20;
 
-// A node that was killed with much memory is some time in going.
-constexpr std::chrono::seconds kLockPatience{5};
+// A killed process with a large heap can take seconds to exit and release its lock.
+constexpr std::chrono::seconds kDirectoryLockTimeout{5};
 
-// The log's files that a checkpoint sets free are kept for the next: to fill new ones costs as much
-// of the disk as to log into them.
+// Keep this many checkpoints' worth of log files for reuse. Zero-filling a new file costs as much
+// I/O as logging to it.
 constexpr std::uint64_t kSpareCheckpoints = 2;
 
-MemoryDataCenter::Options queue_options(const ClusterConfig& config, const NodeConfig& self,
-                                        std::uint64_t life) {
+MemoryDataCenter::Options memory_options(const ClusterConfig& config, const NodeConfig& self,
+                                         std::uint64_t incarnation) {
   MemoryDataCenter::Options options;
-  options.life = life;
+  options.incarnation = incarnation;
   options.memory_limit = self.memory_limit;
   options.free_disk_limit = config.storage.free_disk_limit;
   options.backup_bytes_per_second = config.gc.bytes_per_second;
@@ -42,7 +43,7 @@ MemoryDataCenter::Options queue_options(const ClusterConfig& config, const NodeC
   options.peer_delivery_bytes = config.limits.router_delivery_bytes / config.nodes.size();
   options.peer_sessions = config.limits.max_sessions;
   options.routers = config.routers.size();
-  // A file of the log is larger than a frame.
+  // A batch that fits in a frame also fits in a log file.
   options.dead_letter_batch_bytes =
       std::min<std::uint64_t>(options.dead_letter_batch_bytes, config.limits.max_frame_bytes / 2);
   return options;
@@ -50,11 +51,11 @@ MemoryDataCenter::Options queue_options(const ClusterConfig& config, const NodeC
 
 ZmqSocket::Options socket_options() {
   ZmqSocket::Options options;
-  options.max_frame_bytes = kMostFrameBytes;
+  options.max_frame_bytes = kMaxPeerFrameBytes;
   return options;
 }
 
-/// The directory of an ipc endpoint is made, so that a fresh machine needs no preparation.
+/// Creates the parent directory of an ipc endpoint, so that a new machine needs no setup.
 Status make_socket_directory(const std::string& endpoint) {
   constexpr std::string_view kIpc = "ipc://";
   if (!endpoint.starts_with(kIpc) || endpoint.starts_with("ipc://@")) return {};
@@ -63,8 +64,8 @@ Status make_socket_directory(const std::string& endpoint) {
   std::error_code error;
   if (!parent.empty()) std::filesystem::create_directories(parent, error);
   if (!error) return {};
-  return Status(Code::kIoError, "cannot make the directory " + parent.string() + " for " +
-                                    endpoint + ": " + error.message());
+  return Status(Code::kIoError, fmt::format("cannot create directory {} for {}: {}",
+                                            parent.string(), endpoint, error.message()));
 }
 
 const NodeConfig& leader_of(const ClusterConfig& config) {
@@ -83,13 +84,13 @@ Node::Node(Environment environment)
       leader_transport_(environment_.context, poller_, leader_of(environment_.config).endpoint,
                         socket_options()),
       links_(link_options(), transport_, environment_.log),
-      queues_(queue_options(environment_.config, self_, incarnation_), links_, environment_.log,
+      memory_(memory_options(environment_.config, self_, incarnation_), links_, environment_.log,
               [this](QueueId queue) {
                 if (catalog_ != nullptr) catalog_->request_delete(queue);
               }) {}
 
 Node::~Node() {
-  // Threads that may still call back stop before what they call goes.
+  // Stop the disk threads before destroying the objects that they call back into.
   if (opened_.disk != nullptr) opened_.disk->stop();
 }
 
@@ -113,13 +114,13 @@ Status Node::open_disk() {
   options.cluster = config.cluster;
   options.node_id = self_.id;
   options.shard_count = config.shards;
-  options.lock_patience = kLockPatience;
+  options.lock_patience = kDirectoryLockTimeout;
   options.wal_file_bytes = config.storage.wal_file_bytes;
   options.segment_bytes = config.storage.segment_bytes;
   options.wal_reserve_bytes = config.storage.wal_reserve_bytes;
   options.kept_read_bytes = std::min<std::size_t>(options.kept_read_bytes, self_.memory_limit / 32);
   options.wal_spare_bytes =
-      kSpareCheckpoints * queue_options(config, self_, incarnation_).checkpoint_after_bytes();
+      kSpareCheckpoints * memory_options(config, self_, incarnation_).checkpoint_after_bytes();
   storage::GcOptions gc;
   gc.thresholds.min_messages = config.gc.min_messages;
   gc.thresholds.min_bytes = config.gc.min_bytes;
@@ -144,12 +145,12 @@ Status Node::open_disk() {
   Result<storage::OpenedDisk> opened = storage::open_disk_data_center(
       environment_.files, std::move(options),
       [&](storage::DiskDataCenter& disk, const std::vector<storage::RecoveredShard>& shards) {
-        return queues_.restore(disk, shards);
+        return memory_.restore(disk, shards);
       },
       [&](const storage::ReplayedRecord& record) -> Status {
         ++records;
         bytes += record.command.size() + record.bodies.size();
-        return queues_.replay(record);
+        return memory_.replay(record);
       });
   if (!opened.is_ok()) return opened.status();
   const auto milliseconds = [](Duration duration) {
@@ -168,7 +169,7 @@ Status Node::open_disk() {
        {"replayed_bytes", bytes},
        {"other_milliseconds", milliseconds(environment_.clock.now() - began - reading)}});
   opened_ = std::move(opened).value();
-  queues_.start(opened_.log_ends, environment_.clock.now(), environment_.clock.wall_ms());
+  memory_.start(opened_.log_ends, environment_.clock.now(), environment_.clock.wall_ms());
   return {};
 }
 
@@ -177,9 +178,9 @@ Status Node::check_catalog(const storage::VerifiedLog& log) {
     v1::CatalogEntry& entry = catalog_start_.logged.emplace_back();
     if (record.shard != kCatalogShard ||
         !entry.ParseFromArray(record.command.data(), static_cast<int>(record.command.size()))) {
-      return Status(Code::kCorruption, "entry " + std::to_string(record.index.value) +
-                                           " of the catalog's log (shard " +
-                                           std::to_string(record.shard.value) + ") cannot be read");
+      return Status(Code::kCorruption,
+                    fmt::format("cannot parse entry {} of the catalog log (shard {})",
+                                record.index.value, record.shard.value));
     }
   }
   for (const storage::Committed& end : log.durable_elsewhere) {
@@ -189,7 +190,7 @@ Status Node::check_catalog(const storage::VerifiedLog& log) {
   catalog_start_.leads = leader_of(config).id == self_.id;
   catalog_start_.cluster = config.cluster;
   catalog_start_.shard_count = config.shards;
-  catalog_start_.highest_queue = queues_.highest_queue();
+  catalog_start_.highest_queue = memory_.highest_queue();
   catalog_start_.history = log.catalog_history;
   const auto stored = storage::CatalogDb::peek(environment_.files, self_.data_dir + "/catalog.db");
   if (!stored.is_ok()) return stored.status();
@@ -206,12 +207,12 @@ Status Node::load_catalog() {
   }
   catalog_ = std::make_unique<NodeCatalog>(
       catalog_options(),
-      NodeCatalog::Parts{*opened_.disk, queues_, links_, leader_transport_, environment_.clock,
+      NodeCatalog::Parts{*opened_.disk, memory_, links_, leader_transport_, environment_.clock,
                          environment_.random, environment_.log});
   SEGUE_RETURN_IF_ERROR(catalog_->load(std::move(db).value(), catalog_start_.logged, log_end));
   catalog_start_.logged = {};
   dispatch_ = std::make_unique<PeerDispatch>(
-      PeerDispatch::Parts{queues_, catalog_->feed(), catalog_->leader(), catalog_->standing(),
+      PeerDispatch::Parts{memory_, catalog_->feed(), catalog_->leader(), catalog_->stale_detector(),
                           environment_.clock, environment_.config.catalog_leader});
   links_.set_handler(*dispatch_);
   connect_dead_letters();
@@ -224,13 +225,13 @@ void Node::connect_dead_letters() {
   options.link = outgoing_link();
   options.link.hello.set_kind(v1::PEER_KIND_DEAD_LETTERS);
   dead_letters_ = std::make_unique<DeadLetterLinks>(
-      std::move(options), catalog_->state(), queues_.dead_letter_answers(),
+      std::move(options), catalog_->state(), memory_.dead_letter_listener(),
       [this](const std::string& endpoint) -> std::unique_ptr<LinkTransport> {
         return std::make_unique<ZmqLinkTransport>(environment_.context, poller_, endpoint,
                                                   socket_options());
       },
       environment_.random, environment_.log);
-  queues_.forward_dead_letters(*dead_letters_);
+  memory_.forward_dead_letters(*dead_letters_);
 }
 
 Status Node::listen() {
@@ -248,7 +249,7 @@ Status Node::listen() {
 
 void Node::run() {
   Reactor reactor(
-      Reactor::Parts{*opened_.disk, queues_, *catalog_, *dead_letters_, links_, poller_, wakeup_,
+      Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, links_, poller_, wakeup_,
                      environment_.signals, environment_.clock, environment_.log},
       environment_.config.timeouts.shutdown);
   reactor.run();
@@ -278,10 +279,10 @@ NodeCatalog::Options Node::catalog_options() {
   options.link = outgoing_link();
   options.link.node_id = leader_of(config).id;
   options.link.endpoint = leader_of(config).endpoint;
-  // A node that runs tries to connect at least so often, and then needs a moment. But routers let
-  // their first sessions wait for half a request's time only.
-  options.patience = std::min(config.timeouts.reconnect_max + config.timeouts.link_heartbeat,
-                              config.timeouts.request / 2);
+  // Allow a running node one reconnect backoff plus a handshake, but no longer than routers hold
+  // their first sessions, which is half the request timeout.
+  options.follower_timeout = std::min(
+      config.timeouts.reconnect_max + config.timeouts.link_heartbeat, config.timeouts.request / 2);
   return options;
 }
 
@@ -306,7 +307,7 @@ LinkServer::Options Node::link_options() const {
   for (const RouterConfig& router : config.routers) options.router_ids.push_back(router.id);
   for (const NodeConfig& node : config.nodes) options.node_ids.push_back(node.id);
   options.heartbeat = config.timeouts.link_heartbeat;
-  // What is on its way from one router takes an eighth of the memory at most, but a message fits.
+  // Limit one router's unconfirmed publishes to an eighth of memory, but always allow one message.
   options.publish_window_bytes =
       std::min(config.limits.node_publish_window_bytes,
                std::max(self_.memory_limit / 8, config.limits.max_message_bytes));

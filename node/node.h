@@ -20,17 +20,17 @@
 
 namespace segue::node {
 
-/// Why a node did not start: which of the program's exit codes it is.
+/// The kind of startup failure, which determines the exit code.
 enum class StartFailure { kDataDirectory, kStorage, kListen };
 
-/// A node process's parts, put together: opens and recovers the data, loads the catalog, listens,
-/// and runs the loop. Made, run and destroyed on one thread, the reactor's.
+/// Assembles a node process: recovers its data, loads the catalog, listens for peers and runs the
+/// event loop. Must be created, run and destroyed on the reactor thread.
 class Node {
  public:
   struct Environment {
     const ClusterConfig& config;
-    std::string id;                                // of the configuration
-    std::vector<DefinitionsDocument> definitions;  // made at the start if the node leads
+    std::string id;                                // this node's id in `config`
+    std::vector<DefinitionsDocument> definitions;  // applied at startup on the catalog leader
     ZmqContext& context;
     storage::FileSystem& files;
     ShutdownSignals& signals;
@@ -39,20 +39,21 @@ class Node {
     Logger& log;
   };
 
-  /// What the environment refers to outlives the node.
+  /// The objects in `environment` must outlive the node.
   explicit Node(Environment environment);
   ~Node();
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
 
-  /// Opens, recovers, loads, listens. On failure `failure` says what kind it is.
+  /// Recovers the data, loads the catalog and starts listening. On error, sets `failure` to its
+  /// kind.
   Status start(StartFailure& failure);
-  /// Until a signal.
+  /// Runs the event loop until SIGTERM or SIGINT.
   void run();
 
  private:
   Status open_disk();
-  /// Before anything is changed.
+  /// Validates the catalog before recovery modifies any file.
   Status check_catalog(const storage::VerifiedLog& log);
   Status load_catalog();
   Status listen();
@@ -71,7 +72,7 @@ class Node {
   ZmqServerTransport transport_;
   ZmqLinkTransport leader_transport_;
   LinkServer links_;
-  MemoryDataCenter queues_;
+  MemoryDataCenter memory_;
   storage::OpenedDisk opened_;
   CatalogStart catalog_start_;
   std::unique_ptr<NodeCatalog> catalog_;

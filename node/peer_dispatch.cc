@@ -1,5 +1,7 @@
 #include "node/peer_dispatch.h"
 
+#include <fmt/core.h>
+
 #include "node/base/status_error.h"
 
 namespace segue::node {
@@ -12,7 +14,7 @@ void PeerDispatch::on_peer_up(PeerId peer, const PeerIdentity& identity) {
 }
 
 void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
-  parts_.queues.on_peer_lost(peer);
+  parts_.memory.on_peer_lost(peer);
   parts_.feed.on_peer_lost(peer);
   nodes_.erase(peer);
   if (parts_.leader != nullptr && identity.kind == v1::PEER_KIND_ROUTER) {
@@ -22,24 +24,25 @@ void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
 
 Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) {
   if (!bodies.empty() && !frame.has_publishes()) {
-    return Status(Code::kFrameError, std::to_string(bodies.size()) +
-                                         " bytes of bodies came with a frame that has none");
+    return Status(
+        Code::kFrameError,
+        fmt::format("{} unexpected body bytes in a frame without publishes", bodies.size()));
   }
   switch (frame.body_case()) {
     case v1::PeerFrame::kPublishes:
       return on_publishes(peer, frame.publishes(), bodies);
     case v1::PeerFrame::kConsumers:
       for (const auto& command : frame.consumers().commands()) {
-        parts_.queues.on_consumer_command(peer, command);
+        parts_.memory.on_consumer_command(peer, command);
       }
-      if (frame.consumers().resumed()) parts_.queues.on_consumers_resumed(peer);
+      if (frame.consumers().resumed()) parts_.memory.on_consumers_resumed(peer);
       return {};
     case v1::PeerFrame::kSettles:
-      for (const auto& settle : frame.settles().settles()) parts_.queues.on_settle(peer, settle);
+      for (const auto& settle : frame.settles().settles()) parts_.memory.on_settle(peer, settle);
       return {};
     case v1::PeerFrame::kQueueRequests:
       for (const auto& request : frame.queue_requests().requests()) {
-        parts_.queues.on_queue_request(peer, request);
+        parts_.memory.on_queue_request(peer, request);
       }
       return {};
     case v1::PeerFrame::kCatalogRequests:
@@ -60,59 +63,63 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
     case v1::PeerFrame::BODY_NOT_SET:
       break;
   }
-  return Status(Code::kFrameError, "a frame of a kind that this node does not know");
+  return Status(Code::kFrameError, "unknown frame type");
 }
 
 Status PeerDispatch::on_publishes(PeerId peer, const v1::ShardPublishes& publishes,
                                   const SharedBytes& bodies) {
-  // All is checked before anything is taken.
-  std::size_t rest = bodies.size();
+  // Validate the entire frame before accepting any publish.
+  std::size_t remaining = bodies.size();
   for (const v1::ShardPublish& publish : publishes.publishes()) {
-    if (publish.body_bytes() > rest) {
-      return Status(Code::kFrameError, "the bodies of a publish have fewer bytes than it says");
+    if (publish.body_bytes() > remaining) {
+      return Status(Code::kFrameError,
+                    "a publish declares more body bytes than its frame contains");
     }
-    rest -= publish.body_bytes();
+    remaining -= publish.body_bytes();
   }
-  if (rest > 0) {
-    return Status(Code::kFrameError,
-                  std::to_string(rest) + " bytes of bodies belong to no publish of the frame");
+  if (remaining > 0) {
+    return Status(
+        Code::kFrameError,
+        fmt::format("{} unexpected body bytes after the frame's last publish", remaining));
   }
   std::size_t offset = 0;
   for (const v1::ShardPublish& publish : publishes.publishes()) {
-    parts_.queues.on_publish(peer, publish, bodies.slice(offset, publish.body_bytes()));
+    parts_.memory.on_publish(peer, publish, bodies.slice(offset, publish.body_bytes()));
     offset += publish.body_bytes();
   }
   return {};
 }
 
 void PeerDispatch::on_follow(PeerId peer, const CatalogPosition& after) {
-  // Nothing reaches another node that the leader did not have on its disk. (A router may have seen
-  // what the whole cluster has lost since; it follows from where the leader is.)
+  // The leader only sends durable entries, so a node that is ahead proves that the leader lost
+  // data. Routers are not checked: they may remember a catalog that the entire cluster has since
+  // lost.
   const auto node = nodes_.find(peer);
-  if (parts_.standing != nullptr && node != nodes_.end()) {
-    parts_.standing->on_follow(node->second, after, parts_.feed.position());
+  if (parts_.stale_detector != nullptr && node != nodes_.end()) {
+    parts_.stale_detector->on_follow(node->second, after, parts_.feed.position());
   }
   parts_.feed.follow(peer, after);
 }
 
 void PeerDispatch::on_catalog_request(PeerId peer, const v1::CatalogRequest& request) {
-  const auto answer = [&feed = parts_.feed, peer,
-                       id = request.request_id()](const v1::CatalogOutcome& outcome) {
+  const auto send_reply = [&feed = parts_.feed, peer,
+                           id = request.request_id()](const v1::CatalogOutcome& outcome) {
     v1::CatalogReply reply;
     reply.set_request_id(id);
     *reply.mutable_outcome() = outcome;
-    feed.answer(peer, std::move(reply));
+    feed.reply_when_applied(peer, std::move(reply));
   };
-  if (parts_.leader != nullptr && parts_.standing->why_behind().empty()) {
-    (void)parts_.leader->submit(request.operation(), answer);
+  if (parts_.leader != nullptr && parts_.stale_detector->stale_reason().empty()) {
+    (void)parts_.leader->submit(request.operation(), send_reply);
     return;
   }
-  const std::string why = parts_.leader != nullptr ? parts_.standing->why_behind()
-                                                   : "this node does not lead the catalog; node " +
-                                                         parts_.leader_id + " does";
+  const std::string reason =
+      parts_.leader != nullptr
+          ? parts_.stale_detector->stale_reason()
+          : fmt::format("this node is not the catalog leader; node {} is", parts_.leader_id);
   v1::CatalogOutcome outcome;
-  *outcome.mutable_error() = status_error(Status(Code::kCatalogUnavailable, why));
-  answer(outcome);
+  *outcome.mutable_error() = status_error(Status(Code::kCatalogUnavailable, reason));
+  send_reply(outcome);
 }
 
 }  // namespace segue::node

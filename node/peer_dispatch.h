@@ -12,22 +12,21 @@
 
 namespace segue::node {
 
-/// Takes a peer's frames apart and brings each item to whom it concerns: the queues, the catalog's
-/// leader or its feed. Checks what concerns the frame as a whole: a known kind, and bodies that add
-/// up. Reactor's thread.
+/// Unpacks peer frames and passes each item to the MemoryDataCenter, the catalog leader or the
+/// catalog feed. Validates the frame type and the total body size. Reactor thread only.
 class PeerDispatch final : public PeerHandler {
  public:
   struct Parts {
-    MemoryDataCenter& queues;
+    MemoryDataCenter& memory;
     CatalogFeed& feed;
     // Null on nodes that do not lead the catalog.
     CatalogLeader* leader;
-    StaleLeaderDetector* standing;
+    StaleLeaderDetector* stale_detector;
     const Clock& clock;
     std::string leader_id;
   };
 
-  /// What the parts refer to outlives the dispatch.
+  /// The objects in `parts` must outlive this object.
   explicit PeerDispatch(Parts parts) : parts_(std::move(parts)) {}
 
   void on_peer_up(PeerId peer, const PeerIdentity& identity) override;
@@ -40,7 +39,7 @@ class PeerDispatch final : public PeerHandler {
   void on_follow(PeerId peer, const CatalogPosition& after);
 
   Parts parts_;
-  std::map<PeerId, std::string> nodes_;  // that are linked here, by peer
+  std::map<PeerId, std::string> nodes_;  // ids of the connected nodes
 };
 
 }  // namespace segue::node

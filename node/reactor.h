@@ -14,52 +14,53 @@
 
 namespace segue::node {
 
-/// The node's loop: brings frames, commits and timers to whom they concern, lets everybody end the
-/// turn in the right order, and sleeps when there is nothing to do. The one thread that all of the
-/// node's state belongs to.
+/// The node's event loop. Each iteration dispatches frames, commits and timers, flushes the
+/// resulting work, and sleeps if none is pending. The thread that runs it owns all of the node's
+/// state.
 class Reactor {
  public:
   struct Parts {
     storage::DiskDataCenter& disk;
-    MemoryDataCenter& queues;
+    MemoryDataCenter& memory;
     NodeCatalog& catalog;
     DeadLetterLinks& dead_letters;
     LinkServer& links;
-    Poller& poller;  // has the sockets, the wakeup and the signals
+    Poller& poller;  // watches the sockets, `wakeup` and `signals`
     Wakeup& wakeup;
     ShutdownSignals& signals;
     const Clock& clock;
     Logger& log;
   };
 
-  /// What the parts refer to outlives the reactor.
+  /// The objects in `parts` must outlive the reactor.
   Reactor(Parts parts, Duration shutdown_timeout);
 
-  /// Runs until SIGTERM or SIGINT; then stops reading from peers, makes checkpoints, and returns
-  /// within the shutdown timeout. A second signal returns at once (the log has everything).
+  /// Runs until SIGTERM or SIGINT, then stops reading from peers, checkpoints, and returns within
+  /// the shutdown timeout. A second signal skips the checkpoints, which is safe because the log is
+  /// complete.
   void run();
 
  private:
-  /// One round without sleeping. True: there is more to do at once.
-  bool turn();
+  /// Runs one loop iteration. Returns true if more work is pending.
+  bool run_iteration();
   bool take_commits();
   void tick();
-  /// To all peers that want it. Returns the bytes of memory that messages take.
-  std::uint64_t tell_state();
+  /// Updates the node state reported to peers. Returns the bytes of memory used by messages.
+  std::uint64_t report_state();
   void sleep();
   void on_signal();
   bool is_finished() const;
 
   Parts parts_;
   Duration shutdown_timeout_;
-  MemoryTrim memory_;
+  MemoryTrim memory_trim_;
   TimePoint now_;
   TimePoint started_;
   TimePoint next_tick_{};
-  bool told_blocked_ = false;
+  bool reported_blocked_ = false;
   bool draining_ = false;
   bool checkpointed_ = false;
-  bool hurry_ = false;
+  bool forced_stop_ = false;
   TimePoint deadline_ = TimePoint::max();
 };
 

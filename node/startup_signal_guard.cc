@@ -10,10 +10,10 @@
 namespace segue::node {
 
 StartupSignalGuard::StartupSignalGuard(ShutdownSignals& signals, Logger& log)
-    : signals_(signals), log_(log), over_(::eventfd(0, EFD_CLOEXEC)) {
-  SEGUE_CHECK(over_ >= 0);
-  // Not a std::thread, which frees memory when it begins: it would take one of the allocator's few
-  // arenas, and leave the threads that need them to share the other.
+    : signals_(signals), log_(log), done_fd_(::eventfd(0, EFD_CLOEXEC)) {
+  SEGUE_CHECK(done_fd_ >= 0);
+  // std::thread frees memory on the new thread, which would claim one of the allocator's few arenas
+  // and force the busy threads to share another.
   const auto run = [](void* self) -> void* {
     static_cast<StartupSignalGuard*>(self)->wait();
     return nullptr;
@@ -22,18 +22,18 @@ StartupSignalGuard::StartupSignalGuard(ShutdownSignals& signals, Logger& log)
 }
 
 StartupSignalGuard::~StartupSignalGuard() {
-  SEGUE_CHECK(::eventfd_write(over_, 1) == 0);
+  SEGUE_CHECK(::eventfd_write(done_fd_, 1) == 0);
   SEGUE_CHECK(::pthread_join(thread_, nullptr) == 0);
-  ::close(over_);
+  ::close(done_fd_);
 }
 
 void StartupSignalGuard::wait() {
   for (;;) {
-    pollfd waited[] = {{over_, POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
-    if (::poll(waited, std::size(waited), -1) < 0) continue;  // EINTR
-    if (waited[0].revents != 0) return;
+    pollfd fds[] = {{done_fd_, POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
+    if (::poll(fds, std::size(fds), -1) < 0) continue;  // EINTR
+    if (fds[0].revents != 0) return;
     if (signals_.take() == 0) continue;
-    log_.info("stopped_at_start", {{"effect", "none: the next start does the same again"}});
+    log_.info("startup_interrupted", {{"effect", "none; recovery runs again at the next start"}});
     log_.flush();
     ::_exit(kExitOk);
   }

@@ -7,9 +7,9 @@
 
 namespace segue::node {
 
-/// While it lives, a signal to stop ends the process at once, with exit code 0: a start with a long
-/// log takes its time, and nothing is lost when it is cut off, as by a kill. Made and destroyed on
-/// one thread; the signals are waited for on another.
+/// Makes SIGTERM and SIGINT exit the process immediately with code 0 while this object exists.
+/// Replaying a long log is slow, and interrupting it is safe. Waits for the signals on its own
+/// thread.
 class StartupSignalGuard {
  public:
   StartupSignalGuard(ShutdownSignals& signals, Logger& log);
@@ -22,7 +22,7 @@ class StartupSignalGuard {
 
   ShutdownSignals& signals_;
   Logger& log_;
-  int over_;  // an eventfd: readable when the start is over
+  int done_fd_;  // an eventfd that becomes readable when startup ends
   pthread_t thread_;
 };
 

@@ -4,25 +4,23 @@
 
 namespace segue::node {
 
-/// What `segue-node` exits with; most numbers are those of sysexits.h. Scripts rely on these;
-/// docs/operations.md lists them.
+/// Exit codes of `segue-node`; most follow sysexits.h. Scripts depend on these values.
 enum ExitCode : int {
   kExitOk = 0,
-  kExitProblems = 1,  // a check has found problems; a repair has left some to somebody; a backup
-                      // is damaged
-  kExitRepaired = 2,  // and nothing is lost
-  kExitLoss = 4,      // the node starts, but messages are lost, or may be, or damaged
-  kExitUsage = 64,    // wrong arguments
-  kExitNoInput = 66,  // what is to be read is not there
-  kExitUnavailable = 69,    // cannot listen
-  kExitStorage = 71,        // the disk fails, is full, or what is on it is damaged
-  kExitDataDirectory = 73,  // in use, none, or another's
+  kExitProblems = 1,      // a check found problems, a repair is incomplete, or a backup is damaged
+  kExitRepaired = 2,      // repaired without data loss
+  kExitLoss = 4,          // the node can start, but messages may be lost or damaged
+  kExitUsage = 64,        // invalid arguments
+  kExitNoInput = 66,      // the input does not exist
+  kExitUnavailable = 69,  // cannot listen
+  kExitStorage = 71,      // I/O error, full disk or corrupt data
+  kExitDataDirectory = 73,  // locked, not a data directory, or owned by another node
   kExitOutput = 74,         // standard output cannot be written
   kExitConfig = 78,
   kExitInterrupted = 130
 };
 
-/// For work on the files of nodes that do not run, which failed so.
+/// Returns the exit code for a failed offline operation (check, repair, backup or restore).
 inline ExitCode exit_code_of_failure(const Status& status) {
   switch (status.code()) {
     case Code::kNotFound:

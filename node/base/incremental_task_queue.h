@@ -7,37 +7,36 @@
 
 namespace segue::node {
 
-/// Work on messages that do not stand side by side, as many as there may be: so much of it in each
-/// turn of the loop that others do not wait for it. Works begun earlier take turns with later ones.
-/// Reactor's thread.
+/// Runs long tasks round-robin, a bounded number of message ranges per loop iteration, so they
+/// cannot stall the reactor. Reactor thread only.
 class IncrementalTaskQueue {
  public:
-  /// Goes on with the work: takes one off `left` for each run of messages and stops at 0. True: all
-  /// is done, and it is not called again.
-  using Piece = std::function<bool(std::size_t& left)>;
+  /// Continues a task, decrementing `budget` for each message range and stopping at 0. Returns true
+  /// when the task is complete.
+  using Piece = std::function<bool(std::size_t& budget)>;
 
-  /// Begins at once: what is little is done when this returns.
-  void add(Piece piece) {
-    if (!piece(left_)) open_.push_back(std::move(piece));
+  /// Starts `task` immediately, so a small task completes before this call returns.
+  void add(Piece task) {
+    if (!task(budget_)) pending_.push_back(std::move(task));
   }
-  /// Once in every turn.
+  /// Resets the budget and continues pending tasks. Call once per loop iteration.
   void end_turn() {
-    left_ = kRunsInTurn;
-    for (std::size_t works = open_.size(); works > 0 && left_ > 0; --works) {
-      Piece piece = std::move(open_.front());
-      open_.pop_front();
-      add(std::move(piece));
+    budget_ = kRunsInTurn;
+    for (std::size_t count = pending_.size(); count > 0 && budget_ > 0; --count) {
+      Piece task = std::move(pending_.front());
+      pending_.pop_front();
+      add(std::move(task));
     }
   }
-  /// end_turn() has more to do.
-  bool wants_turn() const { return !open_.empty(); }
+  /// Returns true if any task is incomplete.
+  bool wants_turn() const { return !pending_.empty(); }
 
-  /// A few milliseconds with what the log and its commit make of them.
+  /// This many ranges take a few milliseconds, including logging and applying them.
   static constexpr std::size_t kRunsInTurn = 2000;
 
  private:
-  std::deque<Piece> open_;
-  std::size_t left_ = kRunsInTurn;
+  std::deque<Piece> pending_;
+  std::size_t budget_ = kRunsInTurn;
 };
 
 }  // namespace segue::node

@@ -13,8 +13,8 @@ constexpr std::size_t kCopyBelow = 8 << 10;
 
 template <typename Held>
 struct MemoryBudget::Holder {
-  Holder(Held what, std::uint64_t size, Counter counter)
-      : held(std::move(what)), bytes(size), used(std::move(counter)) {
+  Holder(Held value, std::uint64_t size, Counter counter)
+      : held(std::move(value)), bytes(size), used(std::move(counter)) {
     used->fetch_add(bytes, std::memory_order_relaxed);
   }
   ~Holder() { used->fetch_sub(bytes, std::memory_order_relaxed); }

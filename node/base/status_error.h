@@ -8,8 +8,8 @@
 
 namespace segue::node {
 
-/// A failed Status as peers get it. What is a matter of this process alone (I/O, no space) becomes
-/// a code that the wire has.
+/// Converts a failed Status to a wire error. Maps process-local codes, such as I/O errors and
+/// NO_SPACE, to codes that the protocol defines.
 inline v1::Error status_error(const Status& status, std::string entity = {}) {
   Code code = status.code();
   if (code == Code::kNoSpace) code = Code::kResourceError;
@@ -22,7 +22,7 @@ inline v1::Error status_error(const Status& status, std::string entity = {}) {
   return error;
 }
 
-/// The same from its parts; `code` is one that the wire has.
+/// Builds a wire error. Requires a `code` that the protocol defines.
 inline v1::Error status_error(Code code, std::string entity, std::string text) {
   return status_error(Status(code, std::move(text)), std::move(entity));
 }

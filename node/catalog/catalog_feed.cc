@@ -8,51 +8,52 @@
 namespace segue::node {
 
 namespace {
-constexpr CatalogIndex kWillNot{std::numeric_limits<std::uint64_t>::max()};
+constexpr CatalogIndex kDiverged{std::numeric_limits<std::uint64_t>::max()};
 }  // namespace
 
 void CatalogFeed::follow(PeerId peer, const CatalogPosition& after) {
   Follower follower;
   follower.sent = after.index;
-  const bool has_more = options_.leads && after.index > state_.index();
-  follower.applied = has_more || !after.fits(state_.position()) ? kWillNot : after.index;
-  follower.snapshot_due = has_more;
+  const bool is_ahead = options_.leads && after.index > state_.index();
+  follower.applied = is_ahead || !after.fits(state_.position()) ? kDiverged : after.index;
+  follower.snapshot_due = is_ahead;
   followers_[peer] = follower;
   changed_ = true;
 }
 
 void CatalogFeed::on_peer_lost(PeerId peer) {
-  if (followers_.erase(peer) > 0) release_answers();
+  if (followers_.erase(peer) > 0) release_replies();
 }
 
 void CatalogFeed::on_applied(PeerId peer, CatalogIndex index) {
   const auto follower = followers_.find(peer);
-  if (follower == followers_.end() || follower->second.applied == kWillNot) return;
+  if (follower == followers_.end() || follower->second.applied == kDiverged) return;
   follower->second.applied = index;
-  release_answers();
+  release_replies();
 }
 
 void CatalogFeed::set_standing(v1::CatalogStanding standing) {
   if (standing == standing_) return;
   standing_ = standing;
   changed_ = true;
-  for (auto& [peer, follower] : followers_) follower.answer_due = true;
+  for (auto& [peer, follower] : followers_) follower.reply_due = true;
 }
 
-void CatalogFeed::answer(PeerId peer, v1::CatalogReply reply) {
-  answers_.push_back({peer, std::move(reply)});
-  release_answers();
+void CatalogFeed::reply_when_applied(PeerId peer, v1::CatalogReply reply) {
+  pending_replies_.push_back({peer, std::move(reply)});
+  release_replies();
 }
 
-void CatalogFeed::release_answers() {
-  if (answers_.empty()) return;
-  std::uint64_t everywhere = std::numeric_limits<std::uint64_t>::max();
+void CatalogFeed::release_replies() {
+  if (pending_replies_.empty()) return;
+  std::uint64_t min_applied = std::numeric_limits<std::uint64_t>::max();
   for (const auto& [peer, follower] : followers_) {
-    everywhere = std::min(everywhere, follower.applied.value);
+    min_applied = std::min(min_applied, follower.applied.value);
   }
-  while (!answers_.empty() && answers_.front().reply.outcome().index() <= everywhere) {
-    output_.catalog_reply(answers_.front().peer, std::move(answers_.front().reply));
-    answers_.pop_front();
+  while (!pending_replies_.empty() &&
+         pending_replies_.front().reply.outcome().index() <= min_applied) {
+    output_.catalog_reply(pending_replies_.front().peer, std::move(pending_replies_.front().reply));
+    pending_replies_.pop_front();
   }
 }
 
@@ -78,7 +79,7 @@ void CatalogFeed::on_reset() {
 void CatalogFeed::end_turn() {
   if (!changed_) return;
   changed_ = false;
-  std::vector<v1::CatalogEntry> snapshot;  // made once for all who need it
+  std::vector<v1::CatalogEntry> snapshot;  // built at most once and shared by all followers
   for (auto& [peer, follower] : followers_) update(peer, follower, snapshot);
 }
 
@@ -88,27 +89,27 @@ void CatalogFeed::update(PeerId peer, Follower& follower, std::vector<v1::Catalo
     send_snapshot(peer, snapshot);
   } else if (follower.sent < state_.index()) {
     send_tail(peer, follower.sent);
-  } else if (follower.answer_due && follower.sent == state_.index()) {
+  } else if (follower.reply_due && follower.sent == state_.index()) {
     send(peer, {});
   } else {
     return;
   }
   follower.sent = state_.index();
-  follower.answer_due = false;
+  follower.reply_due = false;
   follower.snapshot_due = false;
 }
 
 void CatalogFeed::send_tail(PeerId peer, CatalogIndex after) {
   v1::CatalogFeed feed;
   std::size_t bytes = 0;
-  // The tail has no holes, so that the first entry to send is counted from its end.
+  // The tail has no gaps, so the first entry to send can be found by counting from the end.
   const std::size_t missing = state_.index().value - after.value;
   for (auto entry = tail_.end() - static_cast<std::ptrdiff_t>(missing); entry != tail_.end();
        ++entry) {
     *feed.add_entries() = *entry;
     bytes += entry->ByteSizeLong();
     if (bytes < options_.feed_bytes || std::next(entry) == tail_.end()) continue;
-    // Nobody is to take a part for all.
+    // Keep the follower from treating a partial update as the complete catalog.
     feed.set_standing(v1::CATALOG_STANDING_UNSURE);
     feed.set_history(state_.position().history);
     output_.catalog_feed(peer, std::exchange(feed, {}));

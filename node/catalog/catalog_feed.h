@@ -11,61 +11,59 @@
 
 namespace segue::node {
 
-/// Tells followers (routers, other nodes) what changes in the catalog: entries from where they are,
-/// or the whole as a snapshot when they are too far back. Keeps the latest entries for that. Holds
-/// the answers to operations until all followers act by what they tell. No I/O; reactor's thread.
+/// Streams catalog changes to followers (routers and other nodes). A follower gets the entries it
+/// lacks from a cache of recent entries, or a snapshot if it lags too far. Also delays the reply to
+/// each operation until all followers have applied it. Does no I/O. Reactor thread only.
 class CatalogFeed {
  public:
   struct Options {
-    std::size_t tail_bytes = 4 << 20;  // of the entries kept
-    std::size_t feed_bytes = 1 << 20;  // of one message of the feed, about
+    std::size_t tail_bytes = 4 << 20;  // max size of the cache of recent entries
+    std::size_t feed_bytes = 1 << 20;  // approximate max size of one feed message
     std::size_t snapshot_changes = 5'000;
-    /// The state is the leader's: a follower that is ahead of it has another history, and gets a
-    /// snapshot. Otherwise it just waits.
+    /// True on the catalog leader. A follower that is ahead of the leader has diverged and gets a
+    /// snapshot. A follower that is ahead of any other node waits for that node to catch up.
     bool leads = false;
   };
 
-  /// The references outlive the feed.
+  /// The references must outlive this object.
   CatalogFeed(const Options& options, const CatalogState& state, PeerOutput& output)
       : options_(options), state_(state), output_(output), tail_begin_(state.index()) {}
 
-  /// Of the state.
   CatalogPosition position() const { return state_.position(); }
-  /// Answered in the next end_turn(), if with nothing new.
+  /// Registers a follower. The next end_turn() replies to it, even if it is up to date.
   void follow(PeerId peer, const CatalogPosition& after);
   void on_peer_lost(PeerId peer);
-  /// The follower acts by the catalog up to there.
+  /// Records that the follower has applied the catalog through `index`.
   void on_applied(PeerId peer, CatalogIndex index);
-  /// What is to be said of the leader's catalog; all followers hear of a change, in the next
-  /// end_turn().
+  /// Sets whether the leader's catalog is current, unverified or stale. The next end_turn() reports
+  /// a change to all followers.
   void set_standing(v1::CatalogStanding standing);
-  /// Sends the leader's answer to an operation when every follower has applied the catalog up to
-  /// the index that it names: whoever hears of it finds the same everywhere. A follower that hangs
-  /// is waited for until its link ends; one that does not follow this catalog is not.
-  void answer(PeerId peer, v1::CatalogReply reply);
-  /// The entry was applied to the state.
+  /// Sends `reply` once every follower has applied its catalog index, so that the client sees the
+  /// change through any router. Waits for a stalled follower until its link closes. Ignores
+  /// followers whose history has diverged.
+  void reply_when_applied(PeerId peer, v1::CatalogReply reply);
+  /// Queues an entry for the followers. Requires that it has been applied to the state.
   void on_entry(const v1::CatalogEntry& entry);
-  /// The state was replaced by a snapshot.
+  /// Schedules a snapshot for every follower. Call after the state has been replaced.
   void on_reset();
-  /// Sends what followers do not have; once in every turn of the loop.
+  /// Sends followers the entries they lack. Call once per loop iteration.
   void end_turn();
 
  private:
   struct Follower {
     CatalogIndex sent;
-    /// The highest there is: it has another history, will not act by this one, and is not waited
-    /// for.
+    /// Set to the max index for a diverged follower, so that replies never wait for it.
     CatalogIndex applied;
-    bool answer_due = true;
+    bool reply_due = true;
     bool snapshot_due = false;
   };
 
-  struct Held {
+  struct PendingReply {
     PeerId peer;
     v1::CatalogReply reply;
   };
 
-  void release_answers();
+  void release_replies();
   void update(PeerId peer, Follower& follower, std::vector<v1::CatalogEntry>& snapshot);
   void send_tail(PeerId peer, CatalogIndex after);
   void send_snapshot(PeerId peer, const std::vector<v1::CatalogEntry>& snapshot);
@@ -75,10 +73,10 @@ class CatalogFeed {
   const CatalogState& state_;
   PeerOutput& output_;
   std::map<PeerId, Follower> followers_;
-  std::deque<Held> answers_;  // in the order of their indexes
+  std::deque<PendingReply> pending_replies_;  // in catalog index order
   std::deque<v1::CatalogEntry> tail_;
   std::size_t tail_bytes_ = 0;
-  CatalogIndex tail_begin_;  // the tail has everything after it
+  CatalogIndex tail_begin_;  // tail_ holds every entry after this index
   v1::CatalogStanding standing_ = v1::CATALOG_STANDING_WHOLE;
   bool changed_ = false;
 };

@@ -6,11 +6,11 @@
 namespace segue::node {
 namespace {
 
-// A commit costs a sync on the disk that the log is on: many entries share one.
-constexpr Duration kCollect = std::chrono::milliseconds(200);
-constexpr Duration kRetry = std::chrono::seconds(1);
-// More than this is not kept in memory for a file that cannot be written.
-constexpr std::size_t kMostWaitingChanges = 200'000;
+// Each transaction costs an fsync on the disk that also holds the log, so entries are batched.
+constexpr Duration kCatalogBatchDelay = std::chrono::milliseconds(200);
+constexpr Duration kCatalogRetryDelay = std::chrono::seconds(1);
+// Bounds the backlog kept in memory while the file cannot be written.
+constexpr std::size_t kMaxWaitingChanges = 200'000;
 
 }  // namespace
 
@@ -19,11 +19,11 @@ CatalogFile::CatalogFile(std::unique_ptr<storage::CatalogDb> db, const CatalogSt
     : db_(std::move(db)), state_(state), disk_(disk), log_(log), durable_(std::move(durable)) {}
 
 void CatalogFile::add(const v1::CatalogEntry& entry) {
-  if (replace_) return;  // the state that will be written has it
-  if (waiting_.empty()) not_before_ = std::max(not_before_, now_ + kCollect);
+  if (replace_) return;  // the pending snapshot will include this entry
+  if (waiting_.empty()) not_before_ = std::max(not_before_, now_ + kCatalogBatchDelay);
   waiting_.push_back(entry);
   waiting_changes_ += static_cast<std::size_t>(entry.changes_size());
-  if (waiting_changes_ > kMostWaitingChanges) replace();
+  if (waiting_changes_ > kMaxWaitingChanges) replace();
 }
 
 void CatalogFile::replace() {
@@ -32,9 +32,9 @@ void CatalogFile::replace() {
   waiting_changes_ = 0;
 }
 
-void CatalogFile::on_turn(TimePoint now, bool at_once) {
+void CatalogFile::on_turn(TimePoint now, bool immediately) {
   now_ = now;
-  if (writing_ || !behind() || (now < not_before_ && !at_once)) return;
+  if (writing_ || !is_dirty() || (now < not_before_ && !immediately)) return;
   write();
 }
 
@@ -67,20 +67,20 @@ void CatalogFile::on_written(const Status& result, bool replaced, CatalogIndex i
     durable_(index);
     return;
   }
-  log_.error("catalog_file_not_written", {{"index", index}, {"reason", result}});
-  not_before_ = now_ + kRetry;
+  log_.error("catalog_write_failed", {{"index", index}, {"reason", result}});
+  not_before_ = now_ + kCatalogRetryDelay;
   if (replaced || replace_) {
     replace();
     return;
   }
-  // What failed goes before what came meanwhile.
+  // Retry the failed entries ahead of any that arrived during the write.
   for (v1::CatalogEntry& entry : waiting_) entries.push_back(std::move(entry));
   waiting_ = std::move(entries);
   waiting_changes_ = 0;
   for (const v1::CatalogEntry& entry : waiting_) {
     waiting_changes_ += static_cast<std::size_t>(entry.changes_size());
   }
-  if (waiting_changes_ > kMostWaitingChanges) replace();
+  if (waiting_changes_ > kMaxWaitingChanges) replace();
 }
 
 }  // namespace segue::node

@@ -13,27 +13,27 @@
 
 namespace segue::node {
 
-/// Brings what is applied into catalog.db, behind the reactor's back: entries are collected for a
-/// moment and written in one transaction on the disk's background thread. A failed write is tried
-/// again; when too much waits, the whole state is written instead. Reactor's thread; the disk is
-/// stopped before this object goes.
+/// Writes applied entries to catalog.db asynchronously. Entries are batched briefly and written in
+/// one transaction on the disk's background thread. A failed write is retried; if the backlog grows
+/// too large, a snapshot replaces it. Reactor thread only. Stop the disk before destroying this
+/// object.
 class CatalogFile {
  public:
-  /// Everything up to the index is in the file.
+  /// Called when every entry through the given index is in the file.
   using Durable = std::function<void(CatalogIndex)>;
 
-  /// `state` is what the entries are applied to; the references outlive this object.
+  /// `state` is the catalog that entries are applied to. The references must outlive this object.
   CatalogFile(std::unique_ptr<storage::CatalogDb> db, const CatalogState& state,
               storage::DiskDataCenter& disk, Logger& log, Durable durable);
 
-  /// An entry was applied to the state.
+  /// Queues an applied entry for writing.
   void add(const v1::CatalogEntry& entry);
-  /// The state was replaced as a whole.
+  /// Schedules a rewrite of the entire file from the current state.
   void replace();
-  /// Starts a write when one is due; `at_once` does not wait to collect more.
-  void on_turn(TimePoint now, bool at_once = false);
-  /// Whether something is not in the file yet.
-  bool behind() const { return writing_ || replace_ || !waiting_.empty(); }
+  /// Starts a write if one is due. `immediately` skips the batching delay.
+  void on_turn(TimePoint now, bool immediately = false);
+  /// Returns true if some changes have not been written yet.
+  bool is_dirty() const { return writing_ || replace_ || !waiting_.empty(); }
 
  private:
   void write();

@@ -1,5 +1,7 @@
 #include "node/catalog/catalog_follower.h"
 
+#include <fmt/core.h>
+
 #include <utility>
 
 namespace segue::node {
@@ -15,9 +17,9 @@ void CatalogFollower::request(const v1::CatalogOperation& operation) {
 void CatalogFollower::on_up(const v1::PeerHelloOk& hello) {
   if (!hello.catalog_leader()) {
     link_->reset(
-        Status(Code::kInvalidConfig, "node " + hello.node_id() +
-                                         " does not lead the catalog; the processes have different "
-                                         "configurations of catalog.leader"),
+        Status(Code::kInvalidConfig, fmt::format("node {} is not the catalog leader; set "
+                                                 "catalog.leader to the same node in every process",
+                                                 hello.node_id())),
         clock_.now());
     return;
   }
@@ -46,13 +48,13 @@ CatalogPosition CatalogFollower::position() const {
 }
 
 void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
-  const CatalogPosition here = position();
-  if (!here.is_nothing() && here.history != feed.history()) {
-    refuse("the leader of the catalog began a new one, and this node has messages of another");
+  const CatalogPosition local = position();
+  if (!local.is_nothing() && local.history != feed.history()) {
+    refuse("the leader created a new catalog, but this node has messages from a different one");
     return;
   }
   if (feed.standing() == v1::CATALOG_STANDING_BEHIND) {
-    refuse("the leader of the catalog says that another node has more of it than itself");
+    refuse("the leader reports that another node has a newer catalog");
     return;
   }
   if (feed.snapshot()) {
@@ -62,13 +64,14 @@ void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
   for (const v1::CatalogEntry& entry : feed.entries()) {
     if (replica_.apply(entry)) continue;
     link_->reset(
-        Status(Code::kStaleEpoch, "the catalog's feed goes on at " + std::to_string(entry.index()) +
-                                      ", but this node has it up to " +
-                                      std::to_string(replica_.state().index().value)),
+        Status(
+            Code::kStaleEpoch,
+            fmt::format("gap in the catalog feed: received entry {}, but this node is at index {}",
+                        entry.index(), replica_.state().index().value)),
         clock_.now());
     return;
   }
-  tell_applied();
+  report_applied();
 }
 
 void CatalogFollower::on_snapshot(v1::CatalogFeed& feed) {
@@ -77,29 +80,30 @@ void CatalogFollower::on_snapshot(v1::CatalogFeed& feed) {
   const std::vector<v1::CatalogEntry> snapshot = std::exchange(snapshot_, {});
   const CatalogIndex index(snapshot.empty() ? 0 : snapshot.back().index());
   if (index < replica_.state().index()) {
-    refuse("the leader has the catalog at " + std::to_string(index.value) + ", this node at " +
-           std::to_string(replica_.state().index().value));
+    refuse(fmt::format("the leader is at catalog index {}, but this node is at {}", index.value,
+                       replica_.state().index().value));
     return;
   }
-  log_.info("catalog_replaced", {{"index", index}, {"had", replica_.state().index()}});
+  log_.info("catalog_replaced", {{"index", index}, {"previous_index", replica_.state().index()}});
   replica_.reset(snapshot, index);
-  tell_applied();
+  report_applied();
 }
 
-void CatalogFollower::tell_applied() {
+void CatalogFollower::report_applied() {
   caught_up_();
   v1::PeerFrame frame;
   frame.mutable_catalog_applied()->set_index(replica_.state().index().value);
   link_->send(frame, {}, clock_.now());
 }
 
-void CatalogFollower::refuse(const std::string& why) {
-  // Nothing reaches a node that the leader did not have on its disk: it lost its data. To follow it
-  // would be to drop the queues of the whole cluster.
-  const Status reason(Code::kPreconditionFailed,
-                      why +
-                          ": the leader's data directory was lost or is an old copy; give it the "
-                          "catalog.db of the node that has most (docs/operations.md)");
+void CatalogFollower::refuse(const std::string& detail) {
+  // The leader only sends durable entries, so it must have lost data. Following it could drop every
+  // queue in the cluster.
+  const Status reason(
+      Code::kPreconditionFailed,
+      fmt::format("{}: the leader's data directory was lost or is an old copy; copy catalog.db to "
+                  "it from the node with the highest index (docs/how-to/recover-the-catalog.md)",
+                  detail));
   log_.error("catalog_leader_is_behind", {{"reason", reason}});
   link_->reset(reason, clock_.now());
 }

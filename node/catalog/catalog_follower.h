@@ -10,16 +10,16 @@
 
 namespace segue::node {
 
-/// Keeps a node's replica up with the catalog's leader over a link to it, and takes this node's own
-/// wishes (deleting a queue) there. When the link is down the replica stays as it is; it is never
-/// set back to an earlier index. Reactor's thread.
+/// Keeps this node's catalog replica in sync with the leader, and forwards the node's own requests
+/// (queue deletions) to it. The replica is unchanged while the link is down and is never rolled
+/// back. Reactor thread only.
 class CatalogFollower final : public NodeLink::Events {
  public:
-  /// Called whenever the replica has all that the leader had when it answered.
+  /// Called each time the replica has applied an update from the leader.
   using CaughtUp = std::function<void()>;
 
-  /// The references outlive the follower; `clock` stamps what is sent.
-  /// `messages_history`: of the catalog that the node's messages belong to; 0: it has none.
+  /// `messages_history` is the history id of the catalog that this node's stored messages belong
+  /// to, or 0 if there are no messages. The references must outlive this object.
   CatalogFollower(CatalogReplica& replica, std::uint64_t messages_history, const Clock& clock,
                   Logger& log, CaughtUp caught_up)
       : replica_(replica),
@@ -28,10 +28,10 @@ class CatalogFollower final : public NodeLink::Events {
         log_(log),
         caught_up_(std::move(caught_up)) {}
 
-  /// The link whose events this object gets; before the link's first poll().
+  /// Sets the link to the leader. Call before the link's first poll().
   void set_link(NodeLink* link) { link_ = link; }
 
-  /// Asks the leader; lost when the link is down or goes down, so the caller asks again.
+  /// Sends `operation` to the leader. It is lost if the link fails, so the caller must retry.
   void request(const v1::CatalogOperation& operation);
 
   void on_up(const v1::PeerHelloOk& hello) override;
@@ -39,13 +39,14 @@ class CatalogFollower final : public NodeLink::Events {
   void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
 
  private:
-  /// What the node has of a catalog, be it only messages.
+  /// Returns the replica's position or, if the replica is empty, the history id of the stored
+  /// messages.
   CatalogPosition position() const;
   void on_feed(v1::CatalogFeed& feed);
   void on_snapshot(v1::CatalogFeed& feed);
-  void tell_applied();
-  /// Does not follow the leader: it has not all of the catalog.
-  void refuse(const std::string& why);
+  void report_applied();
+  /// Resets the link because the leader's catalog is stale.
+  void refuse(const std::string& detail);
   void on_replies(const v1::CatalogReplies& replies);
 
   CatalogReplica& replica_;
@@ -55,7 +56,7 @@ class CatalogFollower final : public NodeLink::Events {
   CaughtUp caught_up_;
   NodeLink* link_ = nullptr;
   std::uint64_t last_request_ = 0;
-  std::vector<v1::CatalogEntry> snapshot_;  // pieces that have come
+  std::vector<v1::CatalogEntry> snapshot_;  // snapshot chunks received so far
 };
 
 }  // namespace segue::node

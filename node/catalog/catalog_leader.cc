@@ -1,5 +1,7 @@
 #include "node/catalog/catalog_leader.h"
 
+#include <fmt/core.h>
+
 #include <utility>
 
 #include "common/protocol/sharding.h"
@@ -11,14 +13,14 @@
 namespace segue::node {
 namespace {
 
-// A turn's entry that has grown to this is logged before the turn ends.
+// An entry that reaches this size is logged without waiting for the end of the loop iteration.
 constexpr std::size_t kEntryBytes = 1 << 20;
-// Changes of one turn that take away what is in a virtual host, about.
-constexpr std::size_t kDeletesPerTurn = 500;
-// Until what the log did not take is tried again.
-constexpr Duration kDeletionPause = std::chrono::seconds(1);
+// Approximate max objects deleted from a closing virtual host per loop iteration.
+constexpr std::size_t kDeletesPerIteration = 500;
+// Delay before retrying a deletion that could not be logged.
+constexpr Duration kDeletionBackoff = std::chrono::seconds(1);
 
-/// The change that takes `change` back, while the state is still what it was before it.
+/// Returns the change that undoes `change`. Requires the state from before `change`.
 v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& change) {
   v1::CatalogChange back;
   switch (change.kind_case()) {
@@ -137,50 +139,52 @@ bool only_deletes(const v1::CatalogEntry& entry) {
 
 }  // namespace
 
-Status check_catalog_fits(const CatalogState& state, const std::string& cluster,
-                          std::uint32_t shard_count) {
+Status check_catalog_matches(const CatalogState& state, const std::string& cluster,
+                             std::uint32_t shard_count) {
   if (state.shard_count() == 0) return {};
   if (state.cluster() != cluster) {
-    return Status(Code::kInvalidConfig, "the data are of cluster '" + state.cluster() +
-                                            "', but the configuration is of cluster '" + cluster +
-                                            "'; check the key cluster and the data directory");
+    return Status(Code::kInvalidConfig,
+                  fmt::format("the data belongs to cluster '{}', but the configuration is for "
+                              "cluster '{}'; check the 'cluster' setting and the data directory",
+                              state.cluster(), cluster));
   }
   if (state.shard_count() != shard_count) {
     return Status(Code::kInvalidConfig,
-                  "cluster '" + cluster + "' was created with " +
-                      counted(state.shard_count(), "shard") + ", but the configuration says " +
-                      std::to_string(shard_count) +
-                      "; the number cannot be changed: set the key shards back to " +
-                      std::to_string(state.shard_count()));
+                  fmt::format("cluster '{}' was created with {}, but the configuration specifies "
+                              "{}; the shard count cannot change, so set 'shards' back to {}",
+                              cluster, counted(state.shard_count(), "shard"), shard_count,
+                              state.shard_count()));
   }
   return {};
 }
 
-CatalogLeader::CatalogLeader(Options options, ReplicatedLog& log, Random& random, Logger& log_lines,
+CatalogLeader::CatalogLeader(Options options, ReplicatedLog& log, Random& random, Logger& logger,
                              Apply apply)
     : options_(std::move(options)),
       log_(log),
       random_(random),
-      log_lines_(log_lines),
+      logger_(logger),
       apply_(std::move(apply)),
       rules_(options_.max_queues, random),
-      lives_(options_.router_grace) {}
+      incarnations_(options_.router_grace) {}
 
 Status CatalogLeader::start(const CatalogState& committed, TimePoint now) {
-  SEGUE_RETURN_IF_ERROR(check_catalog_fits(committed, options_.cluster, options_.shard_count));
-  asked_ = committed;
-  asked_.set_listener(nullptr);
+  SEGUE_RETURN_IF_ERROR(check_catalog_matches(committed, options_.cluster, options_.shard_count));
+  proposed_state_ = committed;
+  proposed_state_.set_listener(nullptr);
   committed_ = committed.index();
-  for (const v1::QueueDefinition* queue : asked_.queues_owned_by("")) {
-    lives_.down(queue->owner().router_id(), now);
+  for (const v1::QueueDefinition* queue : proposed_state_.queues_owned_by("")) {
+    incarnations_.down(queue->owner().router_id(), now);
   }
-  for (const v1::VhostDefinition* vhost : asked_.list_vhosts("", asked_.vhost_count())) {
+  for (const v1::VhostDefinition* vhost :
+       proposed_state_.list_vhosts("", proposed_state_.vhost_count())) {
     if (!vhost->closing()) continue;
-    doomed_vhosts_.push_back({vhost->name(), {}});
-    log_lines_.info("vhost_deletion_resumed",
-                    {{"vhost", vhost->name()}, {"queues", asked_.queue_count(vhost->name())}});
+    closing_vhosts_.push_back({vhost->name(), {}});
+    logger_.info(
+        "vhost_deletion_resumed",
+        {{"vhost", vhost->name()}, {"queues", proposed_state_.queue_count(vhost->name())}});
   }
-  if (asked_.shard_count() > 0) return {};
+  if (proposed_state_.shard_count() > 0) return {};
   create_cluster();
   return propose();
 }
@@ -198,159 +202,159 @@ void CatalogLeader::create_cluster() {
     assigned->set_node(nodes[shard]);
   }
   change(changes);
-  log_lines_.info("cluster_created",
-                  {{"cluster", options_.cluster}, {"shards", options_.shard_count}});
+  logger_.info("cluster_created",
+               {{"cluster", options_.cluster}, {"shards", options_.shard_count}});
 }
 
 Status CatalogLeader::submit(const v1::CatalogOperation& operation, Reply reply) {
-  CatalogDecision decision = rules_.decide(asked_, operation);
+  CatalogDecision decision = rules_.decide(proposed_state_, operation);
   if (operation.kind_case() == v1::CatalogOperation::kDeleteVhost && decision.status.is_ok() &&
-      asked_.find_vhost(operation.delete_vhost()) != nullptr) {
+      proposed_state_.find_vhost(operation.delete_vhost()) != nullptr) {
     delete_vhost(operation.delete_vhost(), decision.changes, std::move(reply));
     return {};
   }
-  Answer& answer = turn_.answers.emplace_back();
-  answer.reply = std::move(reply);
+  PendingReply& waiter = batch_.replies.emplace_back();
+  waiter.reply = std::move(reply);
   if (!decision.status.is_ok()) {
-    *answer.outcome.mutable_error() = status_error(decision.status, std::move(decision.entity));
+    *waiter.outcome.mutable_error() = status_error(decision.status, std::move(decision.entity));
     return decision.status;
   }
-  answer.outcome.set_created(decision.created);
-  answer.outcome.set_updated(decision.updated);
-  if (decision.queue.id() != 0) *answer.outcome.mutable_queue() = std::move(decision.queue);
+  waiter.outcome.set_created(decision.created);
+  waiter.outcome.set_updated(decision.updated);
+  if (decision.queue.id() != 0) *waiter.outcome.mutable_queue() = std::move(decision.queue);
   change(decision.changes);
-  if (turn_bytes_ >= kEntryBytes) end_turn();
+  if (batch_bytes_ >= kEntryBytes) end_turn();
   return {};
 }
 
 void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::CatalogChange>& closing,
                                  Reply reply) {
   if (closing.empty()) {
-    for (DoomedVhost& doomed : doomed_vhosts_) {
-      if (doomed.name == name) return doomed.replies.push_back(std::move(reply));
+    for (ClosingVhost& target : closing_vhosts_) {
+      if (target.name == name) return target.replies.push_back(std::move(reply));
     }
   }
-  log_lines_.info("vhost_deletion", {{"vhost", name}, {"queues", asked_.queue_count(name)}});
-  // An entry of its own, so that it is taken even when there is no space for creations.
+  logger_.info("vhost_deletion", {{"vhost", name}, {"queues", proposed_state_.queue_count(name)}});
+  // Use a separate entry: a full log still accepts entries that only delete.
   end_turn();
   change(closing);
   if (const Status proposed = propose(); !proposed.is_ok()) {
-    turn_.answers.push_back({std::move(reply), {}});
-    return fail_turn(proposed);
+    batch_.replies.push_back({std::move(reply), {}});
+    return fail_batch(proposed);
   }
-  DoomedVhost& doomed = doomed_vhosts_.emplace_back();
-  doomed.name = name;
-  doomed.replies.push_back(std::move(reply));
+  ClosingVhost& target = closing_vhosts_.emplace_back();
+  target.name = name;
+  target.replies.push_back(std::move(reply));
 }
 
 void CatalogLeader::step() {
   if (!wants_turn()) return;
-  // Entries of their own, as above.
+  // Use a separate entry: a full log still accepts entries that only delete.
   end_turn();
-  DoomedVhost& doomed = doomed_vhosts_.front();
-  const bool gone = take_from(doomed.name);
-  if (const Status proposed = propose(); !proposed.is_ok()) return put_off_deletion(proposed);
-  if (!gone) return;
-  for (Reply& reply : doomed.replies) pending_.back().answers.push_back({std::move(reply), {}});
-  doomed_vhosts_.pop_front();
+  ClosingVhost& target = closing_vhosts_.front();
+  const bool deleted = delete_some_objects(target.name);
+  if (const Status proposed = propose(); !proposed.is_ok()) return defer_deletion(proposed);
+  if (!deleted) return;
+  for (Reply& reply : target.replies) pending_.back().replies.push_back({std::move(reply), {}});
+  closing_vhosts_.pop_front();
 }
 
-bool CatalogLeader::take_from(const std::string& vhost) {
-  bool gone = false;
-  for (std::size_t changes = 0; changes < kDeletesPerTurn && !gone;) {
+bool CatalogLeader::delete_some_objects(const std::string& vhost) {
+  bool deleted = false;
+  for (std::size_t changes = 0; changes < kDeletesPerIteration && !deleted;) {
     std::vector<v1::CatalogChange> next;
-    gone = deletion_step(asked_, vhost, kDeletesPerTurn, next);
+    deleted = deletion_step(proposed_state_, vhost, kDeletesPerIteration, next);
     changes += next.size();
     change(next);
   }
-  return gone;
+  return deleted;
 }
 
-void CatalogLeader::put_off_deletion(const Status& reason) {
-  deletion_waits_ = true;
-  fail_turn(reason);
-  std::vector<Answer> answers;
-  for (DoomedVhost& doomed : doomed_vhosts_) {
+void CatalogLeader::defer_deletion(const Status& reason) {
+  deletion_deferred_ = true;
+  fail_batch(reason);
+  std::vector<PendingReply> replies;
+  for (ClosingVhost& target : closing_vhosts_) {
     v1::CatalogOutcome outcome;
     *outcome.mutable_error() = status_error(
-        Status(reason.code(), "the catalog cannot be changed now: " + reason.message() +
-                                  "; virtual host " + quoted_name(doomed.name) +
-                                  " is closed, and its deletion goes on by itself when it can"));
+        Status(reason.code(), fmt::format("the catalog cannot be changed now: {}; virtual host {} "
+                                          "is closed, and its deletion will resume automatically",
+                                          reason.message(), quoted_name(target.name))));
     outcome.set_index(committed_.value);
-    for (Reply& reply : std::exchange(doomed.replies, {})) {
-      answers.push_back({std::move(reply), outcome});
+    for (Reply& reply : std::exchange(target.replies, {})) {
+      replies.push_back({std::move(reply), outcome});
     }
   }
-  for (const Answer& answer : answers) answer.reply(answer.outcome);
+  for (const PendingReply& waiter : replies) waiter.reply(waiter.outcome);
 }
 
 void CatalogLeader::change(std::vector<v1::CatalogChange>& changes) {
   for (v1::CatalogChange& change : changes) {
-    undo_.push_back(inverse(asked_, change));
+    undo_.push_back(inverse(proposed_state_, change));
     v1::CatalogEntry step;
-    step.set_index(asked_.index().value + 1);
+    step.set_index(proposed_state_.index().value + 1);
     *step.add_changes() = change;
-    asked_.apply(step);
-    turn_bytes_ += change.ByteSizeLong();
-    *turn_.entry.add_changes() = std::move(change);
+    proposed_state_.apply(step);
+    batch_bytes_ += change.ByteSizeLong();
+    *batch_.entry.add_changes() = std::move(change);
   }
 }
 
 void CatalogLeader::end_turn() {
-  if (turn_.entry.changes_size() > 0) {
-    if (const Status proposed = propose(); !proposed.is_ok()) fail_turn(proposed);
+  if (batch_.entry.changes_size() > 0) {
+    if (const Status proposed = propose(); !proposed.is_ok()) fail_batch(proposed);
     return;
   }
-  if (turn_.answers.empty()) return;
-  // They change nothing, but may have seen what is not committed yet: answered after it.
+  if (batch_.replies.empty()) return;
+  // These operations change nothing, but may have read uncommitted state. Reply after it commits.
   if (!pending_.empty()) {
-    std::vector<Answer>& answers = pending_.back().answers;
-    std::move(turn_.answers.begin(), turn_.answers.end(), std::back_inserter(answers));
-    turn_.answers.clear();
+    std::vector<PendingReply>& replies = pending_.back().replies;
+    std::move(batch_.replies.begin(), batch_.replies.end(), std::back_inserter(replies));
+    batch_.replies.clear();
     return;
   }
-  const std::vector<Answer> answers = std::exchange(turn_.answers, {});
-  for (const Answer& answer : answers) {
-    v1::CatalogOutcome outcome = answer.outcome;
+  const std::vector<PendingReply> replies = std::exchange(batch_.replies, {});
+  for (const PendingReply& waiter : replies) {
+    v1::CatalogOutcome outcome = waiter.outcome;
     outcome.set_index(committed_.value);
-    answer.reply(outcome);
+    waiter.reply(outcome);
   }
 }
 
 Status CatalogLeader::propose() {
   const LogIndex index = log_.last_index().next();
-  turn_.entry.set_index(index.value);
+  batch_.entry.set_index(index.value);
   Proposal proposal;
-  proposal.command = turn_.entry.SerializeAsString();
-  proposal.drains = only_deletes(turn_.entry);
+  proposal.command = batch_.entry.SerializeAsString();
+  proposal.drains = only_deletes(batch_.entry);
   Result<LogIndex> proposed = log_.propose(std::move(proposal));
   if (!proposed.is_ok()) return proposed.status();
   SEGUE_CHECK(proposed.value() == index);
-  pending_.push_back(std::exchange(turn_, {}));
-  turn_bytes_ = 0;
+  pending_.push_back(std::exchange(batch_, {}));
+  batch_bytes_ = 0;
   undo_.clear();
   return {};
 }
 
-void CatalogLeader::fail_turn(const Status& reason) {
-  log_lines_.warn("catalog_change_refused",
-                  {{"changes", turn_.entry.changes_size()}, {"reason", reason}});
-  undo_turn();
-  const Pending failed = std::exchange(turn_, {});
-  turn_bytes_ = 0;
+void CatalogLeader::fail_batch(const Status& reason) {
+  logger_.warn("catalog_change_refused",
+               {{"changes", batch_.entry.changes_size()}, {"reason", reason}});
+  undo_batch();
+  const Pending failed = std::exchange(batch_, {});
+  batch_bytes_ = 0;
   const Status status(reason.code(), "the catalog cannot be changed now: " + reason.message());
   v1::CatalogOutcome outcome;
   *outcome.mutable_error() = status_error(status);
   outcome.set_index(committed_.value);
-  for (const Answer& answer : failed.answers) answer.reply(outcome);
+  for (const PendingReply& waiter : failed.replies) waiter.reply(outcome);
 }
 
-void CatalogLeader::undo_turn() {
+void CatalogLeader::undo_batch() {
   for (auto change = undo_.rbegin(); change != undo_.rend(); ++change) {
     v1::CatalogEntry step;
-    step.set_index(asked_.index().value + 1);
+    step.set_index(proposed_state_.index().value + 1);
     *step.add_changes() = std::move(*change);
-    asked_.apply(step);
+    proposed_state_.apply(step);
   }
   undo_.clear();
 }
@@ -361,46 +365,46 @@ void CatalogLeader::on_committed(LogIndex index) {
     pending_.pop_front();
     committed_ = CatalogIndex(done.entry.index());
     apply_(done.entry);
-    for (const Answer& answer : done.answers) {
-      v1::CatalogOutcome outcome = answer.outcome;
+    for (const PendingReply& waiter : done.replies) {
+      v1::CatalogOutcome outcome = waiter.outcome;
       outcome.set_index(committed_.value);
-      answer.reply(outcome);
+      waiter.reply(outcome);
     }
   }
 }
 
 void CatalogLeader::router_up(const std::string& router, std::uint64_t incarnation) {
-  lives_.up(router);
+  incarnations_.up(router);
   delete_queues_of(router, incarnation, "the router was restarted");
 }
 
 void CatalogLeader::router_down(const std::string& router, TimePoint now) {
-  lives_.down(router, now);
+  incarnations_.down(router, now);
 }
 
 void CatalogLeader::on_tick(TimePoint now) {
-  if (deletion_waits_ && now - deletion_tried_ >= kDeletionPause) {
-    deletion_waits_ = false;
+  if (deletion_deferred_ && now - deletion_tried_ >= kDeletionBackoff) {
+    deletion_deferred_ = false;
     deletion_tried_ = now;
   }
-  for (const std::string& router : lives_.take_dead(now)) {
-    delete_queues_of(router, 0, "the router stays away");
+  for (const std::string& router : incarnations_.take_dead(now)) {
+    delete_queues_of(router, 0, "the router did not reconnect in time");
   }
 }
 
-void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t but_incarnation,
+void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t except_incarnation,
                                      const char* reason) {
   std::vector<v1::QueueDefinition> queues;
-  for (const v1::QueueDefinition* queue : asked_.queues_owned_by(router)) {
-    if (queue->owner().router_incarnation() != but_incarnation) queues.push_back(*queue);
+  for (const v1::QueueDefinition* queue : proposed_state_.queues_owned_by(router)) {
+    if (queue->owner().router_incarnation() != except_incarnation) queues.push_back(*queue);
   }
   if (queues.empty()) return;
-  log_lines_.info("exclusive_queues_deleted",
-                  {{"router", router}, {"queues", queues.size()}, {"reason", reason}});
-  // An entry of their own, so that it is taken even when there is no space for creations.
+  logger_.info("exclusive_queues_deleted",
+               {{"router", router}, {"queues", queues.size()}, {"reason", reason}});
+  // Use a separate entry: a full log still accepts entries that only delete.
   end_turn();
   for (const v1::QueueDefinition& queue : queues) {
-    std::vector<v1::CatalogChange> changes = CatalogRules::deletion(asked_, queue);
+    std::vector<v1::CatalogChange> changes = CatalogRules::deletion(proposed_state_, queue);
     change(changes);
   }
   end_turn();

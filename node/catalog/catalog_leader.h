@@ -17,101 +17,100 @@
 
 namespace segue::node {
 
-/// Leads the catalog: checks operations against everything that was asked for before them, logs
-/// what they change as one entry for each turn of the loop, and answers when the entry is
-/// committed. Also deletes the exclusive queues of routers that are gone. The catalog's index is
-/// the index in its log. No I/O; reactor's thread.
+/// Serializes changes to the catalog. Validates each operation against all earlier ones, logs the
+/// changes of a loop iteration as one entry, and replies when that entry commits. Also deletes the
+/// exclusive queues of dead routers. A catalog index is an index into this log. Does no I/O.
+/// Reactor thread only.
 class CatalogLeader final : public LogFollower {
  public:
   struct Options {
     std::string cluster;
     std::uint32_t shard_count = 32;
-    std::vector<std::string> node_ids;  // of the configuration; they get the shards at creation
+    std::vector<std::string> node_ids;  // a new cluster's shards are spread over these nodes
     std::uint32_t max_queues = 1'000'000;
     Duration router_grace = std::chrono::seconds(30);
   };
   using Reply = std::function<void(const v1::CatalogOutcome&)>;
-  /// Gets every entry once it is committed, in order, before its operations are answered.
+  /// Receives each committed entry, in order, before its operations get their replies.
   using Apply = std::function<void(const v1::CatalogEntry&)>;
 
-  /// The references outlive the leader; `log` is the catalog's.
-  CatalogLeader(Options options, ReplicatedLog& log, Random& random, Logger& log_lines,
-                Apply apply);
+  /// `log` is the catalog's log. The references must outlive this object.
+  CatalogLeader(Options options, ReplicatedLog& log, Random& random, Logger& logger, Apply apply);
 
-  /// Takes over with what is committed so far. An empty catalog gets its cluster, with a node for
-  /// each shard. INVALID_CONFIG when the catalog is another cluster's or has another number of
-  /// shards; NO_SPACE when the creation cannot be logged.
+  /// Starts leading from the `committed` state. If the catalog is empty, creates the cluster and
+  /// assigns its shards. Returns INVALID_CONFIG if the cluster name or shard count differs from the
+  /// configuration, or NO_SPACE if the creation cannot be logged.
   Status start(const CatalogState& committed, TimePoint now);
 
-  /// `reply` is called once, out of submit(), end_turn() or on_committed(). What is returned is
-  /// what the rules say; when they do not refuse, an error in the reply means that the log did not
-  /// take it.
+  /// Validates and queues `operation`, and returns the validation result. `reply` is called once,
+  /// from submit(), end_turn() or on_committed(). An error in the reply to a valid operation means
+  /// that it could not be logged.
   Status submit(const v1::CatalogOperation& operation, Reply reply);
-  /// The catalog with all that was asked for, committed or not. Its index means nothing.
-  const CatalogState& asked() const { return asked_; }
+  /// Returns the catalog including uncommitted changes. Its index is not a log index.
+  const CatalogState& proposed_state() const { return proposed_state_; }
   void router_up(const std::string& router, std::uint64_t incarnation);
   void router_down(const std::string& router, TimePoint now);
-  /// About every 100 ms.
+  /// Runs timeouts and retries. Call about every 100 ms.
   void on_tick(TimePoint now);
-  /// Logs what the turn's operations change; once in every turn of the loop.
+  /// Logs the queued changes as one entry. Call once per loop iteration.
   void end_turn();
   void on_committed(LogIndex index) override;
-  /// Once in every turn, before end_turn(): goes on with deleting the virtual hosts that are
-  /// closing, a few of the things in them at a time.
+  /// Deletes a bounded number of objects from a closing virtual host. Call once per loop iteration,
+  /// before end_turn().
   void step();
-  /// step() has more to do.
-  bool wants_turn() const { return !doomed_vhosts_.empty() && !deletion_waits_; }
+  /// Returns true if step() can make progress.
+  bool wants_turn() const { return !closing_vhosts_.empty() && !deletion_deferred_; }
 
  private:
-  struct Answer {
+  struct PendingReply {
     Reply reply;
     v1::CatalogOutcome outcome;
   };
-  /// Operations whose effects stand in one entry, or that waited for it.
+  /// A log entry and the replies that wait for it to commit.
   struct Pending {
     v1::CatalogEntry entry;
-    std::vector<Answer> answers;
+    std::vector<PendingReply> replies;
   };
 
-  /// A virtual host that is closing: the catalog says so, whoever leads it.
-  struct DoomedVhost {
+  /// A virtual host being deleted. The catalog marks it as closing, so a restarted leader resumes
+  /// the deletion.
+  struct ClosingVhost {
     std::string name;
-    std::vector<Reply> replies;  // when it is gone
+    std::vector<Reply> replies;  // called when the deletion commits
   };
 
   void delete_vhost(const std::string& name, std::vector<v1::CatalogChange>& closing, Reply reply);
-  bool take_from(const std::string& vhost);
-  void put_off_deletion(const Status& reason);
+  bool delete_some_objects(const std::string& vhost);
+  void defer_deletion(const Status& reason);
   void create_cluster();
   void change(std::vector<v1::CatalogChange>& changes);
   Status propose();
-  void fail_turn(const Status& reason);
-  void undo_turn();
-  void delete_queues_of(const std::string& router, std::uint64_t but_incarnation,
+  void fail_batch(const Status& reason);
+  void undo_batch();
+  void delete_queues_of(const std::string& router, std::uint64_t except_incarnation,
                         const char* reason);
 
   Options options_;
   ReplicatedLog& log_;
   Random& random_;
-  Logger& log_lines_;
+  Logger& logger_;
   Apply apply_;
   CatalogRules rules_;
-  RouterIncarnations lives_;
-  // The catalog with all that was asked for, committed or not. Its index only counts.
-  CatalogState asked_;
+  RouterIncarnations incarnations_;
+  CatalogState proposed_state_;
   CatalogIndex committed_;
   std::deque<Pending> pending_;
-  Pending turn_;
-  std::size_t turn_bytes_ = 0;
-  std::deque<DoomedVhost> doomed_vhosts_;
-  bool deletion_waits_ = false;  // the log does not take it now
+  Pending batch_;
+  std::size_t batch_bytes_ = 0;
+  std::deque<ClosingVhost> closing_vhosts_;
+  bool deletion_deferred_ = false;  // the log refused the last deletion step
   TimePoint deletion_tried_{};
-  std::vector<v1::CatalogChange> undo_;  // of the turn's changes, in their order
+  std::vector<v1::CatalogChange> undo_;  // inverses of this iteration's changes, oldest first
 };
 
-/// INVALID_CONFIG when the catalog was made for another cluster or another number of shards than
-/// the configuration says; an empty catalog fits all.
-Status check_catalog_fits(const CatalogState& state, const std::string& cluster,
-                          std::uint32_t shard_count);
+/// Returns INVALID_CONFIG if the catalog's cluster name or shard count differs from the given one.
+/// An empty catalog matches any configuration.
+Status check_catalog_matches(const CatalogState& state, const std::string& cluster,
+                             std::uint32_t shard_count);
 
 }  // namespace segue::node

@@ -8,18 +8,18 @@
 
 namespace segue::node {
 
-/// A node's copy of the catalog: what is committed is applied to the state in memory, handed to
-/// catalog.db and to the followers, in this order. The same on the leader and elsewhere; only where
-/// the entries come from differs. Reactor's thread.
+/// A node's copy of the catalog. Applies each committed entry in memory, then passes it to
+/// catalog.db and to the followers. Used on the leader and on all other nodes. Reactor thread only.
 class CatalogReplica {
  public:
-  /// The references outlive the replica.
+  /// The references must outlive this object.
   CatalogReplica(CatalogState& state, CatalogFile& file, CatalogFeed& feed)
       : state_(state), file_(file), feed_(feed) {}
 
   const CatalogState& state() const { return state_; }
 
-  /// A committed entry. False, and nothing changes, unless it is the next one.
+  /// Applies a committed entry. Returns false, changing nothing, if it does not have the next
+  /// index.
   bool apply(const v1::CatalogEntry& entry) {
     if (entry.index() != state_.index().value + 1) return false;
     state_.apply(entry);
@@ -27,7 +27,7 @@ class CatalogReplica {
     feed_.on_entry(entry);
     return true;
   }
-  /// A snapshot in place of everything.
+  /// Replaces the entire catalog with `snapshot`.
   void reset(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index) {
     state_.reset(snapshot, index);
     file_.replace();

@@ -1,5 +1,7 @@
 #include "node/catalog/catalog_start.h"
 
+#include <fmt/core.h>
+
 #include "node/catalog/catalog_leader.h"
 
 namespace segue::node {
@@ -13,9 +15,9 @@ Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& s
         state.apply(entry);
         return true;
       }));
-  SEGUE_RETURN_IF_ERROR(check_catalog_fits(state, start.cluster, start.shard_count));
-  SEGUE_RETURN_IF_ERROR(check_is_of_messages(state, start.history, start.highest_queue));
-  // What a follower lacks, the leader tells it.
+  SEGUE_RETURN_IF_ERROR(check_catalog_matches(state, start.cluster, start.shard_count));
+  SEGUE_RETURN_IF_ERROR(check_same_history(state, start.history, start.highest_queue));
+  // A follower gets any missing entries from the leader.
   if (!start.leads) return {};
   SEGUE_RETURN_IF_ERROR(check_reaches_durable_end(state, start.durable_end));
   return check_knows_queues(state, start.highest_queue);
@@ -26,45 +28,44 @@ Status replay_catalog(const CatalogState& state, const std::vector<v1::CatalogEn
   for (const v1::CatalogEntry& entry : entries) {
     if (entry.index() <= state.index().value) continue;
     if (apply(entry)) continue;
-    return Status(Code::kCorruption,
-                  "catalog.db ends at " + std::to_string(state.index().value) +
-                      ", but the log goes on with " + std::to_string(entry.index()) +
-                      "; what is between is lost. Restore catalog.db, or remove it together with "
-                      "the data of this node");
+    return Status(
+        Code::kCorruption,
+        fmt::format("catalog entries are missing: catalog.db ends at {}, but the log continues at "
+                    "{}. Restore catalog.db, or remove it together with this node's data",
+                    state.index().value, entry.index()));
   }
   return {};
 }
 
 Status check_reaches_durable_end(const CatalogState& state, LogIndex durable_end) {
   if (state.index().value >= durable_end.value) return {};
-  return Status(Code::kCorruption,
-                "catalog.db and the log in wal/ end at change " +
-                    std::to_string(state.index().value) + " of the catalog, but change " +
-                    std::to_string(durable_end.value) +
-                    " was durable: catalog.db or files of the log were removed, cut short or "
-                    "replaced by older copies. Nothing was changed now: restore them, or copy "
-                    "catalog.db from the node that names the highest index. To go on without what "
-                    "is lost, copy the directory, then remove log_ends in it");
+  return Status(
+      Code::kCorruption,
+      fmt::format(
+          "catalog.db and the log in wal/ end at catalog index {}, but index {} was durable: "
+          "catalog.db or log files were removed, truncated or replaced by older copies. Nothing "
+          "was changed. Restore them, or copy catalog.db from the node with the highest index. To "
+          "accept the loss, back up the directory and remove its log_ends file",
+          state.index().value, durable_end.value));
 }
 
 Status check_knows_queues(const CatalogState& state, QueueId highest_queue) {
   if (highest_queue.value < state.next_queue_id()) return {};
   return Status(
       Code::kCorruption,
-      "catalog.db has given numbers to queues up to " + std::to_string(state.next_queue_id() - 1) +
-          ", but this node has messages of queue number " + std::to_string(highest_queue.value) +
-          ": catalog.db is missing, empty or from an older copy. Restore it");
+      fmt::format("catalog.db has allocated queue ids up to {}, but this node has messages for "
+                  "queue id {}: catalog.db is missing, empty or from an older copy. Restore it",
+                  state.next_queue_id() - 1, highest_queue.value));
 }
 
-Status check_is_of_messages(const CatalogState& state, std::uint64_t history,
-                            QueueId highest_queue) {
+Status check_same_history(const CatalogState& state, std::uint64_t history, QueueId highest_queue) {
   const CatalogPosition messages{highest_queue.value == 0 ? 0 : history, {}};
   if (state.position().fits(messages)) return {};
-  return Status(Code::kCorruption,
-                "catalog.db is of another catalog than this node's messages: the same numbers are "
-                "other queues there. Nothing was changed now: put back the one that the node had, "
-                "or a copy from a node that has the same (docs/operations.md, \"When the leader's "
-                "disk is lost\")");
+  return Status(
+      Code::kCorruption,
+      "catalog.db belongs to a different catalog than this node's messages, so its queue ids refer "
+      "to other queues. Nothing was changed. Restore the original catalog.db, or copy it from a "
+      "node with the same catalog (docs/how-to/recover-the-catalog.md)");
 }
 
 }  // namespace segue::node

@@ -11,34 +11,34 @@
 
 namespace segue::node {
 
-/// What a node's start finds beside catalog.db.
+/// Facts gathered at startup, against which catalog.db is validated.
 struct CatalogStart {
-  std::vector<v1::CatalogEntry> logged;  // in order; some of them may be in catalog.db
-  LogIndex durable_end;                  // catalog.db and the log reached this before, at least
+  std::vector<v1::CatalogEntry> logged;  // entries in the log; may overlap catalog.db
+  LogIndex durable_end;                  // an index known to have been durable
   bool leads = false;                    // this node leads the catalog
-  std::string cluster;                   // the configuration's
+  std::string cluster;                   // from the configuration
   std::uint32_t shard_count = 0;
-  QueueId highest_queue;      // of those that have messages here
-  std::uint64_t history = 0;  // of the catalog that these are of
+  QueueId highest_queue;      // highest queue id with messages on this node
+  std::uint64_t history = 0;  // history id of the catalog that the messages belong to
 };
 
-/// Whether a node may start with what catalog.db holds (`stored`): CORRUPTION when something of the
-/// catalog is lost, INVALID_CONFIG when it is another cluster's. Changes nothing, so that a start
-/// can be refused before it has changed anything.
+/// Checks that the node can start with `stored`, the contents of catalog.db. Returns CORRUPTION if
+/// part of the catalog is lost, or INVALID_CONFIG if it belongs to another cluster. Read-only, so a
+/// refused start leaves the data untouched.
 Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& start);
 
-// ---- the single checks; all CORRUPTION, with what to do
+// ---- Individual checks. Each fails with CORRUPTION and a recovery hint.
 
-/// Hands the entries that the state does not have to `apply`, which is false for one that does not
-/// go on where the state ends.
+/// Calls `apply` for each entry that `state` lacks. `apply` returns false to report a gap in the
+/// indexes.
 Status replay_catalog(const CatalogState& state, const std::vector<v1::CatalogEntry>& entries,
                       const std::function<bool(const v1::CatalogEntry&)>& apply);
 Status check_reaches_durable_end(const CatalogState& state, LogIndex durable_end);
-/// Queues that the catalog does not name any more were deleted. Those that it cannot know yet were
-/// not: the catalog was lost, or is from an older copy.
+/// Fails if the node stores a queue whose id the catalog has not allocated yet. Such a queue cannot
+/// have been deleted, so the catalog must be missing or outdated.
 Status check_knows_queues(const CatalogState& state, QueueId highest_queue);
-/// A catalog that was begun anew gives the same numbers to other queues.
-Status check_is_of_messages(const CatalogState& state, std::uint64_t history,
-                            QueueId highest_queue);
+/// Fails if the stored messages belong to a different catalog history. A recreated catalog reuses
+/// queue ids for unrelated queues.
+Status check_same_history(const CatalogState& state, std::uint64_t history, QueueId highest_queue);
 
 }  // namespace segue::node

@@ -9,30 +9,30 @@
 namespace segue::node {
 namespace {
 
-// Bounds a turn, and what is on its way to the log.
-constexpr std::size_t kAsksPerTurn = 500;
-constexpr std::size_t kMostAsked = 5000;
-constexpr Duration kFirstWait = std::chrono::seconds(1);
-constexpr Duration kLongestWait = std::chrono::seconds(30);
-// Every queue that a catalog can have; the cluster's own limit is looked at when it is asked.
+// These limits bound the work per loop iteration and the number of uncommitted operations.
+constexpr std::size_t kDefinitionsPerIteration = 500;
+constexpr std::size_t kMaxDefinitionsInFlight = 5000;
+constexpr Duration kMinDefinitionsBackoff = std::chrono::seconds(1);
+constexpr Duration kMaxDefinitionsBackoff = std::chrono::seconds(30);
+// Validation ignores the queue limit; the leader enforces it when the queue is submitted.
 constexpr std::uint32_t kAnyNumberOfQueues = UINT32_MAX;
 
-/// The rules that a document breaks whatever else exists: a catalog that has nothing but what came
-/// before in the documents takes each object, or lacks what the cluster may have.
-class Trial {
+/// Validates objects by applying them to a scratch catalog. Ignores missing references and resource
+/// limits, because the real cluster may satisfy them.
+class DefinitionsValidator {
  public:
-  Trial() : rules_(kAnyNumberOfQueues, random_) {
+  DefinitionsValidator() : rules_(kAnyNumberOfQueues, random_) {
     v1::CatalogEntry entry;
     entry.set_index(1);
     entry.add_changes()->mutable_cluster_created()->set_shard_count(1);
     state_.apply(entry);
   }
 
-  Status take(const v1::CatalogOperation& operation) {
+  Status validate(const v1::CatalogOperation& operation) {
     CatalogDecision decision = rules_.decide(state_, operation);
-    const bool may_be_elsewhere =
+    const bool depends_on_cluster =
         decision.status.code() == Code::kNotFound || decision.status.code() == Code::kResourceError;
-    if (!decision.status.is_ok()) return may_be_elsewhere ? Status() : decision.status;
+    if (!decision.status.is_ok()) return depends_on_cluster ? Status() : decision.status;
     v1::CatalogEntry entry;
     entry.set_index(state_.index().value + 1);
     for (v1::CatalogChange& change : decision.changes) *entry.add_changes() = std::move(change);
@@ -51,17 +51,18 @@ class Trial {
 Result<std::vector<DefinitionsDocument>> load_definitions_documents(
     const std::vector<std::string>& paths) {
   std::vector<DefinitionsDocument> documents;
-  Trial trial;
+  DefinitionsValidator validator;
   for (const std::string& path : paths) {
     Result<ReadDefinitions> read = load_definitions(path);
     if (!read) return read.status();
     for (const DefinedObject& object : objects_of(read->definitions, std::string(kDefaultVhost))) {
-      const Status taken = trial.take(object.operation);
-      if (taken) continue;
-      const bool home = object.vhost.empty() || object.vhost == kDefaultVhost;
-      return Status(Code::kInvalidConfig,
-                    path + ": " + taken.message() +
-                        (home ? "" : " (in virtual host " + quoted_name(object.vhost) + ")"));
+      const Status valid = validator.validate(object.operation);
+      if (valid) continue;
+      const bool default_vhost = object.vhost.empty() || object.vhost == kDefaultVhost;
+      return Status(
+          Code::kInvalidConfig,
+          path + ": " + valid.message() +
+              (default_vhost ? "" : " (in virtual host " + quoted_name(object.vhost) + ")"));
     }
     documents.push_back({path, std::move(*read)});
   }
@@ -73,7 +74,7 @@ DefinitionsAtStart::DefinitionsAtStart(std::vector<DefinitionsDocument> document
     : counts_(documents.size()), leader_(leader), log_(log) {
   for (DefinitionsDocument& document : documents) {
     for (const DefinitionNote& note : document.read.notes) {
-      log_.info(note.left_out ? "definition_left_out" : "definition_adapted",
+      log_.info(note.left_out ? "definition_skipped" : "definition_adapted",
                 {{"document", document.path}, {"object", note.object}, {"detail", note.text}});
     }
     for (DefinedObject& object :
@@ -87,81 +88,85 @@ DefinitionsAtStart::DefinitionsAtStart(std::vector<DefinitionsDocument> document
 
 void DefinitionsAtStart::step(TimePoint now) {
   if (state_ == State::kDone) return;
-  // What was being deleted when the node ended goes first: it might be made anew.
+  // Finish interrupted virtual host deletions first, since a document may recreate the host.
   if (leader_.wants_turn()) return;
   if (state_ == State::kWaiting) {
     if (now < retry_at_) return;
-    state_ = State::kAsking;
+    state_ = State::kSubmitting;
   }
-  for (std::size_t looked = 0; looked < kAsksPerTurn && can_ask(); ++looked) ask(next_++);
-  if (asked_ > 0) return;
-  if (failed_ < objects_.size()) return tell_waiting(now);
+  for (std::size_t examined = 0; examined < kDefinitionsPerIteration && can_submit(); ++examined)
+    submit(next_++);
+  if (in_flight_ > 0) return;
+  if (failed_ < objects_.size()) return schedule_retry(now);
   if (next_ >= objects_.size()) finish();
 }
 
-bool DefinitionsAtStart::can_ask() const {
-  // What comes later may need what failed.
-  return next_ < objects_.size() && asked_ < kMostAsked && failed_ == objects_.size();
+bool DefinitionsAtStart::can_submit() const {
+  // Stop at a failure, because later objects may depend on the failed one.
+  return next_ < objects_.size() && in_flight_ < kMaxDefinitionsInFlight &&
+         failed_ == objects_.size();
 }
 
-void DefinitionsAtStart::ask(std::size_t number) {
+void DefinitionsAtStart::submit(std::size_t number) {
   Object& object = objects_[number];
-  if (object.outcome != Outcome::kOpen) return;
+  if (object.outcome != Outcome::kPending) return;
   Counts& counts = counts_[object.document];
-  const Compared compared = compare(object.wanted.operation, leader_.asked());
+  const Compared compared = compare(object.wanted.operation, leader_.proposed_state());
   if (compared.state == Compared::State::kEqual) {
     ++counts.equal;
-    object.outcome = Outcome::kTold;
+    object.outcome = Outcome::kFinished;
     return;
   }
   if (compared.state == Compared::State::kDifferent) {
     ++counts.different;
-    object.outcome = Outcome::kTold;
+    object.outcome = Outcome::kFinished;
     return log_.warn("definition_differs", {{"document", paths_[object.document]},
                                             {"object", object.wanted.text},
                                             {"difference", compared.difference},
-                                            {"detail", "it is left as it is"}});
+                                            {"detail", "the existing object is unchanged"}});
   }
-  object.outcome = Outcome::kAsked;
-  ++asked_;
+  object.outcome = Outcome::kSubmitted;
+  ++in_flight_;
   const Status allowed = leader_.submit(
       object.wanted.operation,
-      [this, number](const v1::CatalogOutcome& outcome) { answered(number, outcome); });
+      [this, number](const v1::CatalogOutcome& outcome) { on_reply(number, outcome); });
   if (allowed) return;
   ++counts.refused;
-  object.outcome = Outcome::kTold;
+  object.outcome = Outcome::kFinished;
   log_.warn(
       "definition_refused",
       {{"document", paths_[object.document]}, {"object", object.wanted.text}, {"reason", allowed}});
 }
 
-void DefinitionsAtStart::answered(std::size_t number, const v1::CatalogOutcome& outcome) {
+void DefinitionsAtStart::on_reply(std::size_t number, const v1::CatalogOutcome& outcome) {
   Object& object = objects_[number];
-  --asked_;
-  if (object.outcome == Outcome::kTold) return;  // refused
+  --in_flight_;
+  if (object.outcome == Outcome::kFinished) return;  // already counted as refused
   if (!outcome.has_error()) {
-    ++counts_[object.document].made;
-    object.outcome = Outcome::kTold;
+    ++counts_[object.document].created;
+    object.outcome = Outcome::kFinished;
   } else {
-    object.outcome = Outcome::kOpen;
-    if (number < failed_) why_ = outcome.error().text();
+    object.outcome = Outcome::kPending;
+    if (number < failed_) failure_reason_ = outcome.error().text();
     failed_ = std::min(failed_, number);
   }
 }
 
-void DefinitionsAtStart::tell_waiting(TimePoint now) {
+void DefinitionsAtStart::schedule_retry(TimePoint now) {
   const Object& object = objects_[failed_];
-  const auto open = std::count_if(objects_.begin(), objects_.end(),
-                                  [](const Object& one) { return one.outcome == Outcome::kOpen; });
-  log_.warn("definitions_wait", {{"document", paths_[object.document]},
-                                 {"object", object.wanted.text},
-                                 {"objects", std::int64_t{open}},
-                                 {"reason", why_},
-                                 {"detail", "tried again until it can be made"}});
+  const auto open = std::count_if(objects_.begin(), objects_.end(), [](const Object& one) {
+    return one.outcome == Outcome::kPending;
+  });
+  log_.warn("definitions_deferred", {{"document", paths_[object.document]},
+                                     {"object", object.wanted.text},
+                                     {"objects", std::int64_t{open}},
+                                     {"reason", failure_reason_},
+                                     {"detail", "retrying until the object can be created"}});
   first_pass_ = false;
   next_ = std::exchange(failed_, objects_.size());
-  pause_ = pause_ == Duration() ? kFirstWait : std::min<Duration>(pause_ * 2, kLongestWait);
-  retry_at_ = now + pause_;
+  backoff_ = backoff_ == Duration() ? kMinDefinitionsBackoff
+                                    : std::min<Duration>(backoff_ * 2, kMaxDefinitionsBackoff);
+  retry_at_ = now + backoff_;
   state_ = State::kWaiting;
 }
 
@@ -169,7 +174,7 @@ void DefinitionsAtStart::finish() {
   for (std::size_t document = 0; document < paths_.size(); ++document) {
     const Counts& counts = counts_[document];
     log_.info("definitions_applied", {{"document", paths_[document]},
-                                      {"made", counts.made},
+                                      {"created", counts.created},
                                       {"equal", counts.equal},
                                       {"different", counts.different},
                                       {"refused", counts.refused}});

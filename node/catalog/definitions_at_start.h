@@ -13,64 +13,64 @@
 
 namespace segue::node {
 
-/// A document that the configuration names.
+/// A definitions file listed in the configuration.
 struct DefinitionsDocument {
   std::string path;
   ReadDefinitions read;
 };
 
-/// Reads the documents and holds them against the catalog's rules, as far as these need no cluster:
-/// what can never be made is found before anything is. INVALID_CONFIG names document and object.
+/// Reads the files and validates them as far as possible without a cluster, so that invalid objects
+/// are found before any is created. Returns INVALID_CONFIG with the file and object names.
 Result<std::vector<DefinitionsDocument>> load_definitions_documents(
     const std::vector<std::string>& paths);
 
-/// Makes what documents of definitions want when the catalog's leader starts: what is missing is
-/// asked for, what is there and equal is left alone, and so is what is there and different, with a
-/// warning. Some objects in each turn of the loop; when the log takes nothing (a full disk) it goes
-/// on later from there. No I/O; reactor's thread.
+/// Applies definitions files when the catalog leader starts. Creates missing objects and leaves
+/// existing ones unchanged, warning if they differ. Handles a bounded number per loop iteration and
+/// retries with backoff if the disk is full. Does no I/O. Reactor thread only.
 class DefinitionsAtStart {
  public:
-  /// The references outlive this object; `leader` must not reply after it is gone.
+  /// The references must outlive this object, and `leader` must not reply after it is destroyed.
   DefinitionsAtStart(std::vector<DefinitionsDocument> documents, CatalogLeader& leader,
                      Logger& log);
 
-  /// Once in every turn, before the leader's end_turn().
+  /// Submits the next objects. Call once per loop iteration, before the leader's end_turn().
   void step(TimePoint now);
-  /// step() has more to do at once.
-  bool wants_turn() const { return can_ask() && state_ == State::kAsking; }
-  /// Nobody is told of the catalog yet: until everything was asked for and answered once.
+  /// Returns true if step() can make progress without waiting.
+  bool wants_turn() const { return can_submit() && state_ == State::kSubmitting; }
+  /// Returns true during the first pass over the objects, when followers must not receive the
+  /// catalog yet.
   bool holds_catalog_back() const { return first_pass_; }
 
  private:
-  enum class State : std::uint8_t { kAsking, kWaiting, kDone };
-  enum class Outcome : std::uint8_t { kOpen, kAsked, kTold };
+  enum class State : std::uint8_t { kSubmitting, kWaiting, kDone };
+  enum class Outcome : std::uint8_t { kPending, kSubmitted, kFinished };
   struct Object {
     DefinedObject wanted;
     std::size_t document;
-    Outcome outcome = Outcome::kOpen;
+    Outcome outcome = Outcome::kPending;
   };
   struct Counts {
-    std::uint64_t made = 0, equal = 0, different = 0, refused = 0;
+    std::uint64_t created = 0, equal = 0, different = 0, refused = 0;
   };
 
-  bool can_ask() const;
-  void ask(std::size_t number);
-  void answered(std::size_t number, const v1::CatalogOutcome& outcome);
-  void tell_waiting(TimePoint now);
+  bool can_submit() const;
+  void submit(std::size_t number);
+  void on_reply(std::size_t number, const v1::CatalogOutcome& outcome);
+  void schedule_retry(TimePoint now);
   void finish();
 
   std::vector<std::string> paths_;
-  std::vector<Counts> counts_;  // of each document
+  std::vector<Counts> counts_;  // one per document
   std::vector<Object> objects_;
   CatalogLeader& leader_;
   Logger& log_;
-  State state_ = State::kAsking;
+  State state_ = State::kSubmitting;
   bool first_pass_ = true;
-  std::size_t next_ = 0;   // objects before it were looked at
-  std::size_t asked_ = 0;  // that are not answered
-  std::size_t failed_;     // the first that the log did not take; objects_.size(): none
-  std::string why_;        // it did not
-  Duration pause_{};       // until it is tried again
+  std::size_t next_ = 0;       // index of the next object to examine
+  std::size_t in_flight_ = 0;  // operations awaiting a reply
+  std::size_t failed_;         // first object that could not be logged, or objects_.size()
+  std::string failure_reason_;
+  Duration backoff_{};
   TimePoint retry_at_{};
 };
 

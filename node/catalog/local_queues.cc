@@ -8,8 +8,8 @@
 namespace segue::node {
 namespace {
 
-// Queues that are looked at in one step, some microseconds each; and the steps of all their
-// patterns, which may cost a microsecond for a long name. An ordinary pattern has some twenty.
+// Limits per step() on queues visited (a few microseconds each) and on pattern-matching steps (up
+// to a microsecond each). A typical pattern has about twenty steps.
 constexpr std::uint64_t kQueuesPerStep = 200;
 constexpr std::uint64_t kPatternStepsPerStep = 40'000;
 
@@ -33,19 +33,19 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
       const v1::QueueDefinition& queue = change.queue_created();
       const ShardId shard(static_cast<std::uint16_t>(queue.shard()));
       if (state_.node_of(shard) != node_id_) break;
-      const auto [at, added] = held_.try_emplace(QueueId(queue.id()));
+      const auto [at, added] = queues_.try_emplace(QueueId(queue.id()));
       if (added) add(queue, at->second);
-      // One more that the sweep comes by.
+      // A running sweep will visit the new queue too.
       if (added && remaining_ > 0) ++remaining_;
       break;
     }
     case v1::CatalogChange::kQueueUpdated: {
-      const auto held = held_.find(QueueId(change.queue_updated().id()));
-      if (held != held_.end()) add(change.queue_updated(), held->second);
+      const auto entry = queues_.find(QueueId(change.queue_updated().id()));
+      if (entry != queues_.end()) add(change.queue_updated(), entry->second);
       break;
     }
     case v1::CatalogChange::kQueueDeleted:
-      if (held_.erase(QueueId(change.queue_deleted())) > 0) {
+      if (queues_.erase(QueueId(change.queue_deleted())) > 0) {
         remove_(QueueId(change.queue_deleted()));
       }
       break;
@@ -54,8 +54,8 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
       break;
     case v1::CatalogChange::kPolicySet:
     case v1::CatalogChange::kPolicyDeleted:
-      // A sweep that is under way goes round once more from where it is.
-      remaining_ = held_.size();
+      // A running sweep makes another full pass from its current position.
+      remaining_ = queues_.size();
       break;
     default:
       break;
@@ -63,44 +63,44 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
 }
 
 void LocalQueues::on_reset() {
-  std::map<QueueId, Held> now;
+  std::map<QueueId, PolicyState> current;
   for (const v1::QueueDefinition* queue : state_.queues_on(node_id_)) {
-    now.try_emplace(QueueId(queue->id()));
+    current.try_emplace(QueueId(queue->id()));
   }
-  for (const auto& [id, held] : held_) {
-    if (!now.contains(id)) remove_(id);
+  for (const auto& [id, entry] : queues_) {
+    if (!current.contains(id)) remove_(id);
   }
-  // Those that stay may have been changed meanwhile.
-  for (auto& [id, held] : now) add(*state_.find_queue(id), held);
-  held_ = std::move(now);
+  // Existing queues may have changed, so add them again.
+  for (auto& [id, entry] : current) add(*state_.find_queue(id), entry);
+  queues_ = std::move(current);
   remaining_ = 0;
 }
 
-void LocalQueues::add(const v1::QueueDefinition& queue, Held& held) {
+void LocalQueues::add(const v1::QueueDefinition& queue, PolicyState& entry) {
   const Policies& policies = state_.policies();
-  held.generation = policies.generation();
+  entry.generation = policies.generation();
   const Policies::Values values =
       policies.values_of(Policies::Target::kQueue, queue.vhost(), queue.name());
-  held.said = identity_of(values);
+  entry.fingerprint = identity_of(values);
   add_(values.empty() ? queue : in_force(queue, values));
 }
 
-void LocalQueues::bring(QueueId queue, Held& held) {
+void LocalQueues::apply_policies(QueueId queue, PolicyState& entry) {
   const Policies& policies = state_.policies();
-  if (std::exchange(held.generation, policies.generation()) == policies.generation()) return;
+  if (std::exchange(entry.generation, policies.generation()) == policies.generation()) return;
   const v1::QueueDefinition* definition = state_.find_queue(queue);
   if (definition == nullptr) return;
   const Policies::Values values =
       policies.values_of(Policies::Target::kQueue, definition->vhost(), definition->name());
-  if (std::string said = identity_of(values); said != held.said) {
-    held.said = std::move(said);
+  if (std::string fingerprint = identity_of(values); fingerprint != entry.fingerprint) {
+    entry.fingerprint = std::move(fingerprint);
     add_(in_force(*definition, values));
   }
 }
 
 void LocalQueues::catch_up(QueueId queue) {
-  const auto held = held_.find(queue);
-  if (held != held_.end()) bring(held->first, held->second);
+  const auto entry = queues_.find(queue);
+  if (entry != queues_.end()) apply_policies(entry->first, entry->second);
 }
 
 void LocalQueues::describe(QueueId queue, v1::QueueDescription& to) const {
@@ -117,14 +117,14 @@ void LocalQueues::step() {
   std::size_t queues = std::clamp<std::uint64_t>(
       kPatternStepsPerStep / std::max<std::uint64_t>(1, state_.policies().steps()), 1,
       kQueuesPerStep);
-  for (queues = std::min(queues, remaining_); queues > 0 && !held_.empty(); --queues) {
-    auto at = held_.lower_bound(next_);
-    if (at == held_.end()) at = held_.begin();
+  for (queues = std::min(queues, remaining_); queues > 0 && !queues_.empty(); --queues) {
+    auto at = queues_.lower_bound(next_);
+    if (at == queues_.end()) at = queues_.begin();
     next_ = QueueId(at->first.value + 1);
     --remaining_;
-    bring(at->first, at->second);
+    apply_policies(at->first, at->second);
   }
-  if (held_.empty()) remaining_ = 0;
+  if (queues_.empty()) remaining_ = 0;
 }
 
 }  // namespace segue::node

@@ -11,30 +11,29 @@
 
 namespace segue::node {
 
-/// Turns changes of the catalog into queues that this node has to hold or to drop: those of the
-/// shards that it leads, each with what policies say of it. A change of policies is brought to a
-/// few queues in each turn, so that thousands of them do not hold up the others. No I/O; reactor's
-/// thread.
+/// Adds and removes this node's queues as the catalog changes, merging policies into their
+/// arguments. A policy change is applied to a few queues per loop iteration, so that thousands of
+/// queues cannot stall the reactor. Does no I/O. Reactor thread only.
 class LocalQueues final : public CatalogState::Listener, public PolicySource {
  public:
-  /// With the arguments that are in force. Also for a queue that is held already.
+  /// Adds or updates a queue. The definition carries its effective arguments.
   using Add = std::function<void(const v1::QueueDefinition&)>;
   using Remove = std::function<void(QueueId)>;
 
-  /// Listens to `state`, which outlives it.
+  /// Listens to `state`, which must outlive this object.
   LocalQueues(CatalogState& state, std::string node_id, Add add, Remove remove);
   ~LocalQueues() override;
   LocalQueues(const LocalQueues&) = delete;
   LocalQueues& operator=(const LocalQueues&) = delete;
 
   void on_change(const v1::CatalogChange& change) override;
-  /// Compares. Queues that stay are added again: they may have been changed.
+  /// Removes queues that no longer exist and re-adds the others, which may have changed.
   void on_reset() override;
 
   bool behind() const override { return remaining_ > 0; }
   void catch_up(QueueId queue) override;
   void describe(QueueId queue, v1::QueueDescription& to) const override;
-  /// Once in each turn: brings policies to some of the queues that are behind.
+  /// Applies changed policies to the next few queues. Call once per loop iteration.
   void step();
 
  private:
@@ -42,16 +41,16 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   const std::string node_id_;
   Add add_;
   Remove remove_;
-  struct Held {
-    std::uint64_t generation = 0;  // of the policies that were looked at
-    std::string said;              // by them
+  struct PolicyState {
+    std::uint64_t generation = 0;  // policy generation last checked
+    std::string fingerprint;       // identifies the policy values last applied
   };
 
-  void add(const v1::QueueDefinition& queue, Held& held);
-  void bring(QueueId queue, Held& held);
+  void add(const v1::QueueDefinition& queue, PolicyState& entry);
+  void apply_policies(QueueId queue, PolicyState& entry);
 
-  std::map<QueueId, Held> held_;
-  // Where the next step goes on, and how many queues from there on may be behind.
+  std::map<QueueId, PolicyState> queues_;
+  // The policy sweep's next queue, and the number of queues it still has to visit.
   QueueId next_{0};
   std::size_t remaining_ = 0;
 };

@@ -25,10 +25,10 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
   SEGUE_RETURN_IF_ERROR(replay_catalog(
       state_, replayed, [this](const v1::CatalogEntry& entry) { return replica_->apply(entry); }));
   SEGUE_RETURN_IF_ERROR(
-      check_catalog_fits(state_, options_.leader.cluster, options_.leader.shard_count));
+      check_catalog_matches(state_, options_.leader.cluster, options_.leader.shard_count));
   SEGUE_RETURN_IF_ERROR(
-      check_is_of_messages(state_, parts_.disk.catalog_history(), parts_.queues.highest_queue()));
-  // From now on there may be messages of it.
+      check_same_history(state_, parts_.disk.catalog_history(), parts_.memory.highest_queue()));
+  // Record the history id before storing any message that belongs to this catalog.
   if (!state_.position().is_nothing() &&
       !parts_.disk.set_catalog_history(state_.position().history)) {
     file_->replace();
@@ -36,10 +36,10 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
 
   queues_.emplace(
       state_, options_.node_id,
-      [this](const v1::QueueDefinition& queue) { parts_.queues.add_queue(queue); },
-      [this](QueueId queue) { parts_.queues.remove_queue(queue); });
+      [this](const v1::QueueDefinition& queue) { parts_.memory.add_queue(queue); },
+      [this](QueueId queue) { parts_.memory.remove_queue(queue); });
   queues_->on_reset();
-  parts_.queues.follow_policies(*queues_);
+  parts_.memory.follow_policies(*queues_);
   parts_.log.info(
       "catalog_loaded",
       {{"index", state_.index()}, {"queues", state_.queue_count()}, {"leads", leads()}});
@@ -48,7 +48,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
                                               {"policy", unusable.policy->name()},
                                               {"reason", unusable.why}});
   }
-  // Recovery counts records as needed until it is told which are in the file.
+  // Recovery retains all catalog log records until we release the ones already in catalog.db.
   const LogIndex stored_to(stored->index());
   parts_.disk.release_log(kCatalogShard, leads() ? std::min(stored_to, log_end) : log_end);
   if (leads()) return start_leader(log_end);
@@ -58,48 +58,48 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
 
 Status NodeCatalog::start_leader(LogIndex log_end) {
   SEGUE_RETURN_IF_ERROR(check_reaches_durable_end(state_, options_.durable_end));
-  // The log may have been released as a whole: the file then knows better where it ends.
+  // If the entire log was released, only catalog.db has the last index.
   const LogIndex end(std::max(log_end.value, state_.index().value));
   log_.emplace(parts_.disk, kCatalogShard, end);
   leader_.emplace(options_.leader, *log_, parts_.random, parts_.log,
                   [this](const v1::CatalogEntry& entry) { SEGUE_CHECK(replica_->apply(entry)); });
-  const bool begins = state_.shard_count() == 0;
+  const bool new_catalog = state_.shard_count() == 0;
   SEGUE_RETURN_IF_ERROR(leader_->start(state_, parts_.clock.now()));
-  await_nodes(begins);
+  await_nodes(new_catalog);
   SEGUE_RETURN_IF_ERROR(check_knows_queues());
   if (!options_.definitions.empty()) {
     definitions_.emplace(std::exchange(options_.definitions, {}), *leader_, parts_.log);
   }
-  parts_.queues.end_of_catalog_load();
+  parts_.memory.end_of_catalog_load();
   loaded_ = true;
   return {};
 }
 
-void NodeCatalog::await_nodes(bool began) {
+void NodeCatalog::await_nodes(bool new_catalog) {
   std::set<std::string> others(options_.leader.node_ids.begin(), options_.leader.node_ids.end());
   others.erase(options_.node_id);
-  standing_.emplace(options_.node_id, std::move(others), parts_.clock.now() + options_.patience,
-                    began);
+  stale_detector_.emplace(options_.node_id, std::move(others),
+                          parts_.clock.now() + options_.follower_timeout, new_catalog);
 }
 
 Status NodeCatalog::check_knows_queues() const {
-  return node::check_knows_queues(state_, parts_.queues.highest_queue());
+  return node::check_knows_queues(state_, parts_.memory.highest_queue());
 }
 
 void NodeCatalog::start_follower() {
-  // The file may be a moment behind what this node had applied before it stopped: which queues are
-  // gone is known only when the leader has answered.
-  const bool has_messages = parts_.queues.highest_queue().value > 0;
+  // catalog.db may lag what this node had applied before it stopped, so wait for the leader before
+  // deciding which queues were deleted.
+  const bool has_messages = parts_.memory.highest_queue().value > 0;
   const std::uint64_t history = has_messages ? parts_.disk.catalog_history() : 0;
   follower_.emplace(*replica_, history, parts_.clock, parts_.log, [this] {
     if (loaded_) return;
     if (const Status knows = check_knows_queues(); !knows) {
-      // Nothing is dropped; what the catalog does not name is not served either.
-      parts_.log.error("catalog_does_not_know_queues", {{"reason", knows}});
+      // Keep the unknown queues on disk, but do not serve them.
+      parts_.log.error("queues_missing_from_catalog", {{"reason", knows}});
       return;
     }
     loaded_ = true;
-    parts_.queues.end_of_catalog_load();
+    parts_.memory.end_of_catalog_load();
   });
   link_.emplace(options_.link, parts_.leader_transport, *follower_, parts_.random, parts_.log);
   follower_->set_link(&*link_);
@@ -143,8 +143,8 @@ void NodeCatalog::propose(TimePoint now) {
 
 void NodeCatalog::publish(TimePoint now) {
   const bool held = (definitions_.has_value() && definitions_->holds_catalog_back()) ||
-                    (standing_.has_value() && standing_->holds_back(now));
-  if (standing_.has_value()) feed_->set_standing(standing_->at(now));
+                    (stale_detector_.has_value() && stale_detector_->holds_back(now));
+  if (stale_detector_.has_value()) feed_->set_standing(stale_detector_->at(now));
   if (!held) feed_->end_turn();
   file_->on_turn(now, stopping_);
 }

@@ -20,22 +20,21 @@
 
 namespace segue::node {
 
-/// All of the catalog on one node: the replica with its file and feed, the queues that follow from
-/// it, and either the leader or the link to it. A composition; it has no rules of its own.
-/// Reactor's thread.
+/// Wires together the catalog components of one node: the replica with its file and feed, the local
+/// queues, and either the leader or the link to the leader. Reactor thread only.
 class NodeCatalog {
  public:
   struct Options {
     CatalogLeader::Options leader;
     NodeLink::Options link;                        // to the leader; link.node_id is the leader's id
-    std::string node_id;                           // this node's
-    std::vector<DefinitionsDocument> definitions;  // made when this node leads
-    LogIndex durable_end;  // catalog.db and the log reached this before the start, at least
-    Duration patience{};   // how long a leader that starts waits for the other nodes to follow it
+    std::string node_id;                           // this node's id
+    std::vector<DefinitionsDocument> definitions;  // applied only on the leader
+    LogIndex durable_end;         // an index known to have been durable before this start
+    Duration follower_timeout{};  // how long a starting leader waits for other nodes to connect
   };
   struct Parts {
     storage::DiskDataCenter& disk;
-    MemoryDataCenter& queues;
+    MemoryDataCenter& memory;
     PeerOutput& output;
     LinkTransport& leader_transport;
     const Clock& clock;
@@ -43,54 +42,58 @@ class NodeCatalog {
     Logger& log;
   };
 
-  /// What the parts refer to outlives this object.
+  /// The objects in `parts` must outlive this object.
   NodeCatalog(Options options, Parts parts);
 
-  /// Starts with the file and with what the log has beyond it: queues are added, the leader starts.
-  /// INVALID_CONFIG when the catalog does not fit the configuration; CORRUPTION; NO_SPACE.
+  /// Loads catalog.db and the `replayed` log entries, adds the local queues, and starts leading or
+  /// following. Fails with INVALID_CONFIG if the catalog does not match the configuration, or with
+  /// CORRUPTION or NO_SPACE.
   Status load(std::unique_ptr<storage::CatalogDb> db, const std::vector<v1::CatalogEntry>& replayed,
               LogIndex log_end);
 
   bool leads() const { return options_.node_id == options_.link.node_id; }
   CatalogFeed& feed() { return *feed_; }
-  /// Null unless this node leads.
+  /// Returns null unless this node is the catalog leader.
   CatalogLeader* leader() { return leader_.has_value() ? &*leader_ : nullptr; }
-  /// Null unless this node leads.
-  StaleLeaderDetector* standing() { return standing_.has_value() ? &*standing_ : nullptr; }
+  /// Returns null unless this node is the catalog leader.
+  StaleLeaderDetector* stale_detector() {
+    return stale_detector_.has_value() ? &*stale_detector_ : nullptr;
+  }
   const CatalogState& state() const { return state_; }
   CatalogPosition position() const { return state_.position(); }
-  /// Empty when there is no such queue.
+  /// Returns an empty string if the queue does not exist.
   std::string queue_name(QueueId queue) const;
-  /// Asks the leader to delete the queue, once; it may get lost.
+  /// Asks the leader to delete the queue. The request may be lost and is not retried.
   void request_delete(QueueId queue);
 
-  // ---- the loop
+  // ---- Event loop
 
-  /// Takes what came from the leader. True: there may be more.
+  /// Processes frames from the leader. Returns true if more may be waiting.
   bool poll(TimePoint now) { return link_.has_value() && link_->poll(now); }
   TimePoint next_timer() const {
     return link_.has_value() ? link_->next_timer() : TimePoint::max();
   }
   void on_committed(LogIndex up_to);
   void on_tick(TimePoint now);
-  /// Whether the next turn has work that waits for nothing else.
+  /// Returns true if work is pending, so the loop must not sleep.
   bool wants_turn() const {
     return (queues_.has_value() && queues_->behind()) ||
            (leader_.has_value() && leader_->wants_turn()) ||
            (definitions_.has_value() && definitions_->wants_turn());
   }
-  /// Logs what the turn asked for, and brings policies to queues; before the disk is flushed.
+  /// Logs this iteration's operations and applies policies to queues. Call before flushing the
+  /// disk.
   void propose(TimePoint now);
-  /// Tells followers and the file of what is applied; after commits are known.
+  /// Passes applied entries to followers and catalog.db. Call after processing commits.
   void publish(TimePoint now);
 
-  /// Says goodbye to the leader and writes what is not in the file yet.
+  /// Closes the link to the leader and writes pending changes to catalog.db without delay.
   void begin_shutdown(TimePoint now);
-  bool is_written() const { return !file_->behind(); }
+  bool is_written() const { return !file_->is_dirty(); }
 
  private:
   Status start_leader(LogIndex log_end);
-  void await_nodes(bool began);
+  void await_nodes(bool new_catalog);
   Status check_knows_queues() const;
   void start_follower();
 
@@ -103,12 +106,12 @@ class NodeCatalog {
   std::optional<LocalQueues> queues_;
   std::optional<LocalLog> log_;
   std::optional<CatalogLeader> leader_;
-  std::optional<StaleLeaderDetector> standing_;
+  std::optional<StaleLeaderDetector> stale_detector_;
   std::optional<DefinitionsAtStart> definitions_;
   std::optional<CatalogFollower> follower_;
   std::optional<NodeLink> link_;
-  bool loaded_ = false;    // the queue host was told that the catalog is complete
-  bool stopping_ = false;  // the file does not wait to collect more
+  bool loaded_ = false;    // end_of_catalog_load() has been called
+  bool stopping_ = false;  // disables write batching for catalog.db
 };
 
 }  // namespace segue::node

@@ -9,17 +9,17 @@
 
 namespace segue::node {
 
-/// Which routers are connected, and in which of their lives: what the catalog's leader must know to
-/// delete the exclusive queues of sessions that cannot come back. No I/O, one thread.
+/// Tracks how long each router has been disconnected, so the catalog leader can delete the
+/// exclusive queues of dead routers. Not thread-safe.
 class RouterIncarnations {
  public:
-  /// A router that stays away longer is taken for dead.
+  /// A router that is disconnected for `grace` is considered dead.
   explicit RouterIncarnations(Duration grace) : grace_(grace) {}
 
   void up(const std::string& router) { down_since_.erase(router); }
   void down(const std::string& router, TimePoint now) { down_since_.emplace(router, now); }
 
-  /// Routers whose grace has ended by now; each is named once for each time it went down.
+  /// Returns the routers whose grace period has ended, once per disconnection.
   std::vector<std::string> take_dead(TimePoint now) {
     std::vector<std::string> dead;
     for (auto at = down_since_.begin(); at != down_since_.end();) {

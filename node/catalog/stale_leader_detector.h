@@ -9,36 +9,40 @@
 
 namespace segue::node {
 
-/// Whether the catalog's leader has all of it: its data directory may have been lost, or be an old
-/// copy, and then other nodes have more. It cannot know before they have followed it, so it is
-/// unsure until all have, or were waited for long enough. No I/O; reactor's thread.
+/// Detects a catalog leader whose data directory was lost or restored from an old copy, by
+/// comparing its catalog with those of the other nodes. The result is UNSURE until every node has
+/// connected or a deadline has passed. Reactor thread only.
 class StaleLeaderDetector {
  public:
-  /// `others`: the configuration's nodes but the leader. One that has not followed `until` then is
-  /// taken for down. `began`: the leader had no catalog when it started, and began one.
-  StaleLeaderDetector(std::string leader, std::set<std::string> others, TimePoint until, bool began)
+  /// `others` lists all nodes except the leader; any that has not connected by `until` is
+  /// considered down. `new_catalog` is true if the leader started without a catalog and created
+  /// one.
+  StaleLeaderDetector(std::string leader, std::set<std::string> others, TimePoint until,
+                      bool new_catalog)
       : leader_(std::move(leader)),
         awaited_(std::move(others)),
         awaited_until_(until),
-        began_(began) {}
+        new_catalog_(new_catalog) {}
 
-  /// `node` follows, and has the catalog up to `there`; the leader has it up to `here`.
-  void on_follow(const std::string& node, const CatalogPosition& there,
-                 const CatalogPosition& here);
+  /// Compares the `remote` position reported by `node` with the leader's `local` position.
+  void on_follow(const std::string& node, const CatalogPosition& remote,
+                 const CatalogPosition& local);
   v1::CatalogStanding at(TimePoint now) const;
-  /// Nobody is to be told of a catalog that the leader began until it is sure that there was none:
-  /// who has taken it up does not change to another one before a restart.
-  bool holds_back(TimePoint now) const { return began_ && at(now) == v1::CATALOG_STANDING_UNSURE; }
-  /// Not empty: a node has more, and changes would make a second history of the catalog. Until the
-  /// leader is started again.
-  const std::string& why_behind() const { return why_behind_; }
+  /// Returns true while a newly created catalog must be withheld because an older one may exist. A
+  /// follower that adopts a catalog cannot switch to another without restarting.
+  bool holds_back(TimePoint now) const {
+    return new_catalog_ && at(now) == v1::CATALOG_STANDING_UNSURE;
+  }
+  /// Returns why the leader is stale, or an empty string. A stale leader refuses changes until it
+  /// restarts, because they would fork the catalog.
+  const std::string& stale_reason() const { return stale_reason_; }
 
  private:
   const std::string leader_;
   std::set<std::string> awaited_;
   const TimePoint awaited_until_;
-  const bool began_;
-  std::string why_behind_;
+  const bool new_catalog_;
+  std::string stale_reason_;
 };
 
 }  // namespace segue::node

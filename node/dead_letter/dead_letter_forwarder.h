@@ -19,36 +19,36 @@
 
 namespace segue::node {
 
-/// Publishes the dead letters of this node's queues to where their exchanges lead them, in the
-/// order of their numbers, and lets each leave its queue when every target has it. A letter is
-/// published with dedupe, under a producer id of its queue and its number: sent again after
-/// whatever crash, it is not enqueued again. What cannot be sent now is not kept here but read
-/// again later.
+/// Publishes each queue's dead letters to its dead-letter exchange, in the order they died, and
+/// removes them from the queue once every target has stored them. Each publish carries a per-queue
+/// producer id and the dead-letter number, so resending after a crash creates no duplicates.
+/// Messages that cannot be sent yet are not buffered; they are read again later.
 ///
-/// A queue waits for the shard that its first letter cannot be sent to; so a target that is down
-/// holds up the queue's other letters, and no other queue. Reactor's thread.
-class DeadLetterForwarder final : public DeadLetterAnswers {
+/// An unavailable target blocks the later dead letters of the same source queue, but no other
+/// queue. Reactor thread only.
+class DeadLetterForwarder final : public DeadLetterListener {
  public:
   struct Options {
-    std::uint64_t life = 0;  // a number that no other start of this node has had
-    /// Most that a batch of several messages has: it must fit into the log of whoever gets it.
+    std::uint64_t incarnation = 0;  // unique to this start of the node
+    /// Max size of a multi-message batch, which must fit in one log file on the receiver.
     std::uint64_t batch_bytes = 512 << 10;
   };
 
-  /// The references outlive this.
+  /// The references must outlive this object.
   DeadLetterForwarder(const Options& options, storage::DiskDataCenter& disk, QueueTable& queues,
                       ShardTable& shards, MemoryBudget& memory, const LoopTime& clock, Logger& log);
   ~DeadLetterForwarder() override;
 
-  /// The catalog is known: letters can go. Until then they wait.
-  void start(DeadLetterTransport& outlets) { outlets_ = &outlets; }
+  /// Starts forwarding. Call once the catalog is loaded.
+  void start(DeadLetterTransport& transport) { transport_ = &transport; }
 
   void on_tick();
-  /// Before the shards end their turn.
+  /// Sends pending dead letters. Call once per loop iteration, before the shards log their
+  /// removals.
   void end_turn();
-  /// Whether end_turn() has something to do that waits for nothing.
+  /// Returns true if end_turn() can make progress without waiting.
   bool wants_turn() const {
-    return outlets_ != nullptr && (!queued_.empty() || !queues_.dead().empty());
+    return transport_ != nullptr && (!queued_.empty() || !queues_.dead().empty());
   }
 
   void on_stored(std::uint64_t batch_id) override;
@@ -60,7 +60,7 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
  private:
   using Streams = std::map<QueueId, std::unique_ptr<DeadLetterStream>>;
 
-  /// Letters of one queue to another one, on their way.
+  /// An unconfirmed batch from one source queue to one target queue.
   struct Batch {
     QueueId queue;
     std::uint64_t generation = 0;
@@ -68,22 +68,22 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
     std::vector<std::uint64_t> numbers;
     std::uint64_t bytes = 0;
   };
-  /// What is known of a shard that letters go to.
-  struct Outlet {
-    std::uint32_t batches = 0;  // on their way
+  /// Flow-control state of a target shard.
+  struct ShardFlow {
+    std::uint32_t batches = 0;  // number in flight
     bool refusing = false;
-    TimePoint again{};
-    Duration pause{};
+    TimePoint retry_at{};
+    Duration backoff{};
   };
-  /// A batch that is being put together.
+  /// A batch under construction.
   struct Part {
     MessageBatchBuilder messages;
     std::vector<std::uint64_t> numbers;
     ShardId shard;
     std::uint64_t bytes = 0;
-    CatalogIndex needs;
+    CatalogIndex min_catalog_index;
   };
-  /// The letter looked at last, rewritten: those beside it have the same header mostly.
+  /// Caches the last rewritten header and its targets. Adjacent messages usually share a header.
   struct Rewritten {
     MessageBatchPtr batch;
     std::uint32_t header_number = 0;
@@ -92,35 +92,38 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
     bool readable = false;
     std::string header;
     std::vector<DeadLetterTarget> targets;
-    CatalogIndex needs;
+    CatalogIndex min_catalog_index;
   };
-  enum class Went : std::uint8_t { kOn, kWaits };
+  enum class ForwardResult : std::uint8_t { kProgress, kBlocked };
 
   DeadLetterStream& stream_of(const HostedQueue& hosted);
   void wake(QueueId queue, DeadLetterStream& stream);
   void wake_all();
-  std::uint64_t most_bytes() const;
+  std::uint64_t max_in_flight_bytes() const;
   bool has_room(const DeadLetterStream& stream) const;
   void pump(HostedQueue& hosted, DeadLetterStream& stream);
   void load(const Queue& queue, DeadLetterStream& stream, const DeadLetters::Range& range);
   void loaded(QueueId id, const Result<storage::LoadedMessages>& result);
-  void give_up(HostedQueue& hosted, DeadLetterStream& stream, const DeadLetters::Range& range);
-  Went send_run(HostedQueue& hosted, DeadLetterStream& stream, const DeadLetters::Range& range,
-                const MessageRun& run);
+  void discard_unreadable(HostedQueue& hosted, DeadLetterStream& stream,
+                          const DeadLetters::Range& range);
+  ForwardResult send_run(HostedQueue& hosted, DeadLetterStream& stream,
+                         const DeadLetters::Range& range, const MessageRun& run);
   void rewrite(const HostedQueue& hosted, const DeadLetters::Range& range, const MessageRun& run,
-               std::uint32_t place);
-  Went drop(HostedQueue& hosted, DeadLetterStream& stream, std::uint64_t number, Sequence sequence,
-            std::int64_t died_ms);
+               std::uint32_t position);
+  ForwardResult drop(HostedQueue& hosted, DeadLetterStream& stream, std::uint64_t number,
+                     Sequence sequence, std::int64_t died_ms);
   bool available(ShardId shard);
-  /// Whether the shards of the letter's targets are; else the stream waits for one of them.
-  bool can_go(DeadLetterStream& stream);
+  /// Returns true if all target shards of the current message are available. Otherwise blocks
+  /// `stream` on the first unavailable one.
+  bool targets_available(DeadLetterStream& stream);
   void add_to_parts(HostedQueue& hosted, DeadLetterStream& stream, const MessageRun& run,
-                    std::uint32_t place, std::uint64_t number);
+                    std::uint32_t position, std::uint64_t number);
   void send_parts(HostedQueue& hosted, DeadLetterStream& stream);
   void send_part(HostedQueue& hosted, DeadLetterStream& stream, QueueId target, Part& part);
   void settle(HostedQueue& hosted, Sequence sequence);
-  /// Takes the batch out of what is on its way; its stream, unless that has gone on without it.
-  DeadLetterStream* answered(std::uint64_t batch_id, Batch& batch);
+  /// Moves an in-flight batch into `batch`. Returns its stream, or null if the stream has since
+  /// been rewound or removed.
+  DeadLetterStream* complete_batch(std::uint64_t batch_id, Batch& batch);
 
   const Options options_;
   storage::DiskDataCenter& disk_;
@@ -129,14 +132,14 @@ class DeadLetterForwarder final : public DeadLetterAnswers {
   MemoryBudget& memory_;
   const LoopTime& clock_;
   Logger& log_;
-  DeadLetterTransport* outlets_ = nullptr;
+  DeadLetterTransport* transport_ = nullptr;
   Streams streams_;
   std::vector<QueueId> queued_;
-  std::map<ShardId, Outlet> outlets_of_;
+  std::map<ShardId, ShardFlow> flows_;
   std::unordered_map<std::uint64_t, Batch> batches_;
   std::uint64_t last_batch_ = 0;
-  std::uint64_t bytes_ = 0;        // of all batches
-  std::uint64_t turn_left_ = 0;    // letters that this turn may still send
+  std::uint64_t bytes_ = 0;        // total size of the batches in flight
+  std::uint64_t send_budget_ = 0;  // messages that this loop iteration may still send
   std::map<QueueId, Part> parts_;  // by target
   Rewritten rewritten_;
 };

@@ -12,12 +12,12 @@ namespace segue::node {
 namespace {
 
 constexpr char kDeaths[] = "x-death";
-/// More entries are a client's: the oldest are forgotten.
-constexpr std::size_t kMostEntries = 100;
+/// Max x-death entries; the oldest are dropped. In practice only a client can supply more.
+constexpr std::size_t kMaxDeathEntries = 100;
 
 using Fields = google::protobuf::Map<std::string, v1::FieldValue>;
 
-/// Empty: there is none, or it is not a text.
+/// Returns the named field, or an empty string if it is missing or not a string.
 std::string_view text_in(const Fields& fields, const char* name) {
   const auto found = fields.find(name);
   if (found == fields.end()) return {};
@@ -31,14 +31,14 @@ bool is_text(const Fields& fields, const char* name) {
   return found != fields.end() && found->second.kind_case() == v1::FieldValue::kStringValue;
 }
 
-/// Whether it is an entry of x-death as this broker writes them.
+/// Returns true if `value` is a well-formed x-death entry.
 bool is_entry(const v1::FieldValue& value) {
   return value.kind_case() == v1::FieldValue::kTableValue &&
          is_text(value.table_value().fields(), "queue") &&
          is_text(value.table_value().fields(), "reason");
 }
 
-bool is_of(const v1::FieldValue& entry, std::string_view queue, std::string_view reason) {
+bool entry_matches(const v1::FieldValue& entry, std::string_view queue, std::string_view reason) {
   const Fields& fields = entry.table_value().fields();
   return text_in(fields, "queue") == queue && text_in(fields, "reason") == reason;
 }
@@ -51,12 +51,12 @@ std::int64_t count_of(const v1::FieldValue& entry) {
 }
 
 std::int64_t saturated_sum(std::int64_t one, std::int64_t other) {
-  constexpr auto kMost = std::numeric_limits<std::int64_t>::max();
-  return one > kMost - other ? kMost : one + other;
+  constexpr auto kMaxCount = std::numeric_limits<std::int64_t>::max();
+  return one > kMaxCount - other ? kMaxCount : one + other;
 }
 
-/// The entries that make sense; those of the death's queue and reason are not among them but summed
-/// up in `same`, if there are any.
+/// Returns the well-formed x-death entries for other queues or reasons. Merges entries that match
+/// `death` into `same`.
 std::vector<v1::FieldValue> other_entries(const Death& death, std::string_view reason,
                                           v1::FieldValue& deaths,
                                           std::optional<v1::FieldValue>& same) {
@@ -64,8 +64,8 @@ std::vector<v1::FieldValue> other_entries(const Death& death, std::string_view r
   if (deaths.kind_case() != v1::FieldValue::kArrayValue) return others;
   for (v1::FieldValue& entry : *deaths.mutable_array_value()->mutable_values()) {
     if (!is_entry(entry)) continue;
-    if (!is_of(entry, death.queue, reason)) {
-      if (others.size() + 1 < kMostEntries) others.push_back(std::move(entry));
+    if (!entry_matches(entry, death.queue, reason)) {
+      if (others.size() + 1 < kMaxDeathEntries) others.push_back(std::move(entry));
     } else if (!same) {
       same = std::move(entry);
     } else {
@@ -114,7 +114,7 @@ void add_death(const Death& death, v1::MessageHeader& header) {
   } else {
     same = new_entry(death, reason, header);
   }
-  // It has waited for its time already.
+  // The TTL and delay must not apply again in the target queue.
   header.mutable_properties()->clear_expiration();
   header.mutable_properties()->clear_delay_ms();
   header.mutable_properties()->clear_deliver_at_ms();
@@ -128,7 +128,7 @@ void add_death(const Death& death, v1::MessageHeader& header) {
   set_texts(headers, "x-last-death-", death, reason, header.exchange());
 }
 
-bool goes_round(const v1::MessageHeader& header, std::string_view queue) {
+bool would_cycle(const v1::MessageHeader& header, std::string_view queue) {
   const auto deaths = header.properties().headers().find(kDeaths);
   if (deaths == header.properties().headers().end()) return false;
   for (const v1::FieldValue& entry : deaths->second.array_value().values()) {

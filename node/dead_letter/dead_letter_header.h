@@ -9,20 +9,20 @@
 
 namespace segue::node {
 
-/// Where, why and when a message died.
+/// Where, why and when a message was dead-lettered.
 struct Death {
   std::string_view queue;
   v1::DeadReason reason = v1::DEAD_REASON_REJECTED;
   std::int64_t time_ms = 0;
 };
 
-/// Writes the death into a message's header: into x-death and x-last-death-*, at the first one into
-/// x-first-death-*; the property expiration goes. What a client has set in their place and makes no
-/// sense there counts as not set. Exchange and routing key are left as they are.
+/// Records `death` in the x-death and x-last-death-* headers, and in x-first-death-* the first
+/// time. Clears the expiration and delay properties and ignores malformed client-supplied entries.
+/// Leaves the exchange and routing key unchanged.
 void add_death(const Death& death, v1::MessageHeader& header);
 
-/// Whether a message that goes to `queue` now would go round: it died there before, and since then
-/// nobody has rejected it. The last death is in the header already.
-bool goes_round(const v1::MessageHeader& header, std::string_view queue);
+/// Returns true if forwarding to `queue` would form a cycle: the message was dead-lettered from
+/// that queue and no consumer has rejected it since. Call after add_death().
+bool would_cycle(const v1::MessageHeader& header, std::string_view queue);
 
 }  // namespace segue::node

@@ -7,7 +7,7 @@ namespace segue::node {
 
 namespace {
 
-/// A frame is cut here: large enough that its fixed costs vanish.
+/// Target frame size, large enough to amortize the per-frame overhead.
 constexpr std::size_t kFrameBytes = 1 << 20;
 
 }  // namespace
@@ -16,25 +16,26 @@ constexpr std::size_t kFrameBytes = 1 << 20;
 class DeadLetterLinks::Peer final : private NodeLink::Events {
  public:
   Peer(DeadLetterLinks& links, NodeLink::Options options, std::unique_ptr<LinkTransport> transport)
-      : answers_(links.answers_),
+      : listener_(links.listener_),
         transport_(std::move(transport)),
         link_(std::move(options), *transport_, *this, links.random_, links.log_) {}
 
   NodeLink& link() { return link_; }
 
-  void add(v1::ShardPublish publish, std::vector<SharedBytes> bodies, CatalogIndex needs) {
+  void add(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
+           CatalogIndex min_catalog_index) {
     const std::size_t bytes = publish.batch().size() + publish.body_bytes();
     if (frames_.empty() || frames_.back().bytes + bytes > kFrameBytes) frames_.emplace_back();
     Frame& frame = frames_.back();
     open_.insert(publish.batch_id());
     frame.bytes += bytes;
-    frame.frame.set_catalog_index(std::max(frame.frame.catalog_index(), needs.value));
+    frame.frame.set_catalog_index(std::max(frame.frame.catalog_index(), min_catalog_index.value));
     *frame.frame.mutable_publishes()->add_publishes() = std::move(publish);
     for (SharedBytes& body : bodies) frame.bodies.push_back(std::move(body));
   }
 
   void flush(std::uint64_t catalog_history, TimePoint now) {
-    // Sending may find the link down, which answers everything.
+    // A failed send calls on_down(), which clears frames_ and reports every batch as lost.
     for (Frame& frame : std::exchange(frames_, {})) {
       frame.frame.set_catalog_history(catalog_history);
       if (!link_.send(frame.frame, frame.bodies, now)) return;
@@ -48,39 +49,39 @@ class DeadLetterLinks::Peer final : private NodeLink::Events {
     std::size_t bytes = 0;
   };
 
-  void on_up(const v1::PeerHelloOk&) override { answers_.on_reachable(); }
+  void on_up(const v1::PeerHelloOk&) override { listener_.on_reachable(); }
 
   void on_down(const Status&) override {
     frames_.clear();
-    for (const std::uint64_t batch_id : std::exchange(open_, {})) answers_.on_lost(batch_id);
+    for (const std::uint64_t batch_id : std::exchange(open_, {})) listener_.on_lost(batch_id);
   }
 
   void on_frame(v1::NodeFrame& frame, SharedBytes) override {
     for (const v1::ShardConfirm& confirm : frame.confirms().confirms()) {
       if (open_.erase(confirm.batch_id()) == 0) continue;
       if (confirm.has_error()) {
-        answers_.on_refused(confirm.batch_id(), confirm.error().text());
+        listener_.on_refused(confirm.batch_id(), confirm.error().text());
       } else if (!confirm.refusals().empty()) {
-        answers_.on_full(confirm.batch_id());
+        listener_.on_full(confirm.batch_id());
       } else {
-        answers_.on_stored(confirm.batch_id());
+        listener_.on_stored(confirm.batch_id());
       }
     }
   }
 
-  DeadLetterAnswers& answers_;
+  DeadLetterListener& listener_;
   const std::unique_ptr<LinkTransport> transport_;
   NodeLink link_;
   std::vector<Frame> frames_;
-  std::set<std::uint64_t> open_;  // batches that are not answered
+  std::set<std::uint64_t> open_;  // ids of unconfirmed batches
 };
 
 DeadLetterLinks::DeadLetterLinks(Options options, const CatalogState& catalog,
-                                 DeadLetterAnswers& answers, Connect connect, Random& random,
+                                 DeadLetterListener& listener, Connect connect, Random& random,
                                  Logger& log)
     : options_(std::move(options)),
       catalog_(catalog),
-      answers_(answers),
+      listener_(listener),
       connect_(std::move(connect)),
       random_(random),
       log_(log),
@@ -91,7 +92,8 @@ DeadLetterLinks::~DeadLetterLinks() = default;
 CatalogIndex DeadLetterLinks::route(std::string_view vhost, const v1::MessageHeader& header,
                                     std::vector<DeadLetterTarget>& targets) {
   targets.clear();
-  // Compiled again after each change: a node routes dead letters only.
+  // Discard the cache on any catalog change. That is cheap enough, as nodes route only dead
+  // letters.
   if (std::exchange(compiled_at_, catalog_.index()) != catalog_.index()) exchanges_.clear();
   const v1::ExchangeDefinition* exchange = catalog_.find_exchange(vhost, header.exchange());
   if (exchange == nullptr) return compiled_at_;
@@ -123,9 +125,9 @@ bool DeadLetterLinks::reachable(ShardId shard) {
 }
 
 void DeadLetterLinks::publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
-                              CatalogIndex needs) {
+                              CatalogIndex min_catalog_index) {
   const ShardId shard(static_cast<std::uint16_t>(publish.shard()));
-  peer_of(shard)->add(std::move(publish), std::move(bodies), needs);
+  peer_of(shard)->add(std::move(publish), std::move(bodies), min_catalog_index);
 }
 
 bool DeadLetterLinks::poll(TimePoint now) {

@@ -18,21 +18,20 @@
 
 namespace segue::node {
 
-/// The way of dead letters through the cluster: routes them as the node's copy of the catalog says,
-/// and has a link to each node that any goes to, this one included. A link is made when it is
-/// needed first. No I/O of its own. Reactor's thread.
+/// Routes dead letters using the local catalog and sends them over one link per target node,
+/// including this node. Links are opened on first use. Reactor thread only.
 class DeadLetterLinks final : public DeadLetterTransport {
  public:
   struct Options {
     /// Endpoints by node id.
     std::map<std::string, std::string> nodes;
-    /// Of every link; node and endpoint are filled in.
+    /// Template for every link; the node id and endpoint are filled in.
     NodeLink::Options link;
   };
   using Connect = std::function<std::unique_ptr<LinkTransport>(const std::string& endpoint)>;
 
-  /// The references outlive this.
-  DeadLetterLinks(Options options, const CatalogState& catalog, DeadLetterAnswers& answers,
+  /// The references must outlive this object.
+  DeadLetterLinks(Options options, const CatalogState& catalog, DeadLetterListener& listener,
                   Connect connect, Random& random, Logger& log);
   ~DeadLetterLinks() override;
 
@@ -40,16 +39,16 @@ class DeadLetterLinks final : public DeadLetterTransport {
                      std::vector<DeadLetterTarget>& targets) override;
   bool reachable(ShardId shard) override;
   void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
-               CatalogIndex needs) override;
+               CatalogIndex min_catalog_index) override;
 
-  // ---- the loop
+  // ---- Event loop
 
-  /// Takes what came. True: there may be more, so do not sleep.
+  /// Processes incoming frames. Returns true if more may be waiting.
   bool poll(TimePoint now);
   TimePoint next_timer() const;
-  /// Sends what the turn has published.
+  /// Sends the batches published in this loop iteration.
   void flush(TimePoint now);
-  /// Says goodbye for good.
+  /// Closes all links permanently.
   void close(TimePoint now);
 
  private:
@@ -59,12 +58,12 @@ class DeadLetterLinks final : public DeadLetterTransport {
 
   const Options options_;
   const CatalogState& catalog_;
-  DeadLetterAnswers& answers_;
+  DeadLetterListener& listener_;
   const Connect connect_;
   Random& random_;
   Logger& log_;
   CompiledExchanges exchanges_;
-  CatalogIndex compiled_at_;  // exchanges_ are of
+  CatalogIndex compiled_at_;  // catalog index for which exchanges_ is valid
   std::vector<QueueId> queues_;
   std::map<std::string, std::unique_ptr<Peer>> peers_;  // by node id
   bool closed_ = false;

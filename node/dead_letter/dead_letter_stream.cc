@@ -7,20 +7,20 @@ namespace segue::node {
 
 namespace {
 
-/// A load goes on over holes up to so many messages.
-constexpr std::uint64_t kNearby = 64;
-constexpr std::uint64_t kMostToLoad = 16'384;
+/// One load may span gaps of up to this many messages.
+constexpr std::uint64_t kMaxLoadGap = 64;
+constexpr std::uint64_t kMaxDeadLettersPerLoad = 16'384;
 
 }  // namespace
 
-// ---- where it is
+// ---- Send window
 
 std::optional<DeadLetters::Range> DeadLetterStream::next(const DeadLetters& dead) {
   while (true) {
     auto range = dead.from_number(next_);
     if (!range) return std::nullopt;
     next_ = range->first_number;
-    if (!open_.empty() && next_ - open_.begin()->first >= window_) return std::nullopt;
+    if (!in_flight_.empty() && next_ - in_flight_.begin()->first >= window_) return std::nullopt;
     NumberRange done;
     if (!done_.find_from(next_, &done) || done.first > range->last_number()) return range;
     if (done.first > next_) {
@@ -32,7 +32,7 @@ std::optional<DeadLetters::Range> DeadLetterStream::next(const DeadLetters& dead
 }
 
 void DeadLetterStream::sent(std::uint64_t number, Sequence sequence, std::uint32_t parts) {
-  open_[number] = {sequence, parts};
+  in_flight_[number] = {sequence, parts};
   next_ = number + 1;
 }
 
@@ -42,16 +42,16 @@ void DeadLetterStream::skip(std::uint64_t number) {
 }
 
 bool DeadLetterStream::stored(std::uint64_t number, Sequence* sequence) {
-  const auto letter = open_.find(number);
-  if (letter == open_.end() || --letter->second.parts > 0) return false;
+  const auto letter = in_flight_.find(number);
+  if (letter == in_flight_.end() || --letter->second.parts > 0) return false;
   *sequence = letter->second.sequence;
-  open_.erase(letter);
+  in_flight_.erase(letter);
   skip(number);
   return true;
 }
 
-void DeadLetterStream::went_well() {
-  window_ = std::min(kMostNumbers, window_ * 2);
+void DeadLetterStream::grow_window() {
+  window_ = std::min(kMaxSendWindow, window_ * 2);
 }
 
 void DeadLetterStream::forget_below(std::uint64_t number) {
@@ -61,8 +61,8 @@ void DeadLetterStream::forget_below(std::uint64_t number) {
 void DeadLetterStream::rewind() {
   ++generation_;
   window_ = 1;
-  if (!open_.empty()) next_ = std::min(next_, open_.begin()->first);
-  open_.clear();
+  if (!in_flight_.empty()) next_ = std::min(next_, in_flight_.begin()->first);
+  in_flight_.clear();
   forget_loaded();
 }
 
@@ -76,7 +76,7 @@ void DeadLetterStream::batch_answered(std::uint64_t bytes) {
   bytes_ -= bytes;
 }
 
-// ---- reading
+// ---- Reading
 
 DeadLetterStream::Found DeadLetterStream::find(const Queue& queue, NumberRange range,
                                                MessageRun* run) const {
@@ -91,19 +91,21 @@ DeadLetterStream::Found DeadLetterStream::find(const Queue& queue, NumberRange r
     *run = loaded.part(skipped, static_cast<std::uint32_t>(rest));
     return Found::kHere;
   }
-  const bool looked_for =
+  const bool scanned =
       loaded_range_ && loaded_range_->first <= range.first && range.first <= loaded_range_->last;
   const bool written = range.first <= queue.written_through().value;
-  return written && !looked_for ? Found::kLoading : Found::kMissing;
+  return written && !scanned ? Found::kLoading : Found::kMissing;
 }
 
 NumberRange DeadLetterStream::plan_load(const Queue& queue, const DeadLetters::Range& range) {
   const std::uint64_t written = queue.written_through().value;
   NumberRange plan = range.sequences;
   auto last = std::optional<DeadLetters::Range>(range);
-  // Those that come next, as long as they stand near.
-  while (plan.count() < kMostToLoad && (last = queue.dead().from_number(last->last_number() + 1))) {
-    if (last->sequences.first <= plan.last || last->sequences.first > plan.last + kNearby) break;
+  // Extend the load to later dead letters that are stored nearby.
+  while (plan.count() < kMaxDeadLettersPerLoad &&
+         (last = queue.dead().from_number(last->last_number() + 1))) {
+    if (last->sequences.first <= plan.last || last->sequences.first > plan.last + kMaxLoadGap)
+      break;
     plan.last = last->sequences.last;
   }
   plan.last = std::min(plan.last, written);
@@ -127,7 +129,7 @@ void DeadLetterStream::finish_load(const storage::LoadedMessages& loaded) {
 
 void DeadLetterStream::fail_load(TimePoint again) {
   loading_ = false;
-  load_again_ = again;
+  load_retry_at_ = again;
 }
 
 bool DeadLetterStream::must_stay(Sequence sequence) const {

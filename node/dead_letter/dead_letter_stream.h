@@ -15,97 +15,97 @@
 
 namespace segue::node {
 
-/// How far one queue's dead letters are: what is on its way to their targets, and what was read
-/// from disk for it. The numbers from the lowest one under way on are looked at within a window,
-/// which is small after a failure. Reactor's thread.
+/// Forwarding progress of one queue's dead letters: the messages in flight and the messages read
+/// from disk. A sliding window over the dead-letter numbers limits how many are in flight, and
+/// shrinks after a failure. Reactor thread only.
 class DeadLetterStream {
  public:
-  /// Numbers that may be under way at a time: no target has to remember more of them one by one.
-  static constexpr std::uint64_t kMostNumbers = 4096;
-  static constexpr std::uint64_t kFirstNumbers = 64;
+  /// Max window size. It bounds the out-of-order numbers a target must track for deduplication.
+  static constexpr std::uint64_t kMaxSendWindow = 4096;
+  static constexpr std::uint64_t kInitialSendWindow = 64;
 
   struct Letter {
     Sequence sequence;
-    std::uint32_t parts = 0;  // targets that have not answered
+    std::uint32_t parts = 0;  // targets that have not confirmed yet
   };
 
   explicit DeadLetterStream(std::string producer) : producer_(std::move(producer)) {}
 
-  /// What the producer ids begin with under which the queue's dead letters are published.
+  /// Returns the producer id prefix used to publish this queue's dead letters.
   const std::string& producer() const { return producer_; }
-  /// Answers to what was sent in an earlier one do not count.
+  /// Returns a counter that rewind() increments. Replies from earlier generations are ignored.
   std::uint64_t generation() const { return generation_; }
 
-  // ---- where it is
+  // ---- Send window
 
-  /// The dead letters to look at next; nothing if there are none, or none in the window.
+  /// Returns the next dead letters to send, or nullopt if there are none within the window.
   std::optional<DeadLetters::Range> next(const DeadLetters& dead);
-  /// The letter at next() is under way to `parts` targets.
+  /// Records that the message at next() was sent to `parts` targets.
   void sent(std::uint64_t number, Sequence sequence, std::uint32_t parts);
-  /// The letter at next() is done with, or cannot be read.
+  /// Marks a message as finished or unreadable, so it is not sent again.
   void skip(std::uint64_t number);
-  /// A target has it. True when that was the last one: it is done with.
+  /// Records one target's confirm. After the last one, sets `sequence` and returns true.
   bool stored(std::uint64_t number, Sequence* sequence);
-  /// There are no dead letters below any more.
+  /// Discards the state for numbers below `number`, which have left the queue.
   void forget_below(std::uint64_t number);
-  /// The window grows: a batch was stored.
-  void went_well();
-  /// What is under way is to be sent again, a little at first. What was read is forgotten: it may
-  /// be long until it can go.
+  /// Doubles the window. Call when a batch is confirmed.
+  void grow_window();
+  /// Schedules all in-flight messages for resending and shrinks the window to one. Releases loaded
+  /// messages, since the retry may be far off.
   void rewind();
-  /// After a refusal, until something was stored.
-  bool tries() const { return window_ < kFirstNumbers; }
-  bool under_way() const { return !open_.empty(); }
+  /// Returns true until the window has regained its initial size after a failure.
+  bool is_probing() const { return window_ < kInitialSendWindow; }
+  bool has_in_flight() const { return !in_flight_.empty(); }
 
-  // ---- bytes of bodies on their way
+  // ---- Bytes in flight
 
   std::uint64_t bytes() const { return bytes_; }
   std::uint32_t batches() const { return batches_; }
   void batch_sent(std::uint64_t bytes);
   void batch_answered(std::uint64_t bytes);
 
-  // ---- reading
+  // ---- Reading
 
   enum class Found : std::uint8_t { kHere, kLoading, kMissing };
-  /// The first message of the range with what stands beside it in one batch, from memory or from
-  /// what was loaded. kLoading: plan_load() says what to load first.
+  /// Sets `run` to the start of `range`, taken from the queue's memory or the last load. Returns
+  /// kLoading if the caller must first load the range given by plan_load().
   Found find(const Queue& queue, NumberRange range, MessageRun* run) const;
-  /// What to load for the range, up to what of the queue is written.
+  /// Returns the sequences to read from disk for `range` and nearby dead letters.
   static NumberRange plan_load(const Queue& queue, const DeadLetters::Range& range);
   bool loading() const { return loading_; }
   void begin_load(NumberRange range);
   void finish_load(const storage::LoadedMessages& loaded);
   void fail_load(TimePoint again);
-  TimePoint load_again() const { return load_again_; }
-  /// Whether the disk has the message's record but cannot keep it elsewhere: it must not be
-  /// settled.
+  TimePoint load_retry_at() const { return load_retry_at_; }
+  /// Returns true if the message is corrupt and could not be quarantined. Settling it would destroy
+  /// the only copy.
   bool must_stay(Sequence sequence) const;
   void forget_loaded();
 
-  // ---- waiting; of the forwarder's
+  // ---- Scheduling state, managed by DeadLetterForwarder
 
-  bool queued = false;           // to be looked at in this turn
-  std::optional<ShardId> waits;  // for this shard, or until it is time to look again
-  TimePoint look_again{};
-  TimePoint paused_until{};  // a target was full
-  Duration pause{};
-  /// Since when the letter of this number has been found to go nowhere.
-  std::uint64_t homeless = 0;
-  TimePoint homeless_since{};
+  bool queued = false;                // scheduled for the next end_turn()
+  std::optional<ShardId> blocked_on;  // unavailable target shard; routing is retried at recheck_at
+  TimePoint recheck_at{};
+  TimePoint paused_until{};  // set when a target queue is full
+  Duration backoff{};
+  /// Number of the current unroutable message, and when it was first found unroutable.
+  std::uint64_t unroutable = 0;
+  TimePoint unroutable_since{};
 
  private:
   const std::string producer_;
   std::uint64_t generation_ = 0;
   std::uint64_t next_ = 0;
-  std::uint64_t window_ = kFirstNumbers;
-  std::map<std::uint64_t, Letter> open_;  // by number
-  RangeSet done_;                         // numbers that are not to be sent again
+  std::uint64_t window_ = kInitialSendWindow;
+  std::map<std::uint64_t, Letter> in_flight_;  // by number
+  RangeSet done_;                              // numbers that must not be resent
   std::uint64_t bytes_ = 0;
   std::uint32_t batches_ = 0;
 
   bool loading_ = false;
-  TimePoint load_again_{};
-  NumberRange load_range_;  // of the load under way, or the last
+  TimePoint load_retry_at_{};
+  NumberRange load_range_;  // range of the current or last load
   std::optional<NumberRange> loaded_range_;
   std::vector<MessageRun> loaded_;
   std::vector<Sequence> must_stay_;

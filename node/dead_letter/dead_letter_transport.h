@@ -12,43 +12,44 @@
 
 namespace segue::node {
 
-/// A queue that a dead letter goes to. Valid until the catalog changes.
+/// A destination queue of a dead letter. Valid until the catalog changes.
 struct DeadLetterTarget {
   QueueId queue;
   ShardId shard;
   std::string_view name;
 };
 
-/// What the forwarder of dead letters needs of the node and of the cluster: where letters go, and
-/// the way there. Reactor's thread.
+/// Routes and sends dead letters on behalf of DeadLetterForwarder. Reactor thread only.
 class DeadLetterTransport {
  public:
   virtual ~DeadLetterTransport() = default;
 
-  /// Sets `targets` to the queues that the exchange leads the message to, each once; to none when
-  /// there is no such exchange. Returns the catalog's index as of which that is so.
+  /// Sets `targets` to the distinct queues that the message routes to, or clears it if the exchange
+  /// does not exist. Returns the catalog index used for routing.
   virtual CatalogIndex route(std::string_view vhost, const v1::MessageHeader& header,
                              std::vector<DeadLetterTarget>& targets) = 0;
-  /// Whether the shard's node can be reached now. If not, sees to it that it is tried.
+  /// Returns true if the shard's node is connected. Otherwise starts connecting to it.
   virtual bool reachable(ShardId shard) = 0;
-  /// Sends to the shard, which is reachable, at the end of the turn. Answered once. `bodies` stand
-  /// back to back; the node is to know the catalog up to `needs`.
+  /// Sends a batch at the end of the loop iteration and reports exactly one result to
+  /// DeadLetterListener. Requires a reachable shard. The receiver waits until its catalog reaches
+  /// `min_catalog_index`.
   virtual void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
-                       CatalogIndex needs) = 0;
+                       CatalogIndex min_catalog_index) = 0;
 };
 
-/// Who hears what became of it. Reactor's thread, not out of a call of DeadLetterTransport.
-class DeadLetterAnswers {
+/// Receives the results of dead-letter publishes. Called on the reactor thread, never from within a
+/// DeadLetterTransport method.
+class DeadLetterListener {
  public:
-  virtual ~DeadLetterAnswers() = default;
+  virtual ~DeadLetterListener() = default;
   virtual void on_stored(std::uint64_t batch_id) = 0;
-  /// Nothing was stored; it may be later.
+  /// Reports that nothing was stored. A retry may succeed.
   virtual void on_refused(std::uint64_t batch_id, const std::string& reason) = 0;
-  /// The queue has no room, or not for all of them: what it has not taken is to be sent again.
+  /// Reports that the target queue had no room for some or all messages, which must be resent.
   virtual void on_full(std::uint64_t batch_id) = 0;
-  /// The link went down: it may have been stored.
+  /// Reports that the link failed. The batch may or may not have been stored.
   virtual void on_lost(std::uint64_t batch_id) = 0;
-  /// A node can be reached that could not.
+  /// Reports that a link to a node has come up.
   virtual void on_reachable() = 0;
 };
 

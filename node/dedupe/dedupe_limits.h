@@ -4,9 +4,9 @@
 
 namespace segue::node {
 
-/// What a queue's arguments say of its deduplication window.
+/// Limits of a deduplication window, taken from the queue's arguments.
 struct DedupeLimits {
-  std::int64_t window_ms = 0;  // 0: the queue has none
+  std::int64_t window_ms = 0;  // 0 disables deduplication
   std::uint64_t max_entries = 0;
 
   bool any() const { return window_ms > 0; }

@@ -1,5 +1,7 @@
 #include "node/dedupe/dedupe_window.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 #include <string>
@@ -11,9 +13,9 @@ namespace segue::node {
 
 namespace {
 
-/// Of the second half of the hash.
+/// Seed for the high half of the hash.
 constexpr std::uint64_t kHighSeed = 0x9e3779b97f4a7c15;
-/// An entry as it stands in a checkpoint: both halves of the hash and the time, little-endian.
+/// Size of a checkpoint entry: both hash halves and the timestamp, each little-endian.
 constexpr std::size_t kStoredBytes = 24;
 
 void put(std::string& to, std::uint64_t value) {
@@ -31,8 +33,6 @@ std::uint64_t read(const char* from) {
 DedupeId DedupeId::of(std::string_view text) {
   return {xxh3_64(text), xxh3_64(text, kHighSeed)};
 }
-
-// ---- the window
 
 DedupeWindow::~DedupeWindow() {
   memory_.remove(bytes());
@@ -53,7 +53,7 @@ bool DedupeWindow::knows(const DedupeId& id, std::int64_t now_ms) const {
   if (!proposed_.empty() && proposed_.contains(id)) return true;
   const Times& times = part_of(id);
   const auto found = times.find(id);
-  return found != times.end() && !is_over(found->second, now_ms);
+  return found != times.end() && !is_expired(found->second, now_ms);
 }
 
 void DedupeWindow::end_proposed(const DedupeId& id) {
@@ -76,13 +76,13 @@ void DedupeWindow::forget_oldest() {
   memory_.remove(kEntryBytes);
   Times& times = part_of(oldest.id);
   const auto found = times.find(oldest.id);
-  // It may have come again since then.
+  // Keep the id if it was enqueued again later.
   if (found != times.end() && found->second <= oldest.time_ms) times.erase(found);
 }
 
-void DedupeWindow::forget_old(std::int64_t now_ms, std::size_t most) {
-  for (std::size_t i = 0; i < most && !order_.empty(); ++i) {
-    if (!is_over(order_.front().time_ms, now_ms)) return;
+void DedupeWindow::forget_old(std::int64_t now_ms, std::size_t limit) {
+  for (std::size_t i = 0; i < limit && !order_.empty(); ++i) {
+    if (!is_expired(order_.front().time_ms, now_ms)) return;
     forget_oldest();
   }
 }
@@ -97,7 +97,7 @@ void DedupeWindow::clear() {
   for (Times& times : parts_) times.clear();
 }
 
-// ---- in checkpoints
+// ---- Checkpoints
 
 void DedupeWindow::save(v1::DedupeState& state) const {
   state.set_window_ms(limits_.window_ms);
@@ -114,9 +114,11 @@ void DedupeWindow::save(v1::DedupeState& state) const {
 Status DedupeWindow::restore(const v1::DedupeState& state) {
   const std::string& entries = state.entries();
   if (state.window_ms() <= 0 || entries.size() % kStoredBytes != 0) {
-    return Status(Code::kCorruption, "a deduplication window of " +
-                                         std::to_string(state.window_ms()) + " ms with " +
-                                         std::to_string(entries.size()) + " bytes makes no sense");
+    return Status(
+        Code::kCorruption,
+        fmt::format(
+            "invalid deduplication window in checkpoint: duration {} ms, {} bytes of entries",
+            state.window_ms(), entries.size()));
   }
   limits_ = {state.window_ms(), state.max_entries()};
   for (std::size_t at = 0; at < entries.size(); at += kStoredBytes) {
@@ -126,7 +128,7 @@ Status DedupeWindow::restore(const v1::DedupeState& state) {
   return {};
 }
 
-// ---- a batch
+// ---- Batch filtering
 
 DedupeIds::DedupeIds(const MessageBatch& batch) : ids_(batch.distinct_headers().size()) {
   for (std::size_t i = 0; i < ids_.size(); ++i) {
@@ -139,34 +141,35 @@ DedupeIds::DedupeIds(const MessageBatch& batch) : ids_(batch.distinct_headers().
 
 void DedupeFilter::take_out(const DedupeWindow& window, const DedupeIds& ids,
                             const MessageBatch& batch, std::int64_t now_ms,
-                            std::vector<std::uint32_t>& places) {
+                            std::vector<std::uint32_t>& positions) {
   if (!ids.any()) return;
-  const auto count = places.empty() ? batch.count() : static_cast<std::uint32_t>(places.size());
-  std::unordered_map<DedupeId, std::uint32_t, DedupeHash> here;
-  std::vector<std::uint32_t> left;
+  const auto count =
+      positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
+  std::unordered_map<DedupeId, std::uint32_t, DedupeHash> first_seen;
+  std::vector<std::uint32_t> kept;
   for (std::uint32_t i = 0; i < count; ++i) {
-    const std::uint32_t place = places.empty() ? i : places[i];
-    const DedupeId* const id = ids.of(batch, place);
+    const std::uint32_t position = positions.empty() ? i : positions[i];
+    const DedupeId* const id = ids.of(batch, position);
     if (id != nullptr && window.knows(*id, now_ms)) {
-      known_.push_back(place);
+      known_.push_back(position);
       continue;
     }
     if (id != nullptr) {
-      const auto [first, added] = here.try_emplace(*id, place);
+      const auto [first, added] = first_seen.try_emplace(*id, position);
       if (!added) {
-        repeats_.push_back({place, first->second});
+        repeats_.push_back({position, first->second});
         continue;
       }
     }
-    left.push_back(place);
+    kept.push_back(position);
   }
-  any_left_ = !left.empty();
-  if (left.size() < count) places = std::move(left);
+  any_left_ = !kept.empty();
+  if (kept.size() < count) positions = std::move(kept);
 }
 
-void DedupeFilter::add_duplicates(std::vector<std::uint32_t>& places) const {
-  places.insert(places.end(), known_.begin(), known_.end());
-  for (const Repeat& repeat : repeats_) places.push_back(repeat.place);
+void DedupeFilter::add_duplicates(std::vector<std::uint32_t>& positions) const {
+  positions.insert(positions.end(), known_.begin(), known_.end());
+  for (const Repeat& repeat : repeats_) positions.push_back(repeat.position);
 }
 
 void DedupeFilter::add_repeats(std::vector<std::uint32_t>& refused) {
@@ -176,7 +179,7 @@ void DedupeFilter::add_repeats(std::vector<std::uint32_t>& refused) {
                             repeat.of)) {
       return false;
     }
-    refused.push_back(repeat.place);
+    refused.push_back(repeat.position);
     return true;
   });
   std::sort(refused.begin(), refused.end());

@@ -16,7 +16,7 @@
 
 namespace segue::node {
 
-/// 128 bits of hash of a message's id (x-deduplication-id); part of the disk format.
+/// A 128-bit hash of a message's x-deduplication-id. Part of the disk format.
 struct DedupeId {
   std::uint64_t low = 0;
   std::uint64_t high = 0;
@@ -29,36 +29,35 @@ struct DedupeHash {
   std::size_t operator()(const DedupeId& id) const { return id.low; }
 };
 
-/// The ids of messages that were enqueued in one queue not long ago, so that a repeat is not
-/// enqueued again. Part of the shard's state: filled by applied commands at the commands' own
-/// times, saved in checkpoints. What is proposed and not applied yet is known too, and not saved.
-/// Each step costs the same however many ids there are. Reactor's thread.
+/// The ids recently enqueued in one queue, used to discard duplicates. Part of the shard's state:
+/// applied commands add ids using the command's timestamp, and checkpoints save them. Ids of
+/// uncommitted publishes are tracked but not saved. Lookups and inserts take constant time. Reactor
+/// thread only.
 class DedupeWindow {
  public:
-  /// What one id takes, about: in the table with its bucket, and in the order.
+  /// Approximate memory per id, including its hash bucket and its entry in order_.
   static constexpr std::uint64_t kEntryBytes = 88;
 
-  /// What is remembered counts in the budget, which outlives this.
+  /// Charges the ids to `memory`, which must outlive this object.
   explicit DedupeWindow(MemoryBudget& memory) : memory_(memory) {}
   ~DedupeWindow();
   DedupeWindow(const DedupeWindow&) = delete;
   DedupeWindow& operator=(const DedupeWindow&) = delete;
 
-  /// From now on; what is there and beyond them goes.
+  /// Sets new limits and evicts the ids that exceed them.
   void set_limits(const DedupeLimits& limits, std::int64_t now_ms);
   const DedupeLimits& limits() const { return limits_; }
 
-  /// Whether a message with this id was enqueued less than the window before `now_ms`, or is about
-  /// to be.
+  /// Returns true if `id` was enqueued within the window before `now_ms`, or is awaiting commit.
   bool knows(const DedupeId& id, std::int64_t now_ms) const;
-  /// A message with this id is proposed; that it was applied, or will not be.
+  /// Marks `id` as awaiting commit. Call end_proposed() when the publish is applied or fails.
   void propose(const DedupeId& id) { ++proposed_[id]; }
   void end_proposed(const DedupeId& id);
-  /// A message with this id was enqueued.
+  /// Records that a message with this id was enqueued at `time_ms`.
   void add(const DedupeId& id, std::int64_t time_ms);
-  /// Forgets ids whose time is over, `most` at once.
-  void forget_old(std::int64_t now_ms, std::size_t most);
-  /// Forgets the oldest ids before their time.
+  /// Evicts up to `limit` expired ids.
+  void forget_old(std::int64_t now_ms, std::size_t limit);
+  /// Evicts the oldest `count` ids, even if they have not expired.
   void forget(std::uint64_t count);
   void count_duplicates(std::uint64_t messages) { duplicates_ += messages; }
 
@@ -67,7 +66,7 @@ class DedupeWindow {
   std::uint64_t bytes() const;
 
   void save(v1::DedupeState& state) const;
-  /// Into an empty window. CORRUPTION if the entries make no sense.
+  /// Loads a saved window. Requires an empty window. Returns CORRUPTION if `state` is invalid.
   Status restore(const v1::DedupeState& state);
   void clear();
 
@@ -77,71 +76,73 @@ class DedupeWindow {
     std::int64_t time_ms;
   };
   using Times = std::unordered_map<DedupeId, std::int64_t, DedupeHash>;
-  /// The table is in parts, so that none takes long to grow.
+  /// The hash table is partitioned to keep each rehash short.
   static constexpr std::size_t kParts = 64;
 
   Times& part_of(const DedupeId& id) { return parts_[id.high % kParts]; }
   const Times& part_of(const DedupeId& id) const { return parts_[id.high % kParts]; }
-  bool is_over(std::int64_t time_ms, std::int64_t now_ms) const {
+  bool is_expired(std::int64_t time_ms, std::int64_t now_ms) const {
     return time_ms <= std::max<std::int64_t>(now_ms, 0) - limits_.window_ms;
   }
   void forget_oldest();
 
   MemoryBudget& memory_;
   DedupeLimits limits_;
-  std::vector<Times> parts_ = std::vector<Times>(kParts);  // when each id was enqueued last
-  std::deque<Entry> order_;                                // oldest first; an id may be there twice
+  std::vector<Times> parts_ = std::vector<Times>(kParts);  // last enqueue time of each id
+  std::deque<Entry> order_;                                // oldest first; an id may appear twice
   std::unordered_map<DedupeId, std::uint32_t, DedupeHash> proposed_;
   std::uint64_t duplicates_ = 0;
 };
 
-/// The ids of a batch's messages, each distinct header looked at once.
+/// The deduplication ids of a batch, computed once per distinct header.
 class DedupeIds {
  public:
   explicit DedupeIds(const MessageBatch& batch);
 
-  /// The message's; null if it has none.
-  const DedupeId* of(const MessageBatch& batch, std::uint32_t place) const {
-    const DedupeId& id = ids_[batch.header_number(place)];
+  /// Returns the id of the message at `position`, or null if it has none.
+  const DedupeId* of(const MessageBatch& batch, std::uint32_t position) const {
+    const DedupeId& id = ids_[batch.header_number(position)];
     return id == DedupeId{} ? nullptr : &id;
   }
-  /// Calls visit(id) for the messages at `places` (all if empty) that have one.
+  /// Calls visit(id) for each message in `positions` that has an id. An empty list means all
+  /// messages.
   template <typename Visit>
-  void each(const MessageBatch& batch, const std::vector<std::uint32_t>& places,
+  void each(const MessageBatch& batch, const std::vector<std::uint32_t>& positions,
             const Visit& visit) const {
     if (!any_) return;
-    const auto count = places.empty() ? batch.count() : static_cast<std::uint32_t>(places.size());
+    const auto count =
+        positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
     for (std::uint32_t i = 0; i < count; ++i) {
-      if (const DedupeId* id = of(batch, places.empty() ? i : places[i])) visit(*id);
+      if (const DedupeId* id = of(batch, positions.empty() ? i : positions[i])) visit(*id);
     }
   }
   bool any() const { return any_; }
 
  private:
-  std::vector<DedupeId> ids_;  // by header; 0: none
+  std::vector<DedupeId> ids_;  // indexed by header number; zero means no id
   bool any_ = false;
 };
 
-/// What of a batch a queue's window lets in.
+/// Filters the duplicates out of one batch for one queue.
 class DedupeFilter {
  public:
-  /// Takes out of `places` (messages of the batch that the queue is to get, all if empty) those
-  /// whose ids the window knows, or that repeat an earlier one of them.
+  /// Removes from `positions` each message whose id is in the window or appears earlier in the
+  /// batch. On input, an empty list means all messages.
   void take_out(const DedupeWindow& window, const DedupeIds& ids, const MessageBatch& batch,
-                std::int64_t now_ms, std::vector<std::uint32_t>& places);
-  /// False: nothing is left for the queue.
+                std::int64_t now_ms, std::vector<std::uint32_t>& positions);
+  /// Returns false if every message was a duplicate.
   bool any_left() const { return any_left_; }
-  /// The queue refuses what is at `refused` (rising): so it refuses what was taken out as repeats
-  /// of those, which are added.
+  /// Extends the sorted list `refused` with in-batch duplicates of refused messages. A duplicate
+  /// must not be confirmed if its original was not stored.
   void add_repeats(std::vector<std::uint32_t>& refused);
-  /// How many were taken out for good.
+  /// Returns the number of messages discarded as duplicates.
   std::uint64_t duplicates() const { return known_.size() + repeats_.size(); }
-  /// Appends their places, in any order.
-  void add_duplicates(std::vector<std::uint32_t>& places) const;
+  /// Appends the positions of the discarded duplicates, in no particular order.
+  void add_duplicates(std::vector<std::uint32_t>& positions) const;
 
  private:
   struct Repeat {
-    std::uint32_t place;
+    std::uint32_t position;
     std::uint32_t of;
   };
   std::vector<std::uint32_t> known_;

@@ -1,5 +1,7 @@
 #include "node/dedupe/producer_dedupe.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -21,9 +23,9 @@ Status ProducerDedupe::check_session(std::string_view producer, std::uint64_t se
   const Entry* entry = find(producer);
   if (entry == nullptr || session >= entry->session) return {};
   return Status(Code::kStaleEpoch,
-                "a newer session of this producer (" + std::to_string(entry->session) +
-                    ") has published here: what session " + std::to_string(session) +
-                    " still sends is refused, the newer one has sent it again");
+                fmt::format("publish from producer session {} refused: newer session {} has "
+                            "replaced it and resends its unconfirmed messages",
+                            session, entry->session));
 }
 
 bool ProducerDedupe::all_fresh(std::string_view producer, std::uint64_t settled_below,
@@ -95,8 +97,7 @@ void ProducerDedupe::apply(std::string_view producer, std::uint64_t session,
 
 void ProducerDedupe::forget_old(Entries& entries, std::int64_t time_ms) {
   const std::int64_t after = &entries == &nodes_ ? kForgetNodesAfterMs : kForgetAfterMs;
-  // The last one may have been used just now; one with messages on their way is kept until they are
-  // applied.
+  // Never evict the most recently used producer, or one with uncommitted messages.
   while (entries.size() > 1 && entries.front().in_flight.empty() &&
          (entries.size() > max_producers_ || entries.front().last_time_ms + after < time_ms)) {
     by_producer_.erase(entries.front().producer);
@@ -110,7 +111,7 @@ void ProducerDedupe::save(v1::ShardState& state) const {
 
 void ProducerDedupe::save(const Entries& entries, v1::ShardState& state) {
   for (const Entry& entry : entries) {
-    if (entry.last_time_ms == 0) continue;  // nothing of it was applied
+    if (entry.last_time_ms == 0) continue;  // no publish by this producer has committed
     v1::ProducerState& producer = *state.add_producers();
     producer.set_producer_id(entry.producer);
     producer.set_session(entry.session);

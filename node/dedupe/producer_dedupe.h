@@ -14,38 +14,40 @@
 
 namespace segue::node {
 
-/// Which of each producer's messages a shard has enqueued already, exactly: what a producer sends
-/// again is not enqueued again. Part of the shard's state: filled by applied commands, saved in
-/// checkpoints. What is proposed and not yet applied is known too, but never saved: it may not
-/// survive. Producers unused for an hour are forgotten, and the longest unused when there are too
-/// many. Nodes that publish dead letters, whose ids are longer than a client's can be, are kept for
-/// 30 days: they send again after however long an outage. Reactor's thread.
+/// Tracks exactly which sequence numbers (seqs) of each producer a shard has enqueued, so that
+/// retries are idempotent. Part of the shard's state: applied commands update it and checkpoints
+/// save it. Uncommitted seqs are tracked but never saved, since a crash may lose them.
+///
+/// A client is evicted after an hour of inactivity, or in LRU order if the table is full. Nodes
+/// forwarding dead letters, recognized by their longer ids, are kept for 30 days because they retry
+/// after outages of any length. Reactor thread only.
 class ProducerDedupe {
  public:
   static constexpr std::size_t kLongestClientId = 64;
 
   explicit ProducerDedupe(std::size_t max_producers = 100'000) : max_producers_(max_producers) {}
 
-  /// STALE_EPOCH when the shard has seen a newer session of this producer.
+  /// Returns STALE_EPOCH if the shard has seen a newer session of this producer.
   Status check_session(std::string_view producer, std::uint64_t session) const;
 
-  /// Appends to `fresh` the places of those seqs that were never enqueued; `seqs` rise.
+  /// Appends to `fresh` the position of each seq that was never enqueued. Requires ascending
+  /// `seqs`.
   void find_fresh(std::string_view producer, std::uint64_t settled_below,
                   const std::vector<std::uint64_t>& seqs, std::vector<std::uint32_t>& fresh) const;
-  /// The same for seqs first..first + count - 1; true, and `fresh` left alone, if all are.
+  /// Returns true if no seq in the range has been enqueued or proposed.
   bool all_fresh(std::string_view producer, std::uint64_t settled_below, NumberRange seqs) const;
 
-  /// The producer's session is seen; its seqs are proposed.
+  /// Records the producer's session and marks `seqs` as awaiting commit.
   void propose(std::string_view producer, std::uint64_t session,
                const std::vector<NumberRange>& seqs);
-  /// The command is applied, at its own time.
+  /// Marks `seqs` as enqueued. `time_ms` is the timestamp of the committed command.
   void apply(std::string_view producer, std::uint64_t session, std::uint64_t settled_below,
              const std::vector<NumberRange>& seqs, std::int64_t time_ms);
 
   std::size_t size() const { return clients_.size() + nodes_.size(); }
 
   void save(v1::ShardState& state) const;
-  /// Into an empty table.
+  /// Loads the saved producers. Requires an empty table.
   void restore(const v1::ShardState& state);
 
  private:
@@ -55,7 +57,7 @@ class ProducerDedupe {
     std::uint64_t settled_below = 0;
     std::int64_t last_time_ms = 0;
     RangeSet enqueued;   // applied, at or above settled_below
-    RangeSet in_flight;  // proposed
+    RangeSet in_flight;  // proposed, not yet committed
   };
   using Entries = std::list<Entry>;
 
@@ -68,10 +70,10 @@ class ProducerDedupe {
   void forget_old(Entries& entries, std::int64_t time_ms);
 
   const std::size_t max_producers_;
-  // The longest unused first.
+  // Least recently used first.
   Entries clients_;
   Entries nodes_;
-  std::unordered_map<std::string_view, Entries::iterator> by_producer_;  // keys into the entries
+  std::unordered_map<std::string_view, Entries::iterator> by_producer_;  // keys point into entries
 };
 
 }  // namespace segue::node

@@ -9,25 +9,25 @@ namespace segue::node {
 
 namespace {
 
-// What one turn gives out at most, of all queues.
-constexpr std::uint64_t kTurnMessages = 32768;
-constexpr std::uint64_t kTurnBytes = 16 << 20;
+// Delivery limits per loop iteration, across all queues.
+constexpr std::uint64_t kMessagesPerIteration = 32768;
+constexpr std::uint64_t kBytesPerIteration = 16 << 20;
 
-/// Consumers alternate after so many messages at the latest.
+/// Max consecutive messages for one consumer when several compete.
 constexpr std::uint64_t kSlice = 32;
 
-/// More frames than this are not kept open at once: those that are full of turns are sent.
+/// Max frames under construction. Reaching the limit sends them all.
 constexpr std::size_t kOpenFrames = 64;
 
 }  // namespace
 
 void Delivery::end_turn() {
-  turn_messages_ = 0;
-  turn_bytes_ = 0;
+  iteration_messages_ = 0;
+  iteration_bytes_ = 0;
   std::vector<HostedQueue*> served;
   for (HostedQueue* hosted : queues_.ready().take_all()) {
-    if (turn_messages_ >= kTurnMessages || turn_bytes_ >= kTurnBytes) {
-      queues_.ready().add(*hosted);  // first in the next turn
+    if (iteration_messages_ >= kMessagesPerIteration || iteration_bytes_ >= kBytesPerIteration) {
+      queues_.ready().add(*hosted);  // served first in the next iteration
     } else if (serve(*hosted)) {
       served.push_back(hosted);
     }
@@ -51,8 +51,8 @@ bool Delivery::serve(HostedQueue& hosted) {
   HostedQueue& lane = hosted.front_lane();
   if (queue_messages_ > 0) shards_.of(lane).propose_mark(lane);
   if (hosted.has_takers()) read_ahead_.consider(lane);
-  turn_messages_ += queue_messages_;
-  turn_bytes_ += queue_bytes_;
+  iteration_messages_ += queue_messages_;
+  iteration_bytes_ += queue_bytes_;
   return more;
 }
 
@@ -63,7 +63,7 @@ bool Delivery::has_room() const {
 std::uint64_t Delivery::slice_for(HostedQueue& hosted) {
   const std::uint64_t group = hosted.readers ? hosted.readers->ring.front_group_size() : 0;
   if (group <= 1) return kQueueMessages;
-  // A few messages are spread over all of them.
+  // Spread a small backlog evenly over the consumers.
   const std::uint64_t ready = hosted.front_lane().queue.ready();
   return std::clamp<std::uint64_t>((ready + group - 1) / group, 1, kSlice);
 }
@@ -72,31 +72,31 @@ bool Delivery::serve_slice(HostedQueue& hosted) {
   ConsumerRing& ring = hosted.readers->ring;
   Consumer& consumer = *ring.front();
   HostedQueue& lane = hosted.front_lane();
-  const std::uint64_t most = std::min(slice_, kQueueMessages - queue_messages_);
-  Queue::Next next = shards_.of(lane).next(lane, static_cast<std::uint32_t>(most));
+  const std::uint64_t limit = std::min(slice_, kQueueMessages - queue_messages_);
+  Queue::Next next = shards_.of(lane).next(lane, static_cast<std::uint32_t>(limit));
   if (next.wait == Queue::Wait::kMark) shards_.of(lane).propose_mark(lane);
-  // Of a lane that turned out to be empty the next one takes the place.
+  // This priority lane is empty, so continue with the next lower one.
   if (next.wait == Queue::Wait::kEmpty && &lane != &hosted) return true;
   if (next.wait != Queue::Wait::kNothing) return false;
   const std::uint64_t room = kQueueBytes - queue_bytes_;
   next.run.count = std::max(1u, messages_within(next.run, next.run.count, room));
   const std::uint32_t admitted = consumer.admits(next.run);
   if (admitted > 0) {
-    give(lane, consumer, next.run.part(0, admitted));
+    deliver_run(lane, consumer, next.run.part(0, admitted));
     ring.rotate();
   }
-  // What comes next is too large for its credit, or the credit is used up.
-  if (admitted < next.run.count || !consumer.has_credit()) no_more(hosted, consumer);
+  // The consumer has no credit left, or too little for the next message.
+  if (admitted < next.run.count || !consumer.has_credit()) suspend(hosted, consumer);
   return true;
 }
 
-void Delivery::no_more(HostedQueue& hosted, Consumer& consumer) {
+void Delivery::suspend(HostedQueue& hosted, Consumer& consumer) {
   hosted.readers->ring.withdraw(consumer);
   consumer.wait_for_room();
   slice_ = slice_for(hosted);
 }
 
-void Delivery::give(HostedQueue& hosted, Consumer& consumer, const MessageRun& run) {
+void Delivery::deliver_run(HostedQueue& hosted, Consumer& consumer, const MessageRun& run) {
   Queue& queue = hosted.queue;
   const std::uint64_t number = consumer.deliver(queue.id(), run, !consumer.no_ack());
   frame_of(consumer).add(number, queue, run);

@@ -14,12 +14,12 @@
 
 namespace segue::node {
 
-/// Hands ready messages to consumers with credit, in runs, once in every turn: one frame for each
-/// consumer. What a turn gives out is bounded, so that the loop comes round; what is left over
-/// stays listed for the next. Reactor's thread.
+/// Delivers ready messages to consumers that have credit, in one frame per consumer per loop
+/// iteration. The work per iteration is bounded; unfinished queues stay on the ready list. Reactor
+/// thread only.
 class Delivery {
  public:
-  /// The references outlive this.
+  /// The references must outlive this object.
   Delivery(QueueTable& queues, ShardTable& shards, Subscriptions& subscriptions, PeerOutput& output,
            ReadAhead& read_ahead, QueueGets& gets)
       : queues_(queues),
@@ -38,18 +38,18 @@ class Delivery {
     DeliveryFrame frame;
   };
 
-  /// Serves one queue; true if more could be delivered now.
+  /// Serves one queue. Returns true if more could be delivered immediately.
   bool serve(HostedQueue& hosted);
-  /// How many messages a consumer is given before it is another's turn.
+  /// Returns how many messages one consumer gets before the round-robin moves on.
   static std::uint64_t slice_for(HostedQueue& hosted);
-  /// One slice for the consumer whose turn it is; false when the queue has nothing more for now.
+  /// Delivers one slice to the next consumer. Returns false if nothing is deliverable now.
   bool serve_slice(HostedQueue& hosted);
-  /// The same for a queue with message groups (delivery_groups.cc).
+  /// Serves a queue with message groups. Returns true if more could be delivered immediately.
   bool serve_groups(HostedQueue& hosted);
   bool serve_group_slice(HostedQueue& hosted, Consumer& consumer);
   bool has_room() const;
-  void no_more(HostedQueue& hosted, Consumer& consumer);
-  void give(HostedQueue& hosted, Consumer& consumer, const MessageRun& run);
+  void suspend(HostedQueue& hosted, Consumer& consumer);
+  void deliver_run(HostedQueue& hosted, Consumer& consumer, const MessageRun& run);
   DeliveryFrame& frame_of(Consumer& consumer);
   void send_frames();
 
@@ -60,10 +60,10 @@ class Delivery {
   ReadAhead& read_ahead_;
   QueueGets& gets_;
   GroupReader group_reader_;
-  std::vector<Open> open_;  // the first open_count_ are in use, for the queue being served
+  std::vector<Open> open_;  // reused; the first open_count_ belong to the queue being served
   std::size_t open_count_ = 0;
-  std::uint64_t turn_messages_ = 0;
-  std::uint64_t turn_bytes_ = 0;
+  std::uint64_t iteration_messages_ = 0;
+  std::uint64_t iteration_bytes_ = 0;
   std::uint64_t queue_messages_ = 0;
   std::uint64_t queue_bytes_ = 0;
   std::uint64_t slice_ = 0;

@@ -4,7 +4,7 @@
 
 namespace segue::node {
 
-// What one turn gives out of one queue at most.
+// Delivery limits per loop iteration for a single queue.
 inline constexpr std::uint64_t kQueueMessages = 8192;
 inline constexpr std::uint64_t kQueueBytes = 4 << 20;
 

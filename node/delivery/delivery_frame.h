@@ -10,16 +10,16 @@
 
 namespace segue::node {
 
-/// Puts together one NodeDelivery: messages for one consumer with consecutive delivery numbers.
-/// Reusable after take().
+/// Builds a NodeDelivery: messages with consecutive delivery numbers for one consumer. Reusable
+/// after take().
 class DeliveryFrame {
  public:
   bool empty() const { return builder_.empty(); }
   std::uint32_t count() const { return builder_.count(); }
   std::uint64_t body_bytes() const { return builder_.body_bytes(); }
 
-  /// The run was given out under `first_number`, ...; `queue` says which of it was delivered
-  /// before.
+  /// Appends `run`, whose delivery numbers start at `first_number`. Takes the redelivered flags and
+  /// delivery counts from `queue`.
   void add(std::uint64_t first_number, const Queue& queue, const MessageRun& run);
 
   struct Built {
@@ -31,7 +31,7 @@ class DeliveryFrame {
  private:
   MessageBatchBuilder builder_;
   std::uint64_t first_number_ = 0;
-  // For the messages so far, as long as any of them has it.
+  // Per-message values, left empty until a message has a non-default one.
   std::vector<bool> redelivered_;
   std::vector<std::uint32_t> counts_;
 };

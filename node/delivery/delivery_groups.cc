@@ -1,4 +1,3 @@
-// Delivering from queues with message groups (class Delivery).
 #include <algorithm>
 #include <vector>
 
@@ -13,17 +12,17 @@ bool Delivery::serve_groups(HostedQueue& hosted) {
   std::vector<Consumer*> wait_for_disk;
   bool more = true;
   while (more && has_room()) {
-    // First those with credit whose groups wait for them.
+    // First serve the consumers that have credit and own groups with waiting messages.
     for (Consumer* const consumer : groups.take_eager()) {
-      bool comes = true;
-      while (comes && has_room() && consumer->in_ring() && groups.waits_for(*consumer)) {
-        comes = serve_group_slice(hosted, *consumer);
+      bool delivered = true;
+      while (delivered && has_room() && consumer->in_ring() && groups.waits_for(*consumer)) {
+        delivered = serve_group_slice(hosted, *consumer);
       }
       if (consumer->in_ring() && groups.waits_for(*consumer)) wait_for_disk.push_back(consumer);
     }
     Consumer* const next = hosted.readers->ring.front();
     more = has_room() && next != nullptr && serve_group_slice(hosted, *next);
-    // Who got the first message of a group may have more of it.
+    // A consumer that just acquired a group may be able to take more of its messages.
     more = more || groups.has_eager();
   }
   for (Consumer* const consumer : wait_for_disk) groups.offered(*consumer);
@@ -31,19 +30,19 @@ bool Delivery::serve_groups(HostedQueue& hosted) {
 }
 
 bool Delivery::serve_group_slice(HostedQueue& hosted, Consumer& consumer) {
-  const std::uint64_t most = std::min(slice_, kQueueMessages - queue_messages_);
+  const std::uint64_t limit = std::min(slice_, kQueueMessages - queue_messages_);
   const GroupReader::Next found = group_reader_.next_for(
-      hosted, consumer, static_cast<std::uint32_t>(most), kQueueBytes - queue_bytes_);
+      hosted, consumer, static_cast<std::uint32_t>(limit), kQueueBytes - queue_bytes_);
   if (found.next.wait == Queue::Wait::kMark) shards_.of(hosted).propose_mark(hosted);
   if (found.next.wait != Queue::Wait::kNothing) return false;
-  Consumer& taker = *found.taker;
+  Consumer& recipient = *found.recipient;
   const MessageRun& run = found.next.run;
   if (run.count > 0) {
-    give(hosted, taker, run);
-    if (!taker.no_ack()) group_reader_.given(hosted, taker, run);
-    if (&taker == hosted.readers->ring.front()) hosted.readers->ring.rotate();
+    deliver_run(hosted, recipient, run);
+    if (!recipient.no_ack()) group_reader_.on_delivered(hosted, recipient, run);
+    if (&recipient == hosted.readers->ring.front()) hosted.readers->ring.rotate();
   }
-  if (found.cut || !taker.has_credit()) no_more(hosted, taker);
+  if (found.cut || !recipient.has_credit()) suspend(hosted, recipient);
   return true;
 }
 

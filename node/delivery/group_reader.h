@@ -10,39 +10,40 @@
 
 namespace segue::node {
 
-/// Finds what a queue with message groups gives next, and to whom; looks past messages whose group
-/// is at a consumer that takes nothing now. Reactor's thread.
+/// Selects the next messages and their consumer in a queue with message groups. Skips messages
+/// whose group is owned by a consumer without credit. Reactor thread only.
 class GroupReader {
  public:
-  /// `shards` outlives this.
+  /// `shards` must outlive this object.
   explicit GroupReader(ShardTable& shards) : shards_(shards) {}
 
   struct Next {
-    Queue::Next next;           // as Queue::next(); kEmpty: nothing that could be given now
-    Consumer* taker = nullptr;  // of the run: `consumer`, or the one whose group it is
-    bool cut = false;           // the taker has no credit for more; the run may have no message
+    Queue::Next next;               // kEmpty means that nothing is deliverable now
+    Consumer* recipient = nullptr;  // the requesting consumer, or the owner of the group
+    bool cut = false;               // the recipient ran out of credit; the run may be empty
   };
-  /// For the consumer whose turn it is; at most `most` messages and, but for a first one, `room`
-  /// bytes of bodies.
-  Next next_for(HostedQueue& hosted, Consumer& consumer, std::uint32_t most, std::uint64_t room);
-  /// One message for a get: what belongs to others is looked past, whether they have credit or not.
+  /// Returns the next run to deliver, preferring `consumer`. The run has at most `limit` messages
+  /// and `room` body bytes, except that its first message may be larger.
+  Next next_for(HostedQueue& hosted, Consumer& consumer, std::uint32_t limit, std::uint64_t room);
+  /// Returns one message for a get, skipping all groups owned by other consumers.
   Queue::Next next_for_get(HostedQueue& hosted, Consumer& consumer);
-  /// The run that was given last, or its beginning, is at the consumer and will be settled.
-  void given(HostedQueue& hosted, Consumer& consumer, const MessageRun& run);
+  /// Assigns the groups in `run` to `consumer` until it settles them. Requires the last returned
+  /// run or a prefix of it.
+  void on_delivered(HostedQueue& hosted, Consumer& consumer, const MessageRun& run);
 
  private:
-  enum class For : std::uint8_t { kTurn, kGet };
-  Next next(HostedQueue& hosted, Consumer& consumer, std::uint32_t most, std::uint64_t room,
-            For what);
-  static Consumer* taker_of(const HostedQueue& hosted, MessageGroups::Key key, Consumer& consumer,
-                            For what);
-  /// Cuts the run to what the taker can be given.
-  static void admit(Next& next, std::uint64_t room, For what);
-  /// Cuts the run where it begins to be another's; fills keys_.
-  void cut_to_taker(const HostedQueue& hosted, Next& next, Consumer& consumer, For what);
+  enum class Mode : std::uint8_t { kPush, kGet };
+  Next next(HostedQueue& hosted, Consumer& consumer, std::uint32_t limit, std::uint64_t room,
+            Mode mode);
+  static Consumer* recipient_of(const HostedQueue& hosted, MessageGroups::Key key,
+                                Consumer& consumer, Mode mode);
+  /// Truncates the run to fit the recipient's credit.
+  static void admit(Next& next, std::uint64_t room, Mode mode);
+  /// Truncates the run at the first message for a different recipient, and fills keys_.
+  void truncate_to_recipient(const HostedQueue& hosted, Next& next, Consumer& consumer, Mode mode);
 
   ShardTable& shards_;
-  std::vector<MessageGroups::Key> keys_;  // of the run that was found last
+  std::vector<MessageGroups::Key> keys_;  // group keys of the last returned run
 };
 
 }  // namespace segue::node

@@ -8,7 +8,7 @@ namespace segue::node {
 
 namespace {
 
-/// When the consumer first subscribed; those that come new are the last.
+/// Returns the time of the consumer's original subscription. New consumers sort last.
 std::int64_t since(const HeldSubscriptions::Commands& commands) {
   const std::int64_t ms = commands.front().second.subscribe().subscribed_ms();
   return ms > 0 ? ms : std::numeric_limits<std::int64_t>::max();
@@ -17,22 +17,22 @@ std::int64_t since(const HeldSubscriptions::Commands& commands) {
 }  // namespace
 
 void HeldSubscriptions::add(PeerId peer, const v1::ConsumerCommand& subscribe) {
-  places_[{peer, subscribe.consumer()}] = held_.size();
+  positions_[{peer, subscribe.consumer()}] = held_.size();
   held_.push_back({{peer, subscribe}});
 }
 
-bool HeldSubscriptions::follow(PeerId peer, const v1::ConsumerCommand& command) {
-  const auto place = places_.find({peer, command.consumer()});
-  if (place == places_.end()) return false;
-  held_[place->second].emplace_back(peer, command);
+bool HeldSubscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& command) {
+  const auto position = positions_.find({peer, command.consumer()});
+  if (position == positions_.end()) return false;
+  held_[position->second].emplace_back(peer, command);
   return true;
 }
 
 void HeldSubscriptions::on_peer_lost(PeerId peer) {
   resumed_.erase(peer);
-  std::erase_if(places_, [&](const auto& place) {
-    if (place.first.first != peer) return false;
-    held_[place.second].clear();
+  std::erase_if(positions_, [&](const auto& position) {
+    if (position.first.first != peer) return false;
+    held_[position.second].clear();
     return true;
   });
 }
@@ -41,7 +41,7 @@ HeldSubscriptions::Commands HeldSubscriptions::take_if_over(TimePoint now) {
   Commands all;
   if (!holds() || (resumed_.size() < routers_ && now < until_)) return all;
   routers_ = 0;
-  places_.clear();
+  positions_.clear();
   std::erase_if(held_, [](const Commands& commands) { return commands.empty(); });
   std::stable_sort(held_.begin(), held_.end(),
                    [](const Commands& a, const Commands& b) { return since(a) < since(b); });

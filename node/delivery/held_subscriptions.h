@@ -13,40 +13,40 @@
 
 namespace segue::node {
 
-/// After a start of the node the routers bring back who consumed before, one router sooner than the
-/// other. So that nobody's place is taken meanwhile, subscriptions wait here until all of them
-/// have, or for kLongest; then they go on in the order in which they were first made. Reactor's
-/// thread.
+/// Holds subscriptions after a node restart until all routers have restored their consumers, or
+/// until kMaxHoldTime passes, then releases them in their original order. This keeps exclusive and
+/// single active consumers from losing their queue because their router reconnected last. Reactor
+/// thread only.
 class HeldSubscriptions {
  public:
-  /// Longer than a router's pause between two attempts to connect.
-  static constexpr Duration kLongest = std::chrono::seconds(5);
+  /// Longer than a router's max reconnect backoff.
+  static constexpr Duration kMaxHoldTime = std::chrono::seconds(5);
 
-  /// `routers`: how many there are.
+  /// `routers` is the number of routers in the cluster.
   explicit HeldSubscriptions(std::size_t routers) : routers_(routers) {}
 
-  /// The node starts.
-  void start(TimePoint now) { until_ = now + kLongest; }
-  /// Whether subscriptions still have to wait.
+  /// Starts the hold period.
+  void start(TimePoint now) { until_ = now + kMaxHoldTime; }
+  /// Returns true while subscriptions must be held.
   bool holds() const { return routers_ > 0; }
-  /// A subscription that has to wait.
+  /// Holds a subscribe command.
   void add(PeerId peer, const v1::ConsumerCommand& subscribe);
-  /// Takes what is said of a consumer that waits; false if none does.
-  bool follow(PeerId peer, const v1::ConsumerCommand& command);
-  /// The router has brought back all that consumed before.
+  /// Queues `command` after its consumer's held subscription. Returns false if there is none.
+  bool handle_command(PeerId peer, const v1::ConsumerCommand& command);
+  /// Records that the router has restored all its consumers.
   void on_resumed(PeerId peer) { resumed_.insert(peer); }
   void on_peer_lost(PeerId peer);
 
   using Commands = std::vector<std::pair<PeerId, v1::ConsumerCommand>>;
-  /// When nobody has to wait any more, what did; from then on nobody does.
+  /// Returns the held commands once the hold period is over, and stops holding.
   Commands take_if_over(TimePoint now);
 
  private:
-  std::size_t routers_;  // 0: it is over
+  std::size_t routers_;  // 0 once the hold period is over
   TimePoint until_{};
   std::set<PeerId> resumed_;
-  std::vector<Commands> held_;  // each a consumer's, the subscription first; empty: it is gone
-  std::map<std::pair<PeerId, std::uint64_t>, std::size_t> places_;  // there, by consumer
+  std::vector<Commands> held_;  // per consumer, subscribe first; empty if its peer was lost
+  std::map<std::pair<PeerId, std::uint64_t>, std::size_t> positions_;  // indexes into held_
 };
 
 }  // namespace segue::node

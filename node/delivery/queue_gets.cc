@@ -1,5 +1,7 @@
 #include "node/delivery/queue_gets.h"
 
+#include <fmt/core.h>
+
 #include <utility>
 
 #include "node/base/status_error.h"
@@ -12,9 +14,9 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hoste
   if (subscriptions_.find_for_gets(peer, get.consumer()) == nullptr) {
     v1::QueueReply reply;
     reply.set_request_id(request_id);
-    *reply.mutable_error() = status_error(Code::kNotAllowed, "",
-                                          "get: number " + std::to_string(get.consumer()) +
-                                              " is a consumer's, it cannot stand for gets");
+    *reply.mutable_error() = status_error(
+        Code::kNotAllowed, "",
+        fmt::format("get: consumer number {} is already used by a subscription", get.consumer()));
     return output_.queue_reply(peer, std::move(reply), {});
   }
   unused_.touch(hosted);
@@ -26,12 +28,12 @@ bool QueueGets::serve(HostedQueue& hosted) {
   if (hosted.coming_back > 0) return false;
   while (hosted.readers && !hosted.readers->gets.empty()) {
     const WaitingGet get = hosted.readers->gets.front();
-    // The peer may have gone, or ended the session, while the get waited.
+    // The peer may have disconnected or closed the session while the get was pending.
     Consumer* consumer = subscriptions_.find(get.peer, get.consumer);
     if (consumer != nullptr) {
       HostedQueue& lane = hosted.front_lane();
       const Queue::Next next = this->next(lane, *consumer);
-      // Of a lane that turned out to be empty the next one takes the place.
+      // This priority lane is empty, so continue with the next lower one.
       if (next.wait == Queue::Wait::kEmpty && &lane != &hosted) continue;
       if (next.wait == Queue::Wait::kDisk) read_ahead_.consider(lane);
       if (next.wait == Queue::Wait::kMark) shards_.of(lane).propose_mark(lane);
@@ -62,7 +64,7 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, HostedQueue& 
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);
     queue.take(run);
-    if (!get.no_ack && lane.groups) group_reader_.given(lane, consumer, run);
+    if (!get.no_ack && lane.groups) group_reader_.on_delivered(lane, consumer, run);
     if (!get.no_ack) subscriptions_.lease(consumer, lane, {number, number});
     if (get.no_ack) {
       queue.end_unacked(1);

@@ -10,11 +10,11 @@
 
 namespace segue::node {
 
-/// Gets: one message for one request, before any consumer's turn. A get whose message is still on
-/// disk waits for it; those after it wait too. Reactor's thread.
+/// Serves get requests, one message each, ahead of subscribed consumers. A get that is waiting for
+/// a disk read blocks later gets on that queue. Reactor thread only.
 class QueueGets {
  public:
-  /// The references outlive this.
+  /// The references must outlive this object.
   QueueGets(ShardTable& shards, Subscriptions& subscriptions, ReadAhead& read_ahead,
             UnusedQueues& unused, PeerOutput& output)
       : shards_(shards),
@@ -25,9 +25,9 @@ class QueueGets {
         group_reader_(shards) {}
 
   void on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hosted, const v1::QueueGet& get);
-  /// Answers what can be answered; false while a get waits.
+  /// Replies to as many pending gets as possible. Returns false if the queue must wait.
   bool serve(HostedQueue& hosted);
-  /// The queue goes: waiting gets are answered.
+  /// Fails the pending gets of a queue that is being deleted.
   void end_gets_of(HostedQueue& hosted);
 
  private:

@@ -1,5 +1,7 @@
 #include "node/delivery/settle_handler.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 #include <vector>
@@ -12,17 +14,16 @@ namespace segue::node {
 namespace {
 
 std::string range_text(std::uint64_t first, std::uint64_t last) {
-  return first == last ? std::to_string(first)
-                       : std::to_string(first) + ".." + std::to_string(last);
+  return first == last ? std::to_string(first) : fmt::format("{}..{}", first, last);
 }
 
-/// So much of a settle is done when it comes, whatever others have begun.
-constexpr std::size_t kAtOnce = 64;
+/// Ranges settled on arrival, even if other tasks have used up this iteration's budget.
+constexpr std::size_t kImmediateSettleRanges = 64;
 
 }  // namespace
 
-SettleHandler::Work::Work(PeerId its_peer, const v1::PeerSettle& settle)
-    : peer(its_peer), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
+SettleHandler::Work::Work(PeerId peer_id, const v1::PeerSettle& settle)
+    : peer(peer_id), consumer(settle.consumer()), confirm_id(settle.confirm_id()) {
   tags.reserve(static_cast<std::size_t>(settle.settled_size()));
   for (const v1::SettledTags& part : settle.settled()) {
     tags.push_back({{part.tags().first(), part.tags().last()}, part.outcome(), part.delay_ms()});
@@ -33,86 +34,88 @@ void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   Work work(peer, settle);
   Consumer* consumer = subscriptions_.find(peer, settle.consumer());
   if (consumer == nullptr) {
-    work.error = "settle: consumer " + std::to_string(settle.consumer()) +
-                 " is unknown, or ended with nothing left to settle";
+    work.error = fmt::format(
+        "settle: consumer {} is unknown, or was cancelled and has no unsettled deliveries",
+        settle.consumer());
     return reply(work);
   }
   work.delivered = consumer->next_number() - 1;
-  std::size_t at_once = kAtOnce;
-  if (consumer->works().empty() && go_on(*consumer, work, at_once)) {
+  std::size_t initial_budget = kImmediateSettleRanges;
+  if (consumer->works().empty() && advance(*consumer, work, initial_budget)) {
     return subscriptions_.after_change(*consumer);
   }
-  const auto rest = std::make_shared<Work>(std::move(work));
-  subscriptions_.work_on(*consumer, [this, consumer, rest](std::size_t& left) {
-    return go_on(*consumer, *rest, left);
+  const auto remainder = std::make_shared<Work>(std::move(work));
+  subscriptions_.add_task(*consumer, [this, consumer, remainder](std::size_t& budget) {
+    return advance(*consumer, *remainder, budget);
   });
 }
 
-bool SettleHandler::go_on(Consumer& consumer, Work& work, std::size_t& left) {
+bool SettleHandler::advance(Consumer& consumer, Work& work, std::size_t& budget) {
   for (; work.next < work.tags.size(); ++work.next) {
-    if (left > 0 && settle_next(consumer, work, left)) continue;
+    if (budget > 0 && settle_next(consumer, work, budget)) continue;
     if (work.confirm_id == 0 || !work.sync) return false;
     for (Shard* shard : work.shards) shard->sync_departures();
     return false;
   }
-  subscriptions_.end_return(work.returning);
+  subscriptions_.end_requeue(work.paused);
   reply(work);
   return true;
 }
 
-bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& left) {
+bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& budget) {
   const Tags& tags = work.tags[work.next];
   const NumberRange numbers = tags.numbers;
-  const auto refuse = [&](const std::string& why) {
+  const auto refuse = [&](const std::string& reason) {
     if (!work.error.empty()) return true;
-    work.error = "settle of delivery " + range_text(numbers.first, numbers.last) + " of consumer " +
-                 std::to_string(consumer.number()) + ": " + why;
+    work.error = fmt::format("cannot settle delivery {} of consumer {}: {}",
+                             range_text(numbers.first, numbers.last), consumer.number(), reason);
     return true;
   };
   if (tags.outcome < v1::OUTCOME_ACK || tags.outcome > v1::OUTCOME_EXTEND) {
-    return refuse("outcome " + std::to_string(tags.outcome) + " is not known");
+    return refuse(fmt::format("unknown outcome {}", static_cast<int>(tags.outcome)));
   }
   if (tags.delay_ms > kMaxExpirationMs) {
-    return refuse("a delay of more than " + std::to_string(kMaxExpirationMs) + " milliseconds");
+    return refuse(fmt::format("the delay exceeds {} milliseconds", kMaxExpirationMs));
   }
-  if (numbers.first == 0 || numbers.first > numbers.last) return refuse("not a range of tags");
+  if (numbers.first == 0 || numbers.first > numbers.last) return refuse("invalid tag range");
   if (consumer.queue_gone()) return numbers.last <= work.delivered || refuse("unknown tag");
   if (numbers.first > work.delivered) return refuse("unknown or already settled");
   const NumberRange known{numbers.first, std::min(numbers.last, work.delivered)};
   const bool extends = tags.outcome == v1::OUTCOME_EXTEND;
   if (extends) {
-    if (!extend(consumer, known, work, left)) return false;
+    if (!extend(consumer, known, work, budget)) return false;
   } else {
-    take(consumer, known, work, left);
-    if (left == 0) return false;
+    take(consumer, known, work, budget);
+    if (budget == 0) return false;
   }
   consumer.received(known.last);
   const std::uint64_t settled = std::exchange(work.settled, 0);
   if (settled == numbers.count()) return true;
-  return refuse(settled == 0 ? "unknown or already settled"
-                             : "only " + std::to_string(settled) + " of them were to be " +
-                                   (extends ? "extended" : "settled") +
-                                   " (and are), the others are unknown or already settled");
+  return refuse(settled == 0
+                    ? "unknown or already settled"
+                    : fmt::format("{} only {} of them; the others are unknown or already settled",
+                                  extends ? "extended" : "settled", settled));
 }
 
-void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left) {
+void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget) {
   std::vector<Unacked::Run> runs;
-  work.settled += subscriptions_.take(consumer, numbers, left, runs);
+  work.settled += subscriptions_.take(consumer, numbers, budget, runs);
   settle_runs(runs, work);
   consumer.trim_leases();
 }
 
-bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left) {
-  const NumberRange rest{std::max(numbers.first, work.extended + 1), numbers.last};
-  const std::vector<Unacked::Numbered> parts = consumer.unacked().find(rest, left);
+bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
+                           std::size_t& budget) {
+  const NumberRange remainder{std::max(numbers.first, work.extended + 1), numbers.last};
+  const std::vector<Unacked::Numbered> parts = consumer.unacked().find(remainder, budget);
   for (const Unacked::Numbered& part : parts) {
     work.settled += part.numbers.count();
     work.extended = part.numbers.last;
     const HostedQueue* hosted = queues_.find(part.queue);
     if (hosted != nullptr) subscriptions_.lease(consumer, *hosted, part.numbers);
   }
-  const bool all = parts.size() < left || work.extended == numbers.last;
-  left -= std::max<std::size_t>(parts.size(), 1);
+  const bool all = parts.size() < budget || work.extended == numbers.last;
+  budget -= std::max<std::size_t>(parts.size(), 1);
   if (all) work.extended = 0;
   return all;
 }
@@ -120,10 +123,10 @@ bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work, 
 void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& work) {
   const Tags& tags = work.tags[work.next];
   if (tags.outcome == v1::OUTCOME_REQUEUE) {
-    subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms), work.returning);
+    subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms), work.paused);
   }
-  // Nothing is logged: after a restart they were unsettled, and may have been delivered.
-  if (tags.outcome == v1::OUTCOME_RELEASE) return subscriptions_.release(runs, work.returning);
+  // A release needs no log record: a restart makes all unsettled messages ready anyway.
+  if (tags.outcome == v1::OUTCOME_RELEASE) return subscriptions_.release(runs, work.paused);
   for (const Unacked::Run& run : runs) {
     HostedQueue* hosted = queues_.find(run.queue);
     if (hosted == nullptr) continue;

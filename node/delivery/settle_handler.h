@@ -11,12 +11,12 @@
 
 namespace segue::node {
 
-/// Turns settles by delivery number into departures and requeues of the shards. One that concerns
-/// very many separate messages is worked off in several turns, and answered when all is logged.
-/// Reactor's thread.
+/// Translates settle requests, which name delivery numbers, into removals and requeues on the
+/// shards. A request with many ranges is spread over several loop iterations and confirmed once all
+/// of it is logged. Reactor thread only.
 class SettleHandler {
  public:
-  /// The references outlive this.
+  /// The references must outlive this object.
   SettleHandler(QueueTable& queues, ShardTable& shards, Subscriptions& subscriptions,
                 PeerOutput& output)
       : queues_(queues), shards_(shards), subscriptions_(subscriptions), output_(output) {}
@@ -29,7 +29,7 @@ class SettleHandler {
     v1::Outcome outcome;
     std::uint64_t delay_ms;
   };
-  /// A settle, and how far it is done.
+  /// A settle request and its progress.
   struct Work {
     Work(PeerId peer, const v1::PeerSettle& settle);
 
@@ -37,23 +37,23 @@ class SettleHandler {
     std::uint64_t consumer;
     std::uint64_t confirm_id;
     std::vector<Tags> tags;
-    std::uint64_t delivered = 0;  // the consumer's last number when it came
-    std::size_t next = 0;         // of `tags`
-    std::uint64_t settled = 0;    // of the next ones, so many so far
-    std::uint64_t extended = 0;   // of the next ones, up to this number
-    Subscriptions::Returning returning{};
-    std::vector<Shard*> shards{};  // with something logged; more than one only for gets
+    std::uint64_t delivered = 0;  // the consumer's last delivery number when the request arrived
+    std::size_t next = 0;         // index of the current range in `tags`
+    std::uint64_t settled = 0;    // messages settled so far in the current range
+    std::uint64_t extended = 0;   // last delivery number extended in the current range
+    Subscriptions::PausedQueues paused{};
+    std::vector<Shard*> shards{};  // shards that logged a change; only gets can span several
     bool sync = false;
-    std::string error{};  // of the first range that was refused
+    std::string error{};  // describes the first invalid range
   };
 
-  /// True: all is done, and the answer is on its way.
-  bool go_on(Consumer& consumer, Work& work, std::size_t& left);
-  /// The next tags; false: there is more of them than was left.
-  bool settle_next(Consumer& consumer, Work& work, std::size_t& left);
-  void take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left);
-  /// True: all of them are.
-  bool extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& left);
+  /// Continues the request. Returns true when it is complete and the reply is scheduled.
+  bool advance(Consumer& consumer, Work& work, std::size_t& budget);
+  /// Processes the current range. Returns false if the budget ran out first.
+  bool settle_next(Consumer& consumer, Work& work, std::size_t& budget);
+  void take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
+  /// Extends acknowledgement deadlines. Returns false if the budget ran out first.
+  bool extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
   void settle_runs(const std::vector<Unacked::Run>& runs, Work& work);
   void reply(const Work& work);
 

@@ -1,5 +1,4 @@
-// Work on what consumers have and did not settle, and how it goes back to its queues (class
-// Subscriptions).
+// ---- Requeueing of unsettled messages
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -9,64 +8,66 @@
 
 namespace segue::node {
 
-void Subscriptions::work_on(Consumer& consumer, IncrementalTaskQueue::Piece work) {
+void Subscriptions::add_task(Consumer& consumer, IncrementalTaskQueue::Piece work) {
   consumer.works().push_back(std::move(work));
-  if (!at_work_.try_emplace(&consumer, consumer.shared_from_this()).second) return;
-  pieces_.add([this, &consumer](std::size_t& left) {
+  if (!busy_consumers_.try_emplace(&consumer, consumer.shared_from_this()).second) return;
+  tasks_.add([this, &consumer](std::size_t& budget) {
     for (auto& works = consumer.works(); !works.empty(); works.pop_front()) {
-      if (!works.front()(left)) return false;
+      if (!works.front()(budget)) return false;
     }
-    const auto kept = at_work_.extract(&consumer);
+    const auto kept = busy_consumers_.extract(&consumer);
     after_change(consumer);
     return true;
   });
 }
 
-std::uint64_t Subscriptions::take(Consumer& consumer, NumberRange numbers, std::size_t& left,
+std::uint64_t Subscriptions::take(Consumer& consumer, NumberRange numbers, std::size_t& budget,
                                   std::vector<Unacked::Run>& taken) {
   Unacked& unacked = consumer.unacked();
   const HostedQueue* hosted = unacked.empty() ? nullptr : queues_.find(unacked.first_queue());
-  // Of a group each message is dealt with by itself.
+  // With message groups the cost is per message rather than per range.
   const bool groups = hosted != nullptr && hosted->groups;
-  Unacked::Most most{left};
-  if (groups) most.messages = left;
+  Unacked::Most limit{budget};
+  if (groups) limit.messages = budget;
   const std::size_t before = taken.size();
-  const std::uint64_t messages = unacked.take(numbers, taken, most);
-  left -= std::max<std::size_t>(1, groups ? messages : taken.size() - before);
+  const std::uint64_t messages = unacked.take(numbers, taken, limit);
+  budget -= std::max<std::size_t>(1, groups ? messages : taken.size() - before);
   return messages;
 }
 
-void Subscriptions::bring_back(Consumer& consumer, std::vector<NumberRange> numbers, bool late) {
+void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<NumberRange> numbers,
+                                             bool timed_out) {
   struct Return {
     std::vector<NumberRange> numbers;
     std::size_t next = 0;
     std::uint64_t messages = 0;
-    Returning queues{};
+    PausedQueues queues{};
   };
   const auto all = std::make_shared<Return>(Return{std::move(numbers)});
-  // At once, though earlier works may come first: the next single active consumer waits for it.
-  if (!consumer.unacked().empty()) begin_return(consumer.unacked().first_queue(), all->queues);
-  work_on(consumer, [this, &consumer, all, late](std::size_t& left) {
+  // Pause the queue now, even if earlier tasks run first, so that the next single active consumer
+  // cannot get newer messages ahead of the requeued ones.
+  if (!consumer.unacked().empty()) begin_requeue(consumer.unacked().first_queue(), all->queues);
+  add_task(consumer, [this, &consumer, all, timed_out](std::size_t& budget) {
     for (; all->next < all->numbers.size(); ++all->next) {
-      if (left == 0) return false;
+      if (budget == 0) return false;
       std::vector<Unacked::Run> runs;
-      all->messages += take(consumer, all->numbers[all->next], left, runs);
+      all->messages += take(consumer, all->numbers[all->next], budget, runs);
       requeue(runs, 0, all->queues);
-      if (left == 0) return false;
+      if (budget == 0) return false;
     }
-    if (late && all->messages > 0 && !all->queues.empty())
+    if (timed_out && all->messages > 0 && !all->queues.empty())
       log_timeout(consumer, *all->queues.begin(), all->messages);
-    end_return(all->queues);
+    end_requeue(all->queues);
     return true;
   });
 }
 
-void Subscriptions::give_back(Consumer& consumer) {
+void Subscriptions::requeue_all(Consumer& consumer) {
   if (consumer.unacked().empty()) return;
-  bring_back(consumer, {{1, consumer.next_number()}}, false);
+  requeue_unsettled_ranges(consumer, {{1, consumer.next_number()}}, false);
 }
 
-HostedQueue* Subscriptions::begin_return(QueueId queue, Returning& queues) {
+HostedQueue* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {
   HostedQueue* hosted = queues_.find(queue);
   if (hosted == nullptr) return nullptr;
   HostedQueue& whole = hosted->of_whole();
@@ -74,26 +75,26 @@ HostedQueue* Subscriptions::begin_return(QueueId queue, Returning& queues) {
   return hosted;
 }
 
-void Subscriptions::requeue(const std::vector<Unacked::Run>& runs, std::int64_t rest_ms,
-                            Returning& queues) {
+void Subscriptions::requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
+                            PausedQueues& queues) {
   for (const Unacked::Run& run : runs) {
-    HostedQueue* hosted = begin_return(run.queue, queues);
+    HostedQueue* hosted = begin_requeue(run.queue, queues);
     if (hosted == nullptr) continue;
     hosted->queue.end_unacked(run.count);
-    shards_.of(*hosted).requeue(*hosted, run.sequences(), rest_ms);
+    shards_.of(*hosted).requeue(*hosted, run.sequences(), backoff_ms);
   }
 }
 
-void Subscriptions::release(const std::vector<Unacked::Run>& runs, Returning& queues) {
+void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues& queues) {
   for (const Unacked::Run& run : runs) {
-    HostedQueue* hosted = begin_return(run.queue, queues);
+    HostedQueue* hosted = begin_requeue(run.queue, queues);
     if (hosted == nullptr) continue;
     hosted->queue.end_unacked(run.count);
     shards_.of(*hosted).release(*hosted, run.sequences());
   }
 }
 
-void Subscriptions::end_return(const Returning& queues) {
+void Subscriptions::end_requeue(const PausedQueues& queues) {
   for (const QueueId id : queues) {
     HostedQueue* whole = queues_.find(id);
     if (whole == nullptr) continue;

@@ -1,5 +1,7 @@
 #include "node/delivery/subscriptions.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -11,12 +13,12 @@ namespace segue::node {
 
 namespace {
 
-/// So many ended consumers of deleted queues are remembered for each peer, so that settles which
-/// crossed the deletion are no errors.
-constexpr std::size_t kGoneRemembered = 10'000;
+/// Max consumers of deleted queues remembered per peer, so that a settle racing with the deletion
+/// is not an error.
+constexpr std::size_t kMaxOrphanedConsumers = 10'000;
 
-/// Waiting consumers of a peer that a turn looks at.
-constexpr std::size_t kVisitsInTurn = 256;
+/// Max blocked consumers checked per peer in one loop iteration.
+constexpr std::size_t kVisitsPerIteration = 256;
 
 }  // namespace
 
@@ -34,24 +36,24 @@ Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number) {
 }
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
-  if (!held_.holds() || !must_wait(peer, command)) follow(peer, command);
+  if (!held_.holds() || !must_wait(peer, command)) handle_command(peer, command);
 }
 
-// While routers are still to bring back who consumed before: a new consumer could come before an
-// exclusive one, and any of a queue with a single active consumer before that one.
+// While routers are restoring consumers, a new consumer could displace an exclusive one, and any
+// consumer could displace a queue's single active consumer.
 bool Subscriptions::must_wait(PeerId peer, const v1::ConsumerCommand& command) {
-  if (held_.follow(peer, command)) return true;
+  if (held_.handle_command(peer, command)) return true;
   if (!command.has_subscribe()) return false;
   const HostedQueue* hosted = queues_.find_queue(QueueId{command.subscribe().queue_id()});
   if (hosted == nullptr) return false;
-  const bool comes_back = command.subscribe().subscribed_ms() > 0;
-  if (comes_back && !hosted->settings.single_active_consumer) return false;
+  const bool restored = command.subscribe().subscribed_ms() > 0;
+  if (restored && !hosted->settings.single_active_consumer) return false;
   held_.add(peer, command);
   return true;
 }
 
 void Subscriptions::take_held() {
-  for (const auto& [peer, command] : held_.take_if_over(clock_.now)) follow(peer, command);
+  for (const auto& [peer, command] : held_.take_if_over(clock_.now)) handle_command(peer, command);
 }
 
 void Subscriptions::on_resumed(PeerId peer) {
@@ -59,11 +61,11 @@ void Subscriptions::on_resumed(PeerId peer) {
   take_held();
 }
 
-void Subscriptions::follow(PeerId peer, const v1::ConsumerCommand& command) {
+void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& command) {
   if (command.kind_case() == v1::ConsumerCommand::kSubscribe) {
     return subscribe(peer, command.consumer(), command.subscribe());
   }
-  // A command for a consumer that has ended meanwhile crossed that news.
+  // Ignore a command that raced with the consumer's cancellation.
   Consumer* consumer = find(peer, command.consumer());
   if (consumer == nullptr) return;
   switch (command.kind_case()) {
@@ -96,13 +98,14 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
   }
   HostedQueue* hosted = queues_.find_queue(QueueId{terms.queue_id()});
   if (hosted == nullptr || !hosted->queue.defined() || hosted->deleting) {
-    return refuse(peer, number, Code::kNotFound, std::to_string(terms.queue_id()),
-                  "subscribe: no queue with id " + std::to_string(terms.queue_id()) +
-                      " here; it was deleted, or never declared");
+    return refuse(
+        peer, number, Code::kNotFound, std::to_string(terms.queue_id()),
+        fmt::format("subscribe: no queue with id {} on this node; it was deleted or never declared",
+                    terms.queue_id()));
   }
   if (find(peer, number) != nullptr) {
     return refuse(peer, number, Code::kNotAllowed, "",
-                  "subscribe: consumer " + std::to_string(number) + " is in use");
+                  fmt::format("subscribe: consumer {} is in use", number));
   }
   if (std::string refusal = refusal_of(*hosted, terms); !refusal.empty()) {
     return refuse(peer, number, Code::kAccessRefused, hosted->queue.display_name(),
@@ -144,7 +147,8 @@ void Subscriptions::after_change(Consumer& consumer) {
 
 void Subscriptions::begin_deliveries() {
   for (auto& [id, peer] : peers_) {
-    for (std::size_t visits = 0; visits < kVisitsInTurn && peer.budget->has_to_visit(); ++visits) {
+    for (std::size_t visits = 0; visits < kVisitsPerIteration && peer.budget->has_to_visit();
+         ++visits) {
       Consumer& consumer = peer.budget->visit_next();
       if (consumer.has_credit()) after_change(consumer);
     }
@@ -161,7 +165,8 @@ void Subscriptions::forget(Consumer& consumer) {
   const auto peer = peers_.find(consumer.peer());
   if (peer == peers_.end()) return;
   const auto found = peer->second.consumers.find(consumer.number());
-  // One that ended is forgotten while it is still at work, and another may have its number.
+  // A cancelled consumer can outlive its entry while its tasks finish, and its number can be
+  // reused.
   if (found == peer->second.consumers.end() || found->second.get() != &consumer) return;
   peer->second.consumers.erase(found);
 }
@@ -171,9 +176,9 @@ void Subscriptions::lease(Consumer& consumer, const HostedQueue& hosted, NumberR
   if (time > Duration::zero()) consumer.lease(leases_, numbers, clock_.now + time);
 }
 
-// Whoever has something of the queue: also those that were cancelled, and gets.
-void Subscriptions::lease_anew(Consumer& consumer) {
-  if (consumer.ack_timeout(Duration::zero()) > Duration::zero()) return;  // its own goes before
+// Applies to every holder of unsettled messages, including cancelled consumers and gets.
+void Subscriptions::restart_deadlines(Consumer& consumer) {
+  if (consumer.ack_timeout(Duration::zero()) > Duration::zero()) return;  // its own timeout wins
   for (const Unacked::Numbered& part : consumer.unacked().find({1, consumer.next_number()})) {
     const HostedQueue* hosted = queues_.find(part.queue);
     if (hosted == nullptr || !retimed_.contains(hosted->of_whole().queue.id())) continue;
@@ -187,13 +192,13 @@ void Subscriptions::on_tick() {
   take_held();
   if (!retimed_.empty()) {
     for (const auto& [id, peer] : peers_) {
-      for (const auto& [number, consumer] : peer.consumers) lease_anew(*consumer);
+      for (const auto& [number, consumer] : peer.consumers) restart_deadlines(*consumer);
     }
     retimed_.clear();
   }
   if (leases_.empty()) return;
   for (AckDeadlines::Due& due : leases_.take_due(clock_.now)) {
-    bring_back(*due.consumer, std::move(due.numbers), true);
+    requeue_unsettled_ranges(*due.consumer, std::move(due.numbers), true);
   }
 }
 
@@ -203,18 +208,18 @@ void Subscriptions::log_timeout(const Consumer& consumer, QueueId queue, std::ui
             {{"queue", hosted == nullptr ? std::string() : hosted->queue.display_name()},
              {"consumer", consumer.number()},
              {"messages", messages},
-             {"reason", "not settled in time (x-consumer-timeout); they are ready again"}});
+             {"reason", "not settled within x-consumer-timeout; the messages were requeued"}});
 }
 
 std::string Subscriptions::refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms) {
   if (!hosted.has_consumers()) return {};
   const std::string queue = "queue " + hosted.queue.display_name();
   if (hosted.readers->consumers.begin()->second->exclusive()) {
-    return queue + " has an exclusive consumer: no other may consume from it until that one ends";
+    return queue + " has an exclusive consumer; retry after that consumer is cancelled";
   }
   if (!terms.exclusive()) return {};
-  return queue + " has " + counted(hosted.readers->consumers.size(), "consumer") +
-         ": an exclusive one has to be the only one";
+  return fmt::format("{} has {}; an exclusive consumer must be the only one", queue,
+                     counted(hosted.readers->consumers.size(), "consumer"));
 }
 
 void Subscriptions::leave_queue(Consumer& consumer, bool peer_lost) {
@@ -243,7 +248,7 @@ void Subscriptions::unsubscribe(Consumer& consumer, bool requeue_unsettled) {
   const std::shared_ptr<Consumer> kept = consumer.shared_from_this();
   leave_queue(consumer, false);
   consumer.stop();
-  if (requeue_unsettled) give_back(consumer);
+  if (requeue_unsettled) requeue_all(consumer);
   if (requeue_unsettled || consumer.unacked().empty()) forget(consumer);
 }
 
@@ -251,13 +256,13 @@ void Subscriptions::on_peer_lost(PeerId peer) {
   held_.on_peer_lost(peer);
   const auto at = peers_.find(peer);
   if (at == peers_.end()) return;
-  // In order of their numbers, so that the log does not depend on a hash table.
+  // Sort by consumer number, so that the log contents do not depend on hash table order.
   const std::map<std::uint64_t, std::shared_ptr<Consumer>> ordered(at->second.consumers.begin(),
                                                                    at->second.consumers.end());
   for (const auto& [number, consumer] : ordered) {
     leave_queue(*consumer, true);
     leave_line(*consumer);
-    give_back(*consumer);
+    requeue_all(*consumer);
   }
   peers_.erase(at);
 }
@@ -273,7 +278,7 @@ void Subscriptions::end_consumers_of(HostedQueue& hosted) {
     refuse(key.first, key.second, Code::kNotFound, hosted.queue.display_name(),
            "queue " + hosted.queue.display_name() + " was deleted");
     peer.gone.push_back(key.second);
-    if (peer.gone.size() > kGoneRemembered) {
+    if (peer.gone.size() > kMaxOrphanedConsumers) {
       const auto oldest = peer.consumers.find(peer.gone.front());
       if (oldest != peer.consumers.end() && oldest->second->queue_gone()) {
         peer.consumers.erase(oldest);

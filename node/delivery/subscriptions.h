@@ -23,20 +23,20 @@
 
 namespace segue::node {
 
-/// The consumers of all peers: subscribing, credit, ending. What a peer's end leaves unsettled goes
-/// back to its queues. Reactor's thread.
+/// Manages the consumers of all peers: subscription, credit and cancellation. Requeues a peer's
+/// unsettled messages when it disconnects. Reactor thread only.
 class Subscriptions {
  public:
-  /// What may be on the way to one peer, and how many sessions it may have.
+  /// Per-peer limits on delivery bytes in flight and on sessions.
   struct Limits {
     std::uint64_t peer_delivery_bytes = 512ull << 20;
     std::uint64_t peer_sessions = 10'000;
-    std::size_t routers = 0;  // that may bring back consumers after a restart
+    std::size_t routers = 0;  // number of routers that may restore consumers after a restart
   };
 
-  /// The references outlive this.
+  /// The references must outlive this object.
   Subscriptions(const Limits& limits, QueueTable& queues, ShardTable& shards, PeerOutput& output,
-                AutoDelete& auto_delete, UnusedQueues& unused, IncrementalTaskQueue& pieces,
+                AutoDelete& auto_delete, UnusedQueues& unused, IncrementalTaskQueue& tasks,
                 const LoopTime& clock, Logger& log)
       : limits_(limits),
         queues_(queues),
@@ -44,64 +44,66 @@ class Subscriptions {
         output_(output),
         auto_delete_(auto_delete),
         unused_(unused),
-        pieces_(pieces),
+        tasks_(tasks),
         clock_(clock),
         log_(log),
         held_(limits.routers) {}
 
-  /// The node starts: who consumed before is to come back before others take their places.
+  /// Starts holding new subscriptions until the routers have restored existing ones.
   void start() { held_.start(clock_.now); }
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
-  /// The router has brought back all that consumed before.
+  /// Records that the router has restored all its consumers.
   void on_resumed(PeerId peer);
   void on_peer_lost(PeerId peer);
-  /// The queue goes: its consumers are told and end.
+  /// Cancels and notifies the consumers of a queue that is being deleted.
   void end_consumers_of(HostedQueue& hosted);
 
-  /// Null if the peer has no such consumer.
+  /// Returns null if the peer has no such consumer.
   Consumer* find(PeerId peer, std::uint64_t number);
-  /// The consumer that stands for a session's gets, made at its first use; null if the number is an
-  /// ordinary consumer's.
+  /// Returns the pseudo-consumer that tracks a session's gets, creating it on first use. Returns
+  /// null if `number` belongs to a subscription.
   Consumer* find_for_gets(PeerId peer, std::uint64_t number);
-  /// The deliveries were given out, or their time begins anew: if the consumer or its queue sets a
-  /// time, they go back when it is over.
+  /// Starts or restarts the acknowledgement timeout of these deliveries, if the consumer or queue
+  /// has one.
   void lease(Consumer& consumer, const HostedQueue& hosted, NumberRange numbers);
-  /// The queue's time for a delivery is another one: it begins anew for what is out.
+  /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
+  /// changed.
   void retime(const HostedQueue& hosted) { retimed_.insert(hosted.queue.id()); }
-  /// Takes back what was not settled in time.
+  /// Requeues deliveries whose acknowledgement timeout has passed.
   void on_tick();
 
-  /// Works on what the consumer has not settled, behind all such work that came before; of much, a
-  /// piece in each turn. Ends with after_change(): the consumer may be gone when this returns.
-  void work_on(Consumer& consumer, IncrementalTaskQueue::Piece work);
-  /// Takes out what the consumer has of these numbers, from the lowest on, for as long as something
-  /// is left of `left`, and appends it to `taken`; how many messages.
-  std::uint64_t take(Consumer& consumer, NumberRange numbers, std::size_t& left,
+  /// Runs `work` incrementally after the consumer's earlier tasks, then calls after_change(). May
+  /// destroy `consumer` before returning.
+  void add_task(Consumer& consumer, IncrementalTaskQueue::Piece work);
+  /// Moves the consumer's unsettled deliveries in `numbers` to `taken`, lowest first, until
+  /// `budget` runs out. Returns the number of messages moved.
+  std::uint64_t take(Consumer& consumer, NumberRange numbers, std::size_t& budget,
                      std::vector<Unacked::Run>& taken);
-  /// The queues to which a work brings messages back. They give out nothing until it says that it
-  /// is done: what is ready may stand behind what is still to come.
-  using Returning = std::set<QueueId>;
-  /// Messages taken out of a consumer's unacked go back to their queues, which join `queues`.
-  void requeue(const std::vector<Unacked::Run>& runs, std::int64_t rest_ms, Returning& queues);
-  /// The same, without counting the deliveries.
-  void release(const std::vector<Unacked::Run>& runs, Returning& queues);
-  void end_return(const Returning& queues);
+  /// The queues that a task is requeueing messages to. To preserve order, they deliver nothing
+  /// until end_requeue().
+  using PausedQueues = std::set<QueueId>;
+  /// Requeues runs obtained from take(), and adds their queues to `queues`.
+  void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
+               PausedQueues& queues);
+  /// Acts like requeue(), but does not increment the delivery counts.
+  void release(const std::vector<Unacked::Run>& runs, PausedQueues& queues);
+  void end_requeue(const PausedQueues& queues);
 
-  /// The consumer's credit or unacked changed: it is served again, or, stopped and with nothing
-  /// left to settle, forgotten (`consumer` is gone then).
+  /// Reschedules the consumer after its credit or unsettled messages have changed. Destroys it if
+  /// it is cancelled and has nothing left to settle.
   void after_change(Consumer& consumer);
 
-  /// Once in every turn, before deliveries: consumers that waited for what others of their peer had
-  /// on the way are served again. Looks at so many at most.
+  /// Resumes a bounded number of consumers that were blocked on their peer's LinkBudget. Call once
+  /// per loop iteration, before deliveries.
   void begin_deliveries();
-  /// Whether begin_deliveries() has left some to the next turn.
+  /// Returns true if begin_deliveries() has more consumers to check.
   bool wants_turn() const;
 
  private:
   struct Peer {
     explicit Peer(const Limits& limits)
         : budget(std::make_shared<LinkBudget>(limits.peer_delivery_bytes, limits.peer_sessions)) {}
-    std::shared_ptr<LinkBudget> budget;  // its consumers count in it
+    std::shared_ptr<LinkBudget> budget;  // shared by the peer's consumers
     std::unordered_map<std::uint64_t, std::shared_ptr<Consumer>> consumers;
     std::deque<std::uint64_t> gone;  // consumers whose queue was deleted, oldest first
   };
@@ -109,23 +111,26 @@ class Subscriptions {
   Peer& peer_of(PeerId peer) { return peers_.try_emplace(peer, limits_).first->second; }
   bool must_wait(PeerId peer, const v1::ConsumerCommand& command);
   void take_held();
-  void follow(PeerId peer, const v1::ConsumerCommand& command);
+  void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
   void unsubscribe(Consumer& consumer, bool requeue_unsettled);
   void leave_queue(Consumer& consumer, bool peer_lost);
-  /// If it was the single active consumer, the next one is that from now on.
+  /// Removes the consumer from the single-active-consumer list, promoting the next one if it was
+  /// active.
   void leave_line(Consumer& consumer);
-  /// What the consumer has of these numbers and did not settle is ready again, in its place.
-  /// `late`: because its time was over. The consumer may be gone when this returns.
-  void bring_back(Consumer& consumer, std::vector<NumberRange> numbers, bool late);
-  /// The same with all that it has.
-  void give_back(Consumer& consumer);
-  /// The queue or lane, which joins `queues`; null: there is none any more.
-  HostedQueue* begin_return(QueueId queue, Returning& queues);
-  /// Empty: it may subscribe. Else why not.
+  /// Requeues the consumer's unsettled deliveries in `numbers` at their original positions. Logs a
+  /// warning if `timed_out` is set. May destroy `consumer`.
+  void requeue_unsettled_ranges(Consumer& consumer, std::vector<NumberRange> numbers,
+                                bool timed_out);
+  /// Requeues all of the consumer's unsettled deliveries.
+  void requeue_all(Consumer& consumer);
+  /// Pauses the queue and adds it to `queues`. Returns the queue or lane, or null if it was
+  /// deleted.
+  HostedQueue* begin_requeue(QueueId queue, PausedQueues& queues);
+  /// Returns why exclusivity forbids the subscription, or an empty string if it is allowed.
   static std::string refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms);
   void forget(Consumer& consumer);
-  void lease_anew(Consumer& consumer);
+  void restart_deadlines(Consumer& consumer);
   void log_timeout(const Consumer& consumer, QueueId queue, std::uint64_t messages);
   void refuse(PeerId peer, std::uint64_t number, Code code, std::string entity, std::string text);
 
@@ -135,14 +140,14 @@ class Subscriptions {
   PeerOutput& output_;
   AutoDelete& auto_delete_;
   UnusedQueues& unused_;
-  IncrementalTaskQueue& pieces_;
+  IncrementalTaskQueue& tasks_;
   const LoopTime& clock_;
   Logger& log_;
-  AckDeadlines leases_;        // of consumers in peers_ and at_work_
-  std::set<QueueId> retimed_;  // since the last tick
+  AckDeadlines leases_;        // covers consumers in peers_ and busy_consumers_
+  std::set<QueueId> retimed_;  // queues whose timeout changed since the last tick
   std::map<PeerId, Peer> peers_;
-  /// Consumers with works that are not done; also those whose peer is lost.
-  std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> at_work_;
+  /// Keeps consumers with unfinished tasks alive, even after their peer disconnects.
+  std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> busy_consumers_;
   HeldSubscriptions held_;
 };
 

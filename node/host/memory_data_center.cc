@@ -1,5 +1,7 @@
 #include "node/host/memory_data_center.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <map>
 #include <set>
@@ -32,33 +34,34 @@ namespace segue::node {
 
 namespace {
 
-/// Publishes wait when the log is so many times ahead of what begins a checkpoint.
-constexpr std::uint64_t kWalAhead = 3;
+/// Publishes are blocked when the uncheckpointed log reaches this multiple of the checkpoint
+/// threshold.
+constexpr std::uint64_t kMaxWalBacklogFactor = 3;
 
-/// What needs the disk, and therefore comes when it is open.
-struct WithDisk {
-  WithDisk(const MemoryDataCenter::Options& options, storage::DiskDataCenter& disk_center,
+/// Components that need the DiskDataCenter, and so are created in restore().
+struct DiskBackedParts {
+  DiskBackedParts(const MemoryDataCenter::Options& options, storage::DiskDataCenter& disk_center,
            PeerOutput& output, Logger& log, MemoryBudget& memory, AdmissionControl& gate,
            QueueTable& queues, const LoopTime& clock, storage::MissingMessages& missing,
            AutoDelete& auto_delete, UnusedQueues& unused)
       : disk(disk_center),
         context{disk, queues, output, log, memory, gate, clock, missing, in_turn},
         read_ahead(disk, queues, shards, memory, log),
-        storer(disk, queues, memory, gate, clock, log),
-        spiller(queues, memory, storer, read_ahead, clock),
+        flusher(disk, queues, memory, gate, clock, log),
+        spiller(queues, memory, flusher, read_ahead, clock),
         checkpointer({options.checkpoint_after_bytes(), options.checkpoint_interval}, disk, queues,
-                     shards, storer, gate, clock, log),
+                     shards, flusher, gate, clock, log),
         subscriptions({options.peer_delivery_bytes, options.peer_sessions, options.routers}, queues,
-                      shards, output, auto_delete, unused, pieces, clock, log),
+                      shards, output, auto_delete, unused, tasks, clock, log),
         settles(queues, shards, subscriptions, output),
         gets(shards, subscriptions, read_ahead, unused, output),
         browse(disk, queues, output, clock),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
-                 disk, queues, shards, gets, browse, unused, pieces, output),
+                 disk, queues, shards, gets, browse, unused, tasks, output),
         delivery(queues, shards, subscriptions, output, read_ahead, gets),
-        dead_letters({options.life, options.dead_letter_batch_bytes}, disk, queues, shards, memory,
-                     clock, log),
+        dead_letters({options.incarnation, options.dead_letter_batch_bytes}, disk, queues, shards,
+                     memory, clock, log),
         expiry(disk, queues, shards, clock),
         delays({options.dead_letter_batch_bytes}, disk, queues, shards, memory, gate, clock, log),
         length(disk, queues, shards) {}
@@ -68,10 +71,10 @@ struct WithDisk {
   ShardContext context;
   ShardTable shards;
   ReadAhead read_ahead;
-  QueueFlusher storer;
+  QueueFlusher flusher;
   Spiller spiller;
   Checkpointer checkpointer;
-  IncrementalTaskQueue pieces;
+  IncrementalTaskQueue tasks;
   Subscriptions subscriptions;
   SettleHandler settles;
   QueueGets gets;
@@ -92,7 +95,7 @@ struct MemoryDataCenter::Parts {
         output(out),
         log(logger),
         memory(given.memory_limit),
-        gate(memory, given.free_disk_limit, given.checkpoint_after_bytes() * kWalAhead),
+        gate(memory, given.free_disk_limit, given.checkpoint_after_bytes() * kMaxWalBacklogFactor),
         dedupe_memory(queues, memory, logger),
         auto_delete(queues, clock, std::move(request_delete)),
         unused(queues, auto_delete, clock) {}
@@ -108,57 +111,56 @@ struct MemoryDataCenter::Parts {
   storage::MissingMessages missing;
   AutoDelete auto_delete;
   UnusedQueues unused;
-  std::unique_ptr<WithDisk> with_disk;
-  // Links and shards for which a publish was refused, until the peer resumes
-  // (ShardPublish.resumes).
+  std::unique_ptr<DiskBackedParts> with_disk;
+  // After a refused publish, its peer and shard stay here until the peer sets ShardPublish.resumes.
   std::set<std::pair<PeerId, std::uint32_t>> refusing;
-  DeadLetterTransport* dead_letter_outlets = nullptr;
+  DeadLetterTransport* dead_letter_transport = nullptr;
   PolicySource* policies = nullptr;
   bool started = false;
   bool catalog_loaded = false;
   bool gate_was_closed = false;
-  bool ends_rests = false;  // a piece in each turn
+  bool retry_task_queued = false;
 
-  WithDisk& open() {
+  DiskBackedParts& open() {
     SEGUE_CHECK(with_disk != nullptr);
     return *with_disk;
   }
   Shard& shard(ShardId id) {
     Shard* found = open().shards.find(id);
     if (found != nullptr) return *found;
-    Shard& made = open().shards.find_or_add(id, open().context);
-    if (started) made.start(LogIndex{0});
-    return made;
+    Shard& created = open().shards.find_or_add(id, open().context);
+    if (started) created.start(LogIndex{0});
+    return created;
   }
-  // A policy is in force for whatever comes after it.
+  // Applies any pending policy change first, so that later requests always observe it.
   void catch_up(QueueId queue) {
     if (policies != nullptr && policies->behind()) policies->catch_up(queue);
   }
-  // An older catalog might not know where they go.
+  // Waits for the catalog to load, because a stale one could misroute dead letters.
   void start_dead_letters() {
-    if (!catalog_loaded || dead_letter_outlets == nullptr) return;
-    open().dead_letters.start(*dead_letter_outlets);
+    if (!catalog_loaded || dead_letter_transport == nullptr) return;
+    open().dead_letters.start(*dead_letter_transport);
   }
   QueueDurability durability_of(const v1::QueueDefinition& definition) const;
-  void end_rests() {
-    if (ends_rests || queues.resting().empty()) return;
-    ends_rests = true;
-    open().pieces.add([this](std::size_t& left) {
-      end_rests(left);
-      ends_rests = left == 0;
-      return !ends_rests;
+  void release_due_retries() {
+    if (retry_task_queued || queues.resting().empty()) return;
+    retry_task_queued = true;
+    open().tasks.add([this](std::size_t& budget) {
+      release_due_retries(budget);
+      retry_task_queued = budget == 0;
+      return !retry_task_queued;
     });
   }
-  void end_rests(std::size_t& left) {
-    std::vector<HostedQueue*> rested;
-    for (std::size_t i = 0; i < queues.resting().size() && left > 0; ++i) {
+  void release_due_retries(std::size_t& budget) {
+    std::vector<HostedQueue*> finished;
+    for (std::size_t i = 0; i < queues.resting().size() && budget > 0; ++i) {
       HostedQueue& hosted = queues.resting()[i];
-      open().shards.of(hosted).end_rest(hosted, left);
-      if (hosted.queue.resting() == 0) rested.push_back(&hosted);
+      open().shards.of(hosted).end_rest(hosted, budget);
+      if (hosted.queue.resting() == 0) finished.push_back(&hosted);
     }
-    for (HostedQueue* hosted : rested) queues.resting().remove(*hosted);
+    for (HostedQueue* hosted : finished) queues.resting().remove(*hosted);
   }
-  // Tells when publishes are taken again or no more; not each reason in between.
+  // Logs when publishing becomes blocked or unblocked, but not when only the reason changes.
   void log_gate() {
     if (gate.closed() == gate_was_closed) return;
     gate_was_closed = gate.closed();
@@ -190,14 +192,14 @@ MemoryDataCenter::MemoryDataCenter(const Options& options, PeerOutput& output, L
 
 MemoryDataCenter::~MemoryDataCenter() = default;
 
-// ---- start
+// ---- Startup
 
 Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
                                  const std::vector<storage::RecoveredShard>& shards) {
   Parts& parts = *parts_;
-  parts.with_disk = std::make_unique<WithDisk>(parts.options, disk, parts.output, parts.log,
-                                               parts.memory, parts.gate, parts.queues, parts.clock,
-                                               parts.missing, parts.auto_delete, parts.unused);
+  parts.with_disk = std::make_unique<DiskBackedParts>(
+      parts.options, disk, parts.output, parts.log, parts.memory, parts.gate, parts.queues,
+      parts.clock, parts.missing, parts.auto_delete, parts.unused);
   for (const storage::RecoveredShard& shard : shards) {
     if (shard.shard == kCatalogShard) continue;
     SEGUE_RETURN_IF_ERROR(parts.shard(shard.shard).restore(shard));
@@ -225,7 +227,7 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
   parts.open().subscriptions.start();
 }
 
-// ---- the catalog
+// ---- Catalog changes
 
 void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   Parts& parts = *parts_;
@@ -268,7 +270,7 @@ void MemoryDataCenter::report_lost_messages() {
   storage::MissingMessages missing = std::exchange(parts_->missing, {});
   for (const storage::MissingMessages::Loss& loss : missing.losses()) {
     const HostedQueue* hosted = parts_->queues.find(loss.queue);
-    // Transient queues are empty after a restart, and deleted ones are no more.
+    // Missing files are expected for transient and deleted queues.
     if (hosted == nullptr || !hosted->queue.defined() || !hosted->queue.durable()) continue;
     parts_->log.error(
         "messages_lost",
@@ -278,21 +280,21 @@ void MemoryDataCenter::report_lost_messages() {
          {"files", loss.files},
          {"path", loss.path},
          {"reason",
-          "the checkpoint names files that are missing, and the log does not say that their "
-          "messages were settled; after a loss of power it may lack what was settled in the last "
-          "moment"},
+          "segment files listed in the checkpoint are missing, and the log does not show their "
+          "messages as settled; after a power loss, the log may just lack the latest settles"},
          {"advice",
-          "the queue goes on without them; to have them back, restore the whole data directory"}});
+          "the queue continues without these messages; to recover them, restore the entire data "
+          "directory from a backup"}});
   }
 }
 
 void MemoryDataCenter::end_of_catalog_load() {
   report_lost_messages();
-  std::vector<QueueId> unnamed;
+  std::vector<QueueId> orphans;
   for (const auto& [id, hosted] : parts_->queues.all()) {
-    if (!hosted->queue.defined()) unnamed.push_back(id);
+    if (!hosted->queue.defined()) orphans.push_back(id);
   }
-  for (const QueueId id : unnamed) {
+  for (const QueueId id : orphans) {
     parts_->log.info("queue_dropped", {{"queue_id", id}, {"reason", "not in the catalog"}});
     remove_queue(id);
   }
@@ -300,16 +302,16 @@ void MemoryDataCenter::end_of_catalog_load() {
   parts_->start_dead_letters();
 }
 
-void MemoryDataCenter::forward_dead_letters(DeadLetterTransport& outlets) {
-  parts_->dead_letter_outlets = &outlets;
+void MemoryDataCenter::forward_dead_letters(DeadLetterTransport& transport) {
+  parts_->dead_letter_transport = &transport;
   parts_->start_dead_letters();
 }
 
-DeadLetterAnswers& MemoryDataCenter::dead_letter_answers() {
+DeadLetterListener& MemoryDataCenter::dead_letter_listener() {
   return parts_->open().dead_letters;
 }
 
-// ---- peers
+// ---- Peer requests
 
 void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
                                   SharedBytes bodies) {
@@ -319,29 +321,29 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
       publish.shard() < kMaxShards
           ? parts.open().shards.find(ShardId{static_cast<std::uint16_t>(publish.shard())})
           : nullptr;
-  // What stands behind a refused publish may not overtake it.
-  const std::pair<PeerId, std::uint32_t> line{peer, publish.shard()};
-  if (publish.resumes()) parts.refusing.erase(line);
-  const bool refused_before = parts.refusing.contains(line);
+  // Later publishes must not overtake a refused one.
+  const std::pair<PeerId, std::uint32_t> route{peer, publish.shard()};
+  if (publish.resumes()) parts.refusing.erase(route);
+  const bool refused_before = parts.refusing.contains(route);
   for (const v1::QueueTarget& target : publish.targets()) {
     parts.catch_up(QueueId{target.queue_id()});
   }
   if (shard != nullptr && !parts.gate.closed() && !refused_before) {
     shard->publish(peer, publish, std::move(bodies));
-    if (parts.gate.closed()) parts.refusing.insert(line);  // the log had no space for it
+    if (parts.gate.closed()) parts.refusing.insert(route);  // the log had no space for it
     return;
   }
-  if (shard != nullptr) parts.refusing.insert(line);
-  const std::string number = std::to_string(publish.shard());
+  if (shard != nullptr) parts.refusing.insert(route);
   v1::ShardConfirm confirm;
   confirm.set_batch_id(publish.batch_id());
   *confirm.mutable_error() =
       shard == nullptr
-          ? status_error(Code::kShardUnavailable, "", "shard " + number + " is not on this node")
+          ? status_error(Code::kShardUnavailable, "",
+                         fmt::format("shard {} is not on this node", publish.shard()))
           : status_error(Code::kShardBlocked, "",
-                         "shard " + number + " takes no publishes: " +
-                             (parts.gate.closed() ? parts.gate.reason()
-                                                  : "one that came before was refused"));
+                         fmt::format("shard {} is not accepting publishes: {}", publish.shard(),
+                                     parts.gate.closed() ? parts.gate.reason()
+                                                         : "an earlier publish was refused"));
   confirm.set_refused(shard != nullptr && parts.gate.out_of_space());
   parts.output.confirm(peer, std::move(confirm));
 }
@@ -366,10 +368,10 @@ void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& req
 
 void MemoryDataCenter::on_peer_lost(PeerId peer) {
   parts_->open().subscriptions.on_peer_lost(peer);
-  std::erase_if(parts_->refusing, [&](const auto& line) { return line.first == peer; });
+  std::erase_if(parts_->refusing, [&](const auto& route) { return route.first == peer; });
 }
 
-// ---- the loop
+// ---- Event loop
 
 void MemoryDataCenter::on_committed(ShardId shard, LogIndex up_to) {
   if (Shard* found = parts_->open().shards.find(shard)) found->on_committed(up_to);
@@ -377,7 +379,7 @@ void MemoryDataCenter::on_committed(ShardId shard, LogIndex up_to) {
 
 void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   Parts& parts = *parts_;
-  WithDisk& open = parts.open();
+  DiskBackedParts& open = parts.open();
   parts.set_time(now, wall_ms);
   parts.gate.check_memory();
   parts.gate.check_disk(open.disk.stats(), now);
@@ -391,19 +393,19 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   if (parts.catalog_loaded) open.expiry.on_tick();
   open.checkpointer.on_tick();
   open.dead_letters.on_tick();
-  parts.end_rests();
+  parts.release_due_retries();
   for (const auto& [id, shard] : open.shards.all()) shard->on_tick();
 }
 
 void MemoryDataCenter::end_turn(TimePoint now, std::int64_t wall_ms) {
-  WithDisk& open = parts_->open();
+  DiskBackedParts& open = parts_->open();
   parts_->set_time(now, wall_ms);
   open.subscriptions.begin_deliveries();
   open.read_ahead.end_turn();
   open.delays.end_turn();
-  open.pieces.end_turn();
+  open.tasks.end_turn();
   open.delivery.end_turn();
-  // An older catalog might have limits, and times to live, that are in force no more.
+  // A stale catalog could contain length limits or TTLs that have since been removed.
   if (parts_->catalog_loaded) {
     open.expiry.end_turn();
     open.length.end_turn();
@@ -412,21 +414,21 @@ void MemoryDataCenter::end_turn(TimePoint now, std::int64_t wall_ms) {
   for (Shard* shard : std::exchange(open.in_turn, {})) shard->end_turn();
   open.spiller.end_turn();
   open.checkpointer.step();
-  open.storer.step();
+  open.flusher.step();
   if (parts_->gate.closed()) {
-    // Opened as soon as it may be: publishers wait.
+    // Publishers are waiting, so recheck now instead of at the next tick.
     parts_->gate.check_memory();
     parts_->gate.check_disk(open.disk.stats(), now);
   }
 }
 
 bool MemoryDataCenter::wants_turn() const {
-  const WithDisk& open = *parts_->with_disk;
+  const DiskBackedParts& open = *parts_->with_disk;
   const bool drops =
       parts_->catalog_loaded && (!parts_->queues.over_length().empty() || open.expiry.wants_turn());
   return drops || !parts_->queues.ready().empty() || !open.in_turn.empty() ||
          open.checkpointer.wants_turn() || open.subscriptions.wants_turn() ||
-         open.pieces.wants_turn() || open.delays.wants_turn() || open.dead_letters.wants_turn();
+         open.tasks.wants_turn() || open.delays.wants_turn() || open.dead_letters.wants_turn();
 }
 
 std::optional<Duration> MemoryDataCenter::next_turn_in() const {

@@ -20,106 +20,111 @@
 
 namespace segue::node {
 
-/// The node's shards and their queues: everything between a frame of a peer and the disk data
-/// center. A composition of Shard, Queue, delivery, dedupe, memory budget and checkpoints; it has
-/// no rules of its own. No sockets, threads or clocks: the reactor brings events and the time.
-/// Reactor's thread.
+/// Owns a node's in-memory state: its shards, queues, consumers and cached messages.
+///
+/// This is the counterpart of storage::DiskDataCenter, which owns the node's files: the write-ahead
+/// log, segments and checkpoints. MemoryDataCenter serves publishes, deliveries and settles from
+/// memory, and uses DiskDataCenter to log changes, spill messages and read them back. ("Data
+/// center" means a store within one process, not a physical site.)
+///
+/// The class only wires its components together. It has no sockets, threads or clocks; the reactor
+/// supplies events and the time. Reactor thread only.
 class MemoryDataCenter {
  public:
   struct Options {
     std::uint64_t memory_limit = 512ull << 20;
     std::uint64_t free_disk_limit = 1ull << 30;
     std::uint64_t backup_bytes_per_second = 64ull << 20;
-    std::string backup_directory{};  // where alone backups may be made; empty: anywhere
+    std::string backup_directory{};  // backups must be inside it; empty allows any path
     std::uint64_t checkpoint_wal_bytes = 256ull << 20;
     Duration checkpoint_interval = std::chrono::minutes(5);
-    bool durability_sync = true;  // the cluster's; a queue's argument x-durability goes before
+    bool durability_sync = true;  // cluster default; x-durability overrides it per queue
     std::uint32_t durability_interval_ms = 0;
-    /// Bytes on the way to the consumers of one router, and the sessions that it may have.
+    /// Per-router limits on delivery bytes in flight and on sessions.
     std::uint64_t peer_delivery_bytes = 512ull << 20;
     std::uint64_t peer_sessions = 10'000;
-    /// Routers that may bring back consumers after a restart.
+    /// Number of routers that may restore consumers after a restart.
     std::size_t routers = 0;
-    /// A number that no other start of this node has had, and what several dead letters that are
-    /// published together may take.
-    std::uint64_t life = 0;
+    /// Unique to this start of the node.
+    std::uint64_t incarnation = 0;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
-    /// What begins a checkpoint: what the log is ahead is in memory after a restart, so it is a
-    /// quarter of the memory at most.
+    /// Returns the log growth that triggers a checkpoint. It is capped at a quarter of the memory
+    /// limit, because recovery replays that part of the log into memory.
     std::uint64_t checkpoint_after_bytes() const {
       return std::min(checkpoint_wal_bytes, memory_limit / 4);
     }
   };
-  /// Asks the catalog to delete an auto-delete queue whose last consumer has gone. Called again
-  /// until the queue is removed.
+  /// Asks the catalog to delete an auto-delete or expired queue. Called repeatedly until the queue
+  /// is removed.
   using DeleteQueueRequest = std::function<void(QueueId)>;
 
-  /// The references outlive the host.
+  /// The references must outlive this object.
   MemoryDataCenter(const Options& options, PeerOutput& output, Logger& log,
                    DeleteQueueRequest request_delete);
   ~MemoryDataCenter();
 
-  // ---- start (between open_disk_data_center()'s callbacks)
+  // ---- Startup, driven by open_disk_data_center()
 
-  /// The disk and what its checkpoints say of the shards.
+  /// Attaches `disk` and restores the shards from their checkpoints.
   Status restore(storage::DiskDataCenter& disk, const std::vector<storage::RecoveredShard>& shards);
-  /// One record of the log after the checkpoints; not for the catalog's.
+  /// Replays one shard log record written after the checkpoint. Does not accept catalog records.
   Status replay(const storage::ReplayedRecord& record);
-  /// The log is replayed; from here on commands are proposed.
+  /// Ends replay and starts accepting commands.
   void start(const std::vector<storage::Committed>& log_ends, TimePoint now, std::int64_t wall_ms);
 
-  // ---- what the catalog says
+  // ---- Catalog changes
 
-  /// A queue of a shard that this node leads, new or known from before a restart.
+  /// Adds a queue on one of this node's shards, or updates its definition.
   void add_queue(const v1::QueueDefinition& definition);
   void remove_queue(QueueId queue);
-  /// What is asked before a queue is used, while policies change; outlives the host's last turn.
+  /// Sets the source of pending policy changes, which is consulted before a queue is used.
+  /// `policies` must outlive the event loop.
   void follow_policies(PolicySource& policies);
-  /// The catalog is as far as it was before the restart: queues on disk that it does not name are
-  /// dropped, and messages whose files were lost are reported. Before that nothing expires by
-  /// itself or is dropped for a limit: the definitions may be older ones.
+  /// Declares the catalog up to date after a restart. Drops stored queues that it does not list and
+  /// reports lost messages. Expiry sweeps and length limits are suspended until this call, since
+  /// earlier definitions may be stale.
   void end_of_catalog_load();
-  /// Dead letters go there, once the catalog is loaded; `outlets` outlives the host's last turn.
-  void forward_dead_letters(DeadLetterTransport& outlets);
-  /// Who is told what became of them. After restore().
-  DeadLetterAnswers& dead_letter_answers();
-  /// The highest id of a queue that has anything here; 0: none.
+  /// Sets the transport for dead letters, which must outlive the event loop. Forwarding starts once
+  /// the catalog is loaded.
+  void forward_dead_letters(DeadLetterTransport& transport);
+  /// Returns the listener that the dead-letter transport reports to. Requires restore().
+  DeadLetterListener& dead_letter_listener();
+  /// Returns the highest queue id on this node, or 0 if there are no queues.
   QueueId highest_queue() const;
 
-  // ---- what peers say; a broken message is answered, never trusted
+  // ---- Peer requests. Input is untrusted; an invalid request gets an error reply.
 
   void on_publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
   void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
-  /// All that consumed over the router's last link have been subscribed again.
+  /// Records that the router has resubscribed all consumers from its previous link.
   void on_consumers_resumed(PeerId peer);
   void on_settle(PeerId peer, const v1::PeerSettle& settle);
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
-  /// The link was reset: the peer's consumers end, their unsettled messages are ready again.
+  /// Cancels the peer's consumers and requeues their unsettled messages.
   void on_peer_lost(PeerId peer);
 
-  // ---- the loop
+  // ---- Event loop
 
-  /// From DiskDataCenter::poll().
+  /// Applies a commit reported by DiskDataCenter::poll().
   void on_committed(ShardId shard, LogIndex up_to);
-  /// About every 100 ms.
+  /// Runs timeouts and periodic maintenance. Call about every 100 ms.
   void on_tick(TimePoint now, std::int64_t wall_ms);
-  /// Once in every turn of the loop, after its events and before DiskDataCenter::flush():
-  /// deliveries are made up, settles and marks proposed.
+  /// Delivers messages and logs settles and delivery marks. Call once per loop iteration, after
+  /// handling events and before DiskDataCenter::flush().
   void end_turn(TimePoint now, std::int64_t wall_ms);
-  /// Whether end_turn() left work that waits for nothing but its next call: the loop must not sleep
-  /// before it.
+  /// Returns true if end_turn() has pending work, so the loop must not sleep.
   bool wants_turn() const;
-  /// Behind an end_turn(): when the next one has something to do without any event, unless the
-  /// clock is set meanwhile.
+  /// Returns the time from the last end_turn() until timed work is due, or nullopt if only
+  /// on_tick() has any.
   std::optional<Duration> next_turn_in() const;
-  /// Checkpoints every shard; `done` when all are durable (or could not be written: the log still
-  /// has everything). The loop goes on turning until then.
+  /// Checkpoints every shard and calls `done` when each has succeeded or failed. A failure loses
+  /// nothing, because the log is intact. The loop must keep running until then.
   void begin_shutdown(std::function<void()> done);
 
-  /// Whether publishes are refused for now.
+  /// Returns true while publishes are refused.
   bool blocked() const;
-  /// Counts, memory and why publishes are refused, for NodeState.
+  /// Returns message counts, resource usage and the reason for any block on publishes.
   v1::NodeState state() const;
 
  private:

@@ -1,5 +1,7 @@
 #include "node/host/queue_browse.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -10,23 +12,25 @@ namespace segue::node {
 
 namespace {
 
-constexpr std::uint64_t kUsualBytes = 1u << 20;
-constexpr std::uint64_t kMostShownBytes = 8u << 20;
-/// What a message counts beside its header and body.
-constexpr std::uint64_t kShownMessageBytes = 64;
-/// A place in a queue with priorities: how many lanes are before, and the sequence in its lane.
+constexpr std::uint64_t kDefaultPageBytes = 1u << 20;
+constexpr std::uint64_t kMaxPageBytes = 8u << 20;
+/// Overhead charged per message, in addition to its header and body.
+constexpr std::uint64_t kPageBytesPerMessage = 64;
+/// A browse position holds the number of preceding priority lanes in its high bits and the sequence
+/// within the lane in its low bits.
 constexpr int kLanesShift = 48;
 constexpr std::uint64_t kSequenceMask = (std::uint64_t{1} << kLanesShift) - 1;
 
-/// The beginning of the runs, of about `max_bytes`: at least one message.
-std::vector<MessageRun> beginning(const std::vector<MessageRun>& runs, std::uint64_t max_bytes) {
+/// Returns a prefix of `runs` of about `max_bytes`, with at least one message.
+std::vector<MessageRun> page_prefix(const std::vector<MessageRun>& runs, std::uint64_t max_bytes) {
   std::vector<MessageRun> kept;
   std::uint64_t bytes = 0;
   for (const MessageRun& run : runs) {
     std::uint32_t count = 0;
     while (count < run.count && bytes < max_bytes) {
-      const std::uint32_t place = run.begin + count++;
-      bytes += kShownMessageBytes + run.batch->body_size(place) + run.batch->header(place).size();
+      const std::uint32_t position = run.begin + count++;
+      bytes += kPageBytesPerMessage + run.batch->body_size(position) +
+               run.batch->header(position).size();
     }
     if (count > 0) kept.push_back(run.part(0, count));
     if (count < run.count) break;
@@ -34,9 +38,9 @@ std::vector<MessageRun> beginning(const std::vector<MessageRun>& runs, std::uint
   return kept;
 }
 
-/// Without those that have expired, and those that are on their way to a dead-letter exchange.
-std::vector<MessageRun> shown(const Queue& queue, const std::vector<MessageRun>& runs,
-                              std::int64_t now_ms) {
+/// Returns `runs` without expired messages and pending dead letters.
+std::vector<MessageRun> visible_runs(const Queue& queue, const std::vector<MessageRun>& runs,
+                                     std::int64_t now_ms) {
   return queue.without_dead(queue.without_expired(runs, now_ms));
 }
 
@@ -44,9 +48,9 @@ std::vector<MessageRun> shown(const Queue& queue, const std::vector<MessageRun>&
 
 void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const HostedQueue& hosted,
                             const v1::Browse& browse) {
-  const std::uint64_t wanted = browse.max_bytes() == 0 ? kUsualBytes : browse.max_bytes();
+  const std::uint64_t wanted = browse.max_bytes() == 0 ? kDefaultPageBytes : browse.max_bytes();
   Page page{peer, request_id, hosted.queue.id(), Sequence{browse.after() & kSequenceMask},
-            std::min(wanted, kMostShownBytes)};
+            std::min(wanted, kMaxPageBytes)};
   if (browse.delayed()) {
     page.delayed = true;
     if (hosted.delay_lane == nullptr) return send(page, {}, browse.after(), false);
@@ -57,7 +61,7 @@ void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const HostedQ
   for (std::uint64_t before = browse.after() >> kLanesShift; before <= lanes; ++before) {
     page.queue = lane_id(hosted.queue.id(), static_cast<std::uint8_t>(lanes - before));
     page.lanes_before = before;
-    page.lanes_behind = before < lanes;
+    page.more_lanes = before < lanes;
     if (const HostedQueue* lane = queues_.find(page.queue)) return read(page, lane->queue);
     page.after = Sequence{0};
   }
@@ -79,14 +83,18 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
   if (hosted == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
   if (!result.is_ok()) return fail(page, result.status());
   const Sequence through = std::min(result->scanned_through, wanted);
-  const auto runs = shown(hosted->queue, result->runs, clock_.wall_ms);
-  if (!runs.empty()) return answer(page, runs, through, hosted->queue, result->corrupt);
+  const auto runs = visible_runs(hosted->queue, result->runs, clock_.wall_ms);
+  if (!runs.empty()) return finish_page(page, runs, through, hosted->queue, result->corrupt);
   page.corrupt += result->corrupt.size();
-  // Nothing is left there: at most once for each part of the queue, since `after` rises.
+  // This chunk had nothing to show, so read the next. Requiring progress prevents an endless loop.
   if (through <= page.after) {
-    return fail(page, Status(Code::kInternalError,
-                             "the queue's files have no message above number " +
-                                 std::to_string(page.after.value) + ", though they should"));
+    return fail(
+        page,
+        Status(
+            Code::kInternalError,
+            fmt::format(
+                "expected messages after sequence {} in the queue's segment files, but found none",
+                page.after.value)));
   }
   page.after = through;
   read(page, hosted->queue);
@@ -95,28 +103,28 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
 void QueueBrowse::read_memory(const Page& page, const Queue& queue) {
   std::vector<MessageRun> runs;
   Sequence through = page.after;
-  // Once for each part of what is in memory, until one has messages to show.
+  // Scan chunk by chunk until one has messages to show.
   do {
     runs.clear();
     through = std::max(through, queue.collect(through, page.max_bytes, runs));
-    runs = shown(queue, runs, clock_.wall_ms);
+    runs = visible_runs(queue, runs, clock_.wall_ms);
   } while (runs.empty() && through < queue.applied_through());
-  answer(page, runs, through, queue);
+  finish_page(page, runs, through, queue);
 }
 
-void QueueBrowse::answer(Page page, const std::vector<MessageRun>& runs, Sequence through,
-                         const Queue& queue, const std::vector<Sequence>& corrupt) {
-  const std::vector<MessageRun> kept = beginning(runs, page.max_bytes);
-  // The place of the last message, so that its reader can name it.
+void QueueBrowse::finish_page(Page page, const std::vector<MessageRun>& runs, Sequence through,
+                              const Queue& queue, const std::vector<Sequence>& corrupt) {
+  const std::vector<MessageRun> kept = page_prefix(runs, page.max_bytes);
+  // Report the position of the last message returned, so the client can resume from it.
   if (!kept.empty()) through = kept.back().last();
-  // Those behind it count when the reader comes there.
+  // Corrupt messages after this page are counted on a later page.
   page.corrupt += static_cast<std::uint64_t>(
       std::count_if(corrupt.begin(), corrupt.end(), [&](Sequence at) { return at <= through; }));
   const bool more_here = through < queue.applied_through();
-  const std::uint64_t place = kept.empty() && page.lanes_behind && !more_here
-                                  ? (page.lanes_before + 1) << kLanesShift
-                                  : page.lanes_before << kLanesShift | through.value;
-  send(page, kept, place, more_here || page.lanes_behind);
+  const std::uint64_t position = kept.empty() && page.more_lanes && !more_here
+                                     ? (page.lanes_before + 1) << kLanesShift
+                                     : page.lanes_before << kLanesShift | through.value;
+  send(page, kept, position, more_here || page.more_lanes);
 }
 
 void QueueBrowse::send(const Page& page, const std::vector<MessageRun>& runs, std::uint64_t through,

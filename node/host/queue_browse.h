@@ -11,12 +11,12 @@
 
 namespace segue::node {
 
-/// Reads messages of queues page by page, but for those that have expired or are dead letters on
-/// their way, and changes nothing: what is stored comes from the disk, whether it is in memory or
-/// not, the rest from memory. Reactor's thread.
+/// Reads a queue page by page without consuming from it, omitting expired messages and pending dead
+/// letters. Messages already written to segments are read from disk, even if they are cached.
+/// Reactor thread only.
 class QueueBrowse {
  public:
-  /// The references outlive this and every load.
+  /// The references must outlive this object and its pending disk reads.
   QueueBrowse(storage::DiskDataCenter& disk, QueueTable& queues, PeerOutput& output,
               const LoopTime& clock)
       : disk_(disk), queues_(queues), output_(output), clock_(clock) {}
@@ -25,7 +25,7 @@ class QueueBrowse {
                  const v1::Browse& browse);
 
  private:
-  /// One request.
+  /// The state of one browse request.
   struct Page {
     PeerId peer;
     std::uint64_t request_id = 0;
@@ -33,16 +33,16 @@ class QueueBrowse {
     Sequence after;
     std::uint64_t max_bytes = 0;
     std::uint64_t corrupt = 0;
-    std::uint64_t lanes_before = 0;  // of higher priority: they are read already
-    bool lanes_behind = false;
+    std::uint64_t lanes_before = 0;  // number of higher-priority lanes, which were read earlier
+    bool more_lanes = false;
     bool delayed = false;
   };
 
   void read(const Page& page, const Queue& queue);
   void read_memory(const Page& page, const Queue& queue);
   void loaded(Page page, Sequence wanted, const Result<storage::LoadedMessages>& result);
-  void answer(Page page, const std::vector<MessageRun>& runs, Sequence through, const Queue& queue,
-              const std::vector<Sequence>& corrupt = {});
+  void finish_page(Page page, const std::vector<MessageRun>& runs, Sequence through,
+                   const Queue& queue, const std::vector<Sequence>& corrupt = {});
   void send(const Page& page, const std::vector<MessageRun>& runs, std::uint64_t through,
             bool more);
   void fail(const Page& page, const Status& status);

@@ -1,5 +1,7 @@
 #include "node/host/queue_requests.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
@@ -16,20 +18,20 @@ namespace segue::node {
 
 namespace {
 
-constexpr std::size_t kMostSegments = 1000;
+constexpr std::size_t kMaxSegmentsPerPage = 1000;
 
-/// Links below the directory where alone backups are made must not lead out of it.
-Status check_links(const storage::BackupOptions& options) {
+/// Fails if the target is outside the allowed backup directory once symbolic links are resolved.
+Status check_backup_target(const storage::BackupOptions& options) {
   if (options.allowed_below.empty()) return {};
   std::error_code error;
   const auto directory = std::filesystem::weakly_canonical(options.allowed_below, error);
   const auto target = std::filesystem::weakly_canonical(options.target, error);
   const auto between = target.lexically_relative(directory);
   if (!error && !between.empty() && *between.begin() != ".." && *between.begin() != ".") return {};
-  return Status(Code::kPreconditionFailed, options.target + ": leads out of " +
-                                               options.allowed_below +
-                                               ", where alone this node makes backups "
-                                               "(storage.backup_directory)");
+  return Status(Code::kPreconditionFailed,
+                fmt::format("backup target {} is not inside {}; choose a path under this node's "
+                            "storage.backup_directory",
+                            options.target, options.allowed_below));
 }
 
 v1::SegmentDescription::State state_of(storage::StoredSegment::State state) {
@@ -101,7 +103,8 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
   if (hosted == nullptr || !hosted->queue.defined()) {
     const std::string id = std::to_string(request.queue_id());
     *reply.mutable_error() = status_error(
-        Code::kNotFound, id, "no queue with id " + id + " here; it was deleted, or never declared");
+        Code::kNotFound, id,
+        fmt::format("no queue with id {} on this node; it was deleted or never declared", id));
     return output_.queue_reply(peer, std::move(reply), {});
   }
   switch (request.kind_case()) {
@@ -132,14 +135,14 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     case v1::QueueRequest::kVhostBytes:
     case v1::QueueRequest::KIND_NOT_SET:
       *reply.mutable_error() = status_error(Code::kNotImplemented, hosted->queue.display_name(),
-                                            "a request of a kind that this version does not know");
+                                            "this node does not support the queue request type");
       break;
   }
   output_.queue_reply(peer, std::move(reply), {});
 }
 
-/// What was ready, or rested between two deliveries, when it was asked for: out of the order since
-/// then, and leaving.
+/// A purge in progress. It covers the messages that were ready or in retry backoff when it began;
+/// they are already undeliverable and are removed incrementally.
 struct QueueRequests::Purge {
   struct Lane {
     QueueId id;
@@ -156,8 +159,7 @@ void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& ho
   const auto purge = std::make_shared<Purge>(Purge{peer, hosted.queue.id(), {}});
   std::uint64_t purged = 0;
   hosted.each_lane([&](HostedQueue& lane) {
-    // What rests between two deliveries is the queue's, as what is ready: nothing else takes it
-    // out.
+    // Make messages in retry backoff ready, so that they are purged too.
     std::size_t all = std::numeric_limits<std::size_t>::max();
     lane.queue.end_rest(std::numeric_limits<std::int64_t>::max(), all);
     Queue::ReadyRanges taken = lane.queue.take_all_ready();
@@ -168,15 +170,15 @@ void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& ho
   });
   purge->reply.set_request_id(request_id);
   purge->reply.set_purged(purged);
-  pieces_.add([this, purge](std::size_t& left) { return go_on(*purge, left); });
+  tasks_.add([this, purge](std::size_t& budget) { return advance_purge(*purge, budget); });
 }
 
-/// True: all has left, and the answer is on its way.
-bool QueueRequests::go_on(Purge& purge, std::size_t& left) {
+/// Continues a purge. Returns true when it is complete and the reply is scheduled.
+bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
   for (Purge::Lane& part : purge.lanes) {
     HostedQueue* lane = queues_.find(part.id);
-    for (; !part.leaving.empty(); --left) {
-      if (left == 0) return false;
+    for (; !part.leaving.empty(); --budget) {
+      if (budget == 0) return false;
       const NumberRange range = part.leaving.front();
       part.leaving.remove(range);
       if (lane != nullptr) shards_.of(*lane).depart(*lane, range, Departure::kPurged);
@@ -222,28 +224,28 @@ void QueueRequests::check_delete(const v1::QueueDelete& conditions, HostedQueue&
   const std::uint64_t dead = hosted.dead();
   const std::uint64_t delayed = hosted.delayed();
   if (conditions.if_unused() && hosted.consumer_count() > 0) {
-    *reply.mutable_error() = status_error(Code::kPreconditionFailed, name,
-                                          "queue " + name + " is in use: it has " +
-                                              counted(hosted.consumer_count(), "consumer") +
-                                              "; cancel them, or delete it without if_unused");
+    *reply.mutable_error() = status_error(
+        Code::kPreconditionFailed, name,
+        fmt::format("queue {} is in use: it has {}; cancel them, or delete it without if_unused",
+                    name, counted(hosted.consumer_count(), "consumer")));
   } else if (conditions.if_empty() && ready + unacked + dead + delayed > 0) {
     *reply.mutable_error() = status_error(
         Code::kPreconditionFailed, name,
-        "queue " + name + " is not empty: it has " + std::to_string(ready) + " ready and " +
-            std::to_string(unacked) + " unacked messages" +
-            (dead == 0 ? "" : ", and " + std::to_string(dead) + " dead letters to forward") +
-            (delayed == 0 ? "" : ", and " + std::to_string(delayed) + " delayed ones") +
-            (delayed == 0 ? "; purge it, or delete it without if_empty"
-                          : "; a purge leaves delayed ones, so cancel those too, or delete it "
-                            "without if_empty"));
+        fmt::format("queue {} is not empty: it has {} ready and {} unacked messages{}{}; purge "
+                    "it{}, or delete it without if_empty",
+                    name, ready, unacked,
+                    dead == 0 ? "" : fmt::format(", and {} dead letters to forward", dead),
+                    delayed == 0 ? "" : fmt::format(", and {} delayed messages", delayed),
+                    delayed == 0 ? "" : " and cancel the delayed messages"));
   }
   describe(hosted, *reply.mutable_queue());
 }
 
 void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegments& wanted,
                                   v1::QueueReply& reply) const {
-  const std::size_t limit =
-      wanted.limit() == 0 ? kMostSegments : std::min<std::size_t>(wanted.limit(), kMostSegments);
+  const std::size_t limit = wanted.limit() == 0
+                                ? kMaxSegmentsPerPage
+                                : std::min<std::size_t>(wanted.limit(), kMaxSegmentsPerPage);
   v1::ListSegmentsOk& list = *reply.mutable_segments();
   std::vector<const HostedQueue*> lanes;
   hosted.each_lane([&](const HostedQueue& lane) { lanes.push_back(&lane); });
@@ -272,36 +274,37 @@ void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegme
 Status QueueRequests::collect(storage::GcCommand command, std::optional<QueueId> queue) {
   const HostedQueue* hosted = queue ? queues_.find(*queue) : nullptr;
   if (hosted == nullptr) return disk_.collect(command, queue);
-  Status done;
+  Status result;
   hosted->each_lane([&](const HostedQueue& lane) {
     const Status status = disk_.collect(command, lane.queue.id());
-    if (!status) done = status;
+    if (!status) result = status;
   });
-  if (hosted->delay_lane != nullptr && done) {
-    done = disk_.collect(command, hosted->delay_lane->queue.id());
+  if (hosted->delay_lane != nullptr && result) {
+    result = disk_.collect(command, hosted->delay_lane->queue.id());
   }
-  return done;
+  return result;
 }
 
 void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, std::optional<QueueId> queue,
                                     const std::string& entity, v1::QueueReply& reply) {
-  Status done;
+  Status result;
   switch (wanted.action()) {
     case v1::CollectGarbage::ACTION_STATUS:
       break;
     case v1::CollectGarbage::ACTION_RUN:
-      done = collect(storage::GcCommand::kRun, queue);
+      result = collect(storage::GcCommand::kRun, queue);
       break;
     case v1::CollectGarbage::ACTION_PAUSE:
-      done = collect(storage::GcCommand::kPause, queue);
+      result = collect(storage::GcCommand::kPause, queue);
       break;
     case v1::CollectGarbage::ACTION_RESUME:
-      done = collect(storage::GcCommand::kResume, queue);
+      result = collect(storage::GcCommand::kResume, queue);
       break;
     default:
-      done = Status(Code::kNotImplemented, "an action that this version does not know");
+      result = Status(Code::kNotImplemented, "this node does not support the GC action");
   }
-  if (!done.is_ok()) *reply.mutable_error() = status_error(done.code(), entity, done.message());
+  if (!result.is_ok())
+    *reply.mutable_error() = status_error(result.code(), entity, result.message());
   const storage::DiskStats disk = disk_.stats();
   const storage::GcStats& stats = disk.gc;
   v1::GarbageDescription& garbage = *reply.mutable_garbage();
@@ -326,36 +329,36 @@ void QueueRequests::collect_garbage(const v1::CollectGarbage& wanted, std::optio
 }
 
 void QueueRequests::backup(const v1::NodeBackup& wanted, v1::QueueReply& reply) {
-  Status done;
+  Status result;
   storage::BackupOptions options = backup_options_;
   switch (wanted.action()) {
     case v1::NodeBackup::ACTION_STATUS:
       break;
     case v1::NodeBackup::ACTION_START:
       options.target = wanted.target();
-      done = check_links(options);
-      if (done) done = disk_.begin_backup(std::move(options));
+      result = check_backup_target(options);
+      if (result) result = disk_.begin_backup(std::move(options));
       break;
     case v1::NodeBackup::ACTION_CANCEL:
       disk_.cancel_backup();
       break;
     default:
-      done = Status(Code::kNotImplemented, "an action that this version does not know");
+      result = Status(Code::kNotImplemented, "this node does not support the backup action");
   }
-  if (!done.is_ok()) *reply.mutable_error() = status_error(done, wanted.target());
+  if (!result.is_ok()) *reply.mutable_error() = status_error(result, wanted.target());
   const storage::BackupState state = disk_.backup();
-  v1::NodeBackupOk& told = *reply.mutable_backup();
-  told.set_state(state_of(state.stage));
-  told.set_target(state.target);
+  v1::NodeBackupOk& report = *reply.mutable_backup();
+  report.set_state(state_of(state.stage));
+  report.set_target(state.target);
   if (!state.failure.is_ok()) {
-    // What is wrong with the target is for who asked, not for who runs the node.
+    // A bad target is the requester's error, not a node configuration error.
     const Code code = state.failure.code() == Code::kInvalidConfig ? Code::kPreconditionFailed
                                                                    : state.failure.code();
-    *told.mutable_failure() = status_error(Status(code, state.failure.message()), state.target);
+    *report.mutable_failure() = status_error(Status(code, state.failure.message()), state.target);
   }
-  told.set_files(state.files);
-  told.set_copied_bytes(state.copied_bytes);
-  told.set_total_bytes(state.total_bytes);
+  report.set_files(state.files);
+  report.set_copied_bytes(state.copied_bytes);
+  report.set_total_bytes(state.total_bytes);
 }
 
 void QueueRequests::add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes) const {

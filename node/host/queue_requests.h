@@ -16,16 +16,16 @@
 
 namespace segue::node {
 
-/// Requests about one queue: get, purge, cancel what is delayed, status, whether it may be deleted,
-/// its files and their garbage; and about the node's whole data: garbage, backup, bytes. Reactor's
-/// thread.
+/// Handles requests for one queue (get, browse, purge, cancel delayed, status, delete
+/// preconditions, segments and GC) and for the entire node (GC, backup and virtual host sizes).
+/// Reactor thread only.
 class QueueRequests {
  public:
-  /// The references outlive this. `backup` says how backups are made; their target comes with the
-  /// request.
+  /// `backup` supplies all backup options except the target, which each request specifies. The
+  /// references must outlive this object.
   QueueRequests(const storage::BackupOptions& backup, storage::DiskDataCenter& disk,
                 QueueTable& queues, ShardTable& shards, QueueGets& gets, QueueBrowse& browse,
-                UnusedQueues& unused, IncrementalTaskQueue& pieces, PeerOutput& output)
+                UnusedQueues& unused, IncrementalTaskQueue& tasks, PeerOutput& output)
       : backup_options_(backup),
         disk_(disk),
         queues_(queues),
@@ -33,17 +33,18 @@ class QueueRequests {
         gets_(gets),
         browse_(browse),
         unused_(unused),
-        pieces_(pieces),
+        tasks_(tasks),
         output_(output) {}
 
   void on_request(PeerId peer, const v1::QueueRequest& request);
-  /// Who knows what is in force; outlives this.
+  /// Sets the source of the effective settings shown in a queue's status. It must outlive this
+  /// object.
   void follow_policies(const PolicySource& policies) { policies_ = &policies; }
 
  private:
   struct Purge;
   void purge(PeerId peer, std::uint64_t request_id, HostedQueue& hosted);
-  bool go_on(Purge& purge, std::size_t& left);
+  bool advance_purge(Purge& purge, std::size_t& budget);
   void cancel_delayed(PeerId peer, const v1::QueueRequest& request, HostedQueue& hosted);
   void check_delete(const v1::QueueDelete& conditions, HostedQueue& hosted, v1::QueueReply& reply);
   void list_segments(const HostedQueue& hosted, const v1::ListSegments& wanted,
@@ -57,14 +58,14 @@ class QueueRequests {
   void add_sizes(const Queue& lane, v1::QueueDescription& description) const;
   void add_counts(const Queue& lane, v1::QueueDescription& description) const;
 
-  const storage::BackupOptions backup_options_;  // but the target
+  const storage::BackupOptions backup_options_;
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   QueueGets& gets_;
   QueueBrowse& browse_;
   UnusedQueues& unused_;
-  IncrementalTaskQueue& pieces_;
+  IncrementalTaskQueue& tasks_;
   PeerOutput& output_;
   const PolicySource* policies_ = nullptr;
 };

@@ -9,7 +9,7 @@ namespace segue::node {
 namespace {
 
 constexpr Duration kGrace = std::chrono::seconds(30);
-constexpr Duration kAskAgain = std::chrono::seconds(1);
+constexpr Duration kDeleteRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -18,13 +18,13 @@ void AutoDelete::last_consumer_gone(HostedQueue& hosted, bool peer_lost) {
     grace_[hosted.queue.id()] = clock_.now + kGrace;
     return;
   }
-  ask(hosted);
+  request_deletion(hosted);
 }
 
-void AutoDelete::ask(HostedQueue& hosted) {
+void AutoDelete::request_deletion(HostedQueue& hosted) {
   grace_.erase(hosted.queue.id());
   hosted.deleting = true;
-  asked_[hosted.queue.id()] = clock_.now + kAskAgain;
+  retry_at_[hosted.queue.id()] = clock_.now + kDeleteRetryDelay;
   if (request_) request_(hosted.queue.id());
 }
 
@@ -38,13 +38,13 @@ void AutoDelete::on_tick() {
     HostedQueue* hosted = queues_.find(queue);
     if (hosted != nullptr && !hosted->has_consumers()) last_consumer_gone(*hosted, false);
   }
-  for (auto at = asked_.begin(); at != asked_.end();) {
+  for (auto at = retry_at_.begin(); at != retry_at_.end();) {
     if (queues_.find(at->first) == nullptr) {
-      at = asked_.erase(at);
+      at = retry_at_.erase(at);
       continue;
     }
     if (clock_.now >= at->second) {
-      at->second = clock_.now + kAskAgain;
+      at->second = clock_.now + kDeleteRetryDelay;
       if (request_) request_(at->first);
     }
     ++at;

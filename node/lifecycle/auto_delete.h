@@ -9,28 +9,28 @@
 
 namespace segue::node {
 
-/// Has queues deleted whose last consumer has gone: asks the catalog, and again each second until
-/// the queue is removed. When a router's link broke, its consumers get time to come back first.
-/// Reactor's thread.
+/// Deletes auto-delete queues after their last consumer leaves, repeating the catalog request every
+/// second until it succeeds. If a router's link failed, its consumers first get a grace period to
+/// reconnect. Reactor thread only.
 class AutoDelete {
  public:
   using Request = std::function<void(QueueId)>;
 
-  /// The references outlive this.
+  /// The references must outlive this object.
   AutoDelete(QueueTable& queues, const LoopTime& clock, Request request)
       : queues_(queues), clock_(clock), request_(std::move(request)) {}
 
   void last_consumer_gone(HostedQueue& hosted, bool peer_lost);
-  /// Has it deleted, whatever it is. Nobody can consume from it from now on.
-  void ask(HostedQueue& hosted);
+  /// Requests deletion of any kind of queue, and refuses new consumers from now on.
+  void request_deletion(HostedQueue& hosted);
   void on_tick();
 
  private:
   QueueTable& queues_;
   const LoopTime& clock_;
   Request request_;
-  std::map<QueueId, TimePoint> grace_;  // until then consumers may come back
-  std::map<QueueId, TimePoint> asked_;  // when to ask again
+  std::map<QueueId, TimePoint> grace_;     // deadline for consumers to reconnect
+  std::map<QueueId, TimePoint> retry_at_;  // when to repeat each deletion request
 };
 
 }  // namespace segue::node

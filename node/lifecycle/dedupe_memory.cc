@@ -10,9 +10,9 @@ namespace segue::node {
 
 namespace {
 
-/// Of one window whose time is over, and of all that are too large.
-constexpr std::size_t kMostForgottenAtOnce = 10'000;
-constexpr std::uint64_t kMostShrunkAtOnce = 50'000;
+/// Eviction limits per tick: expired ids per window, and unexpired ids across all windows.
+constexpr std::size_t kMaxExpiredIdsPerTick = 10'000;
+constexpr std::uint64_t kMaxEvictedIdsPerTick = 50'000;
 constexpr Duration kBetweenWarnings = std::chrono::minutes(1);
 
 }  // namespace
@@ -21,13 +21,13 @@ void DedupeMemory::on_tick(TimePoint now, std::int64_t wall_ms) {
   std::uint64_t total = 0;
   for (std::size_t i = 0; i < queues_.dedupes().size(); ++i) {
     DedupeWindow& window = *queues_.dedupes()[i].dedupe;
-    window.forget_old(wall_ms, kMostForgottenAtOnce);
+    window.forget_old(wall_ms, kMaxExpiredIdsPerTick);
     total += window.bytes();
   }
   if (total > memory_.ids_limit()) shrink(now, total);
 }
 
-// The largest come down to one level at which all have room.
+// Trims the largest windows to a common size at which the total fits the limit.
 void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
   std::vector<HostedQueue*> largest;
   for (std::size_t i = 0; i < queues_.dedupes().size(); ++i) {
@@ -49,14 +49,14 @@ void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
     }
     excess -= possible;
   }
-  std::uint64_t left = kMostShrunkAtOnce;
+  std::uint64_t budget = kMaxEvictedIdsPerTick;
   for (std::size_t i = 0; i < count; ++i) {
     DedupeWindow& window = *largest[i]->dedupe;
     const std::uint64_t bytes = window.bytes();
     if (bytes <= level) continue;
-    const std::uint64_t many = std::min(left, (bytes - level) / DedupeWindow::kEntryBytes + 1);
-    window.forget(many);
-    left -= many;
+    const std::uint64_t evicted = std::min(budget, (bytes - level) / DedupeWindow::kEntryBytes + 1);
+    window.forget(evicted);
+    budget -= evicted;
   }
   if (now < next_warning_) return;
   next_warning_ = now + kBetweenWarnings;
@@ -64,9 +64,9 @@ void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
             {{"bytes", total},
              {"limit", memory_.ids_limit()},
              {"largest", largest.front()->queue.display_name()},
-             {"what",
-              "the oldest ids are forgotten before their time; give the node more "
-              "memory_limit, or the queues a lower x-deduplication-max"}});
+             {"advice",
+              "the oldest ids are being evicted early; raise the node's memory_limit or lower "
+              "x-deduplication-max on its queues"}});
 }
 
 }  // namespace segue::node

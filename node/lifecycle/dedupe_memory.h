@@ -9,17 +9,16 @@
 
 namespace segue::node {
 
-/// Forgets ids of deduplication windows: those whose time is over, and, while all windows of the
-/// node together take more than their share of its memory, the oldest of the largest windows.
-/// Without the second, windows could fill the node until it takes no publishes, and nothing that
-/// clients do would end that. Reactor's thread.
+/// Evicts expired ids from deduplication windows. If the windows together exceed their share of
+/// memory, also evicts the oldest ids of the largest ones; otherwise they could block publishing in
+/// a way that consuming cannot relieve. Reactor thread only.
 class DedupeMemory {
  public:
-  /// All outlive it.
+  /// The references must outlive this object.
   DedupeMemory(QueueTable& queues, const MemoryBudget& memory, Logger& log)
       : queues_(queues), memory_(memory), log_(log) {}
 
-  /// About every 100 ms.
+  /// Evicts a bounded number of ids. Call about every 100 ms.
   void on_tick(TimePoint now, std::int64_t wall_ms);
 
  private:

@@ -10,18 +10,18 @@ namespace segue::node {
 
 namespace {
 
-/// What one record of the log takes at most.
-constexpr std::size_t kMostAtOnce = 1000;
-/// Messages are read so long before they are due, and so many at most.
+/// Max messages per log record.
+constexpr std::size_t kMaxDuePerRecord = 1000;
+/// How long before its due time a message is prefetched.
 constexpr std::int64_t kAheadMs = 1000;
-constexpr std::size_t kMostLoaded = 4096;
-constexpr std::size_t kMostLoads = 128;
-constexpr std::size_t kLooksAtOnce = 4096;
-/// A load goes on as long as the messages stand side by side.
+constexpr std::size_t kMaxPrefetchedDue = 4096;
+constexpr std::size_t kMaxDueLoads = 128;
+constexpr std::size_t kMaxDueExamined = 4096;
+/// Max bytes per read of consecutive messages.
 constexpr std::size_t kDueLoadBytes = 256 << 10;
-/// More are not on their way out of a lane at once.
-constexpr std::size_t kMostLeavingDue = 20'000;
-/// What could not go is tried again after so long.
+/// Max ranges per lane whose removal is awaiting commit.
+constexpr std::size_t kMaxUncommittedDue = 20'000;
+/// Delay before retrying messages that could not be enqueued.
 constexpr std::int64_t kRetryMs = 100;
 
 }  // namespace
@@ -58,7 +58,7 @@ std::optional<std::int64_t> DelayScheduler::next_in_ms() const {
 void DelayScheduler::step(HostedQueue& hosted, Lane& lane) {
   const QueueId id = hosted.queue.id();
   DelaySchedule& schedule = *hosted.schedule;
-  // Its queue is not named by the catalog yet.
+  // The catalog has not defined the lane's queue yet.
   if (hosted.whole == nullptr || !hosted.queue.defined()) return set_timer(id, lane, 0);
   if (hosted.queue.ready() == 0 && !schedule.scanning()) schedule.clear();
   if (schedule.wants_scan()) begin_scan(hosted, lane);
@@ -89,20 +89,22 @@ std::int64_t DelayScheduler::next_step(const HostedQueue& hosted, const Lane& la
   if (next <= clock_.wall_ms) {
     if (lane.paused_ms > 0) return lane.paused_ms;
     if (lane.loading.contains(first->sequence)) return 0;
-    if (hosted.queue.leaving_ranges() >= kMostLeavingDue) return 0;
+    if (hosted.queue.leaving_ranges() >= kMaxUncommittedDue) return 0;
     return clock_.wall_ms;
   }
-  const bool room = lane.loaded.size() + lane.loading.size() < kMostLoaded && loads_ < kMostLoads;
-  if (const Due* unasked = hosted.schedule->after(lane.asked_through); unasked != nullptr && room) {
-    next = std::min(next, std::max(unasked->due_ms - kAheadMs, clock_.wall_ms + 1));
+  const bool room =
+      lane.loaded.size() + lane.loading.size() < kMaxPrefetchedDue && loads_ < kMaxDueLoads;
+  if (const Due* upcoming = hosted.schedule->after(lane.prefetched_through);
+      upcoming != nullptr && room) {
+    next = std::min(next, std::max(upcoming->due_ms - kAheadMs, clock_.wall_ms + 1));
   }
   return std::max<std::int64_t>(next, 1);
 }
 
-// ---- firing
+// ---- Enqueueing due messages
 
 void DelayScheduler::fire(HostedQueue& hosted, Lane& lane) {
-  if (hosted.queue.leaving_ranges() >= kMostLeavingDue) return;
+  if (hosted.queue.leaving_ranges() >= kMaxUncommittedDue) return;
   const Due* const first = hosted.schedule->first();
   if (first == nullptr || first->due_ms > clock_.wall_ms) return;
   if (gate_.closed()) {
@@ -125,9 +127,9 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(HostedQueue& host
   Gathered gathered;
   MessageBatchBuilder builder;
   const Due* next = hosted.schedule->first();
-  while (next != nullptr && next->due_ms <= clock_.wall_ms && builder.count() < kMostAtOnce) {
+  while (next != nullptr && next->due_ms <= clock_.wall_ms && builder.count() < kMaxDuePerRecord) {
     const Due message = *next;
-    if (!waits(hosted, message.sequence)) {
+    if (!is_still_delayed(hosted, message.sequence)) {
       hosted.schedule->remove(message);
       lane.loaded.erase(message.sequence);
     } else if (const auto run = find(hosted, lane, message.sequence)) {
@@ -136,10 +138,10 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(HostedQueue& host
       builder.add(run->batch, run->begin, 1);
       gathered.messages.push_back(message);
     } else {
-      // It was in memory, or came later than those that were asked for.
+      // Prefetching missed this message: it was spilled or published after the prefetch passed it.
       if (!lane.loading.contains(message.sequence)) {
         load(hosted.queue.id(), lane, {message.sequence});
-        lane.asked_through = message;
+        lane.prefetched_through = message;
         read_ahead(hosted, lane);
       }
       break;
@@ -150,7 +152,7 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(HostedQueue& host
   MessageBatchBuilder::Built built = builder.take();
   std::string bodies;
   bodies.reserve(static_cast<std::size_t>(built.body_bytes));
-  for (const SharedBytes& piece : built.bodies) bodies.append(piece.view());
+  for (const SharedBytes& chunk : built.bodies) bodies.append(chunk.view());
   auto batch = MessageBatch::parse(SharedBytes::from(std::move(built.batch)),
                                    memory_.track(SharedBytes::from(std::move(bodies)), 512));
   SEGUE_CHECK(batch.is_ok());
@@ -158,7 +160,7 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(HostedQueue& host
   return gathered;
 }
 
-bool DelayScheduler::waits(const HostedQueue& hosted, Sequence sequence) const {
+bool DelayScheduler::is_still_delayed(const HostedQueue& hosted, Sequence sequence) const {
   if (hosted.queue.is_away(sequence)) return false;
   const NumberRange one{sequence.value, sequence.value};
   return hosted.queue.find_in_memory(one) ||
@@ -175,22 +177,22 @@ std::optional<MessageRun> DelayScheduler::find(const HostedQueue& hosted, const 
   return loaded->second;
 }
 
-// ---- reading ahead
+// ---- Reading ahead
 
 void DelayScheduler::read_ahead(HostedQueue& hosted, Lane& lane) {
   std::vector<Sequence> wanted;
-  std::size_t looks = 0;
+  std::size_t examined = 0;
   const std::int64_t until = clock_.wall_ms + kAheadMs;
-  const Due* next = hosted.schedule->after(lane.asked_through);
-  while (next != nullptr && next->due_ms <= until && looks++ < kLooksAtOnce) {
+  const Due* next = hosted.schedule->after(lane.prefetched_through);
+  while (next != nullptr && next->due_ms <= until && examined++ < kMaxDueExamined) {
     const Sequence sequence = next->sequence;
-    if (lane.loaded.size() + lane.loading.size() + wanted.size() >= kMostLoaded) break;
-    if (loads_ + wanted.size() >= kMostLoads) break;
+    if (lane.loaded.size() + lane.loading.size() + wanted.size() >= kMaxPrefetchedDue) break;
+    if (loads_ + wanted.size() >= kMaxDueLoads) break;
     if (!lane.loading.contains(sequence) && !find(hosted, lane, sequence)) {
       wanted.push_back(sequence);
     }
-    lane.asked_through = *next;
-    next = hosted.schedule->after(lane.asked_through);
+    lane.prefetched_through = *next;
+    next = hosted.schedule->after(lane.prefetched_through);
   }
   if (!wanted.empty()) load(hosted.queue.id(), lane, wanted);
 }
@@ -230,18 +232,18 @@ void DelayScheduler::loaded(QueueId id, NumberRange wanted,
   for (const MessageRun& run : messages.runs) {
     for (std::uint32_t i = 0; i < run.count; ++i) lane.loaded[run.first.next(i)] = run.part(i, 1);
   }
-  if (!messages.corrupt.empty()) set_aside(*hosted, messages);
+  if (!messages.corrupt.empty()) discard_corrupt(*hosted, messages);
 }
 
-void DelayScheduler::set_aside(HostedQueue& hosted, const storage::LoadedMessages& loaded) {
-  std::uint64_t taken_out = 0;
+void DelayScheduler::discard_corrupt(HostedQueue& hosted, const storage::LoadedMessages& loaded) {
+  std::uint64_t removed = 0;
   std::vector<NumberRange> lost;
   for (const Sequence sequence : loaded.corrupt) {
     if (hosted.queue.is_away(sequence)) continue;
     lost.push_back({sequence.value, sequence.value});
     const auto& kept = loaded.not_set_aside;
     if (std::find(kept.begin(), kept.end(), sequence) != kept.end()) continue;
-    ++taken_out;
+    ++removed;
     shards_.of(hosted).depart(hosted, lost.back(), Departure::kDamaged);
   }
   if (lost.empty()) return;
@@ -251,14 +253,14 @@ void DelayScheduler::set_aside(HostedQueue& hosted, const storage::LoadedMessage
                                {"messages", lost.size()},
                                {"from", lost.front().first},
                                {"through", lost.back().last},
-                               {"taken_out", taken_out}});
+                               {"removed", removed}});
 }
 
-// ---- looking for the next ones
+// ---- Refilling the schedule
 
 void DelayScheduler::begin_scan(HostedQueue& hosted, Lane& lane) {
   hosted.schedule->begin_scan();
-  // What no store() has written is in memory, all of it.
+  // Every message not yet written to a segment is still in memory.
   lane.scan_end = hosted.queue.written_through();
   lane.scanned_through = Sequence{0};
   std::vector<MessageRun> runs;

@@ -18,17 +18,16 @@
 
 namespace segue::node {
 
-/// Has delayed messages go from the delay lanes to their queues when their time comes, in the order
-/// of their times, those of one time in the order in which they came. Reads those that are only on
-/// disk a little ahead, and looks through a lane for the next ones when its schedule runs low.
-/// Wall-clock times are looked at in every turn, so a clock that is set is obeyed at once.
-/// Reactor's thread.
+/// Moves delayed messages from a queue's delay lane into the queue, ordered by due time and then by
+/// arrival. Prefetches spilled messages shortly before they are due, and rescans the lane when its
+/// in-memory schedule runs low. Checks the wall clock in every loop iteration, so clock changes
+/// take effect promptly. Reactor thread only.
 class DelayScheduler {
  public:
   struct Options {
-    std::uint64_t batch_bytes = 512 << 10;  // of bodies that one record of the log may have
+    std::uint64_t batch_bytes = 512 << 10;  // max body bytes per log record
   };
-  /// The references outlive this and every look at the disk.
+  /// The references must outlive this object and its pending disk reads.
   DelayScheduler(Options options, storage::DiskDataCenter& disk, QueueTable& queues,
                  ShardTable& shards, MemoryBudget& memory, const AdmissionControl& gate,
                  const LoopTime& clock, Logger& log)
@@ -41,24 +40,24 @@ class DelayScheduler {
         clock_(clock),
         log_(log) {}
 
-  /// Once in every turn, before its deliveries.
+  /// Enqueues the messages that are due. Call once per loop iteration, before deliveries.
   void end_turn();
-  /// Whether end_turn() has more to do already.
+  /// Returns true if end_turn() can make progress without waiting.
   bool wants_turn() const { return more_ || !queues_.delays().empty(); }
-  /// Milliseconds until end_turn() has something to do; nothing if no message waits.
+  /// Returns the milliseconds until the next timer, or nullopt if none is set.
   std::optional<std::int64_t> next_in_ms() const;
 
  private:
   using Due = storage::DueMessage;
-  /// What is known of a delay lane while anything waits in it.
+  /// Scheduling state of a non-empty delay lane.
   struct Lane {
     std::map<Sequence, MessageRun> loaded;  // one message each
     std::set<Sequence> loading;
-    Due asked_through;  // what is due up to here was looked for on the disk, as far as needed
+    Due prefetched_through;  // last schedule entry considered for prefetching
     Sequence scanned_through;
     Sequence scan_end;
-    std::int64_t wake_ms = 0;    // in timers_; 0: not there
-    std::int64_t paused_ms = 0;  // until then it does not fire
+    std::int64_t wake_ms = 0;    // key in timers_, or 0 if no timer is set
+    std::int64_t paused_ms = 0;  // no messages are enqueued before this time
   };
   struct Gathered {
     std::vector<Due> messages;
@@ -67,21 +66,21 @@ class DelayScheduler {
 
   void step(HostedQueue& hosted, Lane& lane);
   void set_timer(QueueId id, Lane& lane, std::int64_t wake_ms);
-  /// When step() is next to be called; 0: something else will see to it.
+  /// Returns the wall-clock time of the next step(), or 0 if a commit or disk read will trigger it.
   std::int64_t next_step(const HostedQueue& hosted, const Lane& lane) const;
   void forget(QueueId id);
 
   void fire(HostedQueue& hosted, Lane& lane);
   std::optional<Gathered> gather(HostedQueue& hosted, Lane& lane);
-  /// The message, if it is at hand.
+  /// Returns the message if it is in memory or has been prefetched.
   std::optional<MessageRun> find(const HostedQueue& hosted, const Lane& lane,
                                  Sequence sequence) const;
-  bool waits(const HostedQueue& hosted, Sequence sequence) const;
+  bool is_still_delayed(const HostedQueue& hosted, Sequence sequence) const;
 
   void read_ahead(HostedQueue& hosted, Lane& lane);
   void load(QueueId id, Lane& lane, const std::vector<Sequence>& sequences);
   void loaded(QueueId id, NumberRange wanted, const Result<storage::LoadedMessages>& result);
-  void set_aside(HostedQueue& hosted, const storage::LoadedMessages& loaded);
+  void discard_corrupt(HostedQueue& hosted, const storage::LoadedMessages& loaded);
 
   void begin_scan(HostedQueue& hosted, Lane& lane);
   void scan_disk(QueueId id, Lane& lane);

@@ -9,19 +9,19 @@ namespace segue::node {
 namespace {
 
 constexpr Duration kInterval = std::chrono::milliseconds(500);
-/// A sweep is followed by a pause of so many times of what it cost.
+/// The pause after a sweep is at least this multiple of its CPU time.
 constexpr std::int64_t kPauseFactor = 20;
-// What looking costs, about; measured, and good enough to bound it.
+// Rough measured costs of scanning one queue, one message in memory and one index entry.
 constexpr std::uint64_t kQueueNs = 100;
-constexpr std::uint64_t kMemoryLookNs = 15;
-constexpr std::uint64_t kDiskLookNs = 40;
-/// What one turn does at most, about.
-constexpr std::size_t kRangesAtOnce = 8192;
-constexpr std::uint64_t kTurnNs = 3'000'000;
-/// Looks at the disk that are on their way at once.
-constexpr std::size_t kMostScans = 4;
-/// A queue of which so many ranges are leaving is looked at again when some have left.
-constexpr std::size_t kMostLeaving = 50'000;
+constexpr std::uint64_t kMemoryScanNs = 15;
+constexpr std::uint64_t kDiskScanNs = 40;
+/// Approximate work limits per loop iteration.
+constexpr std::size_t kMaxExpiredRanges = 8192;
+constexpr std::uint64_t kSweepNsPerIteration = 3'000'000;
+/// Max concurrent disk scans.
+constexpr std::size_t kMaxExpiryScans = 4;
+/// A queue's disk scan is postponed while this many removed ranges await commit.
+constexpr std::size_t kMaxUncommittedExpired = 50'000;
 
 }  // namespace
 
@@ -39,7 +39,7 @@ void ExpirySweep::begin() {
     if (hosted.queue.ready() == 0) {
       idle.push_back(&hosted);
     } else {
-      places_.push_back({hosted.queue.id()});
+      cursors_.push_back({hosted.queue.id()});
     }
   }
   cost_ns_ += queues_.expiring().size() * kQueueNs;
@@ -48,88 +48,88 @@ void ExpirySweep::begin() {
 }
 
 bool ExpirySweep::waits_for_disk() const {
-  return places_.front().on_disk && scans_ >= kMostScans;
+  return cursors_.front().on_disk && scans_ >= kMaxExpiryScans;
 }
 
 void ExpirySweep::end_turn() {
   for (HostedQueue* hosted : queues_.at_once().take_all()) {
     hosted->queue.end_at_once();
-    places_.push_back({hosted->queue.id()});
+    cursors_.push_back({hosted->queue.id()});
   }
-  if (places_.empty()) return;
+  if (cursors_.empty()) return;
   const std::uint64_t before = cost_ns_;
-  while (!places_.empty() && cost_ns_ - before < kTurnNs) {
+  while (!cursors_.empty() && cost_ns_ - before < kSweepNsPerIteration) {
     if (waits_for_disk()) break;
-    const Place place = places_.front();
-    places_.pop_front();
-    HostedQueue* hosted = queues_.find(place.queue);
+    const Cursor cursor = cursors_.front();
+    cursors_.pop_front();
+    HostedQueue* hosted = queues_.find(cursor.queue);
     if (hosted == nullptr) continue;
-    if (place.on_disk) {
-      look_at_disk(place, *hosted);
+    if (cursor.on_disk) {
+      scan_disk(cursor, *hosted);
     } else {
-      look_at_memory(place, *hosted);
+      scan_memory(cursor, *hosted);
     }
   }
   end_if_done();
 }
 
-void ExpirySweep::look_at_memory(Place place, HostedQueue& hosted) {
-  const auto found = hosted.queue.find_expired(place.from, clock_.wall_ms, kRangesAtOnce);
-  cost_ns_ += kQueueNs + found.looked_at * kMemoryLookNs;
+void ExpirySweep::scan_memory(Cursor cursor, HostedQueue& hosted) {
+  const auto found = hosted.queue.find_expired(cursor.from, clock_.wall_ms, kMaxExpiredRanges);
+  cost_ns_ += kQueueNs + found.looked_at * kMemoryScanNs;
   shards_.of(hosted).expire(hosted, found.ranges);
   if (found.more) {
-    place.from = found.scanned_through.next();
+    cursor.from = found.scanned_through.next();
   } else {
-    place = {place.queue, Sequence{1}, true, hosted.queue.take_again()};
+    cursor = {cursor.queue, Sequence{1}, true, hosted.queue.take_again()};
   }
-  places_.push_front(place);
+  cursors_.push_front(cursor);
 }
 
-storage::ExpiryScan ExpirySweep::scan_of(const Place& place, const HostedQueue& hosted) const {
+storage::ExpiryScan ExpirySweep::scan_of(const Cursor& cursor, const HostedQueue& hosted) const {
   storage::ExpiryScan scan;
   scan.rule = hosted.queue.expiry();
   scan.now_ms = clock_.wall_ms;
-  scan.from = place.from;
-  scan.again_first = Sequence{std::max<std::uint64_t>(place.again.first, 1)};
-  scan.again_last = Sequence{place.again.last};
-  scan.max_ranges = kRangesAtOnce;
+  scan.from = cursor.from;
+  scan.again_first = Sequence{std::max<std::uint64_t>(cursor.rescan.first, 1)};
+  scan.again_last = Sequence{cursor.rescan.last};
+  scan.max_ranges = kMaxExpiredRanges;
   return scan;
 }
 
-void ExpirySweep::look_at_disk(Place place, HostedQueue& hosted) {
-  const storage::ExpiryScan scan = scan_of(place, hosted);
-  const bool full = hosted.queue.leaving_ranges() >= kMostLeaving;
-  if (full || !disk_.has_expired(place.queue, scan)) {
+void ExpirySweep::scan_disk(Cursor cursor, HostedQueue& hosted) {
+  const storage::ExpiryScan scan = scan_of(cursor, hosted);
+  const bool full = hosted.queue.leaving_ranges() >= kMaxUncommittedExpired;
+  if (full || !disk_.has_expired(cursor.queue, scan)) {
     if (full) {
-      hosted.queue.look_again(place.again);
+      hosted.queue.look_again(cursor.rescan);
     } else {
       forget_if_idle(hosted);
     }
     return;
   }
   ++scans_;
-  disk_.find_expired(place.queue, scan, [this, place](Result<storage::ExpiredMessages> result) {
-    found_on_disk(place, result);
+  disk_.find_expired(cursor.queue, scan, [this, cursor](Result<storage::ExpiredMessages> result) {
+    on_disk_scanned(cursor, result);
   });
 }
 
-void ExpirySweep::found_on_disk(Place place, const Result<storage::ExpiredMessages>& result) {
+void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMessages>& result) {
   --scans_;
-  HostedQueue* hosted = queues_.find(place.queue);
-  if (hosted != nullptr && !result.is_ok()) hosted->queue.look_again(place.again);
+  HostedQueue* hosted = queues_.find(cursor.queue);
+  if (hosted != nullptr && !result.is_ok()) hosted->queue.look_again(cursor.rescan);
   if (hosted != nullptr && result.is_ok()) {
-    cost_ns_ += result->looked_at * kDiskLookNs;
+    cost_ns_ += result->looked_at * kDiskScanNs;
     shards_.of(*hosted).expire(*hosted, result->ranges);
     if (result->more) {
-      place.from = result->scanned_through.next();
-      places_.push_front(place);
+      cursor.from = result->scanned_through.next();
+      cursors_.push_front(cursor);
     }
   }
   end_if_done();
 }
 
 void ExpirySweep::forget_if_idle(HostedQueue& hosted) {
-  // What is unacked may come back.
+  // Unacknowledged messages may be requeued and expire then.
   if (hosted.queue.expiry().ttl_ms >= 0 || hosted.queue.unacked() > 0) return;
   storage::ExpiryScan ever = scan_of({hosted.queue.id()}, hosted);
   ever.now_ms = kNever - 1;
@@ -138,7 +138,7 @@ void ExpirySweep::forget_if_idle(HostedQueue& hosted) {
 }
 
 void ExpirySweep::end_if_done() {
-  if (!sweeping_ || !places_.empty() || scans_ > 0) return;
+  if (!sweeping_ || !cursors_.empty() || scans_ > 0) return;
   sweeping_ = false;
   next_ = clock_.now +
           std::max<Duration>(kInterval, kPauseFactor * std::chrono::duration_cast<Duration>(

@@ -11,39 +11,38 @@
 
 namespace segue::node {
 
-/// Has messages that have expired leave their queues wherever they stand, also when nobody reads
-/// the queue and it is only on disk: looks at all queues that have some to expire, twice a second
-/// or, when that is costly, in twenty times what it takes. Reads indexes of segments in which
-/// something is due, and no messages. Reactor's thread.
+/// Removes expired messages from any position in a queue, even if it is spilled and has no
+/// consumers. Sweeps twice a second, or less often to stay within about 5% of the time. Reads only
+/// the indexes of segments with expired messages, never bodies. Reactor thread only.
 class ExpirySweep {
  public:
-  /// The references outlive this and every look at the disk.
+  /// The references must outlive this object and its pending disk reads.
   ExpirySweep(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards,
               const LoopTime& clock)
       : disk_(disk), queues_(queues), shards_(shards), clock_(clock) {}
 
   void on_tick();
-  /// Once in every turn, behind its deliveries.
+  /// Continues the sweep. Call once per loop iteration, after deliveries.
   void end_turn();
-  /// Whether end_turn() has more to do already.
-  bool wants_turn() const { return !places_.empty() && !waits_for_disk(); }
+  /// Returns true if end_turn() can make progress without waiting.
+  bool wants_turn() const { return !cursors_.empty() && !waits_for_disk(); }
 
  private:
-  /// Where a queue is to be looked at next: in memory first, then on disk.
-  struct Place {
+  /// The scan position in one queue. Memory is scanned first, then the disk.
+  struct Cursor {
     QueueId queue;
     Sequence from{1};
     bool on_disk = false;
-    NumberRange again{};
+    NumberRange rescan{};
   };
 
   bool waits_for_disk() const;
   void begin();
-  void look_at_memory(Place place, HostedQueue& hosted);
-  void look_at_disk(Place place, HostedQueue& hosted);
-  void found_on_disk(Place place, const Result<storage::ExpiredMessages>& result);
-  storage::ExpiryScan scan_of(const Place& place, const HostedQueue& hosted) const;
-  /// Looks at it no more if nothing there will ever expire.
+  void scan_memory(Cursor cursor, HostedQueue& hosted);
+  void scan_disk(Cursor cursor, HostedQueue& hosted);
+  void on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMessages>& result);
+  storage::ExpiryScan scan_of(const Cursor& cursor, const HostedQueue& hosted) const;
+  /// Stops sweeping the queue if none of its messages can expire.
   void forget_if_idle(HostedQueue& hosted);
   void end_if_done();
 
@@ -51,10 +50,10 @@ class ExpirySweep {
   QueueTable& queues_;
   ShardTable& shards_;
   const LoopTime& clock_;
-  std::deque<Place> places_;
-  std::size_t scans_ = 0;  // on their way
+  std::deque<Cursor> cursors_;
+  std::size_t scans_ = 0;  // disk scans in flight
   bool sweeping_ = false;
-  std::uint64_t cost_ns_ = 0;  // of this sweep, about
+  std::uint64_t cost_ns_ = 0;  // estimated CPU time of the current sweep
   TimePoint next_{};
 };
 

@@ -8,19 +8,19 @@
 
 namespace segue::node {
 
-/// Has the oldest ready messages leave queues that hold more than their limits allow, once in every
-/// turn and behind its deliveries: what can be delivered is not dropped. Costs go with what is
-/// dropped; where that does not stand side by side it takes several turns. Reactor's thread.
+/// Drops the oldest ready messages from queues that exceed their length limits. Runs after each
+/// loop iteration's deliveries, so deliverable messages are not dropped. Many separate ranges are
+/// spread over several iterations. Reactor thread only.
 class MaxLengthEnforcer {
  public:
-  /// The references outlive this.
+  /// The references must outlive this object.
   MaxLengthEnforcer(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards)
       : disk_(disk), queues_(queues), shards_(shards) {}
 
   void end_turn();
 
  private:
-  void drop_head(HostedQueue& hosted, std::size_t& left);
+  void drop_head(HostedQueue& hosted, std::size_t& budget);
 
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;

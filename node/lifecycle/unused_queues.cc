@@ -30,9 +30,9 @@ void UnusedQueues::on_tick() {
     HostedQueue* hosted = queues_.find(id);
     if (hosted == nullptr || hosted->deleting) continue;
     if (hosted->has_consumers()) {
-      touch(*hosted);  // and again when the last one goes
+      touch(*hosted);  // the timer restarts again when the last consumer leaves
     } else {
-      auto_delete_.ask(*hosted);
+      auto_delete_.request_deletion(*hosted);
     }
   }
 }

@@ -11,16 +11,16 @@
 
 namespace segue::node {
 
-/// Has queues deleted that nobody used for as long as their argument x-expires says: no consumer,
-/// no get, no declare. The time counts anew after a restart of the node. Costs nothing for queues
-/// without the argument. Reactor's thread.
+/// Implements x-expires: deletes a queue that has had no consumer, get or declare for that long.
+/// The timer restarts when the node does. Queues without the argument cost nothing. Reactor thread
+/// only.
 class UnusedQueues {
  public:
-  /// The references outlive this.
+  /// The references must outlive this object.
   UnusedQueues(QueueTable& queues, AutoDelete& auto_delete, const LoopTime& clock)
       : queues_(queues), auto_delete_(auto_delete), clock_(clock) {}
 
-  /// The queue is in use now, or its settings are new: its time begins.
+  /// Restarts the queue's timer. Call when it is used or its settings change.
   void touch(const HostedQueue& hosted);
   void on_tick();
 

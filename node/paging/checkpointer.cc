@@ -1,5 +1,7 @@
 #include "node/paging/checkpointer.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -8,7 +10,7 @@ namespace segue::node {
 
 namespace {
 
-constexpr Duration kTryCheckpointAgain = std::chrono::seconds(1);
+constexpr Duration kCheckpointRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -16,7 +18,7 @@ void Checkpointer::on_tick() {
   if (shutting_down_ || clock_.now < paused_until_) return;
   const storage::DiskStats stats = disk_.stats();
   for (const ShardId shard : disk_.take_wanted_checkpoints()) {
-    wanted_.insert(shard);
+    forced_.insert(shard);
     todo_.push_back(shard);
   }
   const bool idle = !current_ && todo_.empty();
@@ -49,7 +51,7 @@ void Checkpointer::step() {
     Shard* shard = shards_.find(todo_.front());
     todo_.pop_front();
     if (shard == nullptr) continue;
-    if (wanted_.erase(shard->id()) > 0 || shard->applied() > shard->checkpointed()) begin(*shard);
+    if (forced_.erase(shard->id()) > 0 || shard->applied() > shard->checkpointed()) begin(*shard);
   }
   if (current_ && !current_->writing) {
     auto& stores = current_->stores;
@@ -60,8 +62,8 @@ void Checkpointer::step() {
     }
     if (stores.empty()) {
       write();
-    } else if (shutting_down_ && storer_.paused()) {
-      // No space to store them, and no time to wait: the log still has them.
+    } else if (shutting_down_ && flusher_.paused()) {
+      // Flushing failed and shutdown cannot wait. Skip the shard; the log still has its messages.
       current_.reset();
     }
   }
@@ -83,7 +85,7 @@ void Checkpointer::begin(Shard& shard) {
       unstored.remove(hosted);
     } else {
       current_->stores.emplace_back(hosted.queue.id(), through);
-      storer_.want(hosted, through);
+      flusher_.request_flush(hosted, through);
     }
   }
 }
@@ -103,10 +105,10 @@ void Checkpointer::finished(ShardId id, LogIndex applied, const Status& status) 
     return;
   }
   log_.error("checkpoint_failed", {{"shard", id}, {"reason", status}});
-  gate_.no_space("the checkpoint of shard " + std::to_string(id.value), clock_.now);
+  gate_.no_space(fmt::format("the checkpoint of shard {}", id.value), clock_.now);
   if (shutting_down_) return;
   todo_.push_back(id);
-  paused_until_ = clock_.now + kTryCheckpointAgain;
+  paused_until_ = clock_.now + kCheckpointRetryDelay;
 }
 
 void Checkpointer::begin_shutdown(std::function<void()> done) {

@@ -18,10 +18,10 @@
 
 namespace segue::node {
 
-/// Makes the shards durable outside the log, so that its files can be used again: when the log has
-/// grown, when a change has got old, and at the end. One shard after the other, while the loop goes
-/// on: the state is captured first, then its messages are stored, then the checkpoint is written.
-/// Reactor's thread.
+/// Checkpoints shards so that log files can be reused. Runs when the log has grown, when a change
+/// is older than the interval, and at shutdown. Handles one shard at a time without blocking the
+/// loop: captures its state, flushes its messages to segments, then writes the checkpoint. Reactor
+/// thread only.
 class Checkpointer {
  public:
   struct Options {
@@ -29,38 +29,38 @@ class Checkpointer {
     Duration interval = std::chrono::minutes(5);
   };
 
-  /// The references outlive this and every checkpoint.
+  /// The references must outlive this object and its pending checkpoints.
   Checkpointer(const Options& options, storage::DiskDataCenter& disk, QueueTable& queues,
-               ShardTable& shards, QueueFlusher& storer, AdmissionControl& gate,
+               ShardTable& shards, QueueFlusher& flusher, AdmissionControl& gate,
                const LoopTime& clock, Logger& log)
       : options_(options),
         disk_(disk),
         queues_(queues),
         shards_(shards),
-        storer_(storer),
+        flusher_(flusher),
         gate_(gate),
         clock_(clock),
         log_(log) {}
 
-  /// Begins what is due.
+  /// Schedules the checkpoints that are due.
   void on_tick();
-  /// Goes on with what was begun. Once in every turn.
+  /// Advances the scheduled checkpoints. Call once per loop iteration.
   void step();
-  /// Whether step() has something to do that waits for nothing.
+  /// Returns true if step() can make progress without waiting.
   bool wants_turn() const {
     return !current_ && clock_.now >= paused_until_ && (!todo_.empty() || shutdown_done_);
   }
-  /// Every shard, now; `done` when all are written or have failed.
+  /// Checkpoints every changed shard now, and calls `done` when each has succeeded or failed.
   void begin_shutdown(std::function<void()> done);
 
  private:
   struct Current {
-    Current() {}  // Clang 14 has no use for member initialisers before the class around is complete
+    Current() {}  // Clang 14 cannot use member initializers until the outer class is complete
 
     ShardId shard;
     LogIndex applied;
     std::string state;
-    std::vector<std::pair<QueueId, Sequence>> stores;  // queues not yet written that far
+    std::vector<std::pair<QueueId, Sequence>> stores;  // each queue must be flushed this far
     bool writing = false;
   };
 
@@ -73,12 +73,12 @@ class Checkpointer {
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
-  QueueFlusher& storer_;
+  QueueFlusher& flusher_;
   AdmissionControl& gate_;
   const LoopTime& clock_;
   Logger& log_;
   std::deque<ShardId> todo_;
-  std::set<ShardId> wanted_;  // of todo_: also if nothing was logged since the last
+  std::set<ShardId> forced_;  // shards in todo_ to checkpoint even if unchanged
   std::optional<Current> current_;
   std::map<ShardId, TimePoint> changed_since_;
   TimePoint next_age_check_{};

@@ -9,12 +9,12 @@ namespace segue::node {
 namespace {
 
 constexpr std::uint64_t kStoreBytes = 4 << 20;
-constexpr std::uint64_t kMaxOnTheWay = 64 << 20;
-constexpr Duration kTryAgain = std::chrono::seconds(1);
+constexpr std::uint64_t kMaxFlushBytesInFlight = 64 << 20;
+constexpr Duration kFlushRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
-void QueueFlusher::want(HostedQueue& hosted, Sequence through) {
+void QueueFlusher::request_flush(HostedQueue& hosted, Sequence through) {
   const auto [at, added] = wanted_.emplace(hosted.queue.id(), through);
   at->second = std::max(at->second, through);
   if (added && !hosted.queue.storing()) waiting_.push_back(hosted.queue.id());
@@ -22,8 +22,8 @@ void QueueFlusher::want(HostedQueue& hosted, Sequence through) {
 
 void QueueFlusher::step() {
   if (paused()) return;
-  const std::uint64_t limit = std::min(kMaxOnTheWay, memory_.limit() / 8);
-  while (!waiting_.empty() && bytes_on_the_way_ < limit) {
+  const std::uint64_t limit = std::min(kMaxFlushBytesInFlight, memory_.limit() / 8);
+  while (!waiting_.empty() && bytes_in_flight_ < limit) {
     const QueueId id = waiting_.front();
     waiting_.pop_front();
     HostedQueue* hosted = queues_.find(id);
@@ -39,20 +39,20 @@ void QueueFlusher::start(HostedQueue& hosted) {
   Queue& queue = hosted.queue;
   std::vector<MessageRun> runs = queue.begin_store(kStoreBytes);
   if (runs.empty()) {
-    // Everything there was has been settled meanwhile.
+    // All unwritten messages have been settled in the meantime.
     wanted_.erase(queue.id());
     return;
   }
   std::uint64_t bytes = 0;
   for (const MessageRun& run : runs) bytes += run.body_bytes();
-  bytes_on_the_way_ += bytes;
+  bytes_in_flight_ += bytes;
   disk_.store(
       queue.shard(), queue.id(), std::move(runs),
       [this, id = queue.id(), bytes](const Status& status) { finished(id, bytes, status); });
 }
 
 void QueueFlusher::finished(QueueId id, std::uint64_t bytes, const Status& status) {
-  bytes_on_the_way_ -= bytes;
+  bytes_in_flight_ -= bytes;
   HostedQueue* hosted = queues_.find(id);
   if (hosted == nullptr) {
     wanted_.erase(id);
@@ -60,7 +60,7 @@ void QueueFlusher::finished(QueueId id, std::uint64_t bytes, const Status& statu
   }
   hosted->queue.finish_store(status.is_ok());
   if (!status) {
-    paused_until_ = clock_.now + kTryAgain;
+    paused_until_ = clock_.now + kFlushRetryDelay;
     gate_.no_space("queue " + hosted->queue.display_name(), clock_.now);
     log_.error("queue_store_failed", {{"queue", hosted->queue.display_name()}, {"reason", status}});
   }

@@ -13,22 +13,22 @@
 
 namespace segue::node {
 
-/// Writes messages from memory into their queues' segments, for checkpoints and when memory is
-/// short: one store at a time for each queue, so that a failed one can be repeated in order; a
-/// bounded number of bytes on the way for all. Reactor's thread.
+/// Writes messages from memory to segment files, for checkpoints and for spilling. Each queue has
+/// one write in flight at most, so a failed write can be retried in order. The total bytes in
+/// flight are bounded. Reactor thread only.
 class QueueFlusher {
  public:
-  /// The references outlive this and every store.
+  /// The references must outlive this object and its pending writes.
   QueueFlusher(storage::DiskDataCenter& disk, QueueTable& queues, const MemoryBudget& memory,
                AdmissionControl& gate, const LoopTime& clock, Logger& log)
       : disk_(disk), queues_(queues), memory_(memory), gate_(gate), clock_(clock), log_(log) {}
 
-  /// Stores the queue's messages up to `through`, in time. Queue::is_written() says when.
-  void want(HostedQueue& hosted, Sequence through);
-  /// Starts what may be started. Once in every turn.
+  /// Schedules a flush of the queue's messages up to `through`. is_written() reports completion.
+  void request_flush(HostedQueue& hosted, Sequence through);
+  /// Starts writes up to the in-flight limit. Call once per loop iteration.
   void step();
-  std::uint64_t bytes_on_the_way() const { return bytes_on_the_way_; }
-  /// Whether a store failed and the next try is not due.
+  std::uint64_t bytes_in_flight() const { return bytes_in_flight_; }
+  /// Returns true during the backoff after a failed write.
   bool paused() const { return clock_.now < paused_until_; }
 
  private:
@@ -42,8 +42,8 @@ class QueueFlusher {
   const LoopTime& clock_;
   Logger& log_;
   std::map<QueueId, Sequence> wanted_;
-  std::deque<QueueId> waiting_;  // those of wanted_ that have no store on the way
-  std::uint64_t bytes_on_the_way_ = 0;
+  std::deque<QueueId> waiting_;  // queues in wanted_ with no write in flight
+  std::uint64_t bytes_in_flight_ = 0;
   TimePoint paused_until_{};
 };
 

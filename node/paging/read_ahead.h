@@ -13,51 +13,50 @@
 
 namespace segue::node {
 
-/// Brings messages of long queues back from disk before they are delivered, so that draining runs
-/// at the speed of memory: one load after the other for each queue that is read, up to a window.
-/// The windows of all queues together stay within a part of the memory budget. Reactor's thread.
+/// Prefetches spilled messages so that consumers do not wait for the disk. Each consumed queue has
+/// one read in flight at most, until its window is full. All windows share a fixed fraction of the
+/// memory budget. Reactor thread only.
 class ReadAhead {
  public:
-  /// The references outlive this and every load.
+  /// The references must outlive this object and its pending disk reads.
   ReadAhead(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards,
             MemoryBudget& memory, Logger& log)
       : disk_(disk), queues_(queues), shards_(shards), memory_(memory), log_(log) {}
 
-  /// Starts a load if the queue wants one; call it when the queue was read from.
+  /// Starts a read if the queue's window has room. Call after delivering from the queue.
   void consider(HostedQueue& hosted);
-  /// How many bytes one queue may have in memory ahead of its consumers.
+  /// Returns the max bytes that one queue may prefetch.
   std::uint64_t window() const;
-  /// Starts what was held back while messages on their way to routers took too much memory.
+  /// Starts reads that were deferred for lack of memory.
   void end_turn();
-  /// Tries again what failed: soon, then ever later, up to some seconds. With each tick.
+  /// Retries failed reads with exponential backoff. Call on every tick.
   void on_tick();
 
  private:
-  /// Whether it may read although memory is scarce: its consumers have nothing at all, and no other
-  /// reads.
-  bool may_go_on(const HostedQueue& hosted) const;
-  /// end_turn() while it is scarce.
-  void end_scarce_turn();
+  /// Returns true if the queue may read despite low memory: it has nothing to deliver and no other
+  /// read is in flight.
+  bool may_read_on_low_memory(const HostedQueue& hosted) const;
+  /// Starts at most one deferred read, choosing queues round-robin.
+  void resume_one();
   void finished(QueueId id, const Queue::LoadPlan& plan,
                 const Result<storage::LoadedMessages>& result);
-  /// Messages that a load did not find are told of, and those that the disk has set aside, or not
-  /// at all, leave the queue for good: they shall not come back with the next start, nor keep a
-  /// file.
-  void give_up(HostedQueue& hosted, const std::vector<NumberRange>& lost,
-               const std::vector<Sequence>& not_set_aside);
+  /// Logs unreadable messages and removes them permanently, so they neither reappear after a
+  /// restart nor pin a segment. Corrupt messages that could not be quarantined stay on disk.
+  void discard_unreadable(HostedQueue& hosted, const std::vector<NumberRange>& lost,
+                          const std::vector<Sequence>& not_set_aside);
 
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;
   Logger& log_;
-  std::uint64_t loads_ = 0;       // on their way
-  std::vector<QueueId> waiting_;  // for others' loads to end
-  std::set<QueueId> held_back_;   // until there is memory
-  QueueId looked_at_;             // of these, the last one while there was none
+  std::uint64_t loads_ = 0;       // reads in flight
+  std::vector<QueueId> waiting_;  // queues blocked by the limit on concurrent reads
+  std::set<QueueId> deferred_;    // queues blocked by low memory
+  QueueId last_visited_;          // round-robin position in deferred_
   struct Failed {
-    std::uint32_t times = 0;  // in a row
-    std::uint32_t ticks = 0;  // until it is tried again
+    std::uint32_t times = 0;  // consecutive failures
+    std::uint32_t ticks = 0;  // remaining backoff
   };
   std::map<QueueId, Failed> failed_;
 };

@@ -11,28 +11,29 @@
 
 namespace segue::node {
 
-/// Keeps the messages in memory within the budget: has the largest queues written to disk and lets
-/// go of what is there, the tails of long queues first, then what was delivered and not settled,
-/// then the windows. Reactor's thread.
+/// Keeps memory within budget by flushing the largest queues and evicting flushed messages. Evicts
+/// the tails of long queues first, then unacknowledged messages, then the read-ahead windows.
+/// Reactor thread only.
 class Spiller {
  public:
-  /// The references outlive this.
-  Spiller(QueueTable& queues, const MemoryBudget& memory, QueueFlusher& storer,
+  /// The references must outlive this object.
+  Spiller(QueueTable& queues, const MemoryBudget& memory, QueueFlusher& flusher,
           const ReadAhead& read_ahead, const LoopTime& clock)
-      : queues_(queues), memory_(memory), storer_(storer), read_ahead_(read_ahead), clock_(clock) {}
+      : queues_(queues), memory_(memory),
+        flusher_(flusher), read_ahead_(read_ahead), clock_(clock) {}
 
-  /// Cheap while there is enough memory. Once in every turn.
+  /// Spills if memory use is above the threshold. Call once per loop iteration.
   void end_turn();
-  /// Gives back what idle queues hold, some queues at a time.
+  /// Frees the buffers of idle queues, a bounded number of queues per call.
   void on_tick();
 
  private:
-  void relieve();
+  void spill();
   std::vector<HostedQueue*> largest() const;
 
   QueueTable& queues_;
   const MemoryBudget& memory_;
-  QueueFlusher& storer_;
+  QueueFlusher& flusher_;
   const ReadAhead& read_ahead_;
   const LoopTime& clock_;
   TimePoint next_try_{};

@@ -10,14 +10,13 @@ namespace segue::node {
 
 class Consumer;
 
-/// Bytes on the way to all consumers of one peer, a router: bounds their sum, and divides it so
-/// that clients that do not read leave room for those that do.
+/// Limits the delivery bytes in flight to one router, and divides them so that stalled clients
+/// cannot starve the others.
 ///
-/// Half of the limit goes to whoever reads: a session may have as much on the way as is still free
-/// of it, so that each that stops reading leaves at least as much as it holds. The other half makes
-/// equal shares, one for each session that a router may have: a session always has that much, and
-/// one message at least. So the sum exceeds the limit by a message for each session at most.
-/// Reactor's thread.
+/// Half of the limit is a common pool. A session may hold as many bytes as remain free in the pool,
+/// so a stalled session always leaves room. The other half guarantees an equal share, and at least
+/// one message, to every possible session. The total can therefore exceed the limit by one message
+/// per session. Reactor thread only.
 class LinkBudget {
  public:
   /// A client's session at the router.
@@ -32,7 +31,8 @@ class LinkBudget {
   LinkBudget(const LinkBudget&) = delete;
   LinkBudget& operator=(const LinkBudget&) = delete;
 
-  /// A consumer of the session begins; the reference is valid until its last one has left.
+  /// Registers a consumer of `session`. The result is valid until the session's last consumer
+  /// leaves.
   Session& join(std::uint64_t session) {
     Session& joined = sessions_[session];
     ++joined.consumers;
@@ -43,15 +43,15 @@ class LinkBudget {
     if (--found->second.consumers == 0) sessions_.erase(found);
   }
 
-  /// What may be given to a consumer of the session that has `consumer_bytes` on the way. Not 0: at
-  /// least one message, however large.
+  /// Returns the bytes available to a consumer that has `consumer_bytes` in flight. Any nonzero
+  /// result permits at least one message, however large.
   std::uint64_t room(const Session& session, std::uint64_t consumer_bytes) const {
     const std::uint64_t free = common_ > bytes_ ? common_ - bytes_ : 0;
-    // What it is given is no longer free: so it gets half of the way.
+    // Each byte granted also shrinks the free pool, so grant half the difference.
     const std::uint64_t of_common = session.bytes < free ? (free - session.bytes + 1) / 2 : 0;
     const std::uint64_t of_share = session.bytes < share_ ? share_ - session.bytes : 0;
     if (const std::uint64_t room = std::max(of_common, of_share); room > 0) return room;
-    // The other consumers of its session do not read.
+    // Allow an idle consumer one message even if other consumers in its session are stalled.
     return consumer_bytes == 0 && free > 0 ? 1 : 0;
   }
   void add(Session& session, std::uint64_t bytes) {
@@ -65,17 +65,17 @@ class LinkBudget {
   }
   std::uint64_t bytes() const { return bytes_; }
 
-  /// The consumer has no room: it is in line until remove_waiting().
+  /// Adds a blocked consumer to the wait list. Returns the handle for remove_waiting().
   std::list<Consumer*>::iterator add_waiting(Consumer& consumer) {
     return waiting_.insert(waiting_.end(), &consumer);
   }
-  void remove_waiting(std::list<Consumer*>::iterator place) {
-    waiting_.erase(place);
+  void remove_waiting(std::list<Consumer*>::iterator position) {
+    waiting_.erase(position);
     to_visit_ = std::min(to_visit_, waiting_.size());
   }
-  /// Something became free since some that wait were last looked at.
+  /// Returns true if some waiting consumers have not been checked since bytes were last freed.
   bool has_to_visit() const { return to_visit_ > 0; }
-  /// The next of them, which goes to the line's end.
+  /// Returns the next consumer to check and moves it to the end of the wait list.
   Consumer& visit_next() {
     --to_visit_;
     waiting_.splice(waiting_.end(), waiting_, waiting_.begin());
@@ -88,7 +88,7 @@ class LinkBudget {
   std::uint64_t bytes_ = 0;
   std::unordered_map<std::uint64_t, Session> sessions_;
   std::list<Consumer*> waiting_;
-  std::size_t to_visit_ = 0;  // of those that wait, from the first on
+  std::size_t to_visit_ = 0;  // unchecked consumers at the front of waiting_
 };
 
 }  // namespace segue::node

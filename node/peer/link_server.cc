@@ -1,5 +1,7 @@
 #include "node/peer/link_server.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -11,7 +13,7 @@ namespace {
 
 constexpr std::uint32_t kProtocolVersion = 1;
 constexpr std::size_t kArenaBlock = 256 * 1024;
-// What a held frame costs beside its bytes.
+// Overhead charged per held frame, in addition to its size.
 constexpr std::size_t kHeldFrameBytes = 256;
 
 google::protobuf::ArenaOptions arena_options(std::vector<char>& block) {
@@ -34,7 +36,7 @@ const char* kind_name(v1::PeerKind kind) {
     case v1::PEER_KIND_ROUTER:
       return "router";
     case v1::PEER_KIND_DEAD_LETTERS:
-      return "dead letters of node";
+      return "dead-letter forwarder";
     default:
       return "node";
   }
@@ -43,8 +45,8 @@ const char* kind_name(v1::PeerKind kind) {
 }  // namespace
 
 struct LinkServer::Peer {
-  Peer(PeerId peer, std::string its_route, Link its_link, PeerOutbox::Send send)
-      : id(peer), route(std::move(its_route)), link(its_link), outbox(std::move(send)) {}
+  Peer(PeerId peer, std::string peer_route, Link peer_link, PeerOutbox::Send send)
+      : id(peer), route(std::move(peer_route)), link(peer_link), outbox(std::move(send)) {}
 
   PeerId id;
   std::string route;
@@ -53,8 +55,8 @@ struct LinkServer::Peer {
   PeerOutbox outbox;
   bool dirty = false;
   bool failed = false;
-  TimePoint state_told{};
-  std::deque<WireMessage> held;  // in order; wait for the catalog
+  TimePoint state_sent_at{};
+  std::deque<WireMessage> held;  // frames waiting for the catalog, oldest first
   std::size_t held_bytes = 0;
 };
 
@@ -93,49 +95,51 @@ void LinkServer::on_message(WireMessage& message) {
   Peer* peer = found == by_route_.end() ? nullptr : peers_.at(found->second).get();
   v1::PeerFrame* frame = parse(message);
   if (frame == nullptr) {
-    const Status reason(Code::kFrameError, "a frame of " + std::to_string(message.header.size()) +
-                                               " bytes cannot be read");
+    const Status reason(Code::kFrameError,
+                        fmt::format("cannot parse a frame of {} bytes", message.header.size()));
     if (peer != nullptr) {
-      fail(*peer, reason, Tell::kPeer);
+      fail(*peer, reason, Notify::kPeer);
     } else {
-      log_.warn("frame_of_a_stranger", {{"bytes", message.header.size()}});
+      log_.warn("unknown_peer_frame", {{"bytes", message.header.size()}});
       send_close(message.peer, 0, reason);
     }
   } else if (frame->has_hello()) {
     if (peer != nullptr)
-      fail(*peer, Status(Code::kStaleEpoch, "it says hello again"), Tell::kNobody);
+      fail(*peer, Status(Code::kStaleEpoch, "the peer started a new handshake"), Notify::kNobody);
     reap();
     on_hello(message, *frame);
   } else if (peer != nullptr && frame->link().epoch() == peer->link.epoch()) {
     on_peer_message(*peer, message, *frame);
   } else if (!frame->has_close()) {
-    // Of a life that this process does not know: after a restart of ours, or on a connection that
-    // was broken and made again.
+    // The link epoch is unknown: this node restarted, or the connection was re-established.
     send_close(message.peer, frame->link().epoch(),
-               Status(Code::kStaleEpoch, "node " + options_.node_id + " does not know this link"));
+               Status(Code::kStaleEpoch,
+                      fmt::format("node {} does not recognize this link", options_.node_id)));
   }
 }
 
 Status LinkServer::check_hello(const v1::PeerFrame& frame) const {
   const v1::PeerHello& hello = frame.hello();
-  const std::string who = kind_name(hello.kind()) + std::string(" ") + quoted_name(hello.id());
+  const std::string sender = fmt::format("{} {}", kind_name(hello.kind()), quoted_name(hello.id()));
   if (frame.link().epoch() == 0 || frame.link().sequence() != 1) {
-    return Status(Code::kFrameError, who + ": a hello needs an epoch and the sequence 1");
+    return Status(Code::kFrameError,
+                  sender + ": a hello frame must have a nonzero epoch and sequence 1");
   }
   if (hello.protocol_version() != kProtocolVersion) {
-    return not_allowed(who + " speaks version " + std::to_string(hello.protocol_version()) +
-                       " of the protocol, node " + options_.node_id + " speaks version " +
-                       std::to_string(kProtocolVersion) + "; update the older of the two");
+    return not_allowed(fmt::format(
+        "{} uses protocol version {}, but node {} uses version {}; upgrade the older one", sender,
+        hello.protocol_version(), options_.node_id, kProtocolVersion));
   }
   if (hello.cluster() != options_.cluster) {
-    return not_allowed(who + " belongs to cluster " + quoted_name(hello.cluster()) + ", node " +
-                       options_.node_id + " to cluster " + quoted_name(options_.cluster) +
-                       "; check its configuration and its endpoints");
+    return not_allowed(fmt::format(
+        "{} belongs to cluster {}, but node {} belongs to cluster {}; check the peer's "
+        "configuration and endpoints",
+        sender, quoted_name(hello.cluster()), options_.node_id, quoted_name(options_.cluster)));
   }
   if (hello.shard_count() != options_.shard_count) {
-    return not_allowed(who + " counts " + counted(hello.shard_count(), "shard") + ", node " +
-                       options_.node_id + " counts " + std::to_string(options_.shard_count) +
-                       "; give both the same configuration");
+    return not_allowed(fmt::format(
+        "{} is configured with {}, but node {} has {}; give both the same configuration", sender,
+        counted(hello.shard_count(), "shard"), options_.node_id, options_.shard_count));
   }
   const bool known =
       (hello.kind() == v1::PEER_KIND_ROUTER && contains(options_.router_ids, hello.id())) ||
@@ -143,8 +147,10 @@ Status LinkServer::check_hello(const v1::PeerFrame& frame) const {
       (hello.kind() == v1::PEER_KIND_NODE && hello.id() != options_.node_id &&
        contains(options_.node_ids, hello.id()));
   if (!known) {
-    return not_allowed("the configuration of node " + options_.node_id + " has no other " + who +
-                       "; add it there and restart the node");
+    return not_allowed(
+        fmt::format("{} is not a configured peer of node {}; add it to that node's configuration "
+                    "and restart the node",
+                    sender, options_.node_id));
   }
   return {};
 }
@@ -158,7 +164,8 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
   const v1::PeerHello& hello = frame.hello();
   for (const auto& [id, peer] : peers_) {
     if (peer->identity.kind == hello.kind() && peer->identity.id == hello.id()) {
-      fail(*peer, Status(Code::kStaleEpoch, "it has connected anew"), Tell::kPeer);
+      fail(*peer, Status(Code::kStaleEpoch, "replaced by a new link with the same peer id"),
+           Notify::kPeer);
     }
   }
   reap();
@@ -166,19 +173,19 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
   Link link(frame.link().epoch(), options_.heartbeat, now_);
   SEGUE_CHECK(link.on_frame(frame.link().epoch(), 1, now_) == Link::Verdict::kAccept);
   const PeerId id(++last_peer_);
-  auto made = std::make_unique<Peer>(
+  auto created = std::make_unique<Peer>(
       id, message.peer, link,
       [this, id](v1::NodeFrame& out, const std::vector<SharedBytes>& bodies) {
         transmit(*peers_.at(id), out, bodies);
       });
-  Peer& peer = *made;
+  Peer& peer = *created;
   peer.identity = {hello.kind(), hello.id(), hello.incarnation()};
-  peer.state_told = now_;
-  peers_.emplace(id, std::move(made));
+  peer.state_sent_at = now_;
+  peers_.emplace(id, std::move(created));
   by_route_[message.peer] = id;
 
-  v1::NodeFrame answer;
-  v1::PeerHelloOk* ok = answer.mutable_hello_ok();
+  v1::NodeFrame reply;
+  v1::PeerHelloOk* ok = reply.mutable_hello_ok();
   ok->set_node_id(options_.node_id);
   ok->set_incarnation(options_.incarnation);
   ok->set_heartbeat_ms(static_cast<std::uint32_t>(
@@ -190,17 +197,18 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
   *ok->mutable_state() = state_;
   log_.info("peer_up", {{"kind", kind_name(hello.kind())}, {"peer", hello.id()}});
   handler_->on_peer_up(id, peer.identity);
-  transmit(peer, answer, {});
+  transmit(peer, reply, {});
 }
 
 void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame& frame) {
   if (frame.has_close()) {
-    fail(peer, Status(code_from_number(frame.close().code()), "it said goodbye"), Tell::kNobody);
+    fail(peer, Status(code_from_number(frame.close().code()), "the peer closed the link"),
+         Notify::kNobody);
     return;
   }
   if (peer.link.on_frame(frame.link().epoch(), frame.link().sequence(), now_) !=
       Link::Verdict::kAccept) {
-    fail(peer, Status(Code::kStaleEpoch, "frames were lost on the way"), Tell::kPeer);
+    fail(peer, Status(Code::kStaleEpoch, "frames were lost in transit"), Notify::kPeer);
     return;
   }
   if (frame.has_heartbeat() || refuse_other_catalog(peer, frame)) return;
@@ -212,29 +220,31 @@ void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame
 }
 
 bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
-  // What brings the catalog to the peer cannot wait for the catalog.
+  // Never hold a request to follow the catalog: the peer needs the reply to get in sync.
   if (frame.has_catalog_follow()) return false;
   if (frame.catalog_index() > applied_.index.value && options_.catalog_leader) {
-    fail(peer,
-         Status(Code::kStaleEpoch,
-                "the peer knows the catalog at " + std::to_string(frame.catalog_index()) +
-                    ", but this node, which leads it, at " + std::to_string(applied_.index.value) +
-                    ": its data directory was lost or is an old copy (docs/operations.md)"),
-         Tell::kPeer);
+    fail(
+        peer,
+        Status(Code::kStaleEpoch,
+               fmt::format(
+                   "the peer is at catalog index {}, but the catalog leader is at {}: the leader's "
+                   "data directory was lost or is an old copy (docs/how-to/recover-the-catalog.md)",
+                   frame.catalog_index(), applied_.index.value)),
+        Notify::kPeer);
     return false;
   }
   return frame.catalog_index() > applied_.index.value || !peer.held.empty();
 }
 
 bool LinkServer::refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame) {
-  const CatalogPosition there{frame.catalog_history(), CatalogIndex(frame.catalog_index())};
-  if (applied_.fits(there)) return false;
-  // Its queues' numbers are those of others here.
+  const CatalogPosition remote{frame.catalog_history(), CatalogIndex(frame.catalog_index())};
+  if (applied_.fits(remote)) return false;
+  // The peer's queue ids would refer to different queues on this node.
   fail(peer,
        Status(Code::kStaleEpoch,
-              "the peer has another catalog than this node: the data directory of the catalog's "
-              "leader was lost, and it began a new one (docs/operations.md)"),
-       Tell::kPeer);
+              "the peer and this node have different catalogs: the leader lost its data directory "
+              "and created a new catalog (docs/how-to/recover-the-catalog.md)"),
+       Notify::kPeer);
   return true;
 }
 
@@ -243,15 +253,17 @@ void LinkServer::hold(Peer& peer, WireMessage message) {
   peer.held.push_back(std::move(message));
   if (peer.held_bytes > options_.held_bytes) {
     fail(peer,
-         Status(Code::kResourceError, "too much waits for the catalog, which is at " +
-                                          std::to_string(applied_.index.value)),
-         Tell::kPeer);
+         Status(Code::kResourceError,
+                fmt::format(
+                    "too many frames are waiting for this node's catalog to advance past index {}",
+                    applied_.index.value)),
+         Notify::kPeer);
   }
 }
 
 void LinkServer::dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies) {
   const Status handled = handler_->on_peer_frame(peer.id, frame, std::move(bodies));
-  if (!handled.is_ok()) fail(peer, handled, Tell::kPeer);
+  if (!handled.is_ok()) fail(peer, handled, Notify::kPeer);
 }
 
 void LinkServer::set_catalog(const CatalogPosition& applied, TimePoint now) {
@@ -266,7 +278,7 @@ void LinkServer::release_held(Peer& peer) {
   while (!peer.held.empty() && !peer.failed) {
     WireMessage& message = peer.held.front();
     v1::PeerFrame* frame = parse(message);
-    SEGUE_CHECK(frame != nullptr);  // it was read before it was held
+    SEGUE_CHECK(frame != nullptr);  // it parsed successfully before it was held
     if (refuse_other_catalog(peer, *frame) || frame->catalog_index() > applied_.index.value) return;
     peer.held_bytes -= message.header.size() + message.bodies.size() + kHeldFrameBytes;
     SharedBytes bodies = std::move(message.bodies);
@@ -279,9 +291,9 @@ void LinkServer::on_timers(TimePoint now) {
   now_ = now;
   for (const auto& [id, peer] : peers_) {
     if (peer->link.expired(now)) {
-      fail(*peer, Status(Code::kTimeout, "it is silent"), Tell::kPeer);
+      fail(*peer, Status(Code::kTimeout, "the peer missed its heartbeats"), Notify::kPeer);
     } else if (peer->link.heartbeat_due(now)) {
-      peer->state_told = now;
+      peer->state_sent_at = now;
       v1::NodeFrame frame;
       *frame.mutable_state() = state_;
       transmit(*peer, frame, {});
@@ -297,13 +309,13 @@ TimePoint LinkServer::next_timer() const {
 }
 
 void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
-  const bool tell = state.blocked_reason() != state_.blocked_reason();
+  const bool notify = state.blocked_reason() != state_.blocked_reason();
   state_ = state;
   now_ = now;
   for (const auto& [id, peer] : peers_) {
-    // Also while other frames make heartbeats needless.
-    if (!tell && now - peer->state_told < options_.heartbeat) continue;
-    peer->state_told = now;
+    // Send the state periodically even when other traffic suppresses heartbeats.
+    if (!notify && now - peer->state_sent_at < options_.heartbeat) continue;
+    peer->state_sent_at = now;
     v1::NodeFrame frame;
     *frame.mutable_state() = state_;
     transmit(*peer, frame, {});
@@ -325,8 +337,9 @@ void LinkServer::flush(TimePoint now) {
 void LinkServer::close_all(TimePoint now) {
   flush(now);
   for (const auto& [id, peer] : peers_) {
-    send_close(peer->route, peer->link.epoch(),
-               Status(Code::kConnectionForced, "node " + options_.node_id + " stops"));
+    send_close(
+        peer->route, peer->link.epoch(),
+        Status(Code::kConnectionForced, fmt::format("node {} is shutting down", options_.node_id)));
   }
   peers_.clear();
   by_route_.clear();
@@ -338,8 +351,8 @@ void LinkServer::transmit(Peer& peer, v1::NodeFrame& frame,
   frame.mutable_link()->set_epoch(peer.link.epoch());
   frame.mutable_link()->set_sequence(peer.link.stamp(now_));
   if (!transport_.send(peer.route, frame.SerializeAsString(), bodies)) {
-    fail(peer, Status(Code::kResourceError, "it is gone, or does not read what is sent to it"),
-         Tell::kNobody);
+    fail(peer, Status(Code::kResourceError, "the peer disconnected or stopped reading"),
+         Notify::kNobody);
   }
 }
 
@@ -351,7 +364,7 @@ void LinkServer::send_close(const std::string& route, std::uint64_t epoch, const
   transport_.send(route, frame.SerializeAsString(), {});
 }
 
-void LinkServer::fail(Peer& peer, const Status& reason, Tell tell) {
+void LinkServer::fail(Peer& peer, const Status& reason, Notify notify) {
   if (peer.failed) return;
   peer.failed = true;
   failed_.push_back(peer.id);
@@ -359,7 +372,7 @@ void LinkServer::fail(Peer& peer, const Status& reason, Tell tell) {
                           {"peer", peer.identity.id},
                           {"code", reason.code()},
                           {"reason", reason}});
-  if (tell == Tell::kPeer) send_close(peer.route, peer.link.epoch(), reason);
+  if (notify == Notify::kPeer) send_close(peer.route, peer.link.epoch(), reason);
 }
 
 void LinkServer::reap() {

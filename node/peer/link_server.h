@@ -21,23 +21,23 @@
 
 namespace segue::node {
 
-/// The socket below the link server: a ROUTER, or a test's.
+/// The socket used by LinkServer: a ZeroMQ ROUTER, or a fake in tests.
 class ServerTransport {
  public:
   virtual ~ServerTransport() = default;
-  /// False: the peer has gone or is too far behind, and nothing was sent.
+  /// Returns false, sending nothing, if the peer is disconnected or its send queue is full.
   virtual bool send(const std::string& route, std::string header,
                     const std::vector<SharedBytes>& bodies) = 0;
-  /// Takes the next message if there is one; `message.peer` is the route back.
+  /// Receives a message without blocking; returns false if there is none. `message.peer` is the
+  /// reply route.
   virtual bool receive(WireMessage& message) = 0;
 };
 
-/// The accepting end of the links of routers and other nodes: checks who says hello, numbers and
-/// checks frames, hands them on in order, sends what the turn left for each peer, and ends links
-/// that are broken, silent, hostile or too far behind. Whatever one peer sends, the others' links
-/// go on.
+/// Accepts links from routers and other nodes. Validates handshakes and frame sequence numbers,
+/// dispatches frames in order, and batches the output for each peer. Closes a link that fails,
+/// times out, violates the protocol or stops reading, without affecting other links.
 ///
-/// No I/O of its own. Reactor's thread.
+/// Does all I/O through ServerTransport. Reactor thread only.
 class LinkServer final : public PeerOutput {
  public:
   struct Options {
@@ -46,37 +46,37 @@ class LinkServer final : public PeerOutput {
     std::string node_id;
     std::uint64_t incarnation = 0;
     bool catalog_leader = false;
-    std::vector<std::string> router_ids;  // who may connect
+    std::vector<std::string> router_ids;  // routers allowed to connect
     std::vector<std::string> node_ids;
     Duration heartbeat = std::chrono::seconds(1);
     std::uint64_t publish_window_bytes = 64ull << 20;
-    std::size_t held_bytes = 128ull << 20;  // of one peer's frames that wait for the catalog
-    std::uint32_t pid = 0;                  // of this process, and where that counts
+    std::size_t held_bytes = 128ull << 20;  // per-peer limit on frames waiting for the catalog
+    std::uint32_t pid = 0;                  // this process's id on `machine`
     std::string machine = {};
   };
 
-  /// The references outlive the server.
+  /// The references must outlive this object.
   LinkServer(Options options, ServerTransport& transport, Logger& log);
   ~LinkServer() override;
-  /// Whom it tells of peers and frames, for as long as it lives; before the first poll().
+  /// Sets the receiver of peer events and frames. Call before the first poll().
   void set_handler(PeerHandler& handler) { handler_ = &handler; }
 
-  // ---- the loop
+  // ---- Event loop
 
-  /// Takes at most `max_frames` frames. True: there may be more, so do not sleep.
+  /// Processes up to `max_frames` frames. Returns true if more may be waiting.
   bool poll(TimePoint now, std::size_t max_frames = 256);
-  /// Heartbeats and silent peers. At next_timer().
+  /// Sends heartbeats and closes timed-out links. Call when next_timer() is reached.
   void on_timers(TimePoint now);
   TimePoint next_timer() const;
-  /// The catalog is applied up to here: frames that waited for it go on.
+  /// Records the applied catalog position and dispatches the frames that were waiting for it.
   void set_catalog(const CatalogPosition& applied, TimePoint now);
-  /// What heartbeats tell; told at once when the reason to refuse publishes changes.
+  /// Sets the state reported in heartbeats. Sends it immediately if its blocked reason has changed.
   void set_state(const v1::NodeState& state, TimePoint now);
-  /// Whether something waits for flush().
+  /// Returns true if output is waiting for flush().
   bool has_output() const { return !dirty_.empty(); }
-  /// Sends what was collected, then ends the links that failed meanwhile.
+  /// Sends the buffered output, then removes failed links.
   void flush(TimePoint now);
-  /// Tells every peer that the node stops, and forgets them without on_peer_lost().
+  /// Notifies every peer of the shutdown and drops it, without calling on_peer_lost().
   void close_all(TimePoint now);
 
   // ---- PeerOutput
@@ -90,14 +90,14 @@ class LinkServer final : public PeerOutput {
 
  private:
   struct Peer;
-  enum class Tell { kPeer, kNobody };
+  enum class Notify { kPeer, kNobody };
 
   void on_message(WireMessage& message);
   void on_hello(const WireMessage& message, const v1::PeerFrame& frame);
   Status check_hello(const v1::PeerFrame& frame) const;
   void on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame& frame);
   bool must_wait(Peer& peer, const v1::PeerFrame& frame);
-  /// True: what the frame is about is not what this node knows by the same numbers.
+  /// Fails the link and returns true if the frame refers to a different catalog history.
   bool refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame);
   void hold(Peer& peer, WireMessage message);
   void dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies);
@@ -106,8 +106,8 @@ class LinkServer final : public PeerOutput {
 
   void transmit(Peer& peer, v1::NodeFrame& frame, const std::vector<SharedBytes>& bodies);
   void send_close(const std::string& route, std::uint64_t epoch, const Status& reason);
-  /// The peer's link is over; it is taken away by reap(), so that this may be called anywhere.
-  void fail(Peer& peer, const Status& reason, Tell tell);
+  /// Marks the link as failed. Safe to call anywhere, because removal is left to reap().
+  void fail(Peer& peer, const Status& reason, Notify notify);
   void reap();
   PeerOutbox* outbox(PeerId id);
 
@@ -121,13 +121,13 @@ class LinkServer final : public PeerOutput {
   std::uint64_t last_peer_ = 0;
   std::map<PeerId, std::unique_ptr<Peer>> peers_;
   std::unordered_map<std::string, PeerId> by_route_;
-  std::vector<PeerId> dirty_;  // have something to send
+  std::vector<PeerId> dirty_;  // peers with buffered output
   std::vector<PeerId> failed_;
   std::vector<char> arena_block_;
   google::protobuf::Arena arena_;
 };
 
-/// A ServerTransport over a bound ROUTER socket, which outlives it.
+/// A ServerTransport over a bound ROUTER socket, which must outlive it.
 class ZmqServerTransport final : public ServerTransport {
  public:
   explicit ZmqServerTransport(ZmqSocket& socket) : socket_(socket) {}

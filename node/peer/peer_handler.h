@@ -10,23 +10,23 @@
 
 namespace segue::node {
 
-/// Who is at the other end of a link.
+/// Identifies the process at the other end of a link.
 struct PeerIdentity {
   v1::PeerKind kind = v1::PEER_KIND_UNSPECIFIED;
   std::string id;
   std::uint64_t incarnation = 0;
 };
 
-/// What the link server tells of its peers, on the reactor's thread and never out of a call of
-/// PeerOutput.
+/// Receives peer events from LinkServer. Called on the reactor thread, never from within a
+/// PeerOutput method.
 class PeerHandler {
  public:
   virtual ~PeerHandler() = default;
   virtual void on_peer_up(PeerId peer, const PeerIdentity& identity) = 0;
-  /// Comes once for each on_peer_up(); before the on_peer_up() of the peer's next life.
+  /// Called once per on_peer_up(), and before on_peer_up() for the same peer's next link.
   virtual void on_peer_lost(PeerId peer, const PeerIdentity& identity) = 0;
-  /// Neither hello, heartbeat nor close. The frame may be taken apart; it is valid during the call.
-  /// A failed Status (the frame makes no sense) ends this peer's link.
+  /// Handles any frame except hello, heartbeat and close. The frame may be modified and is valid
+  /// only during the call. Returning an error closes the link.
   virtual Status on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) = 0;
 };
 

@@ -22,7 +22,7 @@ void PeerOutbox::add(v1::NodeDelivery delivery, std::vector<SharedBytes> bodies)
   *deliveries_.add_deliveries() = std::move(delivery);
   move_bodies(std::move(bodies), delivery_bodies_);
   if (delivery_bytes_ >= kFrameBodyBytes || deliveries_.deliveries_size() >= kFrameItems) {
-    flush_events();  // a consumer is told of itself before its first delivery
+    flush_events();  // the subscribe confirmation must precede the first delivery
     flush_deliveries();
   }
 }
@@ -58,7 +58,7 @@ void PeerOutbox::flush() {
   flush_queue_replies();
 }
 
-// Each message is lent to the frame while it is sent, and stays ours.
+// To avoid a copy, frame_ borrows each message for the send and releases it afterwards.
 
 void PeerOutbox::flush_feed() {
   for (v1::CatalogFeed& feed : feeds_) {

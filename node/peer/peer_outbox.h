@@ -9,12 +9,12 @@
 
 namespace segue::node {
 
-/// What one turn of the loop has for one peer, collected into one frame of each kind. A frame that
-/// grows large is handed out before the turn ends. The messages are used again from turn to turn.
-/// No I/O; reactor's thread.
+/// Batches one loop iteration's output for a peer into one frame of each kind. A frame that reaches
+/// its size limit is sent early. Protobuf messages are reused across iterations. Reactor thread
+/// only.
 class PeerOutbox {
  public:
-  /// Takes a frame to send, its bodies to go back to back. Must not call the outbox.
+  /// Sends `frame` followed by the concatenated `bodies`. Must not call back into the outbox.
   using Send = std::function<void(v1::NodeFrame& frame, const std::vector<SharedBytes>& bodies)>;
 
   static constexpr std::size_t kFrameBodyBytes = 4 << 20;
@@ -29,7 +29,8 @@ class PeerOutbox {
   void add(v1::CatalogReply reply);
   void add(v1::CatalogFeed feed);
 
-  /// Sends what was collected: catalog before what may refer to it, events before deliveries.
+  /// Sends all buffered output. Catalog changes go first, since other frames may refer to them, and
+  /// consumer events precede deliveries.
   void flush();
 
  private:

@@ -9,17 +9,16 @@
 
 namespace segue::node {
 
-/// One life of the link of one router (or node) to this node.
+/// Identifies one link from a router or node. A peer gets a new id each time it reconnects.
 using PeerId = StrongId<struct PeerIdTag, std::uint64_t>;
 
-/// Where the node's cores leave what is for peers. The link server collects it and sends, at the
-/// end of the loop's turn, one frame of each kind for each peer. What is for a peer that has gone
-/// is dropped (its reset covers it). Reactor's thread.
+/// Accepts messages for peers, to be sent at the end of the loop iteration. Messages for a
+/// disconnected peer are dropped; the peer resynchronizes when it reconnects. Reactor thread only.
 class PeerOutput {
  public:
   virtual ~PeerOutput() = default;
   virtual void confirm(PeerId peer, v1::ShardConfirm confirm) = 0;
-  /// `bodies` stand back to back; delivery.body_bytes is their sum.
+  /// Requires that delivery.body_bytes is the total size of `bodies`.
   virtual void deliver(PeerId peer, v1::NodeDelivery delivery, std::vector<SharedBytes> bodies) = 0;
   virtual void consumer_event(PeerId peer, v1::ConsumerEvent event) = 0;
   /// `bodies` belong to reply.delivery, if it has one.

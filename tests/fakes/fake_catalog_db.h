@@ -8,12 +8,12 @@
 
 namespace segue::storage {
 
-/// A CatalogDb in memory. One thread.
+/// An in-memory CatalogDb. Not thread-safe.
 class FakeCatalogDb final : public CatalogDb {
  public:
   explicit FakeCatalogDb(CatalogState& state) : state_(state) {}
 
-  /// Every write fails with this unless it is OK.
+  /// The status returned by every write. Set it to inject a failure.
   Status result;
   int writes = 0;
 
@@ -40,7 +40,7 @@ class FakeCatalogDb final : public CatalogDb {
   CatalogIndex applied() const override { return state_.index(); }
 
  private:
-  CatalogState& state_;  // the "file", which outlives the object
+  CatalogState& state_;  // stands in for the file; must outlive this object
 };
 
 }  // namespace segue::storage

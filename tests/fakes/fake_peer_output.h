@@ -9,7 +9,7 @@
 
 namespace segue::node {
 
-/// Keeps what is left for peers. One thread.
+/// Records the confirms and catalog messages sent to each peer. Not thread-safe.
 class FakePeerOutput final : public PeerOutput {
  public:
   std::map<PeerId, std::vector<v1::CatalogFeed>> feeds;

@@ -7,12 +7,12 @@
 
 namespace segue::node {
 
-/// A log that keeps what is proposed; a test decides what is committed. One thread.
+/// A log that records proposals and leaves committing to the test. Not thread-safe.
 class FakeReplicatedLog final : public ReplicatedLog {
  public:
-  /// propose() refuses what does not drain.
+  /// Simulates a full disk: propose() accepts only proposals marked as freeing space.
   bool full = false;
-  /// propose() refuses everything.
+  /// Makes propose() refuse everything.
   bool broken = false;
   std::vector<Proposal> proposals;
 

@@ -12,10 +12,10 @@ class CatalogFeedTest : public testing::Test {
   CatalogFeedTest() : feed_(options(true), state_, output_) {}
 
   static CatalogFeed::Options options(bool leads) {
-    CatalogFeed::Options made;
-    made.tail_bytes = 200;
-    made.leads = leads;
-    return made;
+    CatalogFeed::Options result;
+    result.tail_bytes = 200;
+    result.leads = leads;
+    return result;
   }
   void add_queue(CatalogFeed& feed) {
     v1::CatalogEntry entry;
@@ -27,14 +27,14 @@ class CatalogFeedTest : public testing::Test {
     state_.apply(entry);
     feed.on_entry(entry);
   }
-  /// The leader has done something, and the catalog is at `index` with it.
-  void answer(PeerId to, std::uint64_t request, std::uint64_t index) {
+  /// Queues the reply to an operation that committed at `index`.
+  void reply_when_applied(PeerId to, std::uint64_t request, std::uint64_t index) {
     v1::CatalogReply reply;
     reply.set_request_id(request);
     reply.mutable_outcome()->set_index(index);
-    feed_.answer(to, std::move(reply));
+    feed_.reply_when_applied(to, std::move(reply));
   }
-  std::vector<std::uint64_t> answered(PeerId peer) {
+  std::vector<std::uint64_t> replied(PeerId peer) {
     std::vector<std::uint64_t> requests;
     for (const auto& reply : output_.catalog_replies[peer]) requests.push_back(reply.request_id());
     return requests;
@@ -47,7 +47,7 @@ class CatalogFeedTest : public testing::Test {
   CatalogFeed feed_;
 };
 
-TEST_F(CatalogFeedTest, AnswersAFollowerThatHasEverythingAtOnce) {
+TEST_F(CatalogFeedTest, RepliesImmediatelyToUpToDateFollower) {
   feed_.follow(peer_, {});
   feed_.end_turn();
   const auto feeds = take(peer_);
@@ -57,7 +57,7 @@ TEST_F(CatalogFeedTest, AnswersAFollowerThatHasEverythingAtOnce) {
   EXPECT_TRUE(take(peer_).empty());
 }
 
-TEST_F(CatalogFeedTest, SendsWhatATurnAppliedTogether) {
+TEST_F(CatalogFeedTest, BatchesEntriesOfOneIteration) {
   feed_.follow(peer_, {});
   feed_.end_turn();
   take(peer_);
@@ -70,7 +70,7 @@ TEST_F(CatalogFeedTest, SendsWhatATurnAppliedTogether) {
   EXPECT_FALSE(feeds[0].snapshot());
 }
 
-TEST_F(CatalogFeedTest, AFollowerFromBeforeTheTailGetsASnapshot) {
+TEST_F(CatalogFeedTest, LaggingFollowerGetsSnapshot) {
   for (int i = 0; i < 50; ++i) add_queue(feed_);
   feed_.follow(peer_, {0, CatalogIndex(3)});
   feed_.follow(PeerId(2), {0, CatalogIndex(48)});
@@ -83,14 +83,14 @@ TEST_F(CatalogFeedTest, AFollowerFromBeforeTheTailGetsASnapshot) {
   EXPECT_EQ(recent[0].entries(0).index(), 49u);
 }
 
-TEST_F(CatalogFeedTest, AFollowerAheadOfTheLeaderIsSetBack) {
+TEST_F(CatalogFeedTest, FollowerAheadOfLeaderGetsSnapshot) {
   add_queue(feed_);
   feed_.follow(peer_, {0, CatalogIndex(99)});
   feed_.end_turn();
   EXPECT_TRUE(take(peer_).back().snapshot_end());
 }
 
-TEST_F(CatalogFeedTest, AnswersDoNotWaitForWhoHasAnotherCatalog) {
+TEST_F(CatalogFeedTest, RepliesDoNotWaitForDivergedFollower) {
   add_queue(feed_);
   feed_.follow(peer_, {});
   const PeerId other{2};
@@ -99,7 +99,7 @@ TEST_F(CatalogFeedTest, AnswersDoNotWaitForWhoHasAnotherCatalog) {
   feed_.on_applied(other, CatalogIndex(0));
   v1::CatalogReply reply;
   reply.mutable_outcome()->set_index(1);
-  feed_.answer(peer_, reply);
+  feed_.reply_when_applied(peer_, reply);
   EXPECT_TRUE(output_.catalog_replies[peer_].empty());
   feed_.on_applied(peer_, CatalogIndex(1));
   EXPECT_EQ(output_.catalog_replies[peer_].size(), 1u);
@@ -118,7 +118,7 @@ TEST_F(CatalogFeedTest, AFollowerAheadOfAReplicaWaits) {
   EXPECT_EQ(feeds[0].entries(0).index(), 2u);
 }
 
-TEST_F(CatalogFeedTest, ASnapshotOfTheStateGoesToAllFollowers) {
+TEST_F(CatalogFeedTest, ResetSendsSnapshotToAllFollowers) {
   feed_.follow(peer_, {});
   feed_.end_turn();
   take(peer_);
@@ -136,7 +136,7 @@ TEST_F(CatalogFeedTest, ALostPeerGetsNothingMore) {
   EXPECT_TRUE(take(peer_).empty());
 }
 
-TEST_F(CatalogFeedTest, TellsAllFollowersHowTheLeaderStands) {
+TEST_F(CatalogFeedTest, ReportsLeaderStalenessToAllFollowers) {
   feed_.set_standing(v1::CATALOG_STANDING_UNSURE);
   feed_.follow(peer_, {});
   feed_.end_turn();
@@ -149,7 +149,7 @@ TEST_F(CatalogFeedTest, TellsAllFollowersHowTheLeaderStands) {
   feed_.follow(PeerId(2), {0, CatalogIndex(99)});  // gets a snapshot
   feed_.end_turn();
   const auto feeds = take(peer_);
-  ASSERT_EQ(feeds.size(), 1u);  // though nothing else is new
+  ASSERT_EQ(feeds.size(), 1u);  // sent even though there are no new entries
   EXPECT_EQ(feeds[0].standing(), v1::CATALOG_STANDING_WHOLE);
   EXPECT_EQ(take(PeerId(2)).back().standing(), v1::CATALOG_STANDING_WHOLE);
   feed_.set_standing(v1::CATALOG_STANDING_WHOLE);
@@ -157,7 +157,7 @@ TEST_F(CatalogFeedTest, TellsAllFollowersHowTheLeaderStands) {
   EXPECT_TRUE(take(peer_).empty());
 }
 
-TEST_F(CatalogFeedTest, OnlyTheLastPartOfAnAnswerIsTheWhole) {
+TEST_F(CatalogFeedTest, OnlyLastChunkIsMarkedComplete) {
   CatalogFeed::Options small = options(true);
   small.tail_bytes = 10'000;
   small.feed_bytes = 1;
@@ -173,47 +173,47 @@ TEST_F(CatalogFeedTest, OnlyTheLastPartOfAnAnswerIsTheWhole) {
 
 using Requests = std::vector<std::uint64_t>;
 
-TEST_F(CatalogFeedTest, AnswersComeWhenAllFollowersActByThem) {
+TEST_F(CatalogFeedTest, RepliesWaitUntilAllFollowersHaveApplied) {
   const PeerId other{2};
   feed_.follow(peer_, {});
   feed_.follow(other, {0, CatalogIndex(0)});
   add_queue(feed_);
-  answer(peer_, 1, 1);
+  reply_when_applied(peer_, 1, 1);
   add_queue(feed_);
-  answer(other, 2, 2);
+  reply_when_applied(other, 2, 2);
   feed_.end_turn();
   feed_.on_applied(peer_, CatalogIndex(2));
-  EXPECT_EQ(answered(peer_), Requests{});
+  EXPECT_EQ(replied(peer_), Requests{});
   feed_.on_applied(other, CatalogIndex(1));
-  EXPECT_EQ(answered(peer_), Requests{1});
-  EXPECT_EQ(answered(other), Requests{});
+  EXPECT_EQ(replied(peer_), Requests{1});
+  EXPECT_EQ(replied(other), Requests{});
   feed_.on_applied(other, CatalogIndex(2));
-  EXPECT_EQ(answered(other), Requests{2});
-  // One that changed nothing, and tells only what all know.
-  answer(peer_, 3, 2);
-  EXPECT_EQ(answered(peer_), (Requests{1, 3}));
+  EXPECT_EQ(replied(other), Requests{2});
+  // A reply at an index that all followers have applied is sent immediately.
+  reply_when_applied(peer_, 3, 2);
+  EXPECT_EQ(replied(peer_), (Requests{1, 3}));
 }
 
-TEST_F(CatalogFeedTest, AnswersDoNotWaitForAFollowerThatIsLost) {
+TEST_F(CatalogFeedTest, RepliesDoNotWaitForLostFollower) {
   const PeerId other{2};
   feed_.follow(peer_, {});
   feed_.follow(other, {0, CatalogIndex(0)});
   add_queue(feed_);
-  answer(peer_, 1, 1);
+  reply_when_applied(peer_, 1, 1);
   feed_.on_applied(peer_, CatalogIndex(1));
-  EXPECT_EQ(answered(peer_), Requests{});
+  EXPECT_EQ(replied(peer_), Requests{});
   feed_.on_peer_lost(other);
-  EXPECT_EQ(answered(peer_), Requests{1});
+  EXPECT_EQ(replied(peer_), Requests{1});
 }
 
-TEST_F(CatalogFeedTest, AnswersWaitForAFollowerThatGetsASnapshot) {
+TEST_F(CatalogFeedTest, RepliesWaitForFollowerReceivingSnapshot) {
   for (int i = 0; i < 50; ++i) add_queue(feed_);
   feed_.follow(peer_, {0, CatalogIndex(3)});
-  answer(PeerId(2), 1, 50);
+  reply_when_applied(PeerId(2), 1, 50);
   feed_.end_turn();
-  EXPECT_EQ(answered(PeerId(2)), Requests{});
+  EXPECT_EQ(replied(PeerId(2)), Requests{});
   feed_.on_applied(peer_, CatalogIndex(50));
-  EXPECT_EQ(answered(PeerId(2)), Requests{1});
+  EXPECT_EQ(replied(PeerId(2)), Requests{1});
 }
 
 }  // namespace

@@ -30,9 +30,9 @@ class CatalogFileTest : public testing::Test {
     state_.apply(entry);
     file_.add(entry);
   }
-  void turn(Duration later, bool at_once = false) {
+  void turn(Duration later, bool immediately = false) {
     clock_.advance(later);
-    file_.on_turn(clock_.now(), at_once);
+    file_.on_turn(clock_.now(), immediately);
     disk_.poll();
   }
 
@@ -56,16 +56,16 @@ TEST_F(CatalogFileTest, CollectsEntriesIntoOneTransaction) {
   EXPECT_EQ(db_->writes, 1);
   EXPECT_EQ(stored_.queue_count(), 2u);
   EXPECT_EQ(durable_, CatalogIndex(2));
-  EXPECT_FALSE(file_.behind());
+  EXPECT_FALSE(file_.is_dirty());
 }
 
-TEST_F(CatalogFileTest, WritesAtOnceWhenAsked) {
+TEST_F(CatalogFileTest, WritesImmediatelyOnRequest) {
   add_queue();
   turn(milliseconds(0), true);
   EXPECT_EQ(durable_, CatalogIndex(1));
 }
 
-TEST_F(CatalogFileTest, TriesAgainWhatFailed) {
+TEST_F(CatalogFileTest, RetriesFailedWrite) {
   db_->result = Status(Code::kNoSpace, "full");
   add_queue();
   turn(milliseconds(200));
@@ -95,14 +95,14 @@ TEST_F(CatalogFileTest, ReplacesEverythingAfterASnapshot) {
   EXPECT_NE(stored_.find_queue(QueueId(77)), nullptr);
 }
 
-TEST_F(CatalogFileTest, DoesNotKeepEndlesslyWhatCannotBeWritten) {
+TEST_F(CatalogFileTest, RecoversFromBacklogOverflow) {
   db_->result = Status(Code::kNoSpace, "full");
   for (int i = 0; i < 200'010; ++i) add_queue();
   turn(milliseconds(200));
   db_->result = {};
   turn(seconds(1));
   EXPECT_EQ(stored_.queue_count(), 200'010u);
-  EXPECT_FALSE(file_.behind());
+  EXPECT_FALSE(file_.is_dirty());
 }
 
 }  // namespace

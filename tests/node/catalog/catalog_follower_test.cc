@@ -15,7 +15,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-/// The leader's side: a state, its feed, and a link server that hands follow requests to it.
+/// A minimal catalog leader: a state, its feed, and a link server that accepts followers.
 struct Leader final : PeerHandler {
   Leader(FakeNetwork& network, Logger& log, bool leads = true) {
     LinkServer::Options options;
@@ -41,7 +41,7 @@ struct Leader final : PeerHandler {
     }
     if (frame.has_catalog_applied()) applied = frame.catalog_applied().index();
     for (const auto& request : frame.catalog_requests().requests()) {
-      asked.push_back(request.operation());
+      requested.push_back(request.operation());
     }
     return {};
   }
@@ -59,8 +59,8 @@ struct Leader final : PeerHandler {
   CatalogState state;
   std::unique_ptr<LinkServer> links;
   std::unique_ptr<CatalogFeed> feed;
-  std::vector<v1::CatalogOperation> asked;
-  std::uint64_t applied = 0;  // as the follower said it last
+  std::vector<v1::CatalogOperation> requested;
+  std::uint64_t applied = 0;  // last index reported by the follower
 };
 
 class CatalogFollowerTest : public testing::Test {
@@ -78,14 +78,14 @@ class CatalogFollowerTest : public testing::Test {
   }
 
   static NodeLink::Options options() {
-    NodeLink::Options made;
-    made.node_id = "n1";
-    made.hello.set_protocol_version(1);
-    made.hello.set_cluster("c");
-    made.hello.set_shard_count(4);
-    made.hello.set_kind(v1::PEER_KIND_NODE);
-    made.hello.set_id("n2");
-    return made;
+    NodeLink::Options result;
+    result.node_id = "n1";
+    result.hello.set_protocol_version(1);
+    result.hello.set_cluster("c");
+    result.hello.set_shard_count(4);
+    result.hello.set_kind(v1::PEER_KIND_NODE);
+    result.hello.set_id("n2");
+    return result;
   }
   void run() {
     for (int i = 0; i < 5; ++i) {
@@ -129,15 +129,15 @@ TEST_F(CatalogFollowerTest, TakesASnapshotThenEntries) {
   EXPECT_EQ(leader_->applied, 101u);
   EXPECT_EQ(state_.queue_count(), 101u);
   EXPECT_EQ(state_.index(), leader_->state.index());
-  EXPECT_TRUE(file_.behind());
+  EXPECT_TRUE(file_.is_dirty());
 }
 
-TEST_F(CatalogFollowerTest, HearsThatItIsUpToDateEvenWhenNothingChanged) {
+TEST_F(CatalogFollowerTest, CatchesUpWhenNothingChanged) {
   run();
   EXPECT_EQ(caught_up_, 1);
 }
 
-TEST_F(CatalogFollowerTest, GoesOnWhereItWasAfterALostFrame) {
+TEST_F(CatalogFollowerTest, ResumesAfterLostFrame) {
   run();
   leader_->add_queue();
   transport_.lose_to_client = 1;
@@ -150,7 +150,7 @@ TEST_F(CatalogFollowerTest, GoesOnWhereItWasAfterALostFrame) {
   EXPECT_EQ(state_.index(), CatalogIndex(2));
 }
 
-TEST_F(CatalogFollowerTest, IsNotSetBackByALeaderThatLostItsData) {
+TEST_F(CatalogFollowerTest, IsNotRolledBackByStaleLeader) {
   for (int i = 0; i < 3; ++i) leader_->add_queue();
   run();
   EXPECT_EQ(state_.queue_count(), 3u);
@@ -172,15 +172,15 @@ TEST_F(CatalogFollowerTest, DoesNotFollowANodeThatDoesNotLead) {
   EXPECT_NE(link_.last_error().message().find("catalog.leader"), std::string::npos);
 }
 
-TEST_F(CatalogFollowerTest, BringsRequestsToTheLeader) {
+TEST_F(CatalogFollowerTest, ForwardsRequestsToLeader) {
   v1::CatalogOperation operation;
   operation.mutable_delete_queue()->set_id(7);
   follower_.request(operation);  // lost: the link is down
   run();
   follower_.request(operation);
   run();
-  ASSERT_EQ(leader_->asked.size(), 1u);
-  EXPECT_EQ(leader_->asked[0].delete_queue().id(), 7u);
+  ASSERT_EQ(leader_->requested.size(), 1u);
+  EXPECT_EQ(leader_->requested[0].delete_queue().id(), 7u);
 }
 
 }  // namespace

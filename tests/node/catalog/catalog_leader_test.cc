@@ -23,11 +23,11 @@ class CatalogLeaderTest : public testing::Test {
   CatalogLeaderTest() { start(); }
 
   static CatalogLeader::Options options() {
-    CatalogLeader::Options made;
-    made.cluster = "c";
-    made.shard_count = 8;
-    made.node_ids = {"n1", "n2"};
-    return made;
+    CatalogLeader::Options result;
+    result.cluster = "c";
+    result.shard_count = 8;
+    result.node_ids = {"n1", "n2"};
+    return result;
   }
   void start() {
     leader_.emplace(options(), log_, random_, lines_, [this](const v1::CatalogEntry& entry) {
@@ -76,17 +76,17 @@ TEST_F(CatalogLeaderTest, TheFirstEntryCreatesTheClusterAndPlacesItsShards) {
   EXPECT_EQ(log_.proposals.size(), 1u);
 }
 
-TEST_F(CatalogLeaderTest, AnotherClusterOrNumberOfShardsIsRefusedWithTheWayBack) {
+TEST_F(CatalogLeaderTest, RejectsDifferentClusterOrShardCountWithHint) {
   commit_all();
-  const Status shards = check_catalog_fits(committed_, "c", 16);
+  const Status shards = check_catalog_matches(committed_, "c", 16);
   EXPECT_EQ(shards.code(), Code::kInvalidConfig);
-  EXPECT_NE(shards.message().find("set the key shards back to 8"), std::string::npos);
-  EXPECT_EQ(check_catalog_fits(committed_, "d", 8).code(), Code::kInvalidConfig);
-  EXPECT_TRUE(check_catalog_fits(committed_, "c", 8).is_ok());
-  EXPECT_TRUE(check_catalog_fits(CatalogState(), "d", 5).is_ok());
+  EXPECT_NE(shards.message().find("set 'shards' back to 8"), std::string::npos);
+  EXPECT_EQ(check_catalog_matches(committed_, "d", 8).code(), Code::kInvalidConfig);
+  EXPECT_TRUE(check_catalog_matches(committed_, "c", 8).is_ok());
+  EXPECT_TRUE(check_catalog_matches(CatalogState(), "d", 5).is_ok());
 }
 
-TEST_F(CatalogLeaderTest, OneTurnIsOneEntryAndIsAnsweredWhenCommitted) {
+TEST_F(CatalogLeaderTest, LogsOneEntryPerIterationAndRepliesOnCommit) {
   commit_all();
   submit(declare_queue("a"));
   submit(declare_exchange("e", "topic"));
@@ -107,7 +107,7 @@ TEST_F(CatalogLeaderTest, OneTurnIsOneEntryAndIsAnsweredWhenCommitted) {
   EXPECT_EQ(committed_.bindings_to("/", "a").size(), 1u);
 }
 
-TEST_F(CatalogLeaderTest, WhatDependsOnAnUncommittedEntryWaitsForIt) {
+TEST_F(CatalogLeaderTest, ReplyWaitsForUncommittedDependency) {
   commit_all();
   submit(declare_queue("a"));
   leader_->end_turn();
@@ -119,7 +119,7 @@ TEST_F(CatalogLeaderTest, WhatDependsOnAnUncommittedEntryWaitsForIt) {
   EXPECT_EQ(outcomes_.size(), 2u);
 }
 
-TEST_F(CatalogLeaderTest, WhatChangesNothingIsAnsweredInTheSameTurn) {
+TEST_F(CatalogLeaderTest, NoOpGetsReplyInSameIteration) {
   commit_all();
   submit(delete_queue("none"));
   leader_->end_turn();
@@ -128,7 +128,7 @@ TEST_F(CatalogLeaderTest, WhatChangesNothingIsAnsweredInTheSameTurn) {
   EXPECT_EQ(log_.proposals.size(), 1u);
 }
 
-TEST_F(CatalogLeaderTest, ErrorsSayWhatIsWrongWithWhat) {
+TEST_F(CatalogLeaderTest, ErrorsIncludeCodeAndEntity) {
   commit_all();
   const v1::CatalogOutcome outcome = run(bind_queue("e", "a", "k"));
   EXPECT_EQ(outcome.error().code(), 404u);
@@ -137,7 +137,7 @@ TEST_F(CatalogLeaderTest, ErrorsSayWhatIsWrongWithWhat) {
   EXPECT_NE(outcome.error().text().find("'e'"), std::string::npos);
 }
 
-TEST_F(CatalogLeaderTest, ALogThatCannotGrowUndoesTheTurn) {
+TEST_F(CatalogLeaderTest, FullLogRollsBackBatch) {
   commit_all();
   run(declare_queue("kept"));
   log_.full = true;
@@ -154,7 +154,7 @@ TEST_F(CatalogLeaderTest, ALogThatCannotGrowUndoesTheTurn) {
   EXPECT_TRUE(run(declare_exchange("e", "topic")).created());
 }
 
-TEST_F(CatalogLeaderTest, ALogThatCannotGrowUndoesWhatIsAboutUsersToo) {
+TEST_F(CatalogLeaderTest, FullLogRollsBackUserChanges) {
   commit_all();
   const auto user = [](const std::string& name, bool administrator) {
     v1::CatalogOperation operation;
@@ -188,7 +188,7 @@ TEST_F(CatalogLeaderTest, ALogThatCannotGrowUndoesWhatIsAboutUsersToo) {
   submit(deletion);
   leader_->end_turn();
   log_.full = false;
-  // What the leader goes on from is what is committed: changing it back changes nothing.
+  // The leader is back at the committed state, so setting the old value again is a no-op.
   EXPECT_FALSE(run(permission("bob", "first")).has_error());
   EXPECT_EQ(run(permission("new", "any")).error().code(), 404u);
   EXPECT_EQ(all(), before);
@@ -202,7 +202,7 @@ TEST_F(CatalogLeaderTest, DeletingWorksWhenTheLogIsShortOfSpace) {
   EXPECT_EQ(committed_.find_queue("/", "a"), nullptr);
 }
 
-TEST_F(CatalogLeaderTest, ARestartedRouterLosesTheExclusiveQueuesOfItsEarlierLife) {
+TEST_F(CatalogLeaderTest, RouterRestartDeletesItsExclusiveQueues) {
   commit_all();
   leader_->router_up("r1", 1);
   run(exclusive("old", owner("r1", 1, 9)));
@@ -213,7 +213,7 @@ TEST_F(CatalogLeaderTest, ARestartedRouterLosesTheExclusiveQueuesOfItsEarlierLif
   EXPECT_NE(committed_.find_queue("/", "other"), nullptr);
 }
 
-TEST_F(CatalogLeaderTest, ARouterThatComesBackInTimeKeepsItsExclusiveQueues) {
+TEST_F(CatalogLeaderTest, RouterKeepsExclusiveQueuesDuringGracePeriod) {
   commit_all();
   leader_->router_up("r1", 1);
   run(exclusive("mine", owner("r1", 1, 9)));
@@ -232,7 +232,7 @@ TEST_F(CatalogLeaderTest, ARouterThatComesBackInTimeKeepsItsExclusiveQueues) {
   EXPECT_EQ(committed_.find_queue("/", "mine"), nullptr);
 }
 
-TEST_F(CatalogLeaderTest, ARouterThatNeverComesBackAfterARestartOfTheLeaderIsDeadToo) {
+TEST_F(CatalogLeaderTest, RouterGracePeriodAppliesAfterLeaderRestart) {
   commit_all();
   run(exclusive("mine", owner("r1", 1, 9)));
   start();
@@ -265,7 +265,7 @@ v1::CatalogOperation in_vhost(v1::CatalogOperation operation, const std::string&
   return operation;
 }
 
-TEST_F(CatalogLeaderTest, AVirtualHostIsDeletedInStepsWithAllThatIsInIt) {
+TEST_F(CatalogLeaderTest, DeletesVirtualHostContentsIncrementally) {
   commit_all();
   run(declare_vhost("v"));
   run(declare_queue("here"));
@@ -286,20 +286,20 @@ TEST_F(CatalogLeaderTest, AVirtualHostIsDeletedInStepsWithAllThatIsInIt) {
   ASSERT_EQ(committed_.queue_count("v"), 1200u);
   outcomes_.clear();
   submit(delete_vhost("v"));
-  submit(delete_vhost("v"));  // asked again
-  int turns = 0;
-  for (; leader_->wants_turn() && turns < 100; ++turns) {
+  submit(delete_vhost("v"));  // a duplicate request
+  int iterations = 0;
+  for (; leader_->wants_turn() && iterations < 100; ++iterations) {
     leader_->step();
     leader_->end_turn();
   }
-  EXPECT_GT(turns, 2);
+  EXPECT_GT(iterations, 2);
   EXPECT_TRUE(outcomes_.empty());  // not durable yet
   bool closing = false;
   for (const Proposal& proposal : log_.proposals) {
     v1::CatalogEntry entry;
     ASSERT_TRUE(entry.ParseFromString(proposal.command));
     closing = closing || entry.changes(0).vhost_set().closing();
-    EXPECT_EQ(proposal.drains, closing);  // the mark, and all that follows
+    EXPECT_EQ(proposal.drains, closing);  // the closing mark and all later entries
     if (entry.changes(0).kind_case() == v1::CatalogChange::kQueueDeleted) {
       EXPECT_LE(entry.changes_size(), 600);
       EXPECT_TRUE(proposal.drains);
@@ -316,7 +316,7 @@ TEST_F(CatalogLeaderTest, AVirtualHostIsDeletedInStepsWithAllThatIsInIt) {
   EXPECT_EQ(committed_.queue_count(), 1u);
 }
 
-TEST_F(CatalogLeaderTest, NothingIsMadeInAVirtualHostThatIsBeingDeleted) {
+TEST_F(CatalogLeaderTest, ClosingVirtualHostRefusesNewObjects) {
   commit_all();
   run(declare_vhost("v"));
   submit(delete_vhost("v"));
@@ -340,12 +340,12 @@ TEST_F(CatalogLeaderTest, NothingIsMadeInAVirtualHostThatIsBeingDeleted) {
   EXPECT_FALSE(run(in_vhost(declare_queue("q"), "v")).has_error());
 }
 
-TEST_F(CatalogLeaderTest, AVirtualHostIsDeletedAlsoWhenThereIsNoSpaceForCreations) {
+TEST_F(CatalogLeaderTest, DeletesVirtualHostWhenLogIsFull) {
   commit_all();
   run(declare_vhost("v"));
   run(in_vhost(declare_queue("q"), "v"));
   log_.full = true;
-  submit(declare_queue("other"));  // in the same turn
+  submit(declare_queue("other"));  // in the same loop iteration
   submit(delete_vhost("v"));
   while (leader_->wants_turn()) leader_->step();
   commit_all();
@@ -353,7 +353,7 @@ TEST_F(CatalogLeaderTest, AVirtualHostIsDeletedAlsoWhenThereIsNoSpaceForCreation
   EXPECT_EQ(committed_.queue_count(), 0u);
 }
 
-TEST_F(CatalogLeaderTest, TheNextLeaderGoesOnWithADeletion) {
+TEST_F(CatalogLeaderTest, RestartedLeaderResumesDeletion) {
   commit_all();
   run(declare_vhost("v"));
   run(declare_vhost("other"));
@@ -363,7 +363,7 @@ TEST_F(CatalogLeaderTest, TheNextLeaderGoesOnWithADeletion) {
   commit_all();
   submit(delete_vhost("v"));
   commit_all();
-  // It says so before anything is gone.
+  // The virtual host is marked as closing before any queue is deleted.
   ASSERT_NE(committed_.find_vhost("v"), nullptr);
   EXPECT_TRUE(committed_.find_vhost("v")->closing());
   EXPECT_EQ(committed_.queue_count("v"), 1200u);
@@ -375,7 +375,7 @@ TEST_F(CatalogLeaderTest, TheNextLeaderGoesOnWithADeletion) {
   EXPECT_TRUE(leader_->wants_turn());
   EXPECT_TRUE(run(in_vhost(declare_queue("new"), "v")).has_error());
   outcomes_.clear();
-  submit(delete_vhost("v"));  // who was not answered asks again
+  submit(delete_vhost("v"));  // the client got no reply and retries
   while (leader_->wants_turn()) leader_->step();
   EXPECT_TRUE(outcomes_.empty());
   commit_all();
@@ -388,26 +388,26 @@ TEST_F(CatalogLeaderTest, TheNextLeaderGoesOnWithADeletion) {
   EXPECT_FALSE(leader_->wants_turn());
 }
 
-TEST_F(CatalogLeaderTest, ADeletionThatTheLogDoesNotTakeGoesOnLater) {
+TEST_F(CatalogLeaderTest, RetriesDeletionRefusedByLog) {
   commit_all();
   run(declare_vhost("v"));
   run(in_vhost(declare_queue("q"), "v"));
   log_.broken = true;
   outcomes_.clear();
   submit(delete_vhost("v"));
-  ASSERT_EQ(outcomes_.size(), 1u);  // nothing was begun
+  ASSERT_EQ(outcomes_.size(), 1u);  // the deletion never started
   EXPECT_TRUE(outcomes_[0].has_error());
   EXPECT_FALSE(leader_->wants_turn());
-  EXPECT_FALSE(leader_->asked().find_vhost("v")->closing());
+  EXPECT_FALSE(leader_->proposed_state().find_vhost("v")->closing());
   log_.broken = false;
   outcomes_.clear();
   submit(delete_vhost("v"));
   log_.broken = true;
   leader_->step();
   ASSERT_EQ(outcomes_.size(), 1u);
-  EXPECT_NE(outcomes_[0].error().text().find("goes on by itself"), std::string::npos)
+  EXPECT_NE(outcomes_[0].error().text().find("will resume automatically"), std::string::npos)
       << outcomes_[0].error().text();
-  EXPECT_FALSE(leader_->wants_turn());  // not in every turn
+  EXPECT_FALSE(leader_->wants_turn());  // backing off
   clock_.advance(seconds(2));
   leader_->on_tick(clock_.now());
   EXPECT_TRUE(leader_->wants_turn());

@@ -1,5 +1,5 @@
-// Random operations on the leader, with commits that lag behind, against a naive model; and
-// followers that see only the feed, against the leader's state.
+// Runs random operations with delayed commits. Compares the leader with a simple model, and each
+// follower with the leader.
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
@@ -25,9 +25,9 @@ using testing_catalog::delete_exchange;
 using testing_catalog::delete_queue;
 using testing_catalog::unbind_queue;
 
-/// What should exist, kept as plainly as possible.
+/// A reference model of the objects that should exist.
 struct Model {
-  std::map<std::string, bool> exchanges;  // auto-delete?
+  std::map<std::string, bool> exchanges;  // the value is the auto-delete flag
   std::set<std::string> queues;
   std::set<std::tuple<std::string, std::string, std::string>> bindings;
 
@@ -59,14 +59,14 @@ struct Step {
   bool flag;
 };
 
-/// Does the step to the model; the operation that asks for it, and whether it should succeed.
+/// Applies `step` to the model. Returns the equivalent operation and whether it should succeed.
 std::pair<v1::CatalogOperation, bool> apply(const Step& step, Model& model) {
   switch (step.kind) {
     case 0: {
       v1::CatalogOperation operation = declare_exchange(step.exchange, "topic");
       operation.mutable_declare_exchange()->mutable_exchange()->set_auto_delete(step.flag);
-      const auto [at, made] = model.exchanges.emplace(step.exchange, step.flag);
-      return {operation, made || at->second == step.flag};
+      const auto [at, inserted] = model.exchanges.emplace(step.exchange, step.flag);
+      return {operation, inserted || at->second == step.flag};
     }
     case 1:
       model.remove_bindings(step.exchange, "");
@@ -80,10 +80,10 @@ std::pair<v1::CatalogOperation, bool> apply(const Step& step, Model& model) {
       model.queues.erase(step.queue);
       return {delete_queue(step.queue), true};
     case 4: {
-      const bool fine =
+      const bool valid =
           model.exchanges.contains(step.exchange) && model.queues.contains(step.queue);
-      if (fine) model.bindings.emplace(step.exchange, step.queue, step.key);
-      return {bind_queue(step.exchange, step.queue, step.key), fine};
+      if (valid) model.bindings.emplace(step.exchange, step.queue, step.key);
+      return {bind_queue(step.exchange, step.queue, step.key), valid};
     }
     default:
       if (model.bindings.erase({step.exchange, step.queue, step.key}) > 0) {
@@ -93,7 +93,7 @@ std::pair<v1::CatalogOperation, bool> apply(const Step& step, Model& model) {
   }
 }
 
-/// A replica that knows what the feed told it.
+/// A replica built only from feed messages.
 class FeedReader {
  public:
   CatalogState state;
@@ -101,10 +101,10 @@ class FeedReader {
   void take(std::vector<v1::CatalogFeed>& feeds) {
     for (const v1::CatalogFeed& feed : feeds) {
       if (feed.snapshot()) {
-        for (const v1::CatalogEntry& entry : feed.entries()) pieces_.push_back(entry);
+        for (const v1::CatalogEntry& entry : feed.entries()) chunks_.push_back(entry);
         if (!feed.snapshot_end()) continue;
-        state.reset(pieces_, CatalogIndex(pieces_.back().index()));
-        pieces_.clear();
+        state.reset(chunks_, CatalogIndex(chunks_.back().index()));
+        chunks_.clear();
         continue;
       }
       for (const v1::CatalogEntry& entry : feed.entries()) {
@@ -116,7 +116,7 @@ class FeedReader {
   }
 
  private:
-  std::vector<v1::CatalogEntry> pieces_;
+  std::vector<v1::CatalogEntry> chunks_;
 };
 
 std::string text_of(const CatalogState& state) {
@@ -153,7 +153,7 @@ Step draw_step() {
               *rc::gen::arbitrary<bool>()};
 }
 
-RC_GTEST_PROP(CatalogProperty, LeaderFollowsTheModelAndFollowersTheLeader, ()) {
+RC_GTEST_PROP(CatalogProperty, LeaderMatchesModelAndFollowersMatchLeader, ()) {
   NullLogger lines;
   ManualClock clock;
   SeededRandom random(1);
@@ -179,13 +179,13 @@ RC_GTEST_PROP(CatalogProperty, LeaderFollowsTheModelAndFollowersTheLeader, ()) {
   Model model;
   std::map<PeerId, FeedReader> readers;
   std::uint64_t committed_to = 0;
-  const int turns = *rc::gen::inRange(1, 40);
-  for (int turn = 0; turn < turns; ++turn) {
+  const int iterations = *rc::gen::inRange(1, 40);
+  for (int iteration = 0; iteration < iterations; ++iteration) {
     const int steps = *rc::gen::inRange(0, 5);
     for (int i = 0; i < steps; ++i) {
-      const auto [operation, fine] = apply(draw_step(), model);
-      (void)leader.submit(operation, [&log, fine = fine](const v1::CatalogOutcome& outcome) {
-        RC_ASSERT(outcome.has_error() != fine);
+      const auto [operation, valid] = apply(draw_step(), model);
+      (void)leader.submit(operation, [&log, valid = valid](const v1::CatalogOutcome& outcome) {
+        RC_ASSERT(outcome.has_error() != valid);
         RC_ASSERT(outcome.index() <= log.last_index().value);
       });
     }
@@ -193,7 +193,7 @@ RC_GTEST_PROP(CatalogProperty, LeaderFollowsTheModelAndFollowersTheLeader, ()) {
     committed_to += *rc::gen::inRange<std::uint64_t>(0, log.last_index().value - committed_to + 1);
     leader.on_committed(LogIndex(committed_to));
     if (*rc::gen::inRange(0, 4) == 0) {
-      // A follower comes, or comes back from where it was.
+      // A follower connects, or reconnects from its last position.
       const PeerId peer(*rc::gen::inRange<std::uint64_t>(1, 4));
       feed.follow(peer, readers[peer].state.position());
     }

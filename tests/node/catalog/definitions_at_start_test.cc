@@ -40,7 +40,7 @@ class DefinitionsAtStartTest : public testing::Test {
     leader_.end_turn();
     commit();
   }
-  void turns() {
+  void run_until_idle() {
     do turn();
     while (definitions_->wants_turn());
     turn();
@@ -63,7 +63,7 @@ constexpr char kDocument[] = R"({"segue_definitions": 1,
   "policies": [{"name": "p", "pattern": "^a", "definition": {"max-length": 5}}],
   "bindings": [{"exchange": "e", "queue": "a", "routing_key": "k"}]})";
 
-TEST_F(DefinitionsAtStartTest, WhatIsMissingIsMadeAndNobodySeesTheCatalogBefore) {
+TEST_F(DefinitionsAtStartTest, CreatesMissingObjectsBeforePublishingCatalog) {
   start(kDocument);
   EXPECT_TRUE(definitions_->holds_catalog_back());
   turn();
@@ -74,46 +74,46 @@ TEST_F(DefinitionsAtStartTest, WhatIsMissingIsMadeAndNobodySeesTheCatalogBefore)
   EXPECT_NE(committed_.find_queue("shop", "q"), nullptr);
   EXPECT_EQ(committed_.bindings_to("/", "a").size(), 1u);
   EXPECT_TRUE(lines_.contains("event=definitions_applied")) << lines_.lines().back();
-  EXPECT_TRUE(lines_.contains("made=8 equal=0 different=0 refused=0")) << lines_.lines().back();
+  EXPECT_TRUE(lines_.contains("created=8 equal=0 different=0 refused=0")) << lines_.lines().back();
 }
 
 TEST_F(DefinitionsAtStartTest, ASecondStartChangesNothing) {
   start(kDocument);
-  turns();
+  run_until_idle();
   const std::size_t logged = log_.proposals.size();
   start(kDocument);
-  turns();
+  run_until_idle();
   EXPECT_EQ(log_.proposals.size(), logged);
-  EXPECT_TRUE(lines_.contains("made=0 equal=8 different=0 refused=0")) << lines_.lines().back();
+  EXPECT_TRUE(lines_.contains("created=0 equal=8 different=0 refused=0")) << lines_.lines().back();
 }
 
-TEST_F(DefinitionsAtStartTest, AVirtualHostThatWasBeingDeletedGoesBeforeItIsMadeAnew) {
+TEST_F(DefinitionsAtStartTest, FinishesVirtualHostDeletionBeforeRecreatingIt) {
   start(kDocument);
-  turns();
+  run_until_idle();
   v1::CatalogOperation deletion;
   deletion.set_delete_vhost("shop");
-  bool answered = false;
-  ASSERT_TRUE(leader_.submit(deletion, [&](const v1::CatalogOutcome&) { answered = true; }));
+  bool replied = false;
+  ASSERT_TRUE(leader_.submit(deletion, [&](const v1::CatalogOutcome&) { replied = true; }));
   start(kDocument);
   turn();
   EXPECT_TRUE(committed_.find_vhost("shop")->closing());
   EXPECT_TRUE(definitions_->holds_catalog_back());
   while (leader_.wants_turn()) leader_.step();
-  turns();
-  EXPECT_TRUE(answered);
+  run_until_idle();
+  EXPECT_TRUE(replied);
   EXPECT_FALSE(committed_.find_vhost("shop")->closing());
   EXPECT_NE(committed_.find_queue("shop", "q"), nullptr);
-  EXPECT_TRUE(lines_.contains("made=2 equal=6 different=0 refused=0")) << lines_.lines().back();
+  EXPECT_TRUE(lines_.contains("created=2 equal=6 different=0 refused=0")) << lines_.lines().back();
 }
 
-TEST_F(DefinitionsAtStartTest, WhatIsDifferentIsLeftAndWhatIsRefusedIsTold) {
+TEST_F(DefinitionsAtStartTest, LogsDifferingAndRefusedObjects) {
   start(kDocument);
-  turns();
+  run_until_idle();
   start(R"({"segue_definitions": 1,
     "queues": [{"name": "a", "durable": false}, {"name": "new"}, {"name": "r", "vhost": "shop"}],
     "policies": [{"name": "p", "pattern": "^b", "definition": {"max-length": 5}}],
     "bindings": [{"exchange": "none", "queue": "a"}]})");
-  turns();
+  run_until_idle();
   EXPECT_TRUE(committed_.find_queue("/", "a")->durable());
   EXPECT_EQ(committed_.policies().find("/", "p")->pattern(), "^a");
   EXPECT_NE(committed_.find_queue("/", "new"), nullptr);
@@ -121,24 +121,24 @@ TEST_F(DefinitionsAtStartTest, WhatIsDifferentIsLeftAndWhatIsRefusedIsTold) {
   EXPECT_TRUE(lines_.contains("difference=\"pattern is '^a', wanted '^b'\""));
   EXPECT_TRUE(lines_.contains("object=\"queue 'r' of virtual host 'shop'\" reason="));
   EXPECT_TRUE(lines_.contains("there is no exchange 'none'"));
-  EXPECT_TRUE(lines_.contains("made=1 equal=0 different=2 refused=2")) << lines_.lines().back();
+  EXPECT_TRUE(lines_.contains("created=1 equal=0 different=2 refused=2")) << lines_.lines().back();
 }
 
-TEST_F(DefinitionsAtStartTest, AFullLogIsWaitedForAndToldMeanwhile) {
+TEST_F(DefinitionsAtStartTest, WarnsAndRetriesWhenLogIsFull) {
   log_.full = true;
   start(kDocument);
-  turns();
+  run_until_idle();
   EXPECT_FALSE(definitions_->holds_catalog_back());
-  EXPECT_TRUE(lines_.contains("event=definitions_wait")) << lines_.lines().back();
+  EXPECT_TRUE(lines_.contains("event=definitions_deferred")) << lines_.lines().back();
   EXPECT_TRUE(lines_.contains("objects=8")) << lines_.lines().back();
   EXPECT_EQ(committed_.queue_count(), 0u);
   log_.full = false;
-  turns();
-  EXPECT_EQ(committed_.queue_count(), 0u) << "before its time";
+  run_until_idle();
+  EXPECT_EQ(committed_.queue_count(), 0u) << "the backoff has not elapsed";
   clock_.advance(seconds(2));
-  turns();
+  run_until_idle();
   EXPECT_EQ(committed_.queue_count(), 3u);
-  EXPECT_TRUE(lines_.contains("made=8 equal=0 different=0 refused=0")) << lines_.lines().back();
+  EXPECT_TRUE(lines_.contains("created=8 equal=0 different=0 refused=0")) << lines_.lines().back();
 }
 
 TEST_F(DefinitionsAtStartTest, AFullLogInTheMiddleLosesNothing) {
@@ -153,16 +153,17 @@ TEST_F(DefinitionsAtStartTest, AFullLogInTheMiddleLosesNothing) {
   EXPECT_GT(before, 0u);
   EXPECT_LT(before, 1700u);
   log_.full = true;
-  turns();
+  run_until_idle();
   log_.full = false;
   clock_.advance(seconds(2));
-  turns();
+  run_until_idle();
   EXPECT_EQ(committed_.queue_count(), 1700u);
   EXPECT_EQ(committed_.bindings_to("/", "q1699").size(), 1u);
-  EXPECT_TRUE(lines_.contains("made=1701 equal=0 different=0 refused=0")) << lines_.lines().back();
+  EXPECT_TRUE(lines_.contains("created=1701 equal=0 different=0 refused=0"))
+      << lines_.lines().back();
 }
 
-TEST_F(DefinitionsAtStartTest, ADocumentThatCanNeverBeMadeIsRefusedWithFileAndObject) {
+TEST_F(DefinitionsAtStartTest, InvalidDocumentErrorNamesFileAndObject) {
   const std::string path = directory_.path() + "/d.json";
   const auto with = [&](const std::string& rest) {
     return refusal(R"({"segue_definitions": 1, )" + rest + "}");

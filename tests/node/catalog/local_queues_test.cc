@@ -59,7 +59,7 @@ class LocalQueuesTest : public testing::Test {
   }
 
   CatalogState state_;
-  std::map<std::uint64_t, std::int64_t> held_;  // by id; the limit, or -1
+  std::map<std::uint64_t, std::int64_t> held_;  // x-max-length by queue id; -1 if unset
   int added_ = 0;
   LocalQueues queues_{state_, "here",
                       [this](const v1::QueueDefinition& queue) {
@@ -81,7 +81,7 @@ TEST_F(LocalQueuesTest, HoldsTheQueuesOfItsShards) {
   EXPECT_TRUE(held_.empty());
 }
 
-TEST_F(LocalQueuesTest, APolicyComesToWhatExistsAndToWhatIsMade) {
+TEST_F(LocalQueuesTest, PolicyAppliesToExistingAndNewQueues) {
   queue(1);
   queue(2);
   policy("^q[1-8]$", 5);
@@ -95,7 +95,7 @@ TEST_F(LocalQueuesTest, APolicyComesToWhatExistsAndToWhatIsMade) {
   EXPECT_EQ(held_[1], -1);
 }
 
-TEST_F(LocalQueuesTest, OnlyWhatChangesIsTold) {
+TEST_F(LocalQueuesTest, UpdatesOnlyAffectedQueues) {
   for (std::uint64_t id = 1; id <= 9; ++id) queue(id);
   added_ = 0;
   policy("^q1$", 5);
@@ -112,7 +112,7 @@ TEST_F(LocalQueuesTest, ManyQueuesTakeManySteps) {
   queues_.step();
   EXPECT_EQ(held_[1], 5);
   EXPECT_EQ(held_[1000], -1);
-  // Who is about to use it has it catch up first.
+  // A queue that is about to be used gets the policy ahead of the sweep.
   queues_.catch_up(QueueId(1000));
   EXPECT_EQ(held_[1000], 5);
   EXPECT_EQ(steps_until_done(), 4);
@@ -124,7 +124,7 @@ TEST_F(LocalQueuesTest, ACostlyPatternTakesMoreSteps) {
   EXPECT_GT(steps_until_done(), 50);
   EXPECT_EQ(held_[1000], 5);
   policy(".", 6);
-  EXPECT_EQ(steps_until_done(), 5) << "its cost went with it";
+  EXPECT_EQ(steps_until_done(), 5) << "the replaced pattern must no longer slow the sweep";
   EXPECT_EQ(held_[1000], 6);
 }
 
@@ -143,7 +143,7 @@ TEST_F(LocalQueuesTest, AChangeDuringTheSweepReachesAll) {
   for (const auto& [id, limit] : held_) EXPECT_EQ(limit, 6) << id;
 }
 
-TEST_F(LocalQueuesTest, DescribesWhatIsInForce) {
+TEST_F(LocalQueuesTest, DescribesEffectiveSettings) {
   queue(1);
   policy(".", 5);
   v1::QueueDescription description;
@@ -153,7 +153,7 @@ TEST_F(LocalQueuesTest, DescribesWhatIsInForce) {
   EXPECT_EQ(description.effective(0).origin(), "policy p");
 }
 
-TEST_F(LocalQueuesTest, AfterASnapshotPoliciesAreInForce) {
+TEST_F(LocalQueuesTest, AppliesPoliciesAfterSnapshot) {
   policy(".", 5);
   queue(1);
   CatalogState copy = state_;

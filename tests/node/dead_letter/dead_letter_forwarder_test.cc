@@ -1,9 +1,11 @@
-// Dead letters between hosts: what arrives where, with links that break and nodes that crash.
+// Tests dead-letter forwarding between nodes, including link failures and crashes.
 #include "node/dead_letter/dead_letter_forwarder.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
+
+#include <iostream>
 
 #include "common/base/random.h"
 #include "tests/fakes/environment.h"
@@ -14,7 +16,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-/// Queue 1 on node 0 has an exchange that leads to queue 2 on node 1.
+/// Queue 1 on node 0 has a dead-letter exchange that routes to queue 2 on node 1.
 class DeadLetterForwarderTest : public ::testing::Test {
  protected:
   DeadLetterForwarderTest() : world(2) {
@@ -35,7 +37,7 @@ class DeadLetterForwarderTest : public ::testing::Test {
   DeadLetterWorld world;
 };
 
-TEST_F(DeadLetterForwarderTest, ALetterArrivesAndLeavesItsQueue) {
+TEST_F(DeadLetterForwarderTest, MovesDeadLetterToTarget) {
   publish_and_reject("a");
   EXPECT_EQ(world.status(1).dead_lettering(), 1u);
   EXPECT_EQ(world.status(1).ready(), 0u);
@@ -50,7 +52,7 @@ TEST_F(DeadLetterForwarderTest, ALetterArrivesAndLeavesItsQueue) {
   EXPECT_FALSE(world.get(2));
 }
 
-TEST_F(DeadLetterForwarderTest, TheSettleIsAnsweredThoughTheTargetIsDown) {
+TEST_F(DeadLetterForwarderTest, ConfirmsRejectWhileTargetIsDown) {
   world.break_link(0, 1);
   world.publish("a", 1);
   world.turn(0);
@@ -67,11 +69,11 @@ TEST_F(DeadLetterForwarderTest, TheSettleIsAnsweredThoughTheTargetIsDown) {
   EXPECT_EQ(world.drain(2), Bodies{"a"});
 }
 
-TEST_F(DeadLetterForwarderTest, OneThatWasStoredIsNotStoredAgainAfterTheAnswerWasLost) {
+TEST_F(DeadLetterForwarderTest, LostConfirmCausesNoDuplicate) {
   publish_and_reject("a");
   world.turn(0);
   ASSERT_TRUE(world.carry(0, 1));
-  world.turn(1);  // stored, the answer is not carried
+  world.turn(1);  // the target stores it, but the confirm is never delivered
   world.crash(0);
   EXPECT_EQ(world.status(1).dead_lettering(), 1u);
   world.settle_down();
@@ -79,7 +81,7 @@ TEST_F(DeadLetterForwarderTest, OneThatWasStoredIsNotStoredAgainAfterTheAnswerWa
   EXPECT_EQ(world.drain(2), Bodies{"a"});
 }
 
-TEST_F(DeadLetterForwarderTest, ATargetRemembersForWeeks) {
+TEST_F(DeadLetterForwarderTest, TargetDeduplicatesAfterWeeks) {
   publish_and_reject("a");
   world.turn(0);
   ASSERT_TRUE(world.carry(0, 1));
@@ -96,7 +98,7 @@ TEST_F(DeadLetterForwarderTest, ATargetRemembersForWeeks) {
   EXPECT_EQ(world.drain(2), Bodies{});
 }
 
-TEST_F(DeadLetterForwarderTest, LettersKeepTheOrderInWhichTheyDied) {
+TEST_F(DeadLetterForwarderTest, PreservesRejectionOrder) {
   for (const char* body : {"a", "b", "c", "d"}) world.publish(body, 1);
   world.turn(0);
   std::vector<std::uint64_t> numbers;
@@ -109,7 +111,7 @@ TEST_F(DeadLetterForwarderTest, LettersKeepTheOrderInWhichTheyDied) {
   EXPECT_EQ(world.drain(2), (Bodies{"c", "a", "d", "b"}));
 }
 
-TEST_F(DeadLetterForwarderTest, ATargetThatTakesNothingNowIsTriedAgain) {
+TEST_F(DeadLetterForwarderTest, RetriesBlockedTarget) {
   world.disk(1).wal_full = true;
   world.tick(1);
   publish_and_reject("a");
@@ -122,7 +124,7 @@ TEST_F(DeadLetterForwarderTest, ATargetThatTakesNothingNowIsTriedAgain) {
   EXPECT_EQ(world.drain(2), (Bodies{"a", "b"}));
 }
 
-TEST_F(DeadLetterForwarderTest, ATargetThatIsFullHoldsUpItsSourceAlone) {
+TEST_F(DeadLetterForwarderTest, FullTargetBlocksOnlyItsSource) {
   world.declare(3, 1, {});
   world.declare(5, 0, {.arguments = {{"x-dead-letter-exchange", world.text("other")}}});
   world.set_route("dlx", {2, 3});
@@ -143,24 +145,24 @@ TEST_F(DeadLetterForwarderTest, ATargetThatIsFullHoldsUpItsSourceAlone) {
   EXPECT_EQ(others, (Bodies{"a", "b", "c"}));
 }
 
-TEST_F(DeadLetterForwarderTest, ATargetThatComesLaterGetsItsOwn) {
+TEST_F(DeadLetterForwarderTest, ResendReachesNewlyBoundTarget) {
   world.declare(3, 1, {});
   publish_and_reject("a");
   world.turn(0);
   ASSERT_TRUE(world.carry(0, 1));
   world.turn(1);
   world.crash(0);
-  world.set_route("dlx", {2, 3});  // bound between the two sendings
+  world.set_route("dlx", {2, 3});  // queue 3 is bound between the send and the resend
   world.settle_down();
   EXPECT_EQ(world.drain(2), Bodies{"a"});
   EXPECT_EQ(world.drain(3), Bodies{"a"});
 }
 
-TEST_F(DeadLetterForwarderTest, OneThatGoesNowhereIsDroppedAfterAMoment) {
+TEST_F(DeadLetterForwarderTest, DropsUnroutableMessageAfterGracePeriod) {
   world.set_route("dlx", {});
   publish_and_reject("a");
   world.turn(0);
-  EXPECT_EQ(world.status(1).dead_lettering(), 1u);  // the catalog may be a moment behind
+  EXPECT_EQ(world.status(1).dead_lettering(), 1u);  // kept briefly in case the catalog lags
   world.settle_down();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   EXPECT_EQ(world.status(1).dead_letter_dropped(), 1u);
@@ -185,7 +187,7 @@ TEST_F(DeadLetterForwarderTest, AQueueMayHaveItselfAsTarget) {
   EXPECT_EQ(world.drain(1), Bodies{"a"});
 }
 
-TEST_F(DeadLetterForwarderTest, ATransientQueuesLettersAreNotTakenForThoseBeforeARestart) {
+TEST_F(DeadLetterForwarderTest, TransientQueueIsNotDeduplicatedAcrossRestart) {
   world.declare(5, 0,
                 {.durable = false, .arguments = {{"x-dead-letter-exchange", world.text("dlx")}}});
   publish_and_reject("a", 5);
@@ -197,12 +199,12 @@ TEST_F(DeadLetterForwarderTest, ATransientQueuesLettersAreNotTakenForThoseBefore
   EXPECT_EQ(world.status(5).dead_lettering(), 0u);
 }
 
-TEST_F(DeadLetterForwarderTest, APurgeLeavesLettersAndADeletionDoesNot) {
+TEST_F(DeadLetterForwarderTest, PendingDeadLettersSurvivePurgeButNotDeletion) {
   world.break_link(0, 1);
   publish_and_reject("a");
   world.publish("b", 1);
   world.turn(0);
-  world.crash(0);  // now the dead one stands among the ready ones
+  world.crash(0);  // recovery must tell the dead letter from the ready message
   world.break_link(0, 1);
   EXPECT_EQ(world.status(1).ready(), 1u);
   EXPECT_EQ(world.purge(1), 1u);
@@ -217,7 +219,7 @@ TEST_F(DeadLetterForwarderTest, APurgeLeavesLettersAndADeletionDoesNot) {
   EXPECT_EQ(world.drain(2), Bodies{});
 }
 
-TEST_F(DeadLetterForwarderTest, LettersOnDiskAreReadThere) {
+TEST_F(DeadLetterForwarderTest, ReadsDeadLettersFromDisk) {
   world.options.checkpoint_wal_bytes = 10'000;
   world.crash(0);
   world.break_link(0, 1);
@@ -240,7 +242,7 @@ TEST_F(DeadLetterForwarderTest, LettersOnDiskAreReadThere) {
   EXPECT_TRUE(world.disk(0).stored_sequences(QueueId{1}).empty());
 }
 
-TEST_F(DeadLetterForwarderTest, AMessageDepartsWithItsLastDelivery) {
+TEST_F(DeadLetterForwarderTest, DeliveryLimitDeadLettersMessage) {
   world.declare(6, 0,
                 {.arguments = {{"x-dead-letter-exchange", world.text("dlx")},
                                {"x-delivery-limit", world.number(2)}}});
@@ -250,7 +252,7 @@ TEST_F(DeadLetterForwarderTest, AMessageDepartsWithItsLastDelivery) {
     const auto got = world.get(6);
     ASSERT_TRUE(got);
     EXPECT_EQ(got->delivery_count, count);
-    world.settle(6, got->number, v1::OUTCOME_RELEASE);  // does not count
+    world.settle(6, got->number, v1::OUTCOME_RELEASE);  // does not count toward the limit
     world.turn(0);
     world.settle(6, world.get(6)->number, v1::OUTCOME_REQUEUE);
     world.turn(0);
@@ -275,9 +277,9 @@ TEST_F(DeadLetterForwarderTest, WithoutAnExchangeTheDeliveryLimitDrops) {
   EXPECT_EQ(world.status(6).ready(), 0u);
 }
 
-// ---- everything at random
+// ---- Randomized test
 
-/// Two queues on two nodes that have dead letters, three that get them, on three nodes.
+/// Runs two source queues and three target queues on three nodes.
 class DeadLetterProperty {
  public:
   explicit DeadLetterProperty(std::uint64_t seed) : random_(seed), world_(3) {
@@ -309,11 +311,11 @@ class DeadLetterProperty {
     std::uint64_t queue = 0;
     std::uint64_t batch = 0;
     bool confirmed = false;
-    std::uint64_t acked = 0;     // confirm id, in this life of the node
-    std::uint64_t rejected = 0;  // the same
+    std::uint64_t acked = 0;     // confirm id of the ack, reset when the node crashes
+    std::uint64_t rejected = 0;  // confirm id of the reject, reset when the node crashes
     bool ack_sent = false;
     bool ack_done = false;
-    bool dead = false;     // that was answered
+    bool dead = false;     // the reject was confirmed
     bool may_die = false;  // a reject was sent
   };
 
@@ -326,7 +328,7 @@ class DeadLetterProperty {
     switch (pick(16)) {
       case 0:
       case 1: {
-        const std::string body = std::to_string(++made_) + std::string(pick(200), 'x');
+        const std::string body = std::to_string(++published_) + std::string(pick(200), 'x');
         Message& message = messages_[body];
         message.queue = source;
         message.batch = world_.publish(body, source);
@@ -352,7 +354,7 @@ class DeadLetterProperty {
         break;
       case 10:
         world_.turn(node);
-        note_answers();
+        record_replies();
         world_.answer(node);
         break;
       case 11:
@@ -363,7 +365,7 @@ class DeadLetterProperty {
         if (pick(4) == 0) world_.break_link(node, other);
         break;
       case 13:
-        world_.mend_link(node, other);
+        world_.restore_link(node, other);
         break;
       case 14:
         if (pick(6) == 0) crash(node);
@@ -373,13 +375,13 @@ class DeadLetterProperty {
           world_.disk(i).commit();
           world_.turn(i);
         }
-        note_answers();
+        record_replies();
     }
   }
 
   void take(std::uint64_t queue) {
     if (auto got = world_.get(queue)) out_[queue].push_back(*got);
-    note_answers();
+    record_replies();
   }
 
   void settle_one(std::uint64_t queue) {
@@ -403,7 +405,7 @@ class DeadLetterProperty {
     }
   }
 
-  void note_answers() {
+  void record_replies() {
     for (auto& [body, message] : messages_) {
       if (world_.confirmed(message.queue, message.batch)) message.confirmed = true;
       if (message.acked != 0 && world_.settled(message.queue, message.acked)) {
@@ -416,7 +418,7 @@ class DeadLetterProperty {
   }
 
   void crash(std::uint32_t node) {
-    note_answers();
+    record_replies();
     world_.crash(node);
     if (node < 2) out_[node + 1].clear();
     for (auto& [body, message] : messages_) {
@@ -425,8 +427,8 @@ class DeadLetterProperty {
   }
 
   void check() {
-    note_answers();
-    // What was out goes back when its session ends, gets without an answer included.
+    record_replies();
+    // Disconnect the router to requeue all unsettled messages, including those of pending gets.
     world_.host(0).on_peer_lost(kRouter);
     world_.host(1).on_peer_lost(kRouter);
     for (std::uint32_t i = 0; i < 3; ++i) {
@@ -467,11 +469,12 @@ class DeadLetterProperty {
   DeadLetterWorld world_;
   std::map<std::string, Message> messages_;
   std::map<std::uint64_t, std::vector<DeadLetterWorld::Got>> out_;
-  std::uint64_t made_ = 0;
+  std::uint64_t published_ = 0;
 };
 
-TEST(DeadLetterProperty, EveryLetterIsInEachTargetOnceWhateverCrashes) {
+TEST(DeadLetterProperty, EachTargetGetsEachDeadLetterOnceDespiteCrashes) {
   for (std::uint64_t seed = 1; seed <= 60 * effort(); ++seed) {
+    std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE("seed " + std::to_string(seed));
     DeadLetterProperty(seed).run();
     if (::testing::Test::HasFailure()) return;

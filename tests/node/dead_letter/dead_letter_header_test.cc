@@ -29,7 +29,7 @@ int deaths(const v1::MessageHeader& header) {
   return field(header, "x-death").array_value().values_size();
 }
 
-TEST(DeadLetterHeader, TellsOfADeath) {
+TEST(DeadLetterHeader, AddsDeathHeaders) {
   v1::MessageHeader header = header_of("ex", "key");
   header.mutable_properties()->set_expiration("500");
   add_death(kExpired, header);
@@ -48,11 +48,11 @@ TEST(DeadLetterHeader, TellsOfADeath) {
   EXPECT_EQ(field(header, "x-last-death-reason").string_value(), "expired");
 }
 
-TEST(DeadLetterHeader, TheExpirationIsThatOfTheFirstSuchDeath) {
+TEST(DeadLetterHeader, KeepsFirstOriginalExpiration) {
   v1::MessageHeader header = header_of("ex", "key");
   header.mutable_properties()->set_expiration("500");
   add_death(kExpired, header);
-  header.mutable_properties()->set_expiration("7");  // somebody published it again
+  header.mutable_properties()->set_expiration("7");  // a client republished the message
   add_death(kExpired, header);
   ASSERT_EQ(deaths(header), 1);
   EXPECT_EQ(in_death(header, 0, "count").int_value(), 2);
@@ -80,25 +80,25 @@ TEST(DeadLetterHeader, HasOneEntryForEachQueueAndReasonTheLatestFirst) {
   EXPECT_EQ(field(header, "x-last-death-exchange").string_value(), "dlx");
 }
 
-TEST(DeadLetterHeader, ACycleIsOneWithoutAReject) {
+TEST(DeadLetterHeader, DetectsCycleUnlessRejected) {
   v1::MessageHeader header = header_of("ex", "key");
-  EXPECT_FALSE(goes_round(header, "q"));
+  EXPECT_FALSE(would_cycle(header, "q"));
   add_death(kExpired, header);
-  EXPECT_TRUE(goes_round(header, "q"));
-  EXPECT_FALSE(goes_round(header, "p"));
+  EXPECT_TRUE(would_cycle(header, "q"));
+  EXPECT_FALSE(would_cycle(header, "p"));
   add_death({"p", v1::DEAD_REASON_MAXLEN, 0}, header);
-  EXPECT_TRUE(goes_round(header, "q"));
+  EXPECT_TRUE(would_cycle(header, "q"));
   add_death({"p", v1::DEAD_REASON_REJECTED, 0}, header);
-  EXPECT_FALSE(goes_round(header, "q"));
+  EXPECT_FALSE(would_cycle(header, "q"));
 }
 
-TEST(DeadLetterHeader, WhatClientsPutThereDoesNotBreakIt) {
+TEST(DeadLetterHeader, ToleratesMalformedClientHeaders) {
   v1::MessageHeader header = header_of("ex", "key");
   auto& headers = *header.mutable_properties()->mutable_headers();
   headers["x-death"].set_string_value("never");
   headers["x-first-death-queue"].set_int_value(7);
   headers["x-last-death-queue"].mutable_table_value();
-  EXPECT_FALSE(goes_round(header, "q"));
+  EXPECT_FALSE(would_cycle(header, "q"));
   add_death(kRejected, header);
   EXPECT_EQ(deaths(header), 1);
   EXPECT_EQ(field(header, "x-first-death-queue").string_value(), "q");

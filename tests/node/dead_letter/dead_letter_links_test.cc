@@ -12,8 +12,8 @@
 namespace segue::node {
 namespace {
 
-/// Node n1, which gets letters, its own too; and the links of n1 itself.
-class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public DeadLetterAnswers {
+/// Connects node n1's dead-letter links to its own link server.
+class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public DeadLetterListener {
  protected:
   DeadLetterLinksTest() {
     LinkServer::Options server;
@@ -33,9 +33,9 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
     links_ = std::make_unique<DeadLetterLinks>(
         options, catalog_, *this,
         [this](const std::string&) -> std::unique_ptr<LinkTransport> {
-          auto made = std::make_unique<FakeNetwork::Client>(network_);
-          transport_ = made.get();
-          return made;
+          auto result = std::make_unique<FakeNetwork::Client>(network_);
+          transport_ = result.get();
+          return result;
         },
         random_, log_.logger());
     change([](v1::CatalogChange& change) {
@@ -92,12 +92,13 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
     }
     links_->poll(clock_.now());
   }
-  void publish(std::uint64_t batch_id, const std::string& body, CatalogIndex needs = {}) {
+  void publish(std::uint64_t batch_id, const std::string& body,
+               CatalogIndex min_catalog_index = {}) {
     v1::ShardPublish publish;
     publish.set_batch_id(batch_id);
     publish.set_shard(1);
     publish.set_body_bytes(body.size());
-    links_->publish(std::move(publish), {SharedBytes::from(body)}, needs);
+    links_->publish(std::move(publish), {SharedBytes::from(body)}, min_catalog_index);
   }
   std::vector<DeadLetterTarget> route(const std::string& exchange, const std::string& key) {
     v1::MessageHeader header;
@@ -127,7 +128,7 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
   int reachable_ = 0;
 };
 
-TEST_F(DeadLetterLinksTest, ConnectWhenANodeIsNeededAlsoToTheNodeItself) {
+TEST_F(DeadLetterLinksTest, ConnectsOnDemandIncludingToOwnNode) {
   run();
   EXPECT_EQ(transport_, nullptr);
   EXPECT_FALSE(links_->reachable(ShardId{1}));
@@ -137,7 +138,7 @@ TEST_F(DeadLetterLinksTest, ConnectWhenANodeIsNeededAlsoToTheNodeItself) {
   EXPECT_FALSE(links_->reachable(ShardId{2}));  // its node is not in the configuration
 }
 
-TEST_F(DeadLetterLinksTest, EachPublishIsAnsweredOnce) {
+TEST_F(DeadLetterLinksTest, ReportsOneResultPerPublish) {
   links_->reachable(ShardId{1});
   run();
   publish(1, "one");
@@ -167,7 +168,7 @@ TEST_F(DeadLetterLinksTest, EachPublishIsAnsweredOnce) {
   run();
   EXPECT_EQ(full_, std::vector<std::uint64_t>{5});
   EXPECT_EQ(stored_.size(), 1u);
-  transport_->reconnect();  // below the link: the server forgets it
+  transport_->reconnect();  // the server does not recognize the new connection
   publish(4, "four");
   run();
   EXPECT_EQ(lost_, (std::vector<std::uint64_t>{3, 4}));
@@ -178,7 +179,7 @@ TEST_F(DeadLetterLinksTest, EachPublishIsAnsweredOnce) {
   EXPECT_EQ(reachable_, 2);
 }
 
-TEST_F(DeadLetterLinksTest, TheNodeWaitsForTheCatalogThatTheLetterWasRoutedBy) {
+TEST_F(DeadLetterLinksTest, ReceiverWaitsForRoutingCatalogIndex) {
   links_->reachable(ShardId{1});
   run();
   publish(1, "one", CatalogIndex{9});
@@ -189,7 +190,7 @@ TEST_F(DeadLetterLinksTest, TheNodeWaitsForTheCatalogThatTheLetterWasRoutedBy) {
   EXPECT_EQ(got_, std::vector<std::uint64_t>{1});
 }
 
-TEST_F(DeadLetterLinksTest, RouteByTheCatalogAsItIsNow) {
+TEST_F(DeadLetterLinksTest, RoutesUsingCurrentCatalog) {
   const auto direct = route("", "dead");
   ASSERT_EQ(direct.size(), 1u);
   EXPECT_EQ(direct[0].queue, QueueId{7});
@@ -209,7 +210,7 @@ TEST_F(DeadLetterLinksTest, RouteByTheCatalogAsItIsNow) {
   EXPECT_TRUE(route("amq.fanout", "key").empty());
 }
 
-TEST_F(DeadLetterLinksTest, CloseForGood) {
+TEST_F(DeadLetterLinksTest, StaysClosedAfterClose) {
   links_->reachable(ShardId{1});
   run();
   links_->close(clock_.now());

@@ -15,11 +15,11 @@
 
 namespace segue::node {
 
-/// Queue hosts on disks in memory, and the dead letters that go between them: frames travel when a
-/// test lets them, links break, nodes crash. A queue lives on the node of its shard's number.
+/// Simulates several MemoryDataCenters on fake disks that exchange dead letters. The test controls
+/// frame delivery, link failures and crashes. Node N owns shard N.
 class DeadLetterWorld {
  public:
-  /// What a node says to whom.
+  /// Records a node's output to its peers.
   class Output final : public PeerOutput {
    public:
     void confirm(PeerId peer, v1::ShardConfirm confirm) override {
@@ -44,7 +44,7 @@ class DeadLetterWorld {
     std::map<std::uint64_t, std::pair<v1::QueueReply, std::string>> replies;
   };
 
-  /// A message that was got.
+  /// A message returned by get().
   struct Got {
     std::string body;
     v1::MessageHeader header;
@@ -59,7 +59,7 @@ class DeadLetterWorld {
     }
   }
 
-  // ---- queues
+  // ---- Queues
 
   struct Terms {
     bool durable = true;
@@ -91,12 +91,12 @@ class DeadLetterWorld {
     node_of(id).host->remove_queue(QueueId{id});
     definitions_.erase(id);
   }
-  /// Where the exchange leads every message.
+  /// Routes every message sent to `exchange` to `queues`.
   void set_route(const std::string& exchange, std::vector<std::uint64_t> queues) {
     routes_[exchange] = std::move(queues);
   }
 
-  // ---- users
+  // ---- Client operations
 
   std::uint64_t publish(const std::string& body, std::uint64_t queue,
                         const v1::MessageHeader& header = {}) {
@@ -120,7 +120,8 @@ class DeadLetterWorld {
              !confirm.second.has_error();
     });
   }
-  /// Takes the next ready message; none if the queue has none, or its node has no answer yet.
+  /// Gets the next ready message. Returns nullopt if the queue is empty or the reply is still
+  /// pending.
   std::optional<Got> get(std::uint64_t queue, bool no_ack = false) {
     v1::QueueRequest message;
     message.set_queue_id(queue);
@@ -139,7 +140,7 @@ class DeadLetterWorld {
     if (!batch.delivery_count().empty()) got.delivery_count = batch.delivery_count(0);
     return got;
   }
-  /// Gives the confirm id.
+  /// Settles one delivery and returns the confirm id.
   std::uint64_t settle(std::uint64_t queue, std::uint64_t number, v1::Outcome outcome) {
     v1::PeerSettle message;
     message.set_consumer(kGets);
@@ -171,21 +172,21 @@ class DeadLetterWorld {
     for (int i = 0; i < 5; ++i) turn(node_of(queue));
     return node_of(queue).output->replies.at(last_request_).first.purged();
   }
-  /// Everything that is ready, bodies in order.
+  /// Consumes all ready messages and returns their bodies in order.
   std::vector<std::string> drain(std::uint64_t queue) {
     std::vector<std::string> bodies;
     while (auto got = get(queue, true)) bodies.push_back(got->body);
     return bodies;
   }
 
-  // ---- time and accidents
+  // ---- Scheduling and fault injection
 
   void turn(std::uint32_t node) { turn(*nodes_[node]); }
   void tick(std::uint32_t node) {
     nodes_[node]->host->on_tick(clock.now(), clock.wall_ms());
     turn(node);
   }
-  /// One frame of letters arrives at its node; false: there is none on this way.
+  /// Delivers one batch of dead letters over the link. Returns false if none is pending.
   bool carry(std::uint32_t from, std::uint32_t to) {
     Wire& wire = nodes_[from]->wires[to];
     if (wire.letters.empty()) return false;
@@ -193,13 +194,13 @@ class DeadLetterWorld {
     wire.letters.pop_front();
     if (full.contains(publish.targets(0).queue_id())) {
       wire.open.erase(publish.batch_id());
-      nodes_[from]->host->dead_letter_answers().on_full(publish.batch_id());
+      nodes_[from]->host->dead_letter_listener().on_full(publish.batch_id());
       return true;
     }
     nodes_[to]->host->on_publish(wire.peer, publish, std::move(bodies));
     return true;
   }
-  /// Answers that the node has given go back.
+  /// Delivers the confirms of node `to` to the nodes that sent the dead letters.
   void answer(std::uint32_t to) {
     auto& confirms = nodes_[to]->output->confirms;
     std::vector<std::pair<PeerId, v1::ShardConfirm>> users;
@@ -208,13 +209,13 @@ class DeadLetterWorld {
       if (peer == kRouter) {
         users.emplace_back(peer, confirm);
       } else if (from != nullptr && from->wires[to].open.erase(confirm.batch_id()) > 0) {
-        DeadLetterAnswers& answers = from->host->dead_letter_answers();
+        DeadLetterListener& listener = from->host->dead_letter_listener();
         if (confirm.has_error()) {
-          answers.on_refused(confirm.batch_id(), confirm.error().text());
+          listener.on_refused(confirm.batch_id(), confirm.error().text());
         } else if (confirm.refusals_size() > 0) {
-          answers.on_full(confirm.batch_id());
+          listener.on_full(confirm.batch_id());
         } else {
-          answers.on_stored(confirm.batch_id());
+          listener.on_stored(confirm.batch_id());
         }
       }
     }
@@ -226,15 +227,15 @@ class DeadLetterWorld {
     wire.letters.clear();
     nodes_[to]->host->on_peer_lost(std::exchange(wire.peer, PeerId{++last_peer_}));
     for (const std::uint64_t batch : std::exchange(wire.open, {})) {
-      nodes_[from]->host->dead_letter_answers().on_lost(batch);
+      nodes_[from]->host->dead_letter_listener().on_lost(batch);
     }
   }
-  void mend_link(std::uint32_t from, std::uint32_t to) {
+  void restore_link(std::uint32_t from, std::uint32_t to) {
     Wire& wire = nodes_[from]->wires[to];
     if (std::exchange(wire.up, true)) return;
-    nodes_[from]->host->dead_letter_answers().on_reachable();
+    nodes_[from]->host->dead_letter_listener().on_reachable();
   }
-  /// What is not on the disk is gone; every link is down.
+  /// Restarts the node, discarding its volatile state and breaking its links.
   void crash(std::uint32_t node) {
     for (std::uint32_t i = 0; i < nodes_.size(); ++i) {
       if (i != node) break_link(i, node);
@@ -245,12 +246,12 @@ class DeadLetterWorld {
     nodes_[node]->wires.clear();
     open(node);
   }
-  /// Everything works, until nothing happens any more.
+  /// Restores all links and runs every node long enough to become idle.
   void settle_down() {
     for (int round = 0; round < 60; ++round) {
       clock.advance(std::chrono::milliseconds(200));
       for (std::uint32_t i = 0; i < nodes_.size(); ++i) {
-        for (std::uint32_t j = 0; j < nodes_.size(); ++j) mend_link(i, j);
+        for (std::uint32_t j = 0; j < nodes_.size(); ++j) restore_link(i, j);
       }
       for (std::uint32_t i = 0; i < nodes_.size(); ++i) {
         nodes_[i]->disk.commit();
@@ -277,7 +278,7 @@ class DeadLetterWorld {
   storage::FakeDiskDataCenter& disk(std::uint32_t node) { return nodes_[node]->disk; }
   MemoryDataCenter& host(std::uint32_t node) { return *nodes_[node]->host; }
 
-  std::set<std::uint64_t> full;  // queues that take no letters
+  std::set<std::uint64_t> full;  // queues that refuse dead letters as full
   MemoryDataCenter::Options options;
   ManualClock clock;
   CaptureLogger logger;
@@ -287,22 +288,22 @@ class DeadLetterWorld {
 
   struct Wire {
     bool up = true;
-    PeerId peer;  // as which the target knows this life of it
+    PeerId peer;  // the target's id for the current link
     std::deque<std::pair<v1::ShardPublish, SharedBytes>> letters;
-    std::set<std::uint64_t> open;  // batches without an answer
+    std::set<std::uint64_t> open;  // ids of unconfirmed batches
   };
   struct Node {
     Node(DeadLetterWorld& its_world, std::uint32_t its_number)
-        : outlets(its_world, *this), number(its_number) {}
+        : transport(its_world, *this), number(its_number) {}
 
     storage::FakeDiskDataCenter disk;
     std::unique_ptr<Output> output;
     std::unique_ptr<MemoryDataCenter> host;
     std::map<std::uint32_t, Wire> wires;
 
-    class Outlets final : public DeadLetterTransport {
+    class Transport final : public DeadLetterTransport {
      public:
-      Outlets(DeadLetterWorld& world, Node& node) : world_(world), node_(node) {}
+      Transport(DeadLetterWorld& world, Node& node) : world_(world), node_(node) {}
 
       CatalogIndex route(std::string_view, const v1::MessageHeader& header,
                          std::vector<DeadLetterTarget>& targets) override {
@@ -330,7 +331,7 @@ class DeadLetterWorld {
       Node& node_;
     };
 
-    Outlets outlets;
+    Transport transport;
     const std::uint32_t number;
   };
 
@@ -356,7 +357,7 @@ class DeadLetterWorld {
   }
   void open(std::uint32_t number) {
     Node& node = *nodes_[number];
-    options.life = ++last_life_;
+    options.incarnation = ++last_incarnation_;
     node.output = std::make_unique<Output>();
     node.host =
         std::make_unique<MemoryDataCenter>(options, *node.output, logger.logger(), [](QueueId) {});
@@ -367,7 +368,7 @@ class DeadLetterWorld {
         },
         [&](const storage::ReplayedRecord& record) { return node.host->replay(record); }, &ends);
     ASSERT_TRUE(status.is_ok()) << status.to_string();
-    // A node has its shard from the start.
+    // Create the node's shard even if it has no log records yet.
     ends.push_back({ShardId{static_cast<std::uint16_t>(number)}, LogIndex{0}});
     std::map<ShardId, LogIndex> highest;
     for (const storage::Committed& end : ends) {
@@ -379,7 +380,7 @@ class DeadLetterWorld {
     for (const auto& [id, definition] : definitions_) {
       if (definition.shard() == number) node.host->add_queue(definition);
     }
-    node.host->forward_dead_letters(node.outlets);
+    node.host->forward_dead_letters(node.transport);
     node.host->end_of_catalog_load();
   }
 
@@ -390,7 +391,7 @@ class DeadLetterWorld {
   std::uint64_t last_request_ = 0;
   std::uint64_t last_confirm_ = 0;
   std::uint64_t last_peer_ = 1000;
-  std::uint64_t last_life_ = 0;
+  std::uint64_t last_incarnation_ = 0;
 };
 
 }  // namespace segue::node

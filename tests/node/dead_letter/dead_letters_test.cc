@@ -13,7 +13,7 @@ DeadLetters::Range range_of(std::uint64_t first, std::uint64_t last, std::uint64
   return {{first, last}, number, v1::DEAD_REASON_REJECTED, 7};
 }
 
-TEST(DeadLetters, ComeInTheOrderOfTheirNumbers) {
+TEST(DeadLetters, AreOrderedByNumber) {
   DeadLetters dead;
   EXPECT_FALSE(dead.from_number(0));
   dead.add(range_of(10, 12, 1));
@@ -28,7 +28,7 @@ TEST(DeadLetters, ComeInTheOrderOfTheirNumbers) {
   EXPECT_EQ(dead.count(), 4u);
 }
 
-TEST(DeadLetters, OneThatIsDeadAlreadyKeepsItsNumber) {
+TEST(DeadLetters, AddingMessageTwiceKeepsFirstNumber) {
   DeadLetters dead;
   dead.add(range_of(5, 6, 1));
   dead.add(range_of(4, 8, 3));
@@ -39,11 +39,11 @@ TEST(DeadLetters, OneThatIsDeadAlreadyKeepsItsNumber) {
   EXPECT_EQ(dead.from_number(4)->first_number, 6u);
 }
 
-TEST(DeadLetters, DoAsAPlainMapDoes) {
+TEST(DeadLetters, MatchReferenceModel) {
   SeededRandom random(3);
   for (int round = 0; round < 50; ++round) {
     DeadLetters dead;
-    std::map<std::uint64_t, std::uint64_t> model;  // sequence by number
+    std::map<std::uint64_t, std::uint64_t> model;  // maps dead-letter number to sequence
     std::uint64_t next = 1;
     for (int step = 0; step < 200; ++step) {
       const std::uint64_t first = 1 + random.below(100);

@@ -20,7 +20,7 @@ class DedupeWindowTest : public ::testing::Test {
   DedupeWindow window{memory};
 };
 
-TEST_F(DedupeWindowTest, KnowsAnIdForAsLongAsTheWindowIs) {
+TEST_F(DedupeWindowTest, RemembersIdForWindowDuration) {
   EXPECT_FALSE(window.knows(id(1), 100));
   window.add(id(1), 100);
   EXPECT_TRUE(window.knows(id(1), 100));
@@ -29,14 +29,14 @@ TEST_F(DedupeWindowTest, KnowsAnIdForAsLongAsTheWindowIs) {
   EXPECT_FALSE(window.knows(id(2), 100));
 }
 
-TEST_F(DedupeWindowTest, TheOldestGoWhenThereAreTooMany) {
+TEST_F(DedupeWindowTest, EvictsOldestIdsOverLimit) {
   for (int i = 1; i <= 4; ++i) window.add(id(i), 100 + i);
   EXPECT_FALSE(window.knows(id(1), 200));
   for (int i = 2; i <= 4; ++i) EXPECT_TRUE(window.knows(id(i), 200)) << i;
   EXPECT_EQ(window.entries(), 3u);
 }
 
-TEST_F(DedupeWindowTest, ForgetsWhatIsOverSomeAtOnceAndGivesTheMemoryBack) {
+TEST_F(DedupeWindowTest, EvictsExpiredIdsIncrementallyAndFreesMemory) {
   for (int i = 1; i <= 3; ++i) window.add(id(i), 100 * i);
   EXPECT_EQ(memory.used(), window.bytes());
   EXPECT_GT(window.bytes(), 0u);
@@ -50,7 +50,7 @@ TEST_F(DedupeWindowTest, ForgetsWhatIsOverSomeAtOnceAndGivesTheMemoryBack) {
   EXPECT_EQ(memory.used(), 0u);
 }
 
-TEST_F(DedupeWindowTest, AnIdThatComesAgainAfterItsTimeIsKnownFromThenOn) {
+TEST_F(DedupeWindowTest, ReaddedIdStartsNewWindow) {
   window.add(id(1), 100);
   window.add(id(1), 1200);
   window.forget_old(1300, 10);
@@ -58,7 +58,7 @@ TEST_F(DedupeWindowTest, AnIdThatComesAgainAfterItsTimeIsKnownFromThenOn) {
   EXPECT_EQ(window.entries(), 1u);
 }
 
-TEST_F(DedupeWindowTest, WhatIsProposedIsKnownUntilThatEnds) {
+TEST_F(DedupeWindowTest, TracksUncommittedIds) {
   window.propose(id(1));
   window.propose(id(1));
   EXPECT_TRUE(window.knows(id(1), 100));
@@ -69,7 +69,7 @@ TEST_F(DedupeWindowTest, WhatIsProposedIsKnownUntilThatEnds) {
   EXPECT_EQ(window.entries(), 0u);
 }
 
-TEST_F(DedupeWindowTest, OtherLimitsHoldForWhatIsThere) {
+TEST_F(DedupeWindowTest, NewLimitsApplyToExistingIds) {
   for (int i = 1; i <= 3; ++i) window.add(id(i), 100 * i);
   window.set_limits({1000, 2}, 400);
   EXPECT_FALSE(window.knows(id(1), 400));
@@ -79,12 +79,12 @@ TEST_F(DedupeWindowTest, OtherLimitsHoldForWhatIsThere) {
   EXPECT_TRUE(window.knows(id(3), 400));
 }
 
-TEST_F(DedupeWindowTest, TimesThatMakeNoSenseAreNoTrouble) {
-  constexpr std::int64_t kLeast = std::numeric_limits<std::int64_t>::min();
-  constexpr std::int64_t kMost = std::numeric_limits<std::int64_t>::max();
-  window.add(id(1), kLeast);
-  window.add(id(2), kMost);
-  for (const std::int64_t now : {kLeast, std::int64_t{0}, kMost}) {
+TEST_F(DedupeWindowTest, ToleratesExtremeTimestamps) {
+  constexpr std::int64_t kMinTime = std::numeric_limits<std::int64_t>::min();
+  constexpr std::int64_t kMaxTime = std::numeric_limits<std::int64_t>::max();
+  window.add(id(1), kMinTime);
+  window.add(id(2), kMaxTime);
+  for (const std::int64_t now : {kMinTime, std::int64_t{0}, kMaxTime}) {
     EXPECT_FALSE(window.knows(id(1), now));
     window.set_limits({1000, 3}, now);
   }

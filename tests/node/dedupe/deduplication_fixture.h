@@ -7,7 +7,8 @@
 
 namespace segue::node {
 
-/// Queues with a deduplication window. Bodies are "7:text": with the id 7; ":text" has none.
+/// Fixture for queues with a deduplication window. The body "7:text" is published with id 7, and
+/// ":text" with no id.
 class DeduplicationTest : public MemoryDataCenterTest {
  protected:
   using Bodies = std::vector<std::string>;
@@ -45,7 +46,7 @@ class DeduplicationTest : public MemoryDataCenterTest {
     host->on_publish(kRouter, publish_with_ids(bodies, queues), joined(bodies));
     return last_batch;
   }
-  /// Publishes and waits for the confirm, which refuses nothing.
+  /// Publishes and expects a confirm with no errors or refusals.
   void publish_confirmed(const Bodies& bodies, const std::vector<std::uint64_t>& queues) {
     const std::uint64_t batch = publish(bodies, queues);
     for (int i = 0; i < 5 && confirm_of(batch) == nullptr; ++i) turn();

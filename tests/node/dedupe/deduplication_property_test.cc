@@ -1,7 +1,9 @@
-// Random publishes with ids, times, restarts and checkpoints against a plain list of what was
-// enqueued when.
+// Compares deduplication with a reference model under random publishes, delays, restarts and
+// checkpoints.
 #include <algorithm>
 #include <memory>
+
+#include <iostream>
 
 #include "common/base/random.h"
 #include "tests/node/dedupe/deduplication_fixture.h"
@@ -21,19 +23,19 @@ class DeduplicationProperty : public DeduplicationTest {
     definitions.clear();
     added_.clear();
     expected_.clear();
-    made_ = 0;
-    most_ = 2 + pick(12);
+    published_ = 0;
+    max_entries_ = 2 + pick(12);
     options.free_disk_limit = 0;
     options.checkpoint_wal_bytes = seed % 3 == 0 ? 2000 : 1u << 30;
     open();
     v1::QueueDefinition& definition = define_window(1, kWindow);
-    set(definition, "x-deduplication-max", static_cast<std::int64_t>(most_));
+    set(definition, "x-deduplication-max", static_cast<std::int64_t>(max_entries_));
     host->add_queue(definition);
     tick();
   }
 
   bool knows(const std::string& id) const {
-    const std::size_t from = added_.size() - std::min<std::size_t>(added_.size(), most_);
+    const std::size_t from = added_.size() - std::min<std::size_t>(added_.size(), max_entries_);
     return std::any_of(added_.begin() + static_cast<std::ptrdiff_t>(from), added_.end(),
                        [&](const auto& entry) {
                          return entry.first == id && clock.wall_ms() - entry.second < kWindow;
@@ -46,7 +48,7 @@ class DeduplicationProperty : public DeduplicationTest {
     const std::uint64_t count = 1 + pick(4);
     for (std::uint64_t i = 0; i < count; ++i) {
       const std::string id = pick(6) == 0 ? "" : std::to_string(pick(20));
-      const std::string body = id + ":" + std::to_string(++made_);
+      const std::string body = id + ":" + std::to_string(++published_);
       bodies.push_back(body);
       const bool repeats = std::any_of(taken.begin(), taken.end(),
                                        [&](const auto& entry) { return entry.first == id; });
@@ -75,12 +77,13 @@ class DeduplicationProperty : public DeduplicationTest {
   std::unique_ptr<SeededRandom> random_;
   std::vector<std::pair<std::string, std::int64_t>> added_;
   Bodies expected_;
-  std::uint64_t most_ = 0;
-  std::uint64_t made_ = 0;
+  std::uint64_t max_entries_ = 0;
+  std::uint64_t published_ = 0;
 };
 
-TEST_F(DeduplicationProperty, LetsInWhatTheWindowDoesNotKnowThroughRestartsAndCheckpoints) {
+TEST_F(DeduplicationProperty, MatchesModelAcrossRestartsAndCheckpoints) {
   for (std::uint64_t seed = 1; seed <= 60; ++seed) {
+    std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE("seed " + std::to_string(seed));
     start(seed);
     for (int i = 0; i < 200 && !HasFailure(); ++i) step();

@@ -1,4 +1,4 @@
-// Deduplication by the application's ids (7), from the outside.
+// Tests deduplication by x-deduplication-id through the MemoryDataCenter interface.
 #include "tests/node/dedupe/deduplication_fixture.h"
 
 namespace segue::node {
@@ -6,7 +6,7 @@ namespace {
 
 using Deduplication = DeduplicationTest;
 
-TEST_F(Deduplication, ARepeatIsConfirmedAndNotEnqueued) {
+TEST_F(Deduplication, DuplicateIsConfirmedButNotEnqueued) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 3;
     host->add_queue(define_window(queue, 1000, durable));
@@ -17,20 +17,20 @@ TEST_F(Deduplication, ARepeatIsConfirmedAndNotEnqueued) {
     EXPECT_EQ(status(queue).dedupe_entries(), 3u);
     EXPECT_GT(status(queue).dedupe_bytes(), 0u);
     EXPECT_EQ(drain(queue), (Bodies{"1:a", "2:b", ":c", "3:d", ":c"}));
-    EXPECT_EQ(drain(queue + 1).size(), 6u) << "it has no window";
+    EXPECT_EQ(drain(queue + 1).size(), 6u) << "this queue does not deduplicate";
     publish_confirmed({"1:a"}, {queue});
-    EXPECT_EQ(drain(queue), (Bodies{})) << "whether it is still there does not matter";
+    EXPECT_EQ(drain(queue), (Bodies{})) << "the id is remembered after its message is consumed";
   }
 }
 
-TEST_F(Deduplication, OfABatchWithOneIdTwiceTheFirstIsTaken) {
+TEST_F(Deduplication, KeepsFirstOccurrenceWithinBatch) {
   host->add_queue(define_window(1, 1000));
   publish_confirmed({"1:a", "1:b", "2:c", "1:d"}, {1});
   EXPECT_EQ(drain(), (Bodies{"1:a", "2:c"}));
   EXPECT_EQ(status(1).deduplicated_total(), 2u);
 }
 
-TEST_F(Deduplication, AfterTheWindowItIsTakenAgainAndTheMemoryIsGivenBack) {
+TEST_F(Deduplication, ExpiredIdIsEvictedAndAcceptedAgain) {
   host->add_queue(define_window(1, 1000));
   tick();
   publish_confirmed({"1:a"}, {1});
@@ -42,7 +42,7 @@ TEST_F(Deduplication, AfterTheWindowItIsTakenAgainAndTheMemoryIsGivenBack) {
   EXPECT_EQ(drain(), (Bodies{"1:a", "1:c"}));
 }
 
-TEST_F(Deduplication, ARepeatOfWhatIsOnItsWayToTheDiskIsConfirmedWhenThatIsThere) {
+TEST_F(Deduplication, DuplicateIsConfirmedOnlyAfterOriginalCommits) {
   host->add_queue(define_window(1, 1000));
   disk.commit_on_flush = false;
   const std::uint64_t first = publish({"1:a"}, {1});
@@ -61,9 +61,9 @@ TEST_F(Deduplication, ARepeatOfWhatIsOnItsWayToTheDiskIsConfirmedWhenThatIsThere
 TEST_F(Deduplication, TheWindowIsAsDurableAsTheMessages) {
   host->add_queue(define_window(1, 60'000));
   publish_confirmed({"1:a"}, {1});
-  reopen();  // with a checkpoint
+  reopen();  // recover from a checkpoint
   publish_confirmed({"1:again", "2:b"}, {1});
-  open();  // from the log
+  open();  // recover from the log
   publish_confirmed({"1:again", "2:again", "3:c"}, {1});
   EXPECT_EQ(status(1).dedupe_entries(), 3u);
   EXPECT_EQ(drain(), (Bodies{"1:a", "2:b", "3:c"}));
@@ -77,7 +77,7 @@ TEST_F(Deduplication, ATransientQueueForgetsItsWindowWithItsMessages) {
   EXPECT_EQ(drain(), (Bodies{"1:b"}));
 }
 
-TEST_F(Deduplication, WhatIsRefusedIsNotRemembered) {
+TEST_F(Deduplication, RefusedIdIsNotRemembered) {
   v1::QueueDefinition& definition = define_window(1, 1000);
   set(definition, "x-max-length", 1);
   (*definition.mutable_arguments())["x-overflow"].set_string_value("reject-publish");
@@ -90,14 +90,14 @@ TEST_F(Deduplication, WhatIsRefusedIsNotRemembered) {
   const auto& refused = confirm_of(batch)->refusals(0).messages();
   EXPECT_EQ(std::vector<std::uint32_t>(refused.begin(), refused.end()),
             (std::vector<std::uint32_t>{1, 3}))
-      << "the repeat of what was refused is refused";
+      << "a duplicate of a refused message must be refused too";
   EXPECT_EQ(drain(), (Bodies{"1:a"}));
   publish_confirmed({"2:b"}, {1});
   EXPECT_EQ(drain(), (Bodies{"2:b"}));
   EXPECT_EQ(status(1).deduplicated_total(), 1u);
 }
 
-TEST_F(Deduplication, ARetryOfARepeatIsNotLetInAfterTheWindow) {
+TEST_F(Deduplication, RetriedDuplicateIsDiscardedAfterWindowExpires) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
     host->add_queue(define_window(queue, 1000, durable));
@@ -116,16 +116,16 @@ TEST_F(Deduplication, ARetryOfARepeatIsNotLetInAfterTheWindow) {
     };
     repeat();
     EXPECT_EQ(status(queue).deduplicated_total(), 2u);
-    if (durable) open();  // from the log
+    if (durable) open();  // recover from the log
     tick(std::chrono::seconds(2));
     repeat();
-    if (durable) reopen();  // from a checkpoint
+    if (durable) reopen();  // recover from a checkpoint
     repeat();
     EXPECT_EQ(drain(queue), (Bodies{"1:a", "2:b"}));
   }
 }
 
-TEST_F(Deduplication, ARetryOfARepeatIsNotLetInWhenOthersWereRefused) {
+TEST_F(Deduplication, RetriedDuplicateIsDiscardedAfterPartialRefusal) {
   v1::QueueDefinition& definition = define_window(1, 1000);
   set(definition, "x-max-length", 1);
   (*definition.mutable_arguments())["x-overflow"].set_string_value("reject-publish");
@@ -145,7 +145,7 @@ TEST_F(Deduplication, ARetryOfARepeatIsNotLetInWhenOthersWereRefused) {
   }
 }
 
-TEST_F(Deduplication, WhatTheLogHasNoRoomForIsNotRemembered) {
+TEST_F(Deduplication, IdRefusedByFullLogIsNotRemembered) {
   host->add_queue(define_window(1, 60'000));
   disk.wal_full = true;
   const std::uint64_t batch = publish({"1:a"}, {1});
@@ -158,7 +158,7 @@ TEST_F(Deduplication, WhatTheLogHasNoRoomForIsNotRemembered) {
   EXPECT_EQ(drain(), (Bodies{"1:a"}));
 }
 
-TEST_F(Deduplication, TheWindowIsTheQueuesNotTheLanes) {
+TEST_F(Deduplication, PriorityLanesShareOneWindow) {
   v1::QueueDefinition& definition = define_window(1, 60'000);
   set(definition, "x-max-priority", 3);
   host->add_queue(definition);
@@ -171,7 +171,7 @@ TEST_F(Deduplication, TheWindowIsTheQueuesNotTheLanes) {
   EXPECT_EQ(status(1).dedupe_entries(), 4u);
 }
 
-TEST_F(Deduplication, TheWindowOfAQueueWithHighPrioritiesOnlyIsInTheCheckpoint) {
+TEST_F(Deduplication, CheckpointSavesWindowWhenLowestLaneIsUnused) {
   v1::QueueDefinition& definition = define_window(1, 60'000);
   set(definition, "x-max-priority", 3);
   host->add_queue(definition);
@@ -185,7 +185,7 @@ TEST_F(Deduplication, TheWindowOfAQueueWithHighPrioritiesOnlyIsInTheCheckpoint) 
   EXPECT_EQ(drain(), (Bodies{"2:high"}));
 }
 
-TEST_F(Deduplication, TheOldestIdsGoWhenThereAreTooMany) {
+TEST_F(Deduplication, EvictsOldestIdsOverLimit) {
   v1::QueueDefinition& definition = define_window(1, 60'000);
   set(definition, "x-deduplication-max", 2);
   host->add_queue(definition);
@@ -195,7 +195,7 @@ TEST_F(Deduplication, TheOldestIdsGoWhenThereAreTooMany) {
   EXPECT_EQ(drain(), (Bodies{"1:a", "2:b", "3:c", "1:again"}));
 }
 
-TEST_F(Deduplication, ChangesInPlaceHoldAtOnce) {
+TEST_F(Deduplication, ArgumentChangesApplyImmediately) {
   host->add_queue(define_window(1, 60'000));
   publish_confirmed({"1:a"}, {1});
   definitions.back().mutable_arguments()->clear();
@@ -209,11 +209,11 @@ TEST_F(Deduplication, ChangesInPlaceHoldAtOnce) {
   EXPECT_EQ(drain(), (Bodies{"1:a", "1:b", "1:c"}));
 }
 
-TEST_F(Deduplication, DeadLettersAreNeitherHeldBackNorRemembered) {
+TEST_F(Deduplication, DeadLettersBypassWindow) {
   host->add_queue(define_window(1, 60'000));
   publish_confirmed({"1:a"}, {1});
   v1::ShardPublish letter = publish_with_ids({"1:letter"}, {1});
-  letter.set_producer_id(std::string(80, 'n'));  // as nodes have them
+  letter.set_producer_id(std::string(80, 'n'));  // a long id identifies a forwarding node
   letter.set_producer_session(1);
   letter.set_first_seq(1);
   host->on_publish(kRouter, letter, joined({"1:letter"}));

@@ -1,5 +1,5 @@
-// The lines of the messaging semantics about consuming that are decided in the node, by their
-// numbers.
+// Tests the consumer rules that the node enforces. The S numbers refer to
+// docs/reference/semantics/.
 
 #include "tests/node/host/memory_data_center_fixture.h"
 
@@ -32,13 +32,13 @@ TEST_F(ConsumeSemantics, S17_SettlingAnUnknownOrSettledTagIsAnErrorForThatCallOn
   subscribe(1, 1);
   settle_down();
   settle(1, 2, 2);
-  settle(1, 1, 3, v1::OUTCOME_ACK, 9);  // 2 is settled already; 1 and 3 are settled by this
+  settle(1, 1, 3, v1::OUTCOME_ACK, 9);  // settles 1 and 3; tag 2 is already settled
   settle_down();
   ASSERT_NE(settle_ok(9), nullptr);
   EXPECT_EQ(settle_ok(9)->error().code(), 406u);
   EXPECT_EQ(status(1).unacked(), 1u);
   settle(1, 5, 5);
-  ASSERT_NE(settle_ok(0), nullptr);  // without a confirm id the error comes too
+  ASSERT_NE(settle_ok(0), nullptr);  // errors are reported even without a confirm id
   EXPECT_EQ(settle_ok(0)->error().code(), 406u);
   settle(1, 4, 4, v1::OUTCOME_ACK, 10);
   settle_down();
@@ -85,7 +85,7 @@ TEST_F(ConsumeSemantics, S18_ConsumersWithPrefetchOneShareFairly) {
   for (std::uint64_t consumer = 1; consumer <= 4; ++consumer) EXPECT_EQ(got[consumer], 100);
 }
 
-TEST_F(ConsumeSemantics, S18_AFewMessagesAreSpreadOverConsumersWithMuchCredit) {
+TEST_F(ConsumeSemantics, S18_SmallBacklogIsSpreadOverConsumers) {
   declare(1);
   subscribe(1, 1);
   subscribe(2, 1);
@@ -105,7 +105,7 @@ TEST_F(ConsumeSemantics, S18_AHigherPriorityIsServedFirstWhileItHasCredit) {
   EXPECT_EQ(take_bodies(1), numbered(2, 4));
 }
 
-TEST_F(ConsumeSemantics, S18_PrefetchCanBeRaisedAndOpensWithEachSettle) {
+TEST_F(ConsumeSemantics, S18_SettlingOrRaisingPrefetchGrantsCredit) {
   declare(1);
   subscribe(1, 1, {.prefetch = 2});
   publish(numbered(10), {1});
@@ -122,7 +122,7 @@ TEST_F(ConsumeSemantics, S18_PrefetchCanBeRaisedAndOpensWithEachSettle) {
   EXPECT_EQ(take_bodies(1), numbered(3, 4));
 }
 
-TEST_F(ConsumeSemantics, S18_PrefetchInBytesAndTheWindowBoundWhatIsOut) {
+TEST_F(ConsumeSemantics, S18_BytePrefetchAndWindowLimitDeliveries) {
   declare(1);
   declare(2);
   const Bodies bodies(10, std::string(1000, 'x'));
@@ -137,7 +137,7 @@ TEST_F(ConsumeSemantics, S18_PrefetchInBytesAndTheWindowBoundWhatIsOut) {
   settle_down();
   EXPECT_EQ(take(1).size(), 1u);
   EXPECT_EQ(take(2).size(), 3u);
-  settle(2, 4, 6);  // says that they were received, too
+  settle(2, 4, 6);  // settling implies receipt
   settle_down();
   EXPECT_EQ(take(2).size(), 3u);
 }
@@ -153,9 +153,9 @@ TEST_F(ConsumeSemantics, S18_NoAckConsumersIgnoreThePrefetchAndSettleAtDelivery)
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-// ---- 19: one consumer of several
+// ---- 19: single active consumer
 
-TEST_F(ConsumeSemantics, S19_TheNextActiveOneWaitsUntilTheLastHasNothingLeftToSettle) {
+TEST_F(ConsumeSemantics, S19_FailoverWaitsUntilPreviousConsumerHasSettled) {
   v1::QueueDefinition definition = define(1);
   (*definition.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
   host->add_queue(definition);
@@ -168,7 +168,7 @@ TEST_F(ConsumeSemantics, S19_TheNextActiveOneWaitsUntilTheLastHasNothingLeftToSe
   settle(1, 3, 3, v1::OUTCOME_RELEASE);
   settle_down();
   EXPECT_EQ(take_bodies(2), Bodies{});
-  unsubscribe(2, false);  // the one that waits may go, and another one come
+  unsubscribe(2, false);  // replace the standby consumer
   subscribe(3, 1);
   settle(1, 1, 1);
   settle_down();
@@ -178,7 +178,7 @@ TEST_F(ConsumeSemantics, S19_TheNextActiveOneWaitsUntilTheLastHasNothingLeftToSe
   EXPECT_EQ(take_bodies(3), numbered(4, 2));
 }
 
-TEST_F(ConsumeSemantics, S19_TheNextActiveOneComesAlsoWhenTheLastsTimeIsOverOrItsLinkIsLost) {
+TEST_F(ConsumeSemantics, S19_FailoverFollowsAckTimeoutOrLinkLoss) {
   v1::QueueDefinition definition = define(1);
   (*definition.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
   (*definition.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
@@ -203,7 +203,7 @@ TEST_F(ConsumeSemantics, S19_TheNextActiveOneComesAlsoWhenTheLastsTimeIsOverOrIt
   EXPECT_EQ(take_bodies(2), numbered(2));
 }
 
-TEST_F(ConsumeSemantics, S19_AQueueMayGoWhileACancelledConsumerHoldsItsMessages) {
+TEST_F(ConsumeSemantics, S19_QueueCanBeDeletedWhileCancelledConsumerHasMessages) {
   v1::QueueDefinition definition = define(1);
   (*definition.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
   host->add_queue(definition);
@@ -218,9 +218,9 @@ TEST_F(ConsumeSemantics, S19_AQueueMayGoWhileACancelledConsumerHoldsItsMessages)
   EXPECT_EQ(take_bodies(2), Bodies{});
 }
 
-// ---- 20: back to the original position
+// ---- 20: requeueing
 
-TEST_F(ConsumeSemantics, S20_RequeuedOnesComeBackInTheirPlacesFlaggedAndCounted) {
+TEST_F(ConsumeSemantics, S20_RequeueKeepsPositionAndMarksRedelivery) {
   declare(1);
   publish(numbered(6), {1});
   subscribe(1, 1, {.prefetch = 4});
@@ -243,7 +243,7 @@ TEST_F(ConsumeSemantics, S20_RequeuedOnesComeBackInTheirPlacesFlaggedAndCounted)
   EXPECT_EQ(seen[0].delivery_count, 2u);
 }
 
-TEST_F(ConsumeSemantics, S20_AConsumersLossRequeuesInOrderBeforeTheRest) {
+TEST_F(ConsumeSemantics, S20_LostConsumersMessagesPrecedeNewerOnes) {
   declare(1);
   publish(numbered(5), {1});
   subscribe(1, 1, {.prefetch = 3});
@@ -278,7 +278,7 @@ TEST_F(ConsumeSemantics, S20_ALostPeersMessagesAreReadyAgain) {
   EXPECT_TRUE(seen[2].redelivered);
 }
 
-TEST_F(ConsumeSemantics, S20_CancelDoesNotRequeueAndWhatWasDeliveredCanBeSettled) {
+TEST_F(ConsumeSemantics, S20_CancelLeavesDeliveriesOpenForSettling) {
   declare(1);
   publish(numbered(3), {1});
   subscribe(1, 1, {.prefetch = 2});
@@ -316,10 +316,10 @@ TEST_F(ConsumeSemantics, S20_DeliveryCountsSurviveRestartsAndCheckpoints) {
   ASSERT_EQ(seen.size(), 3u);
   EXPECT_EQ(seen[0].delivery_count, 0u);
   EXPECT_EQ(seen[1].delivery_count, 1u);
-  EXPECT_TRUE(seen[0].redelivered);  // was out when the node ended
+  EXPECT_TRUE(seen[0].redelivered);  // it was unsettled when the node stopped
 }
 
-TEST_F(ConsumeSemantics, S20_WhatWasNeverDeliveredIsNotFlaggedAfterARestart) {
+TEST_F(ConsumeSemantics, S20_UndeliveredMessageIsNotFlaggedAfterRestart) {
   declare(1);
   publish(numbered(30'000), {1});
   turn();
@@ -335,7 +335,8 @@ TEST_F(ConsumeSemantics, S20_WhatWasNeverDeliveredIsNotFlaggedAfterARestart) {
   EXPECT_FALSE(seen[29'999].redelivered);
 }
 
-// A delivery must not outrun the durable mark that flags it: also when the log is slow.
+// The delivery mark sets the redelivered flag after a crash, so it must be durable before the
+// delivery.
 TEST_F(ConsumeSemantics, S20_NothingIsDeliveredBeforeItsMarkIsDurable) {
   declare(1);
   publish({"a"}, {1});
@@ -378,7 +379,7 @@ TEST_F(ConsumeSemantics, S23_GetPollsOneMessageWithOrWithoutAck) {
   EXPECT_EQ(status(1).unacked(), 0u);
 }
 
-TEST_F(ConsumeSemantics, S23_OneSessionsGetsMayBeOfQueuesOnSeveralShards) {
+TEST_F(ConsumeSemantics, S23_SettleOfGetsCanSpanShards) {
   declare(1);
   declare(2, true, false, 7);
   publish({"a"}, {1});
@@ -392,7 +393,7 @@ TEST_F(ConsumeSemantics, S23_OneSessionsGetsMayBeOfQueuesOnSeveralShards) {
   EXPECT_EQ(settle_ok(9), nullptr);
   disk.commit(1);
   turn();
-  EXPECT_EQ(settle_ok(9), nullptr);  // one shard has it, the other not yet
+  EXPECT_EQ(settle_ok(9), nullptr);  // only one of the two shards has committed
   disk.commit();
   turn();
   ASSERT_NE(settle_ok(9), nullptr);

@@ -8,7 +8,8 @@
 
 namespace segue::node {
 
-/// Queues with message groups. Bodies are "a1": the first message of group a; "-1" has none.
+/// Fixture for queues with message groups. A body's first character is its group, so "a1" is in
+/// group a; "-1" has no group.
 class MessageGroupsTest : public MemoryDataCenterTest {
  protected:
   using Arguments = std::map<std::string, std::int64_t>;

@@ -7,7 +7,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-/// A node that has just started, and two routers.
+/// A freshly started node in a cluster with two routers.
 class HeldSubscriptionsTest : public MemoryDataCenterTest {
  protected:
   static constexpr PeerId kOther{2};
@@ -22,9 +22,9 @@ class HeldSubscriptionsTest : public MemoryDataCenterTest {
     publish(numbered(3), {1, 2});
   }
 
-  /// `since`: when it first subscribed; 0: now.
-  void come(PeerId peer, std::uint64_t consumer, std::uint64_t queue, std::int64_t since,
-            bool exclusive = false) {
+  /// Subscribes a consumer. `since` is the time of its original subscription, or 0 if it is new.
+  void subscribe_since(PeerId peer, std::uint64_t consumer, std::uint64_t queue, std::int64_t since,
+                       bool exclusive = false) {
     v1::ConsumerCommand command;
     command.set_consumer(consumer);
     command.mutable_subscribe()->set_queue_id(queue);
@@ -33,8 +33,8 @@ class HeldSubscriptionsTest : public MemoryDataCenterTest {
     command.mutable_subscribe()->set_exclusive(exclusive);
     host->on_consumer_command(peer, command);
   }
-  /// What the peer's consumer was told: "subscribed", the number of an error, or nothing yet.
-  std::string told(PeerId peer, std::uint64_t consumer) const {
+  /// Returns "subscribed", an error code, or an empty string if the consumer has no reply yet.
+  std::string reply_to(PeerId peer, std::uint64_t consumer) const {
     for (const auto& [to, event] : output->events) {
       if (to != peer || event.consumer() != consumer) continue;
       return event.has_subscribed() ? "subscribed" : std::to_string(event.cancelled().code());
@@ -43,26 +43,26 @@ class HeldSubscriptionsTest : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(HeldSubscriptionsTest, AnExclusiveConsumerKeepsItsQueueThoughItsRouterIsTheLastToComeBack) {
-  come(kOther, 5, 1, 0);
-  come(kOther, 6, 1, 0, true);
+TEST_F(HeldSubscriptionsTest, ExclusiveConsumerKeepsQueueIfItsRouterReconnectsLast) {
+  subscribe_since(kOther, 5, 1, 0);
+  subscribe_since(kOther, 6, 1, 0, true);
   host->on_consumers_resumed(kOther);
-  EXPECT_EQ(told(kOther, 5) + told(kOther, 6), "");
-  come(kRouter, 1, 1, 1000, true);
-  EXPECT_EQ(told(kRouter, 1), "subscribed") << "it had the queue: it need not wait";
+  EXPECT_EQ(reply_to(kOther, 5) + reply_to(kOther, 6), "");
+  subscribe_since(kRouter, 1, 1, 1000, true);
+  EXPECT_EQ(reply_to(kRouter, 1), "subscribed") << "a restored consumer is not held";
   host->on_consumers_resumed(kRouter);
-  EXPECT_EQ(told(kOther, 5), "403");
-  EXPECT_EQ(told(kOther, 6), "403");
-  come(kOther, 7, 1, 0);
-  EXPECT_EQ(told(kOther, 7), "403") << "at once";
+  EXPECT_EQ(reply_to(kOther, 5), "403");
+  EXPECT_EQ(reply_to(kOther, 6), "403");
+  subscribe_since(kOther, 7, 1, 0);
+  EXPECT_EQ(reply_to(kOther, 7), "403") << "the hold period is over";
 }
 
-TEST_F(HeldSubscriptionsTest, TheSingleActiveConsumerIsTheOneThatWasFirst) {
-  come(kOther, 5, 2, 0);
-  come(kOther, 6, 2, 2000);
+TEST_F(HeldSubscriptionsTest, OldestSubscriptionBecomesSingleActiveConsumer) {
+  subscribe_since(kOther, 5, 2, 0);
+  subscribe_since(kOther, 6, 2, 2000);
   host->on_consumers_resumed(kOther);
-  come(kRouter, 1, 2, 3000);
-  come(kRouter, 2, 2, 1000);
+  subscribe_since(kRouter, 1, 2, 3000);
+  subscribe_since(kRouter, 2, 2, 1000);
   settle_down();
   EXPECT_TRUE(output->deliveries.empty());
   host->on_consumers_resumed(kRouter);
@@ -78,34 +78,34 @@ TEST_F(HeldSubscriptionsTest, TheSingleActiveConsumerIsTheOneThatWasFirst) {
   }
 }
 
-TEST_F(HeldSubscriptionsTest, ARouterThatStaysAwayIsNotWaitedForLong) {
-  come(kOther, 5, 1, 0);
-  come(kOther, 6, 2, 1000);
+TEST_F(HeldSubscriptionsTest, WaitForMissingRouterTimesOut) {
+  subscribe_since(kOther, 5, 1, 0);
+  subscribe_since(kOther, 6, 2, 1000);
   host->on_consumers_resumed(kOther);
   tick();
-  EXPECT_EQ(told(kOther, 5) + told(kOther, 6), "");
-  tick(HeldSubscriptions::kLongest);
-  EXPECT_EQ(told(kOther, 5), "subscribed");
-  EXPECT_EQ(told(kOther, 6), "subscribed");
+  EXPECT_EQ(reply_to(kOther, 5) + reply_to(kOther, 6), "");
+  tick(HeldSubscriptions::kMaxHoldTime);
+  EXPECT_EQ(reply_to(kOther, 5), "subscribed");
+  EXPECT_EQ(reply_to(kOther, 6), "subscribed");
 }
 
-TEST_F(HeldSubscriptionsTest, WhatIsSaidOfAConsumerThatWaitsHoldsForIt) {
-  come(kOther, 5, 1, 0, true);
-  come(kOther, 6, 1, 0);
+TEST_F(HeldSubscriptionsTest, CommandsApplyToHeldSubscriptions) {
+  subscribe_since(kOther, 5, 1, 0, true);
+  subscribe_since(kOther, 6, 1, 0);
   unsubscribe(5, false, kOther);
-  come(kRouter, 1, 1, 0, true);
+  subscribe_since(kRouter, 1, 1, 0, true);
   host->on_peer_lost(kRouter);
-  host->on_consumers_resumed(PeerId{3});  // it is back
+  host->on_consumers_resumed(PeerId{3});  // the router reconnected with a new peer id
   host->on_consumers_resumed(kOther);
   settle_down();
-  EXPECT_EQ(told(kRouter, 1), "");
-  EXPECT_EQ(told(kOther, 6), "subscribed");
+  EXPECT_EQ(reply_to(kRouter, 1), "");
+  EXPECT_EQ(reply_to(kOther, 6), "subscribed");
   EXPECT_EQ(take_bodies(6, kOther), numbered(1));
 }
 
-TEST_F(HeldSubscriptionsTest, AQueueThatDoesNotExistIsSaidAtOnce) {
-  come(kOther, 5, 99, 0);
-  EXPECT_EQ(told(kOther, 5), "404");
+TEST_F(HeldSubscriptionsTest, MissingQueueFailsImmediately) {
+  subscribe_since(kOther, 5, 99, 0);
+  EXPECT_EQ(reply_to(kOther, 5), "404");
 }
 
 }  // namespace

@@ -1,17 +1,18 @@
-// Queues of which every second message was settled: what concerns all the others is done in pieces.
+// Tests that bulk operations run incrementally on queues fragmented by settling every other
+// message.
 #include "node/base/incremental_task_queue.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
 namespace segue::node {
 namespace {
 
-class ManyHoles : public MemoryDataCenterTest {
+class FragmentedQueue : public MemoryDataCenterTest {
  protected:
-  static constexpr std::uint64_t kPiece = IncrementalTaskQueue::kRunsInTurn;
-  static constexpr std::uint64_t kHalf = 2 * kPiece + kPiece / 2;
+  static constexpr std::uint64_t kChunk = IncrementalTaskQueue::kRunsInTurn;
+  static constexpr std::uint64_t kHalf = 2 * kChunk + kChunk / 2;
   static constexpr PeerId kOther{2};
 
-  /// Publishes messages and has a consumer of the peer settle those with even numbers.
+  /// Publishes and delivers messages, then acknowledges the even-numbered ones.
   void fill(std::uint64_t queue, PeerId peer = kRouter) {
     publish(numbered(2 * kHalf), {queue});
     subscribe(1, queue, {}, peer);
@@ -26,14 +27,14 @@ class ManyHoles : public MemoryDataCenterTest {
     settle_down();
     ASSERT_EQ(status(queue).unacked(), kHalf);
   }
-  /// The same, and the others are ready again.
+  /// Calls fill(), then requeues the odd-numbered messages.
   void fill_ready(std::uint64_t queue) {
     fill(queue);
     unsubscribe(1, true);
     settle_down();
     ASSERT_EQ(status(queue).ready(), kHalf);
   }
-  /// The consumer settles the first `count` of the odd ones, each by itself.
+  /// Settles the first `count` odd-numbered deliveries in one request, with one range each.
   void settle_odd(std::uint64_t count, v1::Outcome outcome, std::uint64_t confirm_id,
                   PeerId peer = kRouter) {
     v1::PeerSettle message;
@@ -56,7 +57,7 @@ class ManyHoles : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(ManyHoles, APurgeTakesWhatWasThereAndIsAnsweredWhenAllHasLeft) {
+TEST_F(FragmentedQueue, PurgeSparesNewMessagesAndRepliesWhenComplete) {
   for (const std::uint64_t queue : {1, 2}) {
     declare(queue, queue == 1);
     fill_ready(queue);
@@ -72,7 +73,7 @@ TEST_F(ManyHoles, APurgeTakesWhatWasThereAndIsAnsweredWhenAllHasLeft) {
     EXPECT_TRUE(output->replies.empty());
     EXPECT_TRUE(host->wants_turn());
     EXPECT_EQ(status(queue).ready(), 1u);
-    EXPECT_GE(status(queue).bytes(), kHalf - 2 * kPiece);
+    EXPECT_GE(status(queue).bytes(), kHalf - 2 * kChunk);
     EXPECT_EQ(reply_of(purge).reply.purged(), kHalf);
     EXPECT_EQ(status(queue).bytes(), 3u);
     EXPECT_EQ(drain(queue), std::vector<std::string>{"new"});
@@ -80,7 +81,7 @@ TEST_F(ManyHoles, APurgeTakesWhatWasThereAndIsAnsweredWhenAllHasLeft) {
   }
 }
 
-TEST_F(ManyHoles, APurgeEndsWithItsQueue) {
+TEST_F(FragmentedQueue, PurgeCompletesIfQueueIsDeleted) {
   declare(1);
   fill_ready(1);
   v1::QueueRequest message;
@@ -93,21 +94,21 @@ TEST_F(ManyHoles, APurgeEndsWithItsQueue) {
   EXPECT_FALSE(host->wants_turn());
 }
 
-TEST_F(ManyHoles, WhatIsTooMuchGoesInPiecesTheOldestFirst) {
+TEST_F(FragmentedQueue, MaxLengthDropsOldestIncrementally) {
   declare(1);
   fill_ready(1);
   v1::QueueDefinition limited = definitions.back();
   (*limited.mutable_arguments())["x-max-length"].set_int_value(2);
   host->add_queue(limited);
   host->end_turn(clock.now(), clock.wall_ms());
-  EXPECT_EQ(status(1).dropped_total(), kPiece);
+  EXPECT_EQ(status(1).dropped_total(), kChunk);
   settle_down();
   EXPECT_EQ(status(1).dropped_total(), kHalf - 2);
   const std::vector<std::string> all = odd_ones();
   EXPECT_EQ(drain(), std::vector<std::string>(all.end() - 2, all.end()));
 }
 
-TEST_F(ManyHoles, WhatAConsumerLeavesComesBackInPiecesAndBeforeAllThatIsNewer) {
+TEST_F(FragmentedQueue, ConsumerLossRequeuesIncrementallyAheadOfNewerMessages) {
   for (const bool lost : {false, true}) {
     const std::uint64_t queue = lost ? 2 : 1;
     declare(queue);
@@ -119,7 +120,7 @@ TEST_F(ManyHoles, WhatAConsumerLeavesComesBackInPiecesAndBeforeAllThatIsNewer) {
     } else {
       unsubscribe(1, true, kOther);
     }
-    EXPECT_EQ(status(queue).unacked(), kHalf - kPiece);
+    EXPECT_EQ(status(queue).unacked(), kHalf - kChunk);
     publish({"new"}, {queue});
     std::vector<std::string> expected = odd_ones();
     expected.emplace_back("new");
@@ -132,7 +133,7 @@ TEST_F(ManyHoles, WhatAConsumerLeavesComesBackInPiecesAndBeforeAllThatIsNewer) {
   }
 }
 
-TEST_F(ManyHoles, AGetWaitsForWhatComesBack) {
+TEST_F(FragmentedQueue, GetWaitsForRequeue) {
   declare(1);
   fill(1);
   publish({"new"}, {1});
@@ -140,7 +141,7 @@ TEST_F(ManyHoles, AGetWaitsForWhatComesBack) {
   EXPECT_EQ(get(2, 1).messages.at(0).body, "m1");
 }
 
-TEST_F(ManyHoles, ASettleIsAnsweredWhenAllIsDoneAndLaterOnesWaitForIt) {
+TEST_F(FragmentedQueue, SettlesCompleteInOrder) {
   declare(1);
   fill(1);
   settle_odd(kHalf - 1, v1::OUTCOME_ACK, 7);
@@ -151,13 +152,13 @@ TEST_F(ManyHoles, ASettleIsAnsweredWhenAllIsDoneAndLaterOnesWaitForIt) {
   settle_down();
   ASSERT_NE(settle_ok(7), nullptr);
   EXPECT_FALSE(settle_ok(7)->has_error()) << settle_ok(7)->error().text();
-  // All but the last one were acked before.
+  // The first request acknowledged all but the last message.
   ASSERT_NE(settle_ok(8), nullptr);
   EXPECT_NE(settle_ok(8)->error().text().find("only 1 of them"), std::string::npos);
   EXPECT_EQ(status(1).unacked(), 0u);
 }
 
-TEST_F(ManyHoles, ASettleConcernsWhatWasDeliveredWhenItCame) {
+TEST_F(FragmentedQueue, SettleIgnoresLaterDeliveries) {
   declare(1);
   fill(1);
   settle(1, 1, 4 * kHalf, v1::OUTCOME_ACK, 7);
@@ -168,7 +169,7 @@ TEST_F(ManyHoles, ASettleConcernsWhatWasDeliveredWhenItCame) {
   EXPECT_EQ(status(1).unacked(), 1u);
 }
 
-TEST_F(ManyHoles, WhatIsRequeuedOrReleasedComesBeforeAllThatIsNewer) {
+TEST_F(FragmentedQueue, RequeuedAndReleasedMessagesPrecedeNewerOnes) {
   for (const v1::Outcome outcome : {v1::OUTCOME_REQUEUE, v1::OUTCOME_RELEASE}) {
     const std::uint64_t queue = outcome == v1::OUTCOME_REQUEUE ? 1 : 2;
     declare(queue);
@@ -188,7 +189,7 @@ TEST_F(ManyHoles, WhatIsRequeuedOrReleasedComesBeforeAllThatIsNewer) {
   }
 }
 
-TEST_F(ManyHoles, WhatWasSettledBeforeItsSessionEndedDoesNotComeBack) {
+TEST_F(FragmentedQueue, PendingSettleSurvivesPeerLoss) {
   declare(1);
   fill(1, kOther);
   settle_odd(kHalf - 1, v1::OUTCOME_ACK, 0, kOther);
@@ -199,7 +200,7 @@ TEST_F(ManyHoles, WhatWasSettledBeforeItsSessionEndedDoesNotComeBack) {
   EXPECT_EQ(drain(), std::vector<std::string>{odd_ones().back()});
 }
 
-TEST_F(ManyHoles, TheNextActiveConsumerWaitsForWhatWasSettledAndForWhatComesBack) {
+TEST_F(FragmentedQueue, FailoverWaitsForPendingSettlesAndRequeues) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
   host->add_queue(queue);
@@ -214,7 +215,7 @@ TEST_F(ManyHoles, TheNextActiveConsumerWaitsForWhatWasSettledAndForWhatComesBack
   EXPECT_EQ(take_bodies(7), (std::vector<std::string>{odd_ones().back(), "new"}));
 }
 
-TEST_F(ManyHoles, WhatWasSettledInTimeDoesNotComeBack) {
+TEST_F(FragmentedQueue, PendingSettleBeatsAckTimeout) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
   host->add_queue(queue);
@@ -227,7 +228,7 @@ TEST_F(ManyHoles, WhatWasSettledInTimeDoesNotComeBack) {
   EXPECT_EQ(drain(), std::vector<std::string>{odd_ones().back()});
 }
 
-TEST_F(ManyHoles, TimeForThemIsExtendedInPieces) {
+TEST_F(FragmentedQueue, ExtendsDeadlinesIncrementally) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
   host->add_queue(queue);
@@ -240,7 +241,7 @@ TEST_F(ManyHoles, TimeForThemIsExtendedInPieces) {
   EXPECT_TRUE(host->wants_turn());
   settle_down();
   ASSERT_NE(settle_ok(7), nullptr);
-  // The even ones were settled before.
+  // The even-numbered deliveries were already settled by fill().
   EXPECT_NE(settle_ok(7)->error().text().find("only " + std::to_string(kHalf) + " of them"),
             std::string::npos)
       << settle_ok(7)->error().text();
@@ -254,7 +255,7 @@ TEST_F(ManyHoles, TimeForThemIsExtendedInPieces) {
   EXPECT_TRUE(logger.contains("messages=" + std::to_string(kHalf)));
 }
 
-TEST_F(ManyHoles, WhatWasNotSettledInTimeComesBackInPieces) {
+TEST_F(FragmentedQueue, AckTimeoutRequeuesIncrementally) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
   host->add_queue(queue);
@@ -262,13 +263,13 @@ TEST_F(ManyHoles, WhatWasNotSettledInTimeComesBackInPieces) {
   unsubscribe(1, false);
   clock.advance(std::chrono::seconds(2));
   host->on_tick(clock.now(), clock.wall_ms());
-  EXPECT_EQ(status(1).unacked(), kHalf - kPiece);
+  EXPECT_EQ(status(1).unacked(), kHalf - kChunk);
   settle_down();
   EXPECT_TRUE(logger.contains("messages=" + std::to_string(kHalf)));
   EXPECT_EQ(drain(), odd_ones());
 }
 
-TEST_F(ManyHoles, WhatRestedUntilTheSameTimeIsReadyInPieces) {
+TEST_F(FragmentedQueue, RetryBackoffEndsIncrementally) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-retry-delay"].set_int_value(1000);
   host->add_queue(queue);
@@ -278,22 +279,22 @@ TEST_F(ManyHoles, WhatRestedUntilTheSameTimeIsReadyInPieces) {
   EXPECT_EQ(status(1).delayed(), kHalf);
   clock.advance(std::chrono::seconds(2));
   host->on_tick(clock.now(), clock.wall_ms());
-  EXPECT_EQ(status(1).ready(), kPiece);
+  EXPECT_EQ(status(1).ready(), kChunk);
   settle_down();
   EXPECT_EQ(drain(), odd_ones());
 }
 
-TEST_F(ManyHoles, WhatASessionGotComesBackInPiecesToEachQueue) {
+TEST_F(FragmentedQueue, RequeuesGetsIncrementallyAcrossQueues) {
   for (const std::uint64_t queue : {1, 2}) {
     declare(queue);
     fill_ready(queue);
   }
-  for (std::uint64_t i = 0; i < kPiece; ++i) {
+  for (std::uint64_t i = 0; i < kChunk; ++i) {
     get(5, 1);
     get(5, 2);
   }
   host->on_peer_lost(kRouter);
-  EXPECT_EQ(status(1).unacked() + status(2).unacked(), kPiece);
+  EXPECT_EQ(status(1).unacked() + status(2).unacked(), kChunk);
   settle_down();
   for (const std::uint64_t queue : {1, 2}) EXPECT_EQ(drain(queue), odd_ones());
 }

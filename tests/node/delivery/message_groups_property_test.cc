@@ -1,9 +1,11 @@
-// Random consumers, credit, settles, requeues and losses on queues with message groups, against a
-// plain model of what each message's place is.
+// Compares message groups with a reference model under random subscriptions, settles, requeues and
+// disconnects.
 #include <algorithm>
 #include <memory>
 #include <set>
 #include <utility>
+
+#include <iostream>
 
 #include "common/base/random.h"
 #include "tests/node/delivery/groups_fixture.h"
@@ -19,7 +21,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
   using ConsumerKey = std::pair<std::uint64_t, std::uint64_t>;  // peer, consumer
   struct Message {
     bool ready = true;
-    ConsumerKey at;  // if it is not
+    ConsumerKey at;  // the consumer holding the message, unless it is ready
     std::uint64_t number = 0;
   };
   struct LiveConsumer {
@@ -40,7 +42,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
     definitions.clear();
     groups_.clear();
     consumers_.clear();
-    made_.clear();
+    published_.clear();
     durable_ = seed % 4 != 0;
     large_ = seed % 2 == 0;
     single_active_ = seed % 5 == 0;
@@ -56,7 +58,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
     const std::uint64_t count = 1 + pick(8);
     for (std::uint64_t i = 0; i < count; ++i) {
       const char group = "-abcd"[pick(5)];
-      std::string body = group + std::to_string(++made_[group]) + " ";
+      std::string body = group + std::to_string(++published_[group]) + " ";
       if (large_) body.resize(body.size() + pick(20'000), 'x');
       bodies.push_back(body);
     }
@@ -65,7 +67,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
     ASSERT_NE(confirm_of(batch), nullptr);
     const bool taken = !confirm_of(batch)->has_error();
     output->confirms.clear();
-    // Deliveries are looked at after this.
+    // Update the model before any deliveries are checked.
     for (const std::string& body : bodies) {
       if (taken) groups_[group_of(body)][number_of(body)] = {};
     }
@@ -85,7 +87,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
     consumers_[key] = consumer;
   }
 
-  void back(LiveConsumer& consumer) {
+  void requeue_in_model(LiveConsumer& consumer) {
     for (const auto& [number, body] : consumer.out) {
       groups_[group_of(body)].at(number_of(body)).ready = true;
     }
@@ -98,7 +100,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
     if (at->first.second == kGets || at->second.cancelled) return;
     const bool requeue = pick(2) == 0;
     unsubscribe(at->first.second, requeue, PeerId{at->first.first});
-    if (requeue) back(at->second);
+    if (requeue) requeue_in_model(at->second);
     at->second.cancelled = true;
     if (at->second.out.empty()) consumers_.erase(at);
   }
@@ -111,7 +113,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
         ++at;
         continue;
       }
-      back(at->second);
+      requeue_in_model(at->second);
       at = consumers_.erase(at);
     }
   }
@@ -146,23 +148,23 @@ class MessageGroupsProperty : public MessageGroupsTest {
     message.mutable_get()->set_consumer(kGets);
     message.mutable_get()->set_no_ack(no_ack);
     host->on_queue_request(kRouter, message);
-    // It may have to come from disk, and memory for it has to become free before.
+    // The get may have to wait for free memory and a disk read.
     for (int i = 0; i < 100 && output->replies.empty(); ++i) tick();
     const auto got = reply_of(last_request);
     const ConsumerKey key{kRouter.value, kGets};
     consumers_[key].prefetch = 1;
     consumers_[key].no_ack = no_ack;
-    // It may have come before or after what consumers got.
+    // Check the get together with the consumers' deliveries, since their relative order is unknown.
     v1::NodeDelivery delivery;
     delivery.set_consumer(kGets);
     output->deliveries.push_back({kRouter, delivery, got.messages});
-    look();
+    check_deliveries();
     output->replies.clear();
   }
 
   void do_purge() {
     purge(kQueue);
-    look();
+    check_deliveries();
     for (auto& [name, group] : groups_) {
       std::erase_if(group, [](const auto& entry) { return entry.second.ready; });
     }
@@ -170,27 +172,27 @@ class MessageGroupsProperty : public MessageGroupsTest {
   }
 
   void do_restart() {
-    for (auto& [key, consumer] : consumers_) back(consumer);
+    for (auto& [key, consumer] : consumers_) requeue_in_model(consumer);
     consumers_.clear();
     if (!durable_) groups_.clear();
     for (std::uint64_t peer = 1; peer <= 3; ++peer) host->on_peer_lost(PeerId{peer});
-    settle_down();  // settles are on the disk
+    settle_down();  // make the settles durable
     open();
   }
 
-  void saw(const SeenMessage& message, const ConsumerKey& key, bool no_ack) {
+  void check_message(const SeenMessage& message, const ConsumerKey& key, bool no_ack) {
     const char name = group_of(message.body);
     auto& group = groups_[name];
     const int number = number_of(message.body);
     const auto at = group.find(number);
-    ASSERT_NE(at, group.end()) << message.body.substr(0, 5) << " is gone";
-    ASSERT_TRUE(at->second.ready) << message.body.substr(0, 5) << " is out";
+    ASSERT_NE(at, group.end()) << message.body.substr(0, 5) << " was already removed";
+    ASSERT_TRUE(at->second.ready) << message.body.substr(0, 5) << " is already delivered";
     for (const auto& [other, known] : group) {
       if (name == '-') break;
       if (known.ready) {
-        ASSERT_GE(other, number) << "of group " << name << " it is not next";
+        ASSERT_GE(other, number) << "group " << name << " was delivered out of order";
       } else {
-        ASSERT_EQ(known.at, key) << "group " << name << " is at two consumers";
+        ASSERT_EQ(known.at, key) << "group " << name << " is owned by two consumers";
       }
     }
     if (no_ack) {
@@ -201,30 +203,30 @@ class MessageGroupsProperty : public MessageGroupsTest {
     consumers_.at(key).out[message.number] = message.body;
   }
 
-  /// What was delivered since the last look, the messages of each group in order.
-  void look() {
-    std::map<std::pair<char, int>, std::pair<SeenMessage, ConsumerKey>> came;
+  /// Checks the deliveries since the last call, including their order within each group.
+  void check_deliveries() {
+    std::map<std::pair<char, int>, std::pair<SeenMessage, ConsumerKey>> arrived;
     for (const auto& delivered : std::exchange(output->deliveries, {})) {
       const ConsumerKey key{delivered.peer.value, delivered.delivery.consumer()};
       std::map<char, int> last;
       for (const SeenMessage& message : delivered.messages) {
         const char group = group_of(message.body);
         ASSERT_GT(number_of(message.body), std::exchange(last[group], number_of(message.body)));
-        came[{group, number_of(message.body)}] = {message, key};
+        arrived[{group, number_of(message.body)}] = {message, key};
       }
     }
-    for (const auto& [place, delivery] : came) {
+    for (const auto& [position, delivery] : arrived) {
       ASSERT_TRUE(consumers_.contains(delivery.second));
-      saw(delivery.first, delivery.second, consumers_.at(delivery.second).no_ack);
+      check_message(delivery.first, delivery.second, consumers_.at(delivery.second).no_ack);
       if (HasFatalFailure()) return;
     }
   }
 
-  /// Nobody with credit waits for a message that it may have.
+  /// Checks that no consumer with credit is left waiting for a message it is eligible for.
   void nothing_is_stuck() {
     for (int i = 0; i < 40; ++i) {
-      tick();  // what is in memory has to go before more is read from disk
-      look();
+      tick();  // spilling must free memory before more can be read
+      check_deliveries();
       if (HasFatalFailure()) return;
     }
     const bool anybody = std::any_of(consumers_.begin(), consumers_.end(), [](const auto& entry) {
@@ -239,7 +241,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
       const bool waits = std::any_of(group.begin(), group.end(),
                                      [](const auto& entry) { return entry.second.ready; });
       if (!waits || !anybody || single_active_) continue;
-      ASSERT_TRUE(is_owned) << "group " << name << " is nobody's and waits";
+      ASSERT_TRUE(is_owned) << "group " << name << " has no owner but is not being delivered";
       const LiveConsumer& owner = consumers_.at(out->second.at);
       ASSERT_TRUE(out->second.at.second == kGets || owner.cancelled || !owner.has_credit())
           << "group " << name << " waits for consumer " << out->second.at.second << " of peer "
@@ -272,46 +274,47 @@ class MessageGroupsProperty : public MessageGroupsTest {
     }
   }
 
-  /// All that is left comes to one consumer, each group in order.
+  /// Checks that a single consumer receives all remaining messages, in order within each group.
   void drain() {
     for (std::uint64_t peer = 1; peer <= 3; ++peer) host->on_peer_lost(PeerId{peer});
-    for (auto& [key, consumer] : consumers_) back(consumer);
+    for (auto& [key, consumer] : consumers_) requeue_in_model(consumer);
     consumers_.clear();
     const ConsumerKey last{9, 1};
     subscribe(1, kQueue, {}, PeerId{9});
     consumers_[last] = {};
     for (int i = 0; i < 100; ++i) {
       tick();
-      look();
+      check_deliveries();
       if (HasFatalFailure()) return;
     }
     for (const auto& [name, group] : groups_) {
       for (const auto& [number, message] : group) {
-        ASSERT_FALSE(message.ready) << name << number << " does not come";
+        ASSERT_FALSE(message.ready) << name << number << " was never delivered";
       }
     }
     ASSERT_EQ(host->state().ready(), 0u);
   }
 
   std::unique_ptr<SeededRandom> random_;
-  std::map<char, std::map<int, Message>> groups_;  // what is not settled
+  std::map<char, std::map<int, Message>> groups_;  // unsettled messages
   std::map<ConsumerKey, LiveConsumer> consumers_;
-  std::map<char, int> made_;
+  std::map<char, int> published_;
   bool durable_ = true;
   bool large_ = false;
   bool single_active_ = false;
 };
 
-TEST_F(MessageGroupsProperty, AGroupIsAtOneConsumerInOrderAndNothingIsStuck) {
+TEST_F(MessageGroupsProperty, GroupsAreExclusiveOrderedAndNeverStall) {
   for (std::uint64_t seed = 1; seed <= 120; ++seed) {
+    std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE("seed " + std::to_string(seed));
     start(seed);
     for (int i = 0; i < 300; ++i) {
       step();
       if (HasFatalFailure()) return;
-      // What was settled may free what the model must hear of first.
+      // Sometimes let several operations share one loop iteration.
       if (pick(3) > 0) turn();
-      look();
+      check_deliveries();
       if (i % 20 == 0 && !HasFatalFailure()) nothing_is_stuck();
       if (HasFatalFailure()) return;
     }

@@ -1,4 +1,4 @@
-// Queues with message groups (24), from the outside.
+// Tests message groups through the MemoryDataCenter interface.
 
 #include "node/queue/message_groups.h"
 
@@ -56,7 +56,7 @@ TEST_F(MessageGroupQueue, LaterMessagesOfAGroupFollowToItsConsumerWithinItsCredi
   EXPECT_EQ(take_bodies(owner), (Bodies{"a4"}));
 }
 
-TEST_F(MessageGroupQueue, MessagesWithoutAGroupAreServedAsEver) {
+TEST_F(MessageGroupQueue, UngroupedMessagesAreDeliveredNormally) {
   declare_groups(1);
   subscribe(1, 1, {.prefetch = 2});
   publish({"-1", "-2", "-3"}, 1);
@@ -71,7 +71,7 @@ TEST_F(MessageGroupQueue, MessagesWithoutAGroupAreServedAsEver) {
   EXPECT_EQ(take_bodies(1), (Bodies{"-3"}));
 }
 
-TEST_F(MessageGroupQueue, WhatIsRequeuedComesBeforeLaterOnesOfItsGroup) {
+TEST_F(MessageGroupQueue, RequeuedMessagePrecedesRestOfGroup) {
   declare_groups(1);
   publish({"a1", "a2", "a3", "a4"}, 1);
   subscribe(1, 1, {.prefetch = 2});
@@ -79,13 +79,13 @@ TEST_F(MessageGroupQueue, WhatIsRequeuedComesBeforeLaterOnesOfItsGroup) {
   EXPECT_EQ(take_bodies(1), (Bodies{"a1", "a2"}));
   settle(1, 1, 1, v1::OUTCOME_REQUEUE);
   settle_down();
-  EXPECT_EQ(take_bodies(1), (Bodies{"a1"})) << "a2 is out; a1 comes before a3";
+  EXPECT_EQ(take_bodies(1), (Bodies{"a1"})) << "a2 is unsettled, and a1 precedes a3";
   settle(1, 2, 3, v1::OUTCOME_RELEASE);
   settle_down();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1", "a2"}));
 }
 
-TEST_F(MessageGroupQueue, WhatIsRequeuedOfAFreeGroupGoesToWhoeverIsNext) {
+TEST_F(MessageGroupQueue, FullyRequeuedGroupCanChangeOwner) {
   declare_groups(1);
   publish({"a1", "a2"}, 1);
   subscribe(1, 1, {.prefetch = 1});
@@ -96,7 +96,7 @@ TEST_F(MessageGroupQueue, WhatIsRequeuedOfAFreeGroupGoesToWhoeverIsNext) {
   EXPECT_EQ(take_bodies(2), (Bodies{"a1"}));
 }
 
-TEST_F(MessageGroupQueue, AGroupWhoseConsumerIsLostGoesToTheNextFromItsFirstMessageOn) {
+TEST_F(MessageGroupQueue, GroupFailsOverFromFirstUnsettledMessage) {
   declare_groups(1);
   publish({"a1", "a2", "a3", "a4"}, 1);
   subscribe(1, 1, {.prefetch = 3}, PeerId{7});
@@ -113,7 +113,7 @@ TEST_F(MessageGroupQueue, AGroupWhoseConsumerIsLostGoesToTheNextFromItsFirstMess
   EXPECT_EQ(status(1).groups(), 1u);
 }
 
-TEST_F(MessageGroupQueue, ManyMessagesAreSettledAndComeBackInPiecesAndInOrder) {
+TEST_F(MessageGroupQueue, LargeSettlesAndRequeuesAreIncrementalAndOrdered) {
   constexpr std::uint64_t kCount = 3 * IncrementalTaskQueue::kRunsInTurn;
   declare_groups(1);
   Bodies all;
@@ -145,23 +145,23 @@ TEST_F(MessageGroupQueue, ACancelledConsumerKeepsItsGroupsUntilTheyAreSettled) {
   unsubscribe(1, false);
   subscribe(2, 1, {.prefetch = 10});
   settle_down();
-  EXPECT_EQ(take_bodies(2), (Bodies{"b1"})) << "group a is with the first one";
+  EXPECT_EQ(take_bodies(2), (Bodies{"b1"})) << "consumer 1 still owns group a";
   settle(1, 1, 1);
   settle_down();
   EXPECT_EQ(take_bodies(2), (Bodies{"a2"}));
 }
 
-TEST_F(MessageGroupQueue, AGroupOfADeadLetterGoesOn) {
+TEST_F(MessageGroupQueue, GroupContinuesAfterDeadLetter) {
   declare_groups(1, true, {{"x-delivery-limit", 0}});
   publish({"a1", "a2"}, 1);
   subscribe(1, 1, {.prefetch = 1});
   settle_down();
-  settle(1, 1, 1, v1::OUTCOME_REQUEUE);  // one delivery too many
+  settle(1, 1, 1, v1::OUTCOME_REQUEUE);  // exceeds the delivery limit
   settle_down();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1", "a2"}));
 }
 
-TEST_F(MessageGroupQueue, WhatWasLookedPastExpiresAndIsDroppedAndPurged) {
+TEST_F(MessageGroupQueue, SkippedMessagesCanExpireOrBeDroppedOrPurged) {
   declare_groups(1, true, {{"x-message-ttl", 1000}});
   declare_groups(2, true, {{"x-max-length", 2}});
   declare_groups(3);
@@ -199,7 +199,7 @@ TEST_F(MessageGroupQueue, AnExpiredMessageOfAFreeGroupIsNotDelivered) {
   EXPECT_EQ(take_bodies(1), (Bodies{"a3"}));
 }
 
-TEST_F(MessageGroupQueue, AGetTakesTheNextThatNoOtherHoldsBack) {
+TEST_F(MessageGroupQueue, GetSkipsGroupsOwnedByOthers) {
   declare_groups(1);
   subscribe(1, 1, {.prefetch = 1});
   publish({"a1", "a2", "b1", "b2", "-1"}, 1);
@@ -208,9 +208,9 @@ TEST_F(MessageGroupQueue, AGetTakesTheNextThatNoOtherHoldsBack) {
   const auto one = get(90, 1);
   ASSERT_EQ(one.messages.size(), 1u);
   EXPECT_EQ(one.messages[0].body, "b1");
-  EXPECT_EQ(get(91, 1).messages.at(0).body, "-1") << "b2 is the other session's";
+  EXPECT_EQ(get(91, 1).messages.at(0).body, "-1") << "another session owns group b";
   EXPECT_TRUE(get(91, 1).messages.empty());
-  EXPECT_EQ(get(90, 1).messages.at(0).body, "b2") << "its own group";
+  EXPECT_EQ(get(90, 1).messages.at(0).body, "b2") << "this session owns group b";
   EXPECT_EQ(status(1).groups(), 2u);
   settle(90, 1, 1, v1::OUTCOME_REQUEUE);
   settle(90, 2, 2, v1::OUTCOME_REQUEUE);
@@ -236,7 +236,7 @@ TEST_F(MessageGroupQueue, ConsumersWithoutAcksTakeAnyGroupInOrder) {
   EXPECT_EQ(take_bodies(1).size() + take_bodies(2).size(), 1u);
 }
 
-TEST_F(MessageGroupQueue, ABusyGroupIsLookedPastToTheEndOfTheWindowAndNoFarther) {
+TEST_F(MessageGroupQueue, LookaheadPastBusyGroupIsBounded) {
   declare_groups(1);
   subscribe(1, 1, {.prefetch = 1});
   publish({"a1"}, 1);
@@ -248,11 +248,11 @@ TEST_F(MessageGroupQueue, ABusyGroupIsLookedPastToTheEndOfTheWindowAndNoFarther)
   EXPECT_EQ(take_bodies(1), (Bodies{"a1"}));
   subscribe(2, 1, {.prefetch = 1});
   settle_down();
-  EXPECT_EQ(take_bodies(2), (Bodies{})) << "b1 is behind the window";
+  EXPECT_EQ(take_bodies(2), (Bodies{})) << "b1 is beyond the lookahead window";
   settle(1, 1, 1);
   settle_down();
   settle_down();
-  // One message of group a is at one of them: the window has room to look at b1.
+  // Delivering another message of group a advanced the lookahead window to b1.
   const Bodies one = take_bodies(1);
   const Bodies two = take_bodies(2);
   ASSERT_EQ(one.size() + two.size(), 2u);
@@ -299,7 +299,7 @@ TEST_F(MessageGroupQueue, ALongQueueOnDiskIsServedInOrderOfEachGroup) {
   }
   std::map<char, int> last;
   std::map<char, std::uint64_t> owner;
-  int came = 0;
+  int delivered = 0;
   for (int idle = 0; idle < 50; ++idle) {
     turn();
     clock.advance(std::chrono::milliseconds(6));
@@ -307,12 +307,12 @@ TEST_F(MessageGroupQueue, ALongQueueOnDiskIsServedInOrderOfEachGroup) {
       for (const SeenMessage& message : take(consumer)) {
         ASSERT_EQ(std::stoi(message.body.substr(1)), ++last[message.body[0]]) << message.body[0];
         settle(consumer, message.number, message.number);
-        ++came;
+        ++delivered;
         idle = 0;
       }
     }
   }
-  EXPECT_EQ(came, 4 * kEach);
+  EXPECT_EQ(delivered, 4 * kEach);
   EXPECT_EQ(status(1).ready() + status(1).unacked(), 0u);
 }
 

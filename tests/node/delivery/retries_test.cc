@@ -1,4 +1,4 @@
-// Retry back-off: messages that rest between two deliveries.
+// Tests retry backoff, which delays the redelivery of requeued messages.
 #include "node/queue/queue_settings.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
@@ -23,7 +23,7 @@ class Retries : public MemoryDataCenterTest {
     settle(consumer, number, number, v1::OUTCOME_REQUEUE, 0, kRouter, delay_ms);
     settle_down();
   }
-  /// How long until the message comes to the consumer, in steps of 100 ms; its number.
+  /// Waits for a delivery. Returns the number of 100 ms ticks it took, and its delivery number.
   std::pair<int, std::uint64_t> wait_for_next(std::uint64_t consumer) {
     for (int steps = 0; steps < 1000; ++steps) {
       settle_down();
@@ -35,7 +35,7 @@ class Retries : public MemoryDataCenterTest {
   }
 };
 
-TEST(RetryBackOff, GrowsByItsFactorUpToTheMost) {
+TEST(RetryBackOff, GrowsByFactorUpToMax) {
   RetryBackOff retry;
   EXPECT_FALSE(retry.any());
   retry = {100, 1000, 3};
@@ -52,7 +52,7 @@ TEST(RetryBackOff, GrowsByItsFactorUpToTheMost) {
   EXPECT_EQ(retry.rest_ms(0), 200);
 }
 
-TEST_F(Retries, AMessageThatComesBackRestsLongerEachTime) {
+TEST_F(Retries, BackoffGrowsWithEachRequeue) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
     declare_with(queue, {{"x-retry-delay", 200}, {"x-retry-factor", 2}, {"x-retry-delay-max", 500}},
@@ -75,7 +75,7 @@ TEST_F(Retries, AMessageThatComesBackRestsLongerEachTime) {
   }
 }
 
-TEST_F(Retries, OthersAreDeliveredMeanwhileAndItReturnsToItsPlace) {
+TEST_F(Retries, BackoffKeepsPositionAndDoesNotBlockOthers) {
   declare_with(1, {{"x-retry-delay", 300}});
   publish({"a", "b", "c", "d"}, {1});
   settle_down();
@@ -97,7 +97,7 @@ TEST_F(Retries, OthersAreDeliveredMeanwhileAndItReturnsToItsPlace) {
   EXPECT_EQ(third[0].delivery_count, 1u);
 }
 
-TEST_F(Retries, ARequeueMayNameItsOwnDelay) {
+TEST_F(Retries, RequeueCanSpecifyDelay) {
   declare(1);
   declare_with(2, {{"x-retry-delay", 60'000}});
   for (const std::uint64_t queue : {1, 2}) {
@@ -112,7 +112,7 @@ TEST_F(Retries, ARequeueMayNameItsOwnDelay) {
   }
 }
 
-TEST_F(Retries, ALostConsumersMessagesRestAlsoOverARestart) {
+TEST_F(Retries, BackoffAfterConsumerLossSurvivesRestart) {
   declare_with(1, {{"x-retry-delay", 60'000}});
   publish({"a", "b"}, {1});
   subscribe(1, 1);
@@ -122,9 +122,9 @@ TEST_F(Retries, ALostConsumersMessagesRestAlsoOverARestart) {
   settle_down();
   EXPECT_EQ(status(1).delayed(), 2u);
   EXPECT_EQ(status(1).ready(), 0u);
-  // From the log, from a checkpoint, and from a checkpoint that knows them from a checkpoint.
-  for (int life = 0; life < 4; ++life) {
-    life == 0 ? open() : reopen();
+  // Recover first from the log, then from successive checkpoints.
+  for (int incarnation = 0; incarnation < 4; ++incarnation) {
+    incarnation == 0 ? open() : reopen();
     settle_down();
     EXPECT_EQ(status(1).delayed(), 2u);
     EXPECT_EQ(status(1).ready(), 0u);
@@ -140,7 +140,7 @@ TEST_F(Retries, ALostConsumersMessagesRestAlsoOverARestart) {
   EXPECT_EQ(status(1).ready() + status(1).delayed(), 0u);
 }
 
-TEST_F(Retries, WhatRestedOverARestartComesToItsPlaceOrWhenItIsPassed) {
+TEST_F(Retries, RecoveredBackoffEndsAheadOfOrBehindCursor) {
   for (const bool passed : {false, true}) {
     const std::uint64_t queue = passed ? 2 : 1;
     declare_with(queue, {});
@@ -178,7 +178,7 @@ TEST_F(Retries, WhatRestedOverARestartComesToItsPlaceOrWhenItIsPassed) {
   }
 }
 
-TEST_F(Retries, WhatRestsInALongQueueIsPassedOnTheDiskToo) {
+TEST_F(Retries, DiskReadsSkipMessagesInBackoff) {
   declare(1);
   subscribe(1, 1, Terms{.prefetch = 3000});
   const std::string padding(1000, 'x');
@@ -190,7 +190,7 @@ TEST_F(Retries, WhatRestsInALongQueueIsPassedOnTheDiskToo) {
   }
   const auto taken = take(1);
   ASSERT_EQ(taken.size(), 3000u);
-  // Every third rests for long, every third for a while.
+  // Give a third of the messages a long backoff and another third a shorter one.
   for (const SeenMessage& message : taken) {
     if (message.number % 3 == 0) continue;
     settle(1, message.number, message.number, v1::OUTCOME_REQUEUE, 0, kRouter,
@@ -217,7 +217,7 @@ TEST_F(Retries, WhatRestsInALongQueueIsPassedOnTheDiskToo) {
   for (int i = 0; i < 1000; ++i) ASSERT_EQ(seen[static_cast<std::size_t>(i)], 3 * i + 1);
 }
 
-TEST_F(Retries, TheDeliveryLimitCountsAsAlways) {
+TEST_F(Retries, DeliveryLimitStillApplies) {
   declare_with(1, {{"x-retry-delay", 100}, {"x-delivery-limit", 1}});
   publish({"m"}, {1});
   subscribe(1, 1);
@@ -229,7 +229,7 @@ TEST_F(Retries, TheDeliveryLimitCountsAsAlways) {
   EXPECT_EQ(status(1).delayed() + status(1).ready() + status(1).unacked(), 0u);
 }
 
-TEST_F(Retries, APurgeTakesWhatRestsToo) {
+TEST_F(Retries, PurgeRemovesMessagesInBackoff) {
   for (const bool restarted : {false, true}) {
     if (!restarted) declare_with(1, {{"x-retry-delay", 3'600'000}});
     publish({"a", "b"}, {1});
@@ -247,7 +247,7 @@ TEST_F(Retries, APurgeTakesWhatRestsToo) {
   }
 }
 
-TEST_F(Retries, WhatRestsGoesWithItsQueue) {
+TEST_F(Retries, QueueDeletionRemovesMessagesInBackoff) {
   declare_with(1, {{"x-retry-delay", 500}});
   publish({"m"}, {1});
   subscribe(1, 1);

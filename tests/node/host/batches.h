@@ -11,7 +11,7 @@
 
 namespace segue::node {
 
-/// A batch of messages with these bodies, all with one header.
+/// Returns a batch with these bodies and one shared header.
 inline MessageBatchPtr make_batch(const std::vector<std::string>& bodies) {
   v1::MessageBatch batch;
   batch.add_headers()->set_routing_key("key");
@@ -26,7 +26,7 @@ inline MessageBatchPtr make_batch(const std::vector<std::string>& bodies) {
   return *parsed;
 }
 
-/// The same with `count` bodies of `size` bytes.
+/// Returns a batch of `count` messages of `size` bytes each.
 inline MessageBatchPtr make_batch(std::size_t count, std::size_t size) {
   return make_batch(std::vector<std::string>(count, std::string(size, 'x')));
 }
@@ -35,7 +35,7 @@ inline MessageRun run_of(std::uint64_t first, const MessageBatchPtr& batch) {
   return {Sequence{first}, batch, 0, batch->count()};
 }
 
-/// The sequences of the runs' messages.
+/// Returns the sequence number of every message in `runs`.
 inline std::vector<std::uint64_t> sequences_of(const std::vector<MessageRun>& runs) {
   std::vector<std::uint64_t> sequences;
   for (const MessageRun& run : runs) {
@@ -44,7 +44,7 @@ inline std::vector<std::uint64_t> sequences_of(const std::vector<MessageRun>& ru
   return sequences;
 }
 
-/// The body of one of the run's messages.
+/// Returns the body of the message at offset `at` in `run`.
 inline std::string body_of(const MessageRun& run, std::uint32_t at) {
   return std::string(run.batch->body(run.begin + at));
 }

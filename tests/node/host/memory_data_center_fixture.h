@@ -27,7 +27,7 @@ struct SeenMessage {
   bool operator==(const SeenMessage&) const = default;
 };
 
-/// The messages of a delivery, taken apart as a client does; fails the test if it is malformed.
+/// Decodes a delivery as a client would. Fails the test if it is malformed.
 inline std::vector<SeenMessage> take_apart(const v1::NodeDelivery& delivery,
                                            const std::vector<SharedBytes>& bodies) {
   std::string joined;
@@ -55,7 +55,7 @@ inline std::vector<SeenMessage> take_apart(const v1::NodeDelivery& delivery,
   return messages;
 }
 
-/// Keeps what the host says to peers.
+/// Records the output that a MemoryDataCenter sends to peers.
 class RecordingOutput final : public PeerOutput {
  public:
   struct Delivered {
@@ -66,7 +66,7 @@ class RecordingOutput final : public PeerOutput {
   struct Replied {
     v1::QueueReply reply;
     std::vector<SeenMessage> messages;
-    std::string bodies;  // back to back
+    std::string bodies;  // concatenated
   };
 
   void confirm(PeerId, v1::ShardConfirm confirm) override {
@@ -91,7 +91,7 @@ class RecordingOutput final : public PeerOutput {
   void catalog_reply(PeerId, v1::CatalogReply) override { FAIL() << "a catalog reply"; }
   void catalog_feed(PeerId, v1::CatalogFeed) override { FAIL() << "a catalog feed"; }
 
-  /// The messages delivered to a consumer since the last call.
+  /// Returns the messages delivered to a consumer since the last call.
   std::vector<SeenMessage> take(PeerId peer, std::uint64_t consumer) {
     std::vector<SeenMessage> messages;
     std::erase_if(deliveries, [&](Delivered& delivered) {
@@ -110,14 +110,14 @@ class RecordingOutput final : public PeerOutput {
 
 inline constexpr PeerId kRouter{1};
 
-/// A host on a disk in memory, with shorthands for what peers say.
+/// A MemoryDataCenter on a fake disk, with helpers that send it peer requests.
 class MemoryDataCenterTest : public ::testing::Test {
  protected:
   static constexpr std::uint32_t kShard = 3;
 
   MemoryDataCenterTest() { open(); }
 
-  /// A new life of the host; queues are declared again from `definitions`.
+  /// Starts the node, or restarts it as after a crash, and adds the queues in `definitions`.
   void open() {
     output = std::make_unique<RecordingOutput>();
     deletions.clear();
@@ -125,8 +125,8 @@ class MemoryDataCenterTest : public ::testing::Test {
                                               [this](QueueId id) { deletions.push_back(id); });
     std::vector<storage::Committed> ends;
     const Status status = disk.restart(
-        [&](storage::DiskDataCenter& center, const std::vector<storage::RecoveredShard>& shards) {
-          return host->restore(center, shards);
+        [&](storage::DiskDataCenter& opened, const std::vector<storage::RecoveredShard>& shards) {
+          return host->restore(opened, shards);
         },
         [&](const storage::ReplayedRecord& record) { return host->replay(record); }, &ends);
     ASSERT_TRUE(status.is_ok()) << status.to_string();
@@ -151,7 +151,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     host->add_queue(define(id, durable, auto_delete, shard));
   }
 
-  /// One turn of the loop as the reactor makes it.
+  /// Runs one loop iteration, as the reactor does.
   void turn() {
     host->end_turn(clock.now(), clock.wall_ms());
     disk.flush();
@@ -159,7 +159,7 @@ class MemoryDataCenterTest : public ::testing::Test {
       host->on_committed(committed.shard, committed.up_to);
     }
   }
-  /// Turns until nothing more happens.
+  /// Runs enough loop iterations to finish all pending work, without advancing the clock.
   void settle_down() {
     for (int i = 0; i < 200; ++i) turn();
   }
@@ -169,7 +169,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     turn();
   }
 
-  /// A publish of these bodies to the queues, without dedupe.
+  /// Builds a publish request with no producer id.
   static v1::ShardPublish publish_of(const std::vector<std::string>& bodies,
                                      const std::vector<std::uint64_t>& queues,
                                      std::uint32_t shard = kShard) {
@@ -192,7 +192,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     for (const std::string& body : bodies) all += body;
     return SharedBytes::from(std::move(all));
   }
-  /// Gives the batch id. The peer has seen every refusal before.
+  /// Publishes as a peer that has seen all earlier refusals. Returns the batch id.
   std::uint64_t publish(const std::vector<std::string>& bodies,
                         const std::vector<std::uint64_t>& queues, std::uint32_t shard = kShard) {
     v1::ShardPublish message = publish_of(bodies, queues, shard);
@@ -201,7 +201,8 @@ class MemoryDataCenterTest : public ::testing::Test {
     host->on_publish(kRouter, message, joined(bodies));
     return last_batch;
   }
-  /// With dedupe: seqs from `first_seq` on.
+  /// Publishes as an idempotent producer, numbering messages from `first_seq`. Returns the batch
+  /// id.
   std::uint64_t publish_as(const std::string& producer, std::uint64_t first_seq,
                            const std::vector<std::string>& bodies, std::uint64_t queue,
                            std::uint64_t session = 1, std::uint64_t settled_below = 0) {
@@ -214,7 +215,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     host->on_publish(kRouter, message, joined(bodies));
     return last_batch;
   }
-  /// The confirm of a batch; null if there is none yet.
+  /// Returns the batch's confirm, or null if it has not arrived.
   const v1::ShardConfirm* confirm_of(std::uint64_t batch) const {
     for (const v1::ShardConfirm& confirm : output->confirms) {
       if (confirm.batch_id() == batch) return &confirm;
@@ -271,7 +272,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     tags.set_delay_ms(delay_ms);
     host->on_settle(peer, message);
   }
-  /// The SettleOk with this confirm id; null if there is none yet.
+  /// Returns the SettleOk with this confirm id, or null if it has not arrived.
   const v1::SettleOk* settle_ok(std::uint64_t confirm_id) const {
     for (const auto& [peer, event] : output->events) {
       if (event.has_settle_ok() && event.settle_ok().confirm_id() == confirm_id) {
@@ -285,7 +286,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     host->on_queue_request(kRouter, message);
     return reply_of(last_request);
   }
-  /// The reply to a request, after as many turns as it takes.
+  /// Runs the loop until the request has a reply, and returns it.
   RecordingOutput::Replied reply_of(std::uint64_t request_id) {
     for (int i = 0; i < 20; ++i) {
       for (const auto& replied : output->replies) {
@@ -309,7 +310,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     message.mutable_purge();
     return request(message);
   }
-  /// Takes everything that is in the queue now.
+  /// Consumes all ready messages and returns their bodies.
   std::vector<std::string> drain(std::uint64_t queue = 1) {
     std::vector<std::string> bodies;
     for (;;) {
@@ -318,7 +319,7 @@ class MemoryDataCenterTest : public ::testing::Test {
       bodies.push_back(got.messages[0].body);
     }
   }
-  /// Everything goes to the disk, and a new life begins from there.
+  /// Shuts down cleanly and restarts from the checkpoint.
   void reopen() {
     bool done = false;
     host->begin_shutdown([&] { done = true; });
@@ -348,7 +349,7 @@ class MemoryDataCenterTest : public ::testing::Test {
   storage::FakeDiskDataCenter disk;
   std::vector<v1::QueueDefinition> definitions;
   std::vector<QueueId> deletions;
-  /// Whether a new life has the latest catalog from its beginning.
+  /// If false, open() leaves the node waiting for end_of_catalog_load().
   bool knows_catalog = true;
   std::unique_ptr<RecordingOutput> output;
   std::unique_ptr<MemoryDataCenter> host;
@@ -356,7 +357,7 @@ class MemoryDataCenterTest : public ::testing::Test {
   std::uint64_t last_request = 0;
 };
 
-/// "m1", "m2", ... "m<count>".
+/// Returns `count` numbered bodies: "m1", "m2" and so on by default.
 inline std::vector<std::string> numbered(std::size_t count, std::size_t first = 1) {
   std::vector<std::string> bodies;
   for (std::size_t i = 0; i < count; ++i) {

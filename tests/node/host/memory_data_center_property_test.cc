@@ -1,9 +1,11 @@
-// Random work on a host over a disk that finishes things when it is told to, crashes and
-// checkpoints included, against what a user was promised.
+// Checks MemoryDataCenter's delivery guarantees under random operations, disk timing, crashes and
+// checkpoints.
 #include <algorithm>
 #include <map>
 #include <set>
 #include <utility>
+
+#include <iostream>
 
 #include "common/base/random.h"
 #include "tests/fakes/environment.h"
@@ -12,26 +14,26 @@
 namespace segue::node {
 namespace {
 
-class QueueHostProperty : public MemoryDataCenterTest {
+class MemoryDataCenterProperty : public MemoryDataCenterTest {
  protected:
   static constexpr std::uint64_t kQueues = 4;
   static constexpr std::uint64_t kTransientQueue = 3;
   static constexpr std::uint64_t kPriorityQueue = 4;
   static constexpr std::uint64_t kPriorities = 4;
 
-  /// What the user knows of one message of one queue.
+  /// The state of one message, as observed by clients.
   struct Promise {
     std::uint64_t batch = 0;
     bool confirmed = false;
     bool settle_sent = false;
-    bool settled = false;      // and that was confirmed
-    bool may_be_lost = false;  // of a transient queue, and the node was restarted
-    bool gone = false;         // the same, and it was confirmed before
+    bool settled = false;      // the settle was confirmed
+    bool may_be_lost = false;  // in a transient queue during a restart
+    bool gone = false;         // must be lost: transient, and confirmed before a restart
     int deliveries = 0;
     int ended_without_ack = 0;
-    bool out = false;  // with a consumer of this life of the node
-    std::int64_t rests_until_ms = 0;
-    bool rest_confirmed = false;
+    bool out = false;  // currently delivered and unsettled
+    std::int64_t retry_at_ms = 0;
+    bool retry_confirmed = false;
   };
   struct Batch {
     std::uint64_t queue = 0;
@@ -63,9 +65,9 @@ class QueueHostProperty : public MemoryDataCenterTest {
     batches_.clear();
     consumers_.clear();
     waiting_settles_.clear();
-    waiting_rests_.clear();
+    waiting_retries_.clear();
     last_fresh_.clear();
-    made_.clear();
+    published_.clear();
     next_seq_ = 1;
     large_ = seed % 2 == 0;
     options.memory_limit = 2 << 20;
@@ -84,22 +86,22 @@ class QueueHostProperty : public MemoryDataCenterTest {
     session_ = 1;
   }
 
-  // ---- operations
+  // ---- Operations
 
   std::string new_body(std::uint64_t queue) {
-    std::string body = std::to_string(queue) + ":" + std::to_string(++made_[queue]) + ":";
+    std::string body = std::to_string(queue) + ":" + std::to_string(++published_[queue]) + ":";
     if (queue == kPriorityQueue) body += std::to_string(pick(kPriorities)) + ":";
     body.resize(body.size() + pick(large_ ? 20'000 : 20), 'x');
     return body;
   }
 
   void do_publish() {
-    // As a router: what was refused goes first.
+    // Like a router, resend refused batches before new ones.
     if (std::exchange(refused_, false)) send_again();
     Batch batch;
     batch.queue = 1 + pick(kQueues);
     batch.first_seq = next_seq_;
-    // Now and then more than a step of the delivery marks (10,000).
+    // Occasionally exceed the 10,000 messages that one delivery mark covers.
     const std::uint64_t count = !large_ && pick(60) == 0 ? 1 + pick(12'000) : 1 + pick(8);
     for (std::uint64_t i = 0; i < count; ++i) batch.bodies.push_back(new_body(batch.queue));
     next_seq_ += count;
@@ -138,7 +140,7 @@ class QueueHostProperty : public MemoryDataCenterTest {
     message.set_batch(messages.SerializeAsString());
   }
 
-  /// As a router after a reset: what is unconfirmed is sent again, in order.
+  /// Resends all unconfirmed batches in order, as a router does after a link reset.
   void send_again() {
     ++session_;
     resuming_ = {kShard, 5};
@@ -206,18 +208,18 @@ class QueueHostProperty : public MemoryDataCenterTest {
     const std::uint64_t high = low + (pick(4) == 0 ? pick(12'000) : pick(4));
     const auto outcome = static_cast<v1::Outcome>(1 + pick(3));
     const std::uint64_t confirm = pick(2) == 0 ? ++last_confirm_ : 0;
-    const std::uint64_t rest_ms =
+    const std::uint64_t backoff_ms =
         outcome == v1::OUTCOME_REQUEUE && pick(2) == 0 ? 1 + pick(4000) : 0;
-    settle(at->first.second, low, high, outcome, confirm, PeerId{at->first.first}, rest_ms);
+    settle(at->first.second, low, high, outcome, confirm, PeerId{at->first.first}, backoff_ms);
     std::vector<std::string> bodies;
     for (auto out = first; out != consumer.out.end() && out->first <= high;) {
       Promise& promise = promises_[out->second.body];
       promise.out = false;
       if (outcome == v1::OUTCOME_REQUEUE) {
         ++promise.ended_without_ack;
-        promise.rests_until_ms =
-            rest_ms > 0 ? clock.wall_ms() + static_cast<std::int64_t>(rest_ms) : 0;
-        promise.rest_confirmed = false;
+        promise.retry_at_ms =
+            backoff_ms > 0 ? clock.wall_ms() + static_cast<std::int64_t>(backoff_ms) : 0;
+        promise.retry_confirmed = false;
       } else {
         promise.settle_sent = true;
       }
@@ -225,7 +227,7 @@ class QueueHostProperty : public MemoryDataCenterTest {
       out = consumer.out.erase(out);
     }
     if (confirm != 0 && outcome == v1::OUTCOME_REQUEUE) {
-      waiting_rests_[confirm] = bodies;
+      waiting_retries_[confirm] = bodies;
     } else if (confirm != 0) {
       waiting_settles_[confirm] = bodies;
     }
@@ -250,7 +252,7 @@ class QueueHostProperty : public MemoryDataCenterTest {
     message.set_request_id(++last_request);
     message.mutable_purge();
     host->on_queue_request(kRouter, message);
-    // Which ones were ready is the host's to know; none that is not out need come any more.
+    // The model cannot tell which messages were ready, so any that no consumer holds may be purged.
     for (auto& [body, promise] : promises_) {
       if (queue_of(body) == queue && !promise.out) promise.settle_sent = true;
     }
@@ -259,14 +261,14 @@ class QueueHostProperty : public MemoryDataCenterTest {
   void do_restart() {
     for (auto& [body, promise] : promises_) {
       promise.out = false;
-      if (!promise.rest_confirmed) promise.rests_until_ms = 0;
+      if (!promise.retry_confirmed) promise.retry_at_ms = 0;
       if (queue_of(body) != kTransientQueue) continue;
       promise.may_be_lost = true;
       promise.gone = promise.gone || promise.confirmed;
     }
     consumers_.clear();
     waiting_settles_.clear();
-    waiting_rests_.clear();
+    waiting_retries_.clear();
     gets_.clear();
     open();
     send_again();
@@ -276,39 +278,39 @@ class QueueHostProperty : public MemoryDataCenterTest {
   static std::uint64_t priority_of(const std::string& body) {
     return queue_of(body) == kPriorityQueue ? std::stoull(body.substr(body.find(':', 2) + 1)) : 0;
   }
-  /// What is in order by itself: a queue, or one priority of it.
-  static std::uint64_t line_of(const std::string& body) {
+  /// Returns a key for the message's queue and priority, within which order is guaranteed.
+  static std::uint64_t lane_key(const std::string& body) {
     return queue_of(body) * 10 + priority_of(body);
   }
   static std::uint64_t number_of(const std::string& body) { return std::stoull(body.substr(2)); }
 
-  // ---- what comes back
+  // ---- Output checks
 
-  void saw(const SeenMessage& message, std::uint64_t queue, bool no_ack) {
+  void check_message(const SeenMessage& message, std::uint64_t queue, bool no_ack) {
     const auto at = promises_.find(message.body);
     ASSERT_NE(at, promises_.end()) << "a message that nobody sent";
     Promise& promise = at->second;
     ASSERT_EQ(queue_of(message.body), queue);
-    ASSERT_FALSE(promise.settled) << message.body.substr(0, 8) << " was settled for good";
+    ASSERT_FALSE(promise.settled) << message.body.substr(0, 8) << " was durably settled";
     ASSERT_FALSE(promise.out) << message.body.substr(0, 8) << " is with another consumer";
     ASSERT_FALSE(promise.gone);
-    ASSERT_GE(clock.wall_ms(), promise.rests_until_ms) << "it is to rest";
-    promise.rests_until_ms = 0;
+    ASSERT_GE(clock.wall_ms(), promise.retry_at_ms) << "delivered during its retry backoff";
+    promise.retry_at_ms = 0;
     ASSERT_TRUE(message.redelivered || promise.deliveries == 0)
         << message.body.substr(0, 8) << " was delivered before and is not flagged";
     ASSERT_LE(message.delivery_count, static_cast<std::uint32_t>(promise.ended_without_ack));
     if (!message.redelivered) {
-      // Consumers that are served in one turn get theirs side by side.
-      const std::uint64_t line = line_of(message.body);
-      ASSERT_GT(number_of(message.body), last_fresh_[line]) << "not in order";
-      turn_fresh_[line] = std::max(turn_fresh_[line], number_of(message.body));
+      // Deliveries to different consumers within one loop iteration have no defined order.
+      const std::uint64_t lane = lane_key(message.body);
+      ASSERT_GT(number_of(message.body), last_fresh_[lane]) << "not in order";
+      iteration_fresh_[lane] = std::max(iteration_fresh_[lane], number_of(message.body));
     }
     ++promise.deliveries;
     promise.out = !no_ack;
     if (no_ack) promise.settle_sent = true;
   }
 
-  void look() {
+  void check_output() {
     for (const v1::ShardConfirm& confirm : output->confirms) {
       const auto batch = batches_.find(confirm.batch_id());
       if (confirm.has_error()) refused_ = true;
@@ -322,10 +324,10 @@ class QueueHostProperty : public MemoryDataCenterTest {
       ASSERT_NE(at, consumers_.end());
       std::map<std::uint64_t, std::uint64_t> before;
       for (const SeenMessage& message : delivered.messages) {
-        std::uint64_t& last = before[line_of(message.body)];
+        std::uint64_t& last = before[lane_key(message.body)];
         ASSERT_GT(number_of(message.body), last) << "not in order";
         last = number_of(message.body);
-        saw(message, at->second.queue, at->second.no_ack);
+        check_message(message, at->second.queue, at->second.no_ack);
         if (HasFatalFailure()) return;
         if (!at->second.no_ack) {
           ASSERT_TRUE(
@@ -338,19 +340,19 @@ class QueueHostProperty : public MemoryDataCenterTest {
       for (const std::string& body : waiting_settles_[event.settle_ok().confirm_id()]) {
         promises_[body].settled = true;
       }
-      for (const std::string& body : waiting_rests_[event.settle_ok().confirm_id()]) {
-        promises_[body].rest_confirmed = true;
+      for (const std::string& body : waiting_retries_[event.settle_ok().confirm_id()]) {
+        promises_[body].retry_confirmed = true;
       }
     }
     output->events.clear();
     for (const auto& replied : output->replies) {
       for (const SeenMessage& message : replied.messages) {
-        saw(message, gets_[replied.reply.request_id()], true);
+        check_message(message, gets_[replied.reply.request_id()], true);
       }
     }
     output->replies.clear();
-    for (const auto& [line, last] : std::exchange(turn_fresh_, {})) {
-      last_fresh_[line] = std::max(last_fresh_[line], last);
+    for (const auto& [lane, last] : std::exchange(iteration_fresh_, {})) {
+      last_fresh_[lane] = std::max(last_fresh_[lane], last);
     }
   }
 
@@ -386,7 +388,7 @@ class QueueHostProperty : public MemoryDataCenterTest {
     }
   }
 
-  /// The running sum of the virtual host's bytes is that of its queues, at any moment.
+  /// Checks that the virtual host's byte counter equals the sum over its queues.
   void check_bytes() {
     v1::QueueRequest message;
     message.mutable_vhost_bytes()->add_vhosts("");
@@ -399,7 +401,7 @@ class QueueHostProperty : public MemoryDataCenterTest {
     ASSERT_EQ(reply.vhost_bytes().bytes(1), 0u);
   }
 
-  void run_turn() {
+  void run_random_iteration() {
     host->end_turn(clock.now(), clock.wall_ms());
     disk.flush();
     disk.commit(pick(6));
@@ -409,21 +411,20 @@ class QueueHostProperty : public MemoryDataCenterTest {
     }
   }
 
-  /// Everything that is still there is read by one consumer for each queue, and must be what was
-  /// promised.
+  /// Consumes all remaining messages and checks that none was lost, duplicated or reordered.
   void drain() {
     disk.commit_on_flush = true;
     disk.finish_on_poll = true;
     disk.store_result = {};
     disk.commit();
     for (int i = 0; i < 30; ++i) tick(std::chrono::seconds(1));
-    look();
+    check_output();
     ASSERT_EQ(host->state().blocked_reason(), "") << host->state().ShortDebugString();
-    // More than the memory takes at once is refused, and sent again.
+    // Resending may hit the memory limit, so it can take several rounds.
     for (int round = 0; round < 10; ++round) {
       send_again();
       for (int i = 0; i < 20; ++i) tick();
-      look();
+      check_output();
     }
     if (HasFatalFailure()) return;
     for (std::uint64_t peer : {1u, 2u}) host->on_peer_lost(PeerId{peer});
@@ -437,28 +438,29 @@ class QueueHostProperty : public MemoryDataCenterTest {
     for (int i = 0; i < 100; ++i) tick();
     std::map<std::uint64_t, std::uint64_t> last;
     std::uint64_t priority = kPriorities;
-    std::set<std::string> there;
+    std::set<std::string> remaining;
     for (const auto& delivered : output->deliveries) {
       for (const SeenMessage& message : delivered.messages) {
-        ASSERT_TRUE(there.insert(message.body).second) << "twice: " << message.body.substr(0, 8);
-        const std::uint64_t line = line_of(message.body);
-        ASSERT_GT(number_of(message.body), last[line]) << "not in order";
-        last[line] = number_of(message.body);
+        ASSERT_TRUE(remaining.insert(message.body).second)
+            << "twice: " << message.body.substr(0, 8);
+        const std::uint64_t lane = lane_key(message.body);
+        ASSERT_GT(number_of(message.body), last[lane]) << "not in order";
+        last[lane] = number_of(message.body);
         if (queue_of(message.body) != kPriorityQueue) continue;
         ASSERT_LE(priority_of(message.body), priority);
         priority = priority_of(message.body);
       }
     }
-    look();
+    check_output();
     if (HasFatalFailure()) return;
     for (const auto& [body, promise] : promises_) {
       ASSERT_TRUE(promise.confirmed || promise.may_be_lost)
           << body.substr(0, 8) << ' ' << host->state().ShortDebugString();
       if (promise.settle_sent || promise.may_be_lost) continue;
-      ASSERT_TRUE(there.contains(body)) << "lost: " << body.substr(0, 8);
+      ASSERT_TRUE(remaining.contains(body)) << "lost: " << body.substr(0, 8);
     }
     ASSERT_EQ(host->state().ready(), 0u);
-    ASSERT_EQ(host->state().unacked(), there.size());
+    ASSERT_EQ(host->state().unacked(), remaining.size());
   }
 
   std::unique_ptr<SeededRandom> random_;
@@ -466,28 +468,29 @@ class QueueHostProperty : public MemoryDataCenterTest {
   std::map<std::uint64_t, Batch> batches_;
   std::map<ConsumerKey, LiveConsumer> consumers_;
   std::map<std::uint64_t, std::vector<std::string>> waiting_settles_;  // by confirm id
-  std::map<std::uint64_t, std::vector<std::string>> waiting_rests_;    // the same
+  std::map<std::uint64_t, std::vector<std::string>> waiting_retries_;  // by confirm id
   std::map<std::uint64_t, std::uint64_t> gets_;                        // request -> queue
-  std::map<std::uint64_t, std::uint64_t> last_fresh_;                  // by line
-  std::map<std::uint64_t, std::uint64_t> turn_fresh_;
-  std::map<std::uint64_t, std::uint64_t> made_;  // messages, by queue
+  std::map<std::uint64_t, std::uint64_t> last_fresh_;                  // by lane_key()
+  std::map<std::uint64_t, std::uint64_t> iteration_fresh_;
+  std::map<std::uint64_t, std::uint64_t> published_;  // message count per queue
   std::uint64_t next_seq_ = 1;
   std::uint64_t session_ = 1;
   std::uint64_t last_confirm_ = 0;
   bool large_ = false;
   bool refused_ = false;
-  std::set<std::uint32_t> resuming_;  // shards whose next publish says that refusals are known
+  std::set<std::uint32_t> resuming_;  // shards whose next publish sets `resumes`
 };
 
-TEST_F(QueueHostProperty, KeepsItsPromisesThroughCrashesAndCheckpoints) {
+TEST_F(MemoryDataCenterProperty, KeepsGuaranteesAcrossCrashesAndCheckpoints) {
   for (std::uint64_t seed = 1; seed <= 150 * effort(); ++seed) {
+    std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE("seed " + std::to_string(seed));
     start(seed);
     for (int i = 0; i < 400 && !HasFatalFailure(); ++i) {
       step();
       if (HasFatalFailure()) return;
-      if (pick(3) > 0) run_turn();
-      look();
+      if (pick(3) > 0) run_random_iteration();
+      check_output();
       if (i % 4 == 0) check_bytes();
       output->replies.clear();
     }

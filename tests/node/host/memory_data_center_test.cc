@@ -9,7 +9,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-// ---- publishing (semantics 2, 4, 6, 7)
+// ---- Publishing (semantics 2, 4, 6, 7)
 
 TEST_F(MemoryDataCenterTest, ConfirmsADurablePublishOnlyWhenItIsCommitted) {
   declare(1);
@@ -33,7 +33,7 @@ TEST_F(MemoryDataCenterTest, ConfirmsATransientPublishAtOnceAndLogsNothing) {
   EXPECT_EQ(disk.unflushed(), 0u);
 }
 
-TEST_F(MemoryDataCenterTest, DeliversInOrderAndForgetsWhatIsSettled) {
+TEST_F(MemoryDataCenterTest, DeliversInOrderAndRemovesSettledMessages) {
   declare(1);
   publish({"a", "b"}, {1});
   publish({"c"}, {1});
@@ -52,7 +52,7 @@ TEST_F(MemoryDataCenterTest, DeliversInOrderAndForgetsWhatIsSettled) {
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-TEST_F(MemoryDataCenterTest, WhatIsUnackedComesBackAfterARestartFlaggedRedelivered) {
+TEST_F(MemoryDataCenterTest, RedeliversUnackedMessagesAfterRestart) {
   declare(1);
   publish({"a", "b", "c"}, {1});
   turn();

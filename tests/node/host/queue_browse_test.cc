@@ -1,4 +1,4 @@
-// Browsing: what of a queue is shown.
+// Tests which messages a browse returns.
 
 #include "tests/node/host/memory_data_center_fixture.h"
 
@@ -9,14 +9,14 @@ using Bodies = std::vector<std::string>;
 
 class QueueBrowseTest : public MemoryDataCenterTest {
  protected:
-  /// A queue whose dead letters find no way out.
+  /// Declares a queue whose dead letters stay pending, since the fixture has no transport for them.
   void declare_with_dead_letters(std::uint64_t id, bool durable) {
     v1::QueueDefinition definition = define(id, durable);
     (*definition.mutable_arguments())["x-dead-letter-exchange"].set_string_value("none");
     definitions.back() = definition;
     host->add_queue(definition);
   }
-  /// All pages of `max_bytes`.
+  /// Returns the bodies of all messages, read in pages of `max_bytes`.
   Bodies browse(std::uint64_t queue, std::uint64_t max_bytes) {
     Bodies bodies;
     places.clear();
@@ -34,8 +34,8 @@ class QueueBrowseTest : public MemoryDataCenterTest {
         at += size;
       }
       for (const v1::Range& range : page.reply.browse().places()) {
-        for (std::uint64_t place = range.first(); place <= range.last(); ++place) {
-          places.push_back(place);
+        for (std::uint64_t position = range.first(); position <= range.last(); ++position) {
+          places.push_back(position);
         }
       }
       EXPECT_EQ(places.size(), bodies.size());
@@ -44,7 +44,7 @@ class QueueBrowseTest : public MemoryDataCenterTest {
     }
     return bodies;
   }
-  std::vector<std::uint64_t> places;  // of what browse() gave
+  std::vector<std::uint64_t> places;  // positions returned by the last browse()
 
   void reject(std::uint64_t consumer, NumberRange numbers) {
     settle(consumer, numbers.first, numbers.last, v1::OUTCOME_REJECT);
@@ -52,7 +52,7 @@ class QueueBrowseTest : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(QueueBrowseTest, DeadLettersOnTheirWayAreNotShown) {
+TEST_F(QueueBrowseTest, OmitsPendingDeadLetters) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
     declare_with_dead_letters(queue, durable);

@@ -1,5 +1,4 @@
-// What peers must not be able to do: every broken value is answered, nothing is taken, and the host
-// goes on.
+// Tests that malformed peer requests get an error, change nothing, and leave the node working.
 #include <cstdint>
 #include <limits>
 
@@ -19,7 +18,7 @@ class Hostile : public MemoryDataCenterTest {
     turn();
     output->confirms.clear();
   }
-  /// The publish is refused with this code and leaves nothing behind.
+  /// Expects the publish to fail with `code` and `text`, without side effects.
   void expect_refused(v1::ShardPublish message, SharedBytes bodies, Code code,
                       const std::string& text) {
     message.set_batch_id(++last_batch);
@@ -31,7 +30,7 @@ class Hostile : public MemoryDataCenterTest {
     EXPECT_EQ(disk.unflushed(), 0u);
     turn();
     EXPECT_EQ(status(1).ready(), 1u);
-    // The queue still takes what is right.
+    // The queue still accepts valid publishes.
     const auto good = publish({"x"}, {1});
     turn();
     ASSERT_NE(confirm_of(good), nullptr);
@@ -43,7 +42,7 @@ class Hostile : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(Hostile, BatchesThatDoNotFitTheirBodies) {
+TEST_F(Hostile, RejectsBatchThatDoesNotMatchBodies) {
   auto message = publish_of({"a", "b"}, {1});
   expect_refused(message, joined({"a"}), Code::kFrameError, "body_bytes");
   message.set_body_bytes(1);
@@ -55,7 +54,7 @@ TEST_F(Hostile, BatchesThatDoNotFitTheirBodies) {
   expect_refused(message, joined({"a"}), Code::kFrameError, "sizes");
 }
 
-TEST_F(Hostile, PlacesOutsideOfTheBatch) {
+TEST_F(Hostile, RejectsInvalidMessagePositions) {
   auto message = publish_of({"a", "b"}, {1});
   message.mutable_targets(0)->add_messages(2);
   expect_refused(message, joined({"a", "b"}), Code::kFrameError, "message 2");
@@ -64,7 +63,7 @@ TEST_F(Hostile, PlacesOutsideOfTheBatch) {
   expect_refused(message, joined({"a", "b"}), Code::kFrameError, "rise");
 }
 
-TEST_F(Hostile, SeqsThatAreTooManyTooFewTooHighOrFall) {
+TEST_F(Hostile, RejectsInvalidProducerSeqs) {
   auto message = publish_of({"a", "b"}, {1});
   message.set_producer_id("p");
   message.add_seqs(1);
@@ -81,7 +80,7 @@ TEST_F(Hostile, SeqsThatAreTooManyTooFewTooHighOrFall) {
   expect_refused(message, joined({"a", "b"}), Code::kFrameError, "producer_id");
 }
 
-TEST_F(Hostile, ShardsThatAreNotHereOrNotTheQueues) {
+TEST_F(Hostile, RejectsUnknownOrWrongShard) {
   auto message = publish_of({"a"}, {1});
   message.set_shard(9);
   expect_refused(message, joined({"a"}), Code::kShardUnavailable, "shard 9");
@@ -101,7 +100,7 @@ TEST_F(Hostile, OneQueueNamedTwiceKeepsItsOrder) {
   EXPECT_EQ(take_bodies(1), (std::vector<std::string>{"good", "a", "b", "a", "b"}));
 }
 
-TEST_F(Hostile, ConsumersThatAreUnknownDoubleOrZero) {
+TEST_F(Hostile, HandlesUnknownDuplicateOrZeroConsumer) {
   output->events.clear();
   subscribe(0, 1);
   ASSERT_EQ(output->events.size(), 1u);
@@ -124,7 +123,7 @@ TEST_F(Hostile, ConsumersThatAreUnknownDoubleOrZero) {
   EXPECT_EQ(take(6).size(), 1u);
 }
 
-TEST_F(Hostile, SettlesOfRangesThatAreWrong) {
+TEST_F(Hostile, RejectsInvalidSettleRanges) {
   subscribe(6, 1);
   settle_down();
   std::uint64_t confirm = 100;
@@ -154,7 +153,7 @@ TEST_F(Hostile, SettlesOfRangesThatAreWrong) {
   EXPECT_EQ(status(1).unacked(), 0u);
 }
 
-TEST_F(Hostile, RequestsWithoutAQueueOrAKind) {
+TEST_F(Hostile, RejectsUnknownQueueOrRequestType) {
   v1::QueueRequest message;
   message.set_queue_id(99);
   message.mutable_purge();
@@ -166,7 +165,7 @@ TEST_F(Hostile, RequestsWithoutAQueueOrAKind) {
   EXPECT_EQ(get(6, 1).reply.error().code(), 530u);
 }
 
-TEST_F(Hostile, GetsOfAPeerThatIsLostTakeNothing) {
+TEST_F(Hostile, PendingGetOfLostPeerConsumesNothing) {
   disk.commit_on_flush = false;
   v1::QueueRequest message;
   message.set_queue_id(1);

@@ -15,12 +15,12 @@ namespace segue::node {
 namespace {
 
 v1::PolicyDefinition policy(const std::string& name, const std::string& pattern) {
-  v1::PolicyDefinition made;
-  made.set_vhost("/");
-  made.set_name(name);
-  made.set_pattern(pattern);
-  made.set_apply_to("all");
-  return made;
+  v1::PolicyDefinition result;
+  result.set_vhost("/");
+  result.set_name(name);
+  result.set_pattern(pattern);
+  result.set_apply_to("all");
+  return result;
 }
 
 v1::PolicyDefinition with(v1::PolicyDefinition policy, const std::string& key, std::int64_t value) {
@@ -35,11 +35,11 @@ v1::PolicyDefinition with(v1::PolicyDefinition policy, const std::string& key,
 }
 
 v1::QueueDefinition queue(const std::string& name) {
-  v1::QueueDefinition made;
-  made.set_id(1);
-  made.set_vhost("/");
-  made.set_name(name);
-  return made;
+  v1::QueueDefinition result;
+  result.set_id(1);
+  result.set_vhost("/");
+  result.set_name(name);
+  return result;
 }
 
 std::string message(const v1::PolicyDefinition& policy) {
@@ -52,7 +52,7 @@ bool has(const std::string& text, const std::string& part) {
   return text.find(part) != std::string::npos;
 }
 
-TEST(QueuePolicies, WhatCannotActIsNotInForce) {
+TEST(QueuePolicies, OmitsInapplicableSettings) {
   Policies policies;
   policies.set(with(with(with(policy("p", "^a"), "retry-delay", 3000), "retry-factor", 2),
                     "dead-letter-routing-key", "dead"));
@@ -71,7 +71,7 @@ TEST(QueuePolicies, WhatCannotActIsNotInForce) {
   EXPECT_EQ(effective.settings.size(), 3u);
 }
 
-TEST(QueuePolicies, TakesEveryArgumentThatCanBeChangedInPlace) {
+TEST(QueuePolicies, AcceptsEveryMutableArgument) {
   v1::PolicyDefinition all = policy("p", "^a");
   for (const char* key : {"message-ttl", "expires", "max-length", "max-length-bytes",
                           "delivery-limit", "consumer-timeout"}) {
@@ -82,7 +82,7 @@ TEST(QueuePolicies, TakesEveryArgumentThatCanBeChangedInPlace) {
   EXPECT_TRUE(check_policy(all).is_ok()) << check_policy(all).message();
 }
 
-TEST(QueuePolicies, RefusesWhatMakesNoSenseByName) {
+TEST(QueuePolicies, ErrorNamesInvalidSetting) {
   EXPECT_TRUE(has(message(with(policy("p", "."), "max-lenght", 5)), "'max-lenght'"));
   EXPECT_TRUE(has(message(with(policy("p", "."), "x-max-length", 5)), "have no 'x-'"));
   EXPECT_TRUE(has(message(with(policy("p", "."), "max-priority", 5)), "argument of a declare"));
@@ -103,15 +103,15 @@ TEST(QueuePolicies, RefusesWhatMakesNoSenseByName) {
   EXPECT_TRUE(has(message(odd), "one of exchanges"));
 }
 
-TEST(QueuePolicies, OfLimitsTheLowerCountsAndOfTheRestTheArgument) {
+TEST(QueuePolicies, LowerLimitWinsOtherwiseArgumentWins) {
   v1::QueueDefinition own = queue("q");
   (*own.mutable_arguments())["x-max-length"].set_int_value(10);
   (*own.mutable_arguments())["x-message-ttl"].set_int_value(10);
   (*own.mutable_arguments())["x-dead-letter-exchange"].set_string_value("mine");
   Policies policies;
-  v1::PolicyDefinition said = with(with(policy("p", "q"), "max-length", 5), "message-ttl", 20);
-  said = with(with(said, "dead-letter-exchange", "theirs"), "dead-letter-routing-key", "k");
-  policies.set(with(said, "alternate-exchange", "e"));
+  v1::PolicyDefinition rule = with(with(policy("p", "q"), "max-length", 5), "message-ttl", 20);
+  rule = with(with(rule, "dead-letter-exchange", "theirs"), "dead-letter-routing-key", "k");
+  policies.set(with(rule, "alternate-exchange", "e"));
   const EffectiveQueue effective = effective_of(own, policies);
   const QueueSettings settings = settings_of(effective.definition);
   EXPECT_EQ(settings.limits.messages, 5u);
@@ -128,56 +128,56 @@ TEST(QueuePolicies, OfLimitsTheLowerCountsAndOfTheRestTheArgument) {
                                                          {"x-message-ttl", "argument"}}));
 }
 
-TEST(QueuePolicies, WhatANewerVersionSetsIsLeftAlone) {
+TEST(QueuePolicies, IgnoresSettingsFromNewerVersions) {
   Policies policies;
   policies.set(with(with(policy("p", "."), "new-thing", 5), "max-length", "odd"));
   EXPECT_EQ(effective_of(queue("q"), policies).definition.arguments_size(), 0);
 }
 
-/// One policy of the model: a pattern that is a prefix.
-struct Said {
+/// A policy in the reference model, which matches queue names by prefix.
+struct ModelPolicy {
   std::string name;
   std::string prefix;
   int priority = 0;
   std::map<std::string, std::int64_t> values;
 };
 
-// Against the plainest way to say it: for each key go through all policies.
-RC_GTEST_PROP(QueuePolicies, MergesAsThePlainModel, ()) {
+// The model resolves each key by scanning all policies.
+RC_GTEST_PROP(QueuePolicies, MergeMatchesReferenceModel, ()) {
   const std::vector<std::string> keys = {"max-length", "message-ttl", "expires", "gc-min-messages"};
   const std::vector<std::string> names = {"a", "ab", "abc", "b", ""};
   Policies policies;
-  std::map<std::string, Said> model;
+  std::map<std::string, ModelPolicy> model;
   for (int change = *rc::gen::inRange(0, 12); change > 0; --change) {
-    Said said;
-    said.name = std::string(1, static_cast<char>('p' + *rc::gen::inRange(0, 5)));
+    ModelPolicy rule;
+    rule.name = std::string(1, static_cast<char>('p' + *rc::gen::inRange(0, 5)));
     if (*rc::gen::inRange(0, 4) == 0) {
-      model.erase(said.name);
-      policies.erase("/", said.name);
+      model.erase(rule.name);
+      policies.erase("/", rule.name);
       continue;
     }
-    said.prefix = *rc::gen::elementOf(names);
-    said.priority = *rc::gen::inRange(-2, 3);
-    v1::PolicyDefinition definition = policy(said.name, "^" + said.prefix);
-    definition.set_priority(said.priority);
+    rule.prefix = *rc::gen::elementOf(names);
+    rule.priority = *rc::gen::inRange(-2, 3);
+    v1::PolicyDefinition definition = policy(rule.name, "^" + rule.prefix);
+    definition.set_priority(rule.priority);
     for (const std::string& key : keys) {
       if (!*rc::gen::arbitrary<bool>()) continue;
-      said.values[key] = *rc::gen::inRange(1, 9);
-      definition = with(definition, key, said.values[key]);
+      rule.values[key] = *rc::gen::inRange(1, 9);
+      definition = with(definition, key, rule.values[key]);
     }
-    model[said.name] = said;
+    model[rule.name] = rule;
     policies.set(definition);
   }
   v1::QueueDefinition own = queue(*rc::gen::elementOf(names) + "x");
   std::map<std::string, std::int64_t> wanted;
   for (const std::string& key : keys) {
-    const Said* counts = nullptr;
-    for (const auto& [name, said] : model) {
-      if (!own.name().starts_with(said.prefix) || !said.values.contains(key)) continue;
-      if (counts == nullptr || said.priority > counts->priority) counts = &said;
+    const ModelPolicy* winner = nullptr;
+    for (const auto& [name, rule] : model) {
+      if (!own.name().starts_with(rule.prefix) || !rule.values.contains(key)) continue;
+      if (winner == nullptr || rule.priority > winner->priority) winner = &rule;
     }
     std::optional<std::int64_t> value;
-    if (counts != nullptr) value = counts->values.at(key);
+    if (winner != nullptr) value = winner->values.at(key);
     if (*rc::gen::arbitrary<bool>()) {
       const std::int64_t argument = *rc::gen::inRange(1, 9);
       (*own.mutable_arguments())["x-" + key].set_int_value(argument);

@@ -1,4 +1,4 @@
-// Queues with priorities (30): lanes of one queue, from the outside.
+// Tests priority queues through the MemoryDataCenter interface.
 
 #include "tests/node/host/memory_data_center_fixture.h"
 
@@ -9,12 +9,12 @@ using Bodies = std::vector<std::string>;
 
 class QueuePriorities : public MemoryDataCenterTest {
  protected:
-  void declare_with_priorities(std::uint64_t id, bool durable = true, int most = 5) {
+  void declare_with_priorities(std::uint64_t id, bool durable = true, int max_priority = 5) {
     define(id, durable);
-    (*definitions.back().mutable_arguments())["x-max-priority"].set_int_value(most);
+    (*definitions.back().mutable_arguments())["x-max-priority"].set_int_value(max_priority);
     host->add_queue(definitions.back());
   }
-  /// Bodies as "2a": of priority 2.
+  /// Publishes each body with the priority given by its first digit, so "2a" has priority 2.
   std::uint64_t publish(const Bodies& bodies, std::uint64_t queue) {
     v1::ShardPublish message = publish_of(bodies, {queue});
     v1::MessageBatch batch;
@@ -53,7 +53,7 @@ class QueuePriorities : public MemoryDataCenterTest {
       EXPECT_GT(page.reply.browse().through(), after);
       after = page.reply.browse().through();
     }
-    ADD_FAILURE() << "endless";
+    ADD_FAILURE() << "the browse did not finish";
     return bodies;
   }
   static Bodies bodies_of(const RecordingOutput::Replied& browsed) {
@@ -69,7 +69,7 @@ class QueuePriorities : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(QueuePriorities, TheHighestIsServedFirstAndOneLevelInOrder) {
+TEST_F(QueuePriorities, DeliversByPriorityThenInOrder) {
   declare_with_priorities(1);
   publish({"1a", "3a", "1b", "0a", "3b"}, 1);
   publish({"2a", "3c"}, 1);
@@ -80,7 +80,7 @@ TEST_F(QueuePriorities, TheHighestIsServedFirstAndOneLevelInOrder) {
   EXPECT_EQ(take_bodies(1), (Bodies{"3a", "3b", "3c", "2a", "1a", "1b", "0a"}));
 }
 
-TEST_F(QueuePriorities, WhatComesLaterOvertakesWhatWaits) {
+TEST_F(QueuePriorities, HigherPriorityOvertakesWaitingMessages) {
   declare_with_priorities(1);
   subscribe(1, 1, {.prefetch = 1});
   publish({"1a", "1b"}, 1);
@@ -96,7 +96,7 @@ TEST_F(QueuePriorities, WhatComesLaterOvertakesWhatWaits) {
   EXPECT_EQ(take_bodies(1), (Bodies{"1b"}));
 }
 
-TEST_F(QueuePriorities, AboveTheHighestCountsAsTheHighest) {
+TEST_F(QueuePriorities, ClampsPriorityToMax) {
   declare_with_priorities(1, true, 2);
   publish({"2a", "9b", "2c"}, 1);
   settle_down();
@@ -105,7 +105,7 @@ TEST_F(QueuePriorities, AboveTheHighestCountsAsTheHighest) {
   EXPECT_EQ(get_one(1), "2c");
 }
 
-TEST_F(QueuePriorities, WhatComesBackStandsInItsOldPlace) {
+TEST_F(QueuePriorities, RequeueKeepsPosition) {
   declare_with_priorities(1);
   publish({"1a", "3a", "3b", "1b"}, 1);
   settle_down();
@@ -123,7 +123,7 @@ TEST_F(QueuePriorities, WhatComesBackStandsInItsOldPlace) {
   EXPECT_EQ(again[2].delivery_count, 1u);
 }
 
-TEST_F(QueuePriorities, AllOfItIsThereAfterARestart) {
+TEST_F(QueuePriorities, AllLanesSurviveRestart) {
   declare_with_priorities(1);
   declare_with_priorities(2, false);
   publish({"1a", "3a", "1b", "0a", "3b"}, 1);
@@ -141,7 +141,7 @@ TEST_F(QueuePriorities, AllOfItIsThereAfterARestart) {
   for (const char* body : {"3b", "3c", "2a", "1a", "1b", "0a", ""}) EXPECT_EQ(get_one(1), body);
 }
 
-TEST_F(QueuePriorities, FromDiskTheHighestComesFirstToo) {
+TEST_F(QueuePriorities, SpilledMessagesKeepPriorityOrder) {
   options.memory_limit = 1 << 20;
   open();
   declare_with_priorities(1, true, 2);
@@ -171,7 +171,7 @@ TEST_F(QueuePriorities, FromDiskTheHighestComesFirstToo) {
   }
 }
 
-TEST_F(QueuePriorities, PurgeDeleteAndCountsMeanAllOfThem) {
+TEST_F(QueuePriorities, PurgeDeleteAndCountsCoverAllLanes) {
   declare_with_priorities(1);
   publish({"1a", "3a", "0a", "5a"}, 1);
   settle_down();
@@ -201,12 +201,12 @@ TEST_F(QueuePriorities, BrowseReadsFromTheHighestDown) {
   settle_down();
   const Bodies expected{"9a", "3a", "1a", "1b", "0a", "0b"};
   EXPECT_EQ(browse_all(1), expected);
-  EXPECT_EQ(browse_all(1, 1), expected);  // a message for each page
+  EXPECT_EQ(browse_all(1, 1), expected);  // one message per page
   EXPECT_EQ(bodies_of(browse(1, ~0ull)), Bodies{});
   EXPECT_EQ(status(1).ready(), 6u);
 }
 
-TEST_F(QueuePriorities, AQueueThatTheCatalogDoesNotNameIsDroppedWithItsLanes) {
+TEST_F(QueuePriorities, QueueMissingFromCatalogIsDroppedWithItsLanes) {
   declare_with_priorities(1);
   publish({"1a", "3a"}, 1);
   settle_down();
@@ -216,7 +216,7 @@ TEST_F(QueuePriorities, AQueueThatTheCatalogDoesNotNameIsDroppedWithItsLanes) {
   EXPECT_EQ(host->state().queues(), 0u);
 }
 
-TEST_F(QueuePriorities, PeersCannotNameALane) {
+TEST_F(QueuePriorities, PeersCannotAddressLanes) {
   declare_with_priorities(1);
   publish({"3a"}, 1);
   settle_down();

@@ -1,4 +1,4 @@
-// The lines of the messaging semantics about queues that are decided in the node, by their numbers.
+// Tests the queue rules that the node enforces. The S numbers refer to docs/reference/semantics/.
 
 #include <gmock/gmock.h>
 
@@ -18,7 +18,7 @@ class QueueSemantics : public MemoryDataCenterTest {
 
 // ---- 14: auto-delete
 
-TEST_F(QueueSemantics, S14_AutoDeleteAsksOnceTheLastConsumerIsGoneAndAgainUntilRemoved) {
+TEST_F(QueueSemantics, S14_AutoDeleteStartsAfterLastConsumerAndRetries) {
   declare(1, true, true);
   declare(2, true, true);
   tick(std::chrono::seconds(60));
@@ -40,7 +40,7 @@ TEST_F(QueueSemantics, S14_AutoDeleteAsksOnceTheLastConsumerIsGoneAndAgainUntilR
   EXPECT_EQ(deletions.size(), 2u);
 }
 
-TEST_F(QueueSemantics, S14_ABrokenLinkGivesConsumersTimeToComeBack) {
+TEST_F(QueueSemantics, S14_LinkLossGivesConsumersTimeToReconnect) {
   declare(1, true, true);
   subscribe(5, 1);
   host->on_peer_lost(kRouter);
@@ -53,12 +53,12 @@ TEST_F(QueueSemantics, S14_ABrokenLinkGivesConsumersTimeToComeBack) {
   EXPECT_EQ(deletions.size(), 1u);
 }
 
-TEST_F(QueueSemantics, S14_AnAutoDeleteQueueGoesAfterARestartThatItsLastConsumerDidNotOutlive) {
+TEST_F(QueueSemantics, S14_AutoDeletesIfConsumerDoesNotReturnAfterRestart) {
   for (const bool after_checkpoint : {false, true}) {
     declare(1, true, true);
     declare(2, false, true);  // transient
-    declare(3, true, true);   // comes back
-    declare(4, true, true);   // never had one
+    declare(3, true, true);   // its consumer reconnects
+    declare(4, true, true);   // never has a consumer
     for (const std::uint64_t queue : {1, 2, 3}) subscribe(queue, queue);
     settle_down();
     if (after_checkpoint) {
@@ -67,14 +67,14 @@ TEST_F(QueueSemantics, S14_AnAutoDeleteQueueGoesAfterARestartThatItsLastConsumer
     open();
     subscribe(3, 3);
     tick(std::chrono::seconds(1));
-    EXPECT_TRUE(deletions.empty()) << "they have time to come back";
+    EXPECT_TRUE(deletions.empty()) << "consumers get a grace period to reconnect";
     tick(std::chrono::seconds(60));
     EXPECT_THAT(deletions, ::testing::UnorderedElementsAre(QueueId{1}, QueueId{2}));
     for (const std::uint64_t queue : {1, 2, 3, 4}) host->remove_queue(QueueId{queue});
     definitions.clear();
     settle_down();
     open();
-    declare(1, true, true);  // nothing is left of the ones before
+    declare(1, true, true);  // must not inherit state from the deleted queue
     tick(std::chrono::seconds(60));
     EXPECT_TRUE(deletions.empty());
     host->remove_queue(QueueId{1});
@@ -82,21 +82,21 @@ TEST_F(QueueSemantics, S14_AnAutoDeleteQueueGoesAfterARestartThatItsLastConsumer
   }
 }
 
-// ---- 13, 14: changes in place, x-expires
+// ---- 13, 14: argument updates, x-expires
 
-TEST_F(QueueSemantics, S14_AQueueThatIsNotUsedForItsTimeIsDeleted) {
+TEST_F(QueueSemantics, S14_UnusedQueueExpires) {
   declare(1);
   definitions.back().mutable_arguments()->insert({"x-expires", number(1000)});
   host->add_queue(definitions.back());
   tick(std::chrono::milliseconds(900));
-  get(5, 1);  // a use
+  get(5, 1);  // restarts the expiry timer
   tick(std::chrono::milliseconds(900));
   v1::QueueRequest again;
   again.set_queue_id(1);
   again.mutable_status()->set_declared(true);
   request(again);
   tick(std::chrono::milliseconds(900));
-  status(1);  // none
+  status(1);  // does not restart the expiry timer
   EXPECT_TRUE(deletions.empty());
   tick(std::chrono::milliseconds(200));
   EXPECT_EQ(deletions, (std::vector<QueueId>{QueueId{1}}));
@@ -106,7 +106,7 @@ TEST_F(QueueSemantics, S14_AQueueThatIsNotUsedForItsTimeIsDeleted) {
   EXPECT_EQ(output->events[0].second.cancelled().code(), 404u);
 }
 
-TEST_F(QueueSemantics, S14_ConsumersKeepAQueueAndItsTimeBeginsWithTheEndOfTheLast) {
+TEST_F(QueueSemantics, S14_ExpiryTimerStartsWhenLastConsumerLeaves) {
   declare(1);
   definitions.back().mutable_arguments()->insert({"x-expires", number(1000)});
   host->add_queue(definitions.back());
@@ -120,7 +120,7 @@ TEST_F(QueueSemantics, S14_ConsumersKeepAQueueAndItsTimeBeginsWithTheEndOfTheLas
   EXPECT_EQ(deletions.size(), 1u);
 }
 
-TEST_F(QueueSemantics, S13_ANewDefinitionIsInForceAtOnceAndTouchesNoMessage) {
+TEST_F(QueueSemantics, S13_NewDefinitionAppliesImmediatelyAndKeepsMessages) {
   declare(1);
   publish(numbered(3), {1});
   subscribe(5, 1, {.prefetch = 1});
@@ -134,16 +134,16 @@ TEST_F(QueueSemantics, S13_ANewDefinitionIsInForceAtOnceAndTouchesNoMessage) {
   EXPECT_EQ(status(1).unacked(), 1u);
   unsubscribe(5, true);
   tick(std::chrono::milliseconds(500));
-  host->add_queue(definitions.back());  // and back
+  host->add_queue(definitions.back());  // revert the change
   EXPECT_FALSE(disk.gc_overrides.at(QueueId{1}).min_bytes.has_value());
   tick(std::chrono::seconds(5));
   EXPECT_TRUE(deletions.empty());
   EXPECT_EQ(status(1).ready(), 3u);
 }
 
-// ---- 21: time for a delivery
+// ---- 21: acknowledgement timeout
 
-TEST_F(QueueSemantics, S21_WhatIsNotSettledInTimeGoesBackAndTheConsumerGoesOn) {
+TEST_F(QueueSemantics, S21_TimeoutRequeuesMessageAndKeepsConsumer) {
   declare(1);
   definitions.back().mutable_arguments()->insert({"x-consumer-timeout", number(1000)});
   host->add_queue(definitions.back());
@@ -155,7 +155,7 @@ TEST_F(QueueSemantics, S21_WhatIsNotSettledInTimeGoesBackAndTheConsumerGoesOn) {
   settle(5, 1, 1);
   settle(5, 2, 2, v1::OUTCOME_EXTEND);
   settle_down();
-  ASSERT_EQ(take(5).size(), 1u);  // number 3
+  ASSERT_EQ(take(5).size(), 1u);  // the third message
   tick(std::chrono::milliseconds(900));
   EXPECT_TRUE(take(5).empty());
   tick(std::chrono::milliseconds(200));
@@ -178,7 +178,7 @@ TEST_F(QueueSemantics, S21_WhatIsNotSettledInTimeGoesBackAndTheConsumerGoesOn) {
   EXPECT_EQ(status(1).ready() + status(1).unacked(), 0u);
 }
 
-TEST_F(QueueSemantics, S21_AGetIsDeliveredForTheQueuesTimeToo) {
+TEST_F(QueueSemantics, S21_TimeoutAppliesToGets) {
   declare(1);
   definitions.back().mutable_arguments()->insert({"x-consumer-timeout", number(1000)});
   host->add_queue(definitions.back());
@@ -191,7 +191,7 @@ TEST_F(QueueSemantics, S21_AGetIsDeliveredForTheQueuesTimeToo) {
   EXPECT_EQ(status(1).ready(), 1u);
 }
 
-TEST_F(QueueSemantics, S21_ANewTimeHoldsForDeliveriesThatAreOut) {
+TEST_F(QueueSemantics, S21_NewTimeoutAppliesToUnsettledDeliveries) {
   declare(1);
   declare(2);
   publish(numbered(3), {1, 2});
@@ -208,8 +208,8 @@ TEST_F(QueueSemantics, S21_ANewTimeHoldsForDeliveriesThatAreOut) {
   host->add_queue(with);
   tick();
   tick(std::chrono::milliseconds(900));
-  EXPECT_EQ(status(1).unacked(), 3u) << "the time begins with the change";
-  host->add_queue(without);  // and back
+  EXPECT_EQ(status(1).unacked(), 3u) << "the timeout is measured from the change";
+  host->add_queue(without);  // remove the timeout again
   tick();
   tick(std::chrono::hours(1));
   EXPECT_EQ(status(1).unacked(), 3u);
@@ -217,11 +217,11 @@ TEST_F(QueueSemantics, S21_ANewTimeHoldsForDeliveriesThatAreOut) {
   tick();
   tick(std::chrono::milliseconds(1100));
   EXPECT_EQ(status(1).ready(), 2u);
-  EXPECT_EQ(status(1).unacked(), 1u) << "one came again to the consumer that is left";
+  EXPECT_EQ(status(1).unacked(), 1u) << "one was redelivered to the remaining consumer";
   EXPECT_EQ(status(2).unacked(), 1u);
 }
 
-TEST_F(QueueSemantics, S21_AConsumersOwnTimeGoesOnWhenTheQueuesChanges) {
+TEST_F(QueueSemantics, S21_ConsumerTimeoutIsUnaffectedByQueueTimeoutChange) {
   declare(1);
   publish(numbered(1), {1});
   v1::ConsumerCommand command;
@@ -235,10 +235,10 @@ TEST_F(QueueSemantics, S21_AConsumersOwnTimeGoesOnWhenTheQueuesChanges) {
   host->add_queue(definitions.back());
   ASSERT_EQ(take(5).size(), 1u);
   tick(std::chrono::milliseconds(200));
-  EXPECT_EQ(take(5).size(), 1u) << "it comes again";
+  EXPECT_EQ(take(5).size(), 1u) << "the message must be redelivered";
 }
 
-TEST_F(QueueSemantics, S21_WithoutATimeADeliveryIsKeptForEver) {
+TEST_F(QueueSemantics, S21_DeliveryNeverTimesOutByDefault) {
   declare(1);
   publish(numbered(1), {1});
   subscribe(5, 1);
@@ -253,7 +253,7 @@ TEST_F(QueueSemantics, S21_WithoutATimeADeliveryIsKeptForEver) {
 
 // ---- 15: delete, purge
 
-TEST_F(QueueSemantics, S15_PurgeRemovesReadyOnesAndReturnsTheirNumber) {
+TEST_F(QueueSemantics, S15_PurgeRemovesReadyMessagesAndReturnsCount) {
   declare(1);
   publish(numbered(5), {1});
   turn();
@@ -269,7 +269,7 @@ TEST_F(QueueSemantics, S15_PurgeRemovesReadyOnesAndReturnsTheirNumber) {
   EXPECT_EQ(purge(1).reply.purged(), 0u);
 }
 
-TEST_F(QueueSemantics, S15_PurgeTakesRequeuedOnesToo) {
+TEST_F(QueueSemantics, S15_PurgeRemovesRequeuedMessages) {
   declare(1);
   publish(numbered(5), {1});
   subscribe(1, 1, {.prefetch = 3});
@@ -281,7 +281,7 @@ TEST_F(QueueSemantics, S15_PurgeTakesRequeuedOnesToo) {
   EXPECT_EQ(status(1).unacked(), 1u);
 }
 
-TEST_F(QueueSemantics, S15_IfUnusedAndIfEmptyAreCheckedWithTheNumbersNamed) {
+TEST_F(QueueSemantics, S15_IfUnusedAndIfEmptyErrorsIncludeCounts) {
   declare(1);
   v1::QueueRequest message;
   message.set_queue_id(1);
@@ -307,9 +307,9 @@ TEST_F(QueueSemantics, S15_IfUnusedAndIfEmptyAreCheckedWithTheNumbersNamed) {
 
 // ---- 22: deletion
 
-// The mark stands far beyond the oldest message that is looked for, and everything up to it is
-// settled: what follows needs a new one all the same.
-TEST_F(QueueSemantics, S20_ABacklogBehindManySettledOnesIsDeliveredAfterARestart) {
+// After recovery the delivery mark is far ahead of the cursor, but every message up to it is
+// settled. The next message still needs a new mark.
+TEST_F(QueueSemantics, S20_DeliversBacklogAfterSettledPrefixOnRestart) {
   declare(1);
   subscribe(7, 1);
   publish(numbered(6000), {1});
@@ -327,7 +327,7 @@ TEST_F(QueueSemantics, S20_ABacklogBehindManySettledOnesIsDeliveredAfterARestart
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-TEST_F(QueueSemantics, S20_SoIsOneBehindAHoleOfSettledOnes) {
+TEST_F(QueueSemantics, S20_DeliversBacklogAfterSettledGapOnRestart) {
   declare(1);
   subscribe(7, 1);
   publish(numbered(6000), {1});
@@ -348,7 +348,7 @@ TEST_F(QueueSemantics, S20_SoIsOneBehindAHoleOfSettledOnes) {
   EXPECT_FALSE(second.messages[0].redelivered);
 }
 
-TEST_F(QueueSemantics, S22_ConsumersAreToldWhenTheQueueIsDeleted) {
+TEST_F(QueueSemantics, S22_QueueDeletionNotifiesConsumers) {
   declare(1);
   publish(numbered(3), {1});
   subscribe(8, 1, {.prefetch = 2});
@@ -360,7 +360,7 @@ TEST_F(QueueSemantics, S22_ConsumersAreToldWhenTheQueueIsDeleted) {
   EXPECT_EQ(output->events[0].second.consumer(), 8u);
   EXPECT_EQ(output->events[0].second.cancelled().code(), 404u);
   EXPECT_NE(output->events[0].second.cancelled().text().find("'q1'"), std::string::npos);
-  settle(8, 1, 2, v1::OUTCOME_ACK, 12);  // crossed the news: no error
+  settle(8, 1, 2, v1::OUTCOME_ACK, 12);  // racing with the deletion is not an error
   ASSERT_NE(settle_ok(12), nullptr);
   EXPECT_FALSE(settle_ok(12)->has_error());
   settle_down();
@@ -370,7 +370,7 @@ TEST_F(QueueSemantics, S22_ConsumersAreToldWhenTheQueueIsDeleted) {
   EXPECT_EQ(host->state().ready(), 0u);
 }
 
-TEST_F(QueueSemantics, S22_PublishesOnTheirWayAreConfirmedWhenTheQueueGoes) {
+TEST_F(QueueSemantics, S22_InFlightPublishIsConfirmedAfterQueueDeletion) {
   declare(1);
   disk.commit_on_flush = false;
   const auto batch = publish({"a"}, {1});
@@ -382,7 +382,7 @@ TEST_F(QueueSemantics, S22_PublishesOnTheirWayAreConfirmedWhenTheQueueGoes) {
   EXPECT_FALSE(confirm_of(batch)->has_error());
 }
 
-TEST_F(QueueSemantics, ListsTheFilesOfAQueueInPages) {
+TEST_F(QueueSemantics, ListsSegmentsInPages) {
   declare(1);
   using storage::StoredSegment;
   disk.segments_of[QueueId{1}] = {
@@ -413,7 +413,7 @@ TEST_F(QueueSemantics, ListsTheFilesOfAQueueInPages) {
   EXPECT_EQ(request(message).reply.error().code(), 404u);
 }
 
-TEST_F(QueueSemantics, TellsTheDiskWhatToDoAboutGarbage) {
+TEST_F(QueueSemantics, ForwardsGcCommandsToDisk) {
   declare(1);
   v1::QueueRequest message;
   message.mutable_collect_garbage()->set_action(v1::CollectGarbage::ACTION_PAUSE);
@@ -442,7 +442,7 @@ TEST_F(QueueSemantics, TellsTheDiskWhatToDoAboutGarbage) {
   EXPECT_EQ(request(message).reply.error().code(), 404u);
 }
 
-TEST_F(QueueSemantics, TellsTheDiskAQueuesOwnThresholdsOfGarbage) {
+TEST_F(QueueSemantics, ForwardsQueueGcThresholdsToDisk) {
   declare(1);
   EXPECT_TRUE(disk.gc_overrides.empty());
   v1::QueueDefinition definition;

@@ -31,7 +31,7 @@ class DedupeMemoryTest : public ::testing::Test {
   DedupeMemory all{queues, memory, log.logger()};
 };
 
-TEST_F(DedupeMemoryTest, WhatFitsStays) {
+TEST_F(DedupeMemoryTest, EvictsNothingWithinLimit) {
   DedupeWindow& one = window(1, fits / 2);
   DedupeWindow& two = window(2, fits / 2);
   tick(fits);
@@ -39,7 +39,7 @@ TEST_F(DedupeMemoryTest, WhatFitsStays) {
   EXPECT_TRUE(log.lines().empty());
 }
 
-TEST_F(DedupeMemoryTest, TheOldestOfTheLargestGo) {
+TEST_F(DedupeMemoryTest, EvictsOldestIdsOfLargestWindows) {
   DedupeWindow& small = window(1, fits / 10);
   DedupeWindow& large = window(2, fits);
   DedupeWindow& larger = window(3, fits + fits / 2);
@@ -51,14 +51,14 @@ TEST_F(DedupeMemoryTest, TheOldestOfTheLargestGo) {
   EXPECT_FALSE(large.knows(id(0), fits));
   EXPECT_TRUE(large.knows(id(fits - 1), fits));
   EXPECT_TRUE(log.contains("deduplication_windows_full"));
-  const std::size_t told = log.lines().size();
+  const std::size_t logged = log.lines().size();
   larger.add(id(-1), fits);
   larger.add(id(-2), fits);
   tick(fits);
-  EXPECT_EQ(log.lines().size(), told) << "once a minute";
+  EXPECT_EQ(log.lines().size(), logged) << "the warning is logged at most once a minute";
 }
 
-TEST_F(DedupeMemoryTest, WhatIsOverGoesFirst) {
+TEST_F(DedupeMemoryTest, EvictsExpiredIdsFirst) {
   DedupeWindow& one = window(1, fits);
   window(2, 10);
   tick(1'000'000 + fits / 2);

@@ -1,4 +1,4 @@
-// Delayed publishes: messages that rest until their time has come.
+// Tests delayed messages, which become ready only when they are due.
 #include <algorithm>
 #include <map>
 #include <random>
@@ -33,7 +33,7 @@ class Delays : public MemoryDataCenterTest {
     definitions.back() = definition;
     host->add_queue(definition);
   }
-  /// One batch. Gives its id.
+  /// Publishes one batch and returns its id.
   std::uint64_t publish_timed(const std::vector<Timed>& messages, std::uint64_t queue = 1) {
     v1::MessageBatch batch;
     Bodies bodies;
@@ -70,14 +70,14 @@ class Delays : public MemoryDataCenterTest {
     places.set_last(last);
     return request(message).reply.purged();
   }
-  /// All is on disk, and of the lane nothing in memory any more.
+  /// Restarts from a checkpoint, so that delayed messages are only on disk.
   void restart_from_disk() {
     reopen();
     settle_down();
   }
 };
 
-TEST_F(Delays, AMessageRestsUntilItsTimeHasCome) {
+TEST_F(Delays, MessageIsHeldUntilDue) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
     declare(queue, durable);
@@ -103,7 +103,7 @@ TEST_F(Delays, AMessageRestsUntilItsTimeHasCome) {
   }
 }
 
-TEST_F(Delays, OfDelayAndDeliverAtTheLaterCounts) {
+TEST_F(Delays, LaterOfDelayAndDeliverAtWins) {
   declare(1);
   const std::int64_t now = clock.wall_ms();
   publish_timed({{"a", 500, now + 100}, {"b", 100, now + 500}});
@@ -113,7 +113,7 @@ TEST_F(Delays, OfDelayAndDeliverAtTheLaterCounts) {
   EXPECT_EQ(drain(), (Bodies{"a", "b"}));
 }
 
-TEST_F(Delays, ThoseOfOneTimeComeInTheOrderOfTheirArrival) {
+TEST_F(Delays, OrdersByDueTimeThenArrival) {
   declare(1);
   subscribe(1, 1);
   for (int i = 0; i < 10; ++i) publish_timed({{"x" + std::to_string(i), 1000 - i}});
@@ -124,7 +124,7 @@ TEST_F(Delays, ThoseOfOneTimeComeInTheOrderOfTheirArrival) {
   EXPECT_EQ(take_bodies(1), wanted);
 }
 
-TEST_F(Delays, TheLoopIsToldWhenTheNextOneIsDue) {
+TEST_F(Delays, ReportsNextDueTimeToLoop) {
   declare(1);
   EXPECT_EQ(host->next_turn_in(), std::nullopt);
   publish_timed({{"a", 700}});
@@ -136,29 +136,29 @@ TEST_F(Delays, TheLoopIsToldWhenTheNextOneIsDue) {
   EXPECT_EQ(host->next_turn_in(), std::nullopt);
 }
 
-TEST_F(Delays, TheySurviveARestartAndFireOnce) {
+TEST_F(Delays, SurviveRestartAndAreEnqueuedOnce) {
   declare(1);
   publish_timed({{"a", 1000}, {"b", 500}, {"c", 100'000}});
-  open();  // a crash: the log has them
+  open();  // crash and recover from the log
   settle_down();
   EXPECT_EQ(status(1).delayed(), 3u);
   EXPECT_EQ(drain(), Bodies());
   pass(milliseconds(500));
   EXPECT_EQ(status(1).ready(), 1u);
-  open();  // it has fired, and nobody took it
+  open();  // crash while "b" is ready but unconsumed
   settle_down();
   EXPECT_EQ(status(1).ready(), 1u);
   EXPECT_EQ(status(1).delayed(), 2u);
   restart_from_disk();
   EXPECT_EQ(drain(), Bodies{"b"});
   clock.advance(seconds(50));
-  restart_from_disk();  // "a" came due while the node was away
+  restart_from_disk();  // "a" became due while the node was down
   EXPECT_EQ(drain(), Bodies{"a"});
   EXPECT_EQ(status(1).delayed(), 1u);
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-TEST_F(Delays, ATransientQueueLosesThemWithItsNode) {
+TEST_F(Delays, AreLostOnRestartInTransientQueue) {
   declare(1, false);
   publish_timed({{"a", 1000}});
   open();
@@ -168,7 +168,7 @@ TEST_F(Delays, ATransientQueueLosesThemWithItsNode) {
   EXPECT_EQ(drain(), Bodies());
 }
 
-TEST_F(Delays, ThoseOnDiskAreReadAndComeInOrder) {
+TEST_F(Delays, AreReadFromDiskInOrder) {
   declare(1);
   std::mt19937 random(7);
   std::vector<std::pair<std::int64_t, int>> order;
@@ -185,12 +185,12 @@ TEST_F(Delays, ThoseOnDiskAreReadAndComeInOrder) {
   std::sort(order.begin(), order.end());
   Bodies wanted;
   for (const auto& [delay, i] : order) wanted.push_back(i == 300 ? "new" : "m" + std::to_string(i));
-  const Bodies came = take_bodies(1);
-  ASSERT_EQ(came.size(), wanted.size());
-  EXPECT_EQ(came, wanted);
+  const Bodies delivered = take_bodies(1);
+  ASSERT_EQ(delivered.size(), wanted.size());
+  EXPECT_EQ(delivered, wanted);
 }
 
-TEST_F(Delays, WhatIsCancelledDoesNotCome) {
+TEST_F(Delays, CancelledMessageIsNotDelivered) {
   declare(1);
   publish_timed({{"a", 1000}, {"b", 1000}, {"c", 1000}, {"d", 1000}});
   EXPECT_EQ(cancel(2, 3), 2u);
@@ -208,7 +208,7 @@ TEST_F(Delays, WhatIsCancelledDoesNotCome) {
   EXPECT_EQ(cancel(1, 100), 0u);
 }
 
-TEST_F(Delays, ABrowseOfTheDelayedShowsThem) {
+TEST_F(Delays, CanBeBrowsed) {
   declare(1);
   publish_timed({{"now"}, {"later", 1000, 0, 0, "1"}, {"last", 5000}});
   v1::QueueRequest message;
@@ -225,7 +225,7 @@ TEST_F(Delays, ABrowseOfTheDelayedShowsThem) {
   EXPECT_EQ(page.reply.browse().due_ms_size(), 0);
 }
 
-TEST_F(Delays, PurgeLeavesThemAndIfEmptySeesThem) {
+TEST_F(Delays, SurvivePurgeAndBlockDeleteIfEmpty) {
   declare(1);
   publish_timed({{"now"}, {"later", 1000}});
   EXPECT_EQ(purge(1).reply.purged(), 1u);
@@ -243,7 +243,7 @@ TEST_F(Delays, PurgeLeavesThemAndIfEmptySeesThem) {
   EXPECT_EQ(drain(2), Bodies());
 }
 
-TEST_F(Delays, LimitsCountThemWhenTheyAreReady) {
+TEST_F(Delays, CountTowardLimitsOnlyWhenDue) {
   declare_with(1, {{"x-max-length", 2}});
   publish_timed({{"a", 100}, {"b", 200}, {"c", 300}});
   EXPECT_EQ(status(1).delayed(), 3u);
@@ -252,7 +252,7 @@ TEST_F(Delays, LimitsCountThemWhenTheyAreReady) {
   EXPECT_EQ(drain(), (Bodies{"b", "c"}));
 }
 
-TEST_F(Delays, WithRejectPublishTheyWaitForRoom) {
+TEST_F(Delays, WaitForRoomWithRejectPublish) {
   declare_with(1, {{"x-max-length", 2}}, true, "reject-publish");
   publish_timed({{"x"}, {"a", 100}, {"b", 200}, {"c", 300}});
   pass(seconds(1));
@@ -267,7 +267,7 @@ TEST_F(Delays, WithRejectPublishTheyWaitForRoom) {
   EXPECT_EQ(drain(), Bodies{"c"});
 }
 
-TEST_F(Delays, TimeToLiveBeginsWhenTheyAreReady) {
+TEST_F(Delays, TimeToLiveStartsWhenDue) {
   declare_with(1, {{"x-message-ttl", 500}});
   publish_timed({{"a", 1000}, {"b", 1000, 0, 0, "200"}});
   for (int i = 0; i < 10; ++i) pass(milliseconds(100));
@@ -278,14 +278,14 @@ TEST_F(Delays, TimeToLiveBeginsWhenTheyAreReady) {
   EXPECT_EQ(drain(), Bodies{"a"});
 }
 
-TEST_F(Delays, TheyCountByTheirPriorityWhenTheyAreReady) {
+TEST_F(Delays, PriorityAppliesWhenDue) {
   declare_with(1, {{"x-max-priority", 5}});
   publish_timed({{"low", 100, 0, 1}, {"high", 200, 0, 5}, {"now", 0, 0, 3}});
   pass(seconds(1));
   EXPECT_EQ(drain(), (Bodies{"high", "now", "low"}));
 }
 
-TEST_F(Delays, WithoutRoomInTheLogTheyWait) {
+TEST_F(Delays, WaitWhileLogIsFull) {
   declare(1);
   publish_timed({{"a", 100}});
   disk.wal_full = true;
@@ -296,7 +296,7 @@ TEST_F(Delays, WithoutRoomInTheLogTheyWait) {
   EXPECT_EQ(drain(), Bodies{"a"});
 }
 
-TEST_F(Delays, ADamagedOneDoesNotHoldUpTheOthers) {
+TEST_F(Delays, CorruptMessageDoesNotBlockOthers) {
   declare(1);
   publish_timed({{"a", 5100}, {"b", 5200}, {"c", 5300}});
   restart_from_disk();

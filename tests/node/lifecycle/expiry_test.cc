@@ -1,6 +1,8 @@
-// Time to live, of queues and of messages.
+// Tests per-queue and per-message time to live (TTL).
 #include <map>
 #include <random>
+
+#include <iostream>
 
 #include "tests/node/host/memory_data_center_fixture.h"
 
@@ -13,7 +15,7 @@ using Bodies = std::vector<std::string>;
 
 class Expiry : public MemoryDataCenterTest {
  protected:
-  /// A queue whose messages live so long (-1: without an end).
+  /// Declares a queue with the given message TTL, or with none if `ttl_ms` is -1.
   void declare_with_ttl(std::uint64_t id, std::int64_t ttl_ms, bool durable = true) {
     v1::QueueDefinition definition = define(id, durable);
     if (ttl_ms >= 0) {
@@ -22,7 +24,7 @@ class Expiry : public MemoryDataCenterTest {
     }
     host->add_queue(definition);
   }
-  /// One batch; -1: a message without an expiration.
+  /// Publishes one batch of (body, expiration in ms) pairs. -1 means no expiration.
   void publish_timed(const std::vector<std::pair<std::string, std::int64_t>>& messages,
                      std::uint64_t queue = 1) {
     v1::MessageBatch batch;
@@ -44,14 +46,14 @@ class Expiry : public MemoryDataCenterTest {
     host->on_publish(kRouter, message, joined(bodies));
     settle_down();
   }
-  /// Ticks and turns for so long.
+  /// Advances the clock by `time` while running ticks and loop iterations.
   void wait(milliseconds time) {
     for (; time > milliseconds(0); time -= milliseconds(100)) {
       tick(std::min(time, milliseconds(100)));
       for (int i = 0; i < 20; ++i) turn();
     }
   }
-  /// Lets time pass and nothing else.
+  /// Advances the clock without letting the expiry sweep run.
   void pass(milliseconds time) {
     clock.advance(time);
     host->on_tick(clock.now() - time, clock.wall_ms());
@@ -96,7 +98,7 @@ TEST_F(Expiry, AMessageIsNotDeliveredOnceItHasExpired) {
   }
 }
 
-TEST_F(Expiry, MessagesGoWhereverTheyStandThoughNobodyReads) {
+TEST_F(Expiry, RemovesMessagesAtAnyPositionWithoutConsumers) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
     declare_with_ttl(queue, -1, durable);
@@ -111,7 +113,7 @@ TEST_F(Expiry, MessagesGoWhereverTheyStandThoughNobodyReads) {
   }
 }
 
-TEST_F(Expiry, OfAQueueThatIsOnDiskOnlyToo) {
+TEST_F(Expiry, RemovesMessagesOnDiskWithoutLoadingThem) {
   declare_with_ttl(1, -1);
   publish_timed({{"a", -1}, {"b", 300}, {"c", 4000}, {"d", -1}});
   reopen();
@@ -124,9 +126,9 @@ TEST_F(Expiry, OfAQueueThatIsOnDiskOnlyToo) {
   EXPECT_EQ(drain(), (Bodies{"a", "d"}));
 }
 
-TEST_F(Expiry, TimeGoesOnWhileTheNodeIsDown) {
+TEST_F(Expiry, TtlElapsesWhileNodeIsDown) {
   declare_with_ttl(1, 1000);
-  publish_timed({{"a", -1}});  // in the log
+  publish_timed({{"a", -1}});  // stored only in the log
   clock.advance(milliseconds(600));
   open();
   publish_timed({{"b", -1}});
@@ -136,7 +138,7 @@ TEST_F(Expiry, TimeGoesOnWhileTheNodeIsDown) {
   EXPECT_EQ(drain(), (Bodies{"b"}));
 }
 
-TEST_F(Expiry, UnackedMessagesExpireWhenTheyComeBack) {
+TEST_F(Expiry, UnackedMessagesExpireWhenRequeued) {
   declare_with_ttl(1, 1000);
   publish_timed({{"a", -1}, {"b", -1}, {"c", -1}});
   subscribe(1, 1, {.prefetch = 2});
@@ -153,7 +155,7 @@ TEST_F(Expiry, UnackedMessagesExpireWhenTheyComeBack) {
   EXPECT_EQ(status(1).expired_total(), 2u);
 }
 
-TEST_F(Expiry, WhatComesBackWhenNobodyReadsExpiresInMemoryAndOnDisk) {
+TEST_F(Expiry, RequeuedMessagesExpireWithoutConsumers) {
   declare_with_ttl(1, -1);
   publish_timed({{"a", 500}, {"b", 500}});
   reopen();
@@ -168,7 +170,7 @@ TEST_F(Expiry, WhatComesBackWhenNobodyReadsExpiresInMemoryAndOnDisk) {
   EXPECT_EQ(status(1).expired_total(), 2u);
 }
 
-TEST_F(Expiry, WithoutAnyTimeAMessageIsDeliveredAtOnceOrNotAtAll) {
+TEST_F(Expiry, ZeroTtlDeliversImmediatelyOrNever) {
   declare_with_ttl(1, 0);
   declare_with_ttl(2, -1);
   subscribe(1, 1, {.prefetch = 1});
@@ -181,14 +183,14 @@ TEST_F(Expiry, WithoutAnyTimeAMessageIsDeliveredAtOnceOrNotAtAll) {
   EXPECT_EQ(status(1).ready(), 0u);
   EXPECT_EQ(status(2).ready(), 1u);
   EXPECT_EQ(status(2).expired_total(), 1u);
-  // A message that comes back has had its moment.
+  // With a TTL of zero, a requeued message expires instead of being redelivered.
   settle(1, 1, 1, v1::OUTCOME_REQUEUE);
   settle_down();
   EXPECT_EQ(take_bodies(1), (Bodies{}));
   EXPECT_EQ(status(1).expired_total(), 2u);
 }
 
-TEST_F(Expiry, BrowsingLeavesOutWhatHasExpired) {
+TEST_F(Expiry, BrowseOmitsExpiredMessages) {
   declare_with_ttl(1, -1);
   publish_timed({{"1", -1}, {"22", 300}, {"333", -1}, {"4444", 300}});
   EXPECT_EQ(browse(), (Bodies{"1", "2", "3", "4"}));
@@ -198,7 +200,7 @@ TEST_F(Expiry, BrowsingLeavesOutWhatHasExpired) {
   EXPECT_EQ(browse(), (Bodies{"1", "3"}));
 }
 
-TEST_F(Expiry, ATimeToLiveThatChangesHoldsForWhatIsThere) {
+TEST_F(Expiry, ChangedTtlAppliesToExistingMessages) {
   declare_with_ttl(1, 100'000);
   publish_timed({{"a", -1}, {"b", 700}});
   reopen();
@@ -214,7 +216,7 @@ TEST_F(Expiry, ATimeToLiveThatChangesHoldsForWhatIsThere) {
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-TEST_F(Expiry, ATimeToLiveOfNothingThatComesLaterHoldsForWhatIsThere) {
+TEST_F(Expiry, NewZeroTtlAppliesToExistingMessages) {
   for (const bool reopened : {false, true}) {
     const std::uint64_t queue = reopened ? 2 : 1;
     declare_with_ttl(queue, -1);
@@ -229,11 +231,11 @@ TEST_F(Expiry, ATimeToLiveOfNothingThatComesLaterHoldsForWhatIsThere) {
   }
 }
 
-TEST_F(Expiry, APurgeAndExpiredMessagesOnTheirWayOutDoNotCountTwice) {
+TEST_F(Expiry, PurgeDoesNotCountExpiringMessages) {
   declare_with_ttl(1, -1);
   publish_timed({{"a", -1}, {"b", 100}, {"c", -1}});
   disk.commit_on_flush = false;
-  wait(milliseconds(1600));  // "b" is on its way out
+  wait(milliseconds(1600));  // "b" has expired, but its removal is not committed
   EXPECT_EQ(status(1).ready(), 2u);
   wait(milliseconds(2000));
   EXPECT_EQ(status(1).ready(), 2u);
@@ -252,8 +254,9 @@ TEST_F(Expiry, APurgeAndExpiredMessagesOnTheirWayOutDoNotCountTwice) {
   EXPECT_EQ(drain(), (Bodies{}));
 }
 
-TEST_F(Expiry, IsAsAPlainModelSaysWhateverHappens) {
+TEST_F(Expiry, MatchesReferenceModel) {
   for (std::uint32_t seed = 1; seed <= 30; ++seed) {
+    std::cout << "seed " << seed << std::endl;
     std::mt19937 random(seed);
     const auto below = [&](std::uint32_t limit) { return random() % limit; };
     const std::uint64_t queue = seed;
@@ -264,7 +267,7 @@ TEST_F(Expiry, IsAsAPlainModelSaysWhateverHappens) {
       std::string body;
       std::int64_t due;
     };
-    std::vector<Message> model;  // what is in the queue, in order
+    std::vector<Message> model;  // the queue's contents, in order
     int numbered = 0;
     const auto live = [&](std::int64_t now) {
       Bodies bodies;
@@ -311,7 +314,7 @@ TEST_F(Expiry, IsAsAPlainModelSaysWhateverHappens) {
     }
     wait(milliseconds(1500));
     settle_down();
-    // What has expired since the last sweep may count still.
+    // Messages that expired since the last sweep may still be counted.
     EXPECT_GE(status(queue).ready(), live(clock.wall_ms()).size()) << "seed " << seed;
     EXPECT_LE(status(queue).ready(), live(clock.wall_ms() - 1200).size()) << "seed " << seed;
     EXPECT_EQ(drain(queue), live(clock.wall_ms())) << "seed " << seed;

@@ -1,6 +1,8 @@
-// Limits of a queue's length.
+// Tests queue length limits and overflow modes.
 #include <algorithm>
 #include <random>
+
+#include <iostream>
 
 #include "node/dedupe/producer_dedupe.h"
 #include "tests/node/host/memory_data_center_fixture.h"
@@ -16,7 +18,7 @@ class Limits : public MemoryDataCenterTest {
     std::int64_t messages = -1;
     std::int64_t bytes = -1;
     bool rejects = false;
-    bool buries = false;  // what it rejects
+    bool dead_letters = false;  // selects reject-publish-dlx
   };
   void declare_limited(std::uint64_t id, Limit limit, bool durable = true) {
     v1::QueueDefinition definition = define(id, durable);
@@ -30,22 +32,22 @@ class Limits : public MemoryDataCenterTest {
     if (limit.messages >= 0) arguments["x-max-length"].set_int_value(limit.messages);
     if (limit.bytes >= 0) arguments["x-max-length-bytes"].set_int_value(limit.bytes);
     if (limit.rejects) arguments["x-overflow"].set_string_value("reject-publish");
-    if (!limit.buries) return;
+    if (!limit.dead_letters) return;
     arguments["x-overflow"].set_string_value("reject-publish-dlx");
     arguments["x-dead-letter-exchange"].set_string_value("dead");
   }
-  /// The places that the queue refused.
+  /// Returns the batch positions that `queue` refused.
   static std::vector<std::uint32_t> refused(const v1::ShardConfirm& confirm, std::uint64_t queue) {
-    std::vector<std::uint32_t> places;
+    std::vector<std::uint32_t> positions;
     for (const v1::QueueRefusal& refusal : confirm.refusals()) {
       if (refusal.queue_id() != queue) continue;
-      places.insert(places.end(), refusal.messages().begin(), refusal.messages().end());
+      positions.insert(positions.end(), refusal.messages().begin(), refusal.messages().end());
     }
-    return places;
+    return positions;
   }
 };
 
-TEST_F(Limits, TheOldestReadyMessagesGo) {
+TEST_F(Limits, DropsOldestReadyMessages) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
     declare_limited(queue, {.messages = 3}, durable);
@@ -59,7 +61,7 @@ TEST_F(Limits, TheOldestReadyMessagesGo) {
   }
 }
 
-TEST_F(Limits, OfBytesAsManyGoAsMust) {
+TEST_F(Limits, ByteLimitDropsOnlyAsManyAsNeeded) {
   declare_limited(1, {.bytes = 10});
   publish({"1", "22", "333", "4444"}, {1});
   settle_down();
@@ -78,11 +80,11 @@ TEST_F(Limits, UnackedMessagesDoNotCountAndAreNotDropped) {
   settle_down();
   publish({"a", "b", "c", "d", "e"}, {1});
   settle_down();
-  // What can be delivered is not dropped.
+  // Messages that can be delivered immediately are not dropped.
   EXPECT_EQ(take_bodies(1), (Bodies{"a", "b"}));
   EXPECT_EQ(status(1).ready(), 2u);
   EXPECT_EQ(status(1).unacked(), 2u);
-  // What comes back is the oldest.
+  // The requeued messages are the oldest, so they are dropped first.
   unsubscribe(1, true);
   settle_down();
   EXPECT_EQ(status(1).ready(), 2u);
@@ -90,7 +92,7 @@ TEST_F(Limits, UnackedMessagesDoNotCountAndAreNotDropped) {
   EXPECT_EQ(status(1).dropped_total(), 3u);
 }
 
-TEST_F(Limits, WithALimitOfZeroOnlyWhatIsTakenAtOnceStays) {
+TEST_F(Limits, ZeroLimitAllowsOnlyImmediateDelivery) {
   declare_limited(1, {.messages = 0});
   publish({"a"}, {1});
   settle_down();
@@ -103,7 +105,7 @@ TEST_F(Limits, WithALimitOfZeroOnlyWhatIsTakenAtOnceStays) {
   EXPECT_EQ(status(1).unacked(), 1u);
 }
 
-TEST_F(Limits, DropsWhatIsOnDiskOnlyWithoutReadingIt) {
+TEST_F(Limits, DropsMessagesOnDiskWithoutLoadingThem) {
   declare_limited(1, {.messages = 4, .bytes = 1000});
   publish({"a", "b", "c", "d"}, {1});
   settle_down();
@@ -115,12 +117,12 @@ TEST_F(Limits, DropsWhatIsOnDiskOnlyWithoutReadingIt) {
   EXPECT_EQ(drain(), (Bodies{"c", "d", "e", "f"}));
 }
 
-TEST_F(Limits, OfABatchIsTakenWhatHasRoomAndTheRestRefused) {
+TEST_F(Limits, RefusesPartOfBatchThatDoesNotFit) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
     declare_limited(queue, {.messages = 3, .rejects = true}, durable);
     const auto first = publish({"a", "b"}, {queue});
-    // Before the first is committed: what was proposed counts.
+    // The first batch counts toward the limit even before it commits.
     const auto second = publish({"c", "d", "e"}, {queue});
     settle_down();
     ASSERT_NE(confirm_of(second), nullptr);
@@ -139,7 +141,7 @@ TEST_F(Limits, OfABatchIsTakenWhatHasRoomAndTheRestRefused) {
   }
 }
 
-TEST_F(Limits, OfBytesWhatFitsIsTaken) {
+TEST_F(Limits, ByteLimitAcceptsEachMessageThatFits) {
   declare_limited(1, {.bytes = 6, .rejects = true});
   const auto batch = publish({"1", "22", "4444", "333", "5"}, {1});
   settle_down();
@@ -147,7 +149,7 @@ TEST_F(Limits, OfBytesWhatFitsIsTaken) {
   EXPECT_EQ(drain(), (Bodies{"1", "22", "333"}));
 }
 
-TEST_F(Limits, OtherQueuesKeepTheirsAndWhatIsSentAgainIsToldTheSame) {
+TEST_F(Limits, RefusalSparesOtherQueuesAndRepeatsOnRetry) {
   declare_limited(1, {.messages = 1, .rejects = true});
   declare(2);
   v1::ShardPublish message = publish_of({"a", "b"}, {1, 2});
@@ -166,7 +168,7 @@ TEST_F(Limits, OtherQueuesKeepTheirsAndWhatIsSentAgainIsToldTheSame) {
   EXPECT_EQ(drain(2), (Bodies{"a", "b"}));
 }
 
-TEST_F(Limits, ARefusedMessageIsNoDuplicateLater) {
+TEST_F(Limits, RefusedMessageCanBeRetried) {
   declare_limited(1, {.messages = 1, .rejects = true});
   auto batch = publish_as("p", 1, {"a", "b"}, 1);
   settle_down();
@@ -178,15 +180,16 @@ TEST_F(Limits, ARefusedMessageIsNoDuplicateLater) {
   EXPECT_EQ(drain(), (Bodies{"b"}));
 }
 
-TEST_F(Limits, WhatIsRejectedIsADeadLetterFromTheBeginning) {
+TEST_F(Limits, RejectedMessageIsDeadLetteredDirectly) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
-    declare_limited(queue, {.messages = 1, .bytes = 3, .buries = true}, durable);
+    declare_limited(queue, {.messages = 1, .bytes = 3, .dead_letters = true}, durable);
     disk.commit_on_flush = false;
     const auto first = publish({"a", "b", "c"}, {queue});
     const auto second = publish({"d"}, {queue});
     turn();
-    EXPECT_EQ(confirm_of(first) == nullptr, durable) << "what is durable waits for the disk";
+    EXPECT_EQ(confirm_of(first) == nullptr, durable)
+        << "a durable publish must wait for its commit";
     disk.commit();
     disk.commit_on_flush = true;
     settle_down();
@@ -195,7 +198,7 @@ TEST_F(Limits, WhatIsRejectedIsADeadLetterFromTheBeginning) {
     EXPECT_EQ(refused(*confirm_of(second), queue), (std::vector<std::uint32_t>{0}));
     EXPECT_EQ(status(queue).ready(), 1u);
     EXPECT_EQ(status(queue).dead_lettering(), 3u);
-    // Consumers never see it, and what comes later stands behind what was there.
+    // Consumers never see the rejected messages, and later publishes are delivered normally.
     EXPECT_EQ(drain(queue), (Bodies{"a"}));
     publish({"e"}, {queue});
     settle_down();
@@ -203,8 +206,8 @@ TEST_F(Limits, WhatIsRejectedIsADeadLetterFromTheBeginning) {
   }
 }
 
-TEST_F(Limits, WhatIsOnItsWayToBeADeadLetterTakesNoRoom) {
-  declare_limited(1, {.messages = 1, .buries = true});
+TEST_F(Limits, UncommittedDeadLetterDoesNotCountTowardLimit) {
+  declare_limited(1, {.messages = 1, .dead_letters = true});
   publish({"a"}, {1});
   settle_down();
   const auto held = get(903, 1);
@@ -213,7 +216,7 @@ TEST_F(Limits, WhatIsOnItsWayToBeADeadLetterTakesNoRoom) {
   settle_down();
   disk.commit_on_flush = false;
   publish({"b"}, {1});
-  ASSERT_EQ(get(903, 1).messages.size(), 1u);  // and there is room for one
+  ASSERT_EQ(get(903, 1).messages.size(), 1u);  // makes room for one message
   const auto third = publish({"c"}, {1});
   disk.commit();
   disk.commit_on_flush = true;
@@ -224,20 +227,21 @@ TEST_F(Limits, WhatIsOnItsWayToBeADeadLetterTakesNoRoom) {
 }
 
 TEST_F(Limits, RejectedDeadLettersSurviveRestartsAndAreRejectedOnce) {
-  declare_limited(1, {.messages = 1, .buries = true});
+  declare_limited(1, {.messages = 1, .dead_letters = true});
   publish_as("p", 1, {"a", "b"}, 1);
   settle_down();
   auto batch = publish_as("p", 1, {"a", "b"}, 1);
   settle_down();
-  EXPECT_EQ(refused(*confirm_of(batch), 1), (std::vector<std::uint32_t>{1})) << "the same again";
+  EXPECT_EQ(refused(*confirm_of(batch), 1), (std::vector<std::uint32_t>{1}))
+      << "a retry gets the same refusal";
   EXPECT_EQ(status(1).dead_lettering(), 1u);
-  open();  // from the log
+  open();  // recover from the log
   EXPECT_EQ(status(1).ready(), 1u);
   EXPECT_EQ(status(1).dead_lettering(), 1u);
   batch = publish_as("p", 2, {"b"}, 1);
   settle_down();
   EXPECT_EQ(status(1).dead_lettering(), 1u);
-  reopen();  // from a checkpoint
+  reopen();  // recover from a checkpoint
   EXPECT_EQ(status(1).ready(), 1u);
   EXPECT_EQ(status(1).dead_lettering(), 1u);
   EXPECT_EQ(drain(), (Bodies{"a"}));
@@ -247,8 +251,8 @@ TEST_F(Limits, RejectedDeadLettersSurviveRestartsAndAreRejectedOnce) {
   EXPECT_EQ(drain(), (Bodies{"c"}));
 }
 
-TEST_F(Limits, WithoutADeadLetterExchangeWhatIsRejectedIsDropped) {
-  declare_limited(1, {.messages = 1, .buries = true});
+TEST_F(Limits, RejectedMessageIsDroppedWithoutDeadLetterExchange) {
+  declare_limited(1, {.messages = 1, .dead_letters = true});
   definitions.back().mutable_arguments()->erase("x-dead-letter-exchange");
   host->add_queue(definitions.back());
   const auto batch = publish({"a", "b"}, {1});
@@ -257,8 +261,8 @@ TEST_F(Limits, WithoutADeadLetterExchangeWhatIsRejectedIsDropped) {
   EXPECT_EQ(status(1).dead_lettering(), 0u);
 }
 
-TEST_F(Limits, WhatTheLogHasNoRoomForIsNoDeadLetterEither) {
-  declare_limited(1, {.messages = 0, .buries = true});
+TEST_F(Limits, PublishRefusedByFullLogIsNotDeadLettered) {
+  declare_limited(1, {.messages = 0, .dead_letters = true});
   disk.wal_full = true;
   const auto batch = publish({"a"}, {1});
   settle_down();
@@ -271,8 +275,8 @@ TEST_F(Limits, WhatTheLogHasNoRoomForIsNoDeadLetterEither) {
   EXPECT_EQ(status(1).dead_lettering(), 1u);
 }
 
-TEST_F(Limits, ALetterThatHasNoRoomStaysWhereItIs) {
-  declare_limited(1, {.messages = 0, .buries = true});
+TEST_F(Limits, RefusedDeadLetterIsNotDeadLetteredAgain) {
+  declare_limited(1, {.messages = 0, .dead_letters = true});
   const auto batch =
       publish_as(std::string(ProducerDedupe::kLongestClientId + 1, 'n'), 1, {"a"}, 1);
   settle_down();
@@ -280,7 +284,7 @@ TEST_F(Limits, ALetterThatHasNoRoomStaysWhereItIs) {
   EXPECT_EQ(status(1).dead_lettering(), 0u);
 }
 
-TEST_F(Limits, ALimitThatComesLaterHoldsForWhatIsThere) {
+TEST_F(Limits, NewLimitAppliesToExistingMessages) {
   declare_limited(1, {});
   publish({"a", "bb", "ccc", "dddd"}, {1});
   settle_down();
@@ -293,8 +297,9 @@ TEST_F(Limits, ALimitThatComesLaterHoldsForWhatIsThere) {
   EXPECT_EQ(drain(), (Bodies{"ccc", "dddd"}));
 }
 
-TEST_F(Limits, AreExactAsAPlainModelSays) {
+TEST_F(Limits, MatchReferenceModel) {
   for (std::uint32_t seed = 1; seed <= 40; ++seed) {
+    std::cout << "seed " << seed << std::endl;
     std::mt19937 random(seed);
     const auto below = [&](std::uint32_t limit) { return random() % limit; };
     const std::uint64_t queue = seed;
@@ -303,7 +308,7 @@ TEST_F(Limits, AreExactAsAPlainModelSays) {
     const bool durable = below(4) != 0;
     declare_limited(queue, limit, durable);
     Bodies ready;
-    std::vector<std::pair<std::uint64_t, std::string>> held;  // by number
+    std::vector<std::pair<std::uint64_t, std::string>> held;  // delivery number and body
     const auto bytes = [&] {
       std::int64_t sum = 0;
       for (const std::string& body : ready) sum += static_cast<std::int64_t>(body.size());
@@ -322,21 +327,21 @@ TEST_F(Limits, AreExactAsAPlainModelSays) {
         case 0:
         case 1: {
           Bodies bodies;
-          std::vector<std::uint32_t> none;
+          std::vector<std::uint32_t> expected_refused;
           for (std::uint32_t i = 0; i <= below(10); ++i) {
             bodies.emplace_back(below(12), static_cast<char>('a' + random() % 26));
             const bool fits = !limit.rejects || !over(1, static_cast<int>(bodies.back().size()));
             if (fits) {
               ready.push_back(bodies.back());
             } else {
-              none.push_back(i);
+              expected_refused.push_back(i);
             }
           }
           const auto batch = publish(bodies, {queue});
           settle_down();
           drop();
           ASSERT_NE(confirm_of(batch), nullptr);
-          EXPECT_EQ(refused(*confirm_of(batch), queue), none) << "seed " << seed;
+          EXPECT_EQ(refused(*confirm_of(batch), queue), expected_refused) << "seed " << seed;
           break;
         }
         case 2: {
@@ -349,7 +354,7 @@ TEST_F(Limits, AreExactAsAPlainModelSays) {
           break;
         }
         case 3:
-          // Back in their places: the order of delivery, since none is settled in between.
+          // Released messages return to the head of the queue in delivery order.
           if (held.empty()) break;
           settle(902, held.front().first, held.back().first, v1::OUTCOME_RELEASE);
           settle_down();
@@ -382,7 +387,7 @@ TEST_F(Limits, ARestartedNodeDropsNothingBeforeItKnowsTheLatestLimits) {
   host->add_queue(unlimited);
   publish({"a", "b"}, {1});
   settle_down();
-  // What it has kept of the catalog is from before the limit and the time to live were taken away.
+  // Restart with a stale catalog that still has a length limit and a TTL.
   limit_of(definitions.back(), {.messages = 0});
   (*definitions.back().mutable_arguments())["x-message-ttl"].set_int_value(1);
   knows_catalog = false;
@@ -394,7 +399,7 @@ TEST_F(Limits, ARestartedNodeDropsNothingBeforeItKnowsTheLatestLimits) {
   host->end_of_catalog_load();
   for (int i = 0; i < 30; ++i) tick();
   EXPECT_EQ(drain(1), (Bodies{"a", "b"}));
-  // And with the latest it does.
+  // A limit that is still set once the catalog has loaded is enforced.
   limit_of(definitions.back(), {.messages = 1});
   publish({"c", "d"}, {1});
   settle_down();

@@ -1,4 +1,4 @@
-// Long queues, little memory, little disk, and checkpoints.
+// Tests spilling, read-ahead and checkpoints under memory and disk pressure.
 #include <algorithm>
 
 #include "segue/v1/shard_state.pb.h"
@@ -16,8 +16,8 @@ class Pressure : public MemoryDataCenterTest {
     declare(1);
   }
 
-  /// Publishes `count` messages of a KiB, numbered from `first`, some in each turn; true if all
-  /// were taken.
+  /// Publishes `count` 1 KiB messages numbered from `first`, in small batches. Returns true if all
+  /// were confirmed.
   bool fill(std::size_t count, std::size_t first = 1, std::uint64_t queue = 1) {
     bool all = true;
     for (std::size_t done = 0; done < count; done += 64) {
@@ -35,9 +35,9 @@ class Pressure : public MemoryDataCenterTest {
     return all;
   }
 
-  /// Consumes everything; the messages' numbers in the order in which they came.
+  /// Consumes all messages and returns their numbers in delivery order.
   std::vector<std::uint64_t> drain(std::uint64_t queue = 1, std::uint32_t prefetch = 500) {
-    take(1);  // what an earlier subscription of that number left
+    take(1);  // discard deliveries to an earlier consumer 1
     subscribe(1, queue, {.prefetch = prefetch});
     std::vector<std::uint64_t> numbers;
     for (int idle = 0; idle < 50; ++idle) {
@@ -62,7 +62,7 @@ class Pressure : public MemoryDataCenterTest {
   std::uint64_t peak_ = 0;
 };
 
-TEST_F(Pressure, ABacklogOfManyTimesTheMemoryIsTakenAndComesBackInOrder) {
+TEST_F(Pressure, BacklogLargerThanMemoryIsDeliveredInOrder) {
   constexpr std::uint64_t kCount = 64'000;  // 8 times the memory
   EXPECT_TRUE(fill(kCount));
   EXPECT_LT(peak_, options.memory_limit * 7 / 10);
@@ -76,14 +76,14 @@ TEST_F(Pressure, ABacklogOfManyTimesTheMemoryIsTakenAndComesBackInOrder) {
   EXPECT_EQ(status(1).memory_bytes(), 0u);
 }
 
-TEST_F(Pressure, DrainingReadsAheadInLargePieces) {
+TEST_F(Pressure, DrainingReadsAheadInLargeChunks) {
   fill(32'000);
   const std::uint64_t before = disk.loads();
   drain();
-  EXPECT_LT(disk.loads() - before, 400u);  // 64 KiB at least in each
+  EXPECT_LT(disk.loads() - before, 400u);  // each read is at least 64 KiB
 }
 
-TEST_F(Pressure, UnackedMessagesLeaveTheMemoryAndComeBackWhenTheyAreRequeued) {
+TEST_F(Pressure, UnackedMessagesAreEvictedAndReloadedOnRequeue) {
   fill(8'000);
   subscribe(1, 1);
   for (int i = 0; i < 300; ++i) {
@@ -99,14 +99,14 @@ TEST_F(Pressure, UnackedMessagesLeaveTheMemoryAndComeBackWhenTheyAreRequeued) {
   EXPECT_EQ(drain(), up_to(16'000));
 }
 
-TEST_F(Pressure, EveryOtherUnackedMessageIsFoundAgain) {
+TEST_F(Pressure, ReloadsFragmentedUnackedMessages) {
   fill(4'000);
   subscribe(1, 1);
   for (int i = 0; i < 100; ++i) turn();
   take(1);
   for (std::uint64_t number = 2; number <= 4'000; number += 2) settle(1, number, number);
   turn();
-  fill(8'000, 4'001);  // pushes the unacked out of memory
+  fill(8'000, 4'001);  // evicts the unacknowledged messages
   unsubscribe(1, true);
   std::vector<std::uint64_t> expected;
   for (std::uint64_t i = 1; i <= 4'000; i += 2) expected.push_back(i);
@@ -114,7 +114,7 @@ TEST_F(Pressure, EveryOtherUnackedMessageIsFoundAgain) {
   EXPECT_EQ(drain(), expected);
 }
 
-TEST_F(Pressure, PublishesAreRefusedWhileMemoryCannotBeWritten) {
+TEST_F(Pressure, BlocksPublishesWhileSpillingIsStalled) {
   disk.finish_on_poll = false;
   EXPECT_FALSE(fill(12'000));
   EXPECT_LT(peak_, options.memory_limit * 8 / 10);
@@ -129,7 +129,7 @@ TEST_F(Pressure, PublishesAreRefusedWhileMemoryCannotBeWritten) {
   EXPECT_EQ(drain(), up_to(had));
 }
 
-TEST_F(Pressure, AFullDiskRefusesPublishesKeepsDrainingAndHeals) {
+TEST_F(Pressure, FullDiskBlocksPublishesButNotConsumersAndRecovers) {
   fill(100);
   disk.wal_full = true;
   const auto refused = publish({"x"}, {1});
@@ -154,7 +154,7 @@ TEST_F(Pressure, AFullDiskRefusesPublishesKeepsDrainingAndHeals) {
   EXPECT_EQ(status(1).ready(), 1u);
 }
 
-TEST_F(Pressure, TooLittleFreeDiskBlocksWithAMargin) {
+TEST_F(Pressure, FreeDiskLimitHasHysteresis) {
   options.free_disk_limit = 1000;
   open();
   disk.free_bytes = 999;
@@ -168,7 +168,7 @@ TEST_F(Pressure, TooLittleFreeDiskBlocksWithAMargin) {
   EXPECT_EQ(host->state().blocked_reason(), "");
 }
 
-TEST_F(Pressure, AQueueOnAFullDiskIsConsumedThoughNothingCanLeaveTheMemory) {
+TEST_F(Pressure, ConsumingWorksWhenDiskAndMemoryAreFull) {
   declare(2);
   fill(12'000);
   disk.store_result = Status(Code::kNoSpace, "no space left");
@@ -201,7 +201,7 @@ TEST_F(Pressure, AFailedLoadIsRepeated) {
   EXPECT_EQ(drain(), up_to(16'000));
 }
 
-TEST_F(Pressure, ALoadThatKeepsFailingIsTriedEverLessOften) {
+TEST_F(Pressure, FailingLoadBacksOff) {
   fill(16'000);
   disk.load_result = Status(Code::kIoError, "cannot read");
   subscribe(1, 1, {.prefetch = 16'000});
@@ -218,7 +218,7 @@ TEST_F(Pressure, ALoadThatKeepsFailingIsTriedEverLessOften) {
   EXPECT_EQ(drain(), up_to(16'000));
 }
 
-TEST_F(Pressure, CorruptMessagesAreLeftOutAndTheOthersCome) {
+TEST_F(Pressure, SkipsCorruptMessages) {
   fill(16'000);
   const auto stored = disk.stored_sequences(QueueId{1});
   const Sequence bad = stored[stored.size() / 2];
@@ -228,7 +228,7 @@ TEST_F(Pressure, CorruptMessagesAreLeftOutAndTheOthersCome) {
   EXPECT_TRUE(std::find(numbers.begin(), numbers.end(), bad.value) == numbers.end());
   EXPECT_EQ(status(1).ready(), 0u);
   EXPECT_TRUE(logger.contains("event=messages_lost queue=q1 queue_id=1 messages=1"));
-  // It is set aside: it keeps no file, and does not come back.
+  // The quarantined message neither pins its segment nor reappears after a restart.
   unsubscribe(1, true);
   settle_down();
   EXPECT_TRUE(disk.stored_sequences(QueueId{1}).empty());
@@ -236,7 +236,7 @@ TEST_F(Pressure, CorruptMessagesAreLeftOutAndTheOthersCome) {
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-TEST_F(Pressure, ACorruptMessageThatCouldNotBeSetAsideStaysOnTheDisk) {
+TEST_F(Pressure, CorruptMessageStaysOnDiskIfQuarantineFails) {
   fill(16'000);
   const auto stored = disk.stored_sequences(QueueId{1});
   const Sequence bad = stored[stored.size() / 2];
@@ -251,7 +251,7 @@ TEST_F(Pressure, ACorruptMessageThatCouldNotBeSetAsideStaysOnTheDisk) {
   EXPECT_EQ(status(1).ready(), 1u);
 }
 
-TEST_F(Pressure, ACorruptMessageThatCameBackIsSettledToo) {
+TEST_F(Pressure, CorruptRequeuedMessageIsRemoved) {
   fill(8'000);
   subscribe(1, 1);
   for (int i = 0; i < 300; ++i) {
@@ -259,7 +259,7 @@ TEST_F(Pressure, ACorruptMessageThatCameBackIsSettledToo) {
     clock.advance(std::chrono::milliseconds(6));
   }
   EXPECT_EQ(take(1).size(), 8'000u);
-  fill(8'000, 8'001);  // pushes the unacked out of memory
+  fill(8'000, 8'001);  // evicts the unacknowledged messages
   const auto stored = disk.stored_sequences(QueueId{1});
   ASSERT_FALSE(stored.empty());
   disk.corrupt.insert({QueueId{1}, stored.front()});
@@ -308,7 +308,7 @@ TEST_F(Pressure, ManyQueuesShareTheMemory) {
   }
 }
 
-// ---- checkpoints
+// ---- Checkpoints
 
 class Checkpoints : public MemoryDataCenterTest {
  protected:
@@ -351,7 +351,7 @@ TEST_F(Checkpoints, AnOldChangeIsCheckpointedByItsAge) {
   EXPECT_GT(disk.checkpointed(ShardId{kShard}), LogIndex{0});
 }
 
-TEST_F(Checkpoints, WhatHappensMeanwhileIsReplayedOverTheCheckpoint) {
+TEST_F(Checkpoints, ChangesDuringCheckpointAreReplayed) {
   publish(numbered(10), {1});
   turn();
   subscribe(1, 1);
@@ -378,7 +378,7 @@ TEST_F(Checkpoints, WhatHappensMeanwhileIsReplayedOverTheCheckpoint) {
   EXPECT_FALSE(seen[7].redelivered && !seen[6].redelivered);
 }
 
-TEST_F(Checkpoints, ShutdownEndsAlsoWhenTheDiskIsFull) {
+TEST_F(Checkpoints, ShutdownCompletesOnFullDisk) {
   publish(numbered(10), {1});
   turn();
   disk.checkpoint_result = Status(Code::kNoSpace, "no space left");
@@ -411,7 +411,7 @@ TEST_F(Checkpoints, AFailedCheckpointIsTriedAgain) {
   EXPECT_EQ(host->state().blocked_reason(), "");
 }
 
-TEST_F(Checkpoints, AStateOfANewerVersionOrBrokenOneIsRefused) {
+TEST_F(Checkpoints, RejectsNewerOrCorruptState) {
   v1::ShardState state;
   state.set_version(99);
   storage::RecoveredShard shard{ShardId{1}, LogIndex{5}, state.SerializeAsString(), {}};

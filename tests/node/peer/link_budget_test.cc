@@ -7,8 +7,8 @@
 namespace segue::node {
 namespace {
 
-TEST(LinkBudget, LeavesAsMuchFreeAsASessionThatStopsReadingHolds) {
-  LinkBudget budget(2000, 10);  // 1000 in common, 10 shares of 100
+TEST(LinkBudget, StalledSessionHoldsAtMostHalfOfFreePool) {
+  LinkBudget budget(2000, 10);  // a common pool of 1000, and 10 shares of 100
   LinkBudget::Session& first = budget.join(1);
   EXPECT_EQ(budget.room(first, 0), 500u);
   budget.add(first, 500);
@@ -34,7 +34,7 @@ TEST(LinkBudget, GivesASessionItsShareWhenNothingIsFree) {
   EXPECT_EQ(budget.room(small, 100), 0u);
 }
 
-TEST(LinkBudget, LetsAConsumerHaveAMessageWhenOthersOfItsSessionDoNotRead) {
+TEST(LinkBudget, IdleConsumerInStalledSessionGetsOneMessage) {
   LinkBudget budget(2000, 10);
   LinkBudget::Session& session = budget.join(1);
   budget.add(session, 600);
@@ -44,13 +44,13 @@ TEST(LinkBudget, LetsAConsumerHaveAMessageWhenOthersOfItsSessionDoNotRead) {
   EXPECT_EQ(budget.room(session, 0), 0u);
 }
 
-/// A host that may have 16,000 bytes on the way to a router in common, and 10 shares of 1,600; a
-/// message of these tests costs 1,000.
-class LinkBudgetOfAHost : public MemoryDataCenterTest {
+/// A node whose budget per router is a 16,000-byte common pool plus 10 shares of 1,600 bytes. Each
+/// test message is charged 1,000 bytes.
+class DeliveryBudget : public MemoryDataCenterTest {
  protected:
   static constexpr std::uint64_t kWindow = 1'000'000;
 
-  LinkBudgetOfAHost() {
+  DeliveryBudget() {
     options.peer_delivery_bytes = 32'000;
     options.peer_sessions = 10;
     open();
@@ -66,7 +66,7 @@ class LinkBudgetOfAHost : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(LinkBudgetOfAHost, BoundsWhatIsOnTheWayToAllSessionsOfARouter) {
+TEST_F(DeliveryBudget, LimitsBytesInFlightAcrossSessions) {
   fill(1, 200);
   for (std::uint64_t session = 1; session <= 10; ++session) consume(session, 1, session);
   std::size_t sum = 0;
@@ -75,11 +75,11 @@ TEST_F(LinkBudgetOfAHost, BoundsWhatIsOnTheWayToAllSessionsOfARouter) {
     EXPECT_GE(got, 1u) << consumer;
     sum += got;
   }
-  EXPECT_LE(sum, 42u);  // 32, and a message for each session
+  EXPECT_LE(sum, 42u);  // the limit of 32, plus one message per session
   EXPECT_GE(sum, 16u);
 }
 
-TEST_F(LinkBudgetOfAHost, ServesThoseThatReadBesideThoseThatDoNot) {
+TEST_F(DeliveryBudget, StalledSessionsDoNotStarveOthers) {
   fill(1, 200);
   fill(2, 100);
   for (std::uint64_t session = 1; session <= 9; ++session) consume(session, 1, session);
@@ -93,7 +93,7 @@ TEST_F(LinkBudgetOfAHost, ServesThoseThatReadBesideThoseThatDoNot) {
   EXPECT_EQ(got, 100u);
 }
 
-TEST_F(LinkBudgetOfAHost, GoesOnAtAnotherQueueWhenSomethingBecomesFree) {
+TEST_F(DeliveryBudget, FreedBudgetResumesOtherQueues) {
   fill(1, 100);
   fill(2, 100);
   consume(1, 1, 1);
@@ -102,7 +102,7 @@ TEST_F(LinkBudgetOfAHost, GoesOnAtAnotherQueueWhenSomethingBecomesFree) {
   const std::size_t second = take(2).size();
   EXPECT_EQ(first, 8u);
   EXPECT_EQ(second, 4u);
-  // The first one ends, with all it had on the way.
+  // Cancelling the first consumer releases its bytes in flight.
   unsubscribe(1, true);
   settle_down();
   EXPECT_EQ(take(2).size(), 4u);
@@ -111,11 +111,11 @@ TEST_F(LinkBudgetOfAHost, GoesOnAtAnotherQueueWhenSomethingBecomesFree) {
   EXPECT_EQ(take(2).size(), 4u);
 }
 
-TEST_F(LinkBudgetOfAHost, ServesEveryoneThatWaitedHoweverManyTheyAre) {
+TEST_F(DeliveryBudget, ResumesManyBlockedConsumers) {
   options.peer_sessions = 2000;
   open();
   fill(1, 1100);
-  // One session has everything, a thousand others their message each, and one more wants more.
+  // One session takes the common pool, and a thousand others get one message each.
   consume(1, 1, 1);
   for (std::uint64_t session = 2; session <= 1001; ++session) {
     subscribe(session, 1, {.no_ack = true, .window_bytes = kWindow, .session = session});
@@ -124,14 +124,14 @@ TEST_F(LinkBudgetOfAHost, ServesEveryoneThatWaitedHoweverManyTheyAre) {
   for (std::uint64_t consumer = 1; consumer <= 1001; ++consumer) take(consumer);
   const std::uint64_t left = status(1).ready();
   ASSERT_GT(left, 0u);
-  // All is received: whoever waits is served, until the queue is empty.
+  // Once receipt is acknowledged, the blocked consumers drain the queue.
   for (std::uint64_t consumer = 1; consumer <= 1001; ++consumer) received(consumer, kWindow);
   settle_down();
   EXPECT_EQ(status(1).ready(), 0u);
   EXPECT_FALSE(host->wants_turn());
 }
 
-TEST_F(LinkBudgetOfAHost, TakesWhatADeletedQueueHadOnTheWayAsReceived) {
+TEST_F(DeliveryBudget, QueueDeletionReleasesBudget) {
   fill(1, 100);
   fill(2, 100);
   consume(1, 1, 1);
@@ -143,7 +143,7 @@ TEST_F(LinkBudgetOfAHost, TakesWhatADeletedQueueHadOnTheWayAsReceived) {
   EXPECT_EQ(take(2).size(), 4u);
 }
 
-TEST_F(LinkBudgetOfAHost, CountsEachRouterByItself) {
+TEST_F(DeliveryBudget, EachRouterHasItsOwnBudget) {
   fill(1, 100);
   consume(1, 1, 1);
   EXPECT_EQ(take(1).size(), 8u);

@@ -6,6 +6,8 @@
 #include <memory>
 #include <optional>
 
+#include <iostream>
+
 #include "common/base/random.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_network.h"
@@ -16,7 +18,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-/// What the server's owner is told.
+/// Records the peer events and frames that the server dispatches.
 class Handler final : public PeerHandler {
  public:
   std::vector<std::string> events;  // "up r1", "lost r1"
@@ -45,11 +47,11 @@ struct Router final : NodeLink::Events {
       : random(seed), transport(network), link(options(hello), transport, *this, random, log) {}
 
   static NodeLink::Options options(const v1::PeerHello& hello) {
-    NodeLink::Options made;
-    made.node_id = "n1";
-    made.endpoint = "memory";
-    made.hello = hello;
-    return made;
+    NodeLink::Options result;
+    result.node_id = "n1";
+    result.endpoint = "memory";
+    result.hello = hello;
+    return result;
   }
   void on_up(const v1::PeerHelloOk& ok) override { incarnations.push_back(ok.incarnation()); }
   void on_down(const Status& reason) override { downs.push_back(reason); }
@@ -69,14 +71,14 @@ struct Router final : NodeLink::Events {
 };
 
 v1::PeerHello hello(const std::string& id = "r1") {
-  v1::PeerHello made;
-  made.set_protocol_version(1);
-  made.set_cluster("c");
-  made.set_shard_count(8);
-  made.set_kind(v1::PEER_KIND_ROUTER);
-  made.set_id(id);
-  made.set_incarnation(77);
-  return made;
+  v1::PeerHello result;
+  result.set_protocol_version(1);
+  result.set_cluster("c");
+  result.set_shard_count(8);
+  result.set_kind(v1::PEER_KIND_ROUTER);
+  result.set_id(id);
+  result.set_incarnation(77);
+  return result;
 }
 
 class LinkServerTest : public testing::Test {
@@ -110,7 +112,7 @@ class LinkServerTest : public testing::Test {
     run(router);
     ASSERT_TRUE(router.link.is_up());
   }
-  /// The reason for which the router's hello is refused.
+  /// Connects with the given hello and returns the reason it was refused.
   std::string refusal(const v1::PeerHello& of) {
     Router router(network_, of, 5);
     run(router);
@@ -131,7 +133,7 @@ class LinkServerTest : public testing::Test {
   std::unique_ptr<LinkServer> server_;
 };
 
-TEST_F(LinkServerTest, TakesARouterInAndCarriesFramesBothWays) {
+TEST_F(LinkServerTest, AcceptsRouterAndCarriesFramesBothWays) {
   Router router(network_, hello(), 1);
   bring_up(router);
   EXPECT_EQ(router.incarnations, std::vector<std::uint64_t>{100});
@@ -150,7 +152,7 @@ TEST_F(LinkServerTest, TakesARouterInAndCarriesFramesBothWays) {
   EXPECT_EQ(router.frames[0].confirms().confirms(0).batch_id(), 4u);
 }
 
-TEST_F(LinkServerTest, ATurnIsOneFrameOfEachKind) {
+TEST_F(LinkServerTest, SendsOneFramePerKindPerIteration) {
   Router router(network_, hello(), 1);
   bring_up(router);
   for (int i = 0; i < 10; ++i) {
@@ -170,7 +172,7 @@ TEST_F(LinkServerTest, ATurnIsOneFrameOfEachKind) {
   EXPECT_EQ(router.bodies[3], "xyxyxyxyxyxyxyxyxyxy");
 }
 
-TEST_F(LinkServerTest, LargeTurnsAreSplit) {
+TEST_F(LinkServerTest, SplitsLargeOutput) {
   Router router(network_, hello(), 1);
   bring_up(router);
   const SharedBytes body = SharedBytes::from(std::string(3 << 20, 'x'));
@@ -185,25 +187,25 @@ TEST_F(LinkServerTest, LargeTurnsAreSplit) {
   EXPECT_EQ(router.bodies[1].size(), body.size());
 }
 
-TEST_F(LinkServerTest, RefusesStrangersWithAReasonThatHelps) {
+TEST_F(LinkServerTest, RefusesMisconfiguredPeersWithReason) {
   v1::PeerHello other = hello();
   other.set_cluster("d");
-  EXPECT_NE(refusal(other).find("belongs to cluster 'd', node n1 to cluster 'c'"),
+  EXPECT_NE(refusal(other).find("belongs to cluster 'd', but node n1 belongs to cluster 'c'"),
             std::string::npos);
   other = hello();
   other.set_shard_count(9);
-  EXPECT_NE(refusal(other).find("counts 9 shards"), std::string::npos);
+  EXPECT_NE(refusal(other).find("is configured with 9 shards"), std::string::npos);
   other = hello();
   other.set_protocol_version(2);
   EXPECT_NE(refusal(other).find("version 2"), std::string::npos);
-  EXPECT_NE(refusal(hello("r3")).find("no other router 'r3'"), std::string::npos);
+  EXPECT_NE(refusal(hello("r3")).find("router 'r3' is not a configured peer"), std::string::npos);
   other = hello("n1");
   other.set_kind(v1::PEER_KIND_NODE);
-  EXPECT_NE(refusal(other).find("no other node 'n1'"), std::string::npos);
+  EXPECT_NE(refusal(other).find("node 'n1' is not a configured peer"), std::string::npos);
   EXPECT_TRUE(handler_.events.empty());
 }
 
-TEST_F(LinkServerTest, DeadLettersHaveALinkBesideTheirNodesOwnAlsoToTheNodeItself) {
+TEST_F(LinkServerTest, AcceptsSeparateDeadLetterLinksIncludingFromItself) {
   v1::PeerHello node = hello("n2");
   node.set_kind(v1::PEER_KIND_NODE);
   v1::PeerHello letters = hello("n2");
@@ -219,10 +221,11 @@ TEST_F(LinkServerTest, DeadLettersHaveALinkBesideTheirNodesOwnAlsoToTheNodeItsel
   EXPECT_TRUE(follower.link.is_up());
   EXPECT_TRUE(of_other.link.is_up());
   letters.set_id("n3");
-  EXPECT_NE(refusal(letters).find("no other dead letters of node 'n3'"), std::string::npos);
+  EXPECT_NE(refusal(letters).find("dead-letter forwarder 'n3' is not a configured peer"),
+            std::string::npos);
 }
 
-TEST_F(LinkServerTest, ALostFrameEndsTheEpochAndTheLinkComesBack) {
+TEST_F(LinkServerTest, LostFrameResetsLink) {
   Router router(network_, hello(), 1);
   bring_up(router);
   router.transport.lose_to_server = 1;
@@ -238,7 +241,7 @@ TEST_F(LinkServerTest, ALostFrameEndsTheEpochAndTheLinkComesBack) {
   EXPECT_EQ(handler_.events.back(), "up r1");
 }
 
-TEST_F(LinkServerTest, FramesLostOnTheWayBackAreNoticedByTheRouter) {
+TEST_F(LinkServerTest, RouterDetectsLostFrames) {
   Router router(network_, hello(), 1);
   bring_up(router);
   router.transport.lose_to_client = 1;
@@ -266,7 +269,7 @@ TEST_F(LinkServerTest, ARestartedNodeIsNoticedAtTheNextFrame) {
   EXPECT_EQ(router.incarnations, (std::vector<std::uint64_t>{100, 200}));
 }
 
-TEST_F(LinkServerTest, AConnectionMadeAnewBelowTheLinkResetsIt) {
+TEST_F(LinkServerTest, TransportReconnectResetsLink) {
   Router router(network_, hello(), 1);
   bring_up(router);
   router.transport.reconnect();
@@ -291,7 +294,7 @@ TEST_F(LinkServerTest, ASilentRouterIsLost) {
   EXPECT_EQ(handler_.events, (std::vector<std::string>{"up r1", "lost r1"}));
 }
 
-TEST_F(LinkServerTest, ARouterThatDoesNotReadIsLostAndTheOthersGoOn) {
+TEST_F(LinkServerTest, DropsStalledRouterWithoutAffectingOthers) {
   Router slow(network_, hello("r1"), 1);
   bring_up(slow);
   const PeerId slow_peer = handler_.last;
@@ -329,7 +332,7 @@ TEST_F(LinkServerTest, FramesWaitInOrderForTheCatalog) {
   EXPECT_TRUE(router.link.is_up());
 }
 
-TEST_F(LinkServerTest, WhatWaitsForTheCatalogIsBounded) {
+TEST_F(LinkServerTest, LimitsFramesWaitingForCatalog) {
   Router router(network_, hello(), 1);
   bring_up(router);
   for (int i = 0; i < 20; ++i) {
@@ -350,7 +353,7 @@ TEST_F(LinkServerTest, TheLeaderRefusesARouterThatIsAheadOfIt) {
   EXPECT_TRUE(handler_.frames.empty());
 }
 
-TEST_F(LinkServerTest, APeerWithAnotherHistoryOfTheCatalogIsNotUnderstood) {
+TEST_F(LinkServerTest, RefusesPeerWithDifferentCatalogHistory) {
   Router router(network_, hello(), 1);
   bring_up(router);
   v1::PeerFrame of_this = publishes(1, 5);
@@ -364,7 +367,7 @@ TEST_F(LinkServerTest, APeerWithAnotherHistoryOfTheCatalogIsNotUnderstood) {
   server_->set_catalog({7, CatalogIndex(5)}, clock_.now());
   run(router);
   ASSERT_EQ(router.downs.size(), 1u);
-  EXPECT_NE(router.downs[0].message().find("another catalog"), std::string::npos)
+  EXPECT_NE(router.downs[0].message().find("different catalogs"), std::string::npos)
       << router.downs[0].to_string();
   ASSERT_EQ(handler_.frames.size(), 1u);
   EXPECT_EQ(handler_.frames[0].publishes().publishes(0).batch_id(), 1u);
@@ -393,18 +396,18 @@ TEST_F(LinkServerTest, ASecondProcessOfTheSameIdTakesTheLinkOver) {
   EXPECT_EQ(handler_.events, (std::vector<std::string>{"up r1", "lost r1", "up r1"}));
 }
 
-TEST_F(LinkServerTest, AGoodbyeEndsTheLinkAtOnce) {
+TEST_F(LinkServerTest, PeerCloseEndsLink) {
   Router router(network_, hello(), 1);
   bring_up(router);
   router.link.close(clock_.now());
   server_->poll(clock_.now());
-  // The connection may be gone when the frame is read; then silence tells.
+  // The close frame may be lost with the connection; the heartbeat timeout covers that case.
   clock_.advance(seconds(2));
   server_->on_timers(clock_.now());
   EXPECT_EQ(handler_.events.back(), "lost r1");
 }
 
-TEST_F(LinkServerTest, AChangedReasonToBlockIsToldAtOnceAndHeartbeatsTellTheState) {
+TEST_F(LinkServerTest, ReportsBlockingImmediatelyAndStateInHeartbeats) {
   Router router(network_, hello(), 1);
   bring_up(router);
   v1::NodeState state;
@@ -422,11 +425,11 @@ TEST_F(LinkServerTest, AChangedReasonToBlockIsToldAtOnceAndHeartbeatsTellTheStat
   EXPECT_EQ(router.frames.size(), 2u);
 }
 
-TEST_F(LinkServerTest, TellsTheStateAlsoWhileOtherFramesMakeHeartbeatsNeedless) {
+TEST_F(LinkServerTest, ReportsStateWhileTrafficSuppressesHeartbeats) {
   Router router(network_, hello(), 1);
   bring_up(router);
   v1::NodeState state;
-  std::uint64_t told = 0;
+  std::uint64_t reports = 0;
   for (int i = 0; i < 100; ++i) {
     clock_.advance(milliseconds(100));
     server_->confirm(PeerId{1}, {});
@@ -437,13 +440,13 @@ TEST_F(LinkServerTest, TellsTheStateAlsoWhileOtherFramesMakeHeartbeatsNeedless) 
     for (const v1::NodeFrame& frame : std::exchange(router.frames, {})) {
       if (!frame.has_state()) continue;
       EXPECT_EQ(frame.state().queues(), static_cast<std::uint64_t>(i));
-      ++told;
+      ++reports;
     }
   }
-  EXPECT_GE(told, 9u);
+  EXPECT_GE(reports, 9u);
 }
 
-TEST_F(LinkServerTest, StoppingTellsEverybody) {
+TEST_F(LinkServerTest, ShutdownNotifiesPeers) {
   Router router(network_, hello(), 1);
   bring_up(router);
   server_->close_all(clock_.now());
@@ -452,7 +455,7 @@ TEST_F(LinkServerTest, StoppingTellsEverybody) {
   EXPECT_EQ(router.downs[0].code(), Code::kConnectionForced);
 }
 
-TEST_F(LinkServerTest, HostileBytesHurtNobodyElse) {
+TEST_F(LinkServerTest, MalformedFramesDoNotAffectOtherPeers) {
   Router router(network_, hello(), 1);
   bring_up(router);
   v1::PeerFrame sample = publishes(7, 3);
@@ -479,10 +482,10 @@ TEST_F(LinkServerTest, HostileBytesHurtNobodyElse) {
   EXPECT_EQ(handler_.frames.back().publishes().publishes(0).batch_id(), 1u);
 }
 
-// Whatever is lost and restarted in between: what arrives does so in order within an epoch, and in
-// the end the link is up and works.
-TEST_F(LinkServerTest, AnyFaultsHeal) {
+// Despite random frame loss and restarts, frames arrive in order and the link eventually recovers.
+TEST_F(LinkServerTest, RecoversFromRandomFaults) {
   for (std::uint64_t seed = 1; seed <= 30; ++seed) {
+    std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE(seed);
     SeededRandom random(seed);
     start_server(seed * 1000);
