@@ -145,7 +145,7 @@ class UpCommand final : public Command {
     constexpr std::size_t kMostLines = 100;
     std::istringstream lines(cluster.log_tail(config.catalog_leader, kMostLines));
     for (std::string line; std::getline(lines, line);) {
-      for (const char* event : {"definition_differs", "definition_refused", "definitions_wait",
+      for (const char* event : {"definition_differs", "definition_refused", "definitions_deferred",
                                 "definitions_applied"}) {
         if (line.find(event) != std::string::npos) {
           console.note(config.catalog_leader + ": " + printable(line));

@@ -65,7 +65,7 @@ TEST_F(DefinitionsAtStart, AreThereForWhoeverComesFirstAndOnceOnly) {
   cluster_.start("n1");
   ASSERT_TRUE(cluster_.process("n1").wait_for_stderr("event=definitions_applied"))
       << cluster_.logs();
-  EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("made=2 equal=24 different=0 refused=0"))
+  EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("created=2 equal=24 different=0 refused=0"))
       << cluster_.logs();
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   EXPECT_EQ(cluster_.connect().admin().list_all_queues().value().size(), 26u);
@@ -74,7 +74,7 @@ TEST_F(DefinitionsAtStart, AreThereForWhoeverComesFirstAndOnceOnly) {
   write("a.yaml", queues(25, "  - {name: q3x, arguments: {x-max-priority: 4}}\n"));
   cluster_.kill("n1");
   cluster_.start("n1");
-  ASSERT_TRUE(cluster_.process("n1").wait_for_stderr("made=0 equal=25 different=1 refused=0"))
+  ASSERT_TRUE(cluster_.process("n1").wait_for_stderr("created=0 equal=25 different=1 refused=0"))
       << cluster_.logs();
   EXPECT_NE(cluster_.process("n1").stderr_text().find(
                 "object=\"queue 'q3x'\" difference=\"x-max-priority is 3, wanted 4\""),
@@ -100,7 +100,7 @@ TEST_F(DefinitionsAtStart, NeedTheLeaderOnlyAndOthersComeLater) {
   cluster_.kill("n1");
   write("a.yaml", queues(48));
   cluster_.start("n1");
-  ASSERT_TRUE(cluster_.process("n1").wait_for_stderr("made=24 equal=24")) << cluster_.logs();
+  ASSERT_TRUE(cluster_.process("n1").wait_for_stderr("created=24 equal=24")) << cluster_.logs();
   cluster_.start("n3");
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   for (int i = 0; i < 48; ++i) {

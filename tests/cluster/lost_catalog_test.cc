@@ -274,7 +274,7 @@ TEST(LostCatalog, ANodeThatComesBackToACatalogBegunAnewKeepsWhatItHas) {
     cluster.start("n2");
     ASSERT_TRUE(cluster.process("n2").wait_for_stderr("catalog_leader_is_behind"))
         << cluster.logs();
-    ASSERT_TRUE(cluster.process("r1").wait_for_stderr("another catalog")) << cluster.logs();
+    ASSERT_TRUE(cluster.process("r1").wait_for_stderr("different catalog")) << cluster.logs();
     EXPECT_EQ(published.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
   }
   ASSERT_EQ(cluster.process("r1").terminate(), 0) << cluster.logs();
@@ -293,7 +293,8 @@ TEST(LostCatalog, ANodeThatComesBackToACatalogBegunAnewKeepsWhatItHas) {
   const fs::path data = cluster.data_dir("n2");
   fs::rename(data / "catalog.db", cluster.directory() + "/own.db");
   cluster.start("n2");
-  ASSERT_TRUE(cluster.process("n2").wait_for_stderr("messages of another")) << cluster.logs();
+  ASSERT_TRUE(cluster.process("n2").wait_for_stderr("messages from a different one"))
+      << cluster.logs();
   ASSERT_EQ(cluster.process("n2").terminate(), 0) << cluster.logs();
   fs::remove(data / "catalog.db");
   fs::copy(cluster.data_dir("n1") + "/catalog.db", data / "catalog.db");

@@ -31,7 +31,7 @@ TEST(StoppedStart, EndsAtOnce) {
   Process second("segue-node", {"--config", cluster.config(), "--id", "n1", "--log-level", "info"});
   while (!takes_signals(second.pid())) ASSERT_FALSE(second.wait(std::chrono::milliseconds(1)));
   EXPECT_EQ(second.terminate(), 0) << second.stderr_text();
-  EXPECT_NE(second.stderr_text().find("event=stopped_at_start"), std::string::npos)
+  EXPECT_NE(second.stderr_text().find("event=startup_interrupted"), std::string::npos)
       << second.stderr_text();
 }
 
