@@ -16,7 +16,6 @@ Reactor::Reactor(Parts parts, Duration shutdown_timeout)
 
 void Reactor::run() {
   while (!is_finished()) {
-    now_ = parts_.clock.now();
     if (!run_iteration()) sleep();
   }
   if (!checkpointed_ && !forced_stop_) {
@@ -28,6 +27,7 @@ void Reactor::run() {
 }
 
 bool Reactor::run_iteration() {
+  now_ = parts_.clock.now();
   bool more = false;
   if (!draining_) {
     more = parts_.links.poll(now_, kFramesPerIteration);
@@ -47,7 +47,8 @@ bool Reactor::run_iteration() {
   // An idle log may have committed the flush synchronously.
   more |= take_commits();
   parts_.catalog.publish(now_);
-  parts_.links.set_catalog(parts_.catalog.position(), now_);
+  // Frames released here have missed the disk flush above, so they need another iteration.
+  more |= parts_.links.set_catalog(parts_.catalog.position(), now_);
   parts_.links.flush(now_);
   return more || parts_.memory.wants_turn() || parts_.catalog.wants_turn() ||
          parts_.links.has_output();

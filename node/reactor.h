@@ -39,10 +39,10 @@ class Reactor {
   /// the shutdown timeout. A second signal skips the checkpoints, which is safe because the log is
   /// complete.
   void run();
+  /// Runs one loop iteration. Returns true if more work is pending, so the loop must not sleep.
+  bool run_iteration();
 
  private:
-  /// Runs one loop iteration. Returns true if more work is pending.
-  bool run_iteration();
   bool take_commits();
   void tick();
   /// Updates the node state reported to peers. Returns the bytes of memory used by messages.

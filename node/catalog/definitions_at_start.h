@@ -36,7 +36,9 @@ class DefinitionsAtStart {
   /// Submits the next objects. Call once per loop iteration, before the leader's end_turn().
   void step(TimePoint now);
   /// Returns true if step() can make progress without waiting.
-  bool wants_turn() const { return can_submit() && state_ == State::kSubmitting; }
+  bool wants_turn() const {
+    return state_ == State::kSubmitting && (can_submit() || in_flight_ == 0);
+  }
   /// Returns true during the first pass over the objects, when followers must not receive the
   /// catalog yet.
   bool holds_catalog_back() const { return first_pass_; }

@@ -433,8 +433,9 @@ bool MemoryDataCenter::wants_turn() const {
 
 std::optional<Duration> MemoryDataCenter::next_turn_in() const {
   const auto ms = parts_->open().delays.next_in_ms();
-  if (!ms) return std::nullopt;
-  return std::chrono::milliseconds(*ms);
+  const std::optional<Duration> spill = parts_->open().spiller.next_pass_in();
+  if (!ms) return spill;
+  return std::min<Duration>(std::chrono::milliseconds(*ms), spill.value_or(Duration::max()));
 }
 
 void MemoryDataCenter::begin_shutdown(std::function<void()> done) {

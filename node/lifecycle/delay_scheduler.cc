@@ -84,7 +84,8 @@ void DelayScheduler::set_timer(QueueId id, Lane& lane, std::int64_t wake_ms) {
 
 std::int64_t DelayScheduler::next_step(const HostedQueue& hosted, const Lane& lane) const {
   const Due* const first = hosted.schedule->first();
-  if (first == nullptr) return 0;
+  // Skipping cancelled messages can empty the schedule without causing a commit or a disk read.
+  if (first == nullptr) return hosted.schedule->wants_scan() ? clock_.wall_ms : 0;
   std::int64_t next = first->due_ms;
   if (next <= clock_.wall_ms) {
     if (lane.paused_ms > 0) return lane.paused_ms;

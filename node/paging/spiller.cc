@@ -15,7 +15,9 @@ constexpr std::size_t kIdleQueuesPerTick = 2000;
 }  // namespace
 
 void Spiller::end_turn() {
-  if (!memory_.should_spill() || clock_.now < next_try_) return;
+  const bool needed = memory_.should_spill();
+  postponed_ = needed && clock_.now < next_try_;
+  if (!needed || postponed_) return;
   // A pass visits every queue, so run it less often when there are many.
   next_try_ = clock_.now + kSpillInterval + kSpillIntervalPerQueue * queues_.in_memory().size();
   spill();

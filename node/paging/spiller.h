@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <vector>
 
 #include "common/base/loop_time.h"
@@ -26,6 +27,11 @@ class Spiller {
   void end_turn();
   /// Frees the buffers of idle queues, a bounded number of queues per call.
   void on_tick();
+  /// Returns the time until a rate-limited spill pass may run, or nullopt if none is pending.
+  std::optional<Duration> next_pass_in() const {
+    if (!postponed_) return std::nullopt;
+    return next_try_ - clock_.now;
+  }
 
  private:
   void spill();
@@ -37,6 +43,7 @@ class Spiller {
   const ReadAhead& read_ahead_;
   const LoopTime& clock_;
   TimePoint next_try_{};
+  bool postponed_ = false;
   std::size_t swept_ = 0;
 };
 

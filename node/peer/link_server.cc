@@ -266,12 +266,13 @@ void LinkServer::dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies) 
   if (!handled.is_ok()) fail(peer, handled, Notify::kPeer);
 }
 
-void LinkServer::set_catalog(const CatalogPosition& applied, TimePoint now) {
-  if (applied.index == applied_.index) return;
+bool LinkServer::set_catalog(const CatalogPosition& applied, TimePoint now) {
+  if (applied.index == applied_.index) return false;
   applied_ = applied;
   now_ = now;
   for (const auto& [id, peer] : peers_) release_held(*peer);
   reap();
+  return true;
 }
 
 void LinkServer::release_held(Peer& peer) {

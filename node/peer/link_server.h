@@ -69,7 +69,8 @@ class LinkServer final : public PeerOutput {
   void on_timers(TimePoint now);
   TimePoint next_timer() const;
   /// Records the applied catalog position and dispatches the frames that were waiting for it.
-  void set_catalog(const CatalogPosition& applied, TimePoint now);
+  /// Returns true if the position changed, in which case frames may have been dispatched.
+  bool set_catalog(const CatalogPosition& applied, TimePoint now);
   /// Sets the state reported in heartbeats. Sends it immediately if its blocked reason has changed.
   void set_state(const v1::NodeState& state, TimePoint now);
   /// Returns true if output is waiting for flush().

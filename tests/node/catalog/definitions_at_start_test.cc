@@ -124,6 +124,14 @@ TEST_F(DefinitionsAtStartTest, LogsDifferingAndRefusedObjects) {
   EXPECT_TRUE(lines_.contains("created=1 equal=0 different=2 refused=2")) << lines_.lines().back();
 }
 
+TEST_F(DefinitionsAtStartTest, KeepsLoopAwakeToFinishAfterRefusal) {
+  // A refusal logs nothing, so no commit wakes the loop.
+  start(R"({"segue_definitions": 1, "bindings": [{"exchange": "none", "queue": "a"}]})");
+  for (int i = 0; i < 10 && definitions_->wants_turn(); ++i) turn();
+  EXPECT_FALSE(definitions_->holds_catalog_back());
+  EXPECT_FALSE(definitions_->wants_turn());
+}
+
 TEST_F(DefinitionsAtStartTest, WarnsAndRetriesWhenLogIsFull) {
   log_.full = true;
   start(kDocument);

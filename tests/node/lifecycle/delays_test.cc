@@ -3,6 +3,7 @@
 #include <map>
 #include <random>
 
+#include "node/queue/delay_schedule.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
 namespace segue::node {
@@ -206,6 +207,19 @@ TEST_F(Delays, CancelledMessageIsNotDelivered) {
   pass(seconds(2));
   EXPECT_EQ(drain(), Bodies{"d"});
   EXPECT_EQ(cancel(1, 100), 0u);
+}
+
+TEST_F(Delays, CancellingEntireScheduleDoesNotStrandLaterMessages) {
+  declare(1);
+  // Overflow the in-memory schedule, so that only a rescan of the lane can find the last message.
+  const std::vector<Timed> batch(1000, {"cancelled", 1000});
+  std::uint64_t count = 0;
+  for (; count < DelaySchedule::kMost; count += batch.size()) publish_timed(batch);
+  publish_timed({{"last", 2000}});
+  ASSERT_EQ(cancel(1, count), count);
+  settle_down();
+  pass(seconds(3));
+  EXPECT_EQ(drain(), Bodies{"last"});
 }
 
 TEST_F(Delays, CanBeBrowsed) {

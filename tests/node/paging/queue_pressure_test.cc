@@ -129,6 +129,20 @@ TEST_F(Pressure, BlocksPublishesWhileSpillingIsStalled) {
   EXPECT_EQ(drain(), up_to(had));
 }
 
+TEST_F(Pressure, FastSpillUnblocksPublishersWithoutWaitingForTick) {
+  publish(std::vector<std::string>(3000, std::string(1024, 'x')), {1});
+  publish({"refused"}, {1});
+  settle_down();  // the write completes before the spiller may run again
+  ASSERT_TRUE(host->blocked());
+  const std::optional<Duration> wait = host->next_turn_in();
+  ASSERT_TRUE(wait.has_value());
+  EXPECT_LT(*wait, std::chrono::milliseconds(10));
+  clock.advance(*wait);
+  turn();
+  EXPECT_FALSE(host->blocked());
+  EXPECT_FALSE(host->next_turn_in().has_value());
+}
+
 TEST_F(Pressure, FullDiskBlocksPublishesButNotConsumersAndRecovers) {
   fill(100);
   disk.wal_full = true;
