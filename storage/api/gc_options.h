@@ -7,22 +7,23 @@
 
 namespace segue::storage {
 
-/// When a segment's garbage is worth collecting. Bytes are those of files.
+/// Decides when a segment has enough garbage to be compacted. Sizes are on-disk sizes.
 struct GcThresholds {
-  std::uint64_t segment_bytes = 64ull << 20;  // files are cut at; no copy is made of more at once
-  std::uint64_t min_bytes = 4ull << 20;       // a segment above either is compacted by itself
+  std::uint64_t segment_bytes = 64ull << 20;  // max segment size; also limits one copy
+  /// A segment above either minimum is compacted on its own.
+  std::uint64_t min_bytes = 4ull << 20;
   std::uint32_t min_messages = 2000;
-  std::uint32_t valid_percent = 50;        // below this share of valid bytes
-  std::uint32_t merge_percent = 75;        // of segment_bytes, that a merged segment may have
-  std::uint64_t slack_bytes = 4ull << 20;  // garbage of a queue that is never collected
+  std::uint32_t valid_percent = 50;        // compact when the share of valid bytes is lower
+  std::uint32_t merge_percent = 75;        // max size of a merged segment, in % of segment_bytes
+  std::uint64_t slack_bytes = 4ull << 20;  // garbage tolerated per queue
 };
 
-/// What one queue has in the place of the node's thresholds.
+/// Per-queue overrides of the node's GcThresholds.
 struct GcOverrides {
-  std::optional<std::uint64_t> min_bytes;  // and slack_bytes
+  std::optional<std::uint64_t> min_bytes;  // also overrides slack_bytes
   std::optional<std::uint32_t> min_messages;
   std::optional<std::uint32_t> valid_percent;
-  /// It is one of so many that have min_bytes and slack_bytes together: the lanes of a queue.
+  /// The number of lanes in the queue. min_bytes and slack_bytes are divided among them.
   std::uint32_t shared_by = 1;
 
   bool empty() const { return !min_bytes && !min_messages && !valid_percent && shared_by == 1; }
@@ -30,41 +31,41 @@ struct GcOverrides {
 
 struct GcOptions {
   GcThresholds thresholds;
-  /// Bytes copied per second while there is little garbage; more, the more there is.
+  /// The base copy rate. The actual rate rises with the amount of garbage.
   std::uint64_t bytes_per_second = 64ull << 20;
-  /// Keep space for one copy, so that a full disk does not keep garbage from being collected.
+  /// Reserves disk space for one copy, so that garbage can still be collected on a full disk.
   bool keeps_reserve = false;
 };
 
-/// What a person may ask of the collection of garbage.
+/// Operator commands for the garbage collector.
 enum class GcCommand {
-  kRun,    // once, also what the thresholds leave: every file that is less than 90 % valid
-  kPause,  // copy nothing until kResume, or a restart; files without a valid message still go
+  kRun,    // compact every segment that is less than 90 % valid, ignoring the thresholds
+  kPause,  // stop copying until kResume or a restart; fully settled segments are still deleted
   kResume,
 };
 
 struct GcStats {
-  std::uint64_t copies = 0;         // that were put in place of segments
-  std::uint64_t failed_copies = 0;  // broken off, for lack of space for example
+  std::uint64_t copies = 0;         // completed compactions and merges
+  std::uint64_t failed_copies = 0;  // aborted copies, for example on a full disk
   std::uint64_t copied_bytes = 0;
-  std::uint64_t reclaimed_bytes = 0;  // by copying; not those of segments that were dropped
-  std::uint64_t dropped_bytes = 0;    // of segments that went without a copy
-  /// Garbage in the files of queues that are beyond their bound, when each was looked at last.
+  std::uint64_t reclaimed_bytes = 0;  // freed by copying
+  std::uint64_t dropped_bytes = 0;    // freed by deleting fully settled segments
+  /// Garbage in the queues that exceed their garbage limit, as of each queue's last evaluation.
   std::uint64_t debt_bytes = 0;
-  std::uint64_t paused_debt_bytes = 0;  // of these, in queues that are paused by themselves
-  std::uint64_t waiting_queues = 0;     // to be looked at
-  std::uint64_t paused_queues = 0;      // by themselves
-  std::uint64_t bytes_per_second = 0;   // copied, during the last full second
-  Duration last_pause{};                // of the reactor, to put a copy in its place
+  std::uint64_t paused_debt_bytes = 0;  // the part of debt_bytes in individually paused queues
+  std::uint64_t waiting_queues = 0;     // queues waiting to be evaluated
+  std::uint64_t paused_queues = 0;      // queues paused individually
+  std::uint64_t bytes_per_second = 0;   // bytes copied during the last full second
+  Duration last_pause{};                // time the reactor spent swapping in the last copy
   Duration longest_pause{};
-  bool paused = false;   // as a whole, whatever single queues are
-  bool running = false;  // something that kRun asked for is not finished
+  bool paused = false;   // collection is paused for the entire node
+  bool running = false;  // a kRun command is in progress
 };
 
-/// The collection of one queue's garbage.
+/// The garbage collection state of one queue.
 struct QueueGc {
-  bool paused = false;   // by itself
-  bool running = false;  // asked for by kRun, and not finished
+  bool paused = false;   // this queue is paused individually
+  bool running = false;  // a kRun command is in progress
 };
 
 }  // namespace segue::storage

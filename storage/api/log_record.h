@@ -8,19 +8,19 @@
 
 namespace segue::storage {
 
-/// One command for a shard's log: what the WAL writes as one record.
+/// One command in a shard's log, written to the WAL as one record.
 struct LogRecord {
   ShardId shard;
   Epoch epoch{1};
   LogIndex index;                   // one more than the shard's previous record
-  std::string command;              // opaque here
+  std::string command;              // opaque to the storage layer
   std::vector<SharedBytes> bodies;  // written after the command, back to back
-  bool sync = true;                 // committed when synced; otherwise when written
-  bool uses_reserve = false;        // settles and the like: may use the space kept for draining
+  bool sync = true;                 // if false, the record commits once written, before the sync
+  bool uses_reserve = false;        // may use the space reserved for draining, e.g. for acks
 };
 
-/// A record as recovery reads it back. `command` and `bodies` each have memory of their own: one
-/// can be kept without the other.
+/// A record read back during recovery. `command` and `bodies` are separate allocations, so keeping
+/// one does not pin the other.
 struct ReplayedRecord {
   ShardId shard;
   Epoch epoch;
@@ -29,7 +29,7 @@ struct ReplayedRecord {
   SharedBytes bodies;
 };
 
-/// How far a shard's log is committed.
+/// The commit index of a shard's log.
 struct Committed {
   ShardId shard;
   LogIndex up_to;

@@ -13,28 +13,27 @@
 namespace segue::storage {
 
 struct WalOptions {
-  std::string directory;                      // of the .wal files; made if missing
+  std::string directory;                      // holds the .wal files; created if missing
   std::uint64_t node_hash = 0;                // wal_node_hash()
   std::uint64_t file_bytes = 64ull << 20;     // rounded up to 4096
   std::uint64_t reserve_bytes = 64ull << 20;  // kept for records with `uses_reserve`
-  std::size_t inline_bytes =
-      64u << 10;                  // largest lone group written on the caller's thread; 0: none
-  std::uint32_t spare_files = 2;  // released files kept for recycling, beyond those prepared
-  std::chrono::milliseconds sync_interval{
-      1000};              // how long records without `sync` may stay unsynced
-  bool direct_io = true;  // O_DIRECT where the file system takes it
-  /// Called on the WAL thread when poll() has something; must not block.
+  /// Groups up to this size are written on the caller's thread if the log is idle. 0 disables this.
+  std::size_t inline_bytes = 64u << 10;
+  std::uint32_t spare_files = 2;  // released files kept for recycling, besides the prepared files
+  /// How long records without `sync` may remain unsynced.
+  std::chrono::milliseconds sync_interval{1000};
+  bool direct_io = true;  // use O_DIRECT where it is supported
+  /// Called on the WAL thread when poll() has results. Must not block.
   std::function<void()> wakeup;
-  /// Called (on the thread that wrote) when a write or sync failed and the log's end is unknown.
-  /// Empty: says so on stderr and ends the process with exit code 71. If it returns, the writer
-  /// writes nothing more.
+  /// Called on the writing thread when a write or sync fails. The default prints the error and
+  /// exits with code 71. If the handler returns, the writer writes nothing further.
   std::function<void(const Status&)> fatal;
-  /// A spare file that the disk cannot read all of was removed; the status names file and offset.
-  /// Any thread.
+  /// Called on any thread after a spare file with bad sectors was deleted. The status names the
+  /// file and offset.
   std::function<void(const Status&)> spare_dropped;
-  const Clock* clock = nullptr;  // null: the machine's; else outlives the writer
-  Random* random =
-      nullptr;  // for the files' salts; null: the machine's; used by one thread at a time
+  const Clock* clock = nullptr;  // defaults to the system clock; must outlive the writer
+  /// Generates file salts, on one thread at a time. Defaults to the system's generator.
+  Random* random = nullptr;
 };
 
 }  // namespace segue::storage

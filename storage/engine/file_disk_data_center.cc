@@ -9,7 +9,7 @@ namespace segue::storage {
 
 namespace {
 
-constexpr auto kFreeBytesEvery = std::chrono::seconds(1);
+constexpr auto kFreeBytesRefreshInterval = std::chrono::seconds(1);
 
 DiskOptions with_defaults(DiskOptions options) {
   if (!options.fatal) options.fatal = stop_after_failed_sync;
@@ -52,9 +52,9 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
       options_(std::move(options)),
       directory_(std::move(directory)),
       own_logger_(options_.logger == nullptr ? silent_logger(clock_) : nullptr),
-      around_bad_blocks_(files_, go_on_without_bad_blocks(
-                                     options_.logger == nullptr ? *own_logger_ : *options_.logger)),
-      context_{around_bad_blocks_,
+      tolerant_files_(files_, tolerate_bad_blocks(options_.logger == nullptr ? *own_logger_
+                                                                             : *options_.logger)),
+      context_{tolerant_files_,
                options_.logger == nullptr ? *own_logger_ : *options_.logger,
                directory_->path(),
                options_.segment_bytes,
@@ -64,9 +64,9 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
                options_.kept_read_bytes},
       executor_(std::move(executor)),
       segments_(context_, *executor_, options_.queue_name),
-      log_ends_(around_bad_blocks_, directory_->path()) {
+      log_ends_(tolerant_files_, directory_->path()) {
   backup_ = std::make_unique<OnlineBackup>(OnlineBackup::Parts{
-      files_, around_bad_blocks_, *executor_, context_.log,
+      files_, tolerant_files_, *executor_, context_.log,
       options_.clock == nullptr ? clock_ : *options_.clock, directory_->path(),
       Identity{options_.cluster, options_.node_id, options_.shard_count},
       [this](bool holds) { hold_for_backup(holds); },
@@ -74,16 +74,16 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
 }
 
 FileDiskDataCenter::~FileDiskDataCenter() {
-  // Ends the thread before what it works on goes; nothing new is started, no callbacks are run.
+  // Stop the background thread before destroying the members it uses. No callbacks run.
   executor_->abandon();
 }
 
-// ---- how far the log is durable
+// ---- WAL high-water marks
 
-void FileDiskDataCenter::note_log_ends() {
-  if (writing_log_ends_ || wal_->current_file() == noted_at_file_) return;
-  noted_at_file_ = wal_->current_file();
-  if (!log_ends_.note({noted_at_file_, wal_->durable_ends()})) return;
+void FileDiskDataCenter::update_log_ends() {
+  if (writing_log_ends_ || wal_->current_file() == last_marked_file_) return;
+  last_marked_file_ = wal_->current_file();
+  if (!log_ends_.note({last_marked_file_, wal_->durable_ends()})) return;
   writing_log_ends_ = true;
   begin_log_ends();
   auto written = std::make_shared<LogEndsWritten>();
@@ -104,9 +104,8 @@ void FileDiskDataCenter::write_log_ends() {
 
 FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(const LogNote& note) const {
   LogEndsWritten written{log_ends_.write(note)};
-  // The old note would keep the log from letting go of the file that it names, on a disk that may
-  // be full.
-  if (!written.status) written.is_gone = log_ends_.remove().is_ok();
+  // Stale marks would prevent recycling the WAL file they name, and the disk may be full.
+  if (!written.status) written.removed = log_ends_.remove().is_ok();
   return written;
 }
 
@@ -114,7 +113,7 @@ namespace {
 
 constexpr std::uint64_t kNoFile = ~std::uint64_t{0};
 
-/// What WalWriter::keep_files_from() takes, for a note that names this file, or 0.
+/// Returns the argument for WalWriter::keep_files_from(), given the marked file (0 if none).
 std::uint64_t kept_from(std::uint64_t noted_file) {
   return noted_file == 0 ? kNoFile : noted_file;
 }
@@ -122,20 +121,21 @@ std::uint64_t kept_from(std::uint64_t noted_file) {
 }  // namespace
 
 void FileDiskDataCenter::begin_log_ends() {
-  wal_->keep_files_from(std::min(kept_from(durable_note_), kept_from(log_ends_.noted().last_file)));
+  wal_->keep_files_from(
+      std::min(kept_from(durable_marked_file_), kept_from(log_ends_.noted().last_file)));
 }
 
 void FileDiskDataCenter::end_log_ends(const LogEndsWritten& written) {
   if (!written.status) {
-    const char* const effect =
-        written.is_gone ? "it is removed: until the log goes on in another file, a start does not "
-                          "notice lost files"
-                        : "the log keeps its files from the one on that is noted there";
+    const char* const effect = written.removed
+                                   ? "log_ends was deleted; until the next WAL file is started, a "
+                                     "restart cannot detect missing files"
+                                   : "WAL files are not recycled until log_ends can be updated";
     context_.log.warn("log_ends_not_written", {{"reason", written.status}, {"effect", effect}});
-    if (!written.is_gone) return;
+    if (!written.removed) return;
   }
-  durable_note_ = written.is_gone ? 0 : log_ends_.noted().last_file;
-  wal_->keep_files_from(kept_from(durable_note_));
+  durable_marked_file_ = written.removed ? 0 : log_ends_.noted().last_file;
+  wal_->keep_files_from(kept_from(durable_marked_file_));
 }
 
 // ---- the log
@@ -156,7 +156,7 @@ std::vector<Committed> FileDiskDataCenter::poll() {
   if (scrubber_) scrubber_->poll(now());
   backup_->poll(now());
   prepare_wal_files();
-  note_log_ends();
+  update_log_ends();
   refresh_free_bytes();
   return committed;
 }
@@ -168,7 +168,7 @@ TimePoint FileDiskDataCenter::now() const {
 void FileDiskDataCenter::prepare_wal_files() {
   if (preparing_wal_files_ || !wal_->wants_files()) return;
   preparing_wal_files_ = true;
-  // Ahead of bulk work: without a file to go on with, nothing can be published.
+  // Urgent, because publishing stalls when the WAL has no next file.
   executor_->post_urgent({[this] {
                             wal_->prepare_files();
                             return true;
@@ -179,7 +179,7 @@ void FileDiskDataCenter::prepare_wal_files() {
 void FileDiskDataCenter::refresh_free_bytes() {
   const TimePoint now = this->now();
   if (refreshing_free_bytes_) return;
-  if (free_bytes_refreshed_ && now - *free_bytes_refreshed_ < kFreeBytesEvery) return;
+  if (free_bytes_refreshed_ && now - *free_bytes_refreshed_ < kFreeBytesRefreshInterval) return;
   free_bytes_refreshed_ = now;
   refreshing_free_bytes_ = true;
   auto free = std::make_shared<std::optional<std::uint64_t>>();
@@ -194,7 +194,7 @@ void FileDiskDataCenter::refresh_free_bytes() {
                           }});
 }
 
-// ---- messages of queues
+// ---- message store
 
 void FileDiskDataCenter::store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
                                std::function<void(Status)> done) {
@@ -339,7 +339,7 @@ std::vector<StoredSegment> FileDiskDataCenter::segments(QueueId queue, Sequence 
 }
 
 Status FileDiskDataCenter::collect(GcCommand command, std::optional<QueueId> queue) {
-  if (!collector_) return Status(Code::kNotAllowed, "this store collects no garbage");
+  if (!collector_) return Status(Code::kNotAllowed, "garbage collection is disabled");
   return collector_->command(command, queue);
 }
 
@@ -395,14 +395,14 @@ void FileDiskDataCenter::stop() {
   if (collector_) collector_->stop();
   if (scrubber_) scrubber_->stop();
   backup_->cancel();
-  executor_->stop();  // it may be making WAL files
+  executor_->stop();  // stop this first, since it may be preparing WAL files
   segments_.worker().files.close_all();
   if (wal_ == nullptr) return;
   if (const Status stopped = wal_->stop(); !stopped.is_ok()) {
     context_.log.error("wal_not_closed", {{"reason", stopped}});
     return;
   }
-  // A log that nobody needs may go: then checkpoints and catalog.db have all.
+  // If checkpoints and catalog.db cover every record, the next start needs no WAL file.
   const std::uint64_t last_file = wal_->all_released() ? 0 : wal_->current_file();
   if (log_ends_.note({last_file, wal_->durable_ends()})) write_log_ends();
 }

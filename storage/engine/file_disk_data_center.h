@@ -22,13 +22,13 @@
 
 namespace segue::storage {
 
-/// The DiskDataCenter on files: puts WAL, segments and checkpoints together.
+/// The file-backed DiskDataCenter. Combines the WAL, the segment store and checkpoints.
 class FileDiskDataCenter final : public DiskDataCenter {
  public:
   using ShardsReady = std::function<Status(DiskDataCenter&, const std::vector<RecoveredShard>&)>;
   using Replay = std::function<Status(const ReplayedRecord&)>;
 
-  /// As open_disk_data_center(), with the executor given.
+  /// Like open_disk_data_center(), but runs background work on `executor`.
   static Result<OpenedDisk> open(FileSystem& files, DiskOptions options,
                                  std::unique_ptr<BackgroundExecutor> executor,
                                  const ShardsReady& shards_ready, const Replay& replay);
@@ -88,7 +88,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
 
   Result<OpenedDisk> recover(std::unique_ptr<FileDiskDataCenter> self,
                              const ShardsReady& shards_ready, const Replay& replay);
-  /// Reads all of the log and changes nothing.
+  /// Reads and verifies the entire log without modifying it.
   Result<RecoveredWal> verify_log(const std::vector<RecoveredShard>& shards, VerifiedLog& found);
   Status replay_log(const std::vector<RecoveredShard>& shards, const RecoveredWal& verified,
                     const Replay& replay);
@@ -100,18 +100,17 @@ class FileDiskDataCenter final : public DiskDataCenter {
   TimePoint now() const;
   void prepare_wal_files();
   Status load_log_ends();
-  /// Writes down how far the log is durable, once for each of its files.
-  void note_log_ends();
+  /// Updates the WAL high-water marks (the `log_ends` file) in the background, once per WAL file.
+  void update_log_ends();
   struct LogEndsWritten {
     Status status;
-    bool is_gone = false;  // it could not be written, and was removed
+    bool removed = false;  // the write failed, and the old file was deleted instead
   };
-  /// The note, at once.
+  /// Writes the high-water marks synchronously.
   void write_log_ends();
-  /// Any thread.
+  /// Writes the `log_ends` file, or deletes it if the write fails. Callable from any thread.
   LogEndsWritten put_log_ends(const LogNote& note) const;
-  /// Until the note is on the disk, the files of the log stay that the old one or the new one
-  /// names.
+  /// Pins the WAL files named by both the old and the new marks until the new marks are durable.
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);
   void refresh_free_bytes();
@@ -120,8 +119,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   const DiskOptions options_;
   std::unique_ptr<DataDirectory> directory_;
   const SystemClock clock_;
-  std::unique_ptr<Logger> own_logger_;     // when none was given; it has the clock to its end
-  BadBlocksFileSystem around_bad_blocks_;  // but the log counts as a whole
+  std::unique_ptr<Logger> own_logger_;  // used if none was supplied; refers to clock_
+  BadBlocksFileSystem tolerant_files_;  // not used for the WAL, which must be fully readable
   SegmentContext context_;
   std::unique_ptr<BackgroundExecutor> executor_;
   SegmentStore segments_;
@@ -129,12 +128,12 @@ class FileDiskDataCenter final : public DiskDataCenter {
   std::optional<SegmentScrubber> scrubber_;
   std::unique_ptr<WalWriter> wal_;
   WalHighWaterMarks log_ends_;
-  std::uint64_t noted_at_file_ = 0;
-  std::uint64_t durable_note_ = 0;  // the file that the note on the disk names, or 0
+  std::uint64_t last_marked_file_ = 0;
+  std::uint64_t durable_marked_file_ = 0;  // the WAL file named by `log_ends` on disk, or 0
   bool writing_log_ends_ = false;
-  // A checkpoint of the shard is being written; those that wait for its end.
+  // Shards with a checkpoint in progress, each with the checkpoint calls queued after it.
   std::map<ShardId, std::vector<CheckpointCall>> checkpoints_;
-  // While a backup needs files as they are.
+  // Set while a backup requires the files to stay unchanged.
   bool checkpoints_held_ = false;
   std::vector<std::pair<ShardId, CheckpointCall>> held_checkpoints_;
   std::unique_ptr<OnlineBackup> backup_;

@@ -1,4 +1,6 @@
-// The part of FileDiskDataCenter that opens a directory: all is verified, then files are changed.
+// Startup recovery of FileDiskDataCenter. Everything is verified before any file is modified.
+
+#include <fmt/core.h>
 
 #include <algorithm>
 #include <optional>
@@ -17,7 +19,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
                                                const ShardsReady& shards_ready,
                                                const Replay& replay) {
   SEGUE_RETURN_IF_ERROR(expect_no_interrupted_repair(files_, directory_->path()));
-  // Before the background thread's first answer the disk must not look full.
+  // Measure now, or the disk would look full until the first background refresh.
   const auto free = files_.free_bytes(directory_->path());
   if (free.is_ok()) free_bytes_ = *free;
   SEGUE_RETURN_IF_ERROR(load_log_ends());
@@ -26,7 +28,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
                                       options_.segments_read_ahead ? executor_.get() : nullptr);
   SegmentRecovery segment_recovery(context_, segments_, options_.settles_in_state);
   auto shards = segment_recovery.run();
-  prefetch.reset();  // two that read the same would be in each other's way
+  prefetch.reset();  // prefetching would compete with verification for the disk
   if (!shards.is_ok()) return shards.status();
   VerifiedLog verified;
   LogReadings readings;
@@ -40,7 +42,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   verified.catalog_history = directory_->catalog_history();
   if (options_.log_verified) SEGUE_RETURN_IF_ERROR(options_.log_verified(verified));
 
-  // From here on files are changed: nothing that was found keeps the node from starting.
+  // All checks passed. Files are modified from here on.
   SEGUE_RETURN_IF_ERROR(remove_tree(files_, directory_->path_of(kBackupLinksName)));
   SEGUE_RETURN_IF_ERROR(segment_recovery.apply());
   const TimePoint replaying = now();
@@ -51,7 +53,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   auto writer = WalWriter::open(files_, wal_options(), *log);
   if (!writer.is_ok()) return writer.status();
   wal_ = std::move(*writer);
-  durable_note_ = log_ends_.noted().last_file;
+  durable_marked_file_ = log_ends_.noted().last_file;
   begin_log_ends();
 
   if (options_.gc) {
@@ -72,8 +74,8 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   opened.log = readings;
   for (const auto& [shard, index] : ends) opened.log_ends.push_back({shard, index});
   for (const RecoveredShard& shard : *shards) wal_->release(shard.shard, shard.applied);
-  noted_at_file_ = wal_->current_file();
-  if (log_ends_.note({noted_at_file_, wal_->durable_ends()})) write_log_ends();
+  last_marked_file_ = wal_->current_file();
+  if (log_ends_.note({last_marked_file_, wal_->durable_ends()})) write_log_ends();
   opened.disk = std::move(self);
   opened.shards = std::move(*shards);
   return opened;
@@ -95,7 +97,7 @@ WalOptions FileDiskDataCenter::wal_options() const {
   wal.fatal = options_.fatal;
   wal.spare_dropped = [this](const Status& reason) {
     context_.log.warn("wal_spare_dropped", {{"reason", reason},
-                                            {"effect", "none: nothing of the file was needed"},
+                                            {"effect", "none: the file held no live data"},
                                             {"advice", "the disk has bad sectors: replace it"}});
   };
   wal.clock = options_.clock;
@@ -127,7 +129,7 @@ Result<RecoveredWal> FileDiskDataCenter::verify_log(const std::vector<RecoveredS
     return Status();
   });
   if (log.is_ok() && log->torn) {
-    // After a loss of power this is what was being written; after anything else it may be damage.
+    // Expected after a power failure. In any other case it may indicate damage.
     context_.log.warn("wal_torn_tail", {{"path", log->torn->path},
                                         {"offset", log->torn->offset},
                                         {"dropped_groups", log->torn->dropped_groups},
@@ -146,25 +148,25 @@ Status FileDiskDataCenter::replay_log(const std::vector<RecoveredShard>& shards,
   });
   if (!log.is_ok()) return log.status();
   if (log->records == verified.records && log->last_group == verified.last_group) return {};
-  return Status(Code::kIoError, directory_->path_of("wal") + ": was read twice, and had " +
-                                    counted(verified.records, "record") + ", then " +
-                                    std::to_string(log->records) +
-                                    ": another program changes it, or the disk fails");
+  return Status(
+      Code::kIoError,
+      fmt::format("{}: the log changed during recovery ({} verified, {} replayed): another process "
+                  "is modifying it, or the disk is failing",
+                  directory_->path_of("wal"), counted(verified.records, "record"), log->records));
 }
 
 Status FileDiskDataCenter::load_log_ends() {
   if (!directory_->is_new() && !files_.exists(directory_->path_of("log_ends"))) {
-    context_.log.warn("log_ends_missing",
-                      {{"path", directory_->path_of("log_ends")},
-                       {"effect",
-                        "a checkpoint, or the first or last files of the log, that are "
-                        "missing or older copies may not be noticed this time"}});
+    context_.log.warn(
+        "log_ends_missing",
+        {{"path", directory_->path_of("log_ends")},
+         {"effect", "this start may not detect missing or outdated checkpoints and WAL files"}});
   }
   const Status loaded = log_ends_.load();
   if (loaded.code() != Code::kCorruption) return loaded;
-  // It only helps to find other damage.
+  // The file only serves to detect other damage, so the node can start without it.
   context_.log.error("log_ends_damaged",
-                     {{"reason", loaded}, {"effect", "lost files may not be noticed this time"}});
+                     {{"reason", loaded}, {"effect", "this start may not detect missing files"}});
   return {};
 }
 

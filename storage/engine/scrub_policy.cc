@@ -8,7 +8,7 @@ bool ScrubPolicy::may_read(TimePoint now) {
   if (off()) return false;
   if (!allowed_at_) allowed_at_ = now;
   const double seconds = std::chrono::duration<double>(now - *allowed_at_).count();
-  // What was not used is lost: no burst after a pause.
+  // Cap the allowance so that an idle period is not followed by a burst.
   allowance_ = std::min(static_cast<double>(kSliceBytes),
                         allowance_ + seconds * static_cast<double>(options_.bytes_per_second));
   allowed_at_ = now;
@@ -22,8 +22,8 @@ bool ScrubPolicy::may_read(TimePoint now) {
     pass_ended_.reset();
     pass_bytes_ = 0;
   }
-  const std::uint64_t least = std::min(kSliceBytes, options_.bytes_per_second);
-  return allowance_ >= static_cast<double>(least);
+  const std::uint64_t min_allowance = std::min(kSliceBytes, options_.bytes_per_second);
+  return allowance_ >= static_cast<double>(min_allowance);
 }
 
 void ScrubPolicy::read(std::uint64_t bytes) {

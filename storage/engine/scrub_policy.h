@@ -4,40 +4,27 @@
 #include <optional>
 
 #include "common/base/clock.h"
+#include "storage/api/scrub_options.h"
 
 namespace segue::storage {
 
-struct ScrubOptions {
-  std::uint64_t bytes_per_second = 0;  // that the scrubber reads; 0: it is off
-  /// A pass begins no sooner after the one before began: little data is not read over and over.
-  Duration between_passes = std::chrono::hours(1);
-};
-
-struct ScrubStats {
-  std::uint64_t bytes_per_second = 0;  // as configured
-  std::uint64_t bytes = 0;             // read since the start
-  std::uint64_t passes = 0;            // over all complete segments (there were some), that ended
-  Duration since_last_pass{};          // since the last one ended; meaningless without one
-  std::uint64_t found = 0;             // damaged messages that nothing else had found before
-};
-
-/// When the scrubber may read, and how much at once. Pure state.
+/// Rate-limits the scrubber and schedules its passes. Does no I/O.
 class ScrubPolicy {
  public:
-  /// Less is not worth a job, and more would keep others from the disk.
+  /// Bytes verified per background job: enough to be worth a job, too few to delay other I/O.
   static constexpr std::uint64_t kSliceBytes = 256u << 10;
 
-  /// There was nothing to verify: what comes is not left alone for as long as what was verified.
+  /// The shorter interval used after a pass that found no segment to verify.
   static constexpr Duration kAfterEmptyPass = std::chrono::seconds(10);
 
   explicit ScrubPolicy(const ScrubOptions& options) : options_(options) {}
 
   bool off() const { return options_.bytes_per_second == 0; }
-  /// Whether a segment may be begun, or gone on with, now.
+  /// Returns true if the scrubber may read another slice now.
   bool may_read(TimePoint now);
-  /// So much was read.
+  /// Charges `bytes` against the rate limit.
   void read(std::uint64_t bytes);
-  /// A pass came to its end; the next one waits for its time.
+  /// Records the end of a pass. may_read() returns false until the next pass is due.
   void pass_ended(TimePoint now);
   void found(std::uint64_t messages) { stats_.found += messages; }
   ScrubStats stats(TimePoint now) const;
@@ -45,11 +32,11 @@ class ScrubPolicy {
  private:
   const ScrubOptions options_;
   ScrubStats stats_;
-  std::uint64_t pass_bytes_ = 0;  // read by the pass under way, or that ended last
-  double allowance_ = 0;          // bytes; below 0 after a large message
+  std::uint64_t pass_bytes_ = 0;  // bytes read by the current or most recent pass
+  double allowance_ = 0;          // token bucket in bytes; negative after a large message
   std::optional<TimePoint> allowed_at_;
   std::optional<TimePoint> pass_began_;
-  std::optional<TimePoint> pass_ended_;  // unless the next one has begun
+  std::optional<TimePoint> pass_ended_;  // unset while a pass is running
   std::optional<TimePoint> last_pass_;
 };
 

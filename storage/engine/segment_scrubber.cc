@@ -12,26 +12,26 @@ namespace segue::storage {
 
 namespace {
 
-constexpr int kScrubberLooks = 64;
-constexpr std::uint32_t kScrubbedAtOnce = 4096;
+constexpr int kMaxScrubQueuesPerPoll = 64;
+constexpr std::uint32_t kMaxScrubMessagesPerSlice = 4096;
 
 }  // namespace
 
-/// A segment that is being verified. The background thread's while a slice runs, else the
-/// reactor's.
+/// The verification of one segment. Owned by the background thread while a slice runs, and by the
+/// reactor otherwise.
 class SegmentScrubber::Scan {
  public:
   Scan(SegmentContext& context, SegmentWorker& worker, ScrubSegment segment)
       : context_(context), worker_(worker), segment_(std::move(segment)) {}
 
-  /// Verifies some more; about kSliceBytes.
+  /// Verifies about kSliceBytes more.
   void step() {
     bytes_ = 0;
     const std::uint64_t known = worker_.quarantine.found();
     const Status status = verify();
     if (!status.is_ok()) {
       done_ = true;
-      // One that was removed meanwhile is no matter.
+      // A segment that was deleted in the meantime is not an error.
       if (status.code() != Code::kNotFound) {
         context_.log.warn("segment_not_verified",
                           {{"path", segment_.queue->data_path(segment_.name)}, {"reason", status}});
@@ -43,7 +43,7 @@ class SegmentScrubber::Scan {
   bool done() const { return done_; }
   std::uint64_t bytes() const { return bytes_; }
   std::uint64_t found() const { return found_; }
-  bool index_made_anew() const { return made_anew_; }
+  bool index_made_anew() const { return index_rebuilt_; }
   const ScrubSegment& segment() const { return segment_; }
 
  private:
@@ -58,15 +58,16 @@ class SegmentScrubber::Scan {
           std::make_unique<SegmentScanner>(*data_, segment_.records_end + SegmentFooter::kSize);
       SEGUE_RETURN_IF_ERROR(verify_header());
     }
-    // One more than is looked at: where it begins the record before it ends.
-    const std::uint32_t count = std::min(kScrubbedAtOnce + 1, segment_.messages - ordinal_);
+    // Read one extra entry, because its offset marks the end of the preceding record.
+    const std::uint32_t count =
+        std::min(kMaxScrubMessagesPerSlice + 1, segment_.messages - ordinal_);
     auto entries = worker_.reader.entries(*segment_.queue, **opened,
                                           {segment_.name, segment_.messages, segment_.records_end},
-                                          ordinal_, count, made_anew_);
+                                          ordinal_, count, index_rebuilt_);
     if (!entries.is_ok()) return entries.status();
     std::vector<QuarantineRecord> damaged;
     const std::uint32_t first = ordinal_;
-    const std::uint32_t end = first + std::min(kScrubbedAtOnce, count);
+    const std::uint32_t end = first + std::min(kMaxScrubMessagesPerSlice, count);
     for (; ordinal_ < end && bytes_ < ScrubPolicy::kSliceBytes; ++ordinal_) {
       if ((segment_.valid[ordinal_ / 64] >> (ordinal_ % 64) & 1) == 0) continue;
       const std::size_t i = ordinal_ - first;
@@ -79,7 +80,7 @@ class SegmentScrubber::Scan {
     return done_ ? verify_footer() : Status();
   }
 
-  /// No message depends on it, as long as the checkpoint names the segment.
+  /// Logs a damaged header. No message is lost, because the checkpoint also identifies the segment.
   Status verify_header() {
     auto bytes = scanner_->bytes(0, SegmentHeader::kSize);
     if (!bytes.is_ok()) return bytes.status();
@@ -87,7 +88,7 @@ class SegmentScrubber::Scan {
     const auto header = SegmentHeader::decode(*bytes);
     const bool same = header.is_ok() && header->queue == segment_.queue->id &&
                       header->first == segment_.name.first;
-    if (!same) tell_damaged("header", 0);
+    if (!same) log_damage("header", 0);
     return {};
   }
 
@@ -100,11 +101,11 @@ class SegmentScrubber::Scan {
                       footer->first == segment_.name.first &&
                       footer->messages == segment_.messages &&
                       footer->records_end == segment_.records_end;
-    if (!same) tell_damaged("footer", segment_.records_end);
+    if (!same) log_damage("footer", segment_.records_end);
     return {};
   }
 
-  void tell_damaged(const char* part, std::uint64_t offset) const {
+  void log_damage(const char* part, std::uint64_t offset) const {
     context_.log.error("segment_damaged", {{"queue", segment_.queue_name},
                                            {"queue_id", segment_.queue->id},
                                            {"path", segment_.queue->data_path(segment_.name)},
@@ -117,7 +118,7 @@ class SegmentScrubber::Scan {
                 std::vector<QuarantineRecord>& damaged) {
     const QueueId queue = segment_.queue->id;
     if (end <= entry.data_offset) {
-      return Status(Code::kCorruption, "an entry of the index names a place beyond the data's end");
+      return Status(Code::kCorruption, "an index entry points beyond the end of the data");
     }
     const auto size = static_cast<std::size_t>(end - entry.data_offset);
     auto bytes = scanner_->bytes(entry.data_offset, size);
@@ -125,11 +126,11 @@ class SegmentScrubber::Scan {
     bytes_ += size;
     const Sequence sequence = segment_.name.first.next(entry.sequence_offset);
     const auto record = MessageRecord::decode(*bytes, queue);
-    const bool sound =
+    const bool intact =
         record && record->sequence == sequence && record->body_bytes == entry.body_bytes &&
         record->record_bytes() <= bytes->size() &&
         MessageRecord::checksum_payload(record->payload(*bytes), queue) == record->payload_checksum;
-    if (!sound) {
+    if (!intact) {
       damaged.push_back({segment_.queue->shard, queue, segment_.queue_name, sequence,
                          worker_.quarantine.below_root(segment_.queue->data_path(segment_.name)),
                          entry.data_offset, std::string(*bytes)});
@@ -142,10 +143,10 @@ class SegmentScrubber::Scan {
   const ScrubSegment segment_;
   std::unique_ptr<File> data_;
   std::unique_ptr<SegmentScanner> scanner_;
-  std::uint32_t ordinal_ = 0;  // all before are verified
-  std::uint64_t bytes_ = 0;    // by the last step
+  std::uint32_t ordinal_ = 0;  // the next message to verify
+  std::uint64_t bytes_ = 0;    // bytes read by the last step
   std::uint64_t found_ = 0;
-  bool made_anew_ = false;
+  bool index_rebuilt_ = false;
   bool done_ = false;
 };
 
@@ -157,12 +158,12 @@ SegmentScrubber::~SegmentScrubber() = default;
 
 void SegmentScrubber::poll(TimePoint now) {
   if (stopped_ || running_ || !policy_.may_read(now)) return;
-  if (scan_ == nullptr && !choose(now)) return;
+  if (scan_ == nullptr && !select_segment(now)) return;
   begin_slice();
 }
 
-bool SegmentScrubber::choose(TimePoint now) {
-  for (int i = 0; i < kScrubberLooks; ++i) {
+bool SegmentScrubber::select_segment(TimePoint now) {
+  for (int i = 0; i < kMaxScrubQueuesPerPoll; ++i) {
     if (after_) {
       if (auto segment = store_.next_sealed(queue_.queue, *after_)) {
         after_ = segment->name.first;

@@ -11,40 +11,39 @@
 
 namespace segue::storage {
 
-/// Verifies the unsettled messages of complete segments, one segment after the other, when the
-/// background thread has nothing else to do and no faster than it is allowed: damage is found, and
-/// set aside, before a consumer comes to it. A damaged message stays in its queue until its turn
-/// comes to be read.
+/// Verifies the checksums of unsettled messages in sealed segments, at idle priority and a limited
+/// rate, so that damage is found before a consumer reaches it. A damaged message is copied to the
+/// quarantine file and stays in its queue until it is read.
 ///
-/// Lives on the reactor's thread.
+/// Call only from the reactor thread.
 class SegmentScrubber {
  public:
-  /// The arguments outlive the scrubber; the executor is stopped before it ends.
+  /// The arguments must outlive the scrubber. Stop the executor before destroying the scrubber.
   SegmentScrubber(SegmentContext& context, BackgroundExecutor& executor, SegmentStore& store,
                   const ScrubOptions& options);
   ~SegmentScrubber();
 
-  /// Goes on with what can be done now. Often.
+  /// Starts the next slice if the policy allows it. Call frequently.
   void poll(TimePoint now);
-  /// Begins nothing more.
+  /// Prevents further slices from starting.
   void stop() { stopped_ = true; }
   ScrubStats stats(TimePoint now) const { return policy_.stats(now); }
 
  private:
   class Scan;
 
-  /// Finds the next segment; false if that has to wait, or the pass is over.
-  bool choose(TimePoint now);
+  /// Selects the next segment. Returns false if the pass is over or the search must resume later.
+  bool select_segment(TimePoint now);
   void begin_slice();
 
   SegmentContext& context_;
   BackgroundExecutor& executor_;
   SegmentStore& store_;
   ScrubPolicy policy_;
-  SegmentStore::Position queue_;   // being looked at
-  std::optional<Sequence> after_;  // of it: segments up to this one are done
-  std::shared_ptr<Scan> scan_;     // of a segment, under way
-  bool running_ = false;           // a slice
+  SegmentStore::Position queue_;   // the queue being scrubbed
+  std::optional<Sequence> after_;  // first sequence of the last segment selected in that queue
+  std::shared_ptr<Scan> scan_;     // the segment being verified
+  bool running_ = false;           // a slice is running in the background
   bool stopped_ = false;
 };
 

@@ -9,8 +9,7 @@
 
 namespace segue::storage {
 
-/// Memory for direct transfers: starts at a multiple of 4096, and so does its size. Not
-/// initialised.
+/// Uninitialized memory for direct I/O. Its address and size are multiples of 4096.
 class AlignedBuffer {
  public:
   static constexpr std::size_t kAlignment = 4096;
@@ -22,7 +21,7 @@ class AlignedBuffer {
   const char* data() const { return memory_.get(); }
   std::size_t size() const { return size_; }
 
-  /// Makes it at least `size` large; the first `keep` bytes stay.
+  /// Grows the buffer to at least `size` bytes, preserving the first `keep` bytes.
   void reserve(std::size_t size, std::size_t keep) {
     if (size <= size_) return;
     size = (size + kAlignment - 1) / kAlignment * kAlignment;

@@ -7,8 +7,8 @@ namespace segue::storage {
 
 namespace {
 
-/// So many bulk jobs may go before a step of an idle one that waits.
-constexpr int kJobsForAnIdleStep = 8;
+/// The maximum number of bulk jobs that run before a waiting idle job gets one step.
+constexpr int kBulkJobsPerIdleStep = 8;
 
 }  // namespace
 
@@ -60,9 +60,9 @@ void BackgroundThread::stop() {
   for (;;) {
     {
       std::unique_lock lock(mutex_);
-      idle_.wait(lock, [this] { return !busy_ && nothing_waits(); });
+      idle_.wait(lock, [this] { return !busy_ && queues_empty(); });
       if (done_.empty()) {
-        ending_ = true;
+        stopping_ = true;
         break;
       }
     }
@@ -76,7 +76,7 @@ void BackgroundThread::abandon() {
   if (!thread_.joinable()) return;
   {
     const std::lock_guard lock(mutex_);
-    ending_ = true;
+    stopping_ = true;
     abandoned_ = true;
   }
   work_.notify_one();
@@ -87,10 +87,10 @@ void BackgroundThread::abandon() {
 BackgroundJob* BackgroundThread::take(Current& current) {
   std::unique_lock lock(mutex_);
   if (abandoned_) return nullptr;
-  if (nothing_waits() && !current.bulk.step && !current.idle.step) {
+  if (queues_empty() && !current.bulk.step && !current.idle.step) {
     busy_ = false;
     idle_.notify_all();
-    work_.wait(lock, [this] { return ending_ || !nothing_waits(); });
+    work_.wait(lock, [this] { return stopping_ || !queues_empty(); });
   }
   if (abandoned_) return nullptr;
   busy_ = true;
@@ -103,8 +103,8 @@ BackgroundJob* BackgroundThread::take(Current& current) {
   };
   if (next_of(urgent_, current.urgent)) return &current.urgent;
   const bool between = !current.bulk.step;
-  const bool idle_turn = between && current.since_idle >= kJobsForAnIdleStep;
-  if (idle_turn || (between && bulk_.empty())) {
+  const bool idle_due = between && current.since_idle >= kBulkJobsPerIdleStep;
+  if (idle_due || (between && bulk_.empty())) {
     current.since_idle = 0;
     if (next_of(idle_jobs_, current.idle)) return &current.idle;
   }
@@ -116,12 +116,12 @@ void BackgroundThread::run() {
   Current current;
   while (BackgroundJob* const job = take(current)) {
     const bool finished = job->step();
-    // An urgent one is not interrupted.
+    // Urgent jobs run to completion.
     while (job == &current.urgent && !finished && !job->step()) {
     }
     if (!finished && job != &current.urgent) continue;
     auto done = std::move(job->done);
-    *job = {};  // gives back what the job held before its end is told
+    *job = {};  // release the job's resources before reporting completion
     finish(std::move(done));
   }
 }

@@ -9,42 +9,43 @@
 
 namespace segue::storage {
 
-/// Work for the disk, done beside the reactor.
+/// Disk work that runs off the reactor thread.
 struct BackgroundJob {
-  /// Does a part of the work, a few milliseconds, and says whether it is finished.
+  /// Does a few milliseconds of the work. Returns true when the job is finished.
   std::function<bool()> step;
-  /// Called out of poll() after the last step. May be empty.
+  /// Called from poll() after the last step. May be empty.
   std::function<void()> done;
 };
 
-/// Runs jobs beside the reactor. Bulk jobs run one after the other, in the order of posting; urgent
-/// ones go first, also between two steps of a bulk job; idle ones, in the order of posting, when
-/// there is nothing else to do, and step by step between the others: a disk that is never idle gets
-/// them done too, if slowly. Results come back in poll().
+/// Runs jobs in the background at three priorities, each in FIFO order.
 ///
-/// All calls are for the reactor's thread, which owns it. The number of jobs that wait is for the
-/// callers to bound: each job stands for a call whose `done` has not come yet.
+/// Bulk jobs run one at a time. Urgent jobs run first, even between two steps of a bulk job. Idle
+/// jobs run when nothing else is queued, but get an occasional step under load so that they do not
+/// starve.
+///
+/// Call only from the reactor thread. The queues are unbounded, so callers must limit their
+/// outstanding jobs.
 class BackgroundExecutor {
  public:
   virtual ~BackgroundExecutor() = default;
   virtual void post(BackgroundJob job) = 0;
   virtual void post_urgent(BackgroundJob job) = 0;
   virtual void post_idle(BackgroundJob job) = 0;
-  /// Runs `done` out of the next poll(): for answers that need no work.
+  /// Schedules `done` for the next poll(). Used for results that need no background work.
   virtual void post_done(std::function<void()> done) = 0;
-  /// Runs the `done` of finished jobs. These may post.
+  /// Runs the `done` callbacks of finished jobs. The callbacks may post new jobs.
   virtual void poll() = 0;
-  /// Finishes everything, also what the `done` of jobs post. Nothing runs afterwards.
+  /// Finishes all jobs, including jobs posted by callbacks, and stops.
   virtual void stop() = 0;
-  /// Ends after the step that is running and forgets the rest: no `done` is called any more.
+  /// Stops after the current step. Discards the remaining jobs and callbacks.
   virtual void abandon() = 0;
 };
 
-/// A thread of its own. Lock: `mutex_` guards the two queues' hand-over; it is held for a push or a
-/// pop, never while work runs.
+/// A BackgroundExecutor with its own thread. `mutex_` guards the queues and is never held while a
+/// job runs.
 class BackgroundThread final : public BackgroundExecutor {
  public:
-  /// `wakeup` is called on the new thread when poll() has got something to do; must not block.
+  /// `wakeup` is called, on either thread, when poll() has callbacks to run. It must not block.
   explicit BackgroundThread(std::function<void()> wakeup);
   ~BackgroundThread() override;
 
@@ -58,15 +59,16 @@ class BackgroundThread final : public BackgroundExecutor {
 
  private:
   void run();
-  /// The job that is next, and whose turn it is with it; null when the thread is to end.
+  /// The jobs in progress, one per priority.
   struct Current {
     BackgroundJob urgent;
-    BackgroundJob bulk;  // begun, not finished
-    BackgroundJob idle;  // the same
-    int since_idle = 0;  // bulk jobs begun since the last step of an idle one
+    BackgroundJob bulk;
+    BackgroundJob idle;
+    int since_idle = 0;  // bulk jobs started since the last step of an idle job
   };
+  /// Waits for the next job to step. Returns null when the thread should exit.
   BackgroundJob* take(Current& current);
-  bool nothing_waits() const { return urgent_.empty() && bulk_.empty() && idle_jobs_.empty(); }
+  bool queues_empty() const { return urgent_.empty() && bulk_.empty() && idle_jobs_.empty(); }
   void push(std::deque<BackgroundJob>& lane, BackgroundJob job);
   void finish(std::function<void()> done);
 
@@ -79,16 +81,15 @@ class BackgroundThread final : public BackgroundExecutor {
   std::deque<BackgroundJob> idle_jobs_;
   std::deque<std::function<void()>> done_;
   bool busy_ = false;
-  bool ending_ = false;
+  bool stopping_ = false;
   bool abandoned_ = false;
   std::thread thread_;
 };
 
-/// Does everything on the caller's thread, inside poll(): the same order every time, for tests and
-/// for start-up.
+/// Runs jobs deterministically on the caller's thread, inside poll(). Used in tests and at startup.
 class InlineExecutor final : public BackgroundExecutor {
  public:
-  /// `steps`: how many to do at most in the next poll(); left out: all there are.
+  /// `steps` returns the maximum number of steps for the next poll(). The default is unlimited.
   explicit InlineExecutor(std::function<int()> steps = {}) : steps_(std::move(steps)) {}
   void post(BackgroundJob job) override { bulk_.push_back(std::move(job)); }
   void post_urgent(BackgroundJob job) override { urgent_.push_back(std::move(job)); }
@@ -97,7 +98,7 @@ class InlineExecutor final : public BackgroundExecutor {
   void poll() override;
   void stop() override;
   void abandon() override;
-  /// Does one step of the work that is next; false if there is none.
+  /// Runs one step of the next job. Returns false if there is no job.
   bool step();
 
  private:

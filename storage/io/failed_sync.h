@@ -4,8 +4,8 @@
 
 namespace segue::storage {
 
-/// Says on stderr what failed and ends the process at once with exit code 71: what is on disk after
-/// a failed sync is unknown, and nothing may be built on it. Any thread.
+/// Prints `status` and exits immediately with code 71. After a failed sync the state of the disk is
+/// unknown, so continuing is unsafe. Thread-safe.
 [[noreturn]] void stop_after_failed_sync(const Status& status);
 
 }  // namespace segue::storage

@@ -12,19 +12,17 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::int64_t kBite = 2 << 20;
-/// After each bite the disk is others' for so many times as long.
-constexpr int kPauses = 2;
-/// With more the pauses are left out.
-constexpr std::size_t kManyWaiting = 4;
+constexpr std::int64_t kTruncateStepBytes = 2 << 20;
+/// After each truncation step, pause for this multiple of its duration to let other I/O through.
+constexpr int kTruncatePauseFactor = 2;
+/// Throttling stops when more files than this are queued.
+constexpr std::size_t kMaxThrottledFiles = 4;
 
-/// Whether nobody else has the file open: only then the system gives a lease. It is given back at
-/// once, since whoever opens the file while it is held has a signal sent to this process: SIGIO,
-/// which ends it, unless another is chosen; SIGURG is ignored by all who do not ask for it.
+/// Returns true if nobody else has the file open, which is when the kernel grants a write lease.
+/// Opening a leased file signals the holder, so the lease is dropped immediately, and the fatal
+/// default SIGIO is replaced by the harmless SIGURG.
 ///
-/// Nobody who needs the file can come later: it has no name, and who opened it by one, such as a
-/// backup or an export, has it open still. What is left is a look at /proc/PID/fd, which then sees
-/// a removed file get shorter.
+/// The result stays true, because an unlinked file can be opened again only through /proc/PID/fd.
 bool is_only_descriptor(int descriptor) {
   if (::fcntl(descriptor, F_SETSIG, SIGURG) != 0) return false;
   if (::fcntl(descriptor, F_SETLEASE, F_WRLCK) != 0) return false;
@@ -36,7 +34,7 @@ bool is_only_descriptor(int descriptor) {
 FileReleaser::~FileReleaser() {
   {
     const std::lock_guard lock(mutex_);
-    ending_ = true;
+    stopping_ = true;
   }
   work_.notify_one();
   if (thread_.joinable()) thread_.join();
@@ -45,7 +43,7 @@ FileReleaser::~FileReleaser() {
 void FileReleaser::release(FileDescriptor descriptor) {
   {
     const std::lock_guard lock(mutex_);
-    if (waiting_.size() >= kMostWaiting) return;
+    if (waiting_.size() >= kMaxQueuedFiles) return;
     waiting_.push_back(std::move(descriptor));
     if (!thread_.joinable()) thread_ = std::thread([this] { run(); });
   }
@@ -63,14 +61,14 @@ void FileReleaser::drain() {
 void FileReleaser::run() {
   std::unique_lock lock(mutex_);
   for (;;) {
-    work_.wait(lock, [this] { return ending_ || !waiting_.empty(); });
+    work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
     if (waiting_.empty()) return;
     {
       const FileDescriptor closing = std::move(waiting_.front());
       waiting_.pop_front();
       closing_ = true;
       lock.unlock();
-      cut(closing.get());
+      truncate_gradually(closing.get());
     }
     lock.lock();
     closing_ = false;
@@ -78,22 +76,23 @@ void FileReleaser::run() {
   }
 }
 
-void FileReleaser::cut(int descriptor) {
-  struct stat about {};
-  if (::fstat(descriptor, &about) != 0 || about.st_nlink != 0) return;  // as a backup's link
+void FileReleaser::truncate_gradually(int descriptor) {
+  struct stat info {};
+  if (::fstat(descriptor, &info) != 0 || info.st_nlink != 0) return;  // e.g. linked by a backup
   if (!is_only_descriptor(descriptor)) return;
-  for (std::int64_t left = about.st_size; left > kBite;) {
-    left -= kBite;
+  for (std::int64_t left = info.st_size; left > kTruncateStepBytes;) {
+    left -= kTruncateStepBytes;
     const auto began = std::chrono::steady_clock::now();
     if (::ftruncate(descriptor, left) != 0) return;
-    if (!pause((std::chrono::steady_clock::now() - began) * kPauses)) return;
+    if (!pause((std::chrono::steady_clock::now() - began) * kTruncatePauseFactor)) return;
   }
 }
 
 bool FileReleaser::pause(std::chrono::nanoseconds time) {
   std::unique_lock lock(mutex_);
-  return !work_.wait_for(
-      lock, time, [this] { return ending_ || drains_ > 0 || waiting_.size() > kManyWaiting; });
+  return !work_.wait_for(lock, time, [this] {
+    return stopping_ || drains_ > 0 || waiting_.size() > kMaxThrottledFiles;
+  });
 }
 
 }  // namespace segue::storage

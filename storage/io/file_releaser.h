@@ -11,41 +11,41 @@
 
 namespace segue::storage {
 
-/// Gives the space of removed files back, on a thread of its own and in small bites. The system
-/// does so when a file's last descriptor is closed: for a large one that takes it 10 ms and more
-/// (pages of the cache, discards to the device), in which the caller would do nothing else, and
-/// syncs of other files wait.
+/// Frees the disk space of deleted files gradually, on its own thread.
 ///
-/// Any thread. The thread is started by the first file; the destructor closes what is left.
+/// The kernel frees a deleted file when its last descriptor is closed. For a large file that takes
+/// 10 ms or more, which would block the caller and delay syncs of other files.
+///
+/// Thread-safe. The thread starts on first use. The destructor closes the remaining files.
 class FileReleaser {
  public:
-  /// Files that may wait; with more the caller closes.
-  static constexpr std::size_t kMostWaiting = 64;
+  /// When this many files are queued, release() closes further files on the calling thread.
+  static constexpr std::size_t kMaxQueuedFiles = 64;
 
   FileReleaser() = default;
   ~FileReleaser();
   FileReleaser(const FileReleaser&) = delete;
   FileReleaser& operator=(const FileReleaser&) = delete;
 
-  /// Of a file that has lost its name, open for writing. It is cut short, bite by bite, if it has
-  /// no other name and nobody else has it open; and closed.
+  /// Takes a writable descriptor of an unlinked file and closes it in the background. If the file
+  /// has no other link or descriptor, it is first truncated in small steps.
   void release(FileDescriptor descriptor);
-  /// Returns when none waits or is being closed. There is no pause between bites meanwhile.
+  /// Blocks until all queued files are closed. Throttling is suspended meanwhile.
   void drain();
 
  private:
   void run();
-  void cut(int descriptor);
-  /// False, at once, if there is no time for it.
+  void truncate_gradually(int descriptor);
+  /// Sleeps for `time`. Returns false early if the remaining files must be closed without delay.
   bool pause(std::chrono::nanoseconds time);
 
-  std::mutex mutex_;  // guards what follows
+  std::mutex mutex_;  // guards the members below
   std::condition_variable work_;
   std::condition_variable idle_;
   std::deque<FileDescriptor> waiting_;
   bool closing_ = false;
   int drains_ = 0;
-  bool ending_ = false;
+  bool stopping_ = false;
   std::thread thread_;
 };
 

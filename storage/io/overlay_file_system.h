@@ -12,19 +12,20 @@
 
 namespace segue::storage {
 
-/// The files of another file system as they would be after the changes that are made here: those
-/// are kept in memory only, and nothing below is changed. Locks are taken below, which may make the
-/// lock's file. What is written needs as much memory, but for zeros at a file's end. For a
-/// rehearsal of work that needs no links. One thread; files keep it alive no longer than it lives.
+/// A copy-on-write view of another file system, for dry runs.
+///
+/// Changes are kept in memory, except appended zeros, which take no space. The base file system is
+/// not modified, except that lock() may create a lock file. Hard links are not supported. Not
+/// thread-safe. Must outlive the files it opens.
 class OverlayFileSystem final : public FileSystem {
  public:
   enum class Locks {
-    kTaken,      // below
-    kCallerHas,  // they are not taken again
+    kTaken,      // lock() locks the file in the base file system
+    kCallerHas,  // the caller already holds the locks, so lock() does nothing
   };
-  /// `below`: outlives this.
-  explicit OverlayFileSystem(FileSystem& below, Locks locks = Locks::kTaken)
-      : below_(below), locks_(locks) {}
+  /// `base` must outlive this object.
+  explicit OverlayFileSystem(FileSystem& base, Locks locks = Locks::kTaken)
+      : base_(base), locks_(locks) {}
 
   Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override;
   Status rename(const std::string& from, const std::string& to) override;
@@ -39,12 +40,12 @@ class OverlayFileSystem final : public FileSystem {
   Result<std::uint64_t> free_bytes(const std::string& path) override;
   Result<std::unique_ptr<FileLock>> lock(const std::string& path) override;
 
-  /// What a changed file has: pieces that were written, over the beginning of a file below.
+  /// The content of a modified file: written chunks on top of a prefix of a base file.
   struct Content {
-    std::string below;             // its path; empty: none
-    std::uint64_t below_size = 0;  // so much of it counts
+    std::string base;             // path of the base file; empty for a new file
+    std::uint64_t base_size = 0;  // length of the visible prefix of the base file
     std::uint64_t size = 0;
-    std::map<std::uint64_t, std::string> pieces;  // by offset; they do not overlap
+    std::map<std::uint64_t, std::string> chunks;  // by offset; they do not overlap
 
     void write(std::uint64_t offset, std::string_view bytes);
     void truncate(std::uint64_t to);
@@ -54,18 +55,18 @@ class OverlayFileSystem final : public FileSystem {
   };
 
  private:
-  bool is_below(const std::string& path);
+  bool is_in_base(const std::string& path);
   bool is_directory(const std::string& path);
-  /// The file's content, to be changed.
-  Result<std::shared_ptr<Content>> take(const std::string& path);
+  /// Returns the file's modifiable content, adding it to the overlay on first use.
+  Result<std::shared_ptr<Content>> copy_up(const std::string& path);
   Status rename_directory(const std::string& from, const std::string& to);
-  void forget(const std::string& path);
+  void mark_deleted(const std::string& path);
 
-  FileSystem& below_;
+  FileSystem& base_;
   const Locks locks_;
-  std::map<std::string, std::shared_ptr<Content>> files_;  // that were changed, made or renamed
-  std::set<std::string> directories_;                      // that were made
-  std::set<std::string> gone_;                             // paths that are below, but not here
+  std::map<std::string, std::shared_ptr<Content>> files_;  // modified, created or renamed files
+  std::set<std::string> directories_;                      // created directories
+  std::set<std::string> deleted_;                          // base paths deleted in the overlay
 };
 
 }  // namespace segue::storage

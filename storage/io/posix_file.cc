@@ -1,6 +1,7 @@
 #include "storage/io/posix_file.h"
 
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -14,15 +15,14 @@ namespace segue::storage {
 
 namespace {
 
-/// Pieces per pwritev: below every system's IOV_MAX (1024), and small enough for the stack.
-constexpr std::size_t kMaxPieces = 512;
+/// Chunks per pwritev call. Below IOV_MAX (1024), and small enough for the stack.
+constexpr std::size_t kMaxIovecs = 512;
 constexpr std::size_t kDirectAlignment = 4096;
-/// So often in a row a direct transfer that ends within its first block is made again.
-constexpr int kMostParts = 8;
+/// Limits consecutive retries of a direct transfer that completes less than one block.
+constexpr int kMaxPartialBlockRetries = 8;
 
 std::string bytes_at(const char* action, std::size_t size, std::uint64_t offset) {
-  return std::string(action) + " " + std::to_string(size) + " bytes at offset " +
-         std::to_string(offset);
+  return fmt::format("{} {} bytes at offset {}", action, size, offset);
 }
 
 Status unreadable(const std::string& path, std::size_t size, std::uint64_t offset) {
@@ -33,7 +33,7 @@ Status unreadable(const std::string& path, std::size_t size, std::uint64_t offse
 }  // namespace
 
 FileDescriptor::~FileDescriptor() {
-  // Nothing to do about an error: what had to be durable was synced before.
+  // Errors are ignored: data that had to be durable was synced earlier.
   if (number_ >= 0) ::close(number_);
 }
 
@@ -41,12 +41,13 @@ Status system_error(const std::string& path, const std::string& action, int erro
   Code code = Code::kIoError;
   if (error_number == ENOSPC || error_number == EDQUOT) code = Code::kNoSpace;
   if (error_number == ENOENT) code = Code::kNotFound;
-  return Status(code, path + ": " + action + ": " + std::generic_category().message(error_number));
+  return Status(
+      code, fmt::format("{}: {}: {}", path, action, std::generic_category().message(error_number)));
 }
 
 Result<std::size_t> PosixFile::read(std::uint64_t offset, char* to, std::size_t size) {
   std::size_t done = 0;
-  int parts = 0;
+  int retries = 0;
   while (done < size) {
     const ssize_t got =
         ::pread(descriptor_.get(), to + done, size - done, static_cast<off_t>(offset + done));
@@ -57,51 +58,51 @@ Result<std::size_t> PosixFile::read(std::uint64_t offset, char* to, std::size_t 
     done += static_cast<std::size_t>(got);
     const std::size_t part = done % kDirectAlignment;
     if (!direct_ || part == 0) {
-      parts = 0;
+      retries = 0;
       continue;
     }
-    // The end of the file, or of what the disk could read in one go. To go on from here would be an
-    // unaligned transfer.
+    // A direct read stopped inside a block. Unless this is the end of the file, retry from the
+    // start of the block to stay aligned.
     const auto end = this->size();
     if (!end.is_ok()) return end.status();
     if (offset + done >= *end) break;
     done -= part;
-    parts = static_cast<std::size_t>(got) > part ? 0 : parts + 1;
-    if (parts > kMostParts) return unreadable(path(), size - done, offset + done);
+    retries = static_cast<std::size_t>(got) > part ? 0 : retries + 1;
+    if (retries > kMaxPartialBlockRetries) return unreadable(path(), size - done, offset + done);
   }
   return done;
 }
 
-Status PosixFile::write(std::uint64_t offset, std::span<const std::string_view> pieces) {
-  std::array<iovec, kMaxPieces> vectors;
-  std::size_t next = 0;  // the first piece that is not wholly written
-  std::size_t skip = 0;  // bytes of it that are
-  int parts = 0;
-  while (next < pieces.size()) {
+Status PosixFile::write(std::uint64_t offset, std::span<const std::string_view> chunks) {
+  std::array<iovec, kMaxIovecs> vectors;
+  std::size_t next = 0;  // the first chunk that is not fully written
+  std::size_t skip = 0;  // bytes of that chunk already written
+  int retries = 0;
+  while (next < chunks.size()) {
     std::size_t count = 0;
     std::size_t wanted = 0;
-    for (std::size_t i = next; i < pieces.size() && count < kMaxPieces; ++i) {
-      const std::string_view piece = pieces[i].substr(i == next ? skip : 0);
-      if (piece.empty()) continue;
-      vectors[count++] = {const_cast<char*>(piece.data()), piece.size()};
-      wanted += piece.size();
+    for (std::size_t i = next; i < chunks.size() && count < kMaxIovecs; ++i) {
+      const std::string_view chunk = chunks[i].substr(i == next ? skip : 0);
+      if (chunk.empty()) continue;
+      vectors[count++] = {const_cast<char*>(chunk.data()), chunk.size()};
+      wanted += chunk.size();
     }
-    if (count == 0) break;  // only empty pieces are left
+    if (count == 0) break;  // only empty chunks are left
     const ssize_t put = ::pwritev(descriptor_.get(), vectors.data(), static_cast<int>(count),
                                   static_cast<off_t>(offset));
     if (put < 0 && errno == EINTR) continue;
     if (put < 0) return system_error(path(), bytes_at("write", wanted, offset), errno);
     if (put == 0) return system_error(path(), bytes_at("write", wanted, offset), EIO);
     std::size_t left = static_cast<std::size_t>(put);
-    // To go on from within a block would be an unaligned transfer. If it always ends there, that
-    // one tells why.
-    if (direct_ && left % kDirectAlignment != 0 && parts <= kMostParts) {
+    // Resume a short direct write at a block boundary. If that makes no progress, let an unaligned
+    // write report the error.
+    if (direct_ && left % kDirectAlignment != 0 && retries <= kMaxPartialBlockRetries) {
       left -= left % kDirectAlignment;
     }
-    parts = left == 0 ? parts + 1 : 0;
+    retries = left == 0 ? retries + 1 : 0;
     offset += left;
-    while (next < pieces.size() && left >= pieces[next].size() - skip) {
-      left -= pieces[next].size() - skip;
+    while (next < chunks.size() && left >= chunks[next].size() - skip) {
+      left -= chunks[next].size() - skip;
       skip = 0;
       ++next;
     }
@@ -116,7 +117,7 @@ void PosixFile::begin_sync(std::uint64_t offset, std::uint64_t size) {
 }
 
 Status PosixFile::sync() {
-  // Not repeated on EINTR: whether a sync that failed once may be believed later is unknown.
+  // Never retry, not even on EINTR: a sync that succeeds after a failed one proves nothing.
   if (::fdatasync(descriptor_.get()) == 0) return Status::ok();
   return system_error(path(), "sync", errno);
 }
@@ -127,14 +128,13 @@ Status PosixFile::truncate(std::uint64_t size) {
     result = ::ftruncate(descriptor_.get(), static_cast<off_t>(size));
   } while (result != 0 && errno == EINTR);
   if (result == 0) return Status::ok();
-  return system_error(path(), "cut to " + std::to_string(size) + " bytes", errno);
+  return system_error(path(), fmt::format("truncate to {} bytes", size), errno);
 }
 
 Result<std::uint64_t> PosixFile::size() {
-  struct stat about {};
-  if (::fstat(descriptor_.get(), &about) != 0)
-    return system_error(path(), "ask for the size", errno);
-  return static_cast<std::uint64_t>(about.st_size);
+  struct stat info {};
+  if (::fstat(descriptor_.get(), &info) != 0) return system_error(path(), "get file size", errno);
+  return static_cast<std::uint64_t>(info.st_size);
 }
 
 }  // namespace segue::storage

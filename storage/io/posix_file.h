@@ -27,18 +27,18 @@ class FileDescriptor {
   int number_;
 };
 
-/// "path: action: reason", as NO_SPACE for ENOSPC and EDQUOT, NOT_FOUND for a missing file, else
-/// IO_ERROR.
+/// Converts an errno to a status with the message "path: action: reason". The code is NO_SPACE for
+/// ENOSPC and EDQUOT, NOT_FOUND for ENOENT, and IO_ERROR otherwise.
 Status system_error(const std::string& path, const std::string& action, int error_number);
 
-/// A file of the operating system. One thread at a time.
+/// A File backed by a POSIX file descriptor. Not thread-safe.
 class PosixFile final : public File {
  public:
   PosixFile(std::string path, FileDescriptor descriptor, bool direct)
       : File(std::move(path)), descriptor_(std::move(descriptor)), direct_(direct) {}
 
   Result<std::size_t> read(std::uint64_t offset, char* to, std::size_t size) override;
-  Status write(std::uint64_t offset, std::span<const std::string_view> pieces) override;
+  Status write(std::uint64_t offset, std::span<const std::string_view> chunks) override;
   void begin_sync(std::uint64_t offset, std::uint64_t size) override;
   Status sync() override;
   Status truncate(std::uint64_t size) override;

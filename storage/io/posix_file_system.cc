@@ -1,6 +1,7 @@
 #include "storage/io/posix_file_system.h"
 
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -23,10 +24,10 @@ namespace segue::storage {
 
 namespace {
 
-/// Names made by the process are its own: readable by the owner and the group.
+/// New files are readable only by their owner and group.
 constexpr mode_t kFilePermissions = 0640;
 
-/// Files with as many bytes on the disk are let go of on the releaser's thread.
+/// Deleted files of at least this size are closed on the FileReleaser's thread.
 constexpr std::int64_t kSlowToRelease = 64 << 10;
 
 class PosixLock final : public FileLock {
@@ -34,7 +35,7 @@ class PosixLock final : public FileLock {
   explicit PosixLock(FileDescriptor descriptor) : descriptor_(std::move(descriptor)) {}
 
  private:
-  FileDescriptor descriptor_;  // flock ends with the descriptor
+  FileDescriptor descriptor_;  // closing the descriptor releases the flock
 };
 
 int flags_of(OpenMode mode) {
@@ -60,58 +61,60 @@ int open_retrying(const std::string& path, int flags) {
   return descriptor;
 }
 
-/// What stands there in the place of a file, for people; empty if it is a file, or a device.
-std::string not_a_file(int descriptor) {
-  struct stat about {};
-  if (::fstat(descriptor, &about) != 0) return {};
-  return S_ISDIR(about.st_mode) ? "a directory" : S_ISFIFO(about.st_mode) ? "a pipe" : "";
+/// Returns "a directory" or "a pipe" for an error message, or "" for a regular file or a device.
+std::string irregular_file_type(int descriptor) {
+  struct stat info {};
+  if (::fstat(descriptor, &info) != 0) return {};
+  return S_ISDIR(info.st_mode) ? "a directory" : S_ISFIFO(info.st_mode) ? "a pipe" : "";
 }
 
-Status in_the_place_of_a_file(const std::string& path, const std::string& what) {
+Status wrong_file_type(const std::string& path, const std::string& type) {
   return Status(Code::kIoError,
-                path + ": open: is " + what + " where a file should be: move it away");
+                fmt::format("{}: open: is {}, not a regular file; move it elsewhere", path, type));
 }
 
-/// Who has the flock of the file, for people, as far as the system tells it.
+/// Describes the process that holds the file's flock, for an error message.
 std::string lock_holder(int descriptor) {
-  constexpr const char* kSomebody = "another process";
-  struct stat about {};
+  constexpr const char* kUnknownHolder = "another process";
+  struct stat info {};
   std::ifstream locks("/proc/locks");
-  if (::fstat(descriptor, &about) != 0) return kSomebody;
-  // "3: FLOCK  ADVISORY  WRITE 25750 fe:00:10993745 0 EOF": who, and major:minor:inode.
+  if (::fstat(descriptor, &info) != 0) return kUnknownHolder;
+  // Example: "3: FLOCK  ADVISORY  WRITE 25750 fe:00:10993745 0 EOF" (pid, then major:minor:inode).
   std::string number, kind, advisory, access, process, file;
   for (std::string line; std::getline(locks, line);) {
     std::istringstream words(line);
     words >> number >> kind >> advisory >> access >> process >> file;
-    if (kind != "FLOCK" || !file.ends_with(":" + std::to_string(about.st_ino))) continue;
+    if (kind != "FLOCK" || !file.ends_with(":" + std::to_string(info.st_ino))) continue;
     std::ifstream command("/proc/" + process + "/comm");
     std::string name;
-    if (process != "0" && std::getline(command, name)) return "process " + process + ", " + name;
+    if (process != "0" && std::getline(command, name)) {
+      return fmt::format("process {}, {}", process, name);
+    }
   }
-  return kSomebody;
+  return kUnknownHolder;
 }
 
 }  // namespace
 
 Result<std::unique_ptr<File>> PosixFileSystem::open(const std::string& path, OpenMode mode) {
   const bool direct = mode == OpenMode::kReadDirect || mode == OpenMode::kReadWriteDirect;
-  // No link is followed: what is written stays in its directory. Nobody is waited for at a pipe.
+  // O_NOFOLLOW keeps writes inside the data directory. O_NONBLOCK avoids blocking on a pipe.
   const int descriptor = open_retrying(path, flags_of(mode) | O_NOFOLLOW | O_NONBLOCK);
   if (descriptor < 0) {
-    // The name may have been made by the refused call; it stays, empty, for the fallback.
+    // The failed call may have created an empty file, which the buffered fallback will reuse.
     if (direct && errno == EINVAL) {
-      return Status(Code::kNotImplemented, path + ": open: the file system refuses O_DIRECT");
+      return Status(Code::kNotImplemented, path + ": open: O_DIRECT is not supported here");
     }
-    if (errno == ELOOP) return in_the_place_of_a_file(path, "a symbolic link");
-    if (errno == EISDIR) return in_the_place_of_a_file(path, "a directory");
-    if (errno == ENXIO) return in_the_place_of_a_file(path, "a pipe or a socket");
+    if (errno == ELOOP) return wrong_file_type(path, "a symbolic link");
+    if (errno == EISDIR) return wrong_file_type(path, "a directory");
+    if (errno == ENXIO) return wrong_file_type(path, "a pipe or a socket");
     return system_error(path, "open", errno);
   }
   FileDescriptor opened(descriptor);
-  if (const std::string what = not_a_file(descriptor); !what.empty()) {
-    return in_the_place_of_a_file(path, what);
+  if (const std::string type = irregular_file_type(descriptor); !type.empty()) {
+    return wrong_file_type(path, type);
   }
-  // Only advice: a file system that keeps everything in memory has no other truth.
+  // Errors are ignored: an in-memory file system has no disk to reread.
   if (mode == OpenMode::kReadFresh) {
     static_cast<void>(::posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED));
     static_cast<void>(::posix_fadvise(descriptor, 0, 0, POSIX_FADV_SEQUENTIAL));
@@ -128,27 +131,27 @@ Status PosixFileSystem::link(const std::string& from, const std::string& to) {
   if (::link(from.c_str(), to.c_str()) == 0) return Status::ok();
   if (errno == EPERM || errno == EOPNOTSUPP || errno == ENOSYS) {
     return Status(Code::kNotImplemented,
-                  from + ": link to " + to + ": the file system has no hard links");
+                  fmt::format("{}: link to {}: the file system has no hard links", from, to));
   }
   return system_error(from, "link to " + to, errno);
 }
 
 Status PosixFileSystem::remove(const std::string& path) {
-  // While it is open the file goes only by name, which is quick.
+  // Keeping the file open makes unlink fast, because the blocks are freed only on close.
   FileDescriptor kept(open_retrying(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK));
   if (::unlink(path.c_str()) != 0) {
     return errno == ENOENT ? Status::ok() : system_error(path, "remove", errno);
   }
-  struct stat about {};
-  if (kept.get() >= 0 && ::fstat(kept.get(), &about) == 0 &&
-      about.st_blocks >= kSlowToRelease / S_BLKSIZE) {
+  struct stat info {};
+  if (kept.get() >= 0 && ::fstat(kept.get(), &info) == 0 &&
+      info.st_blocks >= kSlowToRelease / S_BLKSIZE) {
     releaser_.release(std::move(kept));
   }
   return Status::ok();
 }
 
 Status PosixFileSystem::remove_directory(const std::string& path) {
-  releaser_.drain();  // the system would wait for its files too, but busily
+  releaser_.drain();  // otherwise rmdir would spin in the kernel until the files are closed
   if (::rmdir(path.c_str()) == 0 || errno == ENOENT) return Status::ok();
   return system_error(path, "remove directory", errno);
 }
@@ -157,7 +160,7 @@ Status PosixFileSystem::make_directories(const std::string& path) {
   std::error_code error;
   std::filesystem::create_directories(path, error);
   if (!error) return Status::ok();
-  return system_error(path, "make directory", error.value());
+  return system_error(path, "create directory", error.value());
 }
 
 Status PosixFileSystem::sync_directory(const std::string& path) {
@@ -193,13 +196,13 @@ bool PosixFileSystem::exists(const std::string& path) {
 }
 
 Result<std::uint64_t> PosixFileSystem::free_bytes(const std::string& path) {
-  struct statvfs about {};
+  struct statvfs info {};
   int result = 0;
   do {
-    result = ::statvfs(path.c_str(), &about);
+    result = ::statvfs(path.c_str(), &info);
   } while (result != 0 && errno == EINTR);
-  if (result != 0) return system_error(path, "ask for free space", errno);
-  return std::uint64_t{about.f_bavail} * about.f_frsize;
+  if (result != 0) return system_error(path, "get free space", errno);
+  return std::uint64_t{info.f_bavail} * info.f_frsize;
 }
 
 Result<std::unique_ptr<FileLock>> PosixFileSystem::lock(const std::string& path) {
@@ -213,7 +216,7 @@ Result<std::unique_ptr<FileLock>> PosixFileSystem::lock(const std::string& path)
     return std::unique_ptr<FileLock>(std::make_unique<PosixLock>(std::move(descriptor)));
   if (errno == EWOULDBLOCK) {
     return Status(Code::kResourceLocked,
-                  path + ": lock: " + lock_holder(descriptor.get()) + " holds it");
+                  fmt::format("{}: lock: {} holds it", path, lock_holder(descriptor.get())));
   }
   return system_error(path, "lock", errno);
 }

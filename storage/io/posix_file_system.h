@@ -9,8 +9,8 @@
 
 namespace segue::storage {
 
-/// The machine's files. Safe from any thread. The space of a large file that is removed comes back
-/// a little after the call, at the latest when this object is destroyed.
+/// The real file system. Thread-safe. The space of a large deleted file is reclaimed
+/// asynchronously, at the latest when this object is destroyed.
 class PosixFileSystem final : public FileSystem {
  public:
   Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override;
@@ -30,11 +30,11 @@ class PosixFileSystem final : public FileSystem {
   FileReleaser releaser_;
 };
 
-/// The path without links and dots, as far as it exists; as it is where that cannot be told.
+/// Resolves symbolic links, "." and ".." in the existing part of `path`. Returns `path` on error.
 std::string resolved_path(const std::string& path);
 
-/// Makes the file, empty and with the permissions of all files that are made here, if it is not
-/// there: for a library that would give it others. IO_ERROR, NO_SPACE.
+/// Creates an empty file with Segue's permissions unless it exists. Call this before a library
+/// creates the file with its own permissions. Returns IO_ERROR or NO_SPACE on failure.
 Status make_empty_file(const std::string& path);
 
 }  // namespace segue::storage

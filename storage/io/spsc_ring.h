@@ -8,8 +8,8 @@
 
 namespace segue::storage {
 
-/// A bounded queue from one thread to one other, without locks. What the consumer sees popped, it
-/// also sees the memory of as the producer left it.
+/// A bounded, lock-free, single-producer single-consumer queue. Writes made before push() are
+/// visible after the matching pop().
 template <typename T>
 class SpscRing {
  public:
@@ -18,7 +18,7 @@ class SpscRing {
 
   std::size_t capacity() const { return slots_.size(); }
 
-  /// Producer only. False, and `value` untouched, when full.
+  /// Moves `value` into the ring. Returns false, leaving it untouched, if full. Producer only.
   bool push(T& value) {
     const std::size_t tail = tail_.load(std::memory_order_relaxed);
     if (tail - head_.load(std::memory_order_acquire) == slots_.size()) return false;
@@ -27,7 +27,7 @@ class SpscRing {
     return true;
   }
 
-  /// Consumer only. False when empty.
+  /// Moves the oldest element into `value`. Returns false if the ring is empty. Consumer only.
   bool pop(T& value) {
     const std::size_t head = head_.load(std::memory_order_relaxed);
     if (head == tail_.load(std::memory_order_acquire)) return false;

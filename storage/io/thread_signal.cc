@@ -15,17 +15,17 @@ void ThreadSignal::notify() {
   ::syscall(SYS_futex, &state_, FUTEX_WAKE_PRIVATE, 1, nullptr, nullptr, 0);
 }
 
-void ThreadSignal::wait(std::optional<std::chrono::nanoseconds> at_most) {
+void ThreadSignal::wait(std::optional<std::chrono::nanoseconds> timeout) {
   std::uint32_t quiet = kQuiet;
   if (state_.compare_exchange_strong(quiet, kSleeping, std::memory_order_acq_rel)) {
     timespec limit{};
-    if (at_most) {
-      const auto count = at_most->count() > 0 ? at_most->count() : 0;
+    if (timeout) {
+      const auto count = timeout->count() > 0 ? timeout->count() : 0;
       limit.tv_sec = static_cast<std::time_t>(count / 1'000'000'000);
       limit.tv_nsec = static_cast<long>(count % 1'000'000'000);
     }
     // Returns at once if a notify() came in between: the state is no longer kSleeping.
-    ::syscall(SYS_futex, &state_, FUTEX_WAIT_PRIVATE, kSleeping, at_most ? &limit : nullptr,
+    ::syscall(SYS_futex, &state_, FUTEX_WAIT_PRIVATE, kSleeping, timeout ? &limit : nullptr,
               nullptr, 0);
   }
   state_.exchange(kQuiet, std::memory_order_acq_rel);

@@ -7,15 +7,14 @@
 
 namespace segue::storage {
 
-/// Wakes one thread that waits for work; costs a system call only if it sleeps. A notify() before
-/// wait() is not lost.
+/// Wakes a single waiting thread. A notify() that precedes wait() is not lost.
 class ThreadSignal {
  public:
-  /// From any thread.
+  /// Wakes the waiter. Makes a system call only if the waiter is asleep. Thread-safe.
   void notify();
-  /// Returns after a notify() since the last wait(), or when the time is over (nothing: never), or
-  /// for no reason. One thread only.
-  void wait(std::optional<std::chrono::nanoseconds> at_most);
+  /// Blocks until notify() has been called since the previous wait(), or until the optional
+  /// `timeout` expires. May return spuriously. Only one thread may wait.
+  void wait(std::optional<std::chrono::nanoseconds> timeout);
 
  private:
   enum State : std::uint32_t { kQuiet, kNotified, kSleeping };

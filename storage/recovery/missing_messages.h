@@ -8,18 +8,9 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "storage/api/disk_data_center.h"
 
 namespace segue::storage {
-
-/// A segment that a checkpoint names and that has no .data file any more: its messages were settled
-/// after the checkpoint, as the log says then, or the file was lost.
-struct MissingSegment {
-  QueueId queue;
-  std::string path;  // of the .data file
-  Sequence first;
-  Sequence last;
-  std::uint32_t valid = 0;  // messages that were not settled at the checkpoint
-};
 
 /// Tells lost segments from those that were removed: what the log says of their messages is taken
 /// off what they had. One thread.

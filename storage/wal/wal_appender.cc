@@ -37,7 +37,7 @@ Status WalAppender::add(const LogRecord& record, std::vector<WalFileProgress>& p
     }
   }
   if (!group_.is_open()) {
-    // A file that holds nothing yet takes a record of any size, and grows.
+    // An empty file accepts a record of any size and grows to fit it.
     const bool fresh = position_ == kWalBlock;
     if (!fresh && !group_fits(WalGroupHeader::kBytes + size)) SEGUE_RETURN_IF_ERROR(next_file());
     begin_group();
@@ -87,7 +87,7 @@ Status WalAppender::write_gathered(bool may_wait, std::vector<WalFileProgress>& 
 Status WalAppender::write_group(bool may_wait) {
   const std::string_view bytes = group_.finish();
   Status written = file_.file->write(position_, std::span(&bytes, 1));
-  // The place is written again from its start; none of it counts before it is synced.
+  // Rewriting the same offset is safe, because the group has not been committed.
   while (written.code() == Code::kNoSpace && may_wait && !stopping_.load()) {
     files_.set_problem(written);
     files_.wait_for_space(stopping_);
@@ -117,8 +117,7 @@ Status WalAppender::next_file() {
 Status WalAppender::sync() {
   if (!has_file()) return Status::ok();
   const Status synced = file_.file->sync();
-  // A sync that fails is not tried again, for lack of space neither: nothing is known of the
-  // writes.
+  // A failed sync must not be retried, even for lack of space: the writes may have been lost.
   if (synced.code() == Code::kNoSpace) return Status(Code::kIoError, synced.message());
   SEGUE_RETURN_IF_ERROR(synced);
   synced_ = next_sequence_ - 1;

@@ -12,8 +12,8 @@
 
 namespace segue::storage {
 
-/// How far a file was written, and the highest index that was written to it of each shard (in any
-/// order, shards may repeat).
+/// The write position of a WAL file and the highest index written to it per shard. `highest` is
+/// unordered and may list a shard more than once.
 struct WalFileProgress {
   std::uint64_t number = 0;
   std::uint64_t file_bytes = 0;
@@ -21,40 +21,41 @@ struct WalFileProgress {
   std::vector<Committed> highest;
 };
 
-/// Writes groups of records to the log's end, file after file. One thread at a time: whoever owns
-/// the log.
+/// Appends groups of records to the log, switching files as they fill up. Used only by the thread
+/// that currently owns the log.
 ///
-/// After a failure that is not NO_SPACE the log's end is unknown, and nothing more may be written.
+/// After any error other than NO_SPACE, the end of the log is unknown and nothing more may be
+/// written.
 class WalAppender {
  public:
-  /// Goes on after group `last_group`, which is synced. `stopping` ends waiting for space.
+  /// Continues after `last_group`, which must be synced. Setting `stopping` aborts waits for space.
   WalAppender(WalFiles& files, std::uint64_t last_group, const std::atomic<bool>& stopping);
 
-  /// Takes the first file, if there is one, and writes and syncs a group that says that all groups
-  /// before it are synced: from then on damage to them is not taken for a torn tail.
+  /// Opens the first prepared file, if any, and syncs a marker group stating that all earlier
+  /// groups are durable. Later damage to them is then not mistaken for a torn tail.
   Status start();
 
-  /// Puts a record into the group being gathered; writes groups that are full, and adds to
-  /// `progress` what was written where. Waits while there is no space; NO_SPACE only when stopping.
+  /// Adds `record` to the open group, writes groups as they fill up, and updates `progress`. Blocks
+  /// while the disk is full, and returns NO_SPACE only when stopping.
   Status add(const LogRecord& record, std::vector<WalFileProgress>& progress);
-  /// Writes the group that add() has gathered, if any. As add().
+  /// Writes the open group, if any. Blocks on a full disk like add().
   Status finish(std::vector<WalFileProgress>& progress);
-  /// Writes records that fits() said yes to as one group, without waiting: after NO_SPACE nothing
+  /// Writes `records` as one group. Requires fits(). Does not wait for space: on NO_SPACE, nothing
   /// was written.
   Status write_small(std::span<const LogRecord> records, std::vector<WalFileProgress>& progress);
-  /// Whether records of this size together go into the current file as one group.
+  /// Returns true if records totalling `record_bytes` fit into the current file as one group.
   bool fits(std::uint64_t record_bytes) const;
 
   Status sync();
   bool is_synced() const { return synced_ + 1 == next_sequence_; }
-  /// A group without records; see start(). Left out when the file is full and no other is prepared.
+  /// Writes an empty marker group; see start(). Skipped if the file is full and no other is ready.
   Status write_mark();
 
-  /// False when the disk was full at the start and nothing was written since.
+  /// Returns false if the disk was full at startup and no file has been opened since.
   bool has_file() const { return file_.file != nullptr; }
   std::uint64_t file_number() const { return file_.number; }
   std::uint64_t position() const { return position_; }
-  /// Bytes left in the current file; from any thread.
+  /// Returns the bytes left in the current file. Thread-safe.
   std::uint64_t room() const { return room_.load(std::memory_order_relaxed); }
 
  private:

@@ -12,12 +12,12 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::chrono::milliseconds kRetry{1000};
-/// New files are filled, and spares read, in pieces of this size, so that a sync of the log waits
-/// for one piece at most.
-constexpr std::size_t kWalPiece = 256u << 10;
+constexpr std::chrono::milliseconds kWalRetryInterval{1000};
+/// New files are filled, and spares read, in chunks of this size, so that a log sync waits for at
+/// most one chunk.
+constexpr std::size_t kWalChunkBytes = 256u << 10;
 
-/// The reserve, and one more so that the writer need not wait for the next.
+/// Returns enough capacity for the reserve plus one file, so that the writer need not wait.
 std::uint64_t bytes_to_prepare(const WalOptions& options) {
   const std::uint64_t reserve_files =
       (options.reserve_bytes + options.file_bytes - 1) / options.file_bytes;
@@ -40,22 +40,22 @@ WalFiles::WalFiles(FileSystem& files, const WalOptions& options)
 
 Status WalFiles::open(const RecoveredWal& recovered) {
   next_number_ = recovered.next_file;
-  SEGUE_RETURN_IF_ERROR(sweep(recovered));
+  SEGUE_RETURN_IF_ERROR(collect_spares(recovered));
   Status prepared = prepare_one();
   if (!prepared && direct_ && prepared.code() == Code::kIoError) {
-    // Some file systems take O_DIRECT when a file is opened and refuse it when it is written.
+    // Some file systems accept O_DIRECT on open but reject it on write.
     direct_ = false;
     prepared = prepare_one();
   }
   if (prepared.code() != Code::kNoSpace) return prepared;
-  // Reading and settling may make the space; until then nothing is taken.
+  // Start anyway, since consumers may free space. Appends fail until then.
   set_problem(prepared);
   return Status::ok();
 }
 
-Status WalFiles::sweep(const RecoveredWal& recovered) {
-  // What such a file may still hold is unsynced leftovers of a torn tail: without its name, and
-  // with a new salt later, none of it counts.
+Status WalFiles::collect_spares(const RecoveredWal& recovered) {
+  // An unused file may hold unsynced remains of a torn tail. Renaming it now, and giving it a new
+  // salt on reuse, invalidates them.
   for (const std::uint64_t number : recovered.unused) {
     SEGUE_RETURN_IF_ERROR(
         files_.rename(path_of(wal_file_name(number)), path_of(wal_spare_name(number))));
@@ -77,7 +77,7 @@ Status WalFiles::sweep(const RecoveredWal& recovered) {
       SEGUE_RETURN_IF_ERROR(files_.remove(path_of(name)));
     }
   }
-  // These first: the start need not wait until another one is read.
+  // Use verified spares first, so that startup does not have to read another file.
   std::stable_partition(spares_.begin(), spares_.end(),
                         [](const Spare& spare) { return spare.was_read; });
   return files_.sync_directory(options_.directory);
@@ -107,7 +107,7 @@ bool WalFiles::wants_preparation() const {
   const bool work = recyclable_.load(std::memory_order_relaxed) > 0 ||
                     prepared_bytes_.load(std::memory_order_relaxed) < wanted_bytes_;
   if (!work) return false;
-  return !is_short() ||
+  return !is_short_of_space() ||
          clock_.now().time_since_epoch().count() >= retry_at_.load(std::memory_order_relaxed);
 }
 
@@ -154,11 +154,12 @@ Status WalFiles::recycle(const Released& file) {
   const std::string name = wal_file_name(file.number);
   const std::string spare = wal_spare_name(file.number);
   const bool keep = file.bytes == options_.file_bytes;
-  if (files_.exists(path_of(name))) {  // else an earlier try came this far
+  if (files_.exists(path_of(name))) {  // an earlier attempt may have renamed it already
     SEGUE_RETURN_IF_ERROR(keep ? files_.rename(path_of(name), path_of(spare))
                                : files_.remove(path_of(name)));
   }
-  // Synced one by one: a log that lost a file in its middle, but not the one before, is not one.
+  // Sync after each file. Otherwise a crash could keep an older file but not a newer one, leaving a
+  // gap in the log.
   SEGUE_RETURN_IF_ERROR(files_.sync_directory(options_.directory));
   if (keep) spares_.push_back({spare, true});
   return Status::ok();
@@ -178,10 +179,10 @@ Status WalFiles::prepare_one() {
   AlignedBuffer block(kWalBlock);
   std::memset(block.data(), 0, kWalBlock);
   header.encode(block.data());
-  const std::string_view piece(block.data(), kWalBlock);
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&piece, 1)));
+  const std::string_view chunk(block.data(), kWalBlock);
+  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&chunk, 1)));
   SEGUE_RETURN_IF_ERROR((*file)->sync());
-  // Only now it gets its name: a .wal file's header is always whole.
+  // Rename only after the sync, so that every .wal file has an intact header.
   SEGUE_RETURN_IF_ERROR(files_.rename(spare_path, path));
   Spare taken = std::move(spares_.front());
   spares_.pop_front();
@@ -204,12 +205,12 @@ Result<std::string> WalFiles::next_spare() {
   return spares_.front().name;
 }
 
-/// Until the first one is good. A spare's blocks are not written before it is a file of the log,
-/// and there one that the disk cannot read would be taken for a part of the log that is lost.
+/// Deletes spares with bad sectors until the first spare is readable. Spares are not rewritten
+/// before reuse, and recovery would treat an unreadable block in a WAL file as lost data.
 Status WalFiles::drop_bad_spares() {
   while (!spares_.empty() && !spares_.front().was_read) {
     const std::string path = path_of(spares_.front().name);
-    const Status read = read_through(path);
+    const Status read = check_readable(path);
     if (read) {
       spares_.front().was_read = true;
     } else if (read.code() == Code::kCorruption) {
@@ -223,14 +224,14 @@ Status WalFiles::drop_bad_spares() {
   return Status::ok();
 }
 
-Status WalFiles::read_through(const std::string& path) {
+Status WalFiles::check_readable(const std::string& path) {
   auto opened = open_file(path);
   if (!opened) return opened.status();
   const auto file = read_around_bad_blocks(std::move(*opened), refuse_bad_blocks);
-  AlignedBuffer piece(kWalPiece);
-  for (std::uint64_t at = 0; at < options_.file_bytes; at += kWalPiece) {
-    const auto size = std::min<std::uint64_t>(kWalPiece, options_.file_bytes - at);
-    SEGUE_RETURN_IF_ERROR(file->read(at, piece.data(), size).status());
+  AlignedBuffer chunk(kWalChunkBytes);
+  for (std::uint64_t at = 0; at < options_.file_bytes; at += kWalChunkBytes) {
+    const auto size = std::min<std::uint64_t>(kWalChunkBytes, options_.file_bytes - at);
+    SEGUE_RETURN_IF_ERROR(file->read(at, chunk.data(), size).status());
   }
   return Status::ok();
 }
@@ -241,7 +242,7 @@ Status WalFiles::make_spare() {
   auto file = open_file(path);
   if (!file) return file.status();
   if (const Status filled = fill(**file); !filled) {
-    // Gives back what a full disk has just lent. If that fails too, the next open() removes it.
+    // Free the space of the partial file. If that fails too, the next open() deletes it.
     static_cast<void>(files_.remove(path));
     return filled;
   }
@@ -250,12 +251,12 @@ Status WalFiles::make_spare() {
 }
 
 Status WalFiles::fill(File& file) {
-  AlignedBuffer zeros(kWalPiece);
-  std::memset(zeros.data(), 0, kWalPiece);
-  for (std::uint64_t at = 0; at < options_.file_bytes; at += kWalPiece) {
-    const std::string_view piece(zeros.data(),
-                                 std::min<std::uint64_t>(kWalPiece, options_.file_bytes - at));
-    SEGUE_RETURN_IF_ERROR(file.write(at, std::span(&piece, 1)));
+  AlignedBuffer zeros(kWalChunkBytes);
+  std::memset(zeros.data(), 0, kWalChunkBytes);
+  for (std::uint64_t at = 0; at < options_.file_bytes; at += kWalChunkBytes) {
+    const std::string_view chunk(zeros.data(),
+                                 std::min<std::uint64_t>(kWalChunkBytes, options_.file_bytes - at));
+    SEGUE_RETURN_IF_ERROR(file.write(at, std::span(&chunk, 1)));
   }
   return file.sync();
 }
@@ -278,7 +279,7 @@ Result<std::unique_ptr<File>> WalFiles::open_file(const std::string& path) {
 }
 
 Result<PreparedWalFile> WalFiles::take(const std::atomic<bool>& stopping) {
-  bool waited = false;  // since the last failure
+  bool waited = false;  // true if we have waited since the last failed attempt
   while (true) {
     bool idle = false;
     std::uint64_t seen = 0;
@@ -293,8 +294,8 @@ Result<PreparedWalFile> WalFiles::take(const std::atomic<bool>& stopping) {
       idle = !preparing_;
       seen = wakes_;
     }
-    if (stopping.load() && is_short()) return Status(Code::kNoSpace, problem());
-    if (idle && (waited || !is_short())) {
+    if (stopping.load() && is_short_of_space()) return Status(Code::kNoSpace, problem());
+    if (idle && (waited || !is_short_of_space())) {
       prepare();
       waited = false;
     } else {
@@ -315,7 +316,7 @@ void WalFiles::wait_for_space(const std::atomic<bool>& stopping) {
 
 void WalFiles::wait_for_wake(std::uint64_t seen, const std::atomic<bool>& stopping) {
   std::unique_lock lock(mutex_);
-  changed_.wait_for(lock, kRetry, [&] { return wakes_ != seen || stopping.load(); });
+  changed_.wait_for(lock, kWalRetryInterval, [&] { return wakes_ != seen || stopping.load(); });
 }
 
 void WalFiles::wake() {
@@ -336,7 +337,8 @@ void WalFiles::set_problem(const Status& status) {
     std::lock_guard lock(mutex_);
     problem_ = status.message();
   }
-  retry_at_.store((clock_.now() + kRetry).time_since_epoch().count(), std::memory_order_relaxed);
+  retry_at_.store((clock_.now() + kWalRetryInterval).time_since_epoch().count(),
+                  std::memory_order_relaxed);
   short_.store(true, std::memory_order_release);
 }
 

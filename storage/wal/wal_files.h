@@ -18,8 +18,8 @@
 
 namespace segue::storage {
 
-/// A file with a header and zeros (or stale bytes) behind it, durable under its name: to be written
-/// from its second block on.
+/// A durable WAL file with a valid header followed by zeros or stale data. Writing starts at its
+/// second block.
 struct PreparedWalFile {
   std::uint64_t number = 0;
   std::uint64_t bytes = 0;
@@ -27,42 +27,41 @@ struct PreparedWalFile {
   std::unique_ptr<File> file;
 };
 
-/// Makes the WAL's files ahead of need, and recycles those that are no longer needed.
+/// Preallocates WAL files and recycles released ones.
 ///
-/// Shared by three threads: the background thread prepares, the WAL thread takes, the reactor
-/// releases and asks. The mutex guards the lists of files, which change once per file; it is not
-/// held over I/O.
+/// Three threads share this object: the background thread prepares files, the WAL thread takes
+/// them, and the reactor releases them. The mutex guards the file lists and is not held during I/O.
 class WalFiles {
  public:
   WalFiles(FileSystem& files, const WalOptions& options);
 
-  /// Takes over the directory as recovery found it: files without records become spares. Prepares
-  /// one file, unless the disk is full: then is_short(). Before anything else, on one thread.
+  /// Turns recovered files without records into spares and prepares one file. On a full disk it
+  /// succeeds and sets is_short_of_space(). Must be the first call.
   Status open(const RecoveredWal& recovered);
 
-  /// The file's records are no longer needed. To be called in the files' order.
+  /// Marks a file as recyclable. Files must be released in order.
   void release(std::uint64_t number, std::uint64_t file_bytes);
-  /// Released files with this number or a higher one stay, until this is called again.
+  /// Prevents recycling of files numbered `number` and up, until the next call.
   void keep_from(std::uint64_t number);
-  /// True when prepare() has something to do. Cheap.
+  /// Returns true if prepare() has work to do. Takes no lock.
   bool wants_preparation() const;
-  /// Recycles what was released, then prepares files until there are enough. Does nothing while
-  /// another thread is at it.
+  /// Recycles released files, then prepares files until there are enough. Returns immediately if
+  /// another thread is already doing so.
   void prepare();
-  /// The next file to write to. Waits for one to be prepared, or prepares it here when nobody else
-  /// is at it; without space, tries again about each second until `stopping`. Fails only then.
+  /// Returns the next file to write, preparing it on this thread if no other thread is. On a full
+  /// disk, retries about once a second and fails only when `stopping` is set.
   Result<PreparedWalFile> take(const std::atomic<bool>& stopping);
-  /// Waits about a second, or until space may have come, or `stopping`.
+  /// Sleeps for about a second, or until wake() is called or `stopping` is set.
   void wait_for_space(const std::atomic<bool>& stopping);
-  /// Ends waiting early: something has changed.
+  /// Makes take() and wait_for_space() recheck their condition.
   void wake();
 
-  /// Bytes that can be written to prepared files.
+  /// Returns the total capacity of the prepared files.
   std::uint64_t prepared_bytes() const { return prepared_bytes_.load(std::memory_order_relaxed); }
-  /// True from a failure to make a file (or to write to one for lack of space) until one could be
-  /// made.
-  bool is_short() const { return short_.load(std::memory_order_acquire); }
-  /// Why; empty when all is well.
+  /// Returns true after preparing a file failed or a write ran out of space, until prepare()
+  /// succeeds.
+  bool is_short_of_space() const { return short_.load(std::memory_order_acquire); }
+  /// Returns the error behind is_short_of_space(), or an empty string.
   std::string problem() const;
   void set_problem(const Status& status);
 
@@ -73,18 +72,18 @@ class WalFiles {
   };
   struct Spare {
     std::string name;
-    bool was_read;  // all of it, or written, since this process started
+    bool was_read;  // this process has read or written every block of the file
   };
 
-  Status sweep(const RecoveredWal& recovered);
+  Status collect_spares(const RecoveredWal& recovered);
   Status recycle_released();
-  void count_recyclable();  // with the mutex held
+  void count_recyclable();  // requires mutex_
   Status recycle(const Released& file);
   Status prepare_one();
   Result<std::string> next_spare();
   Status make_spare();
   Status drop_bad_spares();
-  Status read_through(const std::string& path);
+  Status check_readable(const std::string& path);
   Status drop_surplus();
   Status fill(File& file);
   Result<std::unique_ptr<File>> open_file(const std::string& path);
@@ -94,29 +93,29 @@ class WalFiles {
 
   FileSystem& files_;
   const WalOptions options_;
-  const std::uint64_t wanted_bytes_;  // to have prepared
+  const std::uint64_t wanted_bytes_;  // target for prepared_bytes_
   const SystemClock system_clock_;
   const Clock& clock_;
   SystemRandom system_random_;
   Random& random_;
 
-  // Of the thread that prepares (see preparing_).
+  // Accessed only by the thread that set preparing_.
   bool direct_;
   std::uint64_t next_number_ = 1;
   std::deque<Spare> spares_;
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
-  bool preparing_ = false;  // one thread at a time
+  bool preparing_ = false;  // a thread is inside prepare()
   std::deque<PreparedWalFile> prepared_;
   std::deque<Released> released_;
   std::uint64_t keep_from_ = ~std::uint64_t{0};
   std::string problem_;
   std::uint64_t wakes_ = 0;
   std::atomic<std::uint64_t> prepared_bytes_{0};
-  std::atomic<std::uint64_t> recyclable_{0};  // of released_
+  std::atomic<std::uint64_t> recyclable_{0};  // files in released_ that are below keep_from_
   std::atomic<bool> short_{false};
-  std::atomic<std::int64_t> retry_at_{0};  // nanoseconds of the clock
+  std::atomic<std::int64_t> retry_at_{0};  // time on clock_, in nanoseconds
 };
 
 }  // namespace segue::storage

@@ -1,9 +1,9 @@
 #include "storage/wal/wal_format.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
-#include <array>
 #include <charconv>
-#include <cstdio>
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
@@ -32,9 +32,7 @@ bool is_sealed(const char* header, std::size_t header_bytes, std::uint64_t seed)
 }
 
 std::string numbered(std::uint64_t number, std::string_view suffix) {
-  std::array<char, 24> digits;
-  std::snprintf(digits.data(), digits.size(), "%016llu", static_cast<unsigned long long>(number));
-  return digits.data() + std::string(suffix);
+  return fmt::format("{:016}{}", number, suffix);
 }
 
 }  // namespace
@@ -56,9 +54,9 @@ Result<WalFileHeader> WalFileHeader::decode(const char* from, const std::string&
   const auto version = load_le<std::uint32_t>(from + 8);
   if (version != kWalVersion) {
     return Status(Code::kInvalidConfig,
-                  path + ": has WAL format version " + std::to_string(version) +
-                      ", this program knows version " + std::to_string(kWalVersion) +
-                      ": start it with the Segue that wrote it");
+                  fmt::format("{}: has WAL format version {}, but this program supports version "
+                              "{}: use the Segue release that wrote it",
+                              path, version, kWalVersion));
   }
   return WalFileHeader{load_le<std::uint64_t>(from + 16), load_le<std::uint64_t>(from + 24),
                        load_le<std::uint64_t>(from + 32), load_le<std::uint32_t>(from + 12)};

@@ -9,11 +9,11 @@
 
 namespace segue::storage {
 
-// The WAL's bytes. All numbers are little-endian; docs/storage-format.md tells the rules of
-// reading.
+// The on-disk layout of the WAL. All numbers are little-endian. The recovery rules are in
+// docs/reference/storage-format.md.
 //
-//   <number>.wal, 16 decimal digits:  [file header, 1 block][group][group]...   to the end of the
-//   file <anything>.spare:                 content without meaning, kept to be recycled
+//   <16 decimal digits>.wal:  [file header, 1 block][group][group]...
+//   <anything>.spare:         a file kept for recycling; its content is ignored
 //
 //   file header            group (starts at a block)       record
 //    0  u64 magic           0  u32 magic                    0  u32 magic
@@ -28,16 +28,16 @@ namespace segue::storage {
 //                                                          48  u64 checksum
 //                                                          56  command, bodies
 //
-// A header's `checksum` is XXH3-64 of the bytes of the header before it, for groups and records
-// seeded with the file's seed, so that nothing that was written to another file, or to this one
-// before it was recycled, or as a message's body, can pass.
+// Each `checksum` is the XXH3-64 of the preceding header bytes. Group and record checksums use a
+// per-file seed, so data from another file, from before recycling, or inside a message body never
+// validates.
 
-inline constexpr std::uint64_t kWalBlock =
-    4096;  // what O_DIRECT wants; a group starts at a multiple
+/// The alignment required by O_DIRECT. Every group starts at a multiple of it.
+inline constexpr std::uint64_t kWalBlock = 4096;
 inline constexpr std::uint32_t kWalVersion = 1;
-/// A group is not made larger than this (1 MiB measured fastest), but for a single larger record.
+/// The maximum group size, unless a single record is larger. 1 MiB was fastest in measurements.
 inline constexpr std::uint64_t kWalGroupBytes = 1u << 20;
-/// Largest record, command and bodies.
+/// The maximum size of a record, including command and bodies.
 inline constexpr std::uint64_t kWalMaxPayload = 1u << 30;
 
 inline constexpr std::uint64_t wal_round_up(std::uint64_t bytes) {
@@ -50,14 +50,13 @@ struct WalFileHeader {
   std::uint64_t number = 0;
   std::uint64_t node_hash = 0;
   std::uint64_t salt = 0;  // random, new each time the file is recycled
-  /// What the file was made with, in units of kWalBlock: it is never shorter. 0: not known.
+  /// The preallocated size in units of kWalBlock, or 0 if unknown. An intact file is never shorter.
   std::uint32_t blocks = 0;
 
   void encode(char* to) const;
-  /// CORRUPTION if the checksum is wrong; INVALID_CONFIG for a version that this program does not
-  /// know.
+  /// Returns CORRUPTION for a checksum mismatch and INVALID_CONFIG for an unsupported version.
   static Result<WalFileHeader> decode(const char* from, const std::string& path);
-  /// What the checksums of the file's groups and records are seeded with.
+  /// Returns the seed for the checksums of the file's groups and records.
   std::uint64_t seed() const;
 };
 
@@ -65,13 +64,13 @@ struct WalGroupHeader {
   static constexpr std::size_t kBytes = 48;
 
   std::uint32_t records = 0;
-  std::uint64_t sequence = 0;  // goes up by one from group to group, through all files
-  std::uint64_t synced = 0;    // every group up to this one was synced before this one was written
+  std::uint64_t sequence = 0;  // increases by one per group, across files
+  std::uint64_t synced = 0;    // the last group that was synced when this group was written
   std::uint64_t first = 0;     // the sequence of the file's first group
-  std::uint64_t bytes = 0;     // header and records, without the zeros behind
+  std::uint64_t bytes = 0;     // size of the header and records, without padding
 
   void encode(char* to, std::uint64_t seed) const;
-  /// Nothing if these bytes are not a group's header of the file with this seed.
+  /// Returns nullopt unless `from` holds a valid group header for the file with this `seed`.
   static std::optional<WalGroupHeader> decode(const char* from, std::uint64_t seed);
 };
 
@@ -93,12 +92,12 @@ struct WalRecordHeader {
   static std::optional<WalRecordHeader> decode(const char* from, std::uint64_t seed);
 };
 
-/// "0000000000000042.wal"
+/// Returns a name such as "0000000000000042.wal".
 std::string wal_file_name(std::uint64_t number);
-/// The number in such a name; nothing for any other name.
+/// Returns the number in a WAL file name, or nullopt for any other name.
 std::optional<std::uint64_t> parse_wal_file_name(std::string_view name);
 bool is_wal_spare_name(std::string_view name);
-/// The number that a spare was given by wal_spare_name().
+/// Returns the number in a name produced by wal_spare_name(), or nullopt for any other name.
 std::optional<std::uint64_t> parse_wal_spare_name(std::string_view name);
 std::string wal_spare_name(std::uint64_t number);
 

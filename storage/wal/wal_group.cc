@@ -9,11 +9,11 @@ namespace segue::storage {
 
 namespace {
 
-/// Memory kept between groups; more, for a large record, is given back.
+/// A buffer that has grown beyond this size for a large record is freed after use.
 constexpr std::uint64_t kKeptBytes = 2 * kWalGroupBytes;
 
 char* put(char* to, std::string_view bytes) {
-  // An empty view may have no address, which memcpy does not allow.
+  // An empty view may hold a null pointer, which memcpy does not allow.
   if (!bytes.empty()) std::memcpy(to, bytes.data(), bytes.size());
   return to + bytes.size();
 }

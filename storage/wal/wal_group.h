@@ -9,23 +9,23 @@
 
 namespace segue::storage {
 
-/// The bytes that the record takes in a group.
+/// Returns the encoded size of `record`.
 inline std::uint64_t wal_record_bytes(const LogRecord& record) {
   std::uint64_t bytes = WalRecordHeader::kBytes + record.command.size();
   for (const SharedBytes& body : record.bodies) bytes += body.size();
   return bytes;
 }
 
-/// Puts records into one piece of aligned memory, as they go to the disk. One thread at a time.
+/// Encodes a group of records into one aligned buffer, ready to be written. Not thread-safe.
 class WalGroup {
  public:
   /// Starts a group; `header.records` and `header.bytes` are filled in by finish().
   void begin(const WalGroupHeader& header, std::uint64_t seed);
   void add(const LogRecord& record);
   bool is_open() const { return bytes_ > 0; }
-  /// Bytes so far, header included; 0 when none is open.
+  /// Returns the size of the open group including its header, or 0 if no group is open.
   std::uint64_t bytes() const { return bytes_; }
-  /// The group as it is to be written, a multiple of kWalBlock; valid until close().
+  /// Returns the encoded group, padded to a multiple of kWalBlock. Valid until close().
   std::string_view finish();
   void close();
 

@@ -12,16 +12,16 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::size_t kPieceBytes = 1u << 20;
+constexpr std::size_t kWalPrefetchChunkBytes = 1u << 20;
 
-/// Reads files through, piece by piece, one open at a time.
-class Reading {
+/// Reads a list of files chunk by chunk, keeping one open at a time.
+class SequentialFileReader {
  public:
-  Reading(FileSystem& files, std::deque<std::string> paths)
+  SequentialFileReader(FileSystem& files, std::deque<std::string> paths)
       : files_(files), paths_(std::move(paths)) {}
 
-  /// False when all has been read.
-  bool read_piece() {
+  /// Returns false when all files have been read.
+  bool read_chunk() {
     if (file_ == nullptr && !open_next()) return false;
     const auto read = file_->read(offset_, bytes_.data(), bytes_.size());
     if (read.is_ok() && *read == bytes_.size()) {
@@ -46,7 +46,7 @@ class Reading {
   std::deque<std::string> paths_;  // still to be read
   std::unique_ptr<File> file_;
   std::uint64_t offset_ = 0;
-  std::vector<char> bytes_ = std::vector<char>(kPieceBytes);
+  std::vector<char> bytes_ = std::vector<char>(kWalPrefetchChunkBytes);
 };
 
 }  // namespace
@@ -63,9 +63,10 @@ WalPrefetch::WalPrefetch(FileSystem& files, const std::string& directory,
     static_cast<void>(files.open(paths.back(), OpenMode::kReadFresh));
   }
   if (executor == nullptr) return;
-  auto reading = std::make_shared<Reading>(files, std::move(paths));
+  auto reader = std::make_shared<SequentialFileReader>(files, std::move(paths));
   executor->post_idle(
-      {[reading, over = over_] { return over->load() || !reading->read_piece(); }, {}});
+      {[reader, cancelled = cancelled_] { return cancelled->load() || !reader->read_chunk(); },
+       {}});
 }
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/wal/wal_reader.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -9,7 +11,7 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint64_t kFirstWindow = 64u << 10;  // many files are only looked into
+constexpr std::uint64_t kFirstWindow = 64u << 10;  // often only a file's first group is read
 constexpr std::uint64_t kLargestWindow = 4 * kWalGroupBytes;
 
 }  // namespace
@@ -21,10 +23,10 @@ Result<std::unique_ptr<WalReader>> WalReader::open(FileSystem& files, const std:
   SEGUE_RETURN_IF_ERROR(reader->open_file(files, reading, refuse_bad_blocks));
   SEGUE_RETURN_IF_ERROR(reader->check_header(node_hash));
   if (reader->missing_bytes_ == 0) return reader;
-  return Status(Code::kCorruption, path + ": offset " + std::to_string(reader->size_) +
-                                       ": the file is cut off here, it had " +
-                                       std::to_string(reader->size_ + reader->missing_bytes_) +
-                                       " bytes at least. Restore it");
+  return Status(Code::kCorruption,
+                fmt::format("{}: offset {}: the file is cut off; expected at least {} bytes. "
+                            "Restore it from a backup",
+                            path, reader->size_, reader->size_ + reader->missing_bytes_));
 }
 
 Result<std::unique_ptr<WalReader>> WalReader::open_cut(FileSystem& files, const std::string& path,
@@ -53,7 +55,7 @@ Status WalReader::open_file(FileSystem& files, WalReading reading, const OnBadBl
     auto size = file_->size();
     if (!size) return size.status();
     size_ = *size;
-    // Some file systems take O_DIRECT when a file is opened and refuse it when it is read.
+    // Some file systems accept O_DIRECT on open but reject it on read.
     const Status first = bytes(0, std::min(size_, kWalBlock)).status();
     if (first || mode != OpenMode::kReadDirect) return first;
   }
@@ -69,20 +71,19 @@ Status WalReader::check_header(std::uint64_t node_hash) {
   auto header = WalFileHeader::decode(raw->data(), path_);
   if (!header) return header.status();
   if (header->node_hash != node_hash) {
-    return Status(Code::kInvalidConfig,
-                  path_ +
-                      ": was written by another node, or for another cluster: remove it from here, "
-                      "or start the node that it belongs to");
+    return Status(Code::kInvalidConfig, path_ +
+                                            ": belongs to another node or cluster: move it out of "
+                                            "this directory, or start the node that owns it");
   }
   if (header->number != number_) {
     return Status(Code::kCorruption,
-                  path_ + ": offset 16: has another file's name: it says that it is number " +
-                      std::to_string(header->number) + ", so it was named " +
-                      wal_file_name(header->number) + ". Give it that name again");
+                  fmt::format("{}: offset 16: the file name does not match file number {} in the "
+                              "header. Rename the file to {}",
+                              path_, header->number, wal_file_name(header->number)));
   }
-  // It was written through to its end before it got its name.
-  const std::uint64_t made_with = header->blocks * kWalBlock;
-  if (size_ < made_with) missing_bytes_ = made_with - size_;
+  // Files are fully allocated before they are named .wal, so a crash cannot leave a short one.
+  const std::uint64_t preallocated = header->blocks * kWalBlock;
+  if (size_ < preallocated) missing_bytes_ = preallocated - size_;
   seed_ = header->seed();
   return Status::ok();
 }
@@ -100,9 +101,10 @@ Result<std::string_view> WalReader::bytes(std::uint64_t offset, std::uint64_t le
     window_offset_ = offset;
     window_bytes_ = *got;
     if (*got < length) {
-      return Status(Code::kIoError, path_ + ": read " + std::to_string(length) +
-                                        " bytes at offset " + std::to_string(offset) +
-                                        ": the file became shorter");
+      return Status(
+          Code::kIoError,
+          fmt::format("{}: read {} bytes at offset {}: the file was truncated while being read",
+                      path_, length, offset));
     }
   }
   return std::string_view(window_.data() + (offset - window_offset_), length);
@@ -150,15 +152,15 @@ Result<bool> WalReader::has_remains_at(std::uint64_t offset) {
 }
 
 Status WalReader::each_header(
-    std::uint64_t offset, const std::function<void(std::uint64_t, const WalGroupHeader&)>& see) {
+    std::uint64_t offset, const std::function<void(std::uint64_t, const WalGroupHeader&)>& visit) {
   while (offset + WalGroupHeader::kBytes <= size_) {
     auto raw = bytes(offset, WalGroupHeader::kBytes);
     if (!raw) return raw.status();
     const auto header = WalGroupHeader::decode(raw->data(), seed_);
-    if (header) see(offset, *header);
-    const bool whole =
+    if (header) visit(offset, *header);
+    const bool plausible =
         header && header->bytes >= WalGroupHeader::kBytes && header->bytes <= size_ - offset;
-    offset += whole ? wal_round_up(header->bytes) : kWalBlock;
+    offset += plausible ? wal_round_up(header->bytes) : kWalBlock;
   }
   return Status::ok();
 }

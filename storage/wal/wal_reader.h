@@ -17,7 +17,7 @@
 
 namespace segue::storage {
 
-/// A valid group as it stands in the reader's memory.
+/// A verified group. The payloads point into the reader's buffer.
 struct WalGroupView {
   struct Record {
     WalRecordHeader header;
@@ -30,43 +30,43 @@ struct WalGroupView {
 
 /// Where a file's bytes are read from.
 enum class WalReading {
-  kPastCache,  // the disk, where the file system allows it
-  kCached,     // the page cache, which has it from the disk since the start: another will follow
-  kAgain,      // the page cache, as far as it still has what was read and verified before
+  kPastCache,  // the disk, using O_DIRECT where it is supported
+  kCached,     // the page cache, after WalPrefetch has evicted any stale pages
+  kAgain,      // the page cache, on a second pass over a log that is already verified
 };
 
-/// Reads one WAL file group by group. What counts is on the disk: a first reading takes it from
-/// there. One thread.
+/// Reads one WAL file group by group. Not thread-safe.
 class WalReader {
  public:
-  /// Checks the file header. CORRUPTION if it is damaged or has another number than the name;
-  /// INVALID_CONFIG if it is another node's or of another version. What the disk cannot read of it
-  /// is CORRUPTION, here and in every call: where the log ends nothing tells it from a torn tail.
+  /// Opens a file and checks its header. Returns CORRUPTION if the header is damaged or does not
+  /// match `number`, and INVALID_CONFIG for another node's file or an unsupported version.
+  ///
+  /// Every call reports bad sectors as CORRUPTION, because at the end of the log they could
+  /// otherwise pass for a torn tail.
   static Result<std::unique_ptr<WalReader>> open(FileSystem& files, const std::string& path,
                                                  std::uint64_t number, std::uint64_t node_hash,
                                                  WalReading reading = WalReading::kPastCache);
-  /// The same, but what is left of a file that was cut off, or that the disk cannot read all of, is
-  /// read too; see missing_bytes() and has_bad_blocks().
+  /// Like open(), but tolerates truncation and bad sectors. See missing_bytes() and
+  /// has_bad_blocks().
   static Result<std::unique_ptr<WalReader>> open_cut(FileSystem& files, const std::string& path,
                                                      std::uint64_t number, std::uint64_t node_hash);
 
-  /// The group at this offset, with every checksum right; nothing if there is none. Valid until the
-  /// next call.
+  /// Returns the group at `offset`, or nullopt if there is no intact group. The view is valid until
+  /// the next call.
   Result<std::optional<WalGroupView>> group_at(std::uint64_t offset);
-  /// True if a group was written at this offset, though its header is damaged: its first record's
-  /// is there.
+  /// Returns true if `offset` holds a damaged group header followed by a valid record header.
   Result<bool> has_remains_at(std::uint64_t offset);
-  /// Calls `see` for every group header at or behind `offset`, whether or not the group's records
-  /// are whole.
+  /// Calls `visit` for every valid group header at or after `offset`, even if its records are
+  /// damaged.
   Status each_header(std::uint64_t offset,
-                     const std::function<void(std::uint64_t, const WalGroupHeader&)>& see);
+                     const std::function<void(std::uint64_t, const WalGroupHeader&)>& visit);
 
   const std::string& path() const { return path_; }
   std::uint64_t number() const { return number_; }
   std::uint64_t size() const { return size_; }
-  /// How many of the bytes that it was made with are not there.
+  /// Returns how much shorter the file is than its preallocated size.
   std::uint64_t missing_bytes() const { return missing_bytes_; }
-  /// Something of what was read so far could not be.
+  /// Returns true if any read so far has hit a bad sector.
   bool has_bad_blocks() const { return has_bad_blocks_; }
 
  private:
@@ -74,8 +74,8 @@ class WalReader {
 
   Status open_file(FileSystem& files, WalReading reading, const OnBadBlocks& on_bad);
   Status check_header(std::uint64_t node_hash);
-  /// The file's bytes [offset, offset + length); the caller has checked the range. `offset` is a
-  /// block's start.
+  /// Returns bytes [offset, offset + length). Requires a block-aligned range start and a range
+  /// within the file.
   Result<std::string_view> bytes(std::uint64_t offset, std::uint64_t length);
   bool parse_records(std::string_view group, WalGroupView& view) const;
 
@@ -89,7 +89,7 @@ class WalReader {
   AlignedBuffer window_;
   std::uint64_t window_offset_ = 0;
   std::uint64_t window_bytes_ = 0;
-  std::uint64_t next_window_ = 0;  // how much to read at once; grows while reading goes on
+  std::uint64_t next_window_ = 0;  // size of the next read; doubles with each read
 };
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/wal/wal_recovery.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -12,7 +14,7 @@ namespace segue::storage {
 
 namespace {
 
-/// Goes through the log's files once, in order.
+/// One sequential pass over the WAL files.
 class Recovery {
  public:
   Recovery(FileSystem& files, const WalRecoveryOptions& options,
@@ -29,9 +31,9 @@ class Recovery {
       if (*next == numbers_.size()) break;
       at = *next;
     }
-    // A first reading has judged it.
-    const bool judged = options_.reading == WalReading::kAgain;
-    if (reader_ != nullptr && !judged) SEGUE_RETURN_IF_ERROR(judge_end(at));
+    // The tail was already checked during the first pass.
+    const bool tail_checked = options_.reading == WalReading::kAgain;
+    if (reader_ != nullptr && !tail_checked) SEGUE_RETURN_IF_ERROR(check_tail(at));
     return finish();
   }
 
@@ -47,19 +49,19 @@ class Recovery {
   Result<std::size_t> find_continuation(std::size_t from);
   Status take_group(const WalGroupView& group, WalFileUse& use);
   Status check_index(const WalRecordHeader& record) const;
-  Status judge_end(std::size_t at);
+  Status check_tail(std::size_t at);
   RecoveredWal finish();
   LogIndex applied(ShardId shard) const;
-  std::string here() const { return reader_->path() + ": offset " + std::to_string(offset_); }
+  std::string location() const { return fmt::format("{}: offset {}", reader_->path(), offset_); }
 
   FileSystem& files_;
   const WalRecoveryOptions& options_;
   const std::function<Status(const ReplayedRecord&)>& replay_;
 
-  std::vector<std::uint64_t> numbers_;  // of the .wal files, ascending
+  std::vector<std::uint64_t> numbers_;  // numbers of the .wal files, ascending
   std::unique_ptr<WalReader> reader_;   // the file being read
-  std::uint64_t offset_ = 0;            // in it: where its valid groups end
-  std::uint64_t expected_ = 0;          // the next group; 0: whichever comes first
+  std::uint64_t offset_ = 0;            // end of the valid groups read from that file
+  std::uint64_t expected_ = 0;          // sequence of the next group; 0 accepts any first group
   std::vector<Use> used_;               // files with valid groups
   std::map<ShardId, LogIndex> ends_;
   RecoveredWal result_;
@@ -69,8 +71,8 @@ Status Recovery::find_files() {
   auto names = files_.list(options_.directory);
   if (!names) return names.status().code() == Code::kNotFound ? Status::ok() : names.status();
   for (const std::string& name : *names) {
-    // A spare may have a higher number after a loss of power. A file that got its number again
-    // would replace it when it becomes a spare itself.
+    // After a power failure a spare may have the highest number. A new file with the same number
+    // would overwrite that spare when it is recycled.
     const auto spare = parse_wal_spare_name(name);
     if (spare) result_.next_file = std::max(result_.next_file, *spare + 1);
     if (const auto number = parse_wal_file_name(name)) numbers_.push_back(*number);
@@ -110,8 +112,8 @@ Status Recovery::read_file(std::size_t at) {
   return Status::ok();
 }
 
-/// The first file from `from` on that starts with the group expected next; numbers_.size() if none
-/// does.
+/// Returns the first file at or after `from` that starts with the expected group, or
+/// numbers_.size() if there is none.
 Result<std::size_t> Recovery::find_continuation(std::size_t from) {
   for (std::size_t at = from; at < numbers_.size(); ++at) {
     auto reader = open(at);
@@ -127,10 +129,10 @@ Status Recovery::take_group(const WalGroupView& group, WalFileUse& use) {
   for (const WalGroupView::Record& record : group.records) {
     const WalRecordHeader& header = record.header;
     if (header.type != WalRecordHeader::kCommand) {
-      return Status(Code::kInvalidConfig,
-                    here() + ": has a record of type " + std::to_string(header.type) +
-                        ", which this program does not know: start it with the "
-                        "newer Segue that wrote it");
+      return Status(
+          Code::kInvalidConfig,
+          fmt::format("{}: unknown record type {}: use the newer Segue release that wrote it",
+                      location(), header.type));
     }
     SEGUE_RETURN_IF_ERROR(check_index(header));
     const ShardId shard(header.shard);
@@ -156,16 +158,14 @@ Status Recovery::check_index(const WalRecordHeader& record) const {
   const std::uint64_t last = known ? end->second.value : 0;
   const std::uint64_t needed = std::max(last, applied(shard).value);
   if (record.index > last && record.index <= needed + 1) return Status::ok();
-  const std::string cause =
-      known ? "records between them are missing"
-      : needed > 0
-          ? "the files of the log before this one are missing, or the shard's checkpoint is from "
-            "an older copy. Restore them"
-          : "the shard's checkpoint is missing, or the files of the log before this one are. "
-            "Restore them";
-  return Status(Code::kCorruption, here() + ": shard " + std::to_string(record.shard) +
-                                       " goes on with index " + std::to_string(record.index) +
-                                       " after " + std::to_string(needed) + ": " + cause);
+  const std::string cause = known        ? "records between them are missing"
+                            : needed > 0 ? "earlier WAL files are missing, or the shard's "
+                                           "checkpoint is outdated. Restore them from a backup"
+                                         : "the shard's checkpoint is missing, or earlier WAL "
+                                           "files are. Restore them from a backup";
+  return Status(Code::kCorruption,
+                fmt::format("{}: shard {} continues with index {} after {}: {}", location(),
+                            record.shard, record.index, needed, cause));
 }
 
 LogIndex Recovery::applied(ShardId shard) const {
@@ -173,9 +173,9 @@ LogIndex Recovery::applied(ShardId shard) const {
   return found == options_.applied.end() ? LogIndex{0} : found->second;
 }
 
-/// What stands behind the last valid group decides whether the log ends there, torn or not, or is
-/// damaged: a later group that says that the expected one was synced proves that it was there.
-Status Recovery::judge_end(std::size_t at) {
+/// Distinguishes a torn tail from corruption by scanning past the last valid group. If a later
+/// header states that the missing group had been synced, the log is corrupt.
+Status Recovery::check_tail(std::size_t at) {
   auto remains = reader_->has_remains_at(offset_);
   if (!remains) return remains.status();
   WalTornTail torn{reader_->path(), offset_, *remains ? 1u : 0u, *remains ? kWalBlock : 0};
@@ -190,7 +190,8 @@ Status Recovery::judge_end(std::size_t at) {
     WalReader& reader = file == at ? *reader_ : *later;
     SEGUE_RETURN_IF_ERROR(reader.each_header(
         file == at ? offset_ : kWalBlock, [&](std::uint64_t offset, const WalGroupHeader& header) {
-          // Of a log without a valid beginning: its first file was in use before any later one.
+          // If no valid group was found at all, any group in a later file proves that data was
+          // lost.
           const std::uint64_t missing = expected_ != 0 ? expected_ : file == at ? header.first : 0;
           if (header.sequence < missing) return;
           ++torn.dropped_groups;
@@ -201,10 +202,10 @@ Status Recovery::judge_end(std::size_t at) {
         }));
   }
   if (!proof.empty()) {
-    return Status(Code::kCorruption, here() + ": the log is damaged here: group " +
-                                         std::to_string(expected_) +
-                                         " is missing, but it was synced before the group in " +
-                                         proof + " was written");
+    return Status(Code::kCorruption,
+                  fmt::format("{}: the log is damaged here: group {} is missing, but it was synced "
+                              "before the group in {} was written",
+                              location(), expected_, proof));
   }
   if (torn.dropped_groups > 0) result_.torn = std::move(torn);
   return Status::ok();
@@ -213,7 +214,7 @@ Status Recovery::judge_end(std::size_t at) {
 RecoveredWal Recovery::finish() {
   result_.numbers = numbers_;
   if (!used_.empty()) result_.last_written = used_.back().use.number;
-  // A file behind the last record holds nothing but the mark of a clean stop, or of a start.
+  // Files after the last record contain only start and stop markers.
   while (!used_.empty() && used_.back().use.highest.empty()) used_.pop_back();
   const std::uint64_t last_used = used_.empty() ? 0 : used_.back().use.number;
   for (const std::uint64_t number : numbers_) {

@@ -15,58 +15,57 @@
 
 namespace segue::storage {
 
-/// A WAL file that holds records, and how far it pins the shards' logs.
+/// A WAL file that contains records, and the log indexes that keep it from being recycled.
 struct WalFileUse {
   std::uint64_t number = 0;
   std::uint64_t file_bytes = 0;         // its size on disk
-  std::uint64_t used_bytes = 0;         // up to where valid groups go
-  std::map<ShardId, LogIndex> highest;  // the highest index that the file has of each shard
+  std::uint64_t used_bytes = 0;         // end offset of the last valid group
+  std::map<ShardId, LogIndex> highest;  // highest index in the file, per shard
 };
 
-/// What a power loss or a kill left half-written at the end of the log.
+/// Partially written groups left at the end of the log by a crash or power failure.
 struct WalTornTail {
   std::string path;
   std::uint64_t offset = 0;  // where the log ends
-  // Of groups that were at least begun; nothing proves that they were synced. Zeros, and what a
-  // recycled file held before, do not count.
+  // Groups that were started but are not known to have been synced. Zeros and stale data in a
+  // recycled file are not counted.
   std::uint64_t dropped_groups = 0;
-  std::uint64_t dropped_bytes = 0;  // at least
+  std::uint64_t dropped_bytes = 0;  // a lower bound
 };
 
-/// What recover_wal() found: WalWriter::open() carries on from here.
+/// The result of recover_wal(), from which WalWriter::open() resumes.
 struct RecoveredWal {
-  std::vector<WalFileUse> files;       // with records, in log order
-  std::vector<std::uint64_t> unused;   // numbers of prepared files behind them without records
-  std::vector<std::uint64_t> numbers;  // of all files, ascending
-  std::uint64_t last_written = 0;      // the last file that has a group of the log; 0: none
+  std::vector<WalFileUse> files;       // files with records, in log order
+  std::vector<std::uint64_t> unused;   // numbers of the later files, which have no records
+  std::vector<std::uint64_t> numbers;  // numbers of all files, ascending
+  std::uint64_t last_written = 0;      // the last file that contains a group, or 0
   std::uint64_t last_group = 0;
   std::uint64_t next_file = 1;  // higher than every number in the directory
   std::uint64_t records = 0;
-  std::optional<WalTornTail> torn;  // worth a line in the log
+  std::optional<WalTornTail> torn;  // the caller should log this
   std::vector<Committed> ends;      // the highest index of each shard that has records
 };
 
 struct WalRecoveryOptions {
-  std::string directory;        // of the .wal files; may be missing
+  std::string directory;        // holds the .wal files; need not exist
   std::uint64_t node_hash = 0;  // wal_node_hash(): files of another node are refused
-  /// What is durable elsewhere, by shard (0: nothing yet): records at or below are not replayed,
-  /// and the log may have a hole there. Of a shard that is not named, the log may begin anywhere.
+  /// The checkpointed index per shard, or 0 for none. Records up to it are not replayed and may be
+  /// missing. The log of an unlisted shard may start at any index.
   std::map<ShardId, LogIndex> applied;
-  /// Records of shards below this one are only verified, and not handed over.
+  /// Records of lower-numbered shards are verified but not replayed.
   std::uint32_t first_shard = 0;
   WalReading reading = WalReading::kPastCache;
 };
 
-/// Binds WAL files to the node that writes them.
+/// Returns the hash that ties WAL files to the node that writes them.
 std::uint64_t wal_node_hash(const std::string& cluster, const std::string& node_id);
 
-/// Reads the log in order and calls `replay` for each record above its shard's `applied`; a failed
-/// status from it ends recovery with that status. Changes nothing on disk. Memory: one group (1
-/// MiB, or one larger record) at a time.
+/// Reads the log in order and calls `replay` for each record above its shard's `applied` index.
+/// Stops if `replay` returns an error. Modifies no file, and holds one group in memory at a time.
 ///
-/// CORRUPTION, with file and offset, when something is damaged or missing that was synced once: see
-/// docs/storage-format.md for how that is told from a torn tail. INVALID_CONFIG for another node's
-/// files or a newer format.
+/// Returns CORRUPTION, with file and offset, if synced data is damaged or missing;
+/// docs/reference/storage-format.md explains how that differs from a torn tail. Returns
+/// INVALID_CONFIG for another node's files or a newer format.
 Result<RecoveredWal> recover_wal(FileSystem& files, const WalRecoveryOptions& options,
                                  const std::function<Status(const ReplayedRecord&)>& replay);
 

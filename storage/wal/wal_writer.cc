@@ -1,11 +1,14 @@
 #include "storage/wal/wal_writer.h"
 
+#include <fmt/core.h>
+#include <pthread.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
 #include <utility>
 
+#include "common/base/check.h"
 #include "storage/io/file_system.h"
 #include "storage/wal/wal_format.h"
 
@@ -13,29 +16,30 @@ namespace segue::storage {
 
 namespace {
 
-/// Groups that may be in flight; more are gathered into one.
+/// The maximum number of groups in flight. Further flushes are merged into one.
 constexpr std::size_t kMaxInFlight = 64;
-/// Room kept for padding and the mark of a clean stop, whatever a record may use.
+/// Space that no record may use, kept for padding and the clean-shutdown marker.
 constexpr std::uint64_t kMargin = 16 * kWalBlock;
-/// What release() counts by.
-constexpr std::uint64_t kStretchBytes = 1 << 20;
-constexpr std::uint64_t kSmallestFile = 4 * kWalBlock;
+/// The granularity at which release() reduces the count of written bytes.
+constexpr std::uint64_t kLogSpanBytes = 1 << 20;
+constexpr std::uint64_t kMinWalFileBytes = 4 * kWalBlock;
 constexpr int kFatalExitCode = 71;
 
 WalOptions adjusted(WalOptions options) {
-  options.file_bytes = std::max(wal_round_up(options.file_bytes), kSmallestFile);
+  options.file_bytes = std::max(wal_round_up(options.file_bytes), kMinWalFileBytes);
   options.sync_interval = std::max(options.sync_interval, std::chrono::milliseconds{1});
   return options;
 }
 
-/// Acknowledgements and the like: there is nothing to confirm once they are written, so that a disk
-/// that is busy reading a backlog shall not hold up who sends it.
-bool nobody_waits(const std::vector<LogRecord>& records) {
+/// Returns true for acks and similar records that no client waits for. They are never written
+/// inline, so that a disk busy with reads does not stall the reactor.
+bool has_only_acks(const std::vector<LogRecord>& records) {
   return std::all_of(records.begin(), records.end(),
                      [](const LogRecord& record) { return record.uses_reserve && !record.sync; });
 }
 
-/// Makes what a killed process wrote, and recovery read, as durable as it is going to be believed.
+/// Syncs the last recovered file. A killed process may have left records only in the page cache,
+/// and from now on they are treated as durable.
 Status sync_last(FileSystem& files, const std::string& directory, const RecoveredWal& recovered) {
   if (recovered.files.empty()) return Status::ok();
   auto file = files.open(directory + "/" + wal_file_name(recovered.files.back().number),
@@ -66,12 +70,12 @@ WalWriter::WalWriter(FileSystem& files, WalOptions options, const RecoveredWal& 
       handovers_(kMaxInFlight),
       reports_(kMaxInFlight),
       appender_(files_, recovered.last_group, stopping_) {
-  // Each life begins a file of its own. What earlier ones left empty in theirs is taken from the
-  // disk all the same: it counts, so that a node that is killed again and again makes checkpoints.
+  // Every restart begins a new file. Counting the unused space of older files makes a node in a
+  // crash loop checkpoint before it fills the disk.
   for (const WalFileUse& file : used_) {
     const bool last = &file == &used_.back();
-    stretches_.push_back({(last ? file.used_bytes : file.file_bytes) - kWalBlock, file.highest});
-    written_bytes_ += stretches_.back().bytes;
+    spans_.push_back({(last ? file.used_bytes : file.file_bytes) - kWalBlock, file.highest});
+    written_bytes_ += spans_.back().bytes;
   }
 }
 
@@ -98,15 +102,15 @@ void WalWriter::begin_file(std::uint64_t number) {
 
 Status WalWriter::append(LogRecord record) {
   if (failed_.load(std::memory_order_relaxed)) {
-    return Status(Code::kIoError, "the write-ahead log failed before and takes nothing more");
+    return Status(Code::kIoError, "the write-ahead log is unusable after an earlier failure");
   }
   const std::uint64_t bytes = wal_record_bytes(record);
   if (bytes > kWalMaxPayload) {
-    return Status(Code::kContentTooLarge, "a log record of " + std::to_string(bytes) +
-                                              " bytes is over the limit of " +
-                                              std::to_string(kWalMaxPayload));
+    return Status(
+        Code::kContentTooLarge,
+        fmt::format("a log record of {} bytes exceeds the limit of {}", bytes, kWalMaxPayload));
   }
-  if (files_.is_short()) SEGUE_RETURN_IF_ERROR(check_space(bytes, record.uses_reserve));
+  if (files_.is_short_of_space()) SEGUE_RETURN_IF_ERROR(check_space(bytes, record.uses_reserve));
   queued_bytes_ += bytes;
   queued_.push_back(std::move(record));
   return Status::ok();
@@ -121,9 +125,9 @@ std::uint64_t WalWriter::room() const {
 Status WalWriter::check_space(std::uint64_t bytes, bool uses_reserve) const {
   const std::uint64_t kept = uses_reserve ? 0 : options_.reserve_bytes;
   if (room() >= kept + bytes) return Status::ok();
-  return Status(Code::kNoSpace, "the write-ahead log cannot grow, and of the " +
-                                    std::to_string(room()) + " bytes left " + std::to_string(kept) +
-                                    " are kept for draining (" + files_.problem() + ")");
+  return Status(Code::kNoSpace, fmt::format("the write-ahead log cannot grow: {} bytes are left, "
+                                            "and {} are reserved for draining queues ({})",
+                                            room(), kept, files_.problem()));
 }
 
 void WalWriter::flush() {
@@ -132,7 +136,7 @@ void WalWriter::flush() {
 }
 
 bool WalWriter::write_inline() {
-  if (queued_bytes_ > options_.inline_bytes || nobody_waits(queued_)) return false;
+  if (queued_bytes_ > options_.inline_bytes || has_only_acks(queued_)) return false;
   drain_reports();
   if (in_flight_ > 0 || failed_.load(std::memory_order_relaxed) || !try_own()) return false;
   if (!appender_.fits(queued_bytes_)) {
@@ -150,7 +154,7 @@ bool WalWriter::write_inline() {
   if (status && sync) status = sync_log();
   if (status && !sync && !unsynced_since_) {
     note_unsynced();
-    signal_.notify();  // it sleeps without a limit
+    signal_.notify();  // the WAL thread must arm its sync timer
   }
   disown();
   queued_.clear();
@@ -188,6 +192,8 @@ std::vector<Committed> WalWriter::poll() {
 }
 
 void WalWriter::drain_reports() {
+  // Clear the flag before popping, so that a report pushed later triggers a new wake-up. The
+  // exchange also makes reports visible whose wake-up was skipped.
   report_waits_.exchange(false);
   Report report;
   while (reports_.pop(report)) {
@@ -216,14 +222,14 @@ void WalWriter::take_report(Report& report) {
 void WalWriter::release(ShardId shard, LogIndex applied) {
   LogIndex& index = released_[shard];
   index = std::max(index, applied);
-  let_go();
-  while (!stretches_.empty() && is_released(stretches_.front().highest)) {
-    written_bytes_ -= stretches_.front().bytes;
-    stretches_.pop_front();
+  release_files();
+  while (!spans_.empty() && is_released(spans_.front().highest)) {
+    written_bytes_ -= spans_.front().bytes;
+    spans_.pop_front();
   }
 }
 
-void WalWriter::let_go() {
+void WalWriter::release_files() {
   const std::size_t kept = writing_ ? 1 : 0;
   while (!held_ && used_.size() > kept && is_released(used_.front().highest)) {
     files_.release(used_.front().number, used_.front().file_bytes);
@@ -233,16 +239,16 @@ void WalWriter::let_go() {
 
 void WalWriter::hold(bool holds) {
   held_ = holds;
-  let_go();
+  release_files();
 }
 
 void WalWriter::note_written(std::uint64_t bytes, const std::vector<Committed>& highest) {
-  if (stretches_.empty() || stretches_.back().bytes >= kStretchBytes) stretches_.emplace_back();
-  Stretch& stretch = stretches_.back();
-  stretch.bytes += bytes;
+  if (spans_.empty() || spans_.back().bytes >= kLogSpanBytes) spans_.emplace_back();
+  LogSpan& span = spans_.back();
+  span.bytes += bytes;
   written_bytes_ += bytes;
   for (const Committed& one : highest) {
-    LogIndex& index = stretch.highest[one.shard];
+    LogIndex& index = span.highest[one.shard];
     index = std::max(index, one.up_to);
   }
 }
@@ -288,7 +294,7 @@ WalUsage WalWriter::usage() const {
   WalUsage usage;
   for (const WalFileUse& file : used_) usage.file_bytes += file.file_bytes;
   usage.written_bytes = written_bytes_;
-  if (files_.is_short()) {
+  if (files_.is_short_of_space()) {
     usage.space_low = room() <= options_.reserve_bytes;
     usage.space_problem = files_.problem();
   }
@@ -325,10 +331,10 @@ Status WalWriter::stop() {
   return stop_status_;
 }
 
-/// The thread has ended: what append() still kept, and the mark, are written here.
+/// Writes the remaining queued records and the shutdown marker, after the WAL thread has exited.
 void WalWriter::finish_log() {
   Report report;
-  Status status = stop_status_;  // NO_SPACE: the thread gave up on something
+  Status status = stop_status_;  // NO_SPACE if the WAL thread had to abandon records
   for (const LogRecord& record : queued_) {
     if (status) status = appender_.add(record, report.progress);
   }
@@ -337,7 +343,7 @@ void WalWriter::finish_log() {
   stop_status_ = status;
   if (status = appender_.sync(); !status) return fail_stop(status);
   take_report(report);
-  // Everything is safe without the mark, so a disk that is full only now does not matter.
+  // The records are durable without the marker, so NO_SPACE is harmless here.
   status = appender_.write_mark();
   if (status) status = appender_.sync();
   if (!status && status.code() != Code::kNoSpace) fail_stop(status);
@@ -346,6 +352,96 @@ void WalWriter::finish_log() {
 void WalWriter::fail_stop(const Status& status) {
   stop_status_ = status;
   fail(status);
+}
+
+void WalWriter::own() {
+  while (owned_.exchange(true, std::memory_order_acquire)) {
+    owned_.wait(true, std::memory_order_relaxed);
+  }
+}
+
+void WalWriter::disown() {
+  owned_.store(false, std::memory_order_release);
+  owned_.notify_one();
+}
+
+void WalWriter::run() {
+  ::pthread_setname_np(::pthread_self(), "segue-wal");
+  std::vector<Handover> taken;
+  while (true) {
+    const bool stopping = stopping_.load();
+    if (take_handovers(taken)) {
+      own();
+      write_handovers(taken);
+      disown();
+      taken.clear();  // frees the bodies
+      static_cast<void>(sync_if_due());
+      continue;
+    }
+    if (stopping) return;  // read before the ring was found empty, so no handover is missed
+    signal_.wait(sync_if_due());
+  }
+}
+
+bool WalWriter::take_handovers(std::vector<Handover>& taken) {
+  Handover handover;
+  while (handovers_.pop(handover)) taken.push_back(std::move(handover));
+  return !taken.empty();
+}
+
+void WalWriter::write_handovers(const std::vector<Handover>& taken) {
+  if (failed_.load() || !stop_status_) return;
+  Report report;
+  const Status status = write_records(taken, report);
+  if (status.code() == Code::kNoSpace) {
+    stop_status_ = status;
+    return;
+  }
+  if (!status) return fail(status);
+  for (const Handover& handover : taken) {
+    ++report.handovers;
+    report.bytes += handover.bytes;
+  }
+  SEGUE_CHECK(reports_.push(report));  // the ring has a slot for every group in flight
+  if (!report_waits_.exchange(true) && options_.wakeup) options_.wakeup();
+}
+
+Status WalWriter::write_records(const std::vector<Handover>& taken, Report& report) {
+  bool sync = false;
+  for (const Handover& handover : taken) {
+    for (const LogRecord& record : handover.records) {
+      SEGUE_RETURN_IF_ERROR(appender_.add(record, report.progress));
+      sync = sync || record.sync;
+    }
+  }
+  SEGUE_RETURN_IF_ERROR(appender_.finish(report.progress));
+  if (sync) return sync_log();
+  note_unsynced();
+  return Status::ok();
+}
+
+std::optional<Duration> WalWriter::sync_if_due() {
+  own();
+  std::optional<Duration> left;
+  if (unsynced_since_ && !failed_.load()) {
+    left = *unsynced_since_ + options_.sync_interval - clock_.now();
+    if (*left <= Duration::zero()) {
+      left.reset();
+      if (const Status status = sync_log(); !status) fail(status);
+    }
+  }
+  disown();
+  return left;
+}
+
+Status WalWriter::sync_log() {
+  SEGUE_RETURN_IF_ERROR(appender_.sync());
+  unsynced_since_.reset();
+  return Status::ok();
+}
+
+void WalWriter::note_unsynced() {
+  if (!unsynced_since_) unsynced_since_ = clock_.now();
 }
 
 }  // namespace segue::storage

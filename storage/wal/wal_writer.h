@@ -25,25 +25,23 @@
 namespace segue::storage {
 
 struct WalUsage {
-  std::uint64_t file_bytes =
-      0;  // of files that hold records still needed, and the one being written
-  // Behind the oldest record that is not released; of earlier lives' files, which nothing is
-  // written to any more, all but the last count in full.
+  std::uint64_t file_bytes = 0;  // size of the active file and all files with unreleased records
+  // Bytes written since the oldest unreleased record. Files from before a restart count at their
+  // full size, except the last one.
   std::uint64_t written_bytes = 0;
-  bool space_low = false;     // only records that use the reserve are taken
-  std::string space_problem;  // why the next file could not be made; empty when all is well
+  bool space_low = false;     // only records that may use the reserve are accepted
+  std::string space_problem;  // why the next file could not be created, or empty
 };
 
 /// Appends to the node's write-ahead log with group commit.
 ///
-/// Lives on the reactor's thread, but for wants_files() and prepare_files(), and has one thread of
-/// its own. Groups go to the thread and their results come back through bounded rings, without
-/// locks. A group that failed to be written or synced is never tried again (fail-stop), except for
-/// lack of space, which is waited out.
+/// Call only from the reactor thread, except wants_files() and prepare_files(). Groups and their
+/// results travel to and from a dedicated WAL thread through lock-free rings. A write that fails
+/// for lack of space is retried; any other write or sync failure is fatal.
 class WalWriter {
  public:
-  /// Carries on where recovery found the log's end: makes what was recovered durable and starts a
-  /// new file. Touches the disk. Tell release() about every shard's checkpoint afterwards.
+  /// Syncs the recovered log and continues it in a new file. Blocks on I/O. Afterwards, call
+  /// release() with the checkpoint index of every shard.
   static Result<std::unique_ptr<WalWriter>> open(FileSystem& files, WalOptions options,
                                                  const RecoveredWal& recovered);
   /// Stops, if stop() was not called.
@@ -51,61 +49,59 @@ class WalWriter {
   WalWriter(const WalWriter&) = delete;
   WalWriter& operator=(const WalWriter&) = delete;
 
-  /// Queues a record for the next flush(); takes no lock and touches no disk. NO_SPACE (and nothing
-  /// queued) when the next file cannot be made and the room left is needed for the reserve, or, for
-  /// a record that may use the reserve, is used up. CONTENT_TOO_LARGE from 1 GiB on. IO_ERROR after
-  /// a fatal failure.
+  /// Queues `record` for the next flush(), without locking or I/O.
+  ///
+  /// Returns NO_SPACE if no further file can be created and the remaining space is exhausted or
+  /// reserved, CONTENT_TOO_LARGE above 1 GiB, and IO_ERROR after a fatal failure.
   Status append(LogRecord record);
-  /// Starts writing what is queued as one group. With nothing in flight and a small group, writes
-  /// and syncs it right here.
+  /// Starts writing the queued records as one group. If nothing is in flight, a small group is
+  /// written and synced on the calling thread.
   void flush();
-  /// What was committed since the last call, each shard once, by shard. Also hands over what
-  /// flush() had to keep because too much was in flight.
+  /// Returns the new commit index of each shard that has advanced, sorted by shard. Also resumes a
+  /// flush() that was deferred because too many groups were in flight.
   std::vector<Committed> poll();
 
-  /// Records of the shard at or below `applied` are no longer needed. Files whose records are all
-  /// released are recycled by the next prepare_files(), oldest first.
+  /// Marks the shard's records up to `applied` as no longer needed. The next prepare_files()
+  /// recycles fully released files, oldest first.
   void release(ShardId shard, LogIndex applied);
-  /// While it holds, no file is recycled; what was released meanwhile is when it ends.
+  /// Suspends or resumes the recycling of files.
   void hold(bool holds);
-  /// The files with records that are needed, and the one being written: up to `used_bytes` of each,
-  /// in order, they are the log as it was committed so far.
+  /// Returns the unreleased files in order, ending with the active one. The first `used_bytes` of
+  /// each make up the committed log.
   std::vector<WalFileUse> extent() const { return {used_.begin(), used_.end()}; }
-  /// The shards whose records keep the oldest file, if it is no longer written to. Checkpointing
-  /// (and releasing) them frees it.
+  /// Returns the shards with unreleased records in the oldest file, unless that file is active.
   std::vector<ShardId> pinning() const;
   WalUsage usage() const;
-  /// The file that the log's end is in, as far as is known here; 0: no file is needed.
+  /// Returns the number of the last file known to be in use, or 0 if there is none.
   std::uint64_t current_file() const { return used_.empty() ? 0 : used_.back().number; }
-  /// Files with this number or a higher one are not recycled until this is called again: it is
-  /// written down that the log has that file. To be called before that begins, and, with what is
-  /// written down then, when it has ended.
+  /// Prevents recycling of files numbered `number` and up, until the next call. Protects the file
+  /// named by the high-water marks, so call it before and after updating them.
   void keep_files_from(std::uint64_t number) { files_.keep_from(number); }
-  /// Of each shard, up to where its records are durable for sure: released, or in a file that was
-  /// synced before the current one was begun; after a stop() that went well, all of them.
+  /// Returns, per shard, the highest index known to be durable: released, or in a file before the
+  /// active one. After a successful stop(), covers all records.
   std::map<ShardId, LogIndex> durable_ends() const;
-  /// No record of the log is needed any more.
+  /// Returns true if every record in the log has been released.
   bool all_released() const;
 
-  /// True when prepare_files() has something to do: files to recycle, or to make (about once a
-  /// second after a failure). Cheap; any thread.
+  /// Returns true if prepare_files() has work to do, but only about once a second after a failure.
+  /// Cheap and thread-safe.
   bool wants_files() const { return files_.wants_preparation(); }
-  /// Recycles released files and makes the next ones ahead of need. Any thread, normally the
-  /// background thread, but not after stop(). Blocks: writing a new file through takes file_bytes /
-  /// (the disk's speed). Failures are kept for append() and usage(), and heal with a later call.
+  /// Recycles released files and preallocates new ones. Blocks while zero-filling files, so it
+  /// normally runs on the background thread. Must not be called after stop(). Failures surface
+  /// through append() and usage() until a later call succeeds.
   void prepare_files() { files_.prepare(); }
 
-  /// Writes and syncs everything queued, marks the log as cleanly closed, ends the thread. Last
-  /// call but poll(). NO_SPACE or IO_ERROR when queued records could not be written.
+  /// Syncs all queued records, marks a clean shutdown and joins the WAL thread. Only poll() may
+  /// follow. Returns NO_SPACE or IO_ERROR if records could not be written.
   Status stop();
 
  private:
-  /// What one flush() hands over.
+  /// The records that one flush() passes to the WAL thread.
   struct Handover {
     std::vector<LogRecord> records;
     std::uint64_t bytes = 0;
   };
-  /// What came of one or more of them.
+  /// The result of writing one or more handovers.
   struct Report {
     std::vector<WalFileProgress> progress;
     std::uint64_t handovers = 0;
@@ -123,11 +119,11 @@ class WalWriter {
   void drain_reports();
   void begin_file(std::uint64_t number);
   void take_report(Report& report);
-  struct Stretch {
+  struct LogSpan {
     std::uint64_t bytes = 0;
     std::map<ShardId, LogIndex> highest;
   };
-  void let_go();
+  void release_files();
   bool is_released(const std::map<ShardId, LogIndex>& highest) const;
   void note_written(std::uint64_t bytes, const std::vector<Committed>& highest);
   LogIndex released(ShardId shard) const;
@@ -141,7 +137,7 @@ class WalWriter {
   Status write_records(const std::vector<Handover>& taken, Report& report);
   std::optional<Duration> sync_if_due();
 
-  // Whoever owns the log.
+  // The thread that currently owns the log (see owned_).
   void own();
   bool try_own() { return !owned_.exchange(true, std::memory_order_acquire); }
   void disown();
@@ -156,33 +152,33 @@ class WalWriter {
   std::atomic<bool> stopping_{false};
   std::atomic<bool> failed_{false};
 
-  // Of the reactor's thread.
+  // Accessed only by the reactor thread.
   std::vector<LogRecord> queued_;
-  std::uint64_t queued_bytes_ = 0;    // of `queued_`
-  bool flush_wanted_ = false;         // of `queued_`, as soon as fewer groups are in flight
+  std::uint64_t queued_bytes_ = 0;    // size of `queued_`
+  bool flush_wanted_ = false;         // a flush is deferred until fewer groups are in flight
   std::uint64_t flight_bytes_ = 0;    // handed over and not reported
   std::uint64_t in_flight_ = 0;       // handovers not reported
   std::vector<Committed> committed_;  // for the next poll(); shards may repeat
-  std::deque<WalFileUse> used_;       // files with records, and last the one being written
-  /// The last of used_ is being written. Not so after a start on a disk that is full, until there
-  /// is a file to write to.
+  std::deque<WalFileUse> used_;       // files with unreleased records; the active file is last
+  /// True if used_.back() is the active file. False after starting on a full disk, until a file is
+  /// available.
   bool writing_ = false;
-  // The log behind the oldest record that is not released, in stretches of about a megabyte: a file
-  // is let go of as a whole, but what was released of it does not count as written any more.
-  std::deque<Stretch> stretches_;
-  std::uint64_t written_bytes_ = 0;  // of all stretches
+  // The unreleased part of the log, in spans of about 1 MiB. This tracks written_bytes_ more
+  // precisely than counting entire files would.
+  std::deque<LogSpan> spans_;
+  std::uint64_t written_bytes_ = 0;  // total size of the spans
   std::map<ShardId, LogIndex> released_;
   bool held_ = false;
   bool stopped_ = false;
 
-  // Between the two threads.
+  // Shared by both threads.
   SpscRing<Handover> handovers_;
   SpscRing<Report> reports_;
   ThreadSignal signal_;                    // wakes the WAL thread
   std::atomic<bool> report_waits_{false};  // the reactor was woken and has not polled yet
 
-  // Of the log's owner: the WAL thread, or the reactor's for a write of its own while the other is
-  // idle.
+  // Accessed only by the thread that set owned_: the WAL thread, or the reactor for an inline
+  // write.
   std::atomic<bool> owned_{false};
   WalAppender appender_;
   std::optional<TimePoint> unsynced_since_;

@@ -15,34 +15,32 @@
 
 namespace segue::storage {
 
-/// A DiskDataCenter in memory, for tests of what is built on it. By itself it does everything at
-/// the next chance (flush() commits, poll() finishes); tests can hold work back, make it fail, look
-/// at what was logged, and crash it: restart() goes back to what a real disk would still have. One
-/// thread.
+/// An in-memory DiskDataCenter for tests. By default flush() commits and poll() completes all work.
+/// Tests can delay or fail work, inspect the log, and simulate a crash with restart(). Not
+/// thread-safe.
 class FakeDiskDataCenter final : public DiskDataCenter {
  public:
-  // ---- what a test may set
+  // ---- test controls
 
-  /// flush() commits at once. Otherwise commit() does, for as many records as it is told.
+  /// If false, flushed records are committed only by commit().
   bool commit_on_flush = true;
-  /// poll() finishes all stores, loads, checkpoints and background work that were started before
-  /// it. Otherwise finish() does, for as many as it is told.
+  /// If false, stores, loads, checkpoints and background jobs complete only through finish().
   bool finish_on_poll = true;
   /// append() refuses records that do not use the reserve.
   bool wal_full = false;
-  /// store() and checkpoint() end with this unless it is OK.
+  /// The results reported by store() and checkpoint().
   Status store_result;
   Status checkpoint_result;
   /// Calls of stored() so far.
   mutable std::uint64_t stored_calls = 0;
-  /// load() ends with this unless it is OK.
+  /// If this is an error, load() fails with it.
   Status load_result;
-  /// What backup() tells, and what begin_backup() was given last.
+  /// The value that backup() returns, and the options last passed to begin_backup().
   BackupState backup_state;
   BackupOptions backup_options;
   /// Messages whose records load() reports as corrupt.
   std::set<std::pair<QueueId, Sequence>> corrupt;
-  /// Those of them that load() cannot set aside.
+  /// The corrupt messages that load() fails to quarantine.
   std::set<std::pair<QueueId, Sequence>> not_set_aside;
   std::uint64_t free_bytes = 1ull << 40;
   std::uint64_t history_of_catalog = 0;
@@ -56,16 +54,16 @@ class FakeDiskDataCenter final : public DiskDataCenter {
       log_.push_back(std::move(record));
     }
   }
-  /// Lets the oldest started work end; its callback runs in the next poll().
-  void finish(std::size_t works = std::numeric_limits<std::size_t>::max()) {
-    while (works-- > 0 && !started_.empty()) {
+  /// Completes the oldest pending jobs. Their callbacks run in the next poll().
+  void finish(std::size_t jobs = std::numeric_limits<std::size_t>::max()) {
+    while (jobs-- > 0 && !started_.empty()) {
       finished_.push_back(std::move(started_.front()));
       started_.pop_front();
     }
   }
 
-  /// Ends this life without warning and opens the next: what was not committed or checkpointed is
-  /// gone, callbacks that have not run never do. The rest as open_disk_data_center().
+  /// Simulates a crash followed by open_disk_data_center(). Discards pending callbacks and
+  /// everything that was not committed or checkpointed.
   Status restart(const std::function<Status(DiskDataCenter&, const std::vector<RecoveredShard>&)>&
                      shards_ready,
                  const std::function<Status(const ReplayedRecord&)>& replay,
@@ -103,19 +101,19 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     return {};
   }
 
-  // ---- what a test may look at
+  // ---- inspection
 
-  /// Committed records that no checkpoint or release_log() has made unnecessary, in log order.
+  /// Returns the committed records that have not been checkpointed or released, in log order.
   const std::vector<ReplayedRecord>& log() const { return log_; }
   /// Records queued by append() and not yet flushed.
   std::size_t unflushed() const { return queued_.size(); }
-  /// Stores, loads, checkpoints and background works that have not ended.
+  /// Returns the number of jobs whose callbacks have not run yet.
   std::size_t unfinished() const { return started_.size() + finished_.size(); }
   /// The valid messages that a queue has stored.
   std::vector<Sequence> stored_sequences(QueueId id) const {
     std::vector<Sequence> sequences;
     if (const auto queue = queues_.find(id); queue != queues_.end()) {
-      for (const auto& [sequence, place] : queue->second.messages) sequences.push_back(sequence);
+      for (const auto& [sequence, entry] : queue->second.messages) sequences.push_back(sequence);
     }
     return sequences;
   }
@@ -177,38 +175,40 @@ class FakeDiskDataCenter final : public DiskDataCenter {
         copied = copy_of(*original);
       }
       for (std::uint32_t i = 0; i < run.count; ++i) {
-        queue.messages.emplace(run.first.next(i), Place{copied, run.begin + i, run.arrived_ms});
+        queue.messages.emplace(run.first.next(i),
+                               StoredMessage{copied, run.begin + i, run.arrived_ms});
       }
       queue.last_stored = run.last();
     }
-    start([this, id, life = queue.life, before, result = store_result, done = std::move(done)] {
+    start([this, id, incarnation = queue.incarnation, before, result = store_result,
+           done = std::move(done)] {
       const auto now = queues_.find(id);
-      const bool there = now != queues_.end() && now->second.life == life;
-      if (there && !result.is_ok()) {
-        // Until now they counted as stored.
+      const bool exists = now != queues_.end() && now->second.incarnation == incarnation;
+      if (exists && !result.is_ok()) {
+        // Roll back the messages of the failed call.
         auto& messages = now->second.messages;
         messages.erase(messages.upper_bound(before), messages.end());
         now->second.last_stored = before;
       }
-      done(there ? result : dropped(id));
+      done(exists ? result : dropped(id));
     });
   }
 
   void load(QueueId id, Sequence from, Sequence through, std::size_t max_bytes,
             std::function<void(Result<LoadedMessages>)> done) override {
     ++loads_;
-    start(
-        [this, id, from, through, max_bytes, there = queues_.contains(id), done = std::move(done)] {
-          if (!load_result.is_ok()) return done(load_result);
-          const auto queue = queues_.find(id);
-          if (queue == queues_.end()) {
-            if (there) return done(dropped(id));
-            LoadedMessages nothing;
-            nothing.scanned_through = through;
-            return done(nothing);
-          }
-          done(read(id, queue->second, from, through, max_bytes));
-        });
+    start([this, id, from, through, max_bytes, exists = queues_.contains(id),
+           done = std::move(done)] {
+      if (!load_result.is_ok()) return done(load_result);
+      const auto queue = queues_.find(id);
+      if (queue == queues_.end()) {
+        if (exists) return done(dropped(id));
+        LoadedMessages nothing;
+        nothing.scanned_through = through;
+        return done(nothing);
+      }
+      done(read(id, queue->second, from, through, max_bytes));
+    });
   }
 
   std::uint64_t settle(QueueId id, Sequence first, Sequence last) override {
@@ -228,7 +228,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     start([this, id, scan, done = std::move(done)] { done(expired(id, scan)); });
   }
 
-  /// In pieces of a few messages, as if those were a segment each.
+  /// Scans a few messages per call, to imitate small segments.
   void find_due(QueueId id, const DueScan& scan, std::function<void(FoundDue)> done) override {
     start([this, id, scan, done = std::move(done)] {
       FoundDue found;
@@ -237,9 +237,9 @@ class FakeDiskDataCenter final : public DiskDataCenter {
       const auto& messages = queue->second.messages;
       auto at = messages.lower_bound(scan.first);
       for (int i = 0; i < 7 && at != messages.end(); ++i, ++at) {
-        const auto& [sequence, place] = *at;
+        const auto& [sequence, entry] = *at;
         found.scanned_through = sequence;
-        const DueMessage due{place.batch->due(place.message, place.arrived_ms), sequence};
+        const DueMessage due{entry.batch->due(entry.message, entry.arrived_ms), sequence};
         if (due >= scan.from && due < scan.below) found.messages.push_back(due);
       }
       found.more = at != messages.end();
@@ -279,8 +279,8 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     if (found == queues_.end()) return counts;
     const Queue& queue = found->second;
     counts.messages = queue.messages.size();
-    for (const auto& [sequence, place] : queue.messages) {
-      counts.body_bytes += place.batch->body_size(place.message);
+    for (const auto& [sequence, entry] : queue.messages) {
+      counts.body_bytes += entry.batch->body_size(entry.message);
     }
     counts.disk_bytes = counts.body_bytes;
     if (!queue.messages.empty()) counts.first_valid = queue.messages.begin()->first;
@@ -309,7 +309,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     forget_log(shard, applied);
   }
 
-  /// What a test wants to be there.
+  /// The segments that segments() reports for each queue.
   std::map<QueueId, std::vector<StoredSegment>> segments_of;
   std::vector<std::pair<GcCommand, std::optional<QueueId>>> gc_commands;
   GcStats gc_stats;
@@ -393,15 +393,15 @@ class FakeDiskDataCenter final : public DiskDataCenter {
   }
 
  private:
-  struct Place {
+  struct StoredMessage {
     MessageBatchPtr batch;
     std::uint32_t message = 0;
     std::int64_t arrived_ms = 0;
   };
   struct Queue {
     ShardId shard;
-    std::uint64_t life = next_life();  // tells a dropped queue from one stored again under its id
-    std::map<Sequence, Place> messages;
+    std::uint64_t incarnation = next_incarnation();  // distinguishes queues that reuse an id
+    std::map<Sequence, StoredMessage> messages;
     Sequence last_stored;
   };
   struct Checkpoint {
@@ -410,15 +410,15 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     std::map<QueueId, Queue> queues;
   };
 
-  /// As a disk has it: what the caller's buffers do does not matter to it.
+  /// Returns a deep copy, so that stored messages do not pin the caller's buffers.
   static MessageBatchPtr copy_of(const MessageBatch& batch) {
     auto copy = MessageBatch::parse(SharedBytes::from(std::string(batch.serialized().view())),
                                     SharedBytes::from(std::string(batch.bodies().view())));
     return *copy;
   }
-  static std::uint64_t next_life() {
-    static std::uint64_t life = 0;
-    return ++life;
+  static std::uint64_t next_incarnation() {
+    static std::uint64_t incarnation = 0;
+    return ++incarnation;
   }
   static Status dropped(QueueId id) {
     return Status(Code::kNotFound, "queue " + std::to_string(id.value) + " has nothing stored");
@@ -439,13 +439,13 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     if (queue == queues_.end()) return found;
     const auto& messages = queue->second.messages;
     for (auto at = messages.lower_bound(scan.from); at != messages.end(); ++at) {
-      const auto& [sequence, place] = *at;
+      const auto& [sequence, entry] = *at;
       ++found.looked_at;
       found.scanned_through = sequence;
-      // As on a disk: of what was stored without its arrival, nothing more is known.
+      // As on disk, a message stored without an arrival time has no per-message TTL.
       const std::int64_t own =
-          place.arrived_ms == 0 ? kNoExpiration : place.batch->expiration(place.message);
-      if (scan.rule.due(place.arrived_ms, own) > scan.now_ms) continue;
+          entry.arrived_ms == 0 ? kNoExpiration : entry.batch->expiration(entry.message);
+      if (scan.rule.due(entry.arrived_ms, own) > scan.now_ms) continue;
       if (found.ranges.size() == scan.max_ranges) {
         found.scanned_through = Sequence{sequence.value - 1};
         found.more = true;
@@ -463,27 +463,28 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     std::size_t bytes = 0;
     const auto end = queue.messages.upper_bound(through);
     for (auto at = queue.messages.lower_bound(from); at != end; ++at) {
-      const auto& [sequence, place] = *at;
+      const auto& [sequence, entry] = *at;
       if (bytes >= max_bytes && bytes > 0) {
         loaded.scanned_through = Sequence{sequence.value - 1};
         break;
       }
-      bytes += std::max<std::size_t>(1, place.batch->body_size(place.message));
+      bytes += std::max<std::size_t>(1, entry.batch->body_size(entry.message));
       if (corrupt.contains({id, sequence})) {
         loaded.corrupt.push_back(sequence);
         if (not_set_aside.contains({id, sequence})) loaded.not_set_aside.push_back(sequence);
-      } else if (extends(loaded.runs, sequence, place)) {
+      } else if (extends(loaded.runs, sequence, entry)) {
         ++loaded.runs.back().count;
       } else {
-        loaded.runs.push_back({sequence, place.batch, place.message, 1, place.arrived_ms});
+        loaded.runs.push_back({sequence, entry.batch, entry.message, 1, entry.arrived_ms});
       }
     }
     return loaded;
   }
-  static bool extends(const std::vector<MessageRun>& runs, Sequence sequence, const Place& place) {
+  static bool extends(const std::vector<MessageRun>& runs, Sequence sequence,
+                      const StoredMessage& entry) {
     return !runs.empty() && runs.back().last().next() == sequence &&
-           runs.back().batch == place.batch && runs.back().arrived_ms == place.arrived_ms &&
-           runs.back().begin + runs.back().count == place.message;
+           runs.back().batch == entry.batch && runs.back().arrived_ms == entry.arrived_ms &&
+           runs.back().begin + runs.back().count == entry.message;
   }
 
   std::deque<ReplayedRecord> queued_;   // appended

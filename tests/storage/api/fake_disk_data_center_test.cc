@@ -28,7 +28,7 @@ LogRecord record(std::uint64_t index) {
   return record;
 }
 
-TEST(FakeDiskDataCenter, CommitsWhatWasFlushed) {
+TEST(FakeDiskDataCenter, CommitsFlushedRecords) {
   FakeDiskDataCenter disk;
   ASSERT_TRUE(disk.append(record(1)).is_ok());
   EXPECT_TRUE(disk.poll().empty());
@@ -39,7 +39,7 @@ TEST(FakeDiskDataCenter, CommitsWhatWasFlushed) {
   EXPECT_TRUE(disk.poll().empty());
 }
 
-TEST(FakeDiskDataCenter, LoadsWhatIsValidWhenTheReadEnds) {
+TEST(FakeDiskDataCenter, LoadOmitsMessagesSettledDuringTheRead) {
   FakeDiskDataCenter disk;
   Status stored(Code::kInternalError, "not called");
   disk.store(kShard, kTheQueue, {{Sequence{5}, batch_of(4), 0, 4}}, [&](Status s) { stored = s; });

@@ -8,38 +8,38 @@
 namespace segue::storage {
 namespace {
 
-TEST(FileDiskDataCenter, HoldsTheSameAfterCleanRestarts) {
+TEST(FileDiskDataCenter, PreservesMessagesAcrossCleanRestarts) {
   for (std::uint64_t seed = 1; seed <= 10 * effort(); ++seed) {
     FaultyFileSystem files;
     Workload workload(seed);
-    for (int life = 0; life < 4; ++life) {
+    for (int incarnation = 0; incarnation < 4; ++incarnation) {
       ModelNode node(files);
       ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " life " << life;
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " run " << incarnation;
       workload.run(node, 60);
       ASSERT_FALSE(node.dead());
-      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " life " << life;
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " run " << incarnation;
       node.stop();
     }
   }
 }
 
-TEST(FileDiskDataCenter, HoldsTheSameAfterBeingKilled) {
+TEST(FileDiskDataCenter, PreservesMessagesWhenKilled) {
   for (std::uint64_t seed = 1; seed <= 10 * effort(); ++seed) {
     FaultyFileSystem files;
     Workload workload(seed);
-    for (int life = 0; life < 4; ++life) {
+    for (int incarnation = 0; incarnation < 4; ++incarnation) {
       ModelNode node(files);
       ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " life " << life;
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " run " << incarnation;
       workload.run(node, 60);
       files.kill_process();
     }
   }
 }
 
-/// Runs the workload until the power goes at the nth call, recovers (perhaps with another loss of
-/// power on the way), checks, and goes on. False when the run was over before.
+/// Cuts the power at the nth file system call, recovers (sometimes through a second power failure),
+/// verifies the state and resumes the workload. Returns false if the workload made fewer calls.
 bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& states) {
   FaultyFileSystem files;
   SeededRandom random(seed * 1'000'003 + nth);
@@ -74,7 +74,7 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& s
   return true;
 }
 
-/// Seeds are shared out, so that they can be run side by side.
+/// The seeds are split across this many test instances, which can run in parallel.
 constexpr std::uint64_t kShares = 4;
 class FileDiskDataCenterCrash : public ::testing::TestWithParam<std::uint64_t> {};
 
@@ -93,7 +93,7 @@ TEST_P(FileDiskDataCenterCrash, LosesNothingConfirmedWhenThePowerGoesAtAnyCall) 
 INSTANTIATE_TEST_SUITE_P(Share, FileDiskDataCenterCrash,
                          ::testing::Range<std::uint64_t>(1, kShares + 1));
 
-TEST(FileDiskDataCenter, SurvivesEverySingleLackOfSpace) {
+TEST(FileDiskDataCenter, SurvivesNoSpaceAtAnyCall) {
   for (std::uint64_t seed = 1; seed <= 2 * effort(); ++seed) {
     for (std::uint64_t nth = 1;; ++nth) {
       FaultyFileSystem files;
@@ -121,7 +121,7 @@ TEST(FileDiskDataCenter, SurvivesEverySingleLackOfSpace) {
   }
 }
 
-TEST(FileDiskDataCenter, GoesOnWhenAFullDiskHasSpaceAgain) {
+TEST(FileDiskDataCenter, ResumesWhenAFullDiskHasSpaceAgain) {
   for (std::uint64_t seed = 1; seed <= 10 * effort(); ++seed) {
     FaultyFileSystem files;
     Workload workload(seed);

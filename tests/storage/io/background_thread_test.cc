@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "tests/fakes/eventually.h"
+
 namespace segue::storage {
 namespace {
 
@@ -44,7 +46,7 @@ TEST(InlineExecutor, RunsIdleJobsWhenThereIsNothingElse) {
 TEST(BackgroundThread, OtherJobsOvertakeALongIdleJob) {
   std::atomic<bool> bulk_done{false};
   BackgroundThread thread({});
-  // Never ends by itself.
+  // This job finishes only after the bulk job has run.
   thread.post_idle({[&] { return bulk_done.load(); }, {}});
   thread.post({[&] {
                  bulk_done = true;
@@ -55,7 +57,7 @@ TEST(BackgroundThread, OtherJobsOvertakeALongIdleJob) {
   EXPECT_TRUE(bulk_done);
 }
 
-TEST(BackgroundThread, AnIdleJobIsDoneThoughThereIsAlwaysSomethingElse) {
+TEST(BackgroundThread, IdleJobsDoNotStarve) {
   BackgroundThread thread([] {});
   constexpr int kJobs = 200;
   std::atomic<bool> posted = false;
@@ -92,7 +94,7 @@ TEST(BackgroundThread, RunsJobsInOrder) {
 TEST(BackgroundThread, UrgentJobsOvertakeALongBulkJob) {
   std::atomic<bool> urgent_done{false};
   BackgroundThread thread({});
-  // Never ends by itself.
+  // This job finishes only after the urgent job has run.
   thread.post({[&] { return urgent_done.load(); }, {}});
   thread.post_urgent({[&] {
                         urgent_done = true;
@@ -106,19 +108,38 @@ TEST(BackgroundThread, UrgentJobsOvertakeALongBulkJob) {
 TEST(BackgroundThread, WakesTheReactorAndRunsDoneInPoll) {
   std::atomic<int> wakeups{0};
   bool done = false;
-  BackgroundThread thread([&] {
-    ++wakeups;
-    wakeups.notify_all();
-  });
+  BackgroundThread thread([&] { ++wakeups; });
   thread.post({[] { return true; }, [&] { done = true; }});
-  wakeups.wait(0);
+  EXPECT_TRUE(eventually([&] { return wakeups > 0; }));
   EXPECT_FALSE(done);
   thread.poll();
   EXPECT_TRUE(done);
   thread.stop();
 }
 
-TEST(BackgroundThread, StopFinishesWhatCallbacksPost) {
+// A callback queued without a wake-up would also suppress the wake-ups of jobs that finish later.
+TEST(BackgroundThread, PostDoneWakesTheReactor) {
+  std::atomic<int> wakeups{0};
+  BackgroundThread thread([&] { ++wakeups; });
+  thread.post_done([&] { thread.post_done([] {}); });
+  EXPECT_EQ(wakeups, 1);
+  thread.poll();
+  EXPECT_EQ(wakeups, 2);
+}
+
+TEST(BackgroundThread, LosesNoWakeupInEitherDirection) {
+  std::atomic<bool> woken{false};
+  int finished = 0;
+  BackgroundThread thread([&] { woken = true; });
+  for (int i = 1; i <= 1000; ++i) {
+    thread.post({[] { return true; }, [&] { ++finished; }});
+    ASSERT_TRUE(eventually([&] { return woken.exchange(false); }));
+    thread.poll();
+    ASSERT_EQ(finished, i);
+  }
+}
+
+TEST(BackgroundThread, StopFinishesJobsPostedByCallbacks) {
   int runs = 0;
   BackgroundThread thread({});
   thread.post({[] { return true; },
@@ -139,12 +160,11 @@ TEST(BackgroundThread, AbandonEndsAJobBetweenItsStepsAndForgetsTheRest) {
   BackgroundThread thread({});
   thread.post({[&] {
                  begun = true;
-                 begun.notify_all();
                  return false;  // never finished
                },
                {}});
   thread.post({[&] { return other_ran = true; }, {}});
-  begun.wait(false);
+  EXPECT_TRUE(eventually([&] { return begun.load(); }));
   thread.abandon();
   EXPECT_FALSE(other_ran);
 }

@@ -1,4 +1,4 @@
-// Bad sectors: what the disk cannot read costs what stood there, and nothing else.
+// A bad sector loses only the data stored in it.
 #include "storage/io/bad_blocks.h"
 
 #include <gmock/gmock.h>
@@ -38,10 +38,10 @@ class BadBlocksTest : public ::testing::Test {
   BadBlocksTest() { files_.set_content("/d/a", text_); }
 
   std::unique_ptr<File> open(OpenMode mode = OpenMode::kReadWrite) {
-    auto file = around_.open("/d/a", mode);
+    auto file = tolerant_files_.open("/d/a", mode);
     return std::move(*file);
   }
-  /// What the file has there, with zeros for these blocks.
+  /// Returns a range of the file's content with the `bad` blocks zeroed.
   std::string without(std::size_t offset, std::size_t size, const std::vector<std::size_t>& bad) {
     std::string text = text_;
     for (const std::size_t block : bad) {
@@ -55,11 +55,11 @@ class BadBlocksTest : public ::testing::Test {
   const std::string text_ = text_of(10 * kDiskBlock + 100);
   FaultyFileSystem files_;
   std::vector<BadBlocks> found_;
-  Status answer_;
-  BadBlocksFileSystem around_{files_, [this](const BadBlocks& bad) {
-                                found_.push_back(bad);
-                                return answer_;
-                              }};
+  Status handler_result_;
+  BadBlocksFileSystem tolerant_files_{files_, [this](const BadBlocks& bad) {
+                                        found_.push_back(bad);
+                                        return handler_result_;
+                                      }};
 };
 
 Result<std::string> read(File& file, std::uint64_t offset, std::size_t size) {
@@ -70,7 +70,7 @@ Result<std::string> read(File& file, std::uint64_t offset, std::size_t size) {
   return bytes;
 }
 
-TEST_F(BadBlocksTest, GivesZerosForThemAndAllElse) {
+TEST_F(BadBlocksTest, BadBlocksReadAsZerosAndOtherBlocksAreIntact) {
   files_.spoil_block("/d/a", 2 * kDiskBlock);
   files_.spoil_block("/d/a", 10 * kDiskBlock);
   const auto file = open();
@@ -91,7 +91,7 @@ TEST_F(BadBlocksTest, GivesZerosForThemAndAllElse) {
   EXPECT_THAT(found_[0].reason, HasSubstr("Input/output error"));
 }
 
-TEST_F(BadBlocksTest, ReadsPastThePageCacheInWholeBlocks) {
+TEST_F(BadBlocksTest, RetriesDirectReadsInAlignedBlocks) {
   files_.spoil_block("/d/a", 9 * kDiskBlock);
   const auto file = open(OpenMode::kReadDirect);
   AlignedBuffer memory(4 * kDiskBlock);
@@ -101,37 +101,37 @@ TEST_F(BadBlocksTest, ReadsPastThePageCacheInWholeBlocks) {
             without(8 * kDiskBlock, text_.size(), {9 * kDiskBlock}));
 }
 
-TEST_F(BadBlocksTest, ABlockThatIsReadAtLastIsNoBadOne) {
+TEST_F(BadBlocksTest, ABlockThatSucceedsOnRetryIsNotReported) {
   files_.spoil_block("/d/a", 2 * kDiskBlock, 3);
   EXPECT_EQ(*read(*open(), 0, text_.size()), text_);
   EXPECT_TRUE(found_.empty());
 }
 
-TEST_F(BadBlocksTest, OtherFailuresStayWhatTheyAre) {
+TEST_F(BadBlocksTest, OtherErrorsArePassedThrough) {
   const auto file = open();
   files_.fail_path("/d/a", FaultyFileSystem::kRead, Code::kIoError, 1);
   const std::uint64_t calls = files_.calls(FaultyFileSystem::kRead);
   EXPECT_EQ(read(*file, 0, 100).status().code(), Code::kIoError);
   EXPECT_EQ(files_.calls(FaultyFileSystem::kRead), calls + 1);
   files_.spoil_block("/d/a", 0);
-  answer_ = Status(Code::kCorruption, "no");
-  EXPECT_EQ(read(*file, 0, 100).status(), answer_);
+  handler_result_ = Status(Code::kCorruption, "no");
+  EXPECT_EQ(read(*file, 0, 100).status(), handler_result_);
 }
 
-TEST_F(BadBlocksTest, ADiskThatGivesNothingAtAllIsWaitedFor) {
+TEST_F(BadBlocksTest, TotalFailureOfALargeReadIsAnIoError) {
   CaptureLogger logger;
-  const OnBadBlocks go_on = go_on_without_bad_blocks(logger.logger());
+  const OnBadBlocks policy = tolerate_bad_blocks(logger.logger());
   BadBlocks bad{"/d/a", {}, 64, "no answer"};
   for (std::uint64_t block = 0; block < 63; ++block) bad.offsets.push_back(block * kDiskBlock);
-  EXPECT_TRUE(go_on(bad).is_ok());
+  EXPECT_TRUE(policy(bad).is_ok());
   EXPECT_TRUE(logger.contains("event=disk_block_unreadable path=/d/a offset=0 blocks=63"));
   bad.offsets.push_back(63 * kDiskBlock);
-  EXPECT_EQ(go_on(bad), Status(Code::kIoError, "no answer"));
-  // Of a few blocks that tells nothing.
-  EXPECT_TRUE(go_on({"/d/a", {0}, 1, "no answer"}).is_ok());
+  EXPECT_EQ(policy(bad), Status(Code::kIoError, "no answer"));
+  // A small read that fails entirely does not indicate an offline disk.
+  EXPECT_TRUE(policy({"/d/a", {0}, 1, "no answer"}).is_ok());
 }
 
-TEST_F(BadBlocksTest, AreWrittenOverAsAWhole) {
+TEST_F(BadBlocksTest, WritesReplaceEntireBlocks) {
   for (const std::size_t size : {10ul, 2 * kDiskBlock + 10, 3 * kDiskBlock, text_.size() + 10}) {
     for (const std::size_t offset : {0ul, 3000ul}) {
       files_.set_content("/d/a", text_);
@@ -140,13 +140,13 @@ TEST_F(BadBlocksTest, AreWrittenOverAsAWhole) {
       files_.spoil_block("/d/a", last);
       const auto file = open();
       const std::string bytes(size, 'x');
-      const std::string_view piece = bytes;
-      ASSERT_TRUE(write_whole_blocks(*file, offset, piece).is_ok()) << offset << "+" << size;
+      const std::string_view chunk = bytes;
+      ASSERT_TRUE(write_whole_blocks(*file, offset, chunk).is_ok()) << offset << "+" << size;
       std::string wanted = without(0, text_.size(), {0, last});
       if (wanted.size() < offset + size) wanted.resize(offset + size);
       wanted.replace(offset, size, bytes);
       if ((offset + size) % kDiskBlock == 0) {
-        // The last block is one that nothing was written to.
+        // The write ended just before the last bad block, which therefore stays bad.
         EXPECT_EQ(*read(*file, 0, offset + size), wanted.substr(0, offset + size));
         continue;
       }
@@ -167,7 +167,7 @@ std::vector<std::string> files_with(const FaultyFileSystem& files, const std::st
   return paths;
 }
 
-/// Those that have a byte in the block.
+/// Returns the sequences of the messages that overlap the block.
 std::set<std::uint64_t> messages_in(const std::string& data, std::size_t block,
                                     std::uint64_t last) {
   std::set<std::uint64_t> messages;
@@ -176,18 +176,18 @@ std::set<std::uint64_t> messages_in(const std::string& data, std::size_t block,
     const std::string body = body_of(sequence);
     const std::size_t at = data.find(body);
     if (at == std::string::npos) continue;
-    const std::size_t begin = at - 2 - MessageRecord::kSize;  // "h0", and so on
+    const std::size_t begin = at - 2 - MessageRecord::kSize;  // 2 bytes for a header such as "h0"
     if (begin < end && at + body.size() > block) messages.insert(sequence);
   }
   return messages;
 }
 
-TEST(BadBlocksOfAQueue, CostTheMessagesThatStoodThere) {
+TEST(BadBlocksOfAQueue, CorruptOnlyTheMessagesStoredInThem) {
   FaultyFileSystem files;
   {
-    SegmentLife life(files, 20'000);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 1000)}).is_ok());
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    SegmentLife harness(files, 20'000);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 1000)}).is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   const MemoryDisk::Image image = files.image();
   std::size_t blocks = 0;
@@ -197,27 +197,27 @@ TEST(BadBlocksOfAQueue, CostTheMessagesThatStoodThere) {
       files.restore(image);
       files.spoil_block(path, block);
       const std::set<std::uint64_t> bad = messages_in(data, block, 1000);
-      SegmentLife life(files, 20'000);
-      ASSERT_TRUE(life.recovery().is_ok()) << life.recovery().to_string();
+      SegmentLife harness(files, 20'000);
+      ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().to_string();
       auto wanted = expected(1, 1000);
       for (auto& [sequence, body] : wanted) {
         if (bad.contains(sequence)) body = "CORRUPT";
       }
-      ASSERT_EQ(life.all(kQueue), wanted) << path << " at " << block;
-      EXPECT_EQ(life.store().worker().quarantine.count(), bad.size());
-      EXPECT_TRUE(life.log().contains("event=disk_block_unreadable path=" + path +
-                                      " offset=" + std::to_string(block)));
+      ASSERT_EQ(harness.all(kQueue), wanted) << path << " at " << block;
+      EXPECT_EQ(harness.store().worker().quarantine.count(), bad.size());
+      EXPECT_TRUE(harness.log().contains("event=disk_block_unreadable path=" + path +
+                                         " offset=" + std::to_string(block)));
     }
   }
   EXPECT_GT(blocks, 15u);
 }
 
-TEST(BadBlocksOfAQueue, OfAnIndexCostNothing) {
+TEST(BadBlocksOfAQueue, InAnIndexLoseNoMessages) {
   FaultyFileSystem files;
   {
-    SegmentLife life(files, 100'000);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 1000)}).is_ok());
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    SegmentLife harness(files, 100'000);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 1000)}).is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   const MemoryDisk::Image image = files.image();
   const std::string path = files_with(files, ".index").at(0);
@@ -227,62 +227,62 @@ TEST(BadBlocksOfAQueue, OfAnIndexCostNothing) {
     for (const bool running : {false, true}) {
       files.restore(image);
       if (!running) files.spoil_block(path, block);
-      SegmentLife life(files, 100'000);
-      ASSERT_TRUE(life.recovery().is_ok()) << life.recovery().to_string();
+      SegmentLife harness(files, 100'000);
+      ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().to_string();
       if (running) files.spoil_block(path, block);
-      ASSERT_EQ(life.all(kQueue), expected(1, 1000)) << block;
-      // It was made anew: nothing of it is bad any more.
-      life.settle(kQueue, 1, 999);
-      ASSERT_TRUE(life.checkpoint(LogIndex{2}).is_ok());
-      EXPECT_EQ(life.all(kQueue), expected(1000, 1000));
+      ASSERT_EQ(harness.all(kQueue), expected(1, 1000)) << block;
+      // The index was rebuilt, so it has no bad blocks left.
+      harness.settle(kQueue, 1, 999);
+      ASSERT_TRUE(harness.checkpoint(LogIndex{2}).is_ok());
+      EXPECT_EQ(harness.all(kQueue), expected(1000, 1000));
       EXPECT_EQ(files.content(path).size(), size);
     }
   }
 }
 
-TEST(BadBlocksOfAQueue, AQueueGoesOnBehindOne) {
+TEST(BadBlocksOfAQueue, DoNotPreventAppending) {
   FaultyFileSystem files;
   {
-    SegmentLife life(files, 100'000);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 200)}).is_ok());
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    SegmentLife harness(files, 100'000);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 200)}).is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   const std::string path = files_with(files, ".data").at(0);
   const std::string data = files.content(path);
   const std::size_t last = (data.size() - 1) / kDiskBlock * kDiskBlock;
   const std::set<std::uint64_t> bad = messages_in(data, last, 200);
   files.spoil_block(path, last);
-  SegmentLife life(files, 100'000);
-  ASSERT_TRUE(life.put(kQueue, {run_of(201, 300)}).is_ok());
+  SegmentLife harness(files, 100'000);
+  ASSERT_TRUE(harness.put(kQueue, {run_of(201, 300)}).is_ok());
   auto wanted = expected(1, 300);
   for (auto& [sequence, body] : wanted) {
     if (bad.contains(sequence)) body = "CORRUPT";
   }
-  EXPECT_EQ(life.all(kQueue), wanted);
+  EXPECT_EQ(harness.all(kQueue), wanted);
 }
 
 TEST(BadBlocksOfAQueue, AreFoundByTheScrubber) {
   FaultyFileSystem files;
-  SegmentLife life(files, 20'000);
-  ASSERT_TRUE(life.put(kQueue, {run_of(1, 1000)}).is_ok());
-  ASSERT_TRUE(life.checkpoint().is_ok());
+  SegmentLife harness(files, 20'000);
+  ASSERT_TRUE(harness.put(kQueue, {run_of(1, 1000)}).is_ok());
+  ASSERT_TRUE(harness.checkpoint().is_ok());
   const std::string path = files_with(files, ".data").at(1);
   files.spoil_block(path, kDiskBlock);
   SegmentScrubber scrubber(
-      life.context(), life.executor(), life.store(),
+      harness.context(), harness.executor(), harness.store(),
       {.bytes_per_second = 1 << 20, .between_passes = std::chrono::seconds(1)});
   TimePoint now{std::chrono::seconds(1000)};
   for (int i = 0; i < 1000 && scrubber.stats(now).passes == 0; ++i) {
     now += std::chrono::seconds(1);
     scrubber.poll(now);
-    life.executor().poll();
+    harness.executor().poll();
   }
   EXPECT_EQ(scrubber.stats(now).passes, 1u);
   EXPECT_EQ(scrubber.stats(now).found, messages_in(files.content(path), kDiskBlock, 1000).size());
-  EXPECT_FALSE(life.log().contains("segment_not_verified"));
+  EXPECT_FALSE(harness.log().contains("segment_not_verified"));
 }
 
-TEST(BadBlocksOfAQueue, DoNotKeepItsGarbage) {
+TEST(BadBlocksOfAQueue, DoNotPreventGarbageCollection) {
   FaultyFileSystem files;
   ModelNode node(files, 20'000);
   ASSERT_TRUE(node.run(1, "E 1 1 400"));
@@ -291,7 +291,7 @@ TEST(BadBlocksOfAQueue, DoNotKeepItsGarbage) {
   ASSERT_TRUE(node.checkpoint(ModelNode::shard_of(1)));
   for (const std::string& path : files_with(files, ".data")) files.spoil_block(path, kDiskBlock);
   const std::uint64_t copies = node.disk().stats().gc.copies;
-  // Each tenth message is left.
+  // Settle all except every tenth message.
   for (int first = 1; first < 400; first += 10) {
     ASSERT_TRUE(node.run(1, "S 1 " + std::to_string(first) + " " + std::to_string(first + 8)));
   }
@@ -301,62 +301,62 @@ TEST(BadBlocksOfAQueue, DoNotKeepItsGarbage) {
   EXPECT_TRUE(node.log().contains("event=message_corrupt"));
 }
 
-// ---- whole directories
+// ---- data directories
 
-TEST(BadBlocksOfANode, AreToldByTheCheckWhereverTheyAre) {
+TEST(BadBlocksOfANode, AreReportedByTheCheckInAnyFile) {
   WorkedDisk disk(WorkedDisk::End::kStopped);
   const MemoryDisk::Image image = disk.files.image();
   for (const std::string& path : disk.files.paths()) {
     if (path.ends_with("/node.lock") || path.ends_with("/queue_stat")) continue;
-    if (path.ends_with(".spare") || path.ends_with("/gc.reserve")) continue;  // hold nothing
+    if (path.ends_with(".spare") || path.ends_with("/gc.reserve")) continue;  // hold no data
     const std::size_t size = disk.files.content(path).size();
     for (std::size_t block = 0; block < size; block += kDiskBlock) {
       disk.files.restore(image);
       disk.files.spoil_block(path, block);
       const Checked checked = check(disk.files);
       ASSERT_TRUE(checked.status.is_ok()) << checked.text();
-      const bool told = std::any_of(
+      const bool reported = std::any_of(
           checked.problems.begin(), checked.problems.end(), [&](const CheckFinding& finding) {
             return "/data/" + finding.file == path && finding.offset == block &&
                    finding.what.find("the disk cannot read") != std::string::npos;
           });
-      EXPECT_TRUE(told) << path << " at " << block << "\n" << checked.text();
+      EXPECT_TRUE(reported) << path << " at " << block << "\n" << checked.text();
     }
   }
 }
 
-/// A start either goes well, or is refused with file and offset and goes well after a repair.
+/// The node either starts, or reports the file and offset and then starts after a repair.
 TEST(BadBlocksOfANode, DoNotKeepItFromStartingAfterARepair) {
   for (const WorkedDisk::End end : {WorkedDisk::End::kStopped, WorkedDisk::End::kKilled}) {
     WorkedDisk disk(end, end == WorkedDisk::End::kStopped);
     const MemoryDisk::Image image = disk.files.image();
     for (const std::string& path : disk.files.paths()) {
-      if (path.ends_with("/identity")) continue;  // that is nobody's to make anew
+      if (path.ends_with("/identity")) continue;  // the identity file cannot be rebuilt
       const std::size_t size = image.files.at(path).size();
       for (std::size_t block = 0; block < size; block += kDiskBlock) {
         SCOPED_TRACE(path + " at " + std::to_string(block));
         disk.files.restore(image);
         disk.files.spoil_block(path, block);
         std::string repairs;
-        // Twice, since the first start may take a spare file for the log.
+        // Start twice, because the first start may turn a spare into a WAL file.
         for (int starts = 0; starts < 2; ++starts) {
           const Status refused = disk.start();
           if (refused.is_ok()) continue;
           EXPECT_EQ(refused.code(), Code::kCorruption) << refused.to_string();
-          EXPECT_FALSE(path.ends_with(".spare")) << "nothing of it is needed";
+          EXPECT_FALSE(path.ends_with(".spare")) << "a spare file holds no live data";
           EXPECT_THAT(refused.message(), AllOf(HasSubstr(path), HasSubstr("offset ")));
           const Repaired repaired = repair(disk.files);
           ASSERT_TRUE(repaired.status.is_ok()) << repaired.status.to_string();
           EXPECT_EQ(repaired.totals.left, 0u) << repaired.text;
           repairs += repaired.text;
         }
-        if (path.ends_with(".data")) {  // told by other tests
+        if (path.ends_with(".data")) {  // message loss is covered by the tests above
           EXPECT_TRUE(disk.start().is_ok()) << repairs;
           continue;
         }
         const auto held = disk.held();
         ASSERT_TRUE(held.has_value()) << repairs;
-        // A block of the log has a part of one record, which has 20 messages.
+        // One WAL block holds part of one record, and each record has 20 messages.
         EXPECT_GE(count(*held) + 40, count(disk.whole)) << repairs;
       }
     }

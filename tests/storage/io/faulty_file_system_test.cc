@@ -12,7 +12,7 @@ Status write_text(FileSystem& files, const std::string& path, std::string_view t
   return sync ? (*file)->sync() : Status::ok();
 }
 
-TEST(FaultyFileSystem, KeepsWhatWasSyncedThroughAnyCrash) {
+TEST(FaultyFileSystem, KeepsSyncedDataThroughAnyCrash) {
   for (std::uint64_t seed = 0; seed < 50; ++seed) {
     FaultyFileSystem files;
     SeededRandom random(seed);
@@ -31,7 +31,7 @@ TEST(FaultyFileSystem, KeepsWhatWasSyncedThroughAnyCrash) {
 }
 
 TEST(FaultyFileSystem, ForgetsAnUnsyncedNameInSomeCrashes) {
-  int there = 0;
+  int renamed = 0;
   for (std::uint64_t seed = 0; seed < 50; ++seed) {
     FaultyFileSystem files;
     SeededRandom random(seed);
@@ -39,10 +39,10 @@ TEST(FaultyFileSystem, ForgetsAnUnsyncedNameInSomeCrashes) {
     ASSERT_TRUE(files.rename("/d/a", "/d/b"));
     files.crash(random);
     EXPECT_NE(files.exists("/d/a"), files.exists("/d/b"));
-    there += files.exists("/d/b") ? 1 : 0;
+    renamed += files.exists("/d/b") ? 1 : 0;
   }
-  EXPECT_GT(there, 0);
-  EXPECT_LT(there, 50);
+  EXPECT_GT(renamed, 0);
+  EXPECT_LT(renamed, 50);
 }
 
 TEST(FaultyFileSystem, TearsUnsyncedWritesAtSectors) {
@@ -63,7 +63,7 @@ TEST(FaultyFileSystem, TearsUnsyncedWritesAtSectors) {
   EXPECT_TRUE(torn);
 }
 
-TEST(FaultyFileSystem, FailsTheCallsItWasToldToAndHealsFromNoSpace) {
+TEST(FaultyFileSystem, InjectsFaultsAndRecoversFromNoSpace) {
   FaultyFileSystem files;
   files.fail_call(2, Code::kIoError);
   EXPECT_EQ(write_text(files, "/a", "x", false).code(), Code::kIoError);

@@ -11,56 +11,56 @@
 #include <thread>
 
 #include "storage/io/posix_file_system.h"
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 
 namespace segue::storage {
 namespace {
 
-/// A pipe's reading end sees its end when the last writing end is closed, whoever does that.
+/// Detects that a descriptor was closed: the read end of a pipe reports EOF once the write end
+/// closes.
 struct Pipe {
-  Pipe() { EXPECT_EQ(::pipe2(ends.data(), O_CLOEXEC), 0); }
+  Pipe() { EXPECT_EQ(::pipe2(ends.data(), O_CLOEXEC | O_NONBLOCK), 0); }
   ~Pipe() { ::close(ends[0]); }
-  bool is_at_end() const {  // waits
+  bool is_at_end() const {
     char byte = 0;
     return ::read(ends[0], &byte, 1) == 0;
   }
   std::array<int, 2> ends{};
 };
 
-TEST(FileReleaser, ClosesWhatItIsGiven) {
+TEST(FileReleaser, ClosesAReleasedDescriptor) {
   Pipe pipe;
   FileReleaser releaser;
   releaser.release(FileDescriptor(pipe.ends[1]));
-  EXPECT_TRUE(pipe.is_at_end());
+  EXPECT_TRUE(eventually([&] { return pipe.is_at_end(); }));
 }
 
-TEST(FileReleaser, ClosesMoreThanMayWait) {
-  std::array<Pipe, FileReleaser::kMostWaiting * 2> pipes;
+TEST(FileReleaser, ClosesDescriptorsBeyondTheQueueLimit) {
+  std::array<Pipe, FileReleaser::kMaxQueuedFiles * 2> pipes;
   FileReleaser releaser;
   for (const Pipe& pipe : pipes) releaser.release(FileDescriptor(pipe.ends[1]));
-  for (const Pipe& pipe : pipes) EXPECT_TRUE(pipe.is_at_end());
+  for (const Pipe& pipe : pipes) EXPECT_TRUE(eventually([&] { return pipe.is_at_end(); }));
 }
 
-TEST(FileReleaser, ClosesWhatIsLeftWhenItEnds) {
+TEST(FileReleaser, DestructorClosesTheRemainingDescriptors) {
   std::array<Pipe, 8> pipes;
   {
     FileReleaser releaser;
     for (const Pipe& pipe : pipes) releaser.release(FileDescriptor(pipe.ends[1]));
   }
   for (const Pipe& pipe : pipes) {
-    ASSERT_EQ(::fcntl(pipe.ends[0], F_SETFL, O_NONBLOCK), 0);
     EXPECT_TRUE(pipe.is_at_end());
   }
 }
 
-TEST(FileReleaser, DrainsBeforeItGoesOn) {
+TEST(FileReleaser, DrainWaitsForAllDescriptors) {
   std::array<Pipe, 8> pipes;
   FileReleaser releaser;
   releaser.drain();  // nothing to wait for
   for (const Pipe& pipe : pipes) releaser.release(FileDescriptor(pipe.ends[1]));
   releaser.drain();
   for (const Pipe& pipe : pipes) {
-    ASSERT_EQ(::fcntl(pipe.ends[0], F_SETFL, O_NONBLOCK), 0);
     EXPECT_TRUE(pipe.is_at_end());
   }
 }
@@ -74,16 +74,16 @@ class RemovedFile : public ::testing::Test {
     auto file = files_->open(path_, OpenMode::kReadWrite);
     ASSERT_TRUE(file);
     const std::string bytes(kBytes, 'x');
-    const std::array<std::string_view, 1> pieces = {bytes};
-    ASSERT_TRUE((*file)->write(0, pieces));
-    held_ = ::open(path_.c_str(), O_PATH | O_CLOEXEC);  // does not count as open
+    const std::array<std::string_view, 1> chunks = {bytes};
+    ASSERT_TRUE((*file)->write(0, chunks));
+    held_ = ::open(path_.c_str(), O_PATH | O_CLOEXEC);  // O_PATH does not prevent a lease
     ASSERT_GE(held_, 0);
   }
   void TearDown() override { ::close(held_); }
-  struct stat about() const {
-    struct stat about {};
-    EXPECT_EQ(::fstat(held_, &about), 0);
-    return about;
+  struct stat info() const {
+    struct stat info {};
+    EXPECT_EQ(::fstat(held_, &info), 0);
+    return info;
   }
 
   std::unique_ptr<PosixFileSystem> files_ = std::make_unique<PosixFileSystem>();
@@ -93,32 +93,32 @@ class RemovedFile : public ::testing::Test {
   int held_ = -1;
 };
 
-TEST_F(RemovedFile, LosesItsNameAtOnceAndItsSpaceBiteByBite) {
+TEST_F(RemovedFile, IsUnlinkedImmediatelyAndTruncatedGradually) {
   const int alone = ::open(path_.c_str(), O_WRONLY | O_CLOEXEC);
   const bool leases = ::fcntl(alone, F_SETLEASE, F_WRLCK) == 0;
   ::close(alone);
-  if (!leases) GTEST_SKIP() << "the file system does not tell who else has a file open";
+  if (!leases) GTEST_SKIP() << "the file system does not support leases";
   EXPECT_TRUE(files_->remove(path_));
   EXPECT_FALSE(files_->exists(path_));
-  EXPECT_TRUE(files_->remove(path_));  // nothing is there
-  while (about().st_size == kBytes) std::this_thread::yield();
+  EXPECT_TRUE(files_->remove(path_));  // removing a missing file succeeds
+  ASSERT_TRUE(eventually([&] { return info().st_size != kBytes; }));
   files_.reset();
-  EXPECT_EQ(about().st_nlink, 0u);
+  EXPECT_EQ(info().st_nlink, 0u);
 }
 
-TEST_F(RemovedFile, CanBeOpenedThroughItsDescriptorWhileItIsCut) {
+TEST_F(RemovedFile, CanBeOpenedThroughProcWhileBeingTruncated) {
   const int file = ::open(path_.c_str(), O_WRONLY | O_CLOEXEC);
   if (::fcntl(file, F_SETLEASE, F_WRLCK) != 0) {
     ::close(file);
-    GTEST_SKIP() << "the file system does not tell who else has a file open";
+    GTEST_SKIP() << "the file system does not support leases";
   }
   ASSERT_EQ(::fcntl(file, F_SETLEASE, F_UNLCK), 0);
   ASSERT_EQ(::unlink(path_.c_str()), 0);
   FileReleaser releaser;
-  // The same open file: what the releaser does to its descriptor is seen here.
+  // dup() shares the open file description, so the releaser's lease is visible through `file`.
   releaser.release(FileDescriptor(::dup(file)));
-  while (about().st_size == kBytes) std::this_thread::yield();
-  // An open would break a lease: its signal, SIGIO, ends the process.
+  ASSERT_TRUE(eventually([&] { return info().st_size != kBytes; }));
+  // If the lease were still held, the open below could kill the process with SIGIO.
   EXPECT_EQ(::fcntl(file, F_GETLEASE), F_UNLCK);
   const std::string path = "/proc/self/fd/" + std::to_string(file);
   const int reader = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
@@ -127,12 +127,12 @@ TEST_F(RemovedFile, CanBeOpenedThroughItsDescriptorWhileItIsCut) {
   ::close(file);
 }
 
-TEST_F(RemovedFile, IsNotCutWhileSomebodyReadsIt) {
+TEST_F(RemovedFile, IsNotTruncatedWhileAReaderHasItOpen) {
   auto reader = files_->open(path_, OpenMode::kRead);
   ASSERT_TRUE(reader);
   EXPECT_TRUE(files_->remove(path_));
-  EXPECT_TRUE(files_->remove_directory(directory_));  // waits
-  EXPECT_EQ(about().st_size, kBytes);
+  EXPECT_TRUE(files_->remove_directory(directory_));  // waits for the releaser
+  EXPECT_EQ(info().st_size, kBytes);
   std::string bytes(kBytes, '\0');
   const auto read = (*reader)->read(0, bytes.data(), bytes.size());
   ASSERT_TRUE(read);
@@ -140,12 +140,12 @@ TEST_F(RemovedFile, IsNotCutWhileSomebodyReadsIt) {
   EXPECT_EQ(bytes, std::string(kBytes, 'x'));
 }
 
-TEST_F(RemovedFile, IsNotCutWhenItHasAnotherName) {
+TEST_F(RemovedFile, IsNotTruncatedWhenItHasAnotherLink) {
   const std::string other = directory_ + "/other";
   ASSERT_TRUE(files_->link(path_, other));
   EXPECT_TRUE(files_->remove(path_));
   files_.reset();
-  EXPECT_EQ(about().st_size, kBytes);
+  EXPECT_EQ(info().st_size, kBytes);
 }
 
 TEST_F(RemovedFile, LeavesTheFolderReadyToBeRemoved) {

@@ -1,4 +1,4 @@
-// Changes that are rehearsed read as if they had been made, and none is made.
+// The overlay behaves like a real file system but never modifies its base.
 #include "storage/io/overlay_file_system.h"
 
 #include <gtest/gtest.h>
@@ -39,22 +39,22 @@ std::vector<std::string> all_paths() {
   return paths;
 }
 
-void expect_alike(FileSystem& rehearsed, FileSystem& real) {
+void expect_alike(FileSystem& overlay, FileSystem& real) {
   for (const std::string& directory : kDirectories) {
-    EXPECT_EQ(text(rehearsed.list(directory)), text(real.list(directory))) << directory;
-    EXPECT_EQ(rehearsed.exists(directory), real.exists(directory)) << directory;
+    EXPECT_EQ(text(overlay.list(directory)), text(real.list(directory))) << directory;
+    EXPECT_EQ(overlay.exists(directory), real.exists(directory)) << directory;
   }
   for (const std::string& path : all_paths()) {
-    EXPECT_EQ(rehearsed.exists(path), real.exists(path)) << path;
-    EXPECT_EQ(content(rehearsed, path), content(real, path)) << path;
+    EXPECT_EQ(overlay.exists(path), real.exists(path)) << path;
+    EXPECT_EQ(content(overlay, path), content(real, path)) << path;
   }
 }
 
-/// Does the same to both.
-class Twins {
+/// Applies the same random operations to an overlay and to a reference file system.
+class LockstepDriver {
  public:
-  Twins(FileSystem& rehearsed, FileSystem& real, std::uint64_t seed)
-      : files_{&rehearsed, &real}, random_(seed) {}
+  LockstepDriver(FileSystem& overlay, FileSystem& real, std::uint64_t seed)
+      : files_{&overlay, &real}, random_(seed) {}
 
   void step() {
     const std::vector<std::string> paths = all_paths();
@@ -77,8 +77,8 @@ class Twins {
       default: {
         const std::uint64_t offset = random_.below(30);
         const std::string bytes(1 + random_.below(12), random_.below(3) == 0 ? '\0' : letter());
-        const std::string_view pieces[] = {bytes, "-"};
-        return change(path, [&](File& file) { return file.write(offset, pieces).is_ok(); });
+        const std::string_view chunks[] = {bytes, "-"};
+        return change(path, [&](File& file) { return file.write(offset, chunks).is_ok(); });
       }
     }
   }
@@ -86,8 +86,8 @@ class Twins {
  private:
   template <typename Act>
   void both(Act act) {
-    const bool rehearsed = act(*files_[0]);
-    EXPECT_EQ(rehearsed, act(*files_[1]));
+    const bool overlay = act(*files_[0]);
+    EXPECT_EQ(overlay, act(*files_[1]));
   }
   template <typename Act>
   void change(const std::string& path, Act act) {
@@ -107,12 +107,12 @@ void fill(FaultyFileSystem& files) {
   ASSERT_TRUE(files.make_directories("/d/b").is_ok());
   for (const char* const path : {"/d/1", "/d/a/1", "/d/a/2", "/d/a/c/1", "/d/b/3"}) {
     auto file = files.open(path, OpenMode::kReadWrite);
-    const std::string_view pieces[] = {"this is ", path, " of those below"};
-    ASSERT_TRUE((*file)->write(0, pieces).is_ok());
+    const std::string_view chunks[] = {"this is ", path, " of those below"};
+    ASSERT_TRUE((*file)->write(0, chunks).is_ok());
   }
 }
 
-TEST(OverlayFileSystem, ShowsWhatWasChangedAndChangesNothingBelow) {
+TEST(OverlayFileSystem, MatchesAReferenceAndLeavesTheBaseUnchanged) {
   for (std::uint64_t seed = 1; seed <= 60 && !testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     FaultyFileSystem below;
@@ -121,17 +121,17 @@ TEST(OverlayFileSystem, ShowsWhatWasChangedAndChangesNothingBelow) {
     fill(real);
     std::map<std::string, std::string> before;
     for (const std::string& path : below.paths()) before[path] = below.content(path);
-    OverlayFileSystem rehearsed(below);
-    Twins twins(rehearsed, real, seed);
-    for (int i = 0; i < 60; ++i) twins.step();
-    expect_alike(rehearsed, real);
+    OverlayFileSystem overlay(below);
+    LockstepDriver driver(overlay, real, seed);
+    for (int i = 0; i < 60; ++i) driver.step();
+    expect_alike(overlay, real);
     std::map<std::string, std::string> after;
     for (const std::string& path : below.paths()) after[path] = below.content(path);
     EXPECT_EQ(after, before);
   }
 }
 
-TEST(OverlayFileSystem, ADirectoryMovesWithAllThatIsInIt) {
+TEST(OverlayFileSystem, RenamingADirectoryMovesItsContents) {
   FaultyFileSystem below;
   fill(below);
   OverlayFileSystem files(below);

@@ -40,10 +40,10 @@ class PosixFileSystemTest : public ::testing::Test {
   const std::string directory_ = temporary_.path();
 };
 
-TEST_F(PosixFileSystemTest, WritesPiecesBackToBackAndReadsThem) {
+TEST_F(PosixFileSystemTest, WritesChunksContiguouslyAndReadsThem) {
   auto file = open("a");
-  const std::vector<std::string_view> pieces = {"one", "", "two", "three"};
-  ASSERT_TRUE(file->write(2, pieces));
+  const std::vector<std::string_view> chunks = {"one", "", "two", "three"};
+  ASSERT_TRUE(file->write(2, chunks));
   ASSERT_TRUE(file->sync());
   EXPECT_EQ(read_all(*file), std::string("\0\0onetwothree", 13));
   EXPECT_EQ(*file->size(), 13u);
@@ -51,32 +51,32 @@ TEST_F(PosixFileSystemTest, WritesPiecesBackToBackAndReadsThem) {
   EXPECT_EQ(read_all(*file), std::string("\0\0one", 5));
 }
 
-TEST_F(PosixFileSystemTest, WritesMorePiecesThanOneCallTakes) {
+TEST_F(PosixFileSystemTest, WritesMoreChunksThanFitInOneSystemCall) {
   std::vector<std::string> texts;
   std::string expected;
   for (int i = 0; i < 5000; ++i) {
     texts.push_back(i % 7 == 0 ? "" : std::to_string(i));
     expected += texts.back();
   }
-  const std::vector<std::string_view> pieces(texts.begin(), texts.end());
+  const std::vector<std::string_view> chunks(texts.begin(), texts.end());
   auto file = open("a");
-  ASSERT_TRUE(file->write(0, pieces));
+  ASSERT_TRUE(file->write(0, chunks));
   EXPECT_EQ(read_all(*file), expected);
   const std::vector<std::string_view> empty(3000);
   EXPECT_TRUE(file->write(0, empty));
   EXPECT_EQ(read_all(*file), expected);
 }
 
-// The kernel stops such a write in the middle (a short transfer), then refuses the rest.
-TEST_F(PosixFileSystemTest, GoesOnAfterAShortWriteAndNamesTheOffsetOfTheFailure) {
+// At the file size limit, the kernel first does a short write and then fails the remainder.
+TEST_F(PosixFileSystemTest, ResumesAShortWriteAndReportsTheFailingOffset) {
   rlimit old{};
   ASSERT_EQ(::getrlimit(RLIMIT_FSIZE, &old), 0);
   auto* old_handler = std::signal(SIGXFSZ, SIG_IGN);
   auto file = open("a");
   const rlimit small{10, old.rlim_max};
   ASSERT_EQ(::setrlimit(RLIMIT_FSIZE, &small), 0);
-  const std::vector<std::string_view> pieces = {"12345", "67", "89abcdef", "g"};
-  const Status status = file->write(0, pieces);
+  const std::vector<std::string_view> chunks = {"12345", "67", "89abcdef", "g"};
+  const Status status = file->write(0, chunks);
   ASSERT_EQ(::setrlimit(RLIMIT_FSIZE, &old), 0);
   std::signal(SIGXFSZ, old_handler);
   EXPECT_EQ(status.code(), Code::kIoError);
@@ -85,7 +85,7 @@ TEST_F(PosixFileSystemTest, GoesOnAfterAShortWriteAndNamesTheOffsetOfTheFailure)
   EXPECT_EQ(read_all(*file), "123456789a");
 }
 
-TEST_F(PosixFileSystemTest, SaysNoSpaceWhenTheDeviceIsFull) {
+TEST_F(PosixFileSystemTest, ReturnsNoSpaceWhenTheDeviceIsFull) {
   auto file = files_.open("/dev/full", OpenMode::kReadWrite);
   if (!file) GTEST_SKIP() << "no /dev/full here";
   const std::string_view text = "x";
@@ -94,7 +94,7 @@ TEST_F(PosixFileSystemTest, SaysNoSpaceWhenTheDeviceIsFull) {
   EXPECT_THAT(status.message(), HasSubstr("/dev/full: write 1 bytes at offset 0"));
 }
 
-TEST_F(PosixFileSystemTest, TransfersPastThePageCacheWhereAllowed) {
+TEST_F(PosixFileSystemTest, UsesDirectIoWhereSupported) {
   auto direct = files_.open(in("a"), OpenMode::kReadWriteDirect);
   if (!direct) {
     EXPECT_EQ(direct.status().code(), Code::kNotImplemented);
@@ -103,8 +103,8 @@ TEST_F(PosixFileSystemTest, TransfersPastThePageCacheWhereAllowed) {
   const std::unique_ptr<char, decltype(&std::free)> block(
       static_cast<char*>(std::aligned_alloc(4096, 4096)), &std::free);
   std::fill_n(block.get(), 4096, 'd');
-  const std::string_view piece(block.get(), 4096);
-  ASSERT_TRUE((*direct)->write(4096, std::span(&piece, 1)));
+  const std::string_view chunk(block.get(), 4096);
+  ASSERT_TRUE((*direct)->write(4096, std::span(&chunk, 1)));
   ASSERT_TRUE((*direct)->sync());
   EXPECT_EQ(*(*direct)->size(), 8192u);
   auto again = open("a", OpenMode::kReadDirect);
@@ -114,7 +114,7 @@ TEST_F(PosixFileSystemTest, TransfersPastThePageCacheWhereAllowed) {
   EXPECT_EQ(*again->read(4096, block.get(), 4096), 904u);
 }
 
-TEST_F(PosixFileSystemTest, NamesAreMadeRenamedListedAndRemoved) {
+TEST_F(PosixFileSystemTest, CreatesRenamesListsAndRemovesEntries) {
   ASSERT_TRUE(files_.make_directories(in("x/y")));
   EXPECT_TRUE(files_.make_directories(in("x/y")));
   open("x/b");
@@ -147,7 +147,7 @@ TEST_F(PosixFileSystemTest, FailuresNamePathActionAndReason) {
               HasSubstr("/file: write 1 bytes at offset 7: "));
 }
 
-TEST_F(PosixFileSystemTest, WhatIsNoFileIsRefusedByItsName) {
+TEST_F(PosixFileSystemTest, RefusesToOpenDirectoriesLinksAndPipes) {
   std::filesystem::create_directory(in("directory"));
   std::filesystem::create_symlink(in("elsewhere"), in("link"));
   ASSERT_EQ(::mkfifo(in("pipe").c_str(), 0600), 0);
@@ -161,7 +161,7 @@ TEST_F(PosixFileSystemTest, WhatIsNoFileIsRefusedByItsName) {
   EXPECT_FALSE(std::filesystem::exists(in("elsewhere"))) << "written to through the link";
 }
 
-TEST_F(PosixFileSystemTest, ALockIsHeldByOneUntilItIsDestroyed) {
+TEST_F(PosixFileSystemTest, ALockIsExclusiveUntilDestroyed) {
   auto first = files_.lock(in("lock"));
   ASSERT_TRUE(first);
   const Status second = files_.lock(in("lock")).status();

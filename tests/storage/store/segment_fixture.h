@@ -53,7 +53,7 @@ inline MessageRun run_of(std::uint64_t first, std::uint64_t last, std::size_t si
 class SegmentLife {
  public:
   explicit SegmentLife(FaultyFileSystem& files, std::uint64_t segment_bytes = 4096)
-      : around_bad_blocks_(files, go_on_without_bad_blocks(logger_.logger())),
+      : around_bad_blocks_(files, tolerate_bad_blocks(logger_.logger())),
         context_{around_bad_blocks_, logger_.logger(), "/data", segment_bytes,
                  [this](const Status& status) { fatal_.push_back(status); }},
         store_(context_, executor_, [](QueueId) { return std::string("a/b"); }) {

@@ -1,5 +1,5 @@
-// The WAL against a model, with the power failing at every call that it makes, and processes
-// killed.
+// Compares the WAL with a model while injecting process kills, and power failures at every file
+// system call.
 
 #include <gtest/gtest.h>
 
@@ -17,10 +17,10 @@ namespace {
 
 struct Entry {
   std::string text;
-  std::uint64_t place = 0;  // in the order of appending
+  std::uint64_t position = 0;  // position in append order, across shards
 };
 
-/// Drives a WAL with random operations and knows what must be, and what may be, in it.
+/// Drives a WAL with random operations and tracks which records must, and which may, survive.
 class WalModel {
  public:
   enum class Durability { kSync, kInterval, kMixed };
@@ -31,23 +31,23 @@ class WalModel {
     wal_.options.file_bytes = (4 + random_.below(8)) * kWalBlock;
     wal_.options.reserve_bytes = random_.below(2) * 2 * wal_.options.file_bytes;
     wal_.options.spare_files = static_cast<std::uint32_t>(random_.below(3));
-    wal_.options.sync_interval = std::chrono::hours(1);  // so that only records decide about syncs
+    wal_.options.sync_interval = std::chrono::hours(1);  // disable timer-driven syncs
   }
 
   FaultyFileSystem& files() { return wal_.files; }
 
-  /// Opens the log and works on it. Ends early when the power goes.
-  void live(int steps) {
+  /// Opens the log and runs random operations. Returns early if the power fails.
+  void run(int steps) {
     if (!open()) return;
     for (int i = 0; i < steps && !wal_.files.halted(); ++i) step();
-    if (!wal_.files.halted()) settle();
+    if (!wal_.files.halted()) commit_all();
   }
   void stop() {
-    if (wal_.wal == nullptr) return;  // live() has complained
+    if (wal_.wal == nullptr) return;  // run() has already reported the failure
     EXPECT_TRUE(wal_.wal->stop());
     note_committed();
     for (const auto& [shard, index] : written_) {
-      EXPECT_EQ(noted_[shard], index) << "a clean stop makes all of it durable";
+      EXPECT_EQ(noted_[shard], index) << "a clean stop makes every record durable";
     }
     floor_ = written_;
     wal_.wal.reset();
@@ -58,7 +58,7 @@ class WalModel {
   }
   void kill() {
     // The process is killed between two calls, so nothing is in flight.
-    settle();
+    commit_all();
     wal_.kill();
     verify(written_);
   }
@@ -72,7 +72,7 @@ class WalModel {
     }
     note_durable();
     wal_.committed.clear();
-    // Whatever was recovered was made durable by opening.
+    // Opening the log syncs all recovered records.
     for (const auto& [shard, entries] : model_) floor_[shard] = written_[shard] = entries.size();
     return true;
   }
@@ -83,7 +83,7 @@ class WalModel {
         wal_.wal->prepare_files();
         break;
       case 1:
-        settle();
+        commit_all();
         break;
       case 2:
         checkpoint();
@@ -108,24 +108,24 @@ class WalModel {
                            std::string(size, static_cast<char>('a' + random_.below(26))));
     record.sync = durability_ == Durability::kSync ||
                   (durability_ == Durability::kMixed && random_.below(3) == 0);
-    entries.push_back({WalHarness::text(record), ++places_});
+    entries.push_back({WalHarness::text(record), ++last_position_});
     const std::pair<ShardId, std::uint64_t> which(shard, entries.size());
-    if (record.sync) sync_waits_.push_back({places_, which});
+    if (record.sync) sync_waits_.push_back({last_position_, which});
     const Status appended = wal_.wal->append(std::move(record));
     if (!appended) {
       EXPECT_TRUE(wal_.files.halted()) << appended.to_string();
     }
   }
 
-  /// What the log says to be durable may be written down elsewhere, and is held against it then.
+  /// Records the indexes that the WAL claims are durable, so that verify() can check the claim.
   void note_durable() {
     for (const auto& [shard, index] : wal_.wal->durable_ends()) {
       noted_[shard] = std::max(noted_[shard], index.value);
     }
   }
 
-  /// Waits until all that was appended is committed.
-  void settle() {
+  /// Waits until every appended record is committed.
+  void commit_all() {
     wal_.wal->flush();
     for (const auto& [shard, entries] : model_) {
       if (entries.empty() || written_[shard] >= entries.size()) continue;
@@ -143,11 +143,11 @@ class WalModel {
       EXPECT_LE(index.value, model_[shard].size());
       written_[shard] = std::max(written_[shard], index.value);
     }
-    // A committed record that was synced takes everything before it along.
-    for (const auto& [place, which] : sync_waits_) {
+    // Syncing a record also makes all earlier records durable.
+    for (const auto& [position, which] : sync_waits_) {
       if (written_[which.first] < which.second) continue;
       for (const auto& [shard, entries] : model_) {
-        for (std::uint64_t i = floor_[shard]; i < entries.size() && entries[i].place <= place;
+        for (std::uint64_t i = floor_[shard]; i < entries.size() && entries[i].position <= position;
              ++i) {
           floor_[shard] = i + 1;
         }
@@ -167,12 +167,12 @@ class WalModel {
     }
   }
 
-  /// What is recovered is the model's log from the checkpoints on, up to some place behind what had
-  /// to survive.
-  void verify(const std::map<ShardId, std::uint64_t>& must) {
+  /// Checks that recovery returns a gap-free prefix of the records after the checkpoints, reaching
+  /// at least the indexes in `required`.
+  void verify(const std::map<ShardId, std::uint64_t>& required) {
     const auto recovered = wal_.recover();
     ASSERT_TRUE(recovered) << recovered.status().to_string();
-    std::uint64_t last_place = 0;
+    std::uint64_t last_position = 0;
     for (const auto& [shard, records] : wal_.replayed) {
       std::uint64_t index = wal_.applied[shard].value;
       for (const ReplayedRecord& record : records) {
@@ -180,19 +180,19 @@ class WalModel {
         ASSERT_LE(index, model_[shard].size()) << "a record that was never written";
         const Entry& entry = model_[shard][index - 1];
         ASSERT_EQ(WalHarness::text(record), entry.text) << "shard " << shard.value << " " << index;
-        last_place = std::max(last_place, entry.place);
+        last_position = std::max(last_position, entry.position);
       }
     }
     for (auto& [shard, entries] : model_) {
       const std::uint64_t applied = wal_.applied[shard].value;
       const std::uint64_t end = applied + wal_.replayed[shard].size();
-      ASSERT_GE(end, noted_[shard]) << "said to be durable, shard " << shard.value;
-      const auto least = must.find(shard);
-      if (least != must.end()) {
-        ASSERT_GE(end, least->second) << "lost, shard " << shard.value;
+      ASSERT_GE(end, noted_[shard]) << "lost a record reported as durable, shard " << shard.value;
+      const auto minimum = required.find(shard);
+      if (minimum != required.end()) {
+        ASSERT_GE(end, minimum->second) << "lost, shard " << shard.value;
       }
       if (end < entries.size()) {
-        ASSERT_GT(entries[end].place, last_place) << "a record is missing before one that is there";
+        ASSERT_GT(entries[end].position, last_position) << "the recovered log has a gap";
       }
       entries.resize(end);
     }
@@ -206,16 +206,16 @@ class WalModel {
   Durability durability_;
   WalHarness wal_;
   std::map<ShardId, std::vector<Entry>> model_;
-  std::uint64_t places_ = 0;
+  std::uint64_t last_position_ = 0;
   std::map<ShardId, std::uint64_t> written_;  // committed: survives a killed process
   std::map<ShardId, std::uint64_t> floor_;    // committed and synced: survives a power loss
-  std::map<ShardId, std::uint64_t> noted_;    // said to be durable, ever
+  std::map<ShardId, std::uint64_t> noted_;    // highest index ever reported by durable_ends()
   std::vector<std::pair<std::uint64_t, std::pair<ShardId, std::uint64_t>>> sync_waits_;
 };
 
 using Durability = WalModel::Durability;
 
-/// Where a run can be made to fail: more with SEGUE_CRASH_SEEDS.
+/// Returns the number of seeds to run. Set SEGUE_CRASH_SEEDS for a longer test.
 std::uint64_t seeds() {
   const char* text = std::getenv("SEGUE_CRASH_SEEDS");
   return text == nullptr ? 3 : std::strtoull(text, nullptr, 10);
@@ -231,10 +231,10 @@ TEST_P(WalCrash, AtEveryCallOfAShortRunLosesNothingThatWasSynced) {
       SCOPED_TRACE("seed " + std::to_string(seed) + ", power lost at call " + std::to_string(call));
       WalModel model(seed, GetParam().first, GetParam().second);
       model.files().halt_at(call);
-      model.live(40);
+      model.run(40);
       halted = model.files().halted();
       model.crash();
-      model.live(15);
+      model.run(15);
       model.stop();
       model.crash();
       points += halted ? 1 : 0;
@@ -244,18 +244,18 @@ TEST_P(WalCrash, AtEveryCallOfAShortRunLosesNothingThatWasSynced) {
   tell_crash_points(points, 100);
 }
 
-TEST_P(WalCrash, AgainAndAgainInManyLives) {
+TEST_P(WalCrash, SurvivesRepeatedCrashes) {
   for (std::uint64_t seed = 1; seed <= 8 * seeds(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     SeededRandom random(seed);
     WalModel model(seed, GetParam().first, GetParam().second);
-    for (int life = 0; life < 12; ++life) {
+    for (int incarnation = 0; incarnation < 12; ++incarnation) {
       if (random.below(2) == 0) {
         model.files().halt_at(1 + random.below(80));
-        model.live(50);
+        model.run(50);
         model.crash();
       } else {
-        model.live(30);
+        model.run(30);
         random.below(2) == 0 ? model.kill() : model.crash();
       }
       if (::testing::Test::HasFailure()) return;

@@ -18,10 +18,10 @@
 
 namespace segue::storage {
 
-/// The shard of tests that need only one.
+/// The shard used by single-shard tests.
 inline constexpr ShardId kOne{1};
 
-/// A WAL on a file system that can break, and what was read back from it.
+/// A WAL on a fault-injecting file system, together with the records that recovery replayed.
 class WalHarness {
  public:
   static constexpr std::uint64_t kNode = 77;
@@ -61,13 +61,13 @@ class WalHarness {
 
   static LogRecord record(std::uint16_t shard, std::uint64_t index, std::string body = "body",
                           bool sync = true) {
-    LogRecord made;
-    made.shard = ShardId(shard);
-    made.index = LogIndex(index);
-    made.command = "command " + std::to_string(shard) + "/" + std::to_string(index);
-    made.bodies.push_back(SharedBytes::from(std::move(body)));
-    made.sync = sync;
-    return made;
+    LogRecord result;
+    result.shard = ShardId(shard);
+    result.index = LogIndex(index);
+    result.command = "command " + std::to_string(shard) + "/" + std::to_string(index);
+    result.bodies.push_back(SharedBytes::from(std::move(body)));
+    result.sync = sync;
+    return result;
   }
   static std::string text(const LogRecord& record) {
     std::string all = record.command;
@@ -85,28 +85,30 @@ class WalHarness {
     wal->flush();
     return wait_for(wanted) ? Status::ok() : Status(Code::kIoError, "not committed");
   }
-  /// Polls until this is committed, or nothing can come any more.
+  /// Polls until `wanted` is committed. Returns false on a fatal error, power failure or timeout.
   bool wait_for(const Committed& wanted) {
-    while (true) {
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
+    while (std::chrono::steady_clock::now() < deadline) {
       for (const Committed& done : wal->poll()) committed[done.shard] = done.up_to;
       if (committed[wanted.shard] >= wanted.up_to) return true;
       if (!fatals().empty() || files.halted()) return false;
       signal_.wait(std::chrono::milliseconds(20));
     }
+    return false;
   }
   std::vector<Status> fatals() const {
     std::lock_guard lock(mutex_);
     return fatals_;
   }
-  /// The process is killed; what it had written stays.
+  /// Simulates killing the process. Written data survives, even if it was not synced.
   void kill() {
     files.kill_process();
-    forget();
+    discard_writer();
   }
-  /// The power fails.
+  /// Simulates a power failure. Unsynced data may be lost.
   void crash(Random& random) {
     files.halt_at(1);
-    forget();
+    discard_writer();
     files.crash(random);
   }
   std::vector<std::string> wal_files() const {
@@ -135,7 +137,7 @@ class WalHarness {
   std::unique_ptr<WalWriter> wal;
 
  private:
-  void forget() {
+  void discard_writer() {
     wal.reset();
     std::lock_guard lock(mutex_);
     fatals_.clear();

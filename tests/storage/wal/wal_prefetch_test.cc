@@ -10,14 +10,14 @@
 namespace segue::storage {
 namespace {
 
-constexpr std::uint64_t kPiece = 1u << 20;
+constexpr std::uint64_t kPrefetchChunk = 1u << 20;
 
 class WalPrefetchTest : public ::testing::Test {
  protected:
   WalPrefetchTest() {
-    files_.set_content("/wal/" + wal_file_name(9), std::string(3 * kPiece, 'a'));
-    files_.set_content("/wal/" + wal_file_name(10), std::string(kPiece / 2, 'b'));
-    files_.set_content("/wal/" + wal_spare_name(11), std::string(3 * kPiece, 'c'));
+    files_.set_content("/wal/" + wal_file_name(9), std::string(3 * kPrefetchChunk, 'a'));
+    files_.set_content("/wal/" + wal_file_name(10), std::string(kPrefetchChunk / 2, 'b'));
+    files_.set_content("/wal/" + wal_spare_name(11), std::string(3 * kPrefetchChunk, 'c'));
   }
   std::uint64_t reads() const { return files_.calls(FaultyFileSystem::kRead); }
 
@@ -25,15 +25,15 @@ class WalPrefetchTest : public ::testing::Test {
   InlineExecutor executor_;
 };
 
-TEST_F(WalPrefetchTest, ReadsTheLogsFilesToTheirEnds) {
+TEST_F(WalPrefetchTest, ReadsEveryWalFileCompletely) {
   const WalPrefetch prefetch(files_, "/wal", &executor_);
-  EXPECT_EQ(reads(), 0u) << "it is to wait until nothing else is to be done";
+  EXPECT_EQ(reads(), 0u) << "reading must be left to the executor";
   executor_.poll();
-  EXPECT_EQ(reads(), 4u + 1u) << "three pieces and the end, and a short piece; no spare";
+  EXPECT_EQ(reads(), 4u + 1u) << "three chunks plus EOF, then one short chunk; no spare files";
   EXPECT_FALSE(executor_.step());
 }
 
-TEST_F(WalPrefetchTest, EndsWhenItIsNotWantedAnyMore) {
+TEST_F(WalPrefetchTest, StopsWhenDestroyed) {
   {
     const WalPrefetch prefetch(files_, "/wal", &executor_);
     executor_.step();
@@ -44,7 +44,7 @@ TEST_F(WalPrefetchTest, EndsWhenItIsNotWantedAnyMore) {
   EXPECT_EQ(reads(), 2u);
 }
 
-TEST_F(WalPrefetchTest, GoesOnBehindAFileThatCannotBeRead) {
+TEST_F(WalPrefetchTest, SkipsAnUnreadableFile) {
   files_.fail_path(wal_file_name(9), FaultyFileSystem::kRead, Code::kIoError);
   const WalPrefetch prefetch(files_, "/wal", &executor_);
   executor_.poll();
@@ -52,8 +52,8 @@ TEST_F(WalPrefetchTest, GoesOnBehindAFileThatCannotBeRead) {
 }
 
 TEST_F(WalPrefetchTest, ReadsNothingWithoutAnExecutorOrADirectory) {
-  const WalPrefetch only_forgets(files_, "/wal", nullptr);
-  const WalPrefetch of_nothing(files_, "/none", &executor_);
+  const WalPrefetch without_executor(files_, "/wal", nullptr);
+  const WalPrefetch without_directory(files_, "/none", &executor_);
   executor_.poll();
   EXPECT_EQ(reads(), 0u);
 }

@@ -12,7 +12,7 @@ namespace {
 using ::testing::AllOf;
 using ::testing::HasSubstr;
 
-/// A killed writer's directory: records 1 to `records` of shard 1, each in a group of its own.
+/// Writes records 1 to `records` of shard 1, one per group, and then kills the writer.
 void write_log(WalHarness& wal, std::uint64_t records, bool sync = true) {
   ASSERT_TRUE(wal.open());
   for (std::uint64_t i = 1; i <= records; ++i) {
@@ -34,7 +34,7 @@ TEST(WalRecovery, FindsNothingInAMissingDirectory) {
   EXPECT_EQ(recovered->next_file, 1u);
 }
 
-TEST(WalRecovery, ReplaysThroughFilesInOrderAndSkipsWhatIsApplied) {
+TEST(WalRecovery, ReplaysFilesInOrderAndSkipsAppliedRecords) {
   WalHarness wal;
   write_log(wal, 20);
   wal.applied[kOne] = LogIndex(5);
@@ -52,7 +52,7 @@ TEST(WalRecovery, ReplaysThroughFilesInOrderAndSkipsWhatIsApplied) {
   }
 }
 
-TEST(WalRecovery, HandsOnTheStatusOfTheCallback) {
+TEST(WalRecovery, PropagatesTheCallbacksError) {
   WalHarness wal;
   write_log(wal, 2);
   const auto recovered =
@@ -73,19 +73,19 @@ TEST(WalRecovery, ADamagedGroupThatWasSyncedIsCorruptionWithFileAndOffset) {
               AllOf(HasSubstr(path), HasSubstr("offset " + std::to_string(offset))));
 }
 
-TEST(WalRecovery, ALaterGroupOfAnUnsyncedRunBehindALostOneIsATornTail) {
+TEST(WalRecovery, AGapAmongUnsyncedGroupsIsATornTail) {
   WalHarness wal;
   wal.options.sync_interval = std::chrono::hours(1);
   write_log(wal, 5, /*sync=*/false);
   const std::string path = wal.wal_files()[0];
-  damage(wal, path, wal.groups_of(path)[3] + 60);  // behind the mark: record 3
+  damage(wal, path, wal.groups_of(path)[3] + 60);  // record 3; group 0 is the start marker
   const auto recovered = wal.recover();
   ASSERT_TRUE(recovered) << recovered.status().to_string();
   EXPECT_EQ(wal.replayed[kOne].size(), 2u);
   ASSERT_TRUE(recovered->torn);
   EXPECT_EQ(recovered->torn->path, path);
   EXPECT_EQ(recovered->torn->dropped_groups, 3u);
-  // What was dropped stays dropped when the log goes on.
+  // The dropped groups must not reappear after more records are written.
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(1, 3, "another")));
   wal.kill();
@@ -128,7 +128,7 @@ TEST(WalRecovery, AHoleInAShardsIndexIsCorruptionUnlessACheckpointCoversIt) {
   EXPECT_EQ(wal.recover().status().code(), Code::kCorruption);
 }
 
-TEST(WalRecovery, AnIndexThatGoesBackIsCorruption) {
+TEST(WalRecovery, ARepeatedIndexIsCorruption) {
   WalHarness wal;
   write_log(wal, 3);
   ASSERT_TRUE(wal.open());
@@ -137,12 +137,12 @@ TEST(WalRecovery, AnIndexThatGoesBackIsCorruption) {
   EXPECT_EQ(wal.recover().status().code(), Code::kCorruption);
 }
 
-TEST(WalRecovery, ALogMustReachDownToTheCheckpoint) {
+TEST(WalRecovery, AGapBetweenCheckpointAndLogIsCorruption) {
   WalHarness wal;
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(1, 40)));
   wal.kill();
-  EXPECT_TRUE(wal.recover()) << "a shard that is not named may begin anywhere";
+  EXPECT_TRUE(wal.recover()) << "a shard without an applied index may start at any index";
   wal.applied[kOne] = LogIndex(39);
   EXPECT_TRUE(wal.recover());
   wal.applied[kOne] = LogIndex(38);
@@ -173,7 +173,7 @@ TEST(WalRecovery, ABodyThatIsACopyOfTheLogIsNotTakenForTheLog) {
   ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
   ASSERT_TRUE(wal.write(WalHarness::record(1, 2)));
   const std::string path = wal.wal_files()[0];
-  // Aligned so that its groups stand where groups would be looked for.
+  // Pad the body so that the copied groups fall on block boundaries, where recovery scans.
   const std::size_t before =
       WalGroupHeader::kBytes + WalRecordHeader::kBytes + std::string("command 1/3").size();
   const std::string copy =
@@ -188,23 +188,23 @@ TEST(WalRecovery, ABodyThatIsACopyOfTheLogIsNotTakenForTheLog) {
   EXPECT_EQ(wal.replayed[kOne].size(), 2u);
 }
 
-TEST(WalRecovery, ALogThatWasNotWrittenFromAnyByteOfItsTailOnGivesTheGroupsBeforeIt) {
+TEST(WalRecovery, ATailZeroedFromAnyByteYieldsTheEarlierGroups) {
   WalHarness wal;
   write_log(wal, 5);
   const std::string path = wal.wal_files()[0];
-  const std::string whole = wal.files.content(path);
-  const std::vector<std::uint64_t> groups = wal.groups_of(path);  // the mark, then a record each
+  const std::string intact = wal.files.content(path);
+  const std::vector<std::uint64_t> groups = wal.groups_of(path);  // a marker, then the records
   ASSERT_EQ(groups.size(), 6u);
-  const auto seed = WalFileHeader::decode(whole.data(), path)->seed();
+  const auto seed = WalFileHeader::decode(intact.data(), path)->seed();
   for (std::uint64_t cut = groups[3]; cut < groups[5] + 512; ++cut) {
-    std::string content = whole.substr(0, cut);
+    std::string content = intact.substr(0, cut);
     wal.files.set_content(path, content);
-    EXPECT_EQ(wal.recover().status().code(), Code::kCorruption) << "it has its size from the start";
-    content.resize(whole.size());
+    EXPECT_EQ(wal.recover().status().code(), Code::kCorruption) << "WAL files are preallocated";
+    content.resize(intact.size());
     wal.files.set_content(path, content);
     std::size_t expected = 0;
     for (std::size_t i = 1; i < groups.size(); ++i) {
-      const auto header = WalGroupHeader::decode(whole.data() + groups[i], seed);
+      const auto header = WalGroupHeader::decode(intact.data() + groups[i], seed);
       if (cut >= groups[i] + header->bytes) expected = i;
     }
     const auto recovered = wal.recover();
@@ -213,9 +213,8 @@ TEST(WalRecovery, ALogThatWasNotWrittenFromAnyByteOfItsTailOnGivesTheGroupsBefor
   }
 }
 
-/// Flips every bit of every .wal file: the result is the whole log, or CORRUPTION, or, for a bit in
-/// the group written last (which nothing behind it proves to have been synced), the log without
-/// that group.
+/// Flips each bit of each .wal file in turn. Recovery must return the complete log or CORRUPTION.
+/// It may drop only the last group, because no later group proves that it was synced.
 void flip_every_bit(WalHarness& wal, std::uint64_t records, bool closed) {
   const std::vector<std::string> paths = wal.wal_files();
   std::uint64_t lost_last = 0;
@@ -240,14 +239,14 @@ void flip_every_bit(WalHarness& wal, std::uint64_t records, bool closed) {
       ASSERT_EQ(got.size(), records - 1) << path << " bit " << bit;
       ASSERT_FALSE(groups.empty());
       ASSERT_GE(bit / 8, groups.back());
-      ASSERT_TRUE(recovered->torn) << "dropped without a word, bit " << bit;
+      ASSERT_TRUE(recovered->torn) << "dropped a group without reporting it, bit " << bit;
       ++lost_last;
     }
   }
   EXPECT_EQ(lost_last > 0, !closed);
 }
 
-TEST(WalRecovery, NoFlippedBitLosesAnythingSilentlyButTheLastGroupOfAKilledWriter) {
+TEST(WalRecovery, AfterAKillABitFlipCanDropOnlyTheLastGroup) {
   WalHarness wal;
   wal.options.file_bytes = 4 * kWalBlock;
   write_log(wal, 4);
@@ -277,14 +276,14 @@ TEST(WalRecovery, ACleanStopIsMarkedEvenWhenTheFileIsFull) {
   EXPECT_EQ(wal.recover().status().code(), Code::kCorruption);
 }
 
-TEST(WalRecovery, RandomBytesInPlaceOfTheLogNeverCrashIt) {
+TEST(WalRecovery, SurvivesRandomCorruption) {
   WalHarness wal;
   write_log(wal, 6);
   const std::string path = wal.wal_files()[0];
-  const std::string whole = wal.files.content(path);
+  const std::string intact = wal.files.content(path);
   SeededRandom random(11);
   for (int round = 0; round < 2000; ++round) {
-    std::string content = whole;
+    std::string content = intact;
     for (std::uint64_t i = 0, n = 1 + random.below(30); i < n; ++i) {
       content[kWalBlock + random.below(content.size() - kWalBlock)] =
           static_cast<char>(random.below(256));

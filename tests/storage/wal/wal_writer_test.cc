@@ -5,6 +5,7 @@
 
 #include <thread>
 
+#include "tests/fakes/eventually.h"
 #include "tests/storage/wal/wal_harness.h"
 
 namespace segue::storage {
@@ -45,7 +46,7 @@ TEST(WalWriter, CommitsOnItsThreadAndSurvivesAPowerLoss) {
   EXPECT_EQ(wal.replayed[kOne][29].epoch, Epoch(1));
 }
 
-TEST(WalWriter, WritesWhatWasOnlyAppendedWhenItStops) {
+TEST(WalWriter, StopWritesUnflushedRecords) {
   WalHarness wal;
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.wal->append(WalHarness::record(1, 1)));
@@ -65,14 +66,32 @@ TEST(WalWriter, LeavesAcknowledgementsToItsThread) {
   };
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
-  EXPECT_EQ(woken, 0);  // it was written by the caller: somebody waits for that
+  EXPECT_EQ(woken, 0);  // written inline, because a publisher is waiting for the confirm
   LogRecord acknowledged = WalHarness::record(1, 2, "", false);
   acknowledged.uses_reserve = true;
   ASSERT_TRUE(wal.write(std::move(acknowledged)));
-  EXPECT_EQ(woken, 1);
+  EXPECT_TRUE(eventually([&] { return woken == 1; }));
 }
 
-TEST(WalWriter, KeepsGroupsBackWhenTooManyAreInFlightAndLosesNone) {
+// The WAL thread has no timer when everything is synced, and this test polls only after a wake-up.
+TEST(WalWriter, LosesNoWakeupInEitherDirection) {
+  std::atomic<bool> woken{false};
+  WalHarness wal;
+  wal.options.inline_bytes = 0;
+  wal.options.wakeup = [&] { woken = true; };
+  ASSERT_TRUE(wal.open());
+  std::uint64_t committed = 0;
+  for (std::uint64_t i = 1; i <= 600; ++i) {
+    ASSERT_TRUE(wal.wal->append(WalHarness::record(1, i)));
+    wal.wal->flush();
+    while (i % 3 == 0 && committed < i) {
+      ASSERT_TRUE(eventually([&] { return woken.exchange(false); }));
+      for (const Committed& done : wal.wal->poll()) committed = done.up_to.value;
+    }
+  }
+}
+
+TEST(WalWriter, DefersFlushesWhenTooManyGroupsAreInFlight) {
   WalHarness wal;
   wal.options.inline_bytes = 0;
   ASSERT_TRUE(wal.open());
@@ -110,11 +129,11 @@ TEST(WalWriter, AnIntervalRecordIsSyncedWithinTheInterval) {
     ASSERT_TRUE(wal.open());
     const auto syncs = wal.files.calls(FaultyFileSystem::kSync);
     EXPECT_TRUE(wal.write(WalHarness::record(1, wal.replayed[kOne].size() + 1, "b", false)));
-    while (wal.files.calls(FaultyFileSystem::kSync) == syncs) std::this_thread::yield();
+    EXPECT_TRUE(eventually([&] { return wal.files.calls(FaultyFileSystem::kSync) > syncs; }));
   }
 }
 
-TEST(WalWriter, AFailedSyncStopsItForGood) {
+TEST(WalWriter, AFailedSyncIsFatal) {
   for (const std::size_t inline_bytes : {std::size_t{0}, std::size_t{65536}}) {
     WalHarness wal;
     wal.options.inline_bytes = inline_bytes;
@@ -133,7 +152,7 @@ TEST(WalWriter, AFailedSyncStopsItForGood) {
   }
 }
 
-TEST(WalWriter, AFailedWriteStopsIt) {
+TEST(WalWriter, AFailedWriteIsFatal) {
   WalHarness wal;
   ASSERT_TRUE(wal.open());
   wal.files.fail_path(".wal", FaultyFileSystem::kWrite, Code::kIoError, 1);
@@ -200,7 +219,7 @@ TEST(WalWriter, RecyclesReleasedFilesAndKeepsTheirNumberBounded) {
     if (wal.wal->wants_files()) wal.wal->prepare_files();
     if (i > 10) wal.wal->release(kOne, LogIndex(i - 10));
   }
-  // Written, prepared, spare: 300 groups of a block went through 43 files.
+  // Without recycling, 300 one-block groups would need 43 files.
   EXPECT_LE(wal.files.paths().size(), 8u);
   EXPECT_LE(wal.wal->usage().file_bytes, 4 * wal.options.file_bytes);
   wal.applied[kOne] = LogIndex(290);
@@ -210,8 +229,8 @@ TEST(WalWriter, RecyclesReleasedFilesAndKeepsTheirNumberBounded) {
   EXPECT_EQ(WalHarness::text(wal.replayed[kOne][0]), "command 1/291body");
 }
 
-// A loss of power can leave a spare with a higher number than any file of the log.
-TEST(WalWriter, ASpareWithAHighNumberIsNotTakenForTwo) {
+// A power failure can leave a spare with a higher number than any WAL file.
+TEST(WalWriter, DoesNotReuseTheNumberOfASpare) {
   WalHarness wal;
   wal.options.spare_files = 100;
   const std::string zeros(wal.options.file_bytes, '\0');
@@ -250,7 +269,7 @@ TEST(WalWriter, ASpareThatTheDiskCannotReadIsRemovedInsteadOfUsed) {
   EXPECT_TRUE(wal.open());
 }
 
-TEST(WalWriter, WhatIsReleasedOfTheFileBeingWrittenDoesNotCountAsWritten) {
+TEST(WalWriter, ReleasingRecordsInTheActiveFileReducesWrittenBytes) {
   WalHarness wal;
   wal.options.file_bytes = 64 << 20;
   ASSERT_TRUE(wal.open());
@@ -262,7 +281,7 @@ TEST(WalWriter, WhatIsReleasedOfTheFileBeingWrittenDoesNotCountAsWritten) {
   EXPECT_LT(wal.wal->usage().written_bytes, 4u << 20);
   wal.wal->release(kOne, LogIndex(20));
   EXPECT_EQ(wal.wal->usage().written_bytes, 0u);
-  // After a restart what is not released counts, in whole files.
+  // After a restart, unreleased bytes are counted per file.
   wal.kill();
   ASSERT_TRUE(wal.open());
   EXPECT_GT(wal.wal->usage().written_bytes, 10u << 20);
@@ -270,28 +289,28 @@ TEST(WalWriter, WhatIsReleasedOfTheFileBeingWrittenDoesNotCountAsWritten) {
   EXPECT_EQ(wal.wal->usage().written_bytes, 0u);
 }
 
-TEST(WalWriter, WhatEarlierLivesLeftEmptyCountsAsWritten) {
+TEST(WalWriter, UnusedSpaceInFilesFromEarlierRunsCountsAsWritten) {
   WalHarness wal;
   wal.options.file_bytes = 1 << 20;
-  constexpr std::uint64_t kLives = 5;
-  for (std::uint64_t life = 1; life <= kLives; ++life) {
+  constexpr std::uint64_t kRuns = 5;
+  for (std::uint64_t run = 1; run <= kRuns; ++run) {
     ASSERT_TRUE(wal.open());
-    // All files but the last of these, which has room.
-    EXPECT_GE(wal.wal->usage().written_bytes, life < 2 ? 0 : (life - 2) * ((1 << 20) - kWalBlock));
-    ASSERT_TRUE(wal.write(WalHarness::record(1, life)));
+    // Every earlier file except the last counts at its full size.
+    EXPECT_GE(wal.wal->usage().written_bytes, run < 2 ? 0 : (run - 2) * ((1 << 20) - kWalBlock));
+    ASSERT_TRUE(wal.write(WalHarness::record(1, run)));
     wal.kill();
   }
   ASSERT_TRUE(wal.open());
   const std::uint64_t written = wal.wal->usage().written_bytes;
-  EXPECT_GE(written, (kLives - 1) * ((1 << 20) - kWalBlock));
-  EXPECT_LT(written, kLives * ((1 << 20) - kWalBlock)) << "the last file has room: it is not full";
-  wal.wal->release(kOne, LogIndex(kLives - 1));
+  EXPECT_GE(written, (kRuns - 1) * ((1 << 20) - kWalBlock));
+  EXPECT_LT(written, kRuns * ((1 << 20) - kWalBlock)) << "the last file must not count in full";
+  wal.wal->release(kOne, LogIndex(kRuns - 1));
   EXPECT_LT(wal.wal->usage().written_bytes, 1u << 20);
-  wal.wal->release(kOne, LogIndex(kLives));
+  wal.wal->release(kOne, LogIndex(kRuns));
   EXPECT_EQ(wal.wal->usage().written_bytes, 0u);
 }
 
-TEST(WalWriter, AQuietShardThatPinsTheOldestFileIsNamed) {
+TEST(WalWriter, ReportsAnIdleShardThatPinsTheOldestFile) {
   WalHarness wal;
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(2, 1)));
@@ -306,7 +325,7 @@ TEST(WalWriter, AQuietShardThatPinsTheOldestFileIsNamed) {
   EXPECT_LT(wal.wal->usage().file_bytes, pinned);
 }
 
-TEST(WalWriter, StartingAgainAndAgainDoesNotPileUpFiles) {
+TEST(WalWriter, RepeatedRestartsDoNotAccumulateFiles) {
   WalHarness wal;
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
@@ -328,7 +347,7 @@ class FullWal : public ::testing::Test {
     wal_.files.set_capacity(12 * wal_.options.file_bytes);
     ASSERT_TRUE(wal_.open());
   }
-  /// Writes until NO_SPACE; the number of records that went in.
+  /// Writes until NO_SPACE. Returns the total number of records accepted.
   std::uint64_t fill(bool uses_reserve) {
     while (true) {
       if (wal_.wal->wants_files()) wal_.wal->prepare_files();
@@ -405,7 +424,7 @@ TEST(WalWriter, StartsOnADiskWithoutRoomForOneMoreFileAndHeals) {
     ASSERT_TRUE(wal.open());
     EXPECT_THAT(wal.wal->pinning(), ElementsAre(kOne));
     if (by_releasing) {
-      wal.wal->release(kOne, LogIndex(3));  // the file is written again
+      wal.wal->release(kOne, LogIndex(3));  // lets the file be recycled
     } else {
       wal.files.set_capacity(1u << 30);
     }
@@ -420,22 +439,22 @@ TEST(WalWriter, StartsOnADiskWithoutRoomForOneMoreFileAndHeals) {
   }
 }
 
-TEST(WalWriter, RecordsTakenBeforeTheDiskWasKnownToBeFullWaitForSpace) {
+TEST(WalWriter, RecordsAcceptedBeforeTheDiskFilledWaitForSpace) {
   WalHarness wal;
   wal.options.inline_bytes = 0;
   wal.files.set_capacity(wal.options.file_bytes);
-  ASSERT_TRUE(wal.open());  // one file, and nobody has tried to prepare another
+  ASSERT_TRUE(wal.open());  // prepares one file, so the full disk is not noticed yet
   for (std::uint64_t i = 1; i <= 20; ++i)
     ASSERT_TRUE(wal.wal->append(WalHarness::record(1, i, std::string(3000, 'x'))));
   wal.wal->flush();
-  while (wal.wal->usage().space_problem.empty()) std::this_thread::yield();
+  ASSERT_TRUE(eventually([&] { return !wal.wal->usage().space_problem.empty(); }));
   EXPECT_TRUE(wal.fatals().empty());
   wal.files.set_capacity(1u << 30);
   wal.wal->prepare_files();
   EXPECT_TRUE(wal.wait_for({kOne, LogIndex(20)}));
 }
 
-TEST(WalWriter, StopsWhileItWaitsForSpaceAndSaysThatRecordsAreMissing) {
+TEST(WalWriter, StopReturnsNoSpaceWhileRecordsWaitForSpace) {
   WalHarness wal;
   wal.options.inline_bytes = 0;
   wal.files.set_capacity(wal.options.file_bytes);
@@ -443,12 +462,12 @@ TEST(WalWriter, StopsWhileItWaitsForSpaceAndSaysThatRecordsAreMissing) {
   for (std::uint64_t i = 1; i <= 20; ++i)
     ASSERT_TRUE(wal.wal->append(WalHarness::record(1, i, std::string(3000, 'x'))));
   wal.wal->flush();
-  while (wal.wal->usage().space_problem.empty()) std::this_thread::yield();
+  ASSERT_TRUE(eventually([&] { return !wal.wal->usage().space_problem.empty(); }));
   EXPECT_EQ(wal.wal->stop().code(), Code::kNoSpace);
   EXPECT_TRUE(wal.wal->poll().empty());
 }
 
-TEST(WalWriter, AFailureToMakeAFileIsKeptAndHeals) {
+TEST(WalWriter, RecoversFromAFailureToPrepareAFile) {
   WalHarness wal;
   ASSERT_TRUE(wal.open());
   for (std::uint64_t nth = 1; nth <= 12; ++nth) {
@@ -466,7 +485,7 @@ TEST(WalWriter, AFailureToMakeAFileIsKeptAndHeals) {
   }
 }
 
-TEST(WalWriter, ThreeThreadsWorkOnItAtOnce) {
+TEST(WalWriter, AppendsWritesAndPreparesFilesConcurrently) {
   WalHarness wal;
   wal.options.file_bytes = 64 * kWalBlock;
   wal.options.inline_bytes = 2048;
@@ -475,8 +494,8 @@ TEST(WalWriter, ThreeThreadsWorkOnItAtOnce) {
   std::atomic<bool> done{false};
   std::thread background([&] {
     while (!done.load()) {
-      if (wal.wal->wants_files()) wal.wal->prepare_files();
-      std::this_thread::yield();
+      EXPECT_TRUE(eventually([&] { return done.load() || wal.wal->wants_files(); }));
+      wal.wal->prepare_files();
     }
   });
   SeededRandom random(5);

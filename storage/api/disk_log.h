@@ -1,0 +1,31 @@
+#pragma once
+
+#include <vector>
+
+#include "common/base/status.h"
+#include "storage/api/log_record.h"
+
+namespace segue::storage {
+
+/// Appends to the node's write-ahead log, which all shards share.
+///
+/// Call only from the reactor thread. A failed sync stops the process, because the state of the
+/// disk is unknown afterwards.
+class DiskLog {
+ public:
+  virtual ~DiskLog() = default;
+
+  /// Queues `record` for the next flush(). Returns NO_SPACE, and queues nothing, if the WAL cannot
+  /// grow and the record may not use the reserve.
+  virtual Status append(LogRecord record) = 0;
+  /// Starts writing all queued records as one group. If the log is idle, a small group is written
+  /// and synced on the calling thread, which is faster than waking the WAL thread.
+  virtual void flush() = 0;
+
+  /// Runs the callbacks of all finished storage work. Returns the new commit index of each shard
+  /// that has advanced since the last call. Call after flush() and whenever DiskOptions::wakeup
+  /// fires.
+  virtual std::vector<Committed> poll() = 0;
+};
+
+}  // namespace segue::storage

@@ -1,0 +1,127 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/base/status.h"
+#include "common/protocol/expiry.h"
+#include "storage/api/gc_options.h"
+#include "storage/api/scrub_options.h"
+
+namespace segue::storage {
+
+/// One segment of a queue: a data file and its index.
+struct StoredSegment {
+  enum class State { kActive, kFull, kSealed, kCompacting, kMerging };
+  Sequence first;  // lower bound on the sequences in the segment
+  Sequence last;
+  std::uint32_t generation = 0;
+  State state = State::kActive;
+  std::uint64_t bytes = 0;        // size of the data and index files together
+  std::uint64_t valid_bytes = 0;  // size the files would have without garbage
+  std::uint32_t messages = 0;
+  std::uint32_t valid = 0;
+  std::int64_t expires_ms = kNever;  // lower bound on the expiry times of its messages
+};
+
+/// Options for backing up a running node.
+struct BackupOptions {
+  std::string target;                            // an empty or nonexistent directory
+  std::uint64_t keep_free = 0;                   // bytes to leave free on the target file system
+  std::uint64_t bytes_per_second = 64ull << 20;  // rate limit for copying sealed segments
+  std::string allowed_below = {};                // if set, `target` must be in this directory
+};
+
+/// Progress of the running backup, or the result of the most recent one.
+struct BackupState {
+  enum class Stage { kNone, kRunning, kDone, kFailed };
+  Stage stage = Stage::kNone;
+  std::string target;
+  Status failure;           // set in stage kFailed
+  std::uint64_t files = 0;  // files copied so far
+  std::uint64_t copied_bytes = 0;
+  std::uint64_t total_bytes = 0;  // 0: not known yet
+};
+
+struct DiskStats {
+  std::uint64_t wal_bytes = 0;  // size of the WAL files that cannot be recycled yet
+  /// WAL bytes written since the oldest record that no checkpoint covers.
+  std::uint64_t wal_bytes_since_checkpoint = 0;
+  std::uint64_t free_bytes = 0;   // free space on the file system; refreshed about once a second
+  bool wal_space_low = false;     // the WAL accepts only records that may use the reserve
+  bool wal_out_of_space = false;  // space is low and no further WAL file can be created
+  std::uint64_t quarantined = 0;  // messages in the quarantine file
+  GcStats gc;
+  ScrubStats scrub;
+};
+
+/// Checkpoints, garbage collection, backups and statistics of a node's storage.
+///
+/// Call only from the reactor thread unless noted otherwise. `done` callbacks run from
+/// DiskLog::poll().
+class DiskMaintenance {
+ public:
+  virtual ~DiskMaintenance() = default;
+
+  // ---- checkpoints
+
+  /// Syncs the shard's segments and indexes, then replaces its checkpoint with (applied, state).
+  /// Requires that every unsettled message enqueued at or below `applied` has been stored.
+  ///
+  /// On success, log records up to `applied` are released so that WAL files can be recycled.
+  /// NO_SPACE leaves the old checkpoint in place.
+  virtual void checkpoint(ShardId shard, LogIndex applied, std::string state,
+                          std::function<void(Status)> done) = 0;
+  /// Releases log records up to `applied` without a checkpoint. Used for the catalog, whose state
+  /// is durable in its own database.
+  virtual void release_log(ShardId shard, LogIndex applied) = 0;
+  /// Returns the shards that must be checkpointed or released before the oldest WAL file can be
+  /// recycled. Returns none if only the active file is left.
+  virtual std::vector<ShardId> pinning_log() const = 0;
+
+  /// Returns and clears the set of shards whose garbage collection is waiting for a checkpoint.
+  virtual std::vector<ShardId> take_wanted_checkpoints() = 0;
+
+  // ---- garbage collection
+
+  /// Returns up to `limit` of the queue's segments that start above `after`, in order. `rule` is
+  /// used to compute their expiry times.
+  virtual std::vector<StoredSegment> segments(QueueId queue, Sequence after, std::size_t limit,
+                                              const ExpiryRule& rule) const = 0;
+  /// Applies `command` to one queue, or to all queues. Returns PRECONDITION_FAILED for kRun while
+  /// collection is paused.
+  virtual Status collect(GcCommand command, std::optional<QueueId> queue) = 0;
+  virtual QueueGc collecting(QueueId queue) const = 0;
+  /// Overrides the node's GC thresholds for `queue` until the queue is dropped.
+  virtual void set_gc(QueueId queue, const GcOverrides& overrides) = 0;
+
+  // ---- backup
+
+  /// Starts a background copy of a crash-consistent snapshot that includes everything durable now.
+  ///
+  /// The backup is complete once its manifest is written. A failed or cancelled backup leaves no
+  /// files behind. Returns PRECONDITION_FAILED if another backup is running.
+  virtual Status begin_backup(BackupOptions options) = 0;
+  /// Cancels the running backup, if any. The cancellation completes asynchronously.
+  virtual void cancel_backup() = 0;
+  virtual BackupState backup() const = 0;
+
+  // ---- other work
+
+  /// Runs `work` on the background thread, then `done` on the reactor thread.
+  virtual void run_in_background(std::function<void()> work, std::function<void()> done) = 0;
+
+  /// Returns the id of the catalog history (ClusterCreated.history) that the stored messages belong
+  /// to, or 0 if none is recorded. Call before any background work starts.
+  virtual std::uint64_t catalog_history() const = 0;
+  /// Records the catalog history id durably. On NO_SPACE or IO_ERROR, nothing changes. Blocks, so
+  /// after startup call it only on the background thread.
+  virtual Status set_catalog_history(std::uint64_t history) = 0;
+  virtual DiskStats stats() const = 0;
+};
+
+}  // namespace segue::storage

@@ -1,0 +1,25 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+
+#include "common/base/clock.h"
+
+namespace segue::storage {
+
+struct ScrubOptions {
+  std::uint64_t bytes_per_second = 0;  // read rate limit; 0 disables the scrubber
+  /// Minimum time between the starts of two passes, so that a small data set is not reread
+  /// constantly.
+  Duration between_passes = std::chrono::hours(1);
+};
+
+struct ScrubStats {
+  std::uint64_t bytes_per_second = 0;  // the configured rate
+  std::uint64_t bytes = 0;             // bytes read since the node started
+  std::uint64_t passes = 0;            // completed passes that verified at least one segment
+  Duration since_last_pass{};  // time since the last pass ended; meaningless if `passes` is 0
+  std::uint64_t found = 0;     // damaged messages first detected by the scrubber
+};
+
+}  // namespace segue::storage
