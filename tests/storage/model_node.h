@@ -15,6 +15,7 @@
 
 #include "segue/v1/types.pb.h"
 #include "storage/engine/file_disk_data_center.h"
+#include "storage/recovery/missing_messages.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/faulty_file_system.h"
 #include "tests/storage/store/segment_fixture.h"
