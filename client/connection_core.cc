@@ -129,8 +129,9 @@ void ConnectionCore::run() {
 }
 
 void ConnectionCore::turn(TimePoint now) {
-  for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
+  // Receive first, so that wake() calls made while handling frames do not cost an extra iteration.
   receive(now);
+  for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
   requests_.expire(now);
   session_.turn(now);
   if (session_.failure()) lose_session(Error(*session_.failure()), now);
@@ -209,11 +210,9 @@ void ConnectionCore::sleep(TimePoint now) {
                                : attempt_->start;
     until = std::min(until, next);
   }
-  mailbox_->prepare_sleep();
-  const bool work =
-      mailbox_->has_work() || (session_.phase() == Session::Phase::kReady && window_.has_work());
-  if (!work && until > now) transport_->wait(until - now);
-  mailbox_->woke_up();
+  if (until <= now || !mailbox_->begin_sleep()) return;
+  transport_->wait(until - now);
+  mailbox_->end_sleep();
 }
 
 void ConnectionCore::set_state(ConnectionState state, const std::optional<Error>& why) {

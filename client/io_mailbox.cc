@@ -24,12 +24,11 @@ void IoMailbox::add_dirty(std::shared_ptr<ConsumerCore> consumer) {
 }
 
 void IoMailbox::wake() {
-  // The I/O thread says that it sleeps before it looks for work a last time, under the lock that
-  // the work was left under: it either sees the work, or we see that it sleeps.
-  if (sleeping_.load() && sleeping_.exchange(false)) wakeup_.signal();
+  if (state_.exchange(State::kNotified) == State::kSleeping) wakeup_.signal();
 }
 
 std::vector<IoMailbox::Command> IoMailbox::take_commands() {
+  state_.exchange(State::kWorking);  // an exchange, to acquire the writes that preceded wake()
   const std::lock_guard lock(mutex_);
   return std::exchange(commands_, {});
 }
@@ -39,23 +38,22 @@ std::vector<std::shared_ptr<ConsumerCore>> IoMailbox::take_dirty() {
   return std::exchange(dirty_, {});
 }
 
-bool IoMailbox::has_work() const {
-  const std::lock_guard lock(mutex_);
-  return !commands_.empty() || !dirty_.empty();
+bool IoMailbox::begin_sleep() {
+State expected = State::kWorking;
+return state_.compare_exchange_strong(expected, State::kSleeping);
 }
 
-void IoMailbox::woke_up() {
-  if (!sleeping_.exchange(false)) wakeup_.clear();
+void IoMailbox::end_sleep() {
+state_.exchange(State::kNotified);
+// Always clear: a signal meant for an earlier sleep may have arrived late, and would otherwise end every sleep immediately.
+wakeup_.clear();
 }
 
 void IoMailbox::close() {
   std::vector<std::shared_ptr<ConsumerCore>> dirty;
-  {
-    const std::lock_guard lock(mutex_);
-    closed_ = true;
-    dirty.swap(dirty_);
-  }
-  sleeping_.store(false);
+  const std::lock_guard lock(mutex_);
+  closed_ = true;
+  dirty.swap(dirty_);  // destroyed after the lock is released
 }
 
 }  // namespace segue::client

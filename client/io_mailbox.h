@@ -13,19 +13,20 @@ namespace segue::client {
 
 class ConsumerCore;
 
-/// How other threads reach the I/O thread. Outlives it, for deliveries may outlive the connection:
-/// then nothing is taken any more. The lock is held for a push only.
+/// Passes work from other threads to the I/O thread and wakes it.
+///
+/// Deliveries can outlive the connection, so the mailbox can outlive the I/O thread. The lock is held only to push or swap a vector.
 class IoMailbox {
  public:
   using Command = std::function<void()>;
 
   // ---- any thread
 
-  /// Has the I/O thread run `command`. False, and it is dropped, after close().
+  /// Queues `command` for the I/O thread. After close(), drops it and returns false.
   bool post(Command command);
-  /// The consumer has something to send.
+  /// Reports that `consumer` has settlements or receipts to send.
   void add_dirty(std::shared_ptr<ConsumerCore> consumer);
-  /// Makes the I/O thread look around; costs nothing while it is awake.
+  /// Guarantees that the I/O thread starts a new round of work, which sees every write made before this call. Makes a system call only if the thread is asleep.
   void wake();
   bool on_io_thread() const {
     return io_thread_.load(std::memory_order_relaxed) == std::this_thread::get_id();
@@ -35,20 +36,22 @@ class IoMailbox {
 
   Wakeup& wakeup() { return wakeup_; }
   void set_io_thread(std::thread::id id) { io_thread_.store(id); }
+  /// Starts a round of work and returns its commands. Call before checking any other shared state, because this consumes earlier wake() calls.
   std::vector<Command> take_commands();
   std::vector<std::shared_ptr<ConsumerCore>> take_dirty();
-  /// Announces sleep: from here on wake() rings. Then look whether there is work, then sleep.
-  void prepare_sleep() { sleeping_.store(true); }
-  bool has_work() const;
-  void woke_up();
-  /// Takes nothing any more. What had been posted is still there for take_commands().
+  /// Returns true if the thread may now block on wakeup(), after which it must call end_sleep(). Returns false if wake() was called since take_commands().
+  bool begin_sleep();
+  void end_sleep();
+  /// Rejects further work. Commands that were already posted remain available to take_commands().
   void close();
 
  private:
+  enum class State { kWorking, kNotified, kSleeping };
+  
   Wakeup wakeup_;
-  std::atomic<bool> sleeping_{false};
+  std::atomic<State> state_{State::kWorking};
   std::atomic<std::thread::id> io_thread_{};
-  mutable std::mutex mutex_;
+  std::mutex mutex_;
   bool closed_ = false;
   std::vector<Command> commands_;
   std::vector<std::shared_ptr<ConsumerCore>> dirty_;

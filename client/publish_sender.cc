@@ -44,6 +44,11 @@ void PublishSender::begin_session(const v1::HelloOk& limits) {
   for (auto& [seq, batch] : batches_) batch->mark_unsent();
 }
 
+void PublishSender::end_session() {
+in_session_ = false;
+window_.wake_publishers();  // the timer that would wake them runs only during a session
+}
+
 void PublishSender::grant(std::uint64_t total_bytes) {
   granted_ = std::max(granted_, total_bytes);
 }

@@ -22,8 +22,8 @@ class PublishSender {
 
   /// A session starts with these limits; everything unsettled counts as not sent.
   void begin_session(const v1::HelloOk& limits);
-  /// No session: nothing is sent.
-  void end_session() { in_session_ = false; }
+  /// Stops sending until the next session.
+  void end_session();
   /// All bytes granted since the session began.
   void grant(std::uint64_t total_bytes);
 

@@ -148,13 +148,14 @@ std::uint64_t PublishWindow::append(Lock& lock, const HeaderPtr& header, std::st
   const bool was_ready = ready(*open_);
   open_->append(header, body);
   const bool is_ready = ready(*open_);
-  const bool ring = open_->count() == 1 || is_ready != was_ready;
+  bool wake = open_->count() == 1 || is_ready != was_ready;
   if (open_->count() >= options_.max_batch_messages ||
       open_->body_bytes() >= options_.max_batch_bytes || open_->header_bytes() >= kMaxHeaderBytes) {
     seal_open();
+    wake = true;
   }
   lock.unlock();
-  if (ring) wake_();
+  if (wake) wake_();
   return seq;
 }
 
@@ -178,11 +179,6 @@ void PublishWindow::seal_open() {
   if (!open_) return;
   open_->seal();
   sealed_.push_back(std::move(open_));
-}
-
-bool PublishWindow::has_work() const {
-  const std::lock_guard lock(mutex_);
-  return !sealed_.empty() || (open_ && (flush_asked_ || publishers_waiting_ > 0 || ready(*open_)));
 }
 
 bool PublishWindow::take(bool eager, std::vector<std::unique_ptr<PublishBatch>>& batches) {

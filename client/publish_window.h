@@ -65,8 +65,6 @@ class PublishWindow {
 
   // ---- I/O thread
 
-  /// Whether take() would find something, or a publisher waits: asked before going to sleep.
-  bool has_work() const;
   /// Moves out what is ready to be sent: sealed batches, and the open one if `eager`, it is large,
   /// or somebody waits for it. True: messages were left in the open batch.
   bool take(bool eager, std::vector<std::unique_ptr<PublishBatch>>& batches);

@@ -336,7 +336,7 @@ class FakeRouter {
 using FakeNetwork = std::map<std::string, FakeRouter*>;
 
 /// A client's way to the fake routers of a network.
-class FakeTransport final : public RouterTransport {
+class FakeTransport : public RouterTransport {
  public:
   FakeTransport(FakeNetwork network, Wakeup& wakeup)
       : network_(std::move(network)), wakeup_(wakeup) {}

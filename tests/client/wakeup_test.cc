@@ -1,0 +1,117 @@
+// The I/O thread's timers are disabled in these tests, so a lost wake-up stalls the connection for
+// good instead of only delaying it.
+
+#include <gtest/gtest.h>
+#include <poll.h>
+
+#include <future>
+#include <thread>
+
+#include "tests/client/client_fixture.h"
+#include "tests/fakes/eventually.h"
+
+namespace segue::client {
+namespace {
+
+/// Ignores the timeout of wait(), and runs a hook after sending the first Publish frame.
+class TimerlessTransport final : public FakeTransport {
+ public:
+  TimerlessTransport(FakeRouter& router, Wakeup& wakeup, std::function<void()>& after_publish)
+      : FakeTransport({{"one", &router}}, wakeup), after_publish_(after_publish) {}
+
+  bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies) override {
+    const bool sent = FakeTransport::send(std::move(header), bodies, with_bodies);
+    if (with_bodies && after_publish_) std::exchange(after_publish_, nullptr)();
+    return sent;
+  }
+  void wait(Duration) override { FakeTransport::wait(std::chrono::hours(1)); }
+
+ private:
+  std::function<void()>& after_publish_;
+};
+
+class ClientWakeup : public ClientTest {
+ protected:
+  Connection open_without_timers(ConnectionOptions settings = options()) {
+    settings.attempt_timeout = kLong;
+    one_.edit([](auto& behaviour) { behaviour.hello_ok.set_heartbeat_ms(3'600'000); });
+    return *ConnectionCore::open(std::move(settings), [this](Wakeup& wakeup) {
+      wakeup_ = &wakeup;
+      return std::make_unique<TimerlessTransport>(one_, wakeup, after_publish_);
+    });
+  }
+  template <typename T>
+  static bool completes(const std::future<T>& future) {
+    return future.wait_for(kLong) == std::future_status::ready;
+  }
+
+  const Message message_ = Message::to_queue("q", "x");
+  std::function<void()> after_publish_;
+  Wakeup* wakeup_ = nullptr;
+};
+
+TEST_F(ClientWakeup, SendsABatchOpenedJustBeforeTheIoThreadSleeps) {
+  one_.edit([](auto& behaviour) { behaviour.confirm = false; });  // a confirm would wake the thread
+  Connection connection = open_without_timers();
+  // The hook runs after the I/O thread has collected the batches and before it sleeps.
+  after_publish_ = [&] {
+    std::thread([&] { EXPECT_TRUE(connection.publisher().publish(message_)); }).join();
+  };
+  ASSERT_TRUE(connection.publisher().publish(message_));
+  EXPECT_TRUE(one_.wait_until([&] { return one_.published().size() == 2; }));
+}
+
+// A signal can arrive after a frame has already woken the thread. If it stayed set, the thread
+// would spin.
+TEST_F(ClientWakeup, ClearsALateSignal) {
+  Connection connection = open_without_timers();
+  wakeup_->signal();
+  pollfd descriptor{wakeup_->fd(), POLLIN, 0};
+  EXPECT_TRUE(eventually([&] { return ::poll(&descriptor, 1, 0) == 0; }, kLong));
+}
+
+TEST_F(ClientWakeup, PublishesRequestsAndAcksNeverWaitForATimer) {
+  Connection connection = open_without_timers();
+  Consumer consumer = *connection.subscribe("q");
+  for (std::uint64_t i = 1; i <= 300; ++i) {
+    ASSERT_TRUE(completes(connection.publisher().publish_confirmed(message_)));
+    ASSERT_TRUE(completes(connection.admin().find_queue_async("q")));
+    one_.deliver(1, i, {"x"});
+    const auto start = std::chrono::steady_clock::now();
+    consumer.next(kLong)->ack();
+    ASSERT_LT(std::chrono::steady_clock::now() - start, kLong);
+    ASSERT_TRUE(one_.wait_until([&] { return one_.settles().size() == i; }));
+  }
+}
+
+TEST_F(ClientWakeup, AFullBatchWakesTheIoThread) {
+  ConnectionOptions settings;
+  settings.max_batch_messages = 2;
+  int wakeups = 0;
+  PublishWindow window(settings, [&] { ++wakeups; });
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(window.publish(message_, nullptr, true));
+  EXPECT_EQ(wakeups, 2);  // once when the batch is opened and once when it is full
+}
+
+TEST_F(ClientWakeup, LosingTheSessionWakesAPublisherThatHasRoom) {
+  ConnectionOptions settings;
+  settings.max_in_flight_messages = 8;
+  settings.full_timeout = std::chrono::hours(1);
+  std::atomic<int> wakeups = 0;
+  PublishWindow window(settings, [&] { ++wakeups; });
+  for (int i = 0; i < 8; ++i) ASSERT_TRUE(window.publish(message_, nullptr, true));
+  wakeups = 0;
+  const auto blocked =
+      std::async(std::launch::async, [&] { return window.publish(message_, nullptr, true); });
+  EXPECT_TRUE(eventually([&] { return wakeups > 0; }));
+  EXPECT_EQ(blocked.wait_for(std::chrono::milliseconds(20)), std::future_status::timeout);
+  Settlement settlement;
+  settlement.confirmed.push_back({1, 1});  // too little room to wake the publisher immediately
+  window.settle(settlement);
+  PublishSender(window, 1).end_session();
+  EXPECT_TRUE(completes(blocked));
+  window.close();
+}
+
+}  // namespace
+}  // namespace segue::client
