@@ -1,10 +1,15 @@
 #include "segue/admin.h"
 
+#include <future>
+#include <iterator>
+#include <memory>
 #include <utility>
 
 #include "client/admin_calls.h"
 #include "client/connection_core.h"
 #include "client/convert.h"
+#include "common/catalog/password.h"
+#include "common/protocol/message_batch.h"
 
 namespace segue::client {
 
@@ -26,8 +31,8 @@ void Admin::set_timeout(std::chrono::milliseconds timeout) {
 
 std::future<Result<DeclaredQueue>> Admin::declare_queue_async(const std::string& name,
                                                               const QueueOptions& options) {
-  if (Status fine = check_table(options.arguments); !fine)
-    return refused<DeclaredQueue>(fine.error());
+  if (Status valid = check_table(options.arguments); !valid)
+    return failed_future<DeclaredQueue>(valid.error());
   v1::Request request;
   v1::QueueDeclare* declare = request.mutable_queue_declare();
   declare->set_name(name);
@@ -36,8 +41,8 @@ std::future<Result<DeclaredQueue>> Admin::declare_queue_async(const std::string&
   declare->set_auto_delete(options.auto_delete);
   declare->set_update(options.update);
   to_wire(options.arguments, declare->mutable_arguments());
-  // Without a name a second declaration would make a second queue.
-  return ask<DeclaredQueue>(core_, std::move(request), !name.empty(), declared);
+  // Resending an unnamed declare would create a second queue.
+  return send_request<DeclaredQueue>(core_, std::move(request), !name.empty(), declared);
 }
 
 Result<DeclaredQueue> Admin::declare_queue(const std::string& name, const QueueOptions& options) {
@@ -48,7 +53,7 @@ std::future<Result<DeclaredQueue>> Admin::find_queue_async(const std::string& na
   v1::Request request;
   request.mutable_queue_declare()->set_name(name);
   request.mutable_queue_declare()->set_passive(true);
-  return ask<DeclaredQueue>(core_, std::move(request), true, declared);
+  return send_request<DeclaredQueue>(core_, std::move(request), true, declared);
 }
 
 Result<DeclaredQueue> Admin::find_queue(const std::string& name) {
@@ -61,7 +66,7 @@ std::future<Result<std::uint64_t>> Admin::delete_queue_async(const std::string& 
   request.mutable_queue_delete()->set_name(name);
   request.mutable_queue_delete()->set_if_unused(options.if_unused);
   request.mutable_queue_delete()->set_if_empty(options.if_empty);
-  return ask<std::uint64_t>(core_, std::move(request), false, [](const v1::Reply& reply) {
+  return send_request<std::uint64_t>(core_, std::move(request), false, [](const v1::Reply& reply) {
     return reply.queue_delete_ok().messages();
   });
 }
@@ -74,7 +79,7 @@ Result<std::uint64_t> Admin::delete_queue(const std::string& name,
 std::future<Result<std::uint64_t>> Admin::purge_queue_async(const std::string& name) {
   v1::Request request;
   request.mutable_queue_purge()->set_name(name);
-  return ask<std::uint64_t>(core_, std::move(request), false, [](const v1::Reply& reply) {
+  return send_request<std::uint64_t>(core_, std::move(request), false, [](const v1::Reply& reply) {
     return reply.queue_purge_ok().messages();
   });
 }
@@ -86,9 +91,9 @@ Result<std::uint64_t> Admin::purge_queue(const std::string& name) {
 std::future<Result<QueueDescription>> Admin::queue_status_async(const std::string& name) {
   v1::Request request;
   request.mutable_queue_status()->set_name(name);
-  return ask<QueueDescription>(core_, std::move(request), true, [](const v1::Reply& reply) {
-    return from_wire(reply.queue_status_ok().queue());
-  });
+  return send_request<QueueDescription>(
+      core_, std::move(request), true,
+      [](const v1::Reply& reply) { return from_wire(reply.queue_status_ok().queue()); });
 }
 
 Result<QueueDescription> Admin::queue_status(const std::string& name) {
@@ -99,7 +104,8 @@ Result<QueueDescription> Admin::queue_status(const std::string& name) {
 
 std::future<Status> Admin::declare_exchange_async(const std::string& name,
                                                   const ExchangeOptions& options) {
-  if (Status fine = check_table(options.arguments); !fine) return refused<void>(fine.error());
+  if (Status valid = check_table(options.arguments); !valid)
+    return failed_future<void>(valid.error());
   v1::Request request;
   v1::ExchangeDeclare* declare = request.mutable_exchange_declare();
   declare->set_name(name);
@@ -108,7 +114,7 @@ std::future<Status> Admin::declare_exchange_async(const std::string& name,
   declare->set_auto_delete(options.auto_delete);
   declare->set_internal(options.internal);
   to_wire(options.arguments, declare->mutable_arguments());
-  return ask(core_, std::move(request));
+  return send_request(core_, std::move(request));
 }
 
 Status Admin::declare_exchange(const std::string& name, const ExchangeOptions& options) {
@@ -119,7 +125,7 @@ std::future<Status> Admin::find_exchange_async(const std::string& name) {
   v1::Request request;
   request.mutable_exchange_declare()->set_name(name);
   request.mutable_exchange_declare()->set_passive(true);
-  return ask(core_, std::move(request));
+  return send_request(core_, std::move(request));
 }
 
 Status Admin::find_exchange(const std::string& name) {
@@ -130,7 +136,7 @@ std::future<Status> Admin::delete_exchange_async(const std::string& name, bool i
   v1::Request request;
   request.mutable_exchange_delete()->set_name(name);
   request.mutable_exchange_delete()->set_if_unused(if_unused);
-  return ask<void>(core_, std::move(request), false, nullptr);
+  return send_request<void>(core_, std::move(request), false, nullptr);
 }
 
 Status Admin::delete_exchange(const std::string& name, bool if_unused) {
@@ -138,7 +144,8 @@ Status Admin::delete_exchange(const std::string& name, bool if_unused) {
 }
 
 std::future<Status> Admin::bind_async(const Binding& binding) {
-  if (Status fine = check_table(binding.arguments); !fine) return refused<void>(fine.error());
+  if (Status valid = check_table(binding.arguments); !valid)
+    return failed_future<void>(valid.error());
   v1::Request request;
   v1::Bind* bind = request.mutable_bind();
   bind->set_exchange(binding.exchange);
@@ -146,7 +153,7 @@ std::future<Status> Admin::bind_async(const Binding& binding) {
   bind->set_to_exchange(binding.to_exchange);
   bind->set_routing_key(binding.routing_key);
   to_wire(binding.arguments, bind->mutable_arguments());
-  return ask(core_, std::move(request));
+  return send_request(core_, std::move(request));
 }
 
 Status Admin::bind(const Binding& binding) {
@@ -154,7 +161,8 @@ Status Admin::bind(const Binding& binding) {
 }
 
 std::future<Status> Admin::unbind_async(const Binding& binding) {
-  if (Status fine = check_table(binding.arguments); !fine) return refused<void>(fine.error());
+  if (Status valid = check_table(binding.arguments); !valid)
+    return failed_future<void>(valid.error());
   v1::Request request;
   v1::Unbind* unbind = request.mutable_unbind();
   unbind->set_exchange(binding.exchange);
@@ -162,7 +170,7 @@ std::future<Status> Admin::unbind_async(const Binding& binding) {
   unbind->set_to_exchange(binding.to_exchange);
   unbind->set_routing_key(binding.routing_key);
   to_wire(binding.arguments, unbind->mutable_arguments());
-  return ask(core_, std::move(request));
+  return send_request(core_, std::move(request));
 }
 
 Status Admin::unbind(const Binding& binding) {
@@ -177,7 +185,7 @@ std::future<Result<Admin::QueuePage>> Admin::list_queues_async(const ListOptions
   list->set_after(options.after);
   list->set_limit(options.limit);
   list->set_names_only(options.names_only);
-  return ask<QueuePage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<QueuePage>(core_, std::move(request), true, [](const v1::Reply& reply) {
     QueuePage page;
     for (const auto& queue : reply.list_queues_ok().queues()) {
       page.queues.push_back(from_wire(queue));
@@ -200,7 +208,7 @@ std::future<Result<Admin::ExchangePage>> Admin::list_exchanges_async(const ListO
   v1::Request request;
   request.mutable_list_exchanges()->set_after(options.after);
   request.mutable_list_exchanges()->set_limit(options.limit);
-  return ask<ExchangePage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<ExchangePage>(core_, std::move(request), true, [](const v1::Reply& reply) {
     ExchangePage page;
     for (const auto& exchange : reply.list_exchanges_ok().exchanges()) {
       page.exchanges.push_back(from_wire(exchange));
@@ -227,7 +235,7 @@ std::future<Result<Admin::BindingPage>> Admin::list_bindings_async(
   list->set_to_exchange(options.to_exchange);
   list->set_after_number(options.after_number);
   list->set_limit(options.limit);
-  return ask<BindingPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<BindingPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
     BindingPage page;
     for (const auto& binding : reply.list_bindings_ok().bindings()) {
       page.bindings.push_back(from_wire(binding));
@@ -256,7 +264,7 @@ Result<std::vector<BindingDescription>> Admin::list_all_bindings(const std::stri
   }
 }
 
-// ---- files and garbage
+// ---- segments and garbage collection
 
 std::future<Result<Admin::SegmentPage>> Admin::list_segments_async(
     const ListSegmentsOptions& options) {
@@ -266,7 +274,7 @@ std::future<Result<Admin::SegmentPage>> Admin::list_segments_async(
   list->set_after(options.after);
   list->set_priority(options.priority);
   list->set_limit(options.limit);
-  return ask<SegmentPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+  return send_request<SegmentPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
     return SegmentPage{from_wire(reply.list_segments_ok()), reply.list_segments_ok().more()};
   });
 }
@@ -298,7 +306,7 @@ std::future<Result<std::vector<GarbageDescription>>> Admin::collect_garbage_asyn
   v1::CollectGarbage* collect = request.mutable_collect_garbage();
   collect->set_action(to_wire(action));
   collect->set_queue(queue);
-  return ask<std::vector<GarbageDescription>>(
+  return send_request<std::vector<GarbageDescription>>(
       core_, std::move(request), true, [](const v1::Reply& reply) {
         std::vector<GarbageDescription> nodes;
         for (const auto& node : reply.collect_garbage_ok().nodes()) {
@@ -317,13 +325,349 @@ Result<std::vector<GarbageDescription>> Admin::collect_garbage(GarbageAction act
 std::future<Result<ClusterDescription>> Admin::cluster_status_async() {
   v1::Request request;
   request.mutable_cluster_status();
-  return ask<ClusterDescription>(core_, std::move(request), true, [](const v1::Reply& reply) {
-    return from_wire(reply.cluster_status_ok());
-  });
+  return send_request<ClusterDescription>(
+      core_, std::move(request), true,
+      [](const v1::Reply& reply) { return from_wire(reply.cluster_status_ok()); });
 }
 
 Result<ClusterDescription> Admin::cluster_status() {
   return wait<ClusterDescription>(core_, [&] { return cluster_status_async(); });
+}
+
+namespace {
+
+Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& bodies) {
+  Admin::BrowsePage page;
+  page.through = wire.through();
+  page.more = wire.more();
+  page.corrupt = wire.corrupt();
+  if (!wire.has_batch()) return page;
+  const auto batch =
+      MessageBatch::parse(SharedBytes::from(wire.batch().SerializeAsString()), bodies);
+  if (!batch.is_ok()) return from_status(batch.status());
+  const MessageBatch& messages = **batch;
+  page.messages.reserve(messages.count());
+  for (std::uint32_t i = 0; i < messages.count(); ++i) {
+    const auto header = static_cast<int>(messages.header_number(i));
+    if (header >= wire.batch().headers_size()) break;  // checked by parse()
+    page.messages.push_back(
+        {from_wire(wire.batch().headers(header)), std::string(messages.body(i))});
+  }
+  for (const v1::Range& range : wire.places()) {
+    for (std::uint64_t position = range.first();
+         position <= range.last() && page.places.size() < page.messages.size(); ++position) {
+      page.places.push_back(position);
+    }
+  }
+  page.due_ms.assign(wire.due_ms().begin(), wire.due_ms().end());
+  if (page.places.size() != page.messages.size() ||
+      (!page.due_ms.empty() && page.due_ms.size() != page.messages.size())) {
+    return Error{ErrorCode::kInternalError,
+                 {},
+                 "the browse reply lacks a position or due time for some messages"};
+  }
+  return page;
+}
+
+v1::Request browse_request(const std::string& queue, std::uint64_t after, std::uint64_t max_bytes,
+                           bool delayed) {
+  v1::Request request;
+  request.mutable_browse()->set_queue(queue);
+  request.mutable_browse()->set_after(after);
+  request.mutable_browse()->set_max_bytes(max_bytes);
+  request.mutable_browse()->set_delayed(delayed);
+  return request;
+}
+
+std::future<Result<Admin::BrowsePage>> browse_page(ConnectionCore& core, v1::Request request) {
+  auto promise = std::make_shared<std::promise<Result<Admin::BrowsePage>>>();
+  core.request(std::move(request), true, core.admin_timeout(),
+               [promise](const Result<v1::Reply>& reply, const SharedBytes& bodies) {
+                 promise->set_value(reply ? page_of(reply->browse_ok(), bodies)
+                                          : Result<Admin::BrowsePage>(reply.error()));
+               });
+  return promise->get_future();
+}
+
+}  // namespace
+
+// ---- backups and browsing
+
+std::future<Result<BackupDescription>> Admin::node_backup_async(BackupAction action,
+                                                                const std::string& node,
+                                                                const std::string& target) {
+  v1::Request request;
+  request.mutable_node_backup()->set_action(to_wire(action));
+  request.mutable_node_backup()->set_node(node);
+  request.mutable_node_backup()->set_target(target);
+  // A resent start would be refused even though the first one succeeded.
+  return send_request<BackupDescription>(
+      core_, std::move(request), action != BackupAction::kStart,
+      [](const v1::Reply& reply) { return from_wire(reply.node_backup_ok()); });
+}
+
+Result<BackupDescription> Admin::node_backup(BackupAction action, const std::string& node,
+                                             const std::string& target) {
+  return wait<BackupDescription>(core_, [&] { return node_backup_async(action, node, target); });
+}
+
+std::future<Result<Admin::BrowsePage>> Admin::browse_async(const std::string& queue,
+                                                           std::uint64_t after,
+                                                           std::uint64_t max_bytes) {
+  return browse_page(core_, browse_request(queue, after, max_bytes, false));
+}
+
+std::future<Result<Admin::BrowsePage>> Admin::browse_delayed_async(const std::string& queue,
+                                                                   std::uint64_t after,
+                                                                   std::uint64_t max_bytes) {
+  return browse_page(core_, browse_request(queue, after, max_bytes, true));
+}
+
+Result<Admin::BrowsePage> Admin::browse_delayed(const std::string& queue, std::uint64_t after,
+                                                std::uint64_t max_bytes) {
+  return wait<BrowsePage>(core_, [&] { return browse_delayed_async(queue, after, max_bytes); });
+}
+
+std::future<Result<std::uint64_t>> Admin::cancel_delayed_async(
+    const std::string& queue, const std::vector<PositionRange>& positions) {
+  v1::Request request;
+  request.mutable_cancel_delayed()->set_queue(queue);
+  for (const PositionRange& range : positions) {
+    v1::Range& to = *request.mutable_cancel_delayed()->add_places();
+    to.set_first(range.first);
+    to.set_last(range.last);
+  }
+  return send_request<std::uint64_t>(core_, std::move(request), false, [](const v1::Reply& reply) {
+    return reply.cancel_delayed_ok().cancelled();
+  });
+}
+
+Result<std::uint64_t> Admin::cancel_delayed(const std::string& queue,
+                                            const std::vector<PositionRange>& positions) {
+  return wait<std::uint64_t>(core_, [&] { return cancel_delayed_async(queue, positions); });
+}
+
+Result<Admin::BrowsePage> Admin::browse(const std::string& queue, std::uint64_t after,
+                                        std::uint64_t max_bytes) {
+  return wait<BrowsePage>(core_, [&] { return browse_async(queue, after, max_bytes); });
+}
+
+// ---- policies
+
+std::future<Status> Admin::set_policy_async(const PolicyDescription& policy) {
+  if (Status valid = check_table(policy.definition); !valid)
+    return failed_future<void>(valid.error());
+  v1::Request request;
+  v1::PolicyDefinition* wire = request.mutable_set_policy();
+  wire->set_name(policy.name);
+  wire->set_pattern(policy.pattern);
+  wire->set_apply_to(policy.apply_to);
+  wire->set_priority(policy.priority);
+  to_wire(policy.definition, wire->mutable_definition());
+  return send_request(core_, std::move(request));
+}
+
+Status Admin::set_policy(const PolicyDescription& policy) {
+  return wait<void>(core_, [&] { return set_policy_async(policy); });
+}
+
+std::future<Status> Admin::delete_policy_async(const std::string& name) {
+  v1::Request request;
+  request.mutable_delete_policy()->set_name(name);
+  return send_request(core_, std::move(request));
+}
+
+Status Admin::delete_policy(const std::string& name) {
+  return wait<void>(core_, [&] { return delete_policy_async(name); });
+}
+
+std::future<Result<Admin::PolicyPage>> Admin::list_policies_async(const ListOptions& options) {
+  v1::Request request;
+  request.mutable_list_policies()->set_after(options.after);
+  request.mutable_list_policies()->set_limit(options.limit);
+  return send_request<PolicyPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+    PolicyPage page;
+    for (const auto& policy : reply.list_policies_ok().policies()) {
+      page.policies.push_back(from_wire(policy));
+    }
+    page.more = reply.list_policies_ok().more();
+    return page;
+  });
+}
+
+Result<Admin::PolicyPage> Admin::list_policies(const ListOptions& options) {
+  return wait<PolicyPage>(core_, [&] { return list_policies_async(options); });
+}
+
+Result<std::vector<PolicyDescription>> Admin::list_all_policies() {
+  return all_pages(*this, &Admin::list_policies, &PolicyPage::policies);
+}
+
+// ---- users and permissions
+
+namespace {
+
+UserDescription describe(const v1::UserDescription& wire) {
+  UserDescription user;
+  user.name = wire.definition().name();
+  user.password_hash = wire.definition().password_hash();
+  user.administrator = wire.definition().administrator();
+  for (const v1::PermissionDefinition& permission : wire.permissions()) {
+    user.permissions[permission.vhost()] = {permission.configure(), permission.write(),
+                                            permission.read()};
+  }
+  return user;
+}
+
+}  // namespace
+
+std::future<Status> Admin::set_user_async(const std::string& name, const UserOptions& options) {
+  if (!options.password.empty()) {
+    if (const segue::Status valid = check_password(options.password); !valid) {
+      return failed_future<void>(
+          Error{ErrorCode::kInvalidArgument, "password", "the password " + valid.message()});
+    }
+  }
+  v1::Request request;
+  v1::UserChange* user = request.mutable_set_user();
+  user->set_name(name);
+  user->set_password_hash(options.password.empty() ? options.password_hash
+                                                   : hash_password(options.password));
+  if (options.administrator) user->set_administrator(*options.administrator);
+  return send_request(core_, std::move(request));
+}
+
+Status Admin::set_user(const std::string& name, const UserOptions& options) {
+  return wait<void>(core_, [&] { return set_user_async(name, options); });
+}
+
+std::future<Status> Admin::delete_user_async(const std::string& name) {
+  v1::Request request;
+  request.mutable_delete_user()->set_name(name);
+  return send_request(core_, std::move(request));
+}
+
+Status Admin::delete_user(const std::string& name) {
+  return wait<void>(core_, [&] { return delete_user_async(name); });
+}
+
+std::future<Status> Admin::set_permission_async(const std::string& user,
+                                                const Permission& permission,
+                                                const std::string& vhost) {
+  v1::Request request;
+  v1::PermissionDefinition* wire = request.mutable_set_permission();
+  wire->set_vhost(vhost);
+  wire->set_user(user);
+  wire->set_configure(permission.configure);
+  wire->set_write(permission.write);
+  wire->set_read(permission.read);
+  return send_request(core_, std::move(request));
+}
+
+Status Admin::set_permission(const std::string& user, const Permission& permission,
+                             const std::string& vhost) {
+  return wait<void>(core_, [&] { return set_permission_async(user, permission, vhost); });
+}
+
+std::future<Status> Admin::delete_permission_async(const std::string& user,
+                                                   const std::string& vhost) {
+  v1::Request request;
+  request.mutable_delete_permission()->set_vhost(vhost);
+  request.mutable_delete_permission()->set_user(user);
+  return send_request(core_, std::move(request));
+}
+
+Status Admin::delete_permission(const std::string& user, const std::string& vhost) {
+  return wait<void>(core_, [&] { return delete_permission_async(user, vhost); });
+}
+
+std::future<Result<Admin::UserPage>> Admin::list_users_async(const ListOptions& options) {
+  v1::Request request;
+  request.mutable_list_users()->set_after(options.after);
+  request.mutable_list_users()->set_limit(options.limit);
+  return send_request<UserPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+    UserPage page;
+    for (const auto& user : reply.list_users_ok().users()) page.users.push_back(describe(user));
+    page.more = reply.list_users_ok().more();
+    return page;
+  });
+}
+
+Result<Admin::UserPage> Admin::list_users(const ListOptions& options) {
+  return wait<UserPage>(core_, [&] { return list_users_async(options); });
+}
+
+Result<std::vector<UserDescription>> Admin::list_all_users() {
+  return all_pages(*this, &Admin::list_users, &UserPage::users);
+}
+
+// ---- virtual hosts
+
+namespace {
+
+VhostDescription describe(const v1::VhostDescription& wire) {
+  const v1::VhostDefinition& limits = wire.definition();
+  VhostDescription vhost;
+  vhost.name = limits.name();
+  if (limits.has_max_queues()) vhost.max_queues = limits.max_queues();
+  if (limits.has_max_sessions()) vhost.max_sessions = limits.max_sessions();
+  if (limits.has_max_bytes()) vhost.max_bytes = limits.max_bytes();
+  vhost.queues = wire.queues();
+  vhost.sessions = wire.sessions();
+  vhost.bytes = wire.bytes();
+  vhost.closing = limits.closing();
+  return vhost;
+}
+
+}  // namespace
+
+std::future<Status> Admin::declare_vhost_async(const std::string& name,
+                                               const VhostOptions& options) {
+  v1::Request request;
+  v1::VhostDeclare* declare = request.mutable_vhost_declare();
+  declare->set_update(options.update);
+  v1::VhostDefinition* vhost = declare->mutable_vhost();
+  vhost->set_name(name);
+  if (options.max_queues) vhost->set_max_queues(*options.max_queues);
+  if (options.max_sessions) vhost->set_max_sessions(*options.max_sessions);
+  if (options.max_bytes) vhost->set_max_bytes(*options.max_bytes);
+  return send_request(core_, std::move(request));
+}
+
+Status Admin::declare_vhost(const std::string& name, const VhostOptions& options) {
+  return wait<void>(core_, [&] { return declare_vhost_async(name, options); });
+}
+
+std::future<Status> Admin::delete_vhost_async(const std::string& name) {
+  v1::Request request;
+  request.mutable_vhost_delete()->set_name(name);
+  return send_request(core_, std::move(request));
+}
+
+Status Admin::delete_vhost(const std::string& name) {
+  return wait<void>(core_, [&] { return delete_vhost_async(name); });
+}
+
+std::future<Result<Admin::VhostPage>> Admin::list_vhosts_async(const ListOptions& options) {
+  v1::Request request;
+  request.mutable_list_vhosts()->set_after(options.after);
+  request.mutable_list_vhosts()->set_limit(options.limit);
+  return send_request<VhostPage>(core_, std::move(request), true, [](const v1::Reply& reply) {
+    VhostPage page;
+    for (const auto& vhost : reply.list_vhosts_ok().vhosts()) {
+      page.vhosts.push_back(describe(vhost));
+    }
+    page.more = reply.list_vhosts_ok().more();
+    return page;
+  });
+}
+
+Result<Admin::VhostPage> Admin::list_vhosts(const ListOptions& options) {
+  return wait<VhostPage>(core_, [&] { return list_vhosts_async(options); });
+}
+
+Result<std::vector<VhostDescription>> Admin::list_all_vhosts() {
+  return all_pages(*this, &Admin::list_vhosts, &VhostPage::vhosts);
 }
 
 }  // namespace segue::client

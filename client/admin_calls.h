@@ -14,12 +14,13 @@
 
 namespace segue::client {
 
-// How Admin's calls are made of requests and replies; for its sources only.
+// Helpers that implement Admin's operations as requests and replies.
 
-/// Sends `request` and turns the reply's result into a T.
+/// Sends `request` and converts the reply to a T. A `repeatable` request is resent after a
+/// reconnect.
 template <typename T, typename Convert>
-std::future<Result<T>> ask(ConnectionCore& core, v1::Request request, bool repeatable,
-                           Convert convert) {
+std::future<Result<T>> send_request(ConnectionCore& core, v1::Request request, bool repeatable,
+                                    Convert convert) {
   auto promise = std::make_shared<std::promise<Result<T>>>();
   std::future<Result<T>> future = promise->get_future();
   core.request(std::move(request), repeatable, core.admin_timeout(),
@@ -27,7 +28,7 @@ std::future<Result<T>> ask(ConnectionCore& core, v1::Request request, bool repea
                  if (!reply) {
                    promise->set_value(reply.error());
                  } else if constexpr (std::is_void_v<T>) {
-                   (void)convert;  // there is nothing in the reply
+                   (void)convert;  // the reply has no payload
                    promise->set_value({});
                  } else {
                    promise->set_value(convert(*reply));
@@ -36,31 +37,31 @@ std::future<Result<T>> ask(ConnectionCore& core, v1::Request request, bool repea
   return future;
 }
 
-/// What an _async call gives that is refused before it is sent.
+/// Returns a future that already holds `error`.
 template <typename T>
-std::future<Result<T>> refused(const Error& error) {
+std::future<Result<T>> failed_future(const Error& error) {
   std::promise<Result<T>> promise;
   promise.set_value(error);
   return promise.get_future();
 }
 
-inline std::future<Status> ask(ConnectionCore& core, v1::Request request) {
-  return ask<void>(core, std::move(request), true, nullptr);
+inline std::future<Status> send_request(ConnectionCore& core, v1::Request request) {
+  return send_request<void>(core, std::move(request), true, nullptr);
 }
 
-/// What an _async call gave, waited for; not where its answer is brought.
+/// Runs an _async `call` and waits for its result. Fails on the I/O thread, where it would
+/// deadlock.
 template <typename T, typename Call>
 Result<T> wait(ConnectionCore& core, Call call) {
   if (core.on_io_thread()) {
     return Error{ErrorCode::kNotAllowed,
                  {},
-                 "a call that waits was made on the I/O thread; use its _async form there"};
+                 "cannot block on the I/O thread; use the _async form of this call"};
   }
   return call().get();
 }
 
-/// All pages of one of Admin's lists that go on by name; `items` is the page's member that has
-/// them.
+/// Fetches every page of a list that is paged by name, and concatenates the pages' `items`.
 template <typename Page, typename Item>
 Result<std::vector<Item>> all_pages(Admin& admin,
                                     Result<Page> (Admin::*list)(const Admin::ListOptions&),

@@ -6,9 +6,9 @@ namespace segue::client {
 
 namespace {
 
-// As many as can be on their way at a time with common windows.
-constexpr std::size_t kMostBuffers = 32;
-constexpr std::size_t kLargestKept = std::size_t{2} << 20;
+// Enough for the batches in flight with typical window sizes.
+constexpr std::size_t kMaxPooledBuffers = 32;
+constexpr std::size_t kMaxPooledBufferBytes = std::size_t{2} << 20;
 
 }  // namespace
 
@@ -29,17 +29,17 @@ SharedBytes BufferPool::share(std::string buffer) {
   auto* kept = new std::string(std::move(buffer));
   const std::shared_ptr<const void> owner(static_cast<const void*>(kept),
                                           [pool = shared_from_this(), kept](const void*) {
-                                            pool->give_back(std::move(*kept));
+                                            pool->recycle(std::move(*kept));
                                             delete kept;
                                           });
   return SharedBytes(owner, kept->data(), kept->size());
 }
 
-void BufferPool::give_back(std::string buffer) {
-  if (buffer.capacity() > kLargestKept) return;
+void BufferPool::recycle(std::string buffer) {
+  if (buffer.capacity() > kMaxPooledBufferBytes) return;
   buffer.clear();
   const std::lock_guard lock(mutex_);
-  if (free_.size() < kMostBuffers) free_.push_back(std::move(buffer));
+  if (free_.size() < kMaxPooledBuffers) free_.push_back(std::move(buffer));
 }
 
 }  // namespace segue::client

@@ -9,17 +9,17 @@
 
 namespace segue::client {
 
-/// Buffers for bodies, used again and again: fresh memory costs a page fault for every four
-/// kilobytes, which is more than filling it. Any thread; the lock is held for a push or a pop.
+/// Recycles message body buffers, because page-faulting fresh memory costs more than filling it.
+/// Thread-safe; the lock is held only for a push or a pop.
 class BufferPool : public std::enable_shared_from_this<BufferPool> {
  public:
-  /// An empty string with room for `bytes`, perhaps a used one.
+  /// Returns an empty string with capacity for at least `bytes`.
   std::string take(std::size_t bytes);
-  /// Shares what was written into `buffer`; when the last user drops it, it comes back here.
+  /// Wraps `buffer` so that it returns to the pool when the last reference is dropped.
   SharedBytes share(std::string buffer);
 
  private:
-  void give_back(std::string buffer);
+  void recycle(std::string buffer);
 
   std::mutex mutex_;
   std::vector<std::string> free_;

@@ -1,5 +1,7 @@
 #include "client/connection_core.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -10,8 +12,8 @@ namespace segue::client {
 
 namespace {
 
-// Messages taken off the socket before the thread looks at its other work.
-constexpr int kReceivedPerTurn = 256;
+// Limits how many frames are received before the I/O thread attends to its other work.
+constexpr int kMaxFramesPerIteration = 256;
 
 Error connection_closed() {
   return Error{ErrorCode::kClosed, {}, "the connection is closed"};
@@ -26,18 +28,18 @@ std::string producer_id_for(const ConnectionOptions& options, Random& random) {
 }
 
 Status check(const ConnectionOptions& options) {
-  const auto invalid = [](const char* option, std::string text) {
-    return Status(Error{ErrorCode::kInvalidArgument, option, std::string(option) + " " + text});
+  const auto invalid = [](const char* option, std::string_view text) {
+    return Status(Error{ErrorCode::kInvalidArgument, option, fmt::format("{} {}", option, text)});
   };
   using std::chrono::milliseconds;
-  if (options.routers.empty()) return invalid("routers", "is empty: name at least one router");
+  if (options.routers.empty()) return invalid("routers", "is empty: specify at least one router");
   for (const std::string& router : options.routers) {
     if (router.find("://") != std::string::npos || router.find(':') == std::string::npos) continue;
-    return invalid("routers", "has '" + router + "', which is no endpoint: write tcp://" + router);
+    return invalid("routers", fmt::format("has invalid endpoint '{0}': use tcp://{0}", router));
   }
   if (options.producer_id.size() > 64) {
-    return invalid("producer_id", "has " + std::to_string(options.producer_id.size()) +
-                                      " bytes, at most 64 are allowed");
+    return invalid("producer_id",
+                   fmt::format("has {} bytes, at most 64 are allowed", options.producer_id.size()));
   }
   if (options.first_seq == 0) return invalid("first_seq", "must be 1 or more");
   if (options.heartbeat <= milliseconds(0)) return invalid("heartbeat", "must be above 0");
@@ -82,7 +84,7 @@ ConnectionCore::~ConnectionCore() {
 
 Result<Connection> ConnectionCore::open(ConnectionOptions options,
                                         const MakeTransport& make_transport) {
-  if (Status fine = check(options); !fine) return fine.error();
+  if (Status valid = check(options); !valid) return valid.error();
   std::shared_ptr<ConnectionCore> core(new ConnectionCore(std::move(options), make_transport));
   core->thread_ = std::thread([raw = core.get()] { raw->run(); });
   if (Status connected = core->wait_until_connected(); !connected) {
@@ -98,15 +100,15 @@ Status ConnectionCore::wait_until_connected() {
     return state_ == ConnectionState::kConnected || refusals_ >= options_.routers.size();
   });
   if (state_ == ConnectionState::kConnected) return {};
-  Error error{ErrorCode::kDisconnected, options_.routers.front(), "no router has us as a client"};
-  for (const auto& [router, trouble] : troubles_) {
-    error.text += "; " + router + ": " + trouble.to_string();
+  Error error{ErrorCode::kDisconnected, options_.routers.front(), "cannot connect to any router"};
+  for (const auto& [router, router_error] : router_errors_) {
+    error.text += fmt::format("; {}: {}", router, router_error.to_string());
   }
-  // All say no in the same way: that is the answer.
-  const bool one_answer =
-      troubles_.size() == 1 && (refusals_ >= options_.routers.size() ||
-                                troubles_.begin()->second.code == ErrorCode::kCatalogUnavailable);
-  if (one_answer) error.code = troubles_.begin()->second.code;
+  // If only one router was tried and it refused, report its error code instead of DISCONNECTED.
+  const bool single_cause = router_errors_.size() == 1 &&
+                            (refusals_ >= options_.routers.size() ||
+                             router_errors_.begin()->second.code == ErrorCode::kCatalogUnavailable);
+  if (single_cause) error.code = router_errors_.begin()->second.code;
   return error;
 }
 
@@ -115,10 +117,10 @@ Status ConnectionCore::wait_until_connected() {
 void ConnectionCore::run() {
   mailbox_->set_io_thread(std::this_thread::get_id());
   while (!stopping_) {
-    turn(clock_.now());
+    poll(clock_.now());
     if (!stopping_) sleep(clock_.now());
   }
-  session_.say_close();
+  session_.send_close();
   transport_->disconnect();
   mailbox_->close();
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
@@ -128,22 +130,22 @@ void ConnectionCore::run() {
   window_.close();
 }
 
-void ConnectionCore::turn(TimePoint now) {
+void ConnectionCore::poll(TimePoint now) {
   // Receive first, so that wake() calls made while handling frames do not cost an extra iteration.
   receive(now);
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
   requests_.expire(now);
-  session_.turn(now);
+  session_.poll(now);
   if (session_.failure()) lose_session(Error(*session_.failure()), now);
   if (session_.phase() != Session::Phase::kReady) try_router(now);
 }
 
 void ConnectionCore::receive(TimePoint now) {
   if (session_.phase() == Session::Phase::kNone) return;
-  // Asked first: what came until then, such as a Close with its reason, is read before it counts.
+  // Check for a disconnect first but report it last, so that a final Close frame is still read.
   const std::string_view broken = transport_->broken();
   WireMessage message;
-  for (int i = 0; i < kReceivedPerTurn && !session_.failure(); ++i) {
+  for (int i = 0; i < kMaxFramesPerIteration && !session_.failure(); ++i) {
     if (!transport_->receive(message)) {
       if (!broken.empty()) session_.on_broken(broken);
       return;
@@ -176,25 +178,25 @@ void ConnectionCore::try_router(TimePoint now) {
   session_.begin(*transport_, epoch, now);
 }
 
-void ConnectionCore::lose_session(const Error& why, TimePoint now) {
+void ConnectionCore::lose_session(const Error& reason, TimePoint now) {
   const bool was_ready = session_.phase() == Session::Phase::kReady;
   if (was_ready) policy_.session_ended(now - session_began_);
   transport_->disconnect();
-  requests_.set_trouble(why.to_string());
+  requests_.set_connection_error(reason.to_string());
   {
     const std::lock_guard lock(mutex_);
     if (session_.refused()) ++refusals_;
-    if (attempt_) troubles_[attempt_->router] = why;
+    if (attempt_) router_errors_[attempt_->router] = reason;
     blocked_ = {};
     server_.reset();
   }
-  session_.end(why);
+  session_.end(reason);
   const std::optional<ReconnectPolicy::Attempt> failed = std::exchange(attempt_, std::nullopt);
   if (!was_ready && failed && options_.on_attempt_failed) {
-    options_.on_attempt_failed(failed->router, why);
+    options_.on_attempt_failed(failed->router, reason);
   }
   if (was_ready) {
-    set_state(ConnectionState::kConnecting, why);
+    set_state(ConnectionState::kConnecting, reason);
   } else {
     state_changed_.notify_all();
   }
@@ -215,23 +217,23 @@ void ConnectionCore::sleep(TimePoint now) {
   mailbox_->end_sleep();
 }
 
-void ConnectionCore::set_state(ConnectionState state, const std::optional<Error>& why) {
+void ConnectionCore::set_state(ConnectionState state, const std::optional<Error>& reason) {
   {
     const std::lock_guard lock(mutex_);
     state_ = state;
   }
   state_changed_.notify_all();
-  if (options_.on_state) options_.on_state(state, why);
+  if (options_.on_state) options_.on_state(state, reason);
 }
 
 void ConnectionCore::on_ready(const v1::HelloOk& hello) {
   session_began_ = clock_.now();
-  requests_.set_trouble({});
+  requests_.set_connection_error({});
   {
     const std::lock_guard lock(mutex_);
     ++sessions_;
     refusals_ = 0;
-    troubles_.clear();
+    router_errors_.clear();
     server_ = ServerInfo{hello.session_id(),     hello.cluster(),  hello.router_id(),
                          hello.server_version(), attempt_->router, hello.max_message_bytes()};
   }
@@ -249,7 +251,7 @@ void ConnectionCore::on_blocked(const v1::Blocked& blocked) {
     blocked_.reason = blocked.reason();
     blocked_.timeout = std::chrono::milliseconds(blocked.timeout_ms());
   }
-  tell_blocked();
+  report_blocked();
 }
 
 void ConnectionCore::on_unblocked(const v1::Unblocked& unblocked) {
@@ -258,10 +260,10 @@ void ConnectionCore::on_unblocked(const v1::Unblocked& unblocked) {
     for (const std::uint32_t shard : unblocked.shards()) std::erase(blocked_.shards, shard);
     if (blocked_.shards.empty() || unblocked.shards().empty()) blocked_ = {};
   }
-  tell_blocked();
+  report_blocked();
 }
 
-void ConnectionCore::tell_blocked() {
+void ConnectionCore::report_blocked() {
   if (options_.on_blocked) options_.on_blocked(blocked());
 }
 
@@ -269,11 +271,11 @@ void ConnectionCore::tell_blocked() {
 
 void ConnectionCore::request(v1::Request request, bool repeatable,
                              std::chrono::milliseconds timeout, RequestTable::Done done) {
-  if (Status fine = check_text(request); !fine) {
-    done(fine.error(), {});
+  if (Status valid = check_text(request); !valid) {
+    done(valid.error(), {});
     return;
   }
-  // Shared, so that it is still there when the mailbox does not take the command.
+  // Shared, because `done` must still be callable if the mailbox drops the command.
   auto submission = std::make_shared<RequestTable::Submission>(RequestTable::Submission{
       std::move(request), repeatable, clock_.now() + timeout, std::move(done)});
   const bool posted =
@@ -284,12 +286,12 @@ void ConnectionCore::request(v1::Request request, bool repeatable,
 Result<Consumer> ConnectionCore::subscribe(const std::string& queue, const ConsumerOptions& options,
                                            Consumer::Handler handler) {
   if (on_io_thread()) {
-    return Error{ErrorCode::kNotAllowed, queue, "subscribing waits: not on the I/O thread"};
+    return Error{ErrorCode::kNotAllowed, queue, "cannot call subscribe() on the I/O thread"};
   }
   v1::Consume consume;
   consume.set_queue(queue);
-  if (Status fine = check_text(consume); !fine) return fine.error();
-  if (Status fine = check_table(options.arguments); !fine) return fine.error();
+  if (Status valid = check_text(consume); !valid) return valid.error();
+  if (Status valid = check_table(options.arguments); !valid) return valid.error();
   auto core = std::make_shared<ConsumerCore>(++last_consumer_, queue, options, std::move(handler),
                                              mailbox_, &consumers_);
   auto done = std::make_shared<std::promise<Status>>();
@@ -311,7 +313,7 @@ void ConnectionCore::unsubscribe(const std::shared_ptr<ConsumerCore>& consumer) 
 Status ConnectionCore::set_prefetch(std::uint64_t consumer, std::uint32_t messages,
                                     std::uint64_t bytes) {
   if (on_io_thread()) {
-    return Error{ErrorCode::kNotAllowed, {}, "set_prefetch waits: not on the I/O thread"};
+    return Error{ErrorCode::kNotAllowed, {}, "cannot call set_prefetch() on the I/O thread"};
   }
   auto done = std::make_shared<std::promise<Status>>();
   const bool posted = mailbox_->post([this, consumer, messages, bytes, done] {
@@ -324,13 +326,13 @@ Status ConnectionCore::set_prefetch(std::uint64_t consumer, std::uint32_t messag
 Result<std::optional<Delivery>> ConnectionCore::get(const std::string& queue, bool no_ack) {
   using Polled = Result<std::optional<Delivery>>;
   if (on_io_thread()) {
-    return Error{ErrorCode::kNotAllowed, queue, "get waits: not on the I/O thread"};
+    return Error{ErrorCode::kNotAllowed, queue, "cannot call get() on the I/O thread"};
   }
   auto promise = std::make_shared<std::promise<Polled>>();
-  v1::Request wanted;
-  wanted.mutable_get()->set_queue(queue);
-  wanted.mutable_get()->set_no_ack(no_ack);
-  request(std::move(wanted), false, admin_timeout(),
+  v1::Request get_request;
+  get_request.mutable_get()->set_queue(queue);
+  get_request.mutable_get()->set_no_ack(no_ack);
+  request(std::move(get_request), false, admin_timeout(),
           [this, promise, no_ack](const Result<v1::Reply>& reply, const SharedBytes& bodies) {
             promise->set_value(reply ? consumers_.polled(reply->get_ok(), bodies, no_ack)
                                      : Polled(reply.error()));
@@ -340,7 +342,7 @@ Result<std::optional<Delivery>> ConnectionCore::get(const std::string& queue, bo
 
 Status ConnectionCore::close(std::chrono::milliseconds timeout) {
   if (on_io_thread()) {
-    return Error{ErrorCode::kNotAllowed, {}, "close waits: not on the I/O thread"};
+    return Error{ErrorCode::kNotAllowed, {}, "cannot call close() on the I/O thread"};
   }
   {
     const std::lock_guard lock(close_mutex_);
@@ -348,7 +350,7 @@ Status ConnectionCore::close(std::chrono::milliseconds timeout) {
   }
   const TimePoint deadline = clock_.now() + timeout;
   window_.refuse_publishes();
-  // Rejections have been told to whoever asked; here only what is open counts.
+  // Ignore rejections here. close() reports only messages whose outcome is unknown.
   (void)window_.wait_for_confirms(timeout);
   const std::uint64_t unconfirmed = window_.unconfirmed();
   auto flushed = std::make_shared<std::promise<Status>>();
@@ -360,9 +362,9 @@ Status ConnectionCore::close(std::chrono::milliseconds timeout) {
   if (unconfirmed == 0) return {};
   return Error{ErrorCode::kTimeout,
                {},
-               counted(unconfirmed, "message") + " got no confirm within " +
-                   std::to_string(timeout.count()) +
-                   " ms; whether they were enqueued is not known"};
+               fmt::format("{} still unconfirmed after {} ms; unconfirmed messages may or may not "
+                           "have been enqueued",
+                           counted(unconfirmed, "message"), timeout.count())};
 }
 
 void ConnectionCore::stop() {

@@ -24,14 +24,14 @@
 
 namespace segue::client {
 
-/// Everything behind a Connection: puts the parts together and runs the I/O thread, which alone
-/// touches the session, the requests and the consumer set.
+/// Implements Connection. Owns its components and runs the I/O thread, which is the only thread
+/// that touches the session, the request table and the consumer set.
 class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>,
                              private SessionEvents {
  public:
   using MakeTransport = std::function<std::unique_ptr<RouterTransport>(Wakeup&)>;
 
-  /// Connects over what `make_transport` makes; as Connection::open().
+  /// Like Connection::open(), but uses the transport that `make_transport` returns.
   static Result<Connection> open(ConnectionOptions options, const MakeTransport& make_transport);
 
   ~ConnectionCore() override;
@@ -43,7 +43,8 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   Admin& admin() { return admin_; }
   bool on_io_thread() const { return mailbox_->on_io_thread(); }
 
-  /// `done` runs on the I/O thread, or at once when the connection is closed.
+  /// Sends `request`. `done` runs on the I/O thread, or inline if the request is invalid or the
+  /// connection is closed.
   void request(v1::Request request, bool repeatable, std::chrono::milliseconds timeout,
                RequestTable::Done done);
   Result<Consumer> subscribe(const std::string& queue, const ConsumerOptions& options,
@@ -65,21 +66,21 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   ConnectionCore(ConnectionOptions options, const MakeTransport& make_transport);
 
   Status wait_until_connected();
-  /// Stops the I/O thread and ends whatever waits for it.
+  /// Stops the I/O thread and fails all pending operations with CLOSED.
   void stop();
 
   // ---- I/O thread
   void run();
-  void turn(TimePoint now);
+  void poll(TimePoint now);
   void receive(TimePoint now);
   void try_router(TimePoint now);
-  void lose_session(const Error& why, TimePoint now);
+  void lose_session(const Error& reason, TimePoint now);
   void sleep(TimePoint now);
-  void set_state(ConnectionState state, const std::optional<Error>& why);
+  void set_state(ConnectionState state, const std::optional<Error>& reason);
   void on_ready(const v1::HelloOk& hello) override;
   void on_blocked(const v1::Blocked& blocked) override;
   void on_unblocked(const v1::Unblocked& unblocked) override;
-  void tell_blocked();
+  void report_blocked();
 
   const ConnectionOptions options_;
   SystemClock clock_;
@@ -99,7 +100,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   std::atomic<std::uint64_t> last_consumer_{0};
 
   // I/O thread only.
-  std::optional<ReconnectPolicy::Attempt> attempt_;  // the one to make, or being made
+  std::optional<ReconnectPolicy::Attempt> attempt_;  // the scheduled or running connection attempt
   TimePoint session_began_{};
   bool stopping_ = false;
 
@@ -109,8 +110,8 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   std::optional<ServerInfo> server_;
   BlockedState blocked_;
   std::uint64_t sessions_ = 0;
-  // What each router said last; how many refused us in the round.
-  std::map<std::string, Error> troubles_;
+  // Each router's latest error, and the number of refusals since the last session.
+  std::map<std::string, Error> router_errors_;
   std::size_t refusals_ = 0;
 
   std::mutex close_mutex_;

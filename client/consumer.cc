@@ -31,11 +31,11 @@ Result<Delivery> Consumer::next(std::chrono::milliseconds timeout) {
 Result<Deliveries> Consumer::next_batch(std::size_t max, std::chrono::milliseconds timeout) {
   if (core_->has_handler()) {
     return Error{ErrorCode::kNotAllowed, core_->queue(),
-                 "this consumer hands its deliveries to a handler"};
+                 "cannot pull deliveries from a consumer that has a handler"};
   }
   if (core_->mailbox().on_io_thread()) {
     return Error{ErrorCode::kNotAllowed, core_->queue(),
-                 "waiting for a delivery on the I/O thread, which brings it"};
+                 "cannot wait for a delivery on the I/O thread"};
   }
   return core_->next_batch(max, timeout);
 }
@@ -48,7 +48,7 @@ Status Consumer::set_prefetch(std::uint32_t messages, std::uint64_t bytes) {
 
 void Consumer::close() {
   if (!core_) return;
-  core_->stop_handing_out();
+  core_->stop_deliveries();
   core_->join_handler();
   const auto connection = std::exchange(connection_, {}).lock();
   if (!connection) return;

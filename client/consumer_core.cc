@@ -1,5 +1,7 @@
 #include "client/consumer_core.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -7,13 +9,13 @@ namespace segue::client {
 
 namespace {
 
-// Settlements wait this long for company at most.
-constexpr Duration kLongestAckWait = std::chrono::milliseconds(1);
-// So many are sent at once; fewer if the prefetch is small.
+// The longest time a settlement is held back for batching.
+constexpr Duration kMaxAckDelay = std::chrono::milliseconds(1);
+// This many pending settlements are sent immediately. A small prefetch lowers the threshold.
 constexpr std::uint64_t kUrgentTags = 512;
-// The router hears that deliveries arrived in steps of this many bytes.
+// A Received frame is sent without delay once this many bytes are unreported.
 constexpr std::uint64_t kReceivedStep = 64 * 1024;
-// Beyond this, what has arrived counts as received only when the application takes it.
+// Above this buffer size, receipts are withheld, which makes the router stop sending.
 constexpr std::uint64_t kBufferBytes = std::uint64_t{16} << 20;
 
 std::uint64_t urgent_tags(const ConsumerOptions& options) {
@@ -34,7 +36,7 @@ ConsumerCore::ConsumerCore(std::uint64_t number, std::string queue, ConsumerOpti
       owner_(owner),
       urgent_tags_(urgent_tags(options_)) {}
 
-// ---- taking
+// ---- fetching deliveries
 
 Result<Deliveries> ConsumerCore::next_batch(std::size_t max, std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
@@ -42,18 +44,18 @@ Result<Deliveries> ConsumerCore::next_batch(std::size_t max, std::chrono::millis
   if (stopped_) return Error{ErrorCode::kClosed, queue_, "the consumer is closed"};
   if (buffer_.empty()) {
     if (ended_) return *ended_;
-    return Error{ErrorCode::kTimeout, queue_,
-                 "no message of queue '" + queue_ + "' arrived within " +
-                     std::to_string(timeout.count()) + " ms"};
+    return Error{
+        ErrorCode::kTimeout, queue_,
+        fmt::format("no message arrived from queue '{}' within {} ms", queue_, timeout.count())};
   }
   Deliveries taken = pop(std::max<std::size_t>(max, 1));
-  const bool tell = received_due_ > received_told_;
-  if (tell || (buffer_.empty() && !settled_.empty())) mark_dirty(lock, buffer_.empty());
+  const bool must_report = received_due_ > received_reported_;
+  if (must_report || (buffer_.empty() && !settled_.empty())) mark_dirty(lock, buffer_.empty());
   return taken;
 }
 
 Deliveries ConsumerCore::pop(std::size_t max) {
-  Arrived& front = buffer_.front();
+  BufferedFrame& front = buffer_.front();
   const std::uint32_t first = front.next;
   const auto count =
       static_cast<std::uint32_t>(std::min<std::size_t>(max, front.frame->count() - first));
@@ -79,7 +81,7 @@ void ConsumerCore::settle(std::uint64_t session, const SettledRange& range) {
   std::unique_lock lock(mutex_);
   if (session != session_) return;
   settled_.add(range);
-  // With nothing left to do here the broker should hear at once: it may have more.
+  // If the buffer is empty, send immediately: the broker may be waiting for prefetch credit.
   mark_dirty(lock, settled_.tags() >= urgent_tags_ || buffer_.empty());
 }
 
@@ -115,23 +117,23 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
                                                      Outgoing& out) {
   const std::lock_guard lock(mutex_);
   if (session != session_ || session == 0) {
-    settled_.clear();  // void: the broker delivers these again
+    settled_.clear();  // the session is over, so the broker redelivers these messages
     dirty_ = urgent_ = false;
     dirty_since_.reset();
     return std::nullopt;
   }
   if (!dirty_since_) dirty_since_ = now;
-  const bool tell = received_due_ > received_told_;
-  const bool due = all || urgent_ || now - *dirty_since_ >= kLongestAckWait ||
-                   (tell && untold_bytes_ >= kReceivedStep);
-  if (!due) return *dirty_since_ + kLongestAckWait;
+  const bool must_report = received_due_ > received_reported_;
+  const bool due = all || urgent_ || now - *dirty_since_ >= kMaxAckDelay ||
+                   (must_report && unreported_bytes_ >= kReceivedStep);
+  if (!due) return *dirty_since_ + kMaxAckDelay;
   out.settled = settled_.take();
-  if (tell) {
-    received_told_ = received_due_;
-    untold_bytes_ = 0;
-    // A settled tag says the same.
-    if (out.settled.empty() || out.settled.back().last < received_told_) {
-      out.received = received_told_;
+  if (must_report) {
+    received_reported_ = received_due_;
+    unreported_bytes_ = 0;
+    // Settling a tag implies that it was received.
+    if (out.settled.empty() || out.settled.back().last < received_reported_) {
+      out.received = received_reported_;
     }
   }
   dirty_ = urgent_ = false;
@@ -142,28 +144,28 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
 // ---- the I/O thread's side
 
 void ConsumerCore::begin_session(std::uint64_t session) {
-  std::deque<Arrived> void_now;
+  std::deque<BufferedFrame> discarded;
   const std::lock_guard lock(mutex_);
   session_ = session;
   if (session == 0) return;
-  void_now.swap(buffer_);
+  discarded.swap(buffer_);
   buffered_messages_ = 0;
   buffered_bytes_ = 0;
-  last_tag_ = received_due_ = received_told_ = 0;
-  untold_bytes_ = 0;
+  last_tag_ = received_due_ = received_reported_ = 0;
+  unreported_bytes_ = 0;
   settled_.clear();
 }
 
 segue::Status ConsumerCore::deliver(DeliveredFramePtr frame) {
   std::unique_lock lock(mutex_);
   if (frame->first_tag() <= last_tag_ && number_ != 0) {
-    return {Code::kFrameError, "delivery: tag " + std::to_string(frame->first_tag()) +
-                                   " comes after tag " + std::to_string(last_tag_)};
+    return {Code::kFrameError, fmt::format("delivery: tag {} is out of order after tag {}",
+                                           frame->first_tag(), last_tag_)};
   }
   last_tag_ = frame->last_tag();
   buffered_messages_ += frame->count();
   buffered_bytes_ += frame->body_bytes();
-  untold_bytes_ += frame->body_bytes();
+  unreported_bytes_ += frame->body_bytes();
   buffer_.push_back({std::move(frame), 0});
   if (buffered_bytes_ <= kBufferBytes) {
     received_due_ = last_tag_;
@@ -187,7 +189,7 @@ void ConsumerCore::cancel(const Error& reason) {
 }
 
 void ConsumerCore::close(const Error& reason) {
-  std::deque<Arrived> dropped;
+  std::deque<BufferedFrame> dropped;
   {
     const std::lock_guard lock(mutex_);
     if (!ended_) ended_ = reason;
@@ -207,7 +209,7 @@ void ConsumerCore::start_handler() {
 
 void ConsumerCore::run_handler() {
   while (true) {
-    // One at a time, so that what was not handed out can go back when the consumer is closed.
+    // Take one at a time, so that closing the consumer can release all unprocessed messages.
     const Result<Deliveries> taken = next_batch(1, std::chrono::hours(1));
     if (taken) {
       const Delivery delivery = (*taken)[0];
@@ -217,14 +219,14 @@ void ConsumerCore::run_handler() {
     }
     if (taken.error().code == ErrorCode::kTimeout) continue;
     std::unique_lock lock(mutex_);
-    const bool tell = cancelled_ && !stopped_;
+    const bool must_report = cancelled_ && !stopped_;
     lock.unlock();
-    if (tell && options_.on_cancelled) options_.on_cancelled(taken.error());
+    if (must_report && options_.on_cancelled) options_.on_cancelled(taken.error());
     return;
   }
 }
 
-void ConsumerCore::stop_handing_out() {
+void ConsumerCore::stop_deliveries() {
   {
     const std::lock_guard lock(mutex_);
     stopped_ = true;
@@ -234,7 +236,7 @@ void ConsumerCore::stop_handing_out() {
 
 void ConsumerCore::join_handler() {
   if (!thread_.joinable()) return;
-  // Its own handler closes the consumer: the thread ends by itself when the handler returns.
+  // A handler may close its own consumer. The thread then exits when the handler returns.
   if (thread_.get_id() == std::this_thread::get_id()) {
     thread_.detach();
   } else {
@@ -243,13 +245,13 @@ void ConsumerCore::join_handler() {
 }
 
 void ConsumerCore::requeue_buffered() {
-  std::deque<Arrived> back;
+  std::deque<BufferedFrame> back;
   std::unique_lock lock(mutex_);
   back.swap(buffer_);
   buffered_messages_ = 0;
   buffered_bytes_ = 0;
   if (back.empty() || options_.no_ack || session_ == 0) return;
-  for (const Arrived& arrived : back) {
+  for (const BufferedFrame& arrived : back) {
     settled_.add(
         {arrived.frame->tag(arrived.next), arrived.frame->last_tag(), v1::OUTCOME_RELEASE});
   }

@@ -19,7 +19,7 @@
 
 namespace segue::client {
 
-/// What the I/O thread does for consumers when another thread asks; called on the I/O thread.
+/// The operations that a consumer delegates to the I/O thread. Called only on that thread.
 class ConsumerOwner {
  public:
   virtual ~ConsumerOwner() = default;
@@ -27,12 +27,12 @@ class ConsumerOwner {
                                 std::shared_ptr<std::promise<Status>> done) = 0;
 };
 
-/// One consumer's deliveries between the I/O thread, which brings them and sends settlements, and
-/// the application, which takes and settles them. Lives as long as a Consumer or a Delivery needs
-/// it. One lock, never held while a handler runs.
+/// The state of one consumer that the I/O thread and the application share: buffered deliveries and
+/// unsent settlements. Kept alive by its Consumer and by every Delivery. The lock is never held
+/// while a handler runs.
 class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
  public:
-  /// `handler` may be empty: pull style.
+  /// An empty `handler` selects pull mode.
   ConsumerCore(std::uint64_t number, std::string queue, ConsumerOptions options,
                Consumer::Handler handler, std::shared_ptr<IoMailbox> mailbox, ConsumerOwner* owner);
 
@@ -43,45 +43,46 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   // ---- application threads
 
-  /// Up to `max` messages of one frame.
+  /// Waits for deliveries and returns up to `max` from one frame.
   Result<Deliveries> next_batch(std::size_t max, std::chrono::milliseconds timeout);
   void settle(std::uint64_t session, const SettledRange& range);
   std::future<Status> settle_confirmed(std::uint64_t session, const SettledRange& range);
   /// Starts the thread that runs the handler, if there is one.
   void start_handler();
   bool has_handler() const { return handler_ != nullptr; }
-  /// No message is handed out any more; whoever waits hears CLOSED.
-  void stop_handing_out();
-  /// Waits for the handler's thread, unless this is it.
+  /// Makes current and future next_batch() calls return CLOSED.
+  void stop_deliveries();
+  /// Joins the handler thread, or detaches it if called from that thread.
   void join_handler();
-  /// Puts back what had arrived and was not handed out.
+  /// Releases the buffered deliveries back to the broker.
   void requeue_buffered();
   std::optional<Error> cancelled() const;
   std::size_t buffered() const;
 
   // ---- I/O thread
 
-  /// A new session: what came in the former one is void. 0: no session.
+  /// Switches to `session` and discards the previous session's deliveries. 0 means no session.
   void begin_session(std::uint64_t session);
-  /// FRAME_ERROR if tags are not in order.
+  /// Buffers `frame`. Returns FRAME_ERROR if its tags are out of order.
   segue::Status deliver(DeliveredFramePtr frame);
   void cancel(const Error& reason);
-  /// The connection is gone.
+  /// Drops the buffered deliveries and fails waiting calls, because the connection has closed.
   void close(const Error& reason);
 
   struct Outgoing {
     std::vector<SettledRange> settled;
-    /// Not 0: everything up to this tag has arrived.
+    /// If nonzero, the tag to report in a Received frame.
     std::uint64_t received = 0;
   };
-  /// What is to be sent for `session` now. If nothing yet, when: none means never.
+  /// Moves pending settlements and receipts to `out` if they are due or `all` is set. Otherwise
+  /// returns the time at which they will be due.
   std::optional<TimePoint> take_outgoing(std::uint64_t session, TimePoint now, bool all,
                                          Outgoing& out);
 
  private:
-  struct Arrived {
+  struct BufferedFrame {
     DeliveredFramePtr frame;
-    std::uint32_t next = 0;  // the first message not handed out
+    std::uint32_t next = 0;  // index of the first message the application has not taken
   };
 
   Deliveries pop(std::size_t max);
@@ -94,23 +95,23 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   const ConsumerOptions options_;
   const Consumer::Handler handler_;
   const std::shared_ptr<IoMailbox> mailbox_;
-  ConsumerOwner* const owner_;  // only used in commands, which run while it lives
+  ConsumerOwner* const owner_;  // used only in mailbox commands, which never outlive it
   const std::uint64_t urgent_tags_;
 
   mutable std::mutex mutex_;
   std::condition_variable arrived_;
-  std::deque<Arrived> buffer_;
+  std::deque<BufferedFrame> buffer_;
   std::size_t buffered_messages_ = 0;
   std::uint64_t buffered_bytes_ = 0;
   std::uint64_t session_ = 0;
-  std::uint64_t last_tag_ = 0;      // arrived
-  std::uint64_t received_due_ = 0;  // to be told
-  std::uint64_t received_told_ = 0;
-  std::uint64_t untold_bytes_ = 0;
+  std::uint64_t last_tag_ = 0;      // highest tag received
+  std::uint64_t received_due_ = 0;  // highest tag that may be reported as received
+  std::uint64_t received_reported_ = 0;
+  std::uint64_t unreported_bytes_ = 0;
   SettleCollector settled_;
-  bool dirty_ = false;  // in the mailbox, or the I/O thread has it on its list
+  bool dirty_ = false;  // listed in the mailbox or in ConsumerSet as having output
   bool urgent_ = false;
-  std::optional<TimePoint> dirty_since_;  // set by the I/O thread when it first sees it
+  std::optional<TimePoint> dirty_since_;  // when the I/O thread first saw dirty_
   bool stopped_ = false;
   std::optional<Error> ended_;  // cancelled by the broker, or the connection is gone
   bool cancelled_ = false;

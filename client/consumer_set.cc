@@ -10,14 +10,14 @@ namespace segue::client {
 
 namespace {
 
-// A subscription that failed for a reason that passes is tried again after this.
-constexpr Duration kRenewPause = std::chrono::milliseconds(200);
+// The delay before retrying a subscription that failed with a transient error.
+constexpr Duration kResubscribeBackoff = std::chrono::milliseconds(200);
 
-// Settlements that want an answer and are on their way. Each is answered by itself, and a router
-// takes a client for one that does not read when thousands of answers wait.
-constexpr std::size_t kMostUnanswered = 1000;
+// Limits confirmed settlements in flight. Each gets its own reply, and the router treats a client
+// with thousands of queued replies as unresponsive.
+constexpr std::size_t kMaxSettlesInFlight = 1000;
 
-bool passes(ErrorCode code) {
+bool is_transient(ErrorCode code) {
   return code == ErrorCode::kShardUnavailable || code == ErrorCode::kCatalogUnavailable ||
          code == ErrorCode::kShardBlocked || code == ErrorCode::kTimeout;
 }
@@ -47,7 +47,7 @@ void ConsumerSet::subscribe(std::shared_ptr<ConsumerCore> consumer, TimePoint no
   subscription.prefetch = consumer->options().prefetch;
   subscription.prefetch_bytes = consumer->options().prefetch_bytes;
   subscription.core = std::move(consumer);
-  subscription.first_answer = std::move(done);
+  subscription.first_reply = std::move(done);
   subscription.deadline = now + request_timeout_;
   Subscription& stored = subscriptions_[number] = std::move(subscription);
   if (session_ != 0) {
@@ -72,45 +72,45 @@ void ConsumerSet::send_consume(Subscription& subscription, TimePoint now) {
   consume->set_exclusive(core.options().exclusive);
   to_wire(core.options().arguments, consume->mutable_arguments());
   const TimePoint deadline =
-      subscription.first_answer ? subscription.deadline : now + request_timeout_;
-  // Every session subscribes anew by itself: one that waits unsent when the session breaks would be
-  // a second one in the next.
+      subscription.first_reply ? subscription.deadline : now + request_timeout_;
+  // Limit the request to this session. The next session resubscribes anyway, so carrying it over
+  // would subscribe twice.
   requests_.submit(
       {std::move(request), false, deadline,
-       [this, number = core.number()](const Result<v1::Reply>& answer, const SharedBytes&) {
-         on_consume_answer(number, answer);
+       [this, number = core.number()](const Result<v1::Reply>& reply, const SharedBytes&) {
+         on_consume_reply(number, reply);
        },
        true});
 }
 
-void ConsumerSet::on_consume_answer(std::uint64_t number, const Result<v1::Reply>& answer) {
+void ConsumerSet::on_consume_reply(std::uint64_t number, const Result<v1::Reply>& reply) {
   const auto at = subscriptions_.find(number);
   if (at == subscriptions_.end()) return;
   Subscription& subscription = at->second;
-  if (answer) {
-    if (subscription.first_answer) subscription.first_answer->set_value({});
-    subscription.first_answer.reset();
+  if (reply) {
+    if (subscription.first_reply) subscription.first_reply->set_value({});
+    subscription.first_reply.reset();
     return;
   }
-  const Error& error = answer.error();
+  const Error& error = reply.error();
   if (error.code == ErrorCode::kDisconnected) {
-    // The next session subscribes. Until then only the first answer can be late.
-    if (subscription.first_answer) set_timer(number, subscription.deadline);
-  } else if (subscription.first_answer || !passes(error.code)) {
-    // After a timeout it may still come to be: take it back.
+    // The next session resubscribes. Meanwhile only a pending subscribe() call needs a timeout.
+    if (subscription.first_reply) set_timer(number, subscription.deadline);
+  } else if (subscription.first_reply || !is_transient(error.code)) {
+    // A request that timed out may still succeed at the broker, so cancel it.
     if (error.code == ErrorCode::kTimeout && session_ != 0) send_cancel(number, now_, nullptr);
-    give_up(at, error);
+    fail_subscription(at, error);
   } else {
     subscription.renew = true;
-    set_timer(number, now_ + kRenewPause);
+    set_timer(number, now_ + kResubscribeBackoff);
   }
 }
 
-void ConsumerSet::give_up(Subscriptions::iterator at, const Error& error) {
+void ConsumerSet::fail_subscription(Subscriptions::iterator at, const Error& error) {
   const Subscription subscription = std::move(at->second);
   subscriptions_.erase(at);
-  if (subscription.first_answer) {
-    subscription.first_answer->set_value(error);
+  if (subscription.first_reply) {
+    subscription.first_reply->set_value(error);
   } else {
     subscription.core->cancel(error);
   }
@@ -124,9 +124,9 @@ void ConsumerSet::run_timers(TimePoint now) {
     Subscription& subscription = at->second;
     if (subscription.renew && session_ != 0) {
       send_consume(subscription, now);
-    } else if (subscription.first_answer && session_ == 0 && subscription.deadline <= now) {
-      give_up(at,
-              Error{ErrorCode::kTimeout, subscription.core->queue(), "no router answered in time"});
+    } else if (subscription.first_reply && session_ == 0 && subscription.deadline <= now) {
+      fail_subscription(
+          at, Error{ErrorCode::kTimeout, subscription.core->queue(), "no router answered in time"});
     }
   }
   if (!timers_.empty()) note_deadline(timers_.begin()->first);
@@ -149,7 +149,7 @@ void ConsumerSet::cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoin
   at->second.cancelling = true;  // a session that begins meanwhile must not subscribe again
   send_cancel(consumer->number(), now,
               [this, consumer, done](const Result<v1::Reply>&, const SharedBytes&) {
-                // Deliveries that were on their way came before the answer.
+                // Any deliveries in flight arrived before this reply.
                 subscriptions_.erase(consumer->number());
                 done->set_value({});
               });
@@ -159,7 +159,7 @@ void ConsumerSet::set_prefetch(std::uint64_t consumer, std::uint32_t messages, s
                                TimePoint deadline, Done done) {
   const auto at = subscriptions_.find(consumer);
   if (at == subscriptions_.end()) {
-    done->set_value(Error{ErrorCode::kClosed, {}, "the consumer has ended"});
+    done->set_value(Error{ErrorCode::kClosed, {}, "the consumer is closed or cancelled"});
     return;
   }
   at->second.prefetch = messages;
@@ -170,11 +170,11 @@ void ConsumerSet::set_prefetch(std::uint64_t consumer, std::uint32_t messages, s
   qos->set_prefetch_count(messages);
   qos->set_prefetch_bytes(bytes);
   requests_.submit({std::move(request), false, deadline,
-                    [done](const Result<v1::Reply>& answer, const SharedBytes&) {
-                      if (answer) {
+                    [done](const Result<v1::Reply>& reply, const SharedBytes&) {
+                      if (reply) {
                         done->set_value({});
                       } else {
-                        done->set_value(answer.error());
+                        done->set_value(reply.error());
                       }
                     }});
 }
@@ -191,11 +191,12 @@ void ConsumerSet::begin_session(std::uint64_t session, TimePoint now) {
   }
 }
 
-void ConsumerSet::end_session(const Error& why) {
+void ConsumerSet::end_session(const Error& reason) {
   session_ = 0;
   const Error lost{
-      ErrorCode::kDisconnected, why.entity,
-      "the session broke before the answer came; the messages may come again: " + why.text};
+      ErrorCode::kDisconnected, reason.entity,
+      "the connection was lost before the ack was confirmed; the messages may be redelivered: " +
+          reason.text};
   auto unanswered = std::move(unanswered_);
   unanswered_.clear();
   for (const auto& [id, settled] : unanswered) settled(lost);
@@ -205,15 +206,15 @@ void ConsumerSet::end_session(const Error& why) {
   if (const Done done = std::exchange(flush_, nullptr)) done->set_value(lost);
 }
 
-void ConsumerSet::close(const Error& why) {
-  end_session(why);
+void ConsumerSet::close(const Error& reason) {
+  end_session(reason);
   auto subscriptions = std::move(subscriptions_);
   subscriptions_.clear();
   for (auto& [number, subscription] : subscriptions) {
-    if (subscription.first_answer) subscription.first_answer->set_value(why);
-    subscription.core->close(why);
+    if (subscription.first_reply) subscription.first_reply->set_value(reason);
+    subscription.core->close(reason);
   }
-  polled_->close(why);
+  polled_->close(reason);
   dirty_.clear();
 }
 
@@ -221,7 +222,8 @@ void ConsumerSet::close(const Error& why) {
 
 segue::Status ConsumerSet::on_deliver(IncomingDeliver deliver, SharedBytes bodies) {
   const auto at = subscriptions_.find(deliver.consumer);
-  // On its way while the subscription was given up; it goes back when the session ends.
+  // Ignore deliveries for an abandoned subscription. The broker requeues them when the session
+  // ends.
   if (at == subscriptions_.end()) return segue::Status::ok();
   const std::shared_ptr<ConsumerCore>& core = at->second.core;
   segue::Result<DeliveredFramePtr> frame =
@@ -230,24 +232,24 @@ segue::Status ConsumerSet::on_deliver(IncomingDeliver deliver, SharedBytes bodie
   return core->deliver(*std::move(frame));
 }
 
-Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& answer,
+Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& reply,
                                                     const SharedBytes& bodies, bool no_ack) {
-  if (!answer.found()) return std::optional<Delivery>();
+  if (!reply.found()) return std::optional<Delivery>();
   std::shared_ptr<ConsumerCore> core = polled_;
-  if (no_ack || answer.consumer() != core->number()) {
+  if (no_ack || reply.consumer() != core->number()) {
     ConsumerOptions options;
     options.no_ack = no_ack;
-    core = std::make_shared<ConsumerCore>(answer.consumer(), "", options, nullptr, mailbox_, this);
+    core = std::make_shared<ConsumerCore>(reply.consumer(), "", options, nullptr, mailbox_, this);
     core->begin_session(session_);
   }
   IncomingDeliver deliver;
-  // There is nothing to settle with no_ack, and no tag.
-  deliver.first_tag = no_ack ? 1 : answer.tag();
-  deliver.messages = SharedBytes::from(answer.batch().messages().SerializeAsString());
-  deliver.redelivered.assign(answer.batch().redelivered().begin(),
-                             answer.batch().redelivered().end());
-  deliver.delivery_count.assign(answer.batch().delivery_count().begin(),
-                                answer.batch().delivery_count().end());
+  // A no_ack delivery has no tag, so use a placeholder.
+  deliver.first_tag = no_ack ? 1 : reply.tag();
+  deliver.messages = SharedBytes::from(reply.batch().messages().SerializeAsString());
+  deliver.redelivered.assign(reply.batch().redelivered().begin(),
+                             reply.batch().redelivered().end());
+  deliver.delivery_count.assign(reply.batch().delivery_count().begin(),
+                                reply.batch().delivery_count().end());
   const segue::Result<DeliveredFramePtr> frame =
       DeliveredFrame::make(std::move(core), session_, std::move(deliver), bodies);
   if (!frame.is_ok()) return from_status(frame.status());
@@ -258,10 +260,10 @@ void ConsumerSet::on_cancelled(const v1::ConsumerCancelled& cancelled) {
   const auto at = subscriptions_.find(cancelled.consumer());
   if (at == subscriptions_.end()) return;
   const std::shared_ptr<ConsumerCore> core = std::move(at->second.core);
-  const Done first_answer = std::move(at->second.first_answer);
+  const Done first_reply = std::move(at->second.first_reply);
   subscriptions_.erase(at);
   const Error reason = from_wire(cancelled.reason());
-  if (first_answer) first_answer->set_value(reason);
+  if (first_reply) first_reply->set_value(reason);
   core->cancel(reason);
 }
 
@@ -270,9 +272,10 @@ void ConsumerSet::on_cancelled(const v1::ConsumerCancelled& cancelled) {
 void ConsumerSet::settle_confirmed(std::uint64_t consumer, std::uint64_t session,
                                    SettledRange range, Done done) {
   if (session != session_ || session_ == 0) {
-    done->set_value(Error{ErrorCode::kDisconnected,
-                          {},
-                          "the session that the message came in is over; it comes again"});
+    done->set_value(
+        Error{ErrorCode::kDisconnected,
+              {},
+              "the connection was lost after this delivery; the message will be redelivered"});
     return;
   }
   unsent_.push_back({consumer, range, [done](const Status& status) { done->set_value(status); }});
@@ -286,21 +289,21 @@ void ConsumerSet::flush(Done done) {
   }
 }
 
-void ConsumerSet::on_settle_ok(const v1::SettleOk& answer) {
-  const auto at = unanswered_.find(answer.confirm_id());
+void ConsumerSet::on_settle_ok(const v1::SettleOk& reply) {
+  const auto at = unanswered_.find(reply.confirm_id());
   if (at == unanswered_.end()) return;
   const Settled settled = std::move(at->second);
   unanswered_.erase(at);
-  settled(answer.has_error() ? Status(from_wire(answer.error())) : Status());
+  settled(reply.has_error() ? Status(from_wire(reply.error())) : Status());
 }
 
-void ConsumerSet::turn(TimePoint now, LinkWriter* writer) {
+void ConsumerSet::poll(TimePoint now, LinkWriter* writer) {
   now_ = now;
   deadline_.reset();
   run_timers(now);
   send_settlements(now, writer);
   if (writer == nullptr) return;
-  while (!unsent_.empty() && unanswered_.size() < kMostUnanswered) {
+  while (!unsent_.empty() && unanswered_.size() < kMaxSettlesInFlight) {
     ConfirmedSettle& settle = unsent_.front();
     send_settle(settle.consumer, {settle.range}, std::move(settle.settled), *writer);
     unsent_.pop_front();
@@ -311,8 +314,8 @@ void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
   auto added = mailbox_->take_dirty();
   dirty_.insert(dirty_.end(), std::make_move_iterator(added.begin()),
                 std::make_move_iterator(added.end()));
-  // Ends when the last of its settlements is answered: each keeps a reference. Behind those that
-  // still wait for answers to others.
+  // Each flushed settlement holds a reference to `flushing`, so the flush completes with the last
+  // reply. It starts only after all confirmed settlements have been sent.
   std::shared_ptr<void> flushing;
   const bool may_flush = writer != nullptr && unsent_.empty();
   if (const Done done = may_flush ? std::exchange(flush_, nullptr) : nullptr) {

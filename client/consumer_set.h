@@ -15,61 +15,62 @@
 
 namespace segue::client {
 
-/// The I/O thread's side of consuming: subscribes, again in every session, hands deliveries to
-/// their consumers and sends what these settled. No I/O of its own, one thread.
+/// Manages a connection's consumers on the I/O thread: subscribes them in every session, dispatches
+/// their deliveries and sends their settlements.
 class ConsumerSet final : public ConsumerOwner {
  public:
   using Done = std::shared_ptr<std::promise<Status>>;
 
   ConsumerSet(RequestTable& requests, std::shared_ptr<IoMailbox> mailbox, Duration request_timeout);
 
-  /// The message in the answer to a Get, if there was one.
-  Result<std::optional<Delivery>> polled(const v1::GetOk& answer, const SharedBytes& bodies,
+  /// Returns the delivery in the reply to a Get, or nullopt if the queue was empty.
+  Result<std::optional<Delivery>> polled(const v1::GetOk& reply, const SharedBytes& bodies,
                                          bool no_ack);
 
-  /// `done` hears the broker's answer; after an error the consumer is forgotten.
+  /// Subscribes `consumer` and completes `done` with the broker's reply. Drops the consumer on
+  /// error.
   void subscribe(std::shared_ptr<ConsumerCore> consumer, TimePoint now, Done done);
-  /// Ends the subscription; `done` when no delivery comes any more.
+  /// Cancels the subscription. Completes `done` once no further delivery can arrive.
   void cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoint now, Done done);
   void set_prefetch(std::uint64_t consumer, std::uint32_t messages, std::uint64_t bytes,
                     TimePoint deadline, Done done);
   void settle_confirmed(std::uint64_t consumer, std::uint64_t session, SettledRange range,
                         Done done) override;
-  /// Sends all settlements that wait; `done` when they are durable at the broker, or the session is
-  /// over.
+  /// Sends all pending settlements. Completes `done` when they are durable or the session ends.
   void flush(Done done);
 
   void begin_session(std::uint64_t session, TimePoint now);
-  void end_session(const Error& why);
-  /// FRAME_ERROR if the frame is broken.
+  void end_session(const Error& reason);
+  /// Dispatches a Deliver frame to its consumer. Returns FRAME_ERROR if it is malformed.
   segue::Status on_deliver(IncomingDeliver deliver, SharedBytes bodies);
-  void on_settle_ok(const v1::SettleOk& answer);
+  void on_settle_ok(const v1::SettleOk& reply);
   void on_cancelled(const v1::ConsumerCancelled& cancelled);
 
-  /// Sends settlements and renews subscriptions that are due; `writer` is null without a session.
-  /// To be called before the requests of the turn are sent: they shall find settled what was
-  /// settled before they were made, so that it goes out at once when there are any.
-  void turn(TimePoint now, LinkWriter* writer);
+  /// Sends due settlements and retries failed subscriptions. `writer` is null without a session.
+  ///
+  /// Call before sending requests. If any request is waiting, all settlements are flushed, so that
+  /// the request sees their effect.
+  void poll(TimePoint now, LinkWriter* writer);
   std::optional<TimePoint> deadline() const { return deadline_; }
-  /// The connection is closed.
-  void close(const Error& why);
+  /// Fails all consumers and pending operations, because the connection has closed.
+  void close(const Error& reason);
 
  private:
   using Settled = std::function<void(const Status&)>;
   struct Subscription {
     std::shared_ptr<ConsumerCore> core;
-    Done first_answer;   // until the first answer came
-    TimePoint deadline;  // of the first answer
+    Done first_reply;    // completed and reset by the first reply to Consume
+    TimePoint deadline;  // deadline for that reply
     std::uint32_t prefetch = 0;
     std::uint64_t prefetch_bytes = 0;
-    bool renew = false;  // by a timer: no request is on its way
+    bool renew = false;  // waiting for the retry timer
     bool cancelling = false;
   };
   using Subscriptions = std::map<std::uint64_t, Subscription>;
 
   void send_consume(Subscription& subscription, TimePoint now);
-  void on_consume_answer(std::uint64_t number, const Result<v1::Reply>& answer);
-  void give_up(Subscriptions::iterator at, const Error& error);
+  void on_consume_reply(std::uint64_t number, const Result<v1::Reply>& reply);
+  void fail_subscription(Subscriptions::iterator at, const Error& error);
   void send_cancel(std::uint64_t number, TimePoint now, RequestTable::Done done);
   void set_timer(std::uint64_t number, TimePoint at) { timers_.emplace(at, number); }
   void run_timers(TimePoint now);
@@ -92,7 +93,7 @@ class ConsumerSet final : public ConsumerOwner {
     SettledRange range;
     Settled settled;
   };
-  std::deque<ConfirmedSettle> unsent_;  // settlements that want an answer
+  std::deque<ConfirmedSettle> unsent_;  // confirmed settlements that are not sent yet
   std::uint64_t last_confirm_id_ = 0;
   std::map<std::uint64_t, Settled> unanswered_;
   Done flush_;

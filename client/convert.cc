@@ -1,5 +1,7 @@
 #include "client/convert.h"
 
+#include <fmt/core.h>
+
 #include <charconv>
 
 #include "common/base/utf8.h"
@@ -9,8 +11,8 @@ namespace segue::client {
 namespace {
 
 constexpr std::size_t kMaxNameBytes = 255;
-constexpr std::size_t kMostHeaderBytes = 256 * 1024;
-// Protobuf readers give up at 100 nested messages; a table in a table takes three of them.
+constexpr std::size_t kMaxSerializedHeaderBytes = 256 * 1024;
+// Protobuf limits nesting to 100 messages, and each table level uses three.
 constexpr int kMaxDepth = 24;
 
 struct ValueWriter {
@@ -94,12 +96,12 @@ Error invalid(std::string entity, std::string text) {
 
 Status check_string(const std::string& field, const std::string& text) {
   if (is_utf8(text)) return {};
-  return invalid(field, "the text of '" + field + "' is not valid UTF-8; use Bytes for raw bytes");
+  return invalid(field, fmt::format("'{}' is not valid UTF-8; use Bytes for binary data", field));
 }
 
 Error too_deep() {
-  return invalid({}, "tables are nested more than " + std::to_string(kMaxDepth) +
-                         " levels deep; flatten them");
+  return invalid(
+      {}, fmt::format("tables are nested more than {} levels deep; flatten them", kMaxDepth));
 }
 
 Status check_table(const Table& table, int depth);
@@ -127,8 +129,8 @@ Status check_table(const Table& table, int depth) {
 
 Status check_name(const char* field, const std::string& name) {
   if (name.size() > kMaxNameBytes) {
-    return invalid(field, std::string(field) + " has " + std::to_string(name.size()) +
-                              " bytes, at most " + std::to_string(kMaxNameBytes) + " are allowed");
+    return invalid(field, fmt::format("{} has {} bytes, at most {} are allowed", field, name.size(),
+                                      kMaxNameBytes));
   }
   return check_string(field, name);
 }
@@ -201,7 +203,7 @@ Error from_wire(const v1::Error& wire) {
 }
 
 Error from_status(const segue::Status& status) {
-  // Codes from 700 are for the inside of a process.
+  // Codes from 700 are internal and have no public equivalent.
   const auto number = static_cast<std::uint16_t>(status.code());
   const ErrorCode code = status.code() == Code::kInvalidConfig ? ErrorCode::kInvalidArgument
                          : number >= 700                       ? ErrorCode::kInternalError
@@ -449,7 +451,7 @@ Result<std::string> serialize_header(const MessageHeader& header) {
   if (Status checked = check_name("routing key", header.routing_key); !checked) {
     return checked.error();
   }
-  // Before it is walked through: the depth is bounded then.
+  // Check the depth first, because to_wire() recurses without a limit.
   if (Status checked = check_table(header.properties.headers); !checked) return checked.error();
   v1::MessageHeader wire;
   to_wire(header, &wire);
@@ -457,10 +459,10 @@ Result<std::string> serialize_header(const MessageHeader& header) {
     if (Status checked = check_text(wire.properties()); !checked) return checked.error();
   }
   std::string bytes = wire.SerializeAsString();
-  if (bytes.size() > kMostHeaderBytes) {
-    return invalid("properties", "the message's properties take " + std::to_string(bytes.size()) +
-                                     " bytes, at most " + std::to_string(kMostHeaderBytes) +
-                                     " are allowed; put large values into the body");
+  if (bytes.size() > kMaxSerializedHeaderBytes) {
+    return invalid("properties", fmt::format("the message's properties take {} bytes, at most {} "
+                                             "are allowed; put large values into the body",
+                                             bytes.size(), kMaxSerializedHeaderBytes));
   }
   return bytes;
 }

@@ -14,7 +14,7 @@
 
 namespace segue::client {
 
-/// Between the library's public types and those of the wire.
+// Conversions between the library's public types and protobuf messages.
 
 using FieldMap = google::protobuf::Map<std::string, v1::FieldValue>;
 
@@ -35,21 +35,21 @@ ExchangeDescription from_wire(const v1::ExchangeDescription& wire);
 BindingDescription from_wire(const v1::BindingDescription& wire);
 PolicyDescription from_wire(const v1::PolicyDefinition& wire);
 ClusterDescription from_wire(const v1::ClusterStatusOk& wire);
-/// Without the other pages.
+/// Converts a single page of the segment list.
 QueueSegments from_wire(const v1::ListSegmentsOk& wire);
 GarbageDescription from_wire(const v1::GarbageDescription& wire);
 v1::CollectGarbage::Action to_wire(GarbageAction action);
 BackupDescription from_wire(const v1::NodeBackupOk& wire);
 v1::NodeBackup::Action to_wire(BackupAction action);
 
-/// INVALID_ARGUMENT if a single text field of `message`, or of a message in it, is not UTF-8: the
-/// router could not parse the frame. Tables are left to check_table().
+/// Returns INVALID_ARGUMENT if any non-repeated string field, at any depth, is not UTF-8, since the
+/// router could not parse it. Use check_table() for tables.
 Status check_text(const google::protobuf::Message& message);
-/// INVALID_ARGUMENT if a text in it is not UTF-8, or values are nested deeper than routers read.
+/// Returns INVALID_ARGUMENT if `table` contains invalid UTF-8 or is nested too deeply.
 Status check_table(const Table& table);
 
-/// The header as it goes over the wire; INVALID_ARGUMENT if the router could not read it or a name
-/// is longer than 255 bytes.
+/// Validates and serializes `header`. Returns INVALID_ARGUMENT for invalid UTF-8, a name longer
+/// than 255 bytes, or oversized properties.
 Result<std::string> serialize_header(const MessageHeader& header);
 
 }  // namespace segue::client

@@ -1,5 +1,7 @@
 #include "client/delivered_frame.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -11,7 +13,7 @@ namespace segue::client {
 
 namespace {
 
-segue::Status bad(std::string text) {
+segue::Status malformed_delivery(std::string text) {
   return {Code::kFrameError, "delivery: " + std::move(text)};
 }
 
@@ -26,12 +28,12 @@ segue::Result<DeliveredFramePtr> DeliveredFrame::make(std::shared_ptr<ConsumerCo
   const std::size_t count = (*batch)->count();
   if (deliver.first_tag == 0 ||
       deliver.first_tag > std::numeric_limits<std::uint64_t>::max() - count) {
-    return bad("first_tag " + std::to_string(deliver.first_tag) + " is out of range");
+    return malformed_delivery(fmt::format("first_tag {} is out of range", deliver.first_tag));
   }
   for (const auto* field : {&deliver.redelivered, &deliver.delivery_count}) {
     if (!field->empty() && field->size() != count) {
-      return bad(std::to_string(field->size()) + " delivery counts or flags for " +
-                 counted(count, "message"));
+      return malformed_delivery(fmt::format("got {} delivery counts or flags for {}", field->size(),
+                                            counted(count, "message")));
     }
   }
   auto frame = std::shared_ptr<DeliveredFrame>(new DeliveredFrame());
@@ -55,12 +57,12 @@ const MessageHeader& DeliveredFrame::header(std::uint32_t message) const {
   if (const MessageHeader* parsed = slot.load(std::memory_order_acquire)) return *parsed;
   const std::string_view bytes = batch_->header(message);
   v1::MessageHeader wire;
-  auto made = std::make_unique<MessageHeader>();
-  if (wire.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) *made = from_wire(wire);
+  auto fresh = std::make_unique<MessageHeader>();
+  if (wire.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) *fresh = from_wire(wire);
   const MessageHeader* expected = nullptr;
-  // Somebody else may have been faster; theirs counts.
-  if (slot.compare_exchange_strong(expected, made.get(), std::memory_order_acq_rel)) {
-    return *made.release();
+  // If another thread parsed the header first, use its copy.
+  if (slot.compare_exchange_strong(expected, fresh.get(), std::memory_order_acq_rel)) {
+    return *fresh.release();
   }
   return *expected;
 }

@@ -14,11 +14,11 @@ namespace segue::client {
 
 class ConsumerCore;
 
-/// The messages of one Deliver frame, which Delivery and Deliveries are views of. Keeps the frame's
-/// bytes alive. Immutable but for headers, which are parsed when somebody looks; any thread.
+/// Owns the messages of one Deliver frame, to which Delivery and Deliveries refer. Thread-safe, and
+/// immutable except for its lazily parsed headers.
 class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
  public:
-  /// Checks the frame's numbers against each other. `session` names the session that it came in.
+  /// Validates the frame's tags and counts. `session` is the session in which it arrived.
   static segue::Result<std::shared_ptr<const DeliveredFrame>> make(
       std::shared_ptr<ConsumerCore> consumer, std::uint64_t session, IncomingDeliver deliver,
       SharedBytes bodies);
@@ -39,10 +39,10 @@ class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
   std::uint32_t delivery_count(std::uint32_t message) const {
     return delivery_count_.empty() ? 0 : delivery_count_[message];
   }
-  /// An empty one if it cannot be parsed.
+  /// Returns the message's header, or an empty header if it cannot be parsed.
   const MessageHeader& header(std::uint32_t message) const;
 
-  /// Messages [first, first + count) as the public view.
+  /// Returns a view of the messages [first, first + count).
   Deliveries view(std::uint32_t first, std::uint32_t count) const {
     return Deliveries(shared_from_this(), first, count);
   }
@@ -56,7 +56,7 @@ class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
   MessageBatchPtr batch_;
   std::vector<std::uint32_t> redelivered_;
   std::vector<std::uint32_t> delivery_count_;
-  // For each distinct header, null until it is first asked for.
+  // One slot per distinct header, null until first use.
   mutable std::vector<std::atomic<const MessageHeader*>> headers_;
 };
 

@@ -1,5 +1,7 @@
 #include "segue/error.h"
 
+#include <fmt/core.h>
+
 #include <cstdio>
 #include <cstdlib>
 
@@ -62,17 +64,16 @@ std::string_view error_code_name(ErrorCode code) {
 }
 
 std::string Error::to_string() const {
-  std::string line(name());
-  if (name() == "UNKNOWN") line += " " + std::to_string(static_cast<unsigned>(code));
-  return line + ": " + text;
+  if (name() != "UNKNOWN") return fmt::format("{}: {}", name(), text);
+  return fmt::format("UNKNOWN {}: {}", static_cast<unsigned>(code), text);
 }
 
 void result_misused(const Error* error) {
   if (error != nullptr) {
-    std::fprintf(stderr, "fatal: the value of a failed segue::client::Result was used: %s\n",
+    std::fprintf(stderr, "fatal: value() called on a failed segue::client::Result: %s\n",
                  error->to_string().c_str());
   } else {
-    std::fprintf(stderr, "fatal: the error of a segue::client::Result that succeeded was used\n");
+    std::fprintf(stderr, "fatal: error() called on a successful segue::client::Result\n");
   }
   std::fflush(stderr);
   std::abort();

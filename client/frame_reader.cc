@@ -19,15 +19,15 @@ constexpr std::uint32_t varint_tag(int field) {
   return WireFormatLite::MakeTag(field, WireFormatLite::WIRETYPE_VARINT);
 }
 
-/// Walks over the fields of one message that lies in `bytes`.
-class FieldWalk {
+/// Iterates over the fields of a serialized protobuf message without copying them.
+class FieldReader {
  public:
-  explicit FieldWalk(const SharedBytes& bytes)
+  explicit FieldReader(const SharedBytes& bytes)
       : bytes_(bytes),
         input_(reinterpret_cast<const std::uint8_t*>(bytes.data()),
                static_cast<int>(bytes.size())) {}
 
-  /// The next field's tag; 0 at the end or where the bytes are broken.
+  /// Returns the next field's tag, or 0 at the end or on malformed input.
   std::uint32_t next() { return input_.ReadTag(); }
   bool at_end() { return input_.ConsumedEntireMessage(); }
   bool read(std::uint64_t& value) { return input_.ReadVarint64(&value); }
@@ -58,60 +58,60 @@ bool read_numbers(const SharedBytes& packed, std::vector<std::uint32_t>& numbers
 }
 
 bool read_batch(const SharedBytes& bytes, IncomingDeliver& deliver) {
-  FieldWalk walk(bytes);
-  while (const std::uint32_t tag = walk.next()) {
+  FieldReader reader(bytes);
+  while (const std::uint32_t tag = reader.next()) {
     SharedBytes part;
-    bool fine = true;
+    bool ok = true;
     if (tag == bytes_tag(v1::DeliveryBatch::kMessagesFieldNumber)) {
-      fine = walk.read(deliver.messages);
+      ok = reader.read(deliver.messages);
     } else if (tag == bytes_tag(v1::DeliveryBatch::kRedeliveredFieldNumber)) {
-      fine = walk.read(part) && read_numbers(part, deliver.redelivered);
+      ok = reader.read(part) && read_numbers(part, deliver.redelivered);
     } else if (tag == bytes_tag(v1::DeliveryBatch::kDeliveryCountFieldNumber)) {
-      fine = walk.read(part) && read_numbers(part, deliver.delivery_count);
+      ok = reader.read(part) && read_numbers(part, deliver.delivery_count);
     } else {
-      fine = walk.skip(tag);
+      ok = reader.skip(tag);
     }
-    if (!fine) return false;
+    if (!ok) return false;
   }
-  return walk.at_end();
+  return reader.at_end();
 }
 
 bool read_deliver(const SharedBytes& bytes, IncomingDeliver& deliver) {
-  FieldWalk walk(bytes);
-  while (const std::uint32_t tag = walk.next()) {
+  FieldReader reader(bytes);
+  while (const std::uint32_t tag = reader.next()) {
     SharedBytes part;
-    bool fine = true;
+    bool ok = true;
     if (tag == varint_tag(v1::Deliver::kConsumerFieldNumber)) {
-      fine = walk.read(deliver.consumer);
+      ok = reader.read(deliver.consumer);
     } else if (tag == varint_tag(v1::Deliver::kFirstTagFieldNumber)) {
-      fine = walk.read(deliver.first_tag);
+      ok = reader.read(deliver.first_tag);
     } else if (tag == bytes_tag(v1::Deliver::kBatchFieldNumber)) {
-      fine = walk.read(part) && read_batch(part, deliver);
+      ok = reader.read(part) && read_batch(part, deliver);
     } else {
-      fine = walk.skip(tag);
+      ok = reader.skip(tag);
     }
-    if (!fine) return false;
+    if (!ok) return false;
   }
-  return walk.at_end();
+  return reader.at_end();
 }
 
-/// Finds the link header and, if the body is a Deliver, its bytes. False: broken.
+/// Extracts the link header and, for a Deliver frame, the body. Returns false on malformed input.
 bool split(const SharedBytes& header, SharedBytes& link, SharedBytes& deliver, bool& is_deliver) {
-  FieldWalk walk(header);
-  while (const std::uint32_t tag = walk.next()) {
-    bool fine = true;
+  FieldReader reader(header);
+  while (const std::uint32_t tag = reader.next()) {
+    bool ok = true;
     if (tag == bytes_tag(v1::RouterFrame::kLinkFieldNumber)) {
-      fine = walk.read(link);
+      ok = reader.read(link);
     } else if (tag == bytes_tag(v1::RouterFrame::kDeliverFieldNumber)) {
       is_deliver = true;
-      fine = walk.read(deliver);
+      ok = reader.read(deliver);
     } else {
       is_deliver = false;
-      fine = walk.skip(tag);
+      ok = reader.skip(tag);
     }
-    if (!fine) return false;
+    if (!ok) return false;
   }
-  return walk.at_end();
+  return reader.at_end();
 }
 
 }  // namespace

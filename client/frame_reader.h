@@ -8,12 +8,12 @@
 
 namespace segue::client {
 
-/// A Deliver frame with its batch left as it is, for MessageBatch::parse().
+/// A Deliver frame whose batch is still serialized, ready for MessageBatch::parse().
 struct IncomingDeliver {
   std::uint64_t consumer = 0;
   std::uint64_t first_tag = 0;
   SharedBytes messages;  // a serialized segue.v1.MessageBatch
-  /// As in DeliveryBatch: empty or one for each message.
+  /// Each vector is either empty or has one entry per message.
   std::vector<std::uint32_t> redelivered;
   std::vector<std::uint32_t> delivery_count;
 };
@@ -27,7 +27,8 @@ struct IncomingFrame {
   v1::RouterFrame frame;
 };
 
-/// Reads a RouterFrame, a Deliver without parsing the headers inside. False: it is broken.
+/// Parses a RouterFrame, leaving the message headers of a Deliver unparsed. Returns false if the
+/// frame is malformed.
 bool read_frame(const SharedBytes& header, IncomingFrame& frame);
 
 }  // namespace segue::client

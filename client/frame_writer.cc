@@ -6,7 +6,7 @@ namespace segue::client {
 
 namespace {
 
-// Field tags as segue/v1/client.proto and types.proto number them: number << 3 | wire type.
+// Field tags (number << 3 | wire type). They must match segue/v1/client.proto and types.proto.
 constexpr std::uint8_t kFixed64 = 1;
 constexpr std::uint8_t kBytes = 2;
 constexpr std::uint8_t tag(std::uint8_t field, std::uint8_t wire_type = 0) {
@@ -52,7 +52,7 @@ std::size_t varint_size(std::uint64_t value) {
   return size;
 }
 
-/// A packed repeated field; `value_at(i)` twice for each element.
+/// Appends a packed repeated field. Calls `value_at(i)` twice per element.
 template <typename ValueAt>
 void append_packed(std::string& to, std::uint8_t field, PublishBatch::Run run, ValueAt value_at) {
   std::size_t size = 0;
@@ -77,7 +77,7 @@ std::string write_batch(const PublishBatch& batch, PublishBatch::Run run) {
 }  // namespace
 
 std::size_t publish_frame_bound(const PublishBatch& batch, std::uint32_t count) {
-  // Two varints of at most five bytes for each message, and what stands around them.
+  // Two varints of up to five bytes per message, plus the fixed framing.
   return batch.header_bytes() + std::size_t{count} * 10 + 128;
 }
 

@@ -7,12 +7,12 @@
 
 namespace segue::client {
 
-/// The ClientFrame with a Publish of `run`, written by hand: headers go in as they were serialized
-/// once, and the sizes straight from the batch.
+/// Serializes a ClientFrame that publishes `run`. Encoded by hand, so that the already serialized
+/// message headers can be copied in directly.
 std::string write_publish(std::uint64_t epoch, std::uint64_t sequence, std::uint64_t settled_below,
                           const PublishBatch& batch, PublishBatch::Run run);
 
-/// What write_publish() needs at most, to stay within the router's frame limit.
+/// Returns an upper bound on the size of write_publish()'s result for `count` messages.
 std::size_t publish_frame_bound(const PublishBatch& batch, std::uint32_t count);
 
 }  // namespace segue::client

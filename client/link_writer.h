@@ -9,8 +9,8 @@
 
 namespace segue::client {
 
-/// Stamps and sends the frames of one session. I/O thread. A frame that the transport does not take
-/// would leave a gap in the sequence, so the first failure ends the session.
+/// Numbers and sends the frames of one session, on the I/O thread. A failed send would leave a gap
+/// in the sequence, so the first failure ends the session.
 class LinkWriter {
  public:
   LinkWriter(RouterTransport& transport, std::uint64_t epoch, Duration heartbeat, TimePoint now)
@@ -18,10 +18,10 @@ class LinkWriter {
 
   Link& link() { return link_; }
   const Link& link() const { return link_; }
-  /// What stamp() counts as now.
+  /// Sets the send time recorded for later frames.
   void set_now(TimePoint now) { now_ = now; }
-  /// False once a frame was not taken.
-  bool fine() const { return fine_; }
+  /// Returns false once a send has failed.
+  bool ok() const { return ok_; }
 
   void send(v1::ClientFrame& frame);
   void send_publish(std::uint64_t settled_below, const PublishBatch& batch, PublishBatch::Run run);
@@ -30,7 +30,7 @@ class LinkWriter {
   RouterTransport& transport_;
   Link link_;
   TimePoint now_;
-  bool fine_ = true;
+  bool ok_ = true;
 };
 
 }  // namespace segue::client

@@ -8,7 +8,7 @@ namespace segue::client {
 
 namespace {
 
-// How far back a header is looked for before it is written again.
+// The number of recent headers searched for a match before a new one is added.
 constexpr std::size_t kHeadersSearched = 64;
 // Typical batches fit without growing.
 constexpr std::size_t kExpectedMessages = 256;
@@ -52,7 +52,7 @@ std::uint32_t PublishBatch::number_of(const HeaderPtr& header) {
     for (std::size_t i = headers_.size(); i > oldest; --i) {
       if (headers_[i - 1] == header) return last_header_ = static_cast<std::uint32_t>(i - 1);
     }
-    // From here on the index must be written; all before have the first header.
+    // A second header makes the index necessary. All earlier messages use header 0.
     if (headers_.size() == 1) header_index_.assign(ends_.size(), 0);
   }
   header_bytes_ += header->size() + 8;
@@ -86,9 +86,10 @@ PublishBatch::Run PublishBatch::next_unsent() {
 void PublishBatch::settle(std::uint64_t first, std::uint64_t last, std::vector<SeqRange>& newly) {
   auto begin = static_cast<std::uint32_t>(first - first_seq_);
   const auto end = static_cast<std::uint32_t>(last - first_seq_ + 1);
-  // What lies between the settled places inside [begin, end) is new.
-  auto at = std::lower_bound(settled_.begin(), settled_.end(), begin,
-                             [](const Settled& s, std::uint32_t place) { return s.end < place; });
+  // The gaps between already settled ranges within [begin, end) are newly settled.
+  auto at =
+      std::lower_bound(settled_.begin(), settled_.end(), begin,
+                       [](const Settled& s, std::uint32_t position) { return s.end < position; });
   Settled merged{begin, end};
   auto merge_end = at;
   for (; merge_end != settled_.end() && merge_end->begin <= end; ++merge_end) {

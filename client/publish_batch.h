@@ -15,12 +15,13 @@ namespace segue::client {
 /// A serialized MessageHeader, shared by all messages that have it.
 using HeaderPtr = std::shared_ptr<const std::string>;
 
-/// Messages with consecutive seqs whose bodies stand back to back in one buffer. First it is open:
-/// the publisher appends (under the window's lock). Then it is sealed, belongs to the I/O thread
-/// and is sent in one or several runs, once per session, until every message is settled.
+/// Messages with consecutive sequence numbers, whose bodies share one contiguous buffer.
+///
+/// While the batch is open, publishers append to it under the window's lock. Once sealed, it
+/// belongs to the I/O thread, which sends it in each session until every message is settled.
 class PublishBatch {
  public:
-  /// What of it goes into one Publish frame: messages [begin, begin + count).
+  /// The messages [begin, begin + count) of the batch, sent as one Publish frame.
   struct Run {
     std::uint32_t begin = 0;
     std::uint32_t count = 0;
@@ -32,13 +33,13 @@ class PublishBatch {
   // ---- while open
 
   void append(const HeaderPtr& header, std::string_view body);
-  /// For a body that stays where it is; the batch must be empty and holds this message only.
+  /// Makes `body` the batch's only message, without copying it. Requires an empty batch.
   void set_single(const HeaderPtr& header, SharedBytes body);
   std::size_t header_bytes() const { return header_bytes_; }
-  /// Nothing is appended any more.
+  /// Closes the batch to further appends.
   void seal();
 
-  // ---- always
+  // ---- in either state
 
   std::uint64_t first_seq() const { return first_seq_; }
   std::uint64_t last_seq() const { return first_seq_ + count() - 1; }
@@ -49,25 +50,26 @@ class PublishBatch {
     return static_cast<std::uint32_t>(ends_[message] - start_of(message));
   }
   const std::vector<HeaderPtr>& headers() const { return headers_; }
-  /// Which header each message has; empty while there is only one.
+  /// Returns each message's index into headers(). Empty if all messages share one header.
   const std::vector<std::uint32_t>& header_index() const { return header_index_; }
 
   // ---- once sealed
 
-  /// The bodies of a run, without a copy.
+  /// Returns the bodies of `run` without copying them.
   SharedBytes bodies(Run run) const;
-  /// The next messages that are neither sent in this session nor settled; count 0: none left.
+  /// Returns the next run that is unsettled and not yet sent in this session. Its count is 0 if
+  /// there is none.
   Run next_unsent();
-  /// Messages before this place were sent in this session (or settled).
+  /// Records that all unsettled messages before index `end` were sent in this session.
   void mark_sent(std::uint32_t end) { sent_ = end; }
   std::uint32_t sent() const { return sent_; }
-  /// A new session: what is not settled must be sent again.
+  /// Schedules all unsettled messages for resending in a new session.
   void mark_unsent() { sent_ = 0; }
 
-  /// Settles seqs [first, last] of this batch; those that were not yet settled go into `newly`.
+  /// Settles the sequence numbers [first, last] and appends the newly settled ranges to `newly`.
   void settle(std::uint64_t first, std::uint64_t last, std::vector<SeqRange>& newly);
   std::uint32_t unsettled() const { return count() - settled_count_; }
-  /// The lowest seq that is not settled; last_seq() + 1 when all are.
+  /// Returns the lowest unsettled sequence number, or last_seq() + 1 if all are settled.
   std::uint64_t first_unsettled() const;
 
  private:
@@ -85,10 +87,10 @@ class PublishBatch {
   std::size_t header_bytes_ = 0;
   std::uint32_t last_header_ = 0;
   std::string open_;    // the bodies, until sealed
-  SharedBytes bodies_;  // then
+  SharedBytes bodies_;  // the bodies, once sealed
   std::uint32_t sent_ = 0;
   std::uint32_t settled_count_ = 0;
-  // Places [begin, end) that are settled: sorted, apart from each other. Nearly always one.
+  // Sorted, disjoint ranges [begin, end) of settled messages. There is usually just one.
   struct Settled {
     std::uint32_t begin;
     std::uint32_t end;

@@ -1,5 +1,7 @@
 #include "client/publish_sender.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -11,18 +13,18 @@ namespace segue::client {
 
 namespace {
 
-// With fewer batches under way a message goes out at once; with more it waits for company, but not
-// longer than this.
+// With fewer than kEagerBatches in flight, a message is sent immediately. Otherwise it is held for
+// batching, for up to kMaxBatchDelay.
 constexpr std::size_t kEagerBatches = 4;
-constexpr Duration kLongestWait = std::chrono::milliseconds(1);
-// What a message costs of the credit beside its body.
+constexpr Duration kMaxBatchDelay = std::chrono::milliseconds(1);
+// The credit charged per message in addition to its body size.
 constexpr std::uint64_t kMessageCost = 64;
 
 constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
-/// Rejections that a router makes by itself: it does not know what a node did with an earlier copy.
-/// A node does.
-bool is_of_router(ErrorCode code) {
+/// Returns true for rejections that come from the router. Unlike a node, the router cannot know
+/// whether an earlier copy of the message was stored.
+bool is_router_rejection(ErrorCode code) {
   return code == ErrorCode::kAccessRefused || code == ErrorCode::kNotFound ||
          code == ErrorCode::kCatalogUnavailable || code == ErrorCode::kResourceError;
 }
@@ -45,8 +47,8 @@ void PublishSender::begin_session(const v1::HelloOk& limits) {
 }
 
 void PublishSender::end_session() {
-in_session_ = false;
-window_.wake_publishers();  // the timer that would wake them runs only during a session
+  in_session_ = false;
+  window_.wake_publishers();  // the timer that would wake them runs only during a session
 }
 
 void PublishSender::grant(std::uint64_t total_bytes) {
@@ -57,13 +59,13 @@ std::uint64_t PublishSender::settled_below() const {
   return batches_.empty() ? next_unseen_seq_ : batches_.begin()->second->first_unsettled();
 }
 
-void PublishSender::turn(TimePoint now, LinkWriter& writer) {
+void PublishSender::poll(TimePoint now, LinkWriter& writer) {
   deadline_.reset();
   if (!in_session_) return;
   take_batches(now);
-  for (auto at = batches_.lower_bound(send_from_); at != batches_.end() && writer.fine();) {
+  for (auto at = batches_.lower_bound(send_from_); at != batches_.end() && writer.ok();) {
     PublishBatch& batch = *at->second;
-    ++at;  // the batch may be settled, and gone, when a message is too large for this router
+    ++at;  // advance first: rejecting an oversized message may erase the batch
     const std::uint64_t next = batch.last_seq() + 1;
     if (!send_batch(batch, writer)) break;
     send_from_ = next;
@@ -72,12 +74,12 @@ void PublishSender::turn(TimePoint now, LinkWriter& writer) {
 }
 
 void PublishSender::take_batches(TimePoint now) {
-  const bool waited = open_since_ && now - *open_since_ >= kLongestWait;
+  const bool waited = open_since_ && now - *open_since_ >= kMaxBatchDelay;
   std::vector<std::unique_ptr<PublishBatch>> taken;
   const bool left = window_.take(waited || batches_.size() < kEagerBatches, taken);
   if (!left || !taken.empty()) open_since_.reset();
   if (left && !open_since_) open_since_ = now;
-  if (open_since_) deadline_ = *open_since_ + kLongestWait;
+  if (open_since_) deadline_ = *open_since_ + kMaxBatchDelay;
   for (auto& batch : taken) {
     next_unseen_seq_ = batch->last_seq() + 1;
     batches_.emplace_hint(batches_.end(), batch->first_seq(), std::move(batch));
@@ -90,17 +92,17 @@ void PublishSender::hold_publishers(TimePoint now) {
     return;
   }
   if (!held_since_) held_since_ = now;
-  if (now - *held_since_ >= kLongestWait) {
+  if (now - *held_since_ >= kMaxBatchDelay) {
     window_.wake_publishers();
     held_since_.reset();
     return;
   }
-  const TimePoint due = *held_since_ + kLongestWait;
+  const TimePoint due = *held_since_ + kMaxBatchDelay;
   deadline_ = deadline_ ? std::min(*deadline_, due) : due;
 }
 
 bool PublishSender::send_batch(PublishBatch& batch, LinkWriter& writer) {
-  while (writer.fine()) {
+  while (writer.ok()) {
     const Run unsent = batch.next_unsent();
     if (unsent.count == 0) return true;
     if (too_large(batch, unsent.begin)) {
@@ -129,7 +131,7 @@ bool PublishSender::fits(const PublishBatch& batch, Run run) const {
 }
 
 PublishSender::Run PublishSender::within_limits(const PublishBatch& batch, Run run) const {
-  // A larger message than this router takes ends the run; it is dealt with alone.
+  // End the run before an oversized message, which is rejected separately.
   if (max_message_bytes_ < batch.body_bytes()) {
     for (std::uint32_t i = 0; i < run.count; ++i) {
       if (batch.body_size(run.begin + i) > max_message_bytes_) {
@@ -139,7 +141,7 @@ PublishSender::Run PublishSender::within_limits(const PublishBatch& batch, Run r
     }
   }
   if (fits(batch, run)) return run;
-  // The longest run that fits.
+  // Binary search for the longest prefix that fits.
   std::uint32_t fitting = 0;
   std::uint32_t beyond = run.count;
   while (beyond - fitting > 1) {
@@ -156,12 +158,12 @@ bool PublishSender::too_large(const PublishBatch& batch, std::uint32_t message) 
 
 void PublishSender::reject_too_large(PublishBatch& batch, std::uint32_t message) {
   const std::uint64_t seq = batch.first_seq() + message;
-  const Error error{ErrorCode::kContentTooLarge,
-                    {},
-                    "message " + std::to_string(seq) + " has a body of " +
-                        std::to_string(batch.body_size(message)) + " bytes and headers of " +
-                        std::to_string(batch.header_bytes()) + ", this router takes " +
-                        std::to_string(max_message_bytes_) + " at most"};
+  const Error error{
+      ErrorCode::kContentTooLarge,
+      {},
+      fmt::format("message {} is too large: {} body bytes and {} header bytes, but this router "
+                  "accepts at most {}",
+                  seq, batch.body_size(message), batch.header_bytes(), max_message_bytes_)};
   Settlement settlement;
   std::vector<SeqRange> newly;
   settle_in(batch, {seq, seq}, newly, settlement);
@@ -186,7 +188,7 @@ void PublishSender::settle_in(PublishBatch& batch, SeqRange range, std::vector<S
 
 void PublishSender::settle_range(std::uint64_t first, std::uint64_t last,
                                  std::vector<SeqRange>& newly, Settlement& settlement) {
-  // Nothing else can be meant: what was not sent cannot be confirmed.
+  // Ignore confirms for messages that were never sent.
   last = std::min(last, sent_through_);
   if (first > last) return;
   auto at = batches_.upper_bound(first);
@@ -219,8 +221,8 @@ void PublishSender::on_confirm(const v1::Confirm& confirm) {
     settle_range(rejected.seqs().first(), rejected.seqs().last(), newly, settlement);
     for (const SeqRange& range : newly) {
       Error error = from_wire(rejected.error());
-      if (range.first <= sent_before_ && is_of_router(error.code)) {
-        error.text += "; it was sent before the connection broke, too, and may have been stored";
+      if (range.first <= sent_before_ && is_router_rejection(error.code)) {
+        error.text += "; a copy sent before the reconnect may have been stored";
       }
       settlement.rejected.push_back(
           {range, std::move(error),

@@ -1,5 +1,7 @@
 #include "client/publish_window.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -10,14 +12,14 @@ namespace segue::client {
 
 namespace {
 
-// An open batch of this size goes out without waiting for company.
+// An open batch of this size is sent without waiting for more messages.
 constexpr std::uint32_t kReadyMessages = 128;
 constexpr std::uint64_t kReadyBytes = 64 * 1024;
-// Headers of one batch at most, so that a frame's first part stays small.
+// Limits the header bytes per batch, to keep the frame's protobuf part small.
 constexpr std::size_t kMaxHeaderBytes = 256 * 1024;
-// From here on a body becomes a batch of its own instead of being copied under the lock.
+// A body of this size or more gets its own batch instead of being copied under the lock.
 constexpr std::size_t kSingleBytes = 64 * 1024;
-// Longer batches make their buffer grow.
+// Caps the initial buffer size. Larger batches grow their buffer.
 constexpr std::size_t kLargestBuffer = std::size_t{1} << 20;
 
 Error closed_error() {
@@ -29,7 +31,7 @@ Error closed_error() {
 PublishWindow::PublishWindow(const ConnectionOptions& options, std::function<void()> wake)
     : options_(options),
       wake_(std::move(wake)),
-      // A batch stays below its limit until one more body goes over it.
+      // The last body appended may overshoot the batch limit.
       buffer_bytes_(std::min(options.max_batch_bytes, kLargestBuffer) + kSingleBytes),
       next_seq_(options.first_seq),
       settled_below_(options.first_seq),
@@ -89,8 +91,8 @@ Status PublishWindow::check_size(std::size_t body_bytes) const {
   if (body_bytes <= max_message_bytes_) return {};
   return Error{ErrorCode::kContentTooLarge,
                {},
-               "the message has " + std::to_string(body_bytes) + " bytes, the router takes " +
-                   std::to_string(max_message_bytes_) + " at most"};
+               fmt::format("the message has {} bytes, but the router accepts at most {}",
+                           body_bytes, max_message_bytes_)};
 }
 
 bool PublishWindow::has_room(std::size_t body_bytes) const {
@@ -99,7 +101,7 @@ bool PublishWindow::has_room(std::size_t body_bytes) const {
          in_flight_bytes_ + body_bytes <= options_.max_in_flight_bytes;
 }
 
-bool PublishWindow::has_good_room() const {
+bool PublishWindow::is_quarter_free() const {
   return in_flight_messages_ <=
              options_.max_in_flight_messages - options_.max_in_flight_messages / 4 &&
          in_flight_bytes_ <= options_.max_in_flight_bytes - options_.max_in_flight_bytes / 4;
@@ -109,18 +111,19 @@ Status PublishWindow::wait_for_room(Lock& lock, std::size_t body_bytes, bool may
   if (refusing_) return closed_error();
   if (Status fits = check_size(body_bytes); !fits) return fits;
   if (has_room(body_bytes)) return {};
-  const auto full = [&](std::string waited) {
-    return Error{ErrorCode::kWindowFull,
-                 {},
-                 counted(in_flight_messages_, "message") + " with " +
-                     std::to_string(in_flight_bytes_) + " bytes are unconfirmed" + waited +
-                     "; wait for confirms, or raise max_in_flight_messages or _bytes"};
+  const auto full = [&](std::string_view waited) {
+    return Error{
+        ErrorCode::kWindowFull,
+        {},
+        fmt::format("the publish window is full{}: {} ({} bytes); wait for confirms, or raise "
+                    "max_in_flight_messages or max_in_flight_bytes",
+                    waited, counted(in_flight_messages_, "unconfirmed message"), in_flight_bytes_)};
   };
   if (options_.when_full == WhenFull::kFail) return full("");
   if (!may_wait) {
     return Error{ErrorCode::kNotAllowed,
                  {},
-                 "the window is full, and a handler on the I/O thread must not wait for it"};
+                 "the publish window is full, and publish() cannot block on the I/O thread"};
   }
   ++publishers_waiting_;
   lock.unlock();
@@ -130,7 +133,7 @@ Status PublishWindow::wait_for_room(Lock& lock, std::size_t body_bytes, bool may
                                    [&] { return refusing_ || has_room(body_bytes); });
   --publishers_waiting_;
   if (refusing_) return closed_error();
-  if (!room) return full(" after " + std::to_string(options_.full_timeout.count()) + " ms");
+  if (!room) return full(fmt::format(" after {} ms", options_.full_timeout.count()));
   return {};
 }
 
@@ -183,8 +186,8 @@ void PublishWindow::seal_open() {
 
 bool PublishWindow::take(bool eager, std::vector<std::unique_ptr<PublishBatch>>& batches) {
   const std::lock_guard lock(mutex_);
-  if (open_ && (eager || flush_asked_ || publishers_waiting_ > 0 || ready(*open_))) seal_open();
-  flush_asked_ = false;
+  if (open_ && (eager || flush_requested_ || publishers_waiting_ > 0 || ready(*open_))) seal_open();
+  flush_requested_ = false;
   for (auto& batch : sealed_) batches.push_back(std::move(batch));
   sealed_.clear();
   return open_ != nullptr;
@@ -210,6 +213,160 @@ void PublishWindow::refuse_publishes() {
     refusing_ = true;
   }
   room_.notify_all();
+}
+
+namespace {
+
+bool contains(const std::vector<SeqRange>& ranges, std::uint64_t seq) {
+  return std::any_of(ranges.begin(), ranges.end(), [&](const SeqRange& range) {
+    return range.first <= seq && seq <= range.last;
+  });
+}
+
+std::uint64_t count_of(const std::vector<SeqRange>& ranges) {
+  std::uint64_t count = 0;
+  for (const SeqRange& range : ranges) count += range.count();
+  return count;
+}
+
+}  // namespace
+
+void PublishWindow::settle(const Settlement& settlement) {
+  std::vector<Callback> callbacks;
+  std::shared_ptr<const std::function<void(const ConfirmEvent&)>> on_confirm;
+  {
+    const std::lock_guard lock(mutex_);
+    const std::uint64_t confirmed = count_of(settlement.confirmed);
+    std::uint64_t rejected = 0;
+    for (const Rejection& rejection : settlement.rejected) rejected += rejection.seqs.count();
+    in_flight_messages_ -= confirmed + rejected;
+    in_flight_bytes_ -= settlement.bytes;
+    confirmed_total_ += confirmed;
+    rejected_total_ += rejected;
+    if (rejected > 0 && !first_rejection_) first_rejection_ = settlement.rejected.front().error;
+    if (!callbacks_.empty()) callbacks = take_callbacks(settlement);
+    on_confirm = on_confirm_;
+    if (publishers_waiting_ > 0 && is_quarter_free()) room_.notify_all();
+  }
+  for (const Callback& callback : callbacks) callback.call(callback.result);
+  if (on_confirm && *on_confirm) {
+    (*on_confirm)(
+        {settlement.confirmed, settlement.unroutable, settlement.rejected, settlement.durability});
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    settled_below_ = settlement.settled_below;
+  }
+  settled_.notify_all();
+}
+
+std::vector<PublishWindow::Callback> PublishWindow::take_callbacks(const Settlement& settlement) {
+  std::vector<Callback> taken;
+  const auto take_range = [&](const SeqRange& range, const auto& result_of) {
+    auto at = callbacks_.lower_bound(range.first);
+    while (at != callbacks_.end() && at->first <= range.last) {
+      taken.push_back({std::move(at->second), result_of(at->first)});
+      at = callbacks_.erase(at);
+    }
+  };
+  for (const SeqRange& range : settlement.confirmed) {
+    take_range(range, [&](std::uint64_t seq) -> Result<Confirmation> {
+      return Confirmation{seq, contains(settlement.unroutable, seq), settlement.durability};
+    });
+  }
+  for (const Rejection& rejection : settlement.rejected) {
+    take_range(rejection.seqs,
+               [&](std::uint64_t) -> Result<Confirmation> { return rejection.error; });
+  }
+  return taken;
+}
+
+void PublishWindow::message_returned(const ReturnedMessage& message) {
+  std::shared_ptr<const std::function<void(const ReturnedMessage&)>> on_return;
+  {
+    const std::lock_guard lock(mutex_);
+    on_return = on_return_;
+  }
+  if (on_return && *on_return) (*on_return)(message);
+}
+
+Status PublishWindow::wait_for_confirms(std::chrono::milliseconds timeout) {
+  Lock lock(mutex_);
+  const std::uint64_t target = next_seq_;
+  if (settled_below_ < target && !closed_) {
+    flush_requested_ = true;
+    lock.unlock();
+    wake_();
+    lock.lock();
+    settled_.wait_for(lock, timeout, [&] { return closed_ || settled_below_ >= target; });
+  }
+  if (settled_below_ < target) {
+    const std::string open = counted(in_flight_messages_, "unconfirmed message");
+    if (closed_) return Error{ErrorCode::kClosed, {}, "the connection was closed; " + open};
+    return Error{ErrorCode::kTimeout,
+                 {},
+                 fmt::format("{} after {} ms; call wait_for_confirms() again to keep waiting", open,
+                             timeout.count())};
+  }
+  if (first_rejection_) {
+    Error rejection = *std::move(first_rejection_);
+    first_rejection_.reset();
+    return rejection;
+  }
+  return {};
+}
+
+void PublishWindow::close() {
+  std::map<std::uint64_t, OnSettled> callbacks;
+  {
+    const std::lock_guard lock(mutex_);
+    refusing_ = true;
+    closed_ = true;
+    callbacks.swap(callbacks_);
+  }
+  room_.notify_all();
+  settled_.notify_all();
+  for (const auto& [seq, call] : callbacks) {
+    call(Error{ErrorCode::kClosed,
+               {},
+               fmt::format("the connection was closed before message {} was confirmed; it may or "
+                           "may not have been enqueued",
+                           seq)});
+  }
+}
+
+void PublishWindow::set_on_confirm(std::function<void(const ConfirmEvent&)> handler) {
+  auto shared =
+      std::make_shared<const std::function<void(const ConfirmEvent&)>>(std::move(handler));
+  const std::lock_guard lock(mutex_);
+  on_confirm_ = std::move(shared);
+}
+
+void PublishWindow::set_on_return(std::function<void(const ReturnedMessage&)> handler) {
+  auto shared =
+      std::make_shared<const std::function<void(const ReturnedMessage&)>>(std::move(handler));
+  const std::lock_guard lock(mutex_);
+  on_return_ = std::move(shared);
+}
+
+std::uint64_t PublishWindow::unconfirmed() const {
+  const std::lock_guard lock(mutex_);
+  return in_flight_messages_;
+}
+
+std::uint64_t PublishWindow::confirmed_total() const {
+  const std::lock_guard lock(mutex_);
+  return confirmed_total_;
+}
+
+std::uint64_t PublishWindow::rejected_total() const {
+  const std::lock_guard lock(mutex_);
+  return rejected_total_;
+}
+
+std::uint64_t PublishWindow::next_seq() const {
+  const std::lock_guard lock(mutex_);
+  return next_seq_;
 }
 
 }  // namespace segue::client

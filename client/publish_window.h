@@ -17,36 +17,37 @@
 
 namespace segue::client {
 
-/// What an answer of the router, or the client itself, settled: newly, each seq once.
+/// Messages that were newly confirmed or rejected. Each sequence number is reported only once.
 struct Settlement {
   std::vector<SeqRange> confirmed;
   std::vector<SeqRange> unroutable;
   std::vector<Rejection> rejected;
   Durability durability = Durability::kUnknown;
-  /// Body bytes of confirmed and rejected ones.
+  /// The total body size of the confirmed and rejected messages.
   std::uint64_t bytes = 0;
-  /// Every seq below is settled.
+  /// The lowest sequence number that is still unsettled.
   std::uint64_t settled_below = 0;
 };
 
-/// The publishing side of a connection that application threads and the I/O thread share: hands out
-/// seqs, collects messages in the open batch, holds publishers back while too much is in flight,
-/// and tells them what was settled. One lock, held for a copy of a message at most; never while a
+/// The publishing state that application threads share with the I/O thread.
+///
+/// Assigns sequence numbers, collects messages into batches, blocks publishers while too much is in
+/// flight, and reports confirms. The lock is held for at most one message copy, and never while a
 /// handler runs.
 class PublishWindow {
  public:
   using OnSettled = std::function<void(const Result<Confirmation>&)>;
 
-  /// `wake` rings the I/O thread; called without the lock.
+  /// `wake` wakes the I/O thread. It is called without the lock held.
   PublishWindow(const ConnectionOptions& options, std::function<void()> wake);
 
   // ---- any thread
 
-  /// The next seq, with the message in the open batch. `may_wait` false: fails with NOT_ALLOWED
-  /// where it would block.
+  /// Appends a message to the open batch and returns its sequence number. If `may_wait` is false,
+  /// returns NOT_ALLOWED instead of blocking.
   Result<std::uint64_t> publish(const HeaderPtr& header, std::string_view body, bool may_wait);
   Result<std::uint64_t> publish(const MessageHeader& header, std::string_view body, bool may_wait);
-  /// Takes a large body over; `on_settled` may be empty.
+  /// Moves a large body instead of copying it. `on_settled` may be empty.
   Result<std::uint64_t> publish(Message message, OnSettled on_settled, bool may_wait);
 
   Status wait_for_confirms(std::chrono::milliseconds timeout);
@@ -58,22 +59,23 @@ class PublishWindow {
   std::uint64_t rejected_total() const;
   std::uint64_t next_seq() const;
 
-  /// No publishes from now on; blocked ones fail with CLOSED.
+  /// Makes blocked and future publish() calls fail with CLOSED.
   void refuse_publishes();
-  /// The I/O thread is gone: whoever waits for a confirm hears CLOSED.
+  /// Fails all waits for confirms with CLOSED. Called when the I/O thread exits.
   void close();
 
   // ---- I/O thread
 
-  /// Moves out what is ready to be sent: sealed batches, and the open one if `eager`, it is large,
-  /// or somebody waits for it. True: messages were left in the open batch.
+  /// Moves the sealed batches to `batches`. Includes the open batch if `eager` is set, it is large
+  /// enough, or a thread is waiting on it. Returns true if an open batch remains.
   bool take(bool eager, std::vector<std::unique_ptr<PublishBatch>>& batches);
   void set_max_message_bytes(std::uint64_t bytes);
   /// Frees room, runs callbacks and handlers, then lets wait_for_confirms() return.
   void settle(const Settlement& settlement);
   void message_returned(const ReturnedMessage& message);
-  /// Publishers are woken when a good part of the window is free, so that they fill it in one go;
-  /// true: some wait although there is room. wake_publishers() ends their wait.
+  /// Returns true if publishers are blocked although there is some room. To get larger batches,
+  /// settle() wakes them only when a quarter of the window is free; wake_publishers() overrides
+  /// that.
   bool publishers_held() const;
   void wake_publishers();
 
@@ -82,9 +84,9 @@ class PublishWindow {
 
   Status check_size(std::size_t body_bytes) const;
   bool has_room(std::size_t body_bytes) const;
-  bool has_good_room() const;
+  bool is_quarter_free() const;
   Status wait_for_room(Lock& lock, std::size_t body_bytes, bool may_wait);
-  /// Appends one message and unlocks; rings the I/O thread if this is the moment.
+  /// Appends one message, releases `lock`, and wakes the I/O thread if necessary.
   std::uint64_t append(Lock& lock, const HeaderPtr& header, std::string_view body,
                        OnSettled on_settled);
   std::uint64_t append_single(Lock& lock, const HeaderPtr& header, SharedBytes body,
@@ -92,7 +94,7 @@ class PublishWindow {
   std::uint64_t number_message(std::size_t body_bytes, OnSettled on_settled);
   void seal_open();
   bool ready(const PublishBatch& batch) const;
-  /// The serialized form of `header`, kept from the message before if it is equal.
+  /// Returns the serialized `header`, reusing the previous result if the header is unchanged.
   Result<HeaderPtr> interned(Lock& lock, const MessageHeader& header);
 
   struct Callback {
@@ -120,14 +122,14 @@ class PublishWindow {
   std::uint64_t rejected_total_ = 0;
   std::uint64_t max_message_bytes_;
   std::size_t publishers_waiting_ = 0;
-  bool flush_asked_ = false;
+  bool flush_requested_ = false;
   bool refusing_ = false;
   bool closed_ = false;
   std::optional<Error> first_rejection_;
   std::map<std::uint64_t, OnSettled> callbacks_;
   std::shared_ptr<const std::function<void(const ConfirmEvent&)>> on_confirm_;
   std::shared_ptr<const std::function<void(const ReturnedMessage&)>> on_return_;
-  // The header published last through MessageHeader.
+  // The cache used by interned().
   MessageHeader last_header_;
   HeaderPtr last_wire_;
 };

@@ -29,15 +29,14 @@ std::future<Result<Confirmation>> Publisher::publish_confirmed(Message message) 
   std::future<Result<Confirmation>> future = promise->get_future();
   const Result<std::uint64_t> seq =
       publish(std::move(message),
-              [promise](const Result<Confirmation>& fate) { promise->set_value(fate); });
+              [promise](const Result<Confirmation>& outcome) { promise->set_value(outcome); });
   if (!seq) promise->set_value(seq.error());
   return future;
 }
 
 Status Publisher::wait_for_confirms(std::chrono::milliseconds timeout) {
   if (core_.on_io_thread()) {
-    return Error{
-        ErrorCode::kNotAllowed, {}, "waiting for confirms on the I/O thread, which brings them"};
+    return Error{ErrorCode::kNotAllowed, {}, "cannot wait for confirms on the I/O thread"};
   }
   return core_.window().wait_for_confirms(timeout);
 }

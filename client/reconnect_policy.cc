@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::size_t kMaxDoublings = 20;
 constexpr std::size_t kMaxTimeoutFactor = 4;
-constexpr Duration kLastingSession = std::chrono::seconds(1);
+constexpr Duration kStableSessionUptime = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -24,33 +24,33 @@ ReconnectPolicy::Attempt ReconnectPolicy::next(TimePoint now) {
   if (tried_ == routers_.size()) {
     tried_ = 0;
     ++rounds_;
-    pause_next_ = true;
+    backoff_due_ = true;
   }
   Attempt attempt{
       routers_[at_], now,
       options_.attempt_timeout * static_cast<int>(std::min(rounds_ + 1, kMaxTimeoutFactor))};
-  if (pause_next_) attempt.start += pause();
-  pause_next_ = false;
+  if (backoff_due_) attempt.start += backoff();
+  backoff_due_ = false;
   at_ = (at_ + 1) % routers_.size();
   ++tried_;
   return attempt;
 }
 
-Duration ReconnectPolicy::pause() {
-  Duration longest = options_.pause_min;
+Duration ReconnectPolicy::backoff() {
+  Duration longest = options_.min_backoff;
   for (std::size_t i = 1; i < std::min(rounds_, kMaxDoublings); ++i) {
-    longest = std::min(longest * 2, options_.pause_max);
+    longest = std::min(longest * 2, options_.max_backoff);
   }
-  // From half of it to all of it.
+  // Apply jitter: pick between 50 % and 100 % of the backoff.
   const auto half = static_cast<std::uint64_t>(std::max<Duration::rep>(longest.count() / 2, 1));
   return Duration(static_cast<Duration::rep>(half + random_.below(half + 1)));
 }
 
-void ReconnectPolicy::session_ended(Duration lived) {
+void ReconnectPolicy::session_ended(Duration uptime) {
   at_ = (at_ + routers_.size() - 1) % routers_.size();
   tried_ = 0;
-  rounds_ = lived >= kLastingSession ? 0 : rounds_ + 1;
-  pause_next_ = true;
+  rounds_ = uptime >= kStableSessionUptime ? 0 : rounds_ + 1;
+  backoff_due_ = true;
 }
 
 }  // namespace segue::client

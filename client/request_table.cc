@@ -1,5 +1,7 @@
 #include "client/request_table.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <string>
 #include <vector>
@@ -10,8 +12,8 @@ namespace segue::client {
 
 namespace {
 
-constexpr std::size_t kMaxOnTheirWay = 1024;
-constexpr std::size_t kLinkHeaderBytes = 32;  // at most; added when the frame is sent
+constexpr std::size_t kMaxRequestsInFlight = 1024;
+constexpr std::size_t kLinkHeaderBytes = 32;  // upper bound; the header is added on send
 
 }  // namespace
 
@@ -29,8 +31,8 @@ void RequestTable::begin_session(const v1::HelloOk& limits) {
 
 void RequestTable::send_waiting(LinkWriter& writer) {
   std::vector<std::pair<Submission, std::size_t>> too_large;
-  while (!waiting_.empty() && requests_.size() - waiting_.size() < kMaxOnTheirWay &&
-         writer.fine()) {
+  while (!waiting_.empty() && requests_.size() - waiting_.size() < kMaxRequestsInFlight &&
+         writer.ok()) {
     const std::uint64_t id = *waiting_.begin();
     waiting_.erase(waiting_.begin());
     const auto at = requests_.find(id);
@@ -45,12 +47,12 @@ void RequestTable::send_waiting(LinkWriter& writer) {
     writer.send(frame);
   }
   for (const auto& [submission, bytes] : too_large) {
-    submission.done(
-        Error{ErrorCode::kContentTooLarge,
-              {},
-              "the request has " + std::to_string(bytes) + " bytes; the router takes at most " +
-                  std::to_string(max_frame_bytes_) + " (limits.max_frame_bytes)"},
-        {});
+    submission.done(Error{ErrorCode::kContentTooLarge,
+                          {},
+                          fmt::format("the request has {} bytes, but the router accepts at most {} "
+                                      "(limits.max_frame_bytes)",
+                                      bytes, max_frame_bytes_)},
+                    {});
   }
 }
 
@@ -65,7 +67,7 @@ RequestTable::Submission RequestTable::take(std::map<std::uint64_t, Pending>::it
 void RequestTable::on_reply(v1::Reply reply, const SharedBytes& bodies) {
   catalog_index_ = std::max(catalog_index_, reply.catalog_index());
   const auto at = requests_.find(reply.request_id());
-  // Unknown: it had run out of time.
+  // Ignore late replies to requests that have timed out.
   if (at == requests_.end() || !at->second.sent) return;
   const Submission submission = take(at);
   if (reply.has_error()) {
@@ -75,7 +77,7 @@ void RequestTable::on_reply(v1::Reply reply, const SharedBytes& bodies) {
   }
 }
 
-void RequestTable::on_session_lost(const Error& why) {
+void RequestTable::on_session_lost(const Error& reason) {
   std::vector<Submission> lost;
   for (auto at = requests_.begin(); at != requests_.end();) {
     const auto now = at++;
@@ -91,10 +93,10 @@ void RequestTable::on_session_lost(const Error& why) {
     }
   }
   for (const Submission& submission : lost) {
-    submission.done(Error{ErrorCode::kDisconnected, why.entity,
-                          "the session broke before the answer came, whether it was done is not "
-                          "known: " +
-                              why.text},
+    submission.done(Error{ErrorCode::kDisconnected, reason.entity,
+                          "the connection was lost before the reply, so the request may or may not "
+                          "have taken effect: " +
+                              reason.text},
                     {});
   }
 }
@@ -104,15 +106,16 @@ void RequestTable::expire(TimePoint now) {
     const auto at = requests_.find(deadlines_.begin()->second);
     const bool sent = at->second.sent;
     const Submission submission = take(at);
-    std::string text = sent ? "the router did not answer in time; whether it was done is not known"
-                            : "the request could not be sent in time";
-    if (!trouble_.empty()) text += ": " + trouble_;
+    std::string text =
+        sent ? "the router did not answer in time; the request may or may not have taken effect"
+             : "the request could not be sent in time";
+    if (!connection_error_.empty()) text += ": " + connection_error_;
     submission.done(Error{ErrorCode::kTimeout, {}, std::move(text)}, {});
   }
 }
 
-void RequestTable::fail_all(const Error& why) {
-  while (!requests_.empty()) take(requests_.begin()).done(why, {});
+void RequestTable::fail_all(const Error& reason) {
+  while (!requests_.empty()) take(requests_.begin()).done(reason, {});
 }
 
 std::optional<TimePoint> RequestTable::deadline() const {

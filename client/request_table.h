@@ -15,42 +15,40 @@
 
 namespace segue::client {
 
-/// The requests of a connection: waiting to be sent, or for their reply. Each ends once: with its
-/// reply, an error, or its deadline. No I/O of its own, one thread.
+/// Tracks a connection's unsent and in-flight requests. Each completes exactly once, with a reply,
+/// an error or a timeout. Used only on the I/O thread.
 class RequestTable {
  public:
   using Done = std::function<void(Result<v1::Reply>, const SharedBytes& bodies)>;
   struct Submission {
-    v1::Request request;  // without its id
-    /// Doing it twice does no harm: it is sent again when the session breaks.
+    v1::Request request;  // submit() assigns the id
+    /// Set for idempotent requests, which are resent after a reconnect.
     bool repeatable = true;
     TimePoint deadline;
     Done done;
-    /// It has no meaning in the next session, not even unsent.
+    /// Fails the request when the session ends, even if it was never sent.
     bool this_session_only = false;
   };
 
   void submit(Submission submission);
-  /// What the router takes from now on.
+  /// Applies the new session's frame size limit.
   void begin_session(const v1::HelloOk& limits);
-  /// Sends those that wait, oldest first; so many are on their way at most that the link's queue
-  /// cannot run over. One that is larger than the router takes ends with CONTENT_TOO_LARGE: sent,
-  /// it would end the session, and again the next one.
+  /// Sends waiting requests in order, up to an in-flight limit. Fails oversized requests with
+  /// CONTENT_TOO_LARGE, because sending one would break every session it is retried in.
   void send_waiting(LinkWriter& writer);
   void on_reply(v1::Reply reply, const SharedBytes& bodies);
-  /// Ends those on their way that may not be repeated and those of this session only; the others
-  /// wait for the next session.
-  void on_session_lost(const Error& why);
+  /// Fails the requests that cannot be resent, and keeps the others for the next session.
+  void on_session_lost(const Error& reason);
   void expire(TimePoint now);
-  void fail_all(const Error& why);
+  void fail_all(const Error& reason);
 
   bool idle() const { return requests_.empty(); }
-  /// Some are to be sent in this turn.
+  /// Returns true if any request is waiting to be sent.
   bool has_waiting() const { return !waiting_.empty(); }
   std::optional<TimePoint> deadline() const;
-  /// Added to the text of a TIMEOUT: why there is no session.
-  void set_trouble(std::string trouble) { trouble_ = std::move(trouble); }
-  /// The highest catalog index of any reply.
+  /// Sets the last connection error, which is appended to TIMEOUT messages.
+  void set_connection_error(std::string text) { connection_error_ = std::move(text); }
+  /// Returns the highest catalog index seen in any reply.
   std::uint64_t catalog_index() const { return catalog_index_; }
 
  private:
@@ -58,7 +56,7 @@ class RequestTable {
     Submission submission;
     bool sent = false;
   };
-  /// Takes it out of the table.
+  /// Removes a request from the table and returns it.
   Submission take(std::map<std::uint64_t, Pending>::iterator at);
 
   std::map<std::uint64_t, Pending> requests_;
@@ -67,7 +65,7 @@ class RequestTable {
   std::uint64_t last_id_ = 0;
   std::uint64_t catalog_index_ = 0;
   std::uint64_t max_frame_bytes_ = 0;  // 0: not known
-  std::string trouble_;
+  std::string connection_error_;
 };
 
 }  // namespace segue::client

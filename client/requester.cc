@@ -1,5 +1,7 @@
 #include "segue/requester.h"
 
+#include <fmt/core.h>
+
 #include <cstdint>
 #include <map>
 #include <mutex>
@@ -14,7 +16,7 @@ constexpr const char* kReplyQueue = "amq.reply-to";
 
 }  // namespace
 
-/// Requests that wait for their replies, by correlation id. Any thread.
+/// The requests awaiting a reply, by correlation id. Thread-safe.
 class Requester::State {
  public:
   using Reply = std::promise<Result<Delivery>>;
@@ -25,8 +27,8 @@ class Requester::State {
     reply = open_[id].get_future();
     return id;
   }
-  /// The first answer counts; those to what is not open any more are dropped.
-  void answer(const std::string& id, Result<Delivery> reply) {
+  /// Completes request `id`. Ignores duplicate replies and unknown ids.
+  void complete(const std::string& id, Result<Delivery> reply) {
     std::unique_lock lock(mutex_);
     auto found = open_.extract(id);
     lock.unlock();
@@ -63,7 +65,7 @@ Result<Requester> Requester::open(Connection& connection) {
   ConsumerOptions options;
   options.no_ack = true;
   auto consumer = connection.subscribe(kReplyQueue, options, [state](const Delivery& reply) {
-    state->answer(reply.properties().correlation_id, reply);
+    state->complete(reply.properties().correlation_id, reply);
   });
   if (!consumer) return consumer.error();
   return Requester(connection, std::move(state), *std::move(consumer));
@@ -76,30 +78,29 @@ std::future<Result<Delivery>> Requester::request_async(Message message) {
   message.header.properties.reply_to = kReplyQueue;
   const auto sent = connection_->publisher().publish(
       std::move(message), [state = state_, id](const Result<Confirmation>& settled) {
-        if (!settled) return state->answer(id, settled.error());
+        if (!settled) return state->complete(id, settled.error());
         if (!settled->unroutable) return;
-        state->answer(id, Error{ErrorCode::kNoRoute, {}, "no queue takes the request"});
+        state->complete(id, Error{ErrorCode::kNoRoute, {}, "the request matched no queue"});
       });
-  if (!sent) state_->answer(id, sent.error());
+  if (!sent) state_->complete(id, sent.error());
   return reply;
 }
 
 Result<Delivery> Requester::request(Message message, std::chrono::milliseconds timeout) {
   std::future<Result<Delivery>> reply = request_async(std::move(message));
   if (reply.wait_for(timeout) == std::future_status::ready) return reply.get();
-  return Error{
-      ErrorCode::kTimeout, {}, "no reply within " + std::to_string(timeout.count()) + " ms"};
+  return Error{ErrorCode::kTimeout, {}, fmt::format("no reply within {} ms", timeout.count())};
 }
 
 Result<std::uint64_t> reply(Connection& connection, const Delivery& request,
                             std::string_view body) {
-  const Properties& asked = request.properties();
-  if (asked.reply_to.empty()) {
-    return Error{ErrorCode::kInvalidArgument, {}, "the request does not say where to reply to"};
+  const Properties& request_properties = request.properties();
+  if (request_properties.reply_to.empty()) {
+    return Error{ErrorCode::kInvalidArgument, {}, "the request has no reply_to property"};
   }
-  Message answer = Message::to_queue(asked.reply_to, std::string(body));
-  answer.header.properties.correlation_id = asked.correlation_id;
-  return connection.publisher().publish(std::move(answer));
+  Message message = Message::to_queue(request_properties.reply_to, std::string(body));
+  message.header.properties.correlation_id = request_properties.correlation_id;
+  return connection.publisher().publish(std::move(message));
 }
 
 }  // namespace segue::client

@@ -4,16 +4,16 @@ namespace segue::client {
 
 namespace {
 
-// A Close on its way gets this long when the socket is dropped.
+// How long a closing socket may take to flush a final Close frame.
 constexpr std::chrono::milliseconds kLinger{200};
-constexpr int kFrames = 1'000'000;
+constexpr int kHighWaterMarkFrames = 1'000'000;
 
 ZmqSocket::Options socket_options(std::size_t max_frame_bytes) {
   ZmqSocket::Options options;
   options.max_frame_bytes = static_cast<std::int64_t>(max_frame_bytes);
-  // All that is on the way is bounded by windows: of publishes, requests, and unsettled messages. A
-  // router that stands still for a while is not given up for it.
-  options.high_water_mark = kFrames;
+  // Flow control already bounds the frames in flight. Use a very high mark, so that a briefly
+  // stalled router does not cause a disconnect.
+  options.high_water_mark = kHighWaterMarkFrames;
   return options;
 }
 
@@ -34,7 +34,7 @@ segue::Status RouterLink::connect(const std::string& endpoint) {
 }
 
 void RouterLink::disconnect() {
-  // ZeroMQ goes on trying while it lingers: a Hello that was given up must not arrive late.
+  // Do not linger on a failed connection: ZeroMQ would keep connecting and deliver a stale Hello.
   connection_.close(broken().empty() ? kLinger : std::chrono::milliseconds(0));
 }
 

@@ -7,10 +7,10 @@
 
 namespace segue::client {
 
-/// The way to a router over ZeroMQ.
+/// The ZeroMQ implementation of RouterTransport.
 class RouterLink final : public RouterTransport {
  public:
-  /// `wakeup` must outlive it. A frame larger than `max_frame_bytes` breaks the connection.
+  /// `wakeup` must outlive the link. Receiving a frame over `max_frame_bytes` drops the connection.
   RouterLink(Wakeup& wakeup, std::size_t max_frame_bytes);
   ~RouterLink() override;
 

@@ -10,21 +10,21 @@
 
 namespace segue::client {
 
-/// What carries frames to one router at a time. Belongs to the I/O thread.
+/// Carries frames to and from one router at a time. Used only on the I/O thread.
 class RouterTransport {
  public:
   virtual ~RouterTransport() = default;
-  /// A fresh way to `endpoint`; drops the former one. Does not wait for the other end.
+  /// Drops the current connection and starts connecting to `endpoint`. Does not block.
   virtual segue::Status connect(const std::string& endpoint) = 0;
   virtual void disconnect() = 0;
-  /// False: not taken, the router is too far behind.
+  /// Queues a frame. Returns false if the send queue is full.
   virtual bool send(std::string header, const std::vector<SharedBytes>& bodies,
                     bool with_bodies) = 0;
   virtual bool receive(WireMessage& message) = 0;
-  /// Why nothing will come any more from the router connected to; empty while something may. What
-  /// arrived before can still be received.
+  /// Returns why the connection failed, or an empty string if it has not. Frames that arrived
+  /// earlier can still be received.
   virtual std::string_view broken() = 0;
-  /// Until something can be received, the I/O thread's Wakeup rings, or `timeout` is over.
+  /// Blocks until a frame arrives, the I/O thread's Wakeup is signalled, or `timeout` expires.
   virtual void wait(Duration timeout) = 0;
 };
 

@@ -40,11 +40,11 @@ void Session::on_message(const WireMessage& message, TimePoint now) {
   writer_->set_now(now);
   if (message.malformed || !read_frame(message.header, incoming_)) {
     fail(ErrorCode::kFrameError,
-         "what answers there sends frames that no router sends: it may be a node's endpoint, or "
-         "another program's; clients connect to a router");
+         "received a malformed frame; check that the endpoint belongs to a router, not to a node "
+         "or another program");
     return;
   }
-  // A router that does not know our epoch cannot number its answer.
+  // Accept Close without a sequence check: a router that has lost the session cannot number it.
   if (!incoming_.is_deliver && incoming_.frame.has_close()) {
     on_close(incoming_.frame.close());
     return;
@@ -70,7 +70,7 @@ void Session::dispatch(IncomingFrame& frame, const WireMessage& message, TimePoi
     if (!frame.is_deliver && frame.frame.has_hello_ok()) {
       on_hello_ok(frame.frame.hello_ok(), now);
     } else {
-      fail(ErrorCode::kFrameError, "the router sent something else before HelloOk");
+      fail(ErrorCode::kFrameError, "the router sent an unexpected frame before HelloOk");
     }
     return;
   }
@@ -110,7 +110,7 @@ void Session::dispatch(IncomingFrame& frame, const WireMessage& message, TimePoi
       fail(ErrorCode::kFrameError, "the router sent a second HelloOk");
       break;
     default:
-      break;  // a heartbeat, or something that a newer router adds
+      break;  // a heartbeat, or a frame type from a newer router
   }
 }
 
@@ -131,23 +131,22 @@ void Session::on_close(const v1::Close& close) {
   error.set_code(close.code());
   error.set_text(close.text());
   failure_ = from_wire(error);
-  // A cluster that is starting will take us later.
+  // These two errors are transient, for example while the cluster is starting.
   refused_ = phase_ == Phase::kHello && failure_->code != ErrorCode::kStaleEpoch &&
              failure_->code != ErrorCode::kCatalogUnavailable;
 }
 
-void Session::turn(TimePoint now) {
+void Session::poll(TimePoint now) {
   if (phase_ == Phase::kNone || failure_) {
-    parts_.consumers.turn(now, nullptr);
+    parts_.consumers.poll(now, nullptr);
     return;
   }
   writer_->set_now(now);
   if (phase_ == Phase::kReady) {
-    // Unconfirmed publishes go out before anything new, and requests in the order they were made,
-    // after what was settled before them.
-    parts_.consumers.turn(now, &*writer_);
+    // Send settlements before requests, so that a request sees the effect of earlier acks.
+    parts_.consumers.poll(now, &*writer_);
     parts_.requests.send_waiting(*writer_);
-    parts_.publishes.turn(now, *writer_);
+    parts_.publishes.poll(now, *writer_);
     if (writer_->link().expired(now)) {
       fail(ErrorCode::kDisconnected, "the router was silent for two heartbeat intervals");
     }
@@ -157,10 +156,10 @@ void Session::turn(TimePoint now) {
       writer_->send(frame);
     }
   } else {
-    parts_.consumers.turn(now, nullptr);
+    parts_.consumers.poll(now, nullptr);
   }
-  if (!writer_->fine()) {
-    fail(ErrorCode::kDisconnected, "the router does not take frames any more");
+  if (!writer_->ok()) {
+    fail(ErrorCode::kDisconnected, "the send queue is full because the router has stopped reading");
   }
 }
 
@@ -177,21 +176,21 @@ TimePoint Session::deadline(TimePoint now) const {
   return at;
 }
 
-void Session::say_close() {
+void Session::send_close() {
   if (phase_ != Phase::kReady || failure_) return;
   v1::ClientFrame frame;
   frame.mutable_close();
   writer_->send(frame);
 }
 
-void Session::end(const Error& why) {
+void Session::end(const Error& reason) {
   if (phase_ == Phase::kNone) return;
   phase_ = Phase::kNone;
   writer_.reset();
   failure_.reset();
   parts_.publishes.end_session();
-  parts_.requests.on_session_lost(why);
-  parts_.consumers.end_session(why);
+  parts_.requests.on_session_lost(reason);
+  parts_.consumers.end_session(reason);
 }
 
 }  // namespace segue::client

@@ -14,7 +14,7 @@
 
 namespace segue::client {
 
-/// What a session tells the connection; called on the I/O thread.
+/// Callbacks from a Session to its connection. Called on the I/O thread.
 class SessionEvents {
  public:
   virtual ~SessionEvents() = default;
@@ -23,9 +23,9 @@ class SessionEvents {
   virtual void on_unblocked(const v1::Unblocked& unblocked) = 0;
 };
 
-/// One session after the other with some router: handshake, heartbeats, and who gets which frame.
-/// Publishes, requests and consumers live on from session to session. No I/O of its own, no clock,
-/// one thread.
+/// Runs the protocol with a router: handshake, heartbeats and frame dispatch. One object is reused
+/// for successive sessions, and its Parts keep their state across them. Used only on the I/O
+/// thread.
 class Session {
  public:
   struct Parts {
@@ -39,31 +39,32 @@ class Session {
   Session(const ConnectionOptions& options, std::string producer_id, Parts parts)
       : options_(options), producer_id_(std::move(producer_id)), parts_(parts) {}
 
-  /// Says Hello over a fresh connection. `epoch` is random, not 0.
+  /// Sends Hello on a new connection. Requires a random, nonzero `epoch`.
   void begin(RouterTransport& transport, std::uint64_t epoch, TimePoint now);
   void on_message(const WireMessage& message, TimePoint now);
-  /// Nothing more will come over the connection.
-  void on_broken(std::string_view why) { fail(ErrorCode::kDisconnected, std::string(why)); }
-  /// Sends all that can be sent, watches the time.
-  void turn(TimePoint now);
-  /// When turn() should be called again although nothing happens.
+  /// Fails the session because the transport has disconnected.
+  void on_broken(std::string_view reason) { fail(ErrorCode::kDisconnected, std::string(reason)); }
+  /// Sends all pending output and checks the heartbeat timers.
+  void poll(TimePoint now);
+  /// Returns when poll() must run again even if no event occurs.
   TimePoint deadline(TimePoint now) const;
-  /// Says Close.
-  void say_close();
-  /// The connection is gone: what was on its way waits for the next session, or fails.
-  void end(const Error& why);
+  /// Sends a Close frame if the session is established.
+  void send_close();
+  /// Ends the session. Operations in flight either fail or wait for the next session.
+  void end(const Error& reason);
 
   Phase phase() const { return phase_; }
-  /// Why the session must be ended, once it must.
+  /// Returns the error if the session has failed. The owner must then call end().
   const std::optional<Error>& failure() const { return failure_; }
-  /// The router refused us in so many words.
+  /// Returns true if the router explicitly rejected the handshake with a permanent error.
   bool refused() const { return refused_; }
-  /// Sessions that became ready.
+  /// Returns the number of completed handshakes.
   std::uint64_t sessions() const { return sessions_; }
 
  private:
   void fail(ErrorCode code, std::string text);
-  /// False: not for us, or the session has failed.
+  /// Returns false if the frame has a stale epoch, or follows a sequence gap, which fails the
+  /// session.
   bool check_link(const IncomingFrame& frame, TimePoint now);
   void dispatch(IncomingFrame& frame, const WireMessage& message, TimePoint now);
   void on_hello_ok(const v1::HelloOk& hello, TimePoint now);
@@ -77,7 +78,7 @@ class Session {
   std::optional<Error> failure_;
   bool refused_ = false;
   std::uint64_t sessions_ = 0;
-  IncomingFrame incoming_;  // kept for its memory
+  IncomingFrame incoming_;  // reused to avoid allocations
 };
 
 }  // namespace segue::client

@@ -22,12 +22,13 @@ std::vector<SettledRange> SettleCollector::take() {
   std::vector<SettledRange> sorted;
   sorted.swap(ranges_);
   tags_ = 0;
-  // What is extended and then settled must come in this order.
-  const auto place = [](const SettledRange& range) {
+  // An extension must reach the broker before the settlement of the same tag.
+  const auto sort_key = [](const SettledRange& range) {
     return std::pair(range.outcome != v1::OUTCOME_EXTEND, range.first);
   };
-  std::sort(sorted.begin(), sorted.end(),
-            [&](const SettledRange& a, const SettledRange& b) { return place(a) < place(b); });
+  std::sort(sorted.begin(), sorted.end(), [&](const SettledRange& a, const SettledRange& b) {
+    return sort_key(a) < sort_key(b);
+  });
   std::size_t kept = 0;
   for (std::size_t i = 1; i < sorted.size(); ++i) {
     SettledRange& last = sorted[kept];

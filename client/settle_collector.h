@@ -7,24 +7,23 @@
 
 namespace segue::client {
 
-/// Tags [first, last] of one consumer and what became of them.
+/// An inclusive range of one consumer's delivery tags, and their outcome.
 struct SettledRange {
   std::uint64_t first = 0;
   std::uint64_t last = 0;
   v1::Outcome outcome = v1::OUTCOME_ACK;
-  std::uint64_t delay_ms = 0;  // of a requeue
+  std::uint64_t delay_ms = 0;  // redelivery delay for a requeue
   bool operator==(const SettledRange&) const = default;
 };
 
-/// Collects settlements until the I/O thread sends them, neighbours as one range. One thread at a
-/// time.
+/// Collects settlements until they are sent, merging adjacent tags into ranges. Not thread-safe.
 class SettleCollector {
  public:
   void add(const SettledRange& range);
   bool empty() const { return ranges_.empty(); }
-  /// Tags collected.
+  /// Returns the number of tags collected.
   std::uint64_t tags() const { return tags_; }
-  /// What was collected, extensions first, by tag, in as few ranges as can be; empty afterwards.
+  /// Returns and clears the merged ranges, sorted by tag with timeout extensions first.
   std::vector<SettledRange> take();
   void clear();
 

@@ -13,23 +13,23 @@ namespace segue::cli {
 
 namespace {
 
-using PlaceRange = client::Admin::PlaceRange;
+using PositionRange = client::Admin::PositionRange;
 
 /// More go in another request.
 constexpr std::size_t kRangesAtOnce = 10'000;
 
-Result<PlaceRange> parse_places(const std::string& text) {
+Result<PositionRange> parse_places(const std::string& text) {
   constexpr std::uint64_t kMost = std::numeric_limits<std::int64_t>::max();
   const std::size_t dots = text.find("..");
   const Result<std::uint64_t> first = parse_number(text.substr(0, dots), 1, kMost);
   if (!first) return first.status();
-  if (dots == std::string::npos) return PlaceRange{*first, *first};
+  if (dots == std::string::npos) return PositionRange{*first, *first};
   const Result<std::uint64_t> last = parse_number(text.substr(dots + 2), 1, kMost);
   if (!last) return last.status();
   if (*last < *first) {
     return Status(Code::kInvalidConfig, "'" + text + "': the first place is above the last");
   }
-  return PlaceRange{*first, *last};
+  return PositionRange{*first, *last};
 }
 
 class CancelDelayed final : public SessionCommand {
@@ -40,7 +40,7 @@ class CancelDelayed final : public SessionCommand {
     }
     if (all_) places_.push_back({1, std::numeric_limits<std::int64_t>::max()});
     for (const std::string& text : texts_) {
-      const Result<PlaceRange> range = parse_places(text);
+      const Result<PositionRange> range = parse_places(text);
       if (!range) return range.status();
       places_.push_back(*range);
     }
@@ -84,7 +84,7 @@ class CancelDelayed final : public SessionCommand {
  private:
   std::string name_;
   std::vector<std::string> texts_;
-  std::vector<PlaceRange> places_;
+  std::vector<PositionRange> places_;
   bool all_ = false;
   bool json_ = false;
 };

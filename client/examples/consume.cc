@@ -17,6 +17,6 @@ int main(int argc, char** argv) {
     for (const Delivery& order : *orders) {
       std::printf("%.*s\n", static_cast<int>(order.body().size()), order.body().data());
     }
-    orders->ack();  // all of them, as one range
+    orders->ack();  // acknowledges the entire batch
   }
 }

@@ -4,7 +4,7 @@
 
 using namespace segue::client;
 
-// Asks the server for a text, backwards. Declares nothing.
+// Asks rpc_server to reverse a string. No reply queue has to be declared.
 int main(int argc, char** argv) {
   ConnectionOptions options;
   options.routers = {argc > 1 ? argv[1] : "tcp://127.0.0.1:5680"};

@@ -5,7 +5,7 @@
 
 using namespace segue::client;
 
-// Answers requests in the queue "reverse": their text, backwards.
+// Replies to each request in the queue "reverse" with the reversed request body.
 int main(int argc, char** argv) {
   ConnectionOptions options;
   options.routers = {argc > 1 ? argv[1] : "tcp://127.0.0.1:5680"};

@@ -7,17 +7,17 @@ namespace {
 
 class Administering : public ClientTest {
  protected:
-  void answer(std::function<void(const v1::Request&, v1::Reply&)> with) {
+  void reply_with(std::function<void(const v1::Request&, v1::Reply&)> handler) {
     one_.edit([&](auto& behaviour) {
-      behaviour.on_request = [with](const v1::Request& request, v1::Reply& reply, std::string&) {
-        with(request, reply);
+      behaviour.on_request = [handler](const v1::Request& request, v1::Reply& reply, std::string&) {
+        handler(request, reply);
       };
     });
   }
 };
 
 TEST_F(Administering, DeclaresQueues) {
-  answer([](const v1::Request& request, v1::Reply& reply) {
+  reply_with([](const v1::Request& request, v1::Reply& reply) {
     reply.set_catalog_index(17);
     v1::QueueDeclareOk* ok = reply.mutable_queue_declare_ok();
     ok->set_name(request.queue_declare().name());
@@ -28,10 +28,10 @@ TEST_F(Administering, DeclaresQueues) {
     ok->set_created(true);
   });
   Connection connection = open();
-  QueueOptions wanted;
-  wanted.exclusive = true;
-  wanted.arguments = {{"x-durability", "sync"}};
-  const Result<DeclaredQueue> queue = connection.admin().declare_queue("q", wanted);
+  QueueOptions settings;
+  settings.exclusive = true;
+  settings.arguments = {{"x-durability", "sync"}};
+  const Result<DeclaredQueue> queue = connection.admin().declare_queue("q", settings);
   ASSERT_TRUE(queue);
   EXPECT_EQ(queue->name, "q");
   EXPECT_EQ(queue->ready, 3u);
@@ -43,19 +43,19 @@ TEST_F(Administering, DeclaresQueues) {
   EXPECT_TRUE(sent.durable());
   EXPECT_TRUE(sent.exclusive());
   EXPECT_EQ(sent.arguments().at("x-durability").string_value(), "sync");
-  // The next session must have caught up with what this one saw.
+  // The next Hello carries the catalog index, so that the new router knows the declared queue.
   reconnect(connection, one_);
   EXPECT_EQ(one_.hellos().back().catalog_index(), 17u);
 }
 
-TEST_F(Administering, WhatIsLargerThanTheRouterTakesIsRefusedAtOnceAndTheSessionGoesOn) {
+TEST_F(Administering, AnOversizedRequestFailsWithoutEndingTheSession) {
   one_.edit([](auto& behaviour) { behaviour.hello_ok.set_max_frame_bytes(70'000); });
   Connection connection = open();
-  QueueOptions wanted;
-  wanted.arguments = {{"k", std::string(60'000, 'v')}};
-  EXPECT_TRUE(connection.admin().declare_queue("fits", wanted));
-  wanted.arguments = {{"k", std::string(200'000, 'v')}};
-  const Result<DeclaredQueue> refused = connection.admin().declare_queue("q", wanted);
+  QueueOptions settings;
+  settings.arguments = {{"k", std::string(60'000, 'v')}};
+  EXPECT_TRUE(connection.admin().declare_queue("fits", settings));
+  settings.arguments = {{"k", std::string(200'000, 'v')}};
+  const Result<DeclaredQueue> refused = connection.admin().declare_queue("q", settings);
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kContentTooLarge) << refused.error().to_string();
   EXPECT_NE(refused.error().text.find("at most 70000 (limits.max_frame_bytes)"), std::string::npos)
@@ -95,8 +95,8 @@ TEST_F(Administering, SendsEveryOperation) {
   EXPECT_TRUE(requests[12].has_cluster_status());
 }
 
-TEST_F(Administering, WalksThroughAllPages) {
-  answer([](const v1::Request& request, v1::Reply& reply) {
+TEST_F(Administering, FetchesAllPages) {
+  reply_with([](const v1::Request& request, v1::Reply& reply) {
     if (request.has_list_queues()) {
       const std::string after = request.list_queues().after();
       reply.mutable_list_queues_ok()->add_queues()->set_name(after.empty() ? "a" : after + "a");
@@ -119,20 +119,20 @@ TEST_F(Administering, WalksThroughAllPages) {
   EXPECT_TRUE(connection.admin().list_all_exchanges());
 }
 
-TEST_F(Administering, ManyDeclarationsAreUnderWayAtOnce) {
+TEST_F(Administering, PipelinesManyDeclarations) {
   Connection connection = open();
   std::vector<std::future<Result<DeclaredQueue>>> declared;
   for (int i = 0; i < 5'000; ++i) {
     declared.push_back(connection.admin().declare_queue_async("q" + std::to_string(i)));
   }
-  for (auto& one : declared) ASSERT_TRUE(one.get());
+  for (auto& one : declared) ASSERT_TRUE(await(one));
   const auto requests = one_.requests();
   ASSERT_EQ(requests.size(), 5'000u);
   EXPECT_EQ(requests[4'999].queue_declare().name(), "q4999");
 }
 
-TEST_F(Administering, GivesTheBrokersError) {
-  answer([](const v1::Request&, v1::Reply& reply) {
+TEST_F(Administering, ReturnsTheBrokersError) {
+  reply_with([](const v1::Request&, v1::Reply& reply) {
     reply.mutable_error()->set_code(406);
     reply.mutable_error()->set_entity("q");
     reply.mutable_error()->set_text("durable is true, not false");
@@ -145,14 +145,14 @@ TEST_F(Administering, GivesTheBrokersError) {
   EXPECT_EQ(queue.error().entity, "q");
 }
 
-TEST_F(Administering, TimesOutWithoutAnAnswer) {
+TEST_F(Administering, TimesOutWithoutAReply) {
   one_.edit([](auto& behaviour) { behaviour.answer_requests = false; });
   Connection connection = open();
   connection.admin().set_timeout(std::chrono::milliseconds(30));
   EXPECT_EQ(connection.admin().declare_queue("q").error().code, ErrorCode::kTimeout);
 }
 
-TEST_F(Administering, RepeatsOnlyWhatMayBeRepeatedAfterAReconnect) {
+TEST_F(Administering, ResendsOnlyIdempotentRequestsAfterAReconnect) {
   one_.edit([](auto& behaviour) { behaviour.answer_requests = false; });
   Connection connection = open();
   auto declared = connection.admin().declare_queue_async("q");
@@ -161,9 +161,9 @@ TEST_F(Administering, RepeatsOnlyWhatMayBeRepeatedAfterAReconnect) {
   ASSERT_TRUE(one_.wait_until([&] { return one_.requests().size() == 3; }));
   one_.edit([](auto& behaviour) { behaviour.answer_requests = true; });
   reconnect(connection, one_);
-  EXPECT_TRUE(declared.get());
-  EXPECT_EQ(purged.get().error().code, ErrorCode::kDisconnected);
-  EXPECT_EQ(unnamed.get().error().code, ErrorCode::kDisconnected);
+  EXPECT_TRUE(await(declared));
+  EXPECT_EQ(await(purged).error().code, ErrorCode::kDisconnected);
+  EXPECT_EQ(await(unnamed).error().code, ErrorCode::kDisconnected);
   EXPECT_EQ(one_.requests().size(), 4u);
 }
 
@@ -188,7 +188,7 @@ TEST_F(Administering, FailsAfterTheConnectionIsClosed) {
   Connection connection = open();
   auto open_request = connection.admin().declare_queue_async("q");
   (void)connection.close();
-  EXPECT_EQ(open_request.get().error().code, ErrorCode::kClosed);
+  EXPECT_EQ(await(open_request).error().code, ErrorCode::kClosed);
   EXPECT_EQ(connection.admin().declare_queue("q").error().code, ErrorCode::kClosed);
   EXPECT_EQ(connection.subscribe("q").error().code, ErrorCode::kClosed);
   EXPECT_EQ(connection.get("q").error().code, ErrorCode::kClosed);

@@ -9,13 +9,21 @@
 #include <vector>
 
 #include "client/connection_core.h"
+#include "common/base/check.h"
 #include "tests/fakes/fake_router.h"
 
 namespace segue::client {
 
 inline constexpr std::chrono::milliseconds kLong{20'000};
 
-/// Two fake routers, "one" and "two", and connections to them.
+/// Returns the future's value. Aborts instead of hanging if it is not ready within kLong.
+template <typename Future>
+auto await(Future&& future) {
+  SEGUE_CHECK(future.wait_for(kLong) == std::future_status::ready);
+  return future.get();
+}
+
+/// Provides two fake routers, "one" and "two", and opens connections to them.
 class ClientTest : public ::testing::Test {
  protected:
   static ConnectionOptions options() {
@@ -32,13 +40,13 @@ class ClientTest : public ::testing::Test {
     options.full_timeout = kLong;
     return options;
   }
-  Result<Connection> try_open(ConnectionOptions wanted) {
-    return ConnectionCore::open(std::move(wanted), [this](Wakeup& wakeup) {
+  Result<Connection> try_open(ConnectionOptions settings) {
+    return ConnectionCore::open(std::move(settings), [this](Wakeup& wakeup) {
       return std::make_unique<FakeTransport>(FakeNetwork{{"one", &one_}, {"two", &two_}}, wakeup);
     });
   }
-  Connection open(ConnectionOptions wanted = options()) {
-    Result<Connection> connection = try_open(std::move(wanted));
+  Connection open(ConnectionOptions settings = options()) {
+    Result<Connection> connection = try_open(std::move(settings));
     if (!connection) ADD_FAILURE() << connection.error().to_string();
     return *std::move(connection);
   }

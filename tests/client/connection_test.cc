@@ -9,11 +9,11 @@ namespace {
 
 using Connecting = ClientTest;
 
-TEST_F(Connecting, SaysWhoItIsAndKnowsTheRouter) {
-  ConnectionOptions wanted = options();
-  wanted.vhost = "v";
-  wanted.producer_id = "me";
-  Connection connection = open(wanted);
+TEST_F(Connecting, SendsItsIdentityAndReportsServerInfo) {
+  ConnectionOptions settings = options();
+  settings.vhost = "v";
+  settings.producer_id = "me";
+  Connection connection = open(settings);
   ASSERT_EQ(one_.hellos().size(), 1u);
   const v1::Hello hello = one_.hellos()[0];
   EXPECT_EQ(hello.protocol_version(), 1u);
@@ -31,7 +31,7 @@ TEST_F(Connecting, SaysWhoItIsAndKnowsTheRouter) {
   EXPECT_TRUE(connection.close());
 }
 
-TEST_F(Connecting, DrawsAProducerIdOfItsOwn) {
+TEST_F(Connecting, GeneratesARandomProducerId) {
   Connection first = open();
   ConnectionOptions other = options();
   other.routers = {"two"};
@@ -46,27 +46,27 @@ TEST_F(Connecting, TriesTheNextRouterWhenOneDoesNotAnswer) {
   EXPECT_EQ(connection.server()->endpoint, "two");
 }
 
-TEST_F(Connecting, GoesOnAtOnceWhereNobodyListens) {
+TEST_F(Connecting, SkipsARefusedConnectionImmediately) {
   one_.edit([](auto& behaviour) {
     behaviour.up = false;
     behaviour.refuse = true;
   });
   std::mutex mutex;
   std::vector<std::string> failed;
-  ConnectionOptions wanted = options();
-  wanted.attempt_timeout = kLong;
-  wanted.on_attempt_failed = [&](const std::string& router, const Error& why) {
+  ConnectionOptions settings = options();
+  settings.attempt_timeout = kLong;
+  settings.on_attempt_failed = [&](const std::string& router, const Error& why) {
     const std::lock_guard lock(mutex);
     failed.push_back(router + ": " + why.text);
   };
   {
-    Connection connection = open(wanted);
+    Connection connection = open(settings);
     EXPECT_EQ(connection.server()->endpoint, "two");
   }
   EXPECT_EQ(failed, std::vector<std::string>{"one: nothing listens there"});
 }
 
-TEST_F(Connecting, LeavesARouterWhoseConnectionEnded) {
+TEST_F(Connecting, FailsOverWhenTheConnectionDrops) {
   Connection connection = open();
   ASSERT_EQ(connection.server()->endpoint, "one");
   one_.edit([](auto& behaviour) {
@@ -77,7 +77,7 @@ TEST_F(Connecting, LeavesARouterWhoseConnectionEnded) {
   EXPECT_TRUE(two_.wait_until([&] { return !two_.hellos().empty(); }));
 }
 
-TEST_F(Connecting, SaysWhatEachRouterSaidWhenAllRefuse) {
+TEST_F(Connecting, ReportsEachRoutersErrorWhenAllRefuse) {
   const auto refuse = [](auto& behaviour) {
     behaviour.refusal.set_code(403);
     behaviour.refusal.set_text("no vhost 'v'");
@@ -94,28 +94,28 @@ TEST_F(Connecting, SaysWhatEachRouterSaidWhenAllRefuse) {
 
 TEST_F(Connecting, GivesUpAfterTheTimeoutWhenNobodyAnswers) {
   one_.edit([](auto& behaviour) { behaviour.up = false; });
-  ConnectionOptions wanted = options();
-  wanted.routers = {"one"};
-  wanted.connect_timeout = std::chrono::milliseconds(120);
-  const Result<Connection> connection = try_open(wanted);
+  ConnectionOptions settings = options();
+  settings.routers = {"one"};
+  settings.connect_timeout = std::chrono::milliseconds(120);
+  const Result<Connection> connection = try_open(settings);
   ASSERT_FALSE(connection);
   EXPECT_EQ(connection.error().code, ErrorCode::kDisconnected);
   EXPECT_NE(connection.error().text.find("did not answer"), std::string::npos);
 }
 
 TEST_F(Connecting, RefusesAnUnusableEndpointAtOnce) {
-  ConnectionOptions wanted = options();
-  wanted.routers = {"nowhere"};
-  const Result<Connection> connection = try_open(wanted);
+  ConnectionOptions settings = options();
+  settings.routers = {"nowhere"};
+  const Result<Connection> connection = try_open(settings);
   ASSERT_FALSE(connection);
   EXPECT_NE(connection.error().text.find("no such endpoint"), std::string::npos);
 }
 
-TEST_F(Connecting, RefusesOptionsThatMakeNoSense) {
+TEST_F(Connecting, RejectsInvalidOptions) {
   const auto refused = [&](const std::function<void(ConnectionOptions&)>& change) {
-    ConnectionOptions wanted = options();
-    change(wanted);
-    const Result<Connection> connection = try_open(wanted);
+    ConnectionOptions settings = options();
+    change(settings);
+    const Result<Connection> connection = try_open(settings);
     return connection ? "" : connection.error().entity;
   };
   EXPECT_EQ(refused([](auto& o) { o.routers.clear(); }), "routers");
@@ -129,18 +129,18 @@ TEST_F(Connecting, RefusesOptionsThatMakeNoSense) {
   EXPECT_EQ(refused([](auto& o) { o.client_name = "\xff"; }), "client_name");
 }
 
-TEST_F(Connecting, ReconnectsAndTellsTheStates) {
+TEST_F(Connecting, ReconnectsAndReportsStateChanges) {
   std::mutex mutex;
   std::vector<std::string> seen;
-  ConnectionOptions wanted = options();
-  wanted.on_state = [&](ConnectionState state, const std::optional<Error>& why) {
+  ConnectionOptions settings = options();
+  settings.on_state = [&](ConnectionState state, const std::optional<Error>& why) {
     const std::lock_guard lock(mutex);
     seen.push_back(state == ConnectionState::kConnected ? "connected"
                    : state == ConnectionState::kClosed  ? "closed"
                                                         : "lost: " + why->text);
   };
   {
-    Connection connection = open(wanted);
+    Connection connection = open(settings);
     reconnect(connection, one_);
     EXPECT_EQ(connection.reconnects(), 1u);
   }
@@ -148,41 +148,40 @@ TEST_F(Connecting, ReconnectsAndTellsTheStates) {
                                             "connected", "closed"}));
 }
 
-TEST_F(Connecting, LeavesARouterThatFellSilent) {
+TEST_F(Connecting, ReconnectsAfterMissedHeartbeats) {
   const auto quick = [](auto& behaviour) { behaviour.hello_ok.set_heartbeat_ms(40); };
   one_.edit(quick);
   Connection connection = open();
   EXPECT_TRUE(one_.wait_until([&] { return connection.reconnects() > 0; }));
 }
 
-TEST_F(Connecting, LeavesARouterWhoseFramesWereLost) {
+TEST_F(Connecting, IgnoresFramesFromAnotherEpoch) {
   Connection connection = open();
   v1::RouterFrame frame;
   frame.mutable_link()->set_epoch(1);
   frame.mutable_heartbeat();
-  one_.send_raw(frame.SerializeAsString());  // another epoch: ignored
-  // The fake counts on, so a frame that skips one is a gap.
+  one_.send_raw(frame.SerializeAsString());
   EXPECT_EQ(connection.reconnects(), 0u);
   reconnect(connection, one_);
 }
 
 TEST_F(Connecting, ShowsWhetherPublishingIsBlocked) {
-  std::atomic<int> told{0};
-  ConnectionOptions wanted = options();
-  wanted.on_blocked = [&](const BlockedState&) { ++told; };
-  Connection connection = open(wanted);
+  std::atomic<int> notifications{0};
+  ConnectionOptions settings = options();
+  settings.on_blocked = [&](const BlockedState&) { ++notifications; };
+  Connection connection = open(settings);
   v1::RouterFrame blocked;
   blocked.mutable_blocked()->add_shards(7);
   blocked.mutable_blocked()->set_reason("disk");
   one_.send(blocked);
-  ASSERT_TRUE(one_.wait_until([&] { return told == 1; }));
+  ASSERT_TRUE(one_.wait_until([&] { return notifications == 1; }));
   EXPECT_TRUE(connection.blocked().blocked);
   EXPECT_EQ(connection.blocked().shards, std::vector<std::uint32_t>{7});
   EXPECT_EQ(connection.blocked().reason, "disk");
   v1::RouterFrame unblocked;
   unblocked.mutable_unblocked()->add_shards(7);
   one_.send(unblocked);
-  ASSERT_TRUE(one_.wait_until([&] { return told == 2; }));
+  ASSERT_TRUE(one_.wait_until([&] { return notifications == 2; }));
   EXPECT_FALSE(connection.blocked().blocked);
 }
 

@@ -8,7 +8,7 @@
 namespace segue::client {
 namespace {
 
-/// A connection, and what the fake router saw of its consumers.
+/// Adds helpers for inspecting the consumer traffic that the fake router received.
 class Consuming : public ClientTest {
  protected:
   static ConsumerOptions with_prefetch(std::uint32_t prefetch) {
@@ -21,7 +21,7 @@ class Consuming : public ClientTest {
     if (!consumer) ADD_FAILURE() << consumer.error().to_string();
     return *std::move(consumer);
   }
-  /// All settlements so far, in the order they came: "ack 1-3".
+  /// Returns all settlements in arrival order, formatted like "ack 1-3".
   std::vector<std::string> settled() const {
     std::vector<std::string> list;
     for (const v1::Settle& settle : one_.settles()) {
@@ -50,13 +50,13 @@ class Consuming : public ClientTest {
 TEST_F(Consuming, SubscribesWithItsOptionsAndCancelsAtTheEnd) {
   Connection connection = open();
   {
-    ConsumerOptions wanted;
-    wanted.prefetch = 7;
-    wanted.prefetch_bytes = 8;
-    wanted.no_ack = true;
-    wanted.priority = -2;
-    wanted.arguments = {{"x", 1}};
-    Consumer consumer = subscribe(connection, wanted);
+    ConsumerOptions settings;
+    settings.prefetch = 7;
+    settings.prefetch_bytes = 8;
+    settings.no_ack = true;
+    settings.priority = -2;
+    settings.arguments = {{"x", 1}};
+    Consumer consumer = subscribe(connection, settings);
     EXPECT_EQ(consumer.queue(), "q");
     ASSERT_EQ(one_.requests().size(), 1u);
     const v1::Consume consume = one_.requests()[0].consume();
@@ -72,7 +72,7 @@ TEST_F(Consuming, SubscribesWithItsOptionsAndCancelsAtTheEnd) {
   EXPECT_EQ(one_.requests()[1].cancel().consumer(), 1u);
 }
 
-TEST_F(Consuming, GivesTheBrokersErrorWhenItCannotSubscribe) {
+TEST_F(Consuming, ReturnsTheBrokersErrorWhenItCannotSubscribe) {
   one_.edit([](auto& behaviour) {
     behaviour.on_request = [](const v1::Request&, v1::Reply& reply, std::string&) {
       reply.mutable_error()->set_code(404);
@@ -143,7 +143,7 @@ TEST_F(Consuming, TakesWholeFramesAndSettlesThemAsOneRange) {
   }));
 }
 
-TEST_F(Consuming, MergesAcksOfOneTurnIntoRanges) {
+TEST_F(Consuming, MergesBatchedAcksIntoRanges) {
   Connection connection = open();
   Consumer consumer = subscribe(connection, with_prefetch(0));
   std::vector<std::string> messages(100, "x");
@@ -164,7 +164,7 @@ TEST_F(Consuming, MergesAcksOfOneTurnIntoRanges) {
   EXPECT_LT(one_.settles().size(), 20u);
 }
 
-TEST_F(Consuming, SettlesEachInItsOwnWay) {
+TEST_F(Consuming, SettlesEachDeliveryWithItsOwnOutcome) {
   Connection connection = open();
   Consumer consumer = subscribe(connection);
   one_.deliver(1, 1, {"a", "b", "c"});
@@ -179,15 +179,15 @@ TEST_F(Consuming, SettlesEachInItsOwnWay) {
   EXPECT_EQ(ranges, (std::vector<std::string>{"ack 2-2", "reject 1-1", "requeue 3-3"}));
 }
 
-TEST_F(Consuming, ConfirmsAnAckWhenTheBrokerSaysSo) {
+TEST_F(Consuming, AConfirmedAckReportsTheBrokersReply) {
   Connection connection = open();
   Consumer consumer = subscribe(connection);
   one_.deliver(1, 1, {"a", "b"});
   const Result<Deliveries> taken = consumer.next_batch(2, kLong);
   ASSERT_TRUE(taken);
-  EXPECT_TRUE(taken->ack_confirmed().get());
+  EXPECT_TRUE(await(taken->ack_confirmed()));
   EXPECT_NE(one_.settles().back().confirm_id(), 0u);
-  // Now without an answer, until the session breaks.
+  // Withhold automatic replies, to test a broker error and then a lost session.
   one_.edit([](auto& behaviour) { behaviour.answer_settles = false; });
   one_.deliver(1, 3, {"c"});
   auto open_ack = consumer.next(kLong)->ack_confirmed();
@@ -196,14 +196,14 @@ TEST_F(Consuming, ConfirmsAnAckWhenTheBrokerSaysSo) {
   refused.mutable_settle_ok()->set_confirm_id(one_.settles().back().confirm_id());
   refused.mutable_settle_ok()->mutable_error()->set_code(406);
   one_.send(refused);
-  EXPECT_EQ(open_ack.get().error().code, ErrorCode::kPreconditionFailed);
+  EXPECT_EQ(await(open_ack).error().code, ErrorCode::kPreconditionFailed);
   one_.deliver(1, 4, {"d"});
   const Result<Delivery> last = consumer.next(kLong);
   auto lost_ack = last->ack_confirmed();
   ASSERT_TRUE(one_.wait_until([&] { return one_.settles().size() == 3; }));
   reconnect(connection, one_);
-  EXPECT_EQ(lost_ack.get().error().code, ErrorCode::kDisconnected);
-  EXPECT_EQ(last->ack_confirmed().get().error().code, ErrorCode::kDisconnected);
+  EXPECT_EQ(await(lost_ack).error().code, ErrorCode::kDisconnected);
+  EXPECT_EQ(await(last->ack_confirmed()).error().code, ErrorCode::kDisconnected);
 }
 
 TEST_F(Consuming, SubscribesAgainAndForgetsTagsOfTheFormerSession) {
@@ -225,21 +225,21 @@ TEST_F(Consuming, SubscribesAgainAndForgetsTagsOfTheFormerSession) {
   EXPECT_EQ(old->body(), "old");
 }
 
-TEST_F(Consuming, SubscribesOnceInASessionAfterOneThatEndedAsItBegan) {
+TEST_F(Consuming, SubscribesOnlyOnceAfterASessionThatClosedImmediately) {
   Connection connection = open();
   Consumer consumer = subscribe(connection);
   one_.edit([](auto& behaviour) { behaviour.close_after_hello.set_code(320); });
   const std::uint64_t before = connection.reconnects();
   one_.close(320, "the test breaks the session");
   ASSERT_TRUE(one_.wait_until([&] { return connection.reconnects() >= before + 2; }));
-  // Both sessions asked for it, but the first came to nothing before it could say so.
+  // The short-lived session queued a Consume but never sent it. It must not be carried over.
   ASSERT_TRUE(connection.admin().find_queue("q"));
   EXPECT_EQ(count_requests(v1::Request::kConsume), 2u);
   one_.deliver(1, 1, {"x"});
   EXPECT_TRUE(consumer.next(kLong));
 }
 
-TEST_F(Consuming, TriesAgainWhenAShardIsNotThereAfterTheReconnect) {
+TEST_F(Consuming, RetriesResubscribingWhileTheShardIsUnavailable) {
   std::atomic<int> consumes{0};
   one_.edit([&](auto& behaviour) {
     behaviour.on_request = [&](const v1::Request& request, v1::Reply& reply, std::string&) {
@@ -269,24 +269,24 @@ TEST_F(Consuming, EndsWhenItsQueueIsGoneAfterTheReconnect) {
   EXPECT_EQ(none.error().code, ErrorCode::kNotFound);
 }
 
-TEST_F(Consuming, HearsThatTheBrokerEndedIt) {
-  std::promise<Error> told;
-  ConsumerOptions wanted;
-  wanted.on_cancelled = [&](const Error& error) { told.set_value(error); };
+TEST_F(Consuming, ReportsCancellationByTheBroker) {
+  std::promise<Error> cancellation;
+  ConsumerOptions settings;
+  settings.on_cancelled = [&](const Error& error) { cancellation.set_value(error); };
   Connection connection = open();
-  Consumer consumer = subscribe(connection, wanted);
+  Consumer consumer = subscribe(connection, settings);
   one_.deliver(1, 1, {"x"});
   v1::RouterFrame frame;
   frame.mutable_consumer_cancelled()->set_consumer(1);
   frame.mutable_consumer_cancelled()->mutable_reason()->set_code(404);
   one_.send(frame);
-  EXPECT_EQ(told.get_future().get().code, ErrorCode::kNotFound);
-  EXPECT_TRUE(consumer.next(kLong));  // what had arrived is still handed out
+  EXPECT_EQ(await(cancellation.get_future()).code, ErrorCode::kNotFound);
+  EXPECT_TRUE(consumer.next(kLong));  // buffered deliveries are still returned
   EXPECT_EQ(consumer.next(kLong).error().code, ErrorCode::kNotFound);
   EXPECT_EQ(consumer.cancelled()->code, ErrorCode::kNotFound);
 }
 
-TEST_F(Consuming, RequeuesWhatWasNotHandedOutWhenItIsClosed) {
+TEST_F(Consuming, CloseReleasesBufferedDeliveries) {
   Connection connection = open();
   Consumer consumer = subscribe(connection);
   one_.deliver(1, 1, {"a", "b", "c"});
@@ -301,7 +301,7 @@ TEST_F(Consuming, RequeuesWhatWasNotHandedOutWhenItIsClosed) {
   EXPECT_EQ(consumer.next(kLong).error().code, ErrorCode::kClosed);
 }
 
-TEST_F(Consuming, HasNoMoreThanAThousandConfirmedSettlementsOnTheWay) {
+TEST_F(Consuming, LimitsConfirmedSettlementsInFlight) {
   one_.edit([](auto& behaviour) { behaviour.answer_settles = false; });
   Connection connection = open();
   Consumer consumer = subscribe(connection);
@@ -334,16 +334,16 @@ TEST_F(Consuming, HasNoMoreThanAThousandConfirmedSettlementsOnTheWay) {
       one_.send(frame);
     }
   }
-  for (std::future<Status>& one : settled) EXPECT_TRUE(one.get());
+  for (std::future<Status>& one : settled) EXPECT_TRUE(await(one));
 }
 
-TEST_F(Consuming, ARequestFindsSettledWhatWasSettledBeforeIt) {
+TEST_F(Consuming, SendsEarlierAcksBeforeARequest) {
   Connection connection = open();
   Consumer consumer = subscribe(connection);
   one_.deliver(1, 1, {"a", "b", "c"});
   const Result<Delivery> delivery = consumer.next(kLong);
   ASSERT_TRUE(delivery);
-  delivery->ack();  // may wait for more of them, since there is more to do here
+  delivery->ack();  // held back for batching, because more deliveries are buffered
   ASSERT_TRUE(connection.admin().declare_queue("next"));
   EXPECT_EQ(settled(), (std::vector<std::string>{"ack 1-1"}));
 }
@@ -352,12 +352,12 @@ TEST_F(Consuming, RunsTheHandlerOnAThreadOfItsOwnInOrder) {
   Connection connection = open();
   std::vector<std::string> seen;
   std::promise<void> all;
-  ConsumerOptions wanted;
-  wanted.auto_ack = true;
+  ConsumerOptions settings;
+  settings.auto_ack = true;
   const std::thread::id here = std::this_thread::get_id();
-  Result<Consumer> consumer = connection.subscribe("q", wanted, [&](const Delivery& delivery) {
+  Result<Consumer> consumer = connection.subscribe("q", settings, [&](const Delivery& delivery) {
     EXPECT_NE(std::this_thread::get_id(), here);
-    // Waiting is allowed here.
+    // Blocking calls are allowed in a delivery handler.
     EXPECT_TRUE(connection.admin().declare_queue("other"));
     seen.emplace_back(delivery.body());
     if (seen.size() == 3) all.set_value();
@@ -366,7 +366,7 @@ TEST_F(Consuming, RunsTheHandlerOnAThreadOfItsOwnInOrder) {
   EXPECT_EQ(consumer->next(kLong).error().code, ErrorCode::kNotAllowed);
   one_.deliver(1, 1, {"a", "b"});
   one_.deliver(1, 3, {"c"});
-  all.get_future().wait();
+  await(all.get_future());
   consumer->close();
   EXPECT_EQ(seen, (std::vector<std::string>{"a", "b", "c"}));
   ASSERT_TRUE(one_.wait_until([&] {
@@ -378,21 +378,21 @@ TEST_F(Consuming, RunsTheHandlerOnAThreadOfItsOwnInOrder) {
   }));
 }
 
-TEST_F(Consuming, TellsTheHandlersThreadThatTheBrokerEndedIt) {
-  std::promise<Error> told;
-  ConsumerOptions wanted;
-  wanted.on_cancelled = [&](const Error& error) { told.set_value(error); };
+TEST_F(Consuming, ReportsCancellationInPushMode) {
+  std::promise<Error> cancellation;
+  ConsumerOptions settings;
+  settings.on_cancelled = [&](const Error& error) { cancellation.set_value(error); };
   Connection connection = open();
-  Result<Consumer> consumer = connection.subscribe("q", wanted, [](const Delivery&) {});
+  Result<Consumer> consumer = connection.subscribe("q", settings, [](const Delivery&) {});
   ASSERT_TRUE(consumer);
   v1::RouterFrame frame;
   frame.mutable_consumer_cancelled()->set_consumer(1);
   frame.mutable_consumer_cancelled()->mutable_reason()->set_code(404);
   one_.send(frame);
-  EXPECT_EQ(told.get_future().get().code, ErrorCode::kNotFound);
+  EXPECT_EQ(await(cancellation.get_future()).code, ErrorCode::kNotFound);
 }
 
-TEST_F(Consuming, ClosingTheConnectionFreesWhoeverWaitsForADelivery) {
+TEST_F(Consuming, ClosingTheConnectionUnblocksNext) {
   auto connection = std::make_unique<Connection>(open());
   Consumer pulling = subscribe(*connection);
   Result<Consumer> pushed = connection->subscribe("q", {}, [](const Delivery&) {});
@@ -409,14 +409,14 @@ TEST_F(Consuming, ClosingTheConnectionFreesWhoeverWaitsForADelivery) {
   waiting.join();
   kept->ack();  // does nothing
   EXPECT_EQ(kept->body(), "kept");
-  EXPECT_EQ(kept->ack_confirmed().get().error().code, ErrorCode::kClosed);
+  EXPECT_EQ(await(kept->ack_confirmed()).error().code, ErrorCode::kClosed);
   EXPECT_FALSE(pulling.set_prefetch(1));
 }
 
-TEST_F(Consuming, SendsOpenAcksBeforeItCloses) {
-  ConnectionOptions wanted = options();
-  wanted.close_timeout = kLong;
-  Connection connection = open(wanted);
+TEST_F(Consuming, FlushesPendingAcksOnClose) {
+  ConnectionOptions settings = options();
+  settings.close_timeout = kLong;
+  Connection connection = open(settings);
   Consumer consumer = subscribe(connection, with_prefetch(0));
   one_.deliver(1, 1, {"a", "b"});
   ASSERT_TRUE(consumer.next(kLong));
@@ -426,7 +426,7 @@ TEST_F(Consuming, SendsOpenAcksBeforeItCloses) {
   EXPECT_TRUE(one_.closed_by_client());
 }
 
-TEST_F(Consuming, SaysWhatHasArrivedWhenNothingIsSettled) {
+TEST_F(Consuming, SendsReceiptsForUnsettledDeliveries) {
   Connection connection = open();
   Consumer consumer = subscribe(connection);
   one_.deliver(1, 1, {"a", "b"});
@@ -435,11 +435,11 @@ TEST_F(Consuming, SaysWhatHasArrivedWhenNothingIsSettled) {
   EXPECT_EQ(one_.received().back().tag(), 2u);
 }
 
-TEST_F(Consuming, DoesNotSayReceivedWhileMuchIsBuffered) {
+TEST_F(Consuming, WithholdsReceiptsWhileTheBufferIsFull) {
   Connection connection = open();
-  ConsumerOptions wanted;
-  wanted.no_ack = true;
-  Consumer consumer = subscribe(connection, wanted);
+  ConsumerOptions settings;
+  settings.no_ack = true;
+  Consumer consumer = subscribe(connection, settings);
   const std::string large(9 << 20, 'x');
   one_.deliver(1, 1, {large});
   one_.deliver(1, 2, {large});
@@ -491,9 +491,9 @@ TEST_F(Consuming, PollsOneMessageAtATime) {
 }
 
 TEST_F(Consuming, SubscribingWaitsForARouterUntilTheTimeout) {
-  ConnectionOptions wanted = options();
-  wanted.request_timeout = std::chrono::milliseconds(60);
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.request_timeout = std::chrono::milliseconds(60);
+  Connection connection = open(settings);
   one_.edit([](auto& behaviour) { behaviour.answer_hello = false; });
   two_.edit([](auto& behaviour) { behaviour.up = false; });
   one_.close(320, "down");

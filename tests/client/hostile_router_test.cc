@@ -1,6 +1,9 @@
-// A router that sends nonsense: the client may leave it, but never crashes, hangs or believes what
-// cannot be.
+// A router sends malformed frames. The client may disconnect, but must not crash, hang or accept
+// impossible values.
 
+#include <fmt/core.h>
+
+#include <cstdlib>
 #include <random>
 
 #include "client/frame_reader.h"
@@ -11,7 +14,7 @@ namespace {
 
 using HostileRouter = ClientTest;
 
-/// One frame of each kind, as a router sends it, for epoch and sequence to be filled in.
+/// Returns one valid frame of each type with its bodies. The link headers are left unset.
 std::vector<std::pair<v1::RouterFrame, std::string>> frames() {
   std::vector<std::pair<v1::RouterFrame, std::string>> list(11);
   v1::Confirm* confirm = list[0].first.mutable_confirm();
@@ -42,8 +45,8 @@ std::vector<std::pair<v1::RouterFrame, std::string>> frames() {
   return list;
 }
 
-/// What happens to the client, put together by hand so that the test can send it anything without
-/// threads: a session over a transport whose frames go nowhere.
+/// The client's protocol components without an I/O thread, so that tests can feed in frames
+/// synchronously.
 class BareSession : private SessionEvents {
  public:
   BareSession() {
@@ -59,7 +62,7 @@ class BareSession : private SessionEvents {
     consumers_.subscribe(
         std::make_shared<ConsumerCore>(1, "q", ConsumerOptions{}, nullptr, mailbox_, &consumers_),
         now_, done);
-    session_.turn(now_ += std::chrono::milliseconds(2));
+    session_.poll(now_ += std::chrono::milliseconds(2));
   }
   ~BareSession() override {
     session_.end(Error{});
@@ -68,7 +71,7 @@ class BareSession : private SessionEvents {
     window_.close();
   }
 
-  /// With the link header that belongs there.
+  /// Serializes `frame` with a valid link header.
   std::string stamped(v1::RouterFrame frame) {
     frame.mutable_link()->set_epoch(kEpoch);
     frame.mutable_link()->set_sequence(++sequence_);
@@ -82,7 +85,7 @@ class BareSession : private SessionEvents {
     message.header = SharedBytes::from(std::move(header));
     message.bodies = SharedBytes::from(bodies);
     session_.on_message(message, now_);
-    session_.turn(now_);
+    session_.poll(now_);
   }
   bool failed() const { return session_.failure().has_value(); }
   PublishWindow& window() { return window_; }
@@ -107,10 +110,10 @@ class BareSession : private SessionEvents {
   std::uint64_t sequence_ = 0;
 };
 
-TEST_F(HostileRouter, EveryFrameTruncatedAnywhereIsSurvived) {
+TEST_F(HostileRouter, SurvivesTruncationOfEveryFrame) {
   for (const auto& [frame, bodies] : frames()) {
-    BareSession whole;
-    const std::string bytes = whole.stamped(frame);
+    BareSession intact;
+    const std::string bytes = intact.stamped(frame);
     for (std::size_t length = 0; length <= bytes.size(); ++length) {
       BareSession session;
       session.receive_raw(bytes.substr(0, length), bodies);
@@ -124,10 +127,10 @@ TEST_F(HostileRouter, EveryFrameTruncatedAnywhereIsSurvived) {
   }
 }
 
-TEST_F(HostileRouter, EveryFrameWithAnyBitFlippedIsSurvived) {
+TEST_F(HostileRouter, SurvivesEveryBitFlipInEveryFrame) {
   for (const auto& [frame, bodies] : frames()) {
-    BareSession whole;
-    const std::string bytes = whole.stamped(frame);
+    BareSession intact;
+    const std::string bytes = intact.stamped(frame);
     for (std::size_t bit = 0; bit < bytes.size() * 8; ++bit) {
       std::string broken = bytes;
       broken[bit / 8] = static_cast<char>(broken[bit / 8] ^ (1 << (bit % 8)));
@@ -137,9 +140,11 @@ TEST_F(HostileRouter, EveryFrameWithAnyBitFlippedIsSurvived) {
   }
 }
 
-TEST_F(HostileRouter, RandomBytesInFramesAreSurvived) {
-  const unsigned seed = std::random_device{}();
-  SCOPED_TRACE("seed " + std::to_string(seed));
+TEST_F(HostileRouter, SurvivesRandomlyMutatedFrames) {
+  const char* const fixed_seed = std::getenv("SEGUE_SEED");
+  const std::uint64_t seed =
+      fixed_seed != nullptr ? std::strtoull(fixed_seed, nullptr, 10) : std::random_device{}();
+  fmt::print(stderr, "SEGUE_SEED={}\n", seed);  // unbuffered, so that it survives a crash
   std::mt19937 random(seed);
   const auto all = frames();
   for (int i = 0; i < 3'000; ++i) {
@@ -164,7 +169,7 @@ TEST_F(HostileRouter, RandomBytesInFramesAreSurvived) {
   }
 }
 
-TEST_F(HostileRouter, ConfirmsOfWhatWasNeverSentSettleNothing) {
+TEST_F(HostileRouter, IgnoresConfirmsForUnsentMessages) {
   BareSession session;
   v1::RouterFrame frame;
   const auto add = [&](std::uint64_t first, std::uint64_t last) {

@@ -44,7 +44,7 @@ TEST(PublishBatch, SharesHeadersAndKeepsBodiesBackToBack) {
   EXPECT_EQ(batch.body_bytes({1, 2}), 5u);
 }
 
-TEST(PublishBatch, IsWrittenAsThePublishFrameOfTheContract) {
+TEST(PublishBatch, SerializesToAValidPublishFrame) {
   PublishBatch batch(1'000'000, 0, std::make_shared<BufferPool>());
   for (int i = 0; i < 300; ++i) {
     batch.append(header("k" + std::to_string(i % 3)),
@@ -73,7 +73,7 @@ TEST(PublishBatch, IsWrittenAsThePublishFrameOfTheContract) {
   }
 }
 
-TEST(PublishBatch, FindsAHeaderAgainThatWasUsedBefore) {
+TEST(PublishBatch, ReusesRecentHeaders) {
   PublishBatch batch(1, 0, std::make_shared<BufferPool>());
   std::vector<HeaderPtr> headers;
   for (int i = 0; i < 50; ++i) headers.push_back(header(std::to_string(i)));
@@ -83,8 +83,8 @@ TEST(PublishBatch, FindsAHeaderAgainThatWasUsedBefore) {
   EXPECT_EQ(batch.headers().size(), 50u);
 }
 
-// Against a set of settled places.
-RC_GTEST_PROP(PublishBatch, SettlesEachSeqOnceInWhateverRangesTheyCome, ()) {
+// Compares the batch with a model: a set of the unsettled sequence numbers.
+RC_GTEST_PROP(PublishBatch, SettlesEachSeqOnceForArbitraryRanges, ()) {
   const auto count = *rc::gen::inRange<std::uint32_t>(1, 40);
   PublishBatch batch = batch_of(count);
   std::set<std::uint64_t> open;
@@ -99,16 +99,16 @@ RC_GTEST_PROP(PublishBatch, SettlesEachSeqOnceInWhateverRangesTheyCome, ()) {
     for (std::uint64_t seq = first; seq <= last; ++seq) {
       if (open.erase(seq) != 0) expected.insert(seq);
     }
-    std::set<std::uint64_t> told;
+    std::set<std::uint64_t> reported;
     for (const SeqRange& range : newly) {
       for (std::uint64_t seq = range.first; seq <= range.last; ++seq) {
-        RC_ASSERT(told.insert(seq).second);
+        RC_ASSERT(reported.insert(seq).second);
       }
     }
-    RC_ASSERT(told == expected);
+    RC_ASSERT(reported == expected);
     RC_ASSERT(batch.unsettled() == open.size());
     RC_ASSERT(batch.first_unsettled() == (open.empty() ? 10 + count : *open.begin()));
-    // What is left to send is exactly what is open, in order.
+    // A new session must resend exactly the unsettled messages, in order.
     batch.mark_unsent();
     std::vector<std::uint64_t> unsent;
     for (auto run = batch.next_unsent(); run.count > 0; run = batch.next_unsent()) {

@@ -62,9 +62,9 @@ TEST_F(Publishing, SendsMessagesInOrderWithTheirHeaders) {
 
 TEST_F(Publishing, GathersMessagesIntoBatches) {
   hold_confirms(one_);
-  ConnectionOptions wanted = options();
-  wanted.max_in_flight_messages = 100'000;
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.max_in_flight_messages = 100'000;
+  Connection connection = open(settings);
   const PreparedHeader header = PreparedHeader::to_queue("q");
   for (int i = 0; i < 20'000; ++i) ASSERT_TRUE(connection.publisher().publish(header, "body"));
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 20'000; }));
@@ -74,7 +74,7 @@ TEST_F(Publishing, GathersMessagesIntoBatches) {
   EXPECT_TRUE(connection.publisher().wait_for_confirms(kLong));
 }
 
-TEST_F(Publishing, TellsEachMessagesFateOnce) {
+TEST_F(Publishing, ReportsEachOutcomeOnce) {
   hold_confirms(one_);
   Connection connection = open();
   Publisher& publisher = connection.publisher();
@@ -100,21 +100,21 @@ TEST_F(Publishing, TellsEachMessagesFateOnce) {
   range->set_last(3);
   frame.mutable_confirm()->set_durability(v1::DURABILITY_INTERVAL);
   one_.send(frame);
-  one_.send(frame);  // again: nothing new
+  one_.send(frame);  // a duplicate confirm is ignored
   const Status all = publisher.wait_for_confirms(kLong);
   ASSERT_FALSE(all);
   EXPECT_EQ(all.error().code, ErrorCode::kShardUnavailable);
-  EXPECT_TRUE(publisher.wait_for_confirms(kLong));  // the rejection was told
-  EXPECT_FALSE(first.get()->unroutable);
-  const Result<Confirmation> refused = second.get();
+  EXPECT_TRUE(publisher.wait_for_confirms(kLong));  // a rejection is reported only once
+  EXPECT_FALSE(await(first)->unroutable);
+  const Result<Confirmation> refused = await(second);
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kShardUnavailable);
   EXPECT_EQ(refused.error().text, "refused by the test");
-  const Result<Confirmation> lost = third.get();
+  const Result<Confirmation> lost = await(third);
   EXPECT_TRUE(lost->unroutable);
   EXPECT_EQ(lost->seq, 3u);
   EXPECT_EQ(lost->durability, Durability::kInterval);
-  (void)connection.close();  // the handler has ended
+  (void)connection.close();  // ensures that the handler is no longer running
   ASSERT_EQ(confirmed.size(), 2u);
   EXPECT_EQ(confirmed[0].first, 1u);
   EXPECT_EQ(confirmed[1].first, 3u);
@@ -125,12 +125,12 @@ TEST_F(Publishing, TellsEachMessagesFateOnce) {
   EXPECT_EQ(publisher.rejected_total(), 1u);
 }
 
-TEST_F(Publishing, SendsWhatIsUnsettledAgainBeforeAnythingNew) {
+TEST_F(Publishing, ResendsUnconfirmedMessagesBeforeNewOnes) {
   hold_confirms(one_);
   hold_confirms(two_);
-  ConnectionOptions wanted = options();
-  wanted.producer_id = "me";
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.producer_id = "me";
+  Connection connection = open(settings);
   const PreparedHeader header = PreparedHeader::to_queue("q");
   for (int i = 1; i <= 10; ++i) {
     ASSERT_TRUE(connection.publisher().publish(header, std::to_string(i)));
@@ -159,7 +159,7 @@ TEST_F(Publishing, SendsWhatIsUnsettledAgainBeforeAnythingNew) {
   EXPECT_EQ(connection.publisher().rejected_total(), 1u);
 }
 
-TEST_F(Publishing, SaysThatWhatARouterRefusesLaterMayHaveBeenStoredBefore) {
+TEST_F(Publishing, ARejectedResendWarnsThatTheMessageMayBeStored) {
   hold_confirms(one_);
   hold_confirms(two_);
   Connection connection = open();
@@ -170,18 +170,18 @@ TEST_F(Publishing, SaysThatWhatARouterRefusesLaterMayHaveBeenStoredBefore) {
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 3; }));
   one_.reject(1, 1, 403);
   one_.reject(2, 2, 403);
-  EXPECT_NE(before.get().error().text.find("may have been stored"), std::string::npos);
-  EXPECT_EQ(after.get().error().text.find("may have been stored"), std::string::npos);
+  EXPECT_NE(await(before).error().text.find("may have been stored"), std::string::npos);
+  EXPECT_EQ(await(after).error().text.find("may have been stored"), std::string::npos);
 }
 
-TEST_F(Publishing, GoesOnAtTheOtherRouterWhenOneStaysDown) {
+TEST_F(Publishing, FailsOverWhenARouterStaysDown) {
   hold_confirms(one_);
   Connection connection = open();
-  auto fate = connection.publisher().publish_confirmed(Message::to_queue("q", "x"));
+  auto outcome = connection.publisher().publish_confirmed(Message::to_queue("q", "x"));
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 1; }));
   one_.close(320, "going down");
   one_.edit([](auto& behaviour) { behaviour.up = false; });
-  EXPECT_TRUE(fate.get());
+  EXPECT_TRUE(await(outcome));
   EXPECT_EQ(seqs(two_.published()), numbers(1, 1));
 }
 
@@ -198,7 +198,7 @@ TEST_F(Publishing, StaysWithinTheCreditThatWasGranted) {
   credit.mutable_credit()->set_granted_bytes(5 * (64 + 10));
   one_.send(credit);
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 5; }));
-  // The answer to a publish grants, too. A smaller number than before takes nothing back.
+  // A lower grant does not revoke credit, and a Confirm frame can also grant credit.
   credit.mutable_credit()->set_granted_bytes(1);
   one_.send(credit);
   v1::RouterFrame confirm;
@@ -211,7 +211,7 @@ TEST_F(Publishing, StaysWithinTheCreditThatWasGranted) {
   EXPECT_EQ(connection.publisher().unconfirmed(), 8u);
 }
 
-TEST_F(Publishing, KeepsFewerUnconfirmedThanTheRouterAllows) {
+TEST_F(Publishing, RespectsTheRoutersUnconfirmedLimit) {
   hold_confirms(one_);
   one_.edit([](auto& behaviour) { behaviour.hello_ok.set_max_unconfirmed(4); });
   Connection connection = open();
@@ -225,17 +225,17 @@ TEST_F(Publishing, KeepsFewerUnconfirmedThanTheRouterAllows) {
 
 TEST_F(Publishing, FailsAtOnceWhenTheWindowIsFullIfAsked) {
   hold_confirms(one_);
-  ConnectionOptions wanted = options();
-  wanted.max_in_flight_messages = 3;
-  wanted.when_full = WhenFull::kFail;
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.max_in_flight_messages = 3;
+  settings.when_full = WhenFull::kFail;
+  Connection connection = open(settings);
   const PreparedHeader header = PreparedHeader::to_queue("q");
   for (int i = 0; i < 3; ++i) ASSERT_TRUE(connection.publisher().publish(header, "x"));
   const auto refused = connection.publisher().publish(header, "x");
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kWindowFull);
-  const auto fate = connection.publisher().publish_confirmed(Message::to_queue("q", "x")).get();
-  EXPECT_EQ(fate.error().code, ErrorCode::kWindowFull);
+  const auto outcome = connection.publisher().publish_confirmed(Message::to_queue("q", "x")).get();
+  EXPECT_EQ(outcome.error().code, ErrorCode::kWindowFull);
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 3; }));
   one_.confirm(1, 1);
   ASSERT_TRUE(one_.wait_until([&] { return connection.publisher().unconfirmed() == 2; }));
@@ -244,10 +244,10 @@ TEST_F(Publishing, FailsAtOnceWhenTheWindowIsFullIfAsked) {
 
 TEST_F(Publishing, LimitsTheBytesInFlightButLetsOneLargeMessagePass) {
   hold_confirms(one_);
-  ConnectionOptions wanted = options();
-  wanted.max_in_flight_bytes = 1'000;
-  wanted.when_full = WhenFull::kFail;
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.max_in_flight_bytes = 1'000;
+  settings.when_full = WhenFull::kFail;
+  Connection connection = open(settings);
   const PreparedHeader header = PreparedHeader::to_queue("q");
   ASSERT_TRUE(connection.publisher().publish(header, std::string(5'000, 'x')));
   EXPECT_FALSE(connection.publisher().publish(header, "x"));
@@ -261,10 +261,10 @@ TEST_F(Publishing, LimitsTheBytesInFlightButLetsOneLargeMessagePass) {
 
 TEST_F(Publishing, WaitsForRoomUntilTheTimeout) {
   hold_confirms(one_);
-  ConnectionOptions wanted = options();
-  wanted.max_in_flight_messages = 1;
-  wanted.full_timeout = std::chrono::milliseconds(30);
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.max_in_flight_messages = 1;
+  settings.full_timeout = std::chrono::milliseconds(30);
+  Connection connection = open(settings);
   ASSERT_TRUE(connection.publisher().publish(Message::to_queue("q", "x")));
   const auto refused = connection.publisher().publish(Message::to_queue("q", "x"));
   ASSERT_FALSE(refused);
@@ -273,9 +273,9 @@ TEST_F(Publishing, WaitsForRoomUntilTheTimeout) {
 
 TEST_F(Publishing, BlocksUntilConfirmsMakeRoom) {
   hold_confirms(one_);
-  ConnectionOptions wanted = options();
-  wanted.max_in_flight_messages = 8;
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.max_in_flight_messages = 8;
+  Connection connection = open(settings);
   std::thread publisher([&] {
     const PreparedHeader header = PreparedHeader::to_queue("q");
     for (int i = 0; i < 1'000; ++i) ASSERT_TRUE(connection.publisher().publish(header, "x"));
@@ -283,7 +283,7 @@ TEST_F(Publishing, BlocksUntilConfirmsMakeRoom) {
   std::uint64_t confirmed = 0;
   while (confirmed < 1'000) {
     ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() > confirmed; }));
-    ++confirmed;  // one at a time: even a little room is used in the end
+    ++confirmed;  // even a single free slot must eventually unblock the publisher
     ASSERT_LE(one_.published().size(), confirmed + 8);
     one_.confirm(confirmed, confirmed);
   }
@@ -291,7 +291,7 @@ TEST_F(Publishing, BlocksUntilConfirmsMakeRoom) {
   EXPECT_TRUE(connection.publisher().wait_for_confirms(kLong));
 }
 
-TEST_F(Publishing, WaitForConfirmsTimesOutAndSaysHowManyAreOpen) {
+TEST_F(Publishing, WaitForConfirmsTimesOutWithTheUnconfirmedCount) {
   hold_confirms(one_);
   Connection connection = open();
   ASSERT_TRUE(connection.publisher().publish(Message::to_queue("q", "x")));
@@ -303,11 +303,11 @@ TEST_F(Publishing, WaitForConfirmsTimesOutAndSaysHowManyAreOpen) {
 
 TEST_F(Publishing, ClosingFreesABlockedPublisherAndSettlesFutures) {
   hold_confirms(one_);
-  ConnectionOptions wanted = options();
-  wanted.max_in_flight_messages = 1;
-  wanted.close_timeout = std::chrono::milliseconds(30);
-  Connection connection = open(wanted);
-  auto fate = connection.publisher().publish_confirmed(Message::to_queue("q", "x"));
+  ConnectionOptions settings = options();
+  settings.max_in_flight_messages = 1;
+  settings.close_timeout = std::chrono::milliseconds(30);
+  Connection connection = open(settings);
+  auto outcome = connection.publisher().publish_confirmed(Message::to_queue("q", "x"));
   std::thread publisher([&] {
     const auto refused = connection.publisher().publish(Message::to_queue("q", "y"));
     ASSERT_FALSE(refused);
@@ -318,7 +318,7 @@ TEST_F(Publishing, ClosingFreesABlockedPublisherAndSettlesFutures) {
   ASSERT_FALSE(closed);
   EXPECT_EQ(closed.error().code, ErrorCode::kTimeout);
   publisher.join();
-  EXPECT_EQ(fate.get().error().code, ErrorCode::kClosed);
+  EXPECT_EQ(await(outcome).error().code, ErrorCode::kClosed);
   EXPECT_EQ(connection.publisher().publish(Message::to_queue("q", "z")).error().code,
             ErrorCode::kClosed);
   EXPECT_EQ(connection.publisher().wait_for_confirms(kLong).error().code, ErrorCode::kClosed);
@@ -326,9 +326,9 @@ TEST_F(Publishing, ClosingFreesABlockedPublisherAndSettlesFutures) {
 
 TEST_F(Publishing, ClosingWaitsForConfirms) {
   hold_confirms(one_);
-  ConnectionOptions wanted = options();
-  wanted.close_timeout = kLong;
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.close_timeout = kLong;
+  Connection connection = open(settings);
   ASSERT_TRUE(connection.publisher().publish(Message::to_queue("q", "x")));
   std::thread router([&] {
     ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 1; }));
@@ -338,7 +338,7 @@ TEST_F(Publishing, ClosingWaitsForConfirms) {
   router.join();
 }
 
-TEST_F(Publishing, RefusesWhatNoRouterCouldRead) {
+TEST_F(Publishing, RejectsInvalidAndOversizedMessages) {
   one_.edit([](auto& behaviour) { behaviour.hello_ok.set_max_message_bytes(1'000); });
   Connection connection = open();
   Publisher& publisher = connection.publisher();
@@ -365,7 +365,7 @@ TEST_F(Publishing, RefusesWhatNoRouterCouldRead) {
   EXPECT_TRUE(publisher.wait_for_confirms(kLong));
 }
 
-TEST_F(Publishing, RejectsWhatANewRouterDoesNotTake) {
+TEST_F(Publishing, RejectsAResendThatExceedsTheNewRoutersLimit) {
   hold_confirms(one_);
   Connection connection = open();
   const PreparedHeader header = PreparedHeader::to_queue("q");
@@ -396,7 +396,7 @@ TEST_F(Publishing, SplitsBatchesAtTheRoutersFrameLimit) {
   EXPECT_GE(one_.publish_frames(), 500u / 3);
 }
 
-TEST_F(Publishing, BringsBackMandatoryMessages) {
+TEST_F(Publishing, ReportsReturnedMandatoryMessages) {
   hold_confirms(one_);
   Connection connection = open();
   std::promise<std::string> returned;
@@ -411,13 +411,13 @@ TEST_F(Publishing, BringsBackMandatoryMessages) {
   frame.mutable_return_message()->mutable_error()->set_code(312);
   frame.mutable_return_message()->mutable_header()->set_routing_key("k");
   one_.send(frame, "body");
-  EXPECT_EQ(returned.get_future().get(), "1 NO_ROUTE k body");
+  EXPECT_EQ(await(returned.get_future()), "1 NO_ROUTE k body");
 }
 
 TEST_F(Publishing, WaitingInAHandlerFailsInsteadOfHanging) {
-  ConnectionOptions wanted = options();
-  wanted.max_in_flight_messages = 1;
-  Connection connection = open(wanted);
+  ConnectionOptions settings = options();
+  settings.max_in_flight_messages = 1;
+  Connection connection = open(settings);
   std::promise<std::vector<ErrorCode>> seen;
   Publisher& publisher = connection.publisher();
   ASSERT_TRUE(publisher.publish(Message::to_queue("q", "x"), [&](const Result<Confirmation>&) {
@@ -429,7 +429,7 @@ TEST_F(Publishing, WaitingInAHandlerFailsInsteadOfHanging) {
     codes.push_back(publisher.publish(Message::to_queue("q", "z")).error().code);
     seen.set_value(codes);
   }));
-  EXPECT_EQ(seen.get_future().get(), std::vector<ErrorCode>(4, ErrorCode::kNotAllowed));
+  EXPECT_EQ(await(seen.get_future()), std::vector<ErrorCode>(4, ErrorCode::kNotAllowed));
 }
 
 TEST_F(Publishing, ManyThreadsPublishAtOnce) {

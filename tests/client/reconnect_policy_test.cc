@@ -17,7 +17,7 @@ class Reconnecting : public ::testing::Test {
   TimePoint now_{std::chrono::seconds(5)};
 };
 
-TEST_F(Reconnecting, TriesAllInTurnThenPausesLongerAndLonger) {
+TEST_F(Reconnecting, TriesRoutersRoundRobinWithExponentialBackoff) {
   ReconnectPolicy policy = this->policy({"a", "b"});
   std::vector<std::string> order;
   Duration longest{0};
@@ -27,15 +27,15 @@ TEST_F(Reconnecting, TriesAllInTurnThenPausesLongerAndLonger) {
     order = {first.router, second.router};
     EXPECT_EQ(order, (std::vector<std::string>{"a", "b"}));
     EXPECT_EQ(second.start, now_);
-    const Duration pause = first.start - now_;
+    const Duration backoff = first.start - now_;
     if (round == 0) {
-      EXPECT_EQ(pause, Duration(0));
+      EXPECT_EQ(backoff, Duration(0));
       EXPECT_EQ(first.timeout, milliseconds(50));
     } else {
-      const Duration most =
+      const Duration max_backoff =
           std::min<Duration>(milliseconds(100) * (1 << (round - 1)), milliseconds(1'000));
-      EXPECT_GE(pause, most / 2);
-      EXPECT_LE(pause, most);
+      EXPECT_GE(backoff, max_backoff / 2);
+      EXPECT_LE(backoff, max_backoff);
     }
     longest = std::max(longest, first.timeout);
   }
@@ -55,16 +55,16 @@ TEST_F(Reconnecting, ReturnsToTheSameRouterAfterALoss) {
   EXPECT_EQ(policy.next(now_).router, "a");
 }
 
-TEST_F(Reconnecting, PausesLongerWhenSessionsEndAtOnce) {
+TEST_F(Reconnecting, ShortLivedSessionsIncreaseTheBackoff) {
   ReconnectPolicy policy = this->policy({"a"});
-  Duration pause{0};
+  Duration backoff{0};
   for (int i = 0; i < 6; ++i) {
     (void)policy.next(now_);
     policy.session_ended(milliseconds(1));
-    pause = policy.next(now_).start - now_;
+    backoff = policy.next(now_).start - now_;
     policy.session_ended(milliseconds(1));
   }
-  EXPECT_GE(pause, milliseconds(500));
+  EXPECT_GE(backoff, milliseconds(500));
 }
 
 }  // namespace

@@ -10,7 +10,7 @@ constexpr auto kRequeue = v1::OUTCOME_REQUEUE;
 
 using Ranges = std::vector<SettledRange>;
 
-TEST(SettleCollector, JoinsNeighboursOfOneOutcome) {
+TEST(SettleCollector, MergesAdjacentTagsWithTheSameOutcome) {
   SettleCollector collector;
   for (std::uint64_t tag = 1; tag <= 5; ++tag) collector.add({tag, tag, kAck});
   collector.add({6, 9, kRequeue});
@@ -22,13 +22,13 @@ TEST(SettleCollector, JoinsNeighboursOfOneOutcome) {
   EXPECT_EQ(collector.take(), Ranges{});
 }
 
-TEST(SettleCollector, JoinsWhatCameOutOfOrder) {
+TEST(SettleCollector, MergesTagsSettledOutOfOrder) {
   SettleCollector collector;
   for (const std::uint64_t tag : {7u, 3u, 5u, 4u, 6u, 1u}) collector.add({tag, tag, kAck});
   EXPECT_EQ(collector.take(), (Ranges{{1, 1, kAck}, {3, 7, kAck}}));
 }
 
-TEST(SettleCollector, SendsWhatIsExtendedBeforeWhatIsSettled) {
+TEST(SettleCollector, SendsExtensionsBeforeSettlements) {
   SettleCollector collector;
   collector.add({3, 3, v1::OUTCOME_EXTEND});
   collector.add({1, 4, kAck});

@@ -2,7 +2,6 @@
 
 #include <poll.h>
 
-#include <condition_variable>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -18,35 +17,35 @@
 #include "common/net/zmq_socket.h"
 #include "common/protocol/message_batch.h"
 #include "segue/v1/client.pb.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 
-/// A router in memory that tests look into: it answers Hello and requests, keeps what is published,
-/// and does what it is told. Without sockets: the client's transport calls it, and takes its frames
-/// from it. Safe from any thread.
+/// An in-memory router for client tests, reached through FakeTransport. Replies to the client,
+/// records its frames, and lets tests inject frames. Thread-safe.
 class FakeRouter {
  public:
-  // ---- what a test may set, before clients connect or under edit()
+  // ---- configuration, changed through edit()
 
   struct Behaviour {
-    /// False: frames vanish, as with a router that is down.
+    /// If false, all frames are dropped, as if the router were down.
     bool up = true;
-    /// True, and `up` false: as where nobody listens.
+    /// If true while `up` is false, connections are refused instead of timing out.
     bool refuse = false;
-    /// False: Hello is not answered.
+    /// If false, Hello gets no reply.
     bool answer_hello = true;
-    /// False: publishes are kept but confirmed only by confirm().
+    /// If false, publishes are confirmed only by calling confirm().
     bool confirm = true;
-    /// False: requests are kept but not answered.
+    /// If false, requests are recorded but get no reply.
     bool answer_requests = true;
-    /// False: a settle that wants an answer gets none.
+    /// If false, confirmed settlements get no SettleOk.
     bool answer_settles = true;
     /// Hello is answered with this Close if its code is not 0.
     v1::Close refusal;
     v1::HelloOk hello_ok = default_hello_ok();
-    /// Follows the next HelloOk at once if its code is not 0.
+    /// Sent immediately after the next HelloOk, if its code is not 0.
     v1::Close close_after_hello;
-    /// What requests are answered with; null result: an empty success.
+    /// Fills in the reply to a request. The default reply is an empty success.
     std::function<void(const v1::Request&, v1::Reply&, std::string& bodies)> on_request;
   };
   static v1::HelloOk default_hello_ok() {
@@ -66,14 +65,14 @@ class FakeRouter {
     change(behaviour_);
   }
 
-  // ---- what a test may look at
+  // ---- inspection
 
   struct Published {
     std::uint64_t seq;
     v1::MessageHeader header;
     std::string body;
   };
-  /// Everything that was published in any session, repetitions included.
+  /// Returns the messages published in all sessions, including resends.
   std::vector<Published> published() const {
     const std::lock_guard lock(mutex_);
     return published_;
@@ -110,26 +109,20 @@ class FakeRouter {
     const std::lock_guard lock(mutex_);
     return closed_by_client_;
   }
-  /// Waits until `condition` holds; it may use this object's other functions. False: it never did.
+  /// Waits until `condition` holds, or returns false on timeout. `condition` may call this router.
   bool wait_until(const std::function<bool()>& condition,
                   std::chrono::milliseconds timeout = std::chrono::seconds(20)) const {
-    const auto deadline = std::chrono::steady_clock::now() + timeout;
-    while (!condition()) {
-      std::unique_lock lock(mutex_);
-      if (std::chrono::steady_clock::now() >= deadline) return false;
-      changed_.wait_for(lock, std::chrono::milliseconds(5));
-    }
-    return true;
+    return eventually(condition, timeout);
   }
 
-  // ---- what a test may do
+  // ---- sending frames to the client
 
   /// Sends a frame to the client; the link header is filled in.
   void send(v1::RouterFrame frame, const std::string& bodies = {}) {
     const std::lock_guard lock(mutex_);
     send_locked(std::move(frame), bodies);
   }
-  /// Sends a frame as it is, however broken; it counts as the next one.
+  /// Sends raw bytes as a frame, without adding a link header.
   void send_raw(std::string header, std::string bodies = {}) {
     const std::lock_guard lock(mutex_);
     if (const auto inbox = inbox_.lock()) inbox->push(std::move(header), std::move(bodies));
@@ -152,7 +145,7 @@ class FakeRouter {
     rejected->add_queues("q");
     send(std::move(frame));
   }
-  /// Delivers messages of which all have the same header.
+  /// Delivers `messages` in one frame, all with the same header.
   void deliver(std::uint64_t consumer, std::uint64_t first_tag,
                const std::vector<std::string>& messages) {
     v1::RouterFrame frame;
@@ -174,7 +167,7 @@ class FakeRouter {
       bodies += message;
     }
   }
-  /// Ends the session from this side.
+  /// Ends the session by sending Close.
   void close(std::uint32_t code, const std::string& text) {
     v1::RouterFrame frame;
     frame.mutable_close()->set_code(code);
@@ -182,7 +175,7 @@ class FakeRouter {
     send(std::move(frame));
   }
 
-  /// Where frames for the client wait; the transport and the router share it.
+  /// The queue of frames for the client, shared by the router and the transport.
   class Inbox {
    public:
     void push(std::string header, std::string bodies) {
@@ -215,14 +208,11 @@ class FakeRouter {
     inbox_ = inbox;
   }
   void on_client_frame(const std::string& header, const std::string& bodies) {
-    {
-      const std::lock_guard lock(mutex_);
-      if (!behaviour_.up) return;
-      v1::ClientFrame frame;
-      if (!frame.ParseFromString(header)) std::abort();
-      handle(frame, bodies);
-    }
-    changed_.notify_all();
+    const std::lock_guard lock(mutex_);
+    if (!behaviour_.up) return;
+    v1::ClientFrame frame;
+    if (!frame.ParseFromString(header)) std::abort();
+    handle(frame, bodies);
   }
 
  private:
@@ -265,9 +255,9 @@ class FakeRouter {
     } else {
       return;
     }
-    const bool let_in = frame.has_hello_ok();
+    const bool accepted = frame.has_hello_ok();
     send_locked(std::move(frame), {});
-    if (!let_in || behaviour_.close_after_hello.code() == 0) return;
+    if (!accepted || behaviour_.close_after_hello.code() == 0) return;
     v1::RouterFrame end;
     end.mutable_close()->Swap(&behaviour_.close_after_hello);
     behaviour_.close_after_hello.Clear();
@@ -316,7 +306,6 @@ class FakeRouter {
   }
 
   mutable std::mutex mutex_;
-  mutable std::condition_variable changed_;
   Behaviour behaviour_;
   std::weak_ptr<Inbox> inbox_;
   std::uint64_t epoch_ = 0;
@@ -335,7 +324,7 @@ class FakeRouter {
 /// The routers that a client's transport can reach, by endpoint.
 using FakeNetwork = std::map<std::string, FakeRouter*>;
 
-/// A client's way to the fake routers of a network.
+/// Connects a client to the routers of a FakeNetwork.
 class FakeTransport : public RouterTransport {
  public:
   FakeTransport(FakeNetwork network, Wakeup& wakeup)
@@ -356,7 +345,7 @@ class FakeTransport : public RouterTransport {
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool) override {
     if (router_ == nullptr) return false;
     std::string joined;
-    for (const SharedBytes& piece : bodies) joined.append(piece.view());
+    for (const SharedBytes& chunk : bodies) joined.append(chunk.view());
     router_->on_client_frame(header, joined);
     return true;
   }

@@ -10,17 +10,17 @@ namespace segue::client {
 
 enum class BackupAction { kStatus, kStart, kCancel };
 
-/// The backup that a node is making of its data directory, or made last since its start.
+/// A node's running backup, or its most recent one since the node started.
 struct BackupDescription {
   enum class State { kNone, kRunning, kDone, kFailed };
   State state = State::kNone;
   /// A directory on the node's machine.
   std::string target;
-  /// Why it failed.
+  /// The cause, if the state is kFailed.
   std::optional<Error> failure{};
   std::uint64_t files = 0;
   std::uint64_t copied_bytes = 0;
-  /// 0: not known yet.
+  /// The size of the complete backup, or 0 if it is not known yet.
   std::uint64_t total_bytes = 0;
 };
 

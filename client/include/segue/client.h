@@ -1,6 +1,6 @@
 #pragma once
 
-/// Segue's client library: include this, or only the parts you use.
+/// Includes the entire Segue client library. Start with Connection::open().
 #include "segue/admin.h"
 #include "segue/cluster.h"
 #include "segue/connection.h"

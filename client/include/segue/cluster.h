@@ -10,7 +10,7 @@
 
 namespace segue::client {
 
-/// An argument that is in force for a queue.
+/// A setting in effect for a queue, and where it comes from.
 struct EffectiveSetting {
   std::string name;  // e.g. "x-message-ttl"
   Value value;
@@ -21,65 +21,66 @@ struct QueueDescription {
   std::string name;
   std::uint64_t id = 0;
   std::uint32_t shard = 0;
-  /// The node that leads its shard.
+  /// The node that leads the queue's shard.
   std::string node;
   bool durable = false;
   bool exclusive = false;
   bool auto_delete = false;
   Table arguments{};
-  /// Its node answered; otherwise the counts below are unknown.
+  /// False if the queue's node did not reply. The fields below are then unknown.
   bool available = false;
   std::uint64_t ready = 0;
   std::uint64_t unacked = 0;
   std::uint32_t consumers = 0;
   /// Body bytes of ready and unacked messages.
   std::uint64_t bytes = 0;
-  /// Bytes of its segment files.
+  /// The size of the queue's segment files.
   std::uint64_t disk_bytes = 0;
   std::uint64_t memory_bytes = 0;
-  /// Since its node's start; what was there then counts as enqueued.
+  /// Totals count from the node's last start. Recovered messages count as enqueued.
   std::uint64_t enqueued_total = 0;
   std::uint64_t delivered_total = 0;
   std::uint64_t settled_total = 0;
-  /// Messages that are neither ready nor unacked, on their way to the dead-letter exchange.
+  /// Messages being forwarded to the dead-letter exchange. Not counted as ready or unacked.
   std::uint64_t dead_lettering = 0;
-  /// Dead letters that no queue took, since its node's start.
+  /// Dead letters dropped because no queue accepted them, since the node started.
   std::uint64_t dead_letter_dropped = 0;
-  std::uint64_t expired_total = 0;  // their time to live was over
-  std::uint64_t dropped_total = 0;  // the queue was at its limit
-  /// Messages whose time to be delivered has not come; neither ready nor unacked.
+  std::uint64_t expired_total = 0;  // messages whose TTL elapsed
+  std::uint64_t dropped_total = 0;  // messages dropped at the queue's length limit
+  /// Delayed messages that are not due yet. Not counted as ready or unacked.
   std::uint64_t delayed = 0;
-  /// Messages that the deduplication window did not let in, since its node's start; what is in it.
+  /// Messages discarded as duplicates.
   std::uint64_t deduplicated_total = 0;
+  /// The current size of the deduplication window.
   std::uint64_t dedupe_entries = 0;
   std::uint64_t dedupe_bytes = 0;
-  /// Message groups that belong to a consumer now.
+  /// Message groups currently assigned to a consumer.
   std::uint64_t groups = 0;
-  /// What is in force, by its arguments and by policies; known when `available`.
+  /// The settings that result from combining the queue's arguments with matching policies.
   std::vector<EffectiveSetting> effective{};
 };
 
-/// Arguments for the queues or exchanges whose names match a pattern.
+/// A policy applies settings to all queues or exchanges whose names match a pattern.
 struct PolicyDescription {
   std::string name;
-  /// A regular expression (RE2), found anywhere in the name.
+  /// An RE2 regular expression that may match any part of the name.
   std::string pattern;
   /// "queues", "exchanges" or "all".
   std::string apply_to = "all";
-  /// Of several that say something of one key the highest counts; of equal ones the first by name.
+  /// If several policies set the same key, the highest priority wins, then the first by name.
   std::int32_t priority = 0;
-  /// By the names of policies, e.g. {{"message-ttl", 60000}}.
+  /// The settings to apply, for example {{"message-ttl", 60000}}.
   Table definition{};
 };
 
-/// A space of names of its own; a session is in one.
+/// The limits of a virtual host, which is a separate namespace for queues and exchanges.
 struct VhostOptions {
   std::optional<std::uint64_t> max_queues{};
-  /// At each router.
+  /// Enforced separately by each router.
   std::optional<std::uint64_t> max_sessions{};
-  /// Bytes of bodies in its queues, about.
+  /// An approximate limit on the total body bytes in all of its queues.
   std::optional<std::uint64_t> max_bytes{};
-  /// One that exists takes over these limits; otherwise they must be equal.
+  /// Replaces the limits of an existing virtual host. If false, they must match.
   bool update = false;
 };
 
@@ -89,25 +90,26 @@ struct VhostDescription {
   std::optional<std::uint64_t> max_sessions;
   std::optional<std::uint64_t> max_bytes;
   std::uint64_t queues = 0;
-  /// At the router that answered.
+  /// Sessions on the router that replied.
   std::uint64_t sessions = 0;
-  /// Of bodies in its queues, on nodes that answered.
+  /// Body bytes in all of its queues, counting only the nodes that replied.
   std::uint64_t bytes = 0;
-  /// It is being deleted, with what is left in it.
+  /// True while the virtual host is being deleted.
   bool closing = false;
 };
 
-/// A user that is made or changed. What is not given of one that exists stays as it is.
+/// Options for Admin::set_user(). Fields left unset keep an existing user's values.
 struct UserOptions {
   std::string password{};
-  /// In the place of the password: what Admin::list_users() gives, or a definition has.
+  /// An alternative to `password`: a hash from Admin::list_users() or a definitions file.
   std::string password_hash{};
-  /// May do everything in every virtual host. The first user has to be one.
+  /// Grants full access to every virtual host. The first user must be an administrator.
   std::optional<bool> administrator{};
 };
 
-/// What a user may do in a virtual host: regular expressions (RE2) that are found anywhere in a
-/// name; an empty one matches nothing. docs/semantics.md says what needs which.
+/// A user's permissions in one virtual host. Each is an RE2 regular expression that may match any
+/// part of a queue or exchange name; an empty one matches nothing. See docs/reference/semantics/
+/// for the permission each operation needs.
 struct Permission {
   std::string configure{};
   std::string write{};
@@ -135,23 +137,22 @@ struct BindingDescription {
   std::string exchange;
   std::string queue;
   std::string routing_key;
-  /// Its place in the list.
+  /// The binding's position in the list, used for paging.
   std::uint64_t number = 0;
   Table arguments{};
-  /// Not empty: the binding leads to this exchange, and not to a queue.
+  /// The destination of an exchange-to-exchange binding. Empty for a binding to a queue.
   std::string to_exchange{};
 };
 
 struct RouterDescription {
   std::string id;
   std::string endpoint;
-  /// The one that answered; only about itself does it know the counts.
+  /// True for the router that replied. The counters of the other routers are unknown.
   bool self = false;
   std::uint32_t sessions = 0;
   std::uint64_t unconfirmed = 0;
   std::chrono::milliseconds uptime{0};
-  /// Its process, and the machine (a name without further meaning) that the number counts on; 0
-  /// when not known.
+  /// The process id, or 0 if unknown, and an opaque id of the machine it is valid on.
   std::uint32_t pid = 0;
   std::string machine{};
 };
@@ -166,17 +167,17 @@ struct NodeDescription {
   std::uint64_t memory_limit = 0;
   std::uint64_t disk_free_bytes = 0;
   std::uint64_t wal_bytes = 0;
-  /// Why it takes no publishes; empty when it does.
+  /// Why the node is blocking publishes. Empty if it accepts them.
   std::string blocked_reason{};
   std::chrono::milliseconds uptime{0};
   std::uint64_t ready = 0;
   std::uint64_t unacked = 0;
-  /// Since the router heard of it last; since the router started, if it never did.
+  /// Time since the router last heard from the node, or the router's uptime if it never has.
   std::chrono::milliseconds silent{0};
-  /// As a router's.
+  /// See RouterDescription::pid.
   std::uint32_t pid = 0;
   std::string machine{};
-  /// Messages in its quarantine file: damaged on its disk, and set aside.
+  /// The number of damaged messages in the node's quarantine file.
   std::uint64_t quarantined = 0;
 };
 
@@ -193,14 +194,14 @@ struct ClusterDescription {
   std::string version;
   std::uint32_t shard_count = 0;
   std::uint64_t catalog_index = 0;
-  /// Whether it is up or not.
+  /// The node that leads the catalog (the cluster's metadata), even if that node is down.
   std::string catalog_leader;
-  /// The leader is connected: something can be declared.
+  /// True if the catalog leader is connected, which declaring and deleting require.
   bool catalog_available = false;
   std::vector<RouterDescription> routers;
   std::vector<NodeDescription> nodes;
   std::vector<ShardDescription> shards;
-  /// Nodes are heard of more often than this, while all is well.
+  /// The heartbeat interval between routers and nodes. A healthy node is never silent for longer.
   std::chrono::milliseconds link_heartbeat{0};
 };
 

@@ -16,62 +16,67 @@ namespace segue::client {
 
 class ConnectionCore;
 
-/// What the router said about itself when the session began.
+/// Information that the router sent during the handshake.
 struct ServerInfo {
   std::uint64_t session_id = 0;
   std::string cluster;
   std::string router_id;
   std::string server_version;
-  /// The endpoint that the session goes to.
+  /// The endpoint of the connected router.
   std::string endpoint;
   std::uint64_t max_message_bytes = 0;
 };
 
-/// A connection to a Segue cluster through any of its routers. It has an I/O thread of its own and
-/// reconnects by itself: unconfirmed messages are sent again, consumers subscribe again, and the
-/// program notices nothing but the delay.
+/// A connection to a Segue cluster through any one of its routers.
 ///
-/// Safe from any thread, apart from moving and destroying it. It must outlive its Consumers' use;
-/// Consumers and Deliveries that outlive it fail with CLOSED or do nothing.
+/// The connection runs its own I/O thread and reconnects automatically. Each reconnect starts a new
+/// session, in which unconfirmed messages are resent and consumers are resubscribed.
+///
+/// Thread-safe, except for moving and destruction. Consumers and deliveries may outlive the
+/// connection; their calls then fail with CLOSED or do nothing.
 class Connection {
  public:
-  /// Connects; waits at most options.connect_timeout for a session. INVALID_ARGUMENT for options
-  /// that make no sense, DISCONNECTED with what each router said when none would have us.
+  /// Connects to a router, blocking for up to `options.connect_timeout`.
+  ///
+  /// Returns INVALID_ARGUMENT for invalid options, or DISCONNECTED with each router's error if none
+  /// accepts the connection. With a single router, a refusal keeps its own code, such as
+  /// ACCESS_REFUSED.
   static Result<Connection> open(ConnectionOptions options);
 
   Connection(Connection&&) noexcept;
   Connection& operator=(Connection&&) noexcept;
-  /// As close(), with options.close_timeout.
+  /// Calls close().
   ~Connection();
 
-  /// The connection's one publisher; lives as long as the connection.
+  /// Returns the connection's publisher, which is valid for the lifetime of the connection.
   Publisher& publisher();
-  /// Declarations and looks; lives as long as the connection.
+  /// Returns the management interface, which is valid for the lifetime of the connection.
   Admin& admin();
 
-  /// Subscribes, pull style: take deliveries with next() or next_batch(). Waits for the broker's
-  /// answer: NOT_FOUND, ACCESS_REFUSED (exclusive), ...
+  /// Subscribes to `queue` in pull mode: fetch deliveries with Consumer::next() or next_batch().
+  /// Blocks until the broker replies. Errors include NOT_FOUND and ACCESS_REFUSED.
   Result<Consumer> subscribe(const std::string& queue, const ConsumerOptions& options = {});
-  /// Subscribes, push style: `handler` runs for one delivery after the other on a thread that
-  /// belongs to this consumer; it may block, publish, settle, and call the admin.
+  /// Subscribes to `queue` in push mode. `handler` receives deliveries one at a time on a dedicated
+  /// thread. It may block, publish, settle and make admin calls.
   Result<Consumer> subscribe(const std::string& queue, const ConsumerOptions& options,
                              Consumer::Handler handler);
 
-  /// Polls one message without subscribing; nothing when the queue has none ready.
+  /// Fetches one message without subscribing. Returns nullopt if the queue has no ready message.
   Result<std::optional<Delivery>> get(const std::string& queue, bool no_ack = false);
 
-  /// Waits for open confirms and sends open settlements, at most `timeout`, then ends the session
-  /// and stops the thread. TIMEOUT with the number of messages left unconfirmed. Unsettled
-  /// deliveries go back to their queues. A second call does nothing.
+  /// Waits up to `timeout` for outstanding confirms and acks, then disconnects and stops the I/O
+  /// thread. Unsettled deliveries are requeued. Returns TIMEOUT if messages remain unconfirmed.
+  /// Later calls do nothing.
   Status close(std::chrono::milliseconds timeout);
+  /// Calls close() with ConnectionOptions::close_timeout.
   Status close();
 
   ConnectionState state() const;
-  /// Who is at the other end; nothing while connecting.
+  /// Describes the connected router. Returns nullopt while reconnecting.
   std::optional<ServerInfo> server() const;
-  /// Whether publishing is held back, and why.
+  /// Returns whether the broker is blocking publishes, and why.
   BlockedState blocked() const;
-  /// Sessions begun after the first one.
+  /// Returns the number of successful reconnects.
   std::uint64_t reconnects() const;
 
  private:

@@ -16,57 +16,62 @@ class ConnectionCore;
 class ConsumerCore;
 
 struct ConsumerOptions {
-  /// Unsettled deliveries at most; 0: unlimited.
+  /// The maximum number of unsettled deliveries. 0 means unlimited.
   std::uint32_t prefetch = 500;
-  /// Unsettled body bytes at most (one larger message still comes); 0: unlimited.
+  /// The maximum unsettled body bytes. A single larger message is still delivered. 0 means
+  /// unlimited.
   std::uint64_t prefetch_bytes = 0;
-  /// The broker counts a message as settled when it sends it: faster, and lost if we die.
+  /// Makes the broker settle each message as it sends it. Faster, but a client crash loses
+  /// messages.
   bool no_ack = false;
-  /// Higher ones are served first, as long as they have credit.
+  /// Consumers with a higher priority are served first, until their prefetch limit is reached.
   std::int32_t priority = 0;
-  /// The queue's only consumer: subscribing fails with ACCESS_REFUSED while there is another, and
-  /// for others while there is this one.
+  /// Requests to be the queue's only consumer. Conflicting subscriptions fail with ACCESS_REFUSED.
   bool exclusive = false;
-  /// "x-consumer-timeout": milliseconds after which a delivery that is not settled goes back to the
-  /// queue (as requeue()), in the place of the queue's own. "x-priority": as `priority`.
+  /// "x-consumer-timeout" requeues deliveries left unsettled for that many milliseconds, overriding
+  /// the queue's setting. "x-priority" is equivalent to `priority`.
   Table arguments{};
-  /// With a handler: ack each delivery by itself when the handler returns.
+  /// In push mode, acknowledges each delivery when the handler returns.
   bool auto_ack = false;
-  /// Told once when the broker ends the consumer (queue deleted, access revoked), on the handler's
-  /// thread, or on the I/O thread for a pulling consumer.
+  /// Called once if the broker cancels the consumer, for example because the queue was deleted.
+  /// Runs on the handler's thread in push mode and on the I/O thread in pull mode.
   std::function<void(const Error&)> on_cancelled{};
 };
 
-/// A subscription to a queue; ends when it is destroyed. It is renewed by itself after a reconnect.
-/// Safe from any thread; the destructor must not run inside its own handler.
+/// A subscription to a queue, renewed automatically after a reconnect.
+///
+/// Thread-safe, but must not be destroyed from within its own handler.
 class Consumer {
  public:
   using Handler = std::function<void(const Delivery&)>;
 
   Consumer(Consumer&&) noexcept;
   Consumer& operator=(Consumer&&) noexcept;
-  /// As close().
+  /// Calls close().
   ~Consumer();
 
-  /// Pull style: the next delivery, waiting at most `timeout`. TIMEOUT when none came, CLOSED after
-  /// close(), the broker's Error after it ended the consumer. Not with a handler (NOT_ALLOWED).
+  /// Waits up to `timeout` for the next delivery.
+  ///
+  /// Returns TIMEOUT if none arrives, CLOSED after close(), the broker's error after a
+  /// cancellation, and NOT_ALLOWED in push mode.
   Result<Delivery> next(std::chrono::milliseconds timeout);
-  /// As next(), but all that is there, up to `max`, of what arrived in one frame; at least one.
-  /// Allocates nothing for each message.
+  /// Like next(), but returns between 1 and `max` deliveries that arrived in the same frame. Does
+  /// not wait to fill the batch, and does not allocate per message.
   Result<Deliveries> next_batch(std::size_t max, std::chrono::milliseconds timeout);
 
-  /// Changes the prefetch from now on. Waits for the answer.
+  /// Changes the prefetch limits. Blocks until the broker replies.
   Status set_prefetch(std::uint32_t messages, std::uint64_t bytes = 0);
 
-  /// No more deliveries: cancels, waits for a running handler to return, and gives back what had
-  /// arrived and was not handed out (as release() does). What was handed out can still be settled.
-  /// A second call does nothing. Waits for the broker at most the connection's request timeout.
+  /// Waits for a running handler, cancels the subscription and releases all buffered deliveries.
+  ///
+  /// Deliveries that the application already has can still be settled. Waits for the broker for up
+  /// to the request timeout. Later calls do nothing.
   void close();
 
   const std::string& queue() const;
-  /// Why the broker ended it, if it did.
+  /// Returns the reason if the broker has cancelled this consumer.
   std::optional<Error> cancelled() const;
-  /// Deliveries that arrived and were not handed out yet.
+  /// Returns the number of deliveries received but not yet passed to the application.
   std::size_t buffered() const;
 
  private:

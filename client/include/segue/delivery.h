@@ -13,45 +13,46 @@ namespace segue::client {
 
 class DeliveredFrame;
 
-/// One delivered message. A small handle: copying copies a pointer, the views stay valid while any
-/// copy, or the Deliveries it came from, lives. Safe from any thread. Settle it once with ack(),
-/// reject(), requeue() or release(); a delivery that is never settled comes back when the
-/// connection closes.
+/// A handle to one delivered message. Cheap to copy and thread-safe. Returned views stay valid
+/// while any copy, or the Deliveries it came from, exists.
 ///
-/// Settling costs no round trip: settlements are collected and sent in ranges. After a reconnect
-/// the broker delivers unsettled messages again; settling the old Delivery then does nothing.
+/// Settle each delivery once, with ack(), reject(), requeue() or release(). These calls do not
+/// block: settlements are batched and sent in the background. Unsettled messages are redelivered
+/// after a close or reconnect, and settling the old handle then has no effect.
 class Delivery {
  public:
   std::string_view body() const;
   std::string_view exchange() const;
   std::string_view routing_key() const;
-  /// Parsed on first use.
+  /// Returns the message properties, parsing them on first use.
   const Properties& properties() const;
-  /// Its number in its consumer's session: from 1, by 1.
+  /// Returns the delivery tag, which counts up from 1 for each consumer in each session.
   std::uint64_t tag() const;
-  /// It may have been delivered before.
+  /// Returns true if the message may have been delivered before.
   bool redelivered() const;
-  /// Earlier deliveries that ended without an ack.
+  /// Returns the number of earlier delivery attempts that ended without an ack.
   std::uint32_t delivery_count() const;
 
-  /// Done with; the message leaves the queue. Does nothing for a no-ack consumer.
+  /// Acknowledges the message, which removes it from the queue. Does nothing with `no_ack`.
   void ack() const;
-  /// Refused for good; the message leaves the queue.
+  /// Rejects the message without requeueing. It is dead-lettered or dropped.
   void reject() const;
-  /// Back to its place in the queue; the delivery counts.
+  /// Returns the message to its original position and increments its delivery count.
   void requeue() const;
-  /// The same, but it is not delivered again before so long, whatever the queue's back-off says;
-  /// ten years at most.
+  /// Like requeue(), but postpones redelivery by `delay` (at most ten years) instead of the queue's
+  /// retry backoff.
   void requeue(std::chrono::milliseconds delay) const;
-  /// Back to its place in the queue, untried: the delivery does not count.
+  /// Returns the message to its original position without incrementing its delivery count.
   void release() const;
-  /// Not settled yet: the time that the queue or the consumer sets for it (x-consumer-timeout)
-  /// begins anew. Too late, the message has gone back to its queue.
+  /// Restarts the ack timeout (x-consumer-timeout) without settling. Has no effect if the timeout
+  /// has already requeued the message.
   void extend() const;
 
-  /// Acks and gives a future that is OK when the ack is durable: the message will then never come
-  /// again. DISCONNECTED when the session broke before the answer (it may come again),
-  /// PRECONDITION_FAILED when it was settled before.
+  /// Acknowledges the message. The future succeeds once the ack is durable, after which the message
+  /// is never redelivered.
+  ///
+  /// Fails with DISCONNECTED if the session ends first, in which case redelivery is possible, and
+  /// with PRECONDITION_FAILED if the message was already settled.
   std::future<Status> ack_confirmed() const;
 
  private:
@@ -64,8 +65,8 @@ class Delivery {
   std::uint32_t index_;
 };
 
-/// Messages that arrived together: a view of one frame, nothing is copied or allocated for each.
-/// Use as a range of Delivery. Safe from any thread.
+/// An iterable batch of deliveries that arrived in one frame. Refers to the frame without copying
+/// messages. Thread-safe.
 class Deliveries {
  public:
   class Iterator {
@@ -100,19 +101,19 @@ class Deliveries {
 
   std::size_t size() const { return count_; }
   bool empty() const { return count_ == 0; }
-  /// index < size().
+  /// Requires index < size().
   Delivery operator[](std::size_t index) const;
-  /// The body of one message, without making a Delivery; valid while this object lives.
+  /// Returns one message's body without creating a Delivery. Valid while this object exists.
   std::string_view body(std::size_t index) const;
   Iterator begin() const { return Iterator(this, 0); }
   Iterator end() const { return Iterator(this, count_); }
 
-  /// Settle all of them, as one range.
+  /// These settle the entire batch. See the Delivery functions of the same names.
   void ack() const { settle(Settle::kAck); }
   void reject() const { settle(Settle::kReject); }
   void requeue() const { settle(Settle::kRequeue); }
   void release() const { settle(Settle::kRelease); }
-  /// As Delivery::extend().
+  /// Restarts the ack timeout of every message in the batch.
   void extend() const { settle(Settle::kExtend); }
   std::future<Status> ack_confirmed() const;
 

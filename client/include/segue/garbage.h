@@ -11,77 +11,79 @@
 
 namespace segue::client {
 
-/// One of the files that hold a queue's messages on its node's disk, with its index.
+/// One segment of a queue: a data file and its index. A message is "valid" until it is settled.
 struct SegmentDescription {
-  /// "active": messages are added; "full": complete, until a checkpoint seals it; "sealed";
-  /// "compacting", "merging": what is valid in it is being copied, alone or with its neighbours.
+  /// One of "active" (being appended to), "full" (waiting for a checkpoint), "sealed", "compacting"
+  /// (being rewritten without garbage) or "merging" (being combined with its neighbours).
   std::string state;
-  /// No message has a lower sequence number; the last one's.
+  /// The inclusive range of sequence numbers that the segment covers.
   std::uint64_t first = 0;
   std::uint64_t last = 0;
-  /// How often what is in it has been copied.
+  /// The number of times garbage collection has rewritten these messages.
   std::uint32_t generation = 0;
-  /// Of its files, and what they would have without garbage.
+  /// The size on disk, and the size the segment would have without garbage.
   std::uint64_t bytes = 0;
   std::uint64_t valid_bytes = 0;
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
-  /// Of the messages: each priority has files of its own.
+  /// The priority of its messages. Each priority has its own segments.
   std::uint32_t priority = 0;
-  /// No message in it expires before, and the first may do so later; nothing: none expires.
+  /// A lower bound on the expiry times of its messages. Unset if none expires.
   std::optional<Timestamp> expires{};
 };
 
-/// The files of a queue.
+/// The segments of a queue.
 struct QueueSegments {
   std::string node;
   std::vector<SegmentDescription> segments;
-  /// The queue's collection is paused by itself; it is under way because it was asked for.
+  /// True if garbage collection is paused for this queue individually.
   bool paused = false;
+  /// True while a GarbageAction::kRun is in progress for this queue.
   bool running = false;
 };
 
-/// The collection of garbage on one node's disk. Numbers count since the node's start.
+/// The state of one node's garbage collector. Counters start at zero when the node starts.
 struct GarbageDescription {
   std::string node;
-  /// The node did not answer, or refused; the rest is unknown then.
+  /// Set if the node refused the request or did not reply. The fields below are then unknown.
   std::optional<Error> error{};
-  /// As a whole; single queues may be besides (paused_queues).
+  /// True if collection is paused for the entire node. See also `paused_queues`.
   bool paused = false;
-  /// Something that kRun asked for is not finished.
+  /// True while a GarbageAction::kRun is in progress.
   bool running = false;
-  /// Garbage in the files of queues that have more than their bound, when they were looked at last.
+  /// Garbage in the queues that exceed their garbage limit, as of each queue's last evaluation.
   std::uint64_t debt_bytes = 0;
-  /// Queues that are to be looked at.
+  /// Queues waiting for the collector to evaluate them.
   std::uint64_t waiting_queues = 0;
-  /// Queues that are paused by themselves.
+  /// Queues that are paused individually.
   std::uint64_t paused_queues = 0;
   std::uint64_t copies = 0;
   std::uint64_t failed_copies = 0;
   std::uint64_t copied_bytes = 0;
-  /// Given back: by copying, and by removing files that had no valid message.
+  /// Disk space freed by compacting and merging segments.
   std::uint64_t reclaimed_bytes = 0;
+  /// Disk space freed by deleting fully settled segments.
   std::uint64_t dropped_bytes = 0;
-  /// Copied during the last second.
+  /// Bytes copied during the last second.
   std::uint64_t bytes_per_second = 0;
-  /// For which the node did nothing else, to put a copy in its place.
+  /// How long the node's event loop was blocked while swapping in a rewritten segment.
   std::chrono::microseconds last_pause{0};
   std::chrono::microseconds longest_pause{0};
-  /// The scrubber, which verifies complete files: how fast it may (0: it is off), what it has read,
-  /// passes over all files that ended, how long ago the last one did (nothing without one), damaged
-  /// messages that it found.
+  /// The rate limit of the scrubber, which verifies sealed segments in the background. 0 means off.
   std::uint64_t scrub_bytes_per_second = 0;
   std::uint64_t scrubbed_bytes = 0;
+  /// Completed passes over all segments, and the time since the last one ended.
   std::uint64_t scrub_passes = 0;
   std::chrono::milliseconds last_scrub_ago{0};
+  /// Damaged messages found by the scrubber.
   std::uint64_t scrub_found = 0;
 };
 
 enum class GarbageAction {
   kStatus,
-  /// Once, also what the thresholds leave: every file that is less than 90 % valid.
+  /// Compacts every segment that is less than 90 % valid, regardless of the thresholds.
   kRun,
-  /// Until it is resumed, or the node restarts. Files without a valid message still go.
+  /// Stops copying until kResume or a node restart. Fully settled segments are still deleted.
   kPause,
   kResume,
 };

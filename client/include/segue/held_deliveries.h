@@ -10,9 +10,8 @@ namespace segue::client {
 
 class ConsumerCore;
 
-/// Deliveries of one consumer that are to be released later, without their messages: a few bytes
-/// for each run of neighbours, however many there are. What is neither released nor settled
-/// otherwise comes back when the connection closes, as always. One thread.
+/// Remembers one consumer's deliveries so that they can be released later, without keeping the
+/// messages in memory. Stores only ranges of tags. Not thread-safe.
 class HeldDeliveries {
  public:
   HeldDeliveries();
@@ -20,11 +19,13 @@ class HeldDeliveries {
   HeldDeliveries(const HeldDeliveries&) = delete;
   HeldDeliveries& operator=(const HeldDeliveries&) = delete;
 
-  /// One of a newer session makes those before it void: the broker delivers them again.
+  /// Adds `delivery`. If it is from a new session, forgets the older deliveries, which the broker
+  /// has already requeued.
   void add(const Delivery& delivery);
   std::uint64_t size() const { return size_; }
-  /// As Delivery::release(), all of them; empty afterwards.
+  /// Releases all held deliveries, like Delivery::release(), and clears the set.
   void release();
+  /// Forgets the deliveries. They stay unsettled until the session ends.
   void clear();
 
  private:

@@ -12,60 +12,60 @@
 
 namespace segue::client {
 
-/// AMQP's message properties, and three of Segue's own. The broker hands them through, and goes by
-/// priority, expiration, delay, deliver_at and group_id; empty ones cost nothing.
+/// The AMQP message properties, plus Segue's `delay`, `deliver_at` and `group_id`. Empty fields
+/// take no space on the wire.
 struct Properties {
   std::string content_type;
   std::string content_encoding;
   Table headers;
-  /// 2: persistent, 1: transient, 0: not said. What counts for durability is the queue.
+  /// 2 for persistent, 1 for transient, 0 if unset. Informational: the queue determines durability.
   std::uint32_t delivery_mode = 0;
-  /// The order of a queue with priorities.
+  /// In a priority queue, higher values are delivered first.
   std::uint32_t priority = 0;
   std::string correlation_id;
   std::string reply_to;
-  /// Delivered within this time or not at all.
+  /// The message's time to live. It expires if it is not delivered within this time.
   std::optional<std::chrono::milliseconds> expiration;
   std::string message_id;
   std::optional<Timestamp> timestamp;
   std::string type;
   std::string user_id;
   std::string app_id;
-  /// Not delivered before so long after its arrival at the queue; zero: at once.
+  /// Postpones delivery by this duration, counted from arrival at the queue.
   std::chrono::milliseconds delay{0};
-  /// Not delivered before this time, by the clock of the queue's node. With `delay`, the later of
-  /// both counts.
+  /// Postpones delivery until this time on the clock of the queue's node. If `delay` is also set,
+  /// the later time applies.
   std::optional<Timestamp> deliver_at;
-  /// The messages of one group go to one consumer at a time, in a queue with message groups.
+  /// In a queue with message groups, each group is delivered to only one consumer at a time.
   std::string group_id;
 
   bool operator==(const Properties&) const = default;
 };
 
-/// What a message says about itself beside its body. Names and keys are at most 255
-/// bytes of UTF-8.
+/// A message's routing information and properties. The exchange name and routing key are limited to
+/// 255 bytes of UTF-8.
 struct MessageHeader {
-  /// Empty: the default exchange, which leads to the queue named by the routing key.
+  /// An empty name selects the default exchange, which routes to the queue named by the routing
+  /// key.
   std::string exchange;
   std::string routing_key;
-  /// Come back (Publisher::on_return) when no queue takes the message.
+  /// Returns the message through Publisher::on_return() if it matches no queue.
   bool mandatory = false;
   Properties properties;
 
   bool operator==(const MessageHeader&) const = default;
 };
 
-/// A header made ready for the wire once, for many messages. Cheap to copy; immutable; any thread.
+/// A header serialized once for use with many messages. Immutable, cheap to copy and thread-safe.
 class PreparedHeader {
  public:
-  /// A header that no router could read (a text that is not UTF-8, a name over 255 bytes) makes
-  /// publish() fail with what status() says.
+  /// Validates and serializes `header`. If it is invalid, status() and publish() return the error.
   explicit PreparedHeader(const MessageHeader& header);
-  /// Straight to a queue, through the default exchange.
+  /// Returns a header that routes to `queue` through the default exchange.
   static PreparedHeader to_queue(std::string queue);
 
   const Status& status() const { return status_; }
-  /// The header as it goes over the wire; null unless status() is OK.
+  /// Returns the serialized header, or null if status() is an error.
   const std::shared_ptr<const std::string>& wire() const { return wire_; }
 
  private:
@@ -78,7 +78,7 @@ struct Message {
   MessageHeader header;
   std::string body;
 
-  /// Straight to a queue, through the default exchange.
+  /// Returns a message that routes to `queue` through the default exchange.
   static Message to_queue(std::string queue, std::string body);
   static Message to_exchange(std::string exchange, std::string routing_key, std::string body);
 };

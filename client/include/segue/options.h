@@ -12,81 +12,82 @@
 
 namespace segue::client {
 
-/// What publish() does while the in-flight window, or the router's credit, is used up.
+/// How publish() behaves when the limit on unconfirmed messages is reached.
 enum class WhenFull {
-  kBlock,  // waits, at most `full_timeout`, then fails with WINDOW_FULL
-  kFail,   // fails with WINDOW_FULL at once
+  kBlock,  // waits up to `full_timeout`, then fails with WINDOW_FULL
+  kFail,   // fails with WINDOW_FULL immediately
 };
 
 enum class ConnectionState {
-  kConnecting,  // no session; the client goes on trying the routers in turn
+  kConnecting,  // there is no session, and the client keeps trying the routers
   kConnected,
   kClosed,  // close() was called; final
 };
 
-/// A router's pressure on publishers, as Blocked frames tell it.
+/// Backpressure reported by the router, for example when a node is low on memory or disk space.
 struct BlockedState {
   bool blocked = false;
-  /// Which shards' publishes wait; empty while `blocked` means all shards of some node.
+  /// The shards that are blocking publishes. If empty while `blocked`, an entire node is affected.
   std::vector<std::uint32_t> shards;
   std::string reason;
-  /// Messages wait so long at most, then they are rejected; 0: not known.
+  /// How long a blocked message waits before it is rejected, or 0 if unknown.
   std::chrono::milliseconds timeout{0};
 };
 
-/// How a Connection behaves. The defaults suit most programs; only `routers` must be right.
+/// Options for Connection::open(). Most programs need to set only `routers`.
 struct ConnectionOptions {
-  /// ZeroMQ endpoints, tried in turn, e.g. {"tcp://10.0.0.1:5680", "tcp://10.0.0.2:5680"}.
+  /// Router endpoints, tried in order, e.g. {"tcp://10.0.0.1:5680", "tcp://10.0.0.2:5680"}.
   std::vector<std::string> routers = {"tcp://127.0.0.1:5680"};
-  /// For logs and lists of sessions, e.g. "billing-worker 1.4".
+  /// Identifies the application in the broker's logs, e.g. "billing-worker 1.4".
   std::string client_name = "segue-client";
-  /// Names the producer, 1-64 bytes; what it publishes is enqueued once across retries. Empty: a
-  /// random one. Give one of your own, together with `first_seq`, only if the application numbers
-  /// its messages itself and wants retries to be safe across its own restarts.
+  /// The id, up to 64 bytes, that the broker uses to deduplicate resent messages. Random by
+  /// default. Set it, together with `first_seq`, only to deduplicate across restarts of the
+  /// application.
   std::string producer_id;
-  /// The seq of the first message. With an id of your own: the first that was not yet confirmed.
+  /// The sequence number of the first message. When reusing a `producer_id`, set this to the first
+  /// number that was not confirmed.
   std::uint64_t first_seq = 1;
-  /// Empty: "/".
+  /// The virtual host. Defaults to "/".
   std::string vhost;
-  /// Who logs in, in a cluster that has users. The password goes over the network as it is.
+  /// The credentials, required if the cluster has users. The password is sent unencrypted.
   std::string user;
   std::string password;
 
-  /// A session silent for two intervals is given up. The router may set another one.
+  /// The client reconnects after two silent heartbeat intervals. The router may override the value.
   std::chrono::milliseconds heartbeat{5'000};
-  /// For Connection::open(): the first session must be there by then.
+  /// How long Connection::open() waits for the first session.
   std::chrono::milliseconds connect_timeout{10'000};
-  /// For one attempt at one router; then the next is tried. Where nothing listens, that is known at
-  /// once and not waited for.
+  /// How long to wait for one router before trying the next. A refused connection fails
+  /// immediately.
   std::chrono::milliseconds attempt_timeout{2'000};
-  /// Wait between rounds over all routers: doubles from min to max, with random jitter.
+  /// The backoff after all routers have failed. Doubles from min to max, with random jitter.
   std::chrono::milliseconds reconnect_min{50};
   std::chrono::milliseconds reconnect_max{2'000};
-  /// For admin calls, get and subscribe, unless the call says otherwise.
+  /// The default timeout for admin calls, get() and subscribe().
   std::chrono::milliseconds request_timeout{30'000};
-  /// What close() and the destructor wait at most for confirms and settlements.
+  /// How long close() and the destructor wait for outstanding confirms and settlements.
   std::chrono::milliseconds close_timeout{5'000};
 
-  /// Unconfirmed messages at most (the router may allow fewer), and their bytes. A message larger
-  /// than the byte limit still goes when it is the only one.
+  /// Limits on unconfirmed messages. The router may impose lower ones. A message larger than the
+  /// byte limit is accepted when nothing else is in flight.
   std::size_t max_in_flight_messages = 1'000;
   std::size_t max_in_flight_bytes = std::size_t{64} << 20;
   WhenFull when_full = WhenFull::kBlock;
   std::chrono::milliseconds full_timeout{30'000};
-  /// A publish batch is sent when it has this many messages or bytes, or earlier when the
-  /// connection has nothing better to do.
+  /// Limits on the size of a publish batch. A batch is sent earlier if few batches are in flight.
   std::size_t max_batch_messages = 4'096;
   std::size_t max_batch_bytes = std::size_t{512} << 10;
-  /// A larger frame from a router ends the session.
+  /// The client drops the session if a router sends a larger frame.
   std::size_t max_receive_frame_bytes = std::size_t{256} << 20;
 
-  /// Told of every change of state, with the reason when it is a loss. Runs on the connection's
-  /// I/O thread: must not block or call anything that waits.
+  /// Called on every state change, with the error if a session was lost. Runs on the I/O thread and
+  /// must not block. kClosed is reported on the thread that closes the connection.
   std::function<void(ConnectionState, const std::optional<Error>&)> on_state{};
-  /// Told of every attempt at a router that failed, with its endpoint; also of those that open()
-  /// makes. On the I/O thread, as above.
+  /// Called after every failed connection attempt, including those made by open(). Runs on the I/O
+  /// thread and must not block.
   std::function<void(const std::string& router, const Error&)> on_attempt_failed{};
-  /// Told when a router blocks or unblocks publishing. On the I/O thread, as above.
+  /// Called when the router blocks or unblocks publishing. Runs on the I/O thread and must not
+  /// block.
   std::function<void(const BlockedState&)> on_blocked{};
 };
 

@@ -17,7 +17,7 @@ namespace segue::client {
 
 class ConnectionCore;
 
-/// How durable confirmed messages are at least.
+/// The minimum durability that a confirm guarantees.
 enum class Durability {
   kUnknown,
   kSync,       // on disk, synced: survives power loss
@@ -25,39 +25,40 @@ enum class Durability {
   kTransient,  // in memory only
 };
 
-/// Messages first..last, both included, by their seq.
+/// An inclusive range of publish sequence numbers.
 struct SeqRange {
   std::uint64_t first = 0;
   std::uint64_t last = 0;
   std::uint64_t count() const { return last - first + 1; }
 };
 
-/// Messages that were refused, and why. Final: they are not sent again.
+/// A range of rejected messages and the reason. The client does not retry them.
 struct Rejection {
   SeqRange seqs;
   Error error;
-  /// The queues that refused; other queues keep their copy.
+  /// The queues that rejected the messages. Any other matching queue keeps its copy.
   std::vector<std::string> queues;
 };
 
-/// What one answer of the router settled. Valid during the call of the handler.
+/// The messages settled by one confirm frame. The spans are valid only during the handler call.
 struct ConfirmEvent {
   std::span<const SeqRange> confirmed;
-  /// Those of `confirmed` that no queue took.
+  /// The confirmed messages that matched no queue.
   std::span<const SeqRange> unroutable;
   std::span<const Rejection> rejected;
   Durability durability = Durability::kUnknown;
 };
 
-/// One message's fate.
+/// The confirm for a single message.
 struct Confirmation {
   std::uint64_t seq = 0;
-  /// No queue took it.
+  /// True if the message matched no queue.
   bool unroutable = false;
   Durability durability = Durability::kUnknown;
 };
 
-/// A mandatory message that no queue took. The views are valid during the call of the handler.
+/// A mandatory message that matched no queue. `header` and `body` are valid only during the handler
+/// call.
 struct ReturnedMessage {
   std::uint64_t seq = 0;
   Error error;
@@ -65,52 +66,59 @@ struct ReturnedMessage {
   std::string_view body;
 };
 
-/// Publishes the messages of a connection; each gets the next seq. Every message is settled once:
-/// confirmed, or rejected with an Error. What is unsettled when a session breaks is sent again, in
-/// order, to whichever router answers next, and still enqueued once.
+/// Publishes messages and reports their confirms. Owned by its Connection.
 ///
-/// Belongs to its Connection and lives as long. Safe from any thread; messages of one thread keep
-/// their order. Handlers run on the connection's I/O thread: keep them short; they may call
-/// publish(), but a call that would have to wait fails there with NOT_ALLOWED.
+/// Each message gets the next sequence number ("seq") and is either confirmed or rejected, once.
+/// After a reconnect, unconfirmed messages are resent in order and the broker discards duplicates.
+///
+/// Thread-safe. Messages published by one thread keep their order. Handlers run on the I/O thread
+/// and should return quickly. They may call publish(), but any call that would block fails there
+/// with NOT_ALLOWED.
 class Publisher {
  public:
   Publisher(const Publisher&) = delete;
   Publisher& operator=(const Publisher&) = delete;
 
-  /// Queues one message; its seq, or WINDOW_FULL, CLOSED, CONTENT_TOO_LARGE, INVALID_ARGUMENT
-  /// (names over 255 bytes). The fast way: no allocation and one short lock; the body is copied
-  /// into the batch that goes out next. Confirms are told to on_confirm() and wait_for_confirms().
+  /// Copies `body` into the outgoing batch and returns its sequence number. This is the fastest
+  /// overload. The outcome is reported through on_confirm() and wait_for_confirms().
+  ///
+  /// May block while too many messages are unconfirmed; see ConnectionOptions::when_full. Fails
+  /// with WINDOW_FULL, CLOSED, CONTENT_TOO_LARGE, or INVALID_ARGUMENT for an invalid header.
   Result<std::uint64_t> publish(const PreparedHeader& header, std::string_view body);
-  /// As above. Cheap while header equals that of the message before.
+  /// Publishes like the overload above. Serializes `header` only if it differs from the previous
+  /// one.
   Result<std::uint64_t> publish(const MessageHeader& header, std::string_view body);
-  /// As above; a large body is moved, not copied.
+  /// Publishes like the overloads above, but moves a large body instead of copying it.
   Result<std::uint64_t> publish(Message message);
 
-  /// Publishes and gives a future of the message's fate: a Confirmation, or the Error it was
-  /// refused with (also when it could not even be queued). Costs an allocation or two.
+  /// Publishes `message` and returns a future for its confirm. All errors are reported through the
+  /// future. Allocates for each message.
   std::future<Result<Confirmation>> publish_confirmed(Message message);
-  /// Publishes and calls back once with the message's fate, on the I/O thread. If the message
-  /// cannot be queued the Error is returned and `on_settled` is never called.
+  /// Publishes `message` and calls `on_settled` once, on the I/O thread, with the confirm or
+  /// rejection. If this call returns an error, `on_settled` is never called.
   Result<std::uint64_t> publish(Message message,
                                 std::function<void(const Result<Confirmation>&)> on_settled);
 
-  /// Waits until everything published so far is settled. OK: all confirmed. Otherwise the first
-  /// rejection since the last call, or TIMEOUT with the number still open, or CLOSED.
+  /// Blocks until every message published so far is confirmed or rejected.
+  ///
+  /// Returns the first rejection since the previous call, TIMEOUT if messages are still unconfirmed
+  /// after `timeout`, or CLOSED. Must not be called from a confirm handler.
   Status wait_for_confirms(std::chrono::milliseconds timeout = std::chrono::seconds(30));
 
-  /// Told of every answer, in ranges. Set before publishing; replaces the former one.
+  /// Sets the handler for confirms and rejections, replacing any previous one. Set it before
+  /// publishing.
   void on_confirm(std::function<void(const ConfirmEvent&)> handler);
-  /// Told of mandatory messages that no queue took, before their confirm.
+  /// Sets the handler for unroutable mandatory messages. It runs before their confirm.
   void on_return(std::function<void(const ReturnedMessage&)> handler);
 
-  /// Messages published and not settled.
+  /// Returns the number of messages that are neither confirmed nor rejected yet.
   std::uint64_t unconfirmed() const;
-  /// All messages confirmed or rejected since the connection was opened.
+  /// These return totals since the connection was opened.
   std::uint64_t confirmed_total() const;
   std::uint64_t rejected_total() const;
-  /// The seq that the next message gets.
+  /// Returns the sequence number that the next message will get.
   std::uint64_t next_seq() const;
-  /// Who publishes, as Hello says it.
+  /// Returns the id that the broker uses to deduplicate this publisher's messages.
   const std::string& producer_id() const;
 
  private:

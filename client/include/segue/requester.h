@@ -12,27 +12,26 @@
 
 namespace segue::client {
 
-/// Sends requests and waits for their replies (RPC), without declaring a queue: replies come
-/// through the pseudo queue amq.reply-to. A connection has room for one Requester. Safe from any
-/// thread.
+/// Sends RPC requests and receives their replies through the pseudo-queue amq.reply-to, so that no
+/// reply queue has to be declared. Each connection supports one Requester. Thread-safe.
 ///
-/// A reply can be lost: with the one who answers, or when the connection is made anew, since
-/// replies to requests from before that do not arrive. So a request that ends by TIMEOUT may have
-/// been done.
+/// A reply is lost if the responder fails or this connection reconnects. A request that fails with
+/// TIMEOUT may therefore have been processed.
 class Requester {
  public:
-  /// Begins to consume replies. The connection outlives the use of the Requester. ACCESS_REFUSED:
-  /// the connection has one already.
+  /// Starts consuming replies. `connection` must outlive all requests. Returns ACCESS_REFUSED if
+  /// the connection already has a Requester.
   static Result<Requester> open(Connection& connection);
 
   Requester(Requester&&) noexcept;
   Requester& operator=(Requester&&) noexcept;
   ~Requester();
 
-  /// Publishes the message and waits for its reply. Its properties reply_to and correlation_id are
-  /// set. NO_ROUTE at once when no queue takes the message, what it was rejected with, or TIMEOUT.
+  /// Publishes `message` and waits for the reply. Overwrites its reply_to and correlation_id.
+  /// Returns NO_ROUTE if it matches no queue, the publish error if it is rejected, or TIMEOUT.
   Result<Delivery> request(Message message, std::chrono::milliseconds timeout);
-  /// Many at a time; the future has no end of its own. Destroying the Requester ends it: CLOSED.
+  /// Like request(), but returns a future that never times out. Destroying the Requester fails the
+  /// future with CLOSED.
   std::future<Result<Delivery>> request_async(Message message);
 
  private:
@@ -44,8 +43,8 @@ class Requester {
   Consumer consumer_;
 };
 
-/// Answers a request: publishes `body` to where its sender waits for it. INVALID_ARGUMENT when the
-/// request does not say where that is.
+/// Publishes `body` as the reply to `request` and returns its sequence number. Returns
+/// INVALID_ARGUMENT if the request has no reply_to property.
 Result<std::uint64_t> reply(Connection& connection, const Delivery& request, std::string_view body);
 
 }  // namespace segue::client

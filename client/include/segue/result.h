@@ -8,12 +8,10 @@
 
 namespace segue::client {
 
-/// Prints the message and aborts: somebody took the value of a failed Result, or the error of one
-/// that succeeded.
+/// Prints a diagnostic and aborts. Called for value() on a failure or error() on a success.
 [[noreturn]] void result_misused(const Error* error);
 
-/// A value, or the Error that says why there is none. The library throws nothing: every call that
-/// can fail returns a Result.
+/// Holds either a value or an Error. The library reports failures this way instead of throwing.
 template <typename T>
 class [[nodiscard]] Result {
  public:
@@ -23,7 +21,7 @@ class [[nodiscard]] Result {
   bool is_ok() const { return value_.has_value(); }
   explicit operator bool() const { return is_ok(); }
 
-  /// Only when is_ok(); otherwise the process stops with the error on stderr.
+  /// Requires is_ok(). Otherwise prints the error and aborts.
   T& value() & {
     require_value();
     return *value_;
@@ -42,7 +40,7 @@ class [[nodiscard]] Result {
   T* operator->() { return &value(); }
   const T* operator->() const { return &value(); }
 
-  /// Only when not is_ok().
+  /// Requires !is_ok().
   const Error& error() const {
     if (is_ok()) result_misused(nullptr);
     return error_;
@@ -66,7 +64,7 @@ class [[nodiscard]] Result<void> {
 
   bool is_ok() const { return !error_.has_value(); }
   explicit operator bool() const { return is_ok(); }
-  /// Only when not is_ok().
+  /// Requires !is_ok().
   const Error& error() const {
     if (is_ok()) result_misused(nullptr);
     return *error_;

@@ -14,20 +14,20 @@ namespace segue::client {
 
 class Value;
 
-/// Named values: a message's headers, the arguments of a queue.
+/// An AMQP field table, used for message headers and for queue and exchange arguments.
 using Table = std::map<std::string, Value>;
 using Array = std::vector<Value>;
-/// A moment, to the millisecond, since 1970-01-01 UTC.
+/// Milliseconds since the Unix epoch.
 using Timestamp = std::chrono::sys_time<std::chrono::milliseconds>;
 
-/// Bytes that are not text.
+/// Binary data. Unlike a string value, it need not be valid UTF-8.
 struct Bytes {
   std::string data;
   bool operator==(const Bytes&) const = default;
 };
 
-/// A typed value. Void by default. Numbers without a fraction are int64 on the wire, so that any
-/// integer type may be assigned; text must be UTF-8, use Bytes for anything else.
+/// A dynamically typed field value, void by default. All integer types are stored as int64. Strings
+/// must be UTF-8; use Bytes for binary data.
 class Value {
  public:
   using Variant = std::variant<std::monostate, bool, std::int64_t, double, std::string, Bytes,
@@ -51,7 +51,7 @@ class Value {
 
   const Variant& variant() const { return value_; }
   bool is_void() const { return std::holds_alternative<std::monostate>(value_); }
-  /// The value if it has this type, else null: value.as<std::string>().
+  /// Returns a pointer to the value if it has type T, or null. Example: value.as<std::string>().
   template <typename T>
   const T* as() const {
     return std::get_if<T>(&value_);

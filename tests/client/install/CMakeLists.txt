@@ -1,4 +1,4 @@
-# A program of somebody else: knows nothing but the installed package.
+# An external project that depends only on the installed package.
 cmake_minimum_required(VERSION 3.23)
 project(segue_install_test LANGUAGES CXX)
 
@@ -10,7 +10,7 @@ foreach(example publish consume rpc_server rpc_client)
   target_compile_options(${example} PRIVATE -Wall -Wextra -Werror)
 endforeach()
 
-# Each public header stands alone.
+# Each public header must compile on its own.
 file(GLOB headers RELATIVE ${HEADERS_DIR} ${HEADERS_DIR}/segue/*.h)
 foreach(header ${headers})
   string(MAKE_C_IDENTIFIER ${header} name)
