@@ -195,7 +195,7 @@ TEST(LostFiles, FilesOfTheLogThatWereSwappedSayWhichNamesTheyHad) {
   const Status refused = refused_start(disk.files);
   EXPECT_EQ(refused.code(), Code::kCorruption);
   EXPECT_THAT(refused.message(), AllOf(HasSubstr(log[0] + ": offset 16"),
-                                       HasSubstr("it was named " + log[1].substr(10))));
+                                       HasSubstr("Rename the file to " + log[1].substr(10))));
 }
 
 TEST(LostFiles, AFileOfTheLogThatIsCutOffIsRefusedWhereverThatIs) {
