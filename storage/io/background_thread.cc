@@ -42,8 +42,7 @@ void BackgroundThread::push(std::deque<BackgroundJob>& lane, BackgroundJob job) 
 }
 
 void BackgroundThread::post_done(std::function<void()> done) {
-  const std::lock_guard lock(mutex_);
-  done_.push_back(std::move(done));
+  finish(std::move(done));
 }
 
 void BackgroundThread::poll() {
