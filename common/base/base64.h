@@ -6,9 +6,9 @@
 
 namespace segue {
 
-/// Base64 (RFC 4648, with padding).
+/// Encodes `bytes` as padded base64 (RFC 4648).
 std::string base64_encode(std::string_view bytes);
-/// Nothing when `text` is not base64 with its padding.
+/// Decodes padded base64. Returns nullopt if `text` is malformed or not canonical.
 std::optional<std::string> base64_decode(std::string_view text);
 
 }  // namespace segue
