@@ -7,27 +7,26 @@
 
 namespace segue {
 
-/// One end of a link in one epoch: numbers the frames that go out, checks those that come in, and
-/// watches whether both ends are alive. The same on every hop (client and router, router and node,
-/// node and node); handshakes and what a reset means differ and are their owners'. No I/O.
+/// Tracks frame sequence numbers and heartbeats for one end of a link during one epoch. Used by
+/// clients, routers and nodes. The owner handles I/O, the handshake and reconnection.
 class Link {
  public:
   enum class Verdict {
     kAccept,      // the next frame of this epoch
-    kOtherEpoch,  // of an earlier or later life of the link
+    kOtherEpoch,  // from another incarnation of the link
     kGap,         // frames were lost: this epoch is over
   };
 
-  /// `epoch` is not 0. Each end should send at least every `heartbeat`; silent for two is gone.
+  /// Requires a nonzero `epoch`. The link expires after two `heartbeat` intervals of silence.
   Link(std::uint64_t epoch, Duration heartbeat, TimePoint now)
       : epoch_(epoch), heartbeat_(heartbeat), last_sent_(now), last_received_(now) {}
 
   std::uint64_t epoch() const { return epoch_; }
   Duration heartbeat() const { return heartbeat_; }
-  /// What the handshake agreed on.
+  /// Sets the interval negotiated in the handshake.
   void set_heartbeat(Duration heartbeat) { heartbeat_ = heartbeat; }
 
-  /// The sequence for the frame that is sent now.
+  /// Records an outgoing frame and returns its sequence number.
   std::uint64_t stamp(TimePoint now) {
     last_sent_ = now;
     return ++sent_;
@@ -41,13 +40,13 @@ class Link {
     return Verdict::kAccept;
   }
 
-  /// Nothing was sent for half an interval: send a heartbeat.
+  /// Returns true if nothing has been sent for half an interval.
   bool heartbeat_due(TimePoint now) const { return now - last_sent_ >= heartbeat_ / 2; }
-  /// The other end was silent for two intervals.
+  /// Returns true if the peer has been silent for two intervals.
   bool expired(TimePoint now) const { return now - last_received_ >= 2 * heartbeat_; }
-  /// When heartbeat_due() or expired() turns true, if nothing happens before.
+  /// Returns the time at which heartbeat_due() or expired() next becomes true.
   TimePoint next_timer() const { return std::min(last_sent_ + heartbeat_ / 2, expires_at()); }
-  /// When expired() turns true, if nothing comes before.
+  /// Returns the time at which the link expires unless a frame arrives.
   TimePoint expires_at() const { return last_received_ + 2 * heartbeat_; }
 
  private:

@@ -1,6 +1,7 @@
 #include "common/net/name_lookup.h"
 
 #include <arpa/inet.h>
+#include <fmt/core.h>
 #include <netdb.h>
 #include <sys/socket.h>
 
@@ -30,9 +31,11 @@ std::shared_ptr<const NameLookup> NameLookup::start(std::string host, Resolver r
     std::thread([lookup, host = std::move(host), resolver = std::move(resolver), done] {
       lookup->finish(resolver(host));
       done->signal();
-    }).detach();  // nobody can end it early, and nobody shall wait for it
+    }).detach();  // getaddrinfo() cannot be cancelled, so joining could block
   } catch (const std::system_error& error) {
-    lookup->finish(Status(Code::kResourceError, std::string("no thread for it: ") + error.what()));
+    lookup->finish(Status(Code::kResourceError,
+                          fmt::format("cannot start a resolver thread: {}", error.what())));
+    done->signal();
   }
   return lookup;
 }
@@ -42,7 +45,7 @@ void NameLookup::finish(Result<std::vector<std::string>> addresses) {
   done_.store(true, std::memory_order_release);
 }
 
-Result<std::vector<std::string>> NameLookup::of_system(const std::string& host) {
+Result<std::vector<std::string>> NameLookup::system_resolver(const std::string& host) {
   addrinfo hints{};
   hints.ai_family = AF_UNSPEC;
   hints.ai_socktype = SOCK_STREAM;
@@ -76,7 +79,7 @@ std::string name_in_endpoint(const std::string& endpoint) {
 std::string endpoint_at(const std::string& endpoint, const std::string& address) {
   const std::string port = endpoint.substr(endpoint.rfind(':'));
   const bool ip6 = address.find(':') != std::string::npos;
-  return std::string(kTcpScheme) + (ip6 ? "[" + address + "]" : address) + port;
+  return std::string(kTcpScheme) + (ip6 ? fmt::format("[{}]", address) : address) + port;
 }
 
 }  // namespace segue

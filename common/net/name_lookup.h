@@ -11,24 +11,24 @@
 
 namespace segue {
 
-/// The lookup of one host's addresses on a thread of its own: a name server that does not answer
-/// takes seconds, for which no loop may stand still.
+/// Resolves a host name on a separate thread, so that slow DNS cannot stall an event loop.
 class NameLookup {
  public:
-  /// Numeric addresses of a host, at least one, the best first; IPv6 ones without []. May block.
+  /// Returns one or more numeric addresses in order of preference (IPv6 without brackets). May
+  /// block.
   using Resolver = std::function<Result<std::vector<std::string>>(const std::string& host)>;
 
-  /// Begins at once; `resolver` runs on another thread, at the end of which `done` rings. Both are
-  /// kept alive until then, whatever becomes of the lookup.
+  /// Runs `resolver` on a new thread and then signals `done`. The caller may drop the returned
+  /// lookup at any time.
   static std::shared_ptr<const NameLookup> start(std::string host, Resolver resolver,
                                                  std::shared_ptr<Wakeup> done);
-  /// From any thread.
+  /// Returns true once the result is available. Thread-safe.
   bool is_done() const { return done_.load(std::memory_order_acquire); }
-  /// Only once it is done. The error says what the system says: not known, no answer...
+  /// Returns the addresses or the resolver's error. Requires is_done().
   const Result<std::vector<std::string>>& addresses() const { return addresses_; }
 
-  /// The system's resolver: /etc/hosts, DNS, whatever the host is set up to ask.
-  static Result<std::vector<std::string>> of_system(const std::string& host);
+  /// Resolves `host` with getaddrinfo(). Blocks.
+  static Result<std::vector<std::string>> system_resolver(const std::string& host);
 
  private:
   void finish(Result<std::vector<std::string>> addresses);
@@ -37,10 +37,10 @@ class NameLookup {
   std::atomic<bool> done_{false};
 };
 
-/// The host of a `tcp://host:port` endpoint that has to be looked up; empty when it is an address
-/// already, or no TCP endpoint.
+/// Returns the host name in `tcp://host:port`, or an empty string for a numeric address or a
+/// non-TCP endpoint.
 std::string name_in_endpoint(const std::string& endpoint);
-/// The endpoint with `address` in the place of its host.
+/// Returns `endpoint` with its host replaced by `address`.
 std::string endpoint_at(const std::string& endpoint, const std::string& address);
 
 }  // namespace segue

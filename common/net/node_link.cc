@@ -1,15 +1,16 @@
 #include "common/net/node_link.h"
 
+#include <fmt/core.h>
 #include <algorithm>
 
 namespace segue {
 namespace {
 
-// Most frames are smaller; larger ones take memory of their own while they are handled.
+// Large enough to parse most frames without allocating.
 constexpr std::size_t kArenaBlock = 64 * 1024;
-// Doubling stops here; the maximum of the options is reached long before.
-constexpr std::uint32_t kMostDoublings = 16;
-// A goodbye on its way gets this long.
+// Caps the backoff exponent to prevent overflow.
+constexpr std::uint32_t kMaxDoublings = 16;
+// Time allowed for sending the final Close frame.
 constexpr std::chrono::milliseconds kLinger{200};
 
 google::protobuf::ArenaOptions arena_options(std::vector<char>& block) {
@@ -21,8 +22,8 @@ google::protobuf::ArenaOptions arena_options(std::vector<char>& block) {
 
 Status closed_by_node(const std::string& node, const v1::Close& close) {
   return Status(code_from_number(close.code()),
-                "node " + node + " ended the link: " +
-                    (close.text().empty() ? std::string("no reason given") : close.text()));
+                fmt::format("node {} ended the link: {}", node,
+                            close.text().empty() ? std::string("no reason given") : close.text()));
 }
 
 }  // namespace
@@ -43,7 +44,7 @@ bool NodeLink::poll(TimePoint now, std::size_t max_frames) {
     if (now < retry_at_) return false;
     connect(now);
   }
-  // Asked before the frames are taken, so that those that came until then are taken first.
+  // Check for failure before receiving, so that all frames that preceded it are processed first.
   const std::string broken = transport_.broken();
   std::size_t frames = 0;
   WireMessage message;
@@ -54,7 +55,7 @@ bool NodeLink::poll(TimePoint now, std::size_t max_frames) {
   }
   if (!broken.empty() && frames < max_frames) {
     reset(Status(Code::kShardUnavailable,
-                 "node " + options_.node_id + " at " + options_.endpoint + " " + broken),
+                 fmt::format("node {} at {} {}", options_.node_id, options_.endpoint, broken)),
           now);
   }
   on_timers(now);
@@ -66,7 +67,7 @@ TimePoint NodeLink::next_timer() const {
     case State::kWaiting:
       return retry_at_;
     case State::kHello:
-      return link_->expires_at();  // no heartbeats before the answer
+      return link_->expires_at();  // no heartbeats are sent during the handshake
     case State::kUp:
       return link_->next_timer();
     case State::kClosed:
@@ -94,14 +95,14 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
   auto* frame = google::protobuf::Arena::CreateMessage<v1::NodeFrame>(&arena_);
   if (message.malformed ||
       !frame->ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
-    reset(Status(Code::kFrameError, "node " + options_.node_id + " sent a frame of " +
-                                        std::to_string(message.header.size()) +
-                                        " bytes that cannot be read"),
+    reset(Status(Code::kFrameError,
+                 fmt::format("node {} sent a frame of {} bytes that cannot be read",
+                             options_.node_id, message.header.size())),
           now);
     return;
   }
   if (frame->has_close() && frame->link().epoch() == link_->epoch()) {
-    // Whatever its number: a node that does not know the epoch cannot know the sequence.
+    // Skip the sequence check: a restarted node does not know this epoch's sequence numbers.
     reset(closed_by_node(options_.node_id, frame->close()), now);
     return;
   }
@@ -109,13 +110,16 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
     case Link::Verdict::kOtherEpoch:
       return;
     case Link::Verdict::kGap:
-      reset(Status(Code::kStaleEpoch, "frames from node " + options_.node_id + " were lost"), now);
+      reset(
+          Status(Code::kStaleEpoch, fmt::format("frames from node {} were lost", options_.node_id)),
+          now);
       return;
     case Link::Verdict::kAccept:
       break;
   }
   if (frame->has_hello_ok() != (state_ == State::kHello)) {
-    reset(Status(Code::kFrameError, "node " + options_.node_id + " did not keep to the handshake"),
+    reset(Status(Code::kFrameError,
+                 fmt::format("node {} violated the handshake protocol", options_.node_id)),
           now);
   } else if (frame->has_hello_ok()) {
     on_hello_ok(frame->hello_ok(), now);
@@ -126,9 +130,10 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
 
 void NodeLink::on_hello_ok(const v1::PeerHelloOk& hello, TimePoint now) {
   if (hello.node_id() != options_.node_id) {
-    reset(Status(Code::kInvalidConfig, "node '" + hello.node_id() + "' answers at " +
-                                           options_.endpoint + ", where '" + options_.node_id +
-                                           "' should be; check the endpoints of both"),
+    reset(Status(Code::kInvalidConfig,
+                 fmt::format(
+                     "node '{}' answers at {}, where '{}' should be; check the endpoints of both",
+                     hello.node_id(), options_.endpoint, options_.node_id)),
           now);
     return;
   }
@@ -146,7 +151,7 @@ void NodeLink::on_timers(TimePoint now) {
   if (state_ != State::kHello && state_ != State::kUp) return;
   if (link_->expired(now)) {
     reset(Status(Code::kShardUnavailable,
-                 "node " + options_.node_id + " at " + options_.endpoint + " does not answer"),
+                 fmt::format("node {} at {} does not answer", options_.node_id, options_.endpoint)),
           now);
   } else if (state_ == State::kUp && link_->heartbeat_due(now)) {
     v1::PeerFrame frame;
@@ -165,9 +170,10 @@ bool NodeLink::transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bo
   frame.mutable_link()->set_sequence(link_->stamp(now));
   if (transport_.send(frame.SerializeAsString(), bodies)) return true;
   const std::string broken = transport_.broken();
-  const std::string why = "node " + options_.node_id +
-                          (broken.empty() ? " does not read what is sent to it"
-                                          : " at " + options_.endpoint + " " + broken);
+  const std::string why =
+      fmt::format("node {}{}", options_.node_id,
+                  broken.empty() ? " is not reading: the send queue is full"
+                                 : fmt::format(" at {} {}", options_.endpoint, broken));
   reset(Status(Code::kShardUnavailable, why), now);
   return false;
 }
@@ -177,10 +183,10 @@ void NodeLink::reset(const Status& reason, TimePoint now) {
   const bool was_up = state_ == State::kUp;
   transport_.close(false);
   state_ = State::kWaiting;
-  // One that ends as soon as it is up is no success.
-  if (was_up && now - up_since_ >= last_pause_) failures_ = 0;
-  last_pause_ = pause();
-  retry_at_ = now + last_pause_;
+  // Keep increasing the backoff if the link fails right after connecting.
+  if (was_up && now - up_since_ >= last_backoff_) failures_ = 0;
+  last_backoff_ = next_backoff();
+  retry_at_ = now + last_backoff_;
   if (was_up || reason != last_error_) {
     log_.warn("link_down", {{"node", options_.node_id}, {"up_before", was_up}, {"reason", reason}});
   }
@@ -188,11 +194,11 @@ void NodeLink::reset(const Status& reason, TimePoint now) {
   if (was_up) events_.on_down(reason);
 }
 
-Duration NodeLink::pause() {
-  const std::uint32_t doublings = std::min(failures_++, kMostDoublings);
+Duration NodeLink::next_backoff() {
+  const std::uint32_t doublings = std::min(failures_++, kMaxDoublings);
   const Duration longest =
       std::min(options_.reconnect_max, options_.reconnect_min * (1 << doublings));
-  // Between half and all of it, so that many links do not come back in step.
+  // Add jitter so that many links do not reconnect at the same moment.
   const auto half = static_cast<std::uint64_t>(longest.count() / 2);
   return Duration(static_cast<Duration::rep>(half + random_.below(half + 1)));
 }
@@ -201,7 +207,7 @@ void NodeLink::close(TimePoint now) {
   if (state_ == State::kHello || state_ == State::kUp) {
     v1::PeerFrame frame;
     frame.mutable_close()->set_code(static_cast<std::uint32_t>(Code::kConnectionForced));
-    frame.mutable_close()->set_text("the process stops");
+    frame.mutable_close()->set_text("the process is shutting down");
     frame.mutable_link()->set_epoch(link_->epoch());
     frame.mutable_link()->set_sequence(link_->stamp(now));
     transport_.send(frame.SerializeAsString(), {});

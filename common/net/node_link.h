@@ -20,82 +20,81 @@
 
 namespace segue {
 
-/// The connection below a NodeLink: a DEALER socket (ZmqLinkTransport), or a test's.
+/// The connection used by a NodeLink. Implemented by ZmqLinkTransport and by test fakes.
 class LinkTransport {
  public:
   virtual ~LinkTransport() = default;
-  /// A fresh connection; what an earlier one has not sent or delivered is gone.
+  /// Opens a new connection and discards frames queued on the previous one.
   virtual Status open() = 0;
-  /// Ends the connection. With `deliver` what was sent may still go out for a moment.
+  /// Closes the connection. With `deliver`, queued frames get a short time to be sent.
   virtual void close(bool deliver) = 0;
-  /// False: the other end is too far behind.
+  /// Queues a frame. Returns false if the send queue is full or the connection has failed.
   virtual bool send(std::string header, const std::vector<SharedBytes>& bodies) = 0;
-  /// Takes the next message if there is one.
+  /// Receives one message without blocking. Returns false if there is none.
   virtual bool receive(WireMessage& message) = 0;
-  /// What became of the connection, to follow `node n1 at tcp://n1:7101`: `is gone: ...`, `cannot
-  /// be reached: ...`; empty while all may be well. What arrived before can still be received.
+  /// Returns an empty string, or a failure as a sentence fragment such as "cannot be reached: ...".
+  /// Messages that arrived before a failure can still be received.
   virtual std::string broken() = 0;
 };
 
-/// The connecting end of a link between two processes of a cluster: a router's or a node's link to
-/// one node. Says hello, numbers and checks the frames, keeps the link alive, and notices when it
-/// is not; then it resets (on_down) and connects again by itself, in a new epoch, with growing
-/// pauses. A reset means: what was sent and not answered may or may not have been taken.
+/// An outgoing link from a router or node to a node. Handles the handshake, frame numbering and
+/// heartbeats. After a failure it calls on_down() and reconnects in a new epoch, with exponential
+/// backoff. Requests outstanding at that point may or may not have been processed.
 ///
-/// No I/O of its own. One thread; the loop calls poll() when the transport may be readable and at
-/// next_timer().
+/// Not thread-safe. The event loop must call poll() after every wake-up and at next_timer().
 class NodeLink {
  public:
-  /// Told of the link's life and its frames, out of poll() or reset(). May call send() and reset().
+  /// Receives state changes and frames. Callbacks may call send() and reset().
   class Events {
    public:
     virtual ~Events() = default;
-    /// The node took us in; frames may be sent. Compare `hello.incarnation()` with the last one to
-    /// know whether the node was restarted.
+    /// Called when the handshake completes. A changed `hello.incarnation()` means the node
+    /// restarted.
     virtual void on_up(const v1::PeerHelloOk& hello) = 0;
-    /// The epoch is over. Comes once after each on_up().
+    /// Called when the epoch ends, once for each on_up().
     virtual void on_down(const Status& reason) = 0;
-    /// Neither hello, heartbeat nor close. The frame may be taken apart (its strings moved out); it
-    /// is valid during the call. `bodies` may be kept.
+    /// Called for every frame except hello, heartbeat and close. `frame` is valid only during the
+    /// call and may be moved from. `bodies` may be retained.
     virtual void on_frame(v1::NodeFrame& frame, SharedBytes bodies) = 0;
   };
 
   struct Options {
-    std::string node_id;   // whom we expect to answer
-    std::string endpoint;  // for messages
-    v1::PeerHello hello;   // what we say of ourselves
-    /// How long until the hello must be answered, and the heartbeat until the answer names one.
+    std::string node_id;   // the node expected at the endpoint
+    std::string endpoint;  // used in logs and errors
+    v1::PeerHello hello;   // identifies this process to the node
+    /// Heartbeat interval until the node specifies one. The handshake times out after two
+    /// intervals.
     Duration heartbeat = std::chrono::seconds(1);
     Duration reconnect_min = std::chrono::milliseconds(50);
     Duration reconnect_max = std::chrono::seconds(2);
   };
 
-  /// The references outlive the link. The first attempt starts with the first poll().
+  /// The referenced objects must outlive the link. The first poll() starts connecting.
   NodeLink(Options options, LinkTransport& transport, Events& events, Random& random, Logger& log);
   NodeLink(const NodeLink&) = delete;
   NodeLink& operator=(const NodeLink&) = delete;
 
   bool is_up() const { return state_ == State::kUp; }
   const std::string& node_id() const { return options_.node_id; }
-  /// Why the link is down: of the last reset or failed attempt. OK at first and while it is up.
+  /// Returns the reason why the link is down. OK while it is up and before the first failure.
   const Status& last_error() const { return last_error_; }
 
-  /// Takes at most `max_frames` frames and does what is due by now. True: there may be more frames,
-  /// so do not sleep.
+  /// Processes up to `max_frames` frames and any due timers. Returns true if more frames may be
+  /// waiting, in which case the caller must not sleep.
   bool poll(TimePoint now, std::size_t max_frames = 64);
-  /// When poll() is due even if nothing arrives.
+  /// Returns the latest time at which poll() must be called again.
   TimePoint next_timer() const;
 
-  /// Stamps the frame and sends it; `bodies` go back to back behind it. False: the link is down (if
-  /// it was up, on_down() has been called meanwhile), and the frame will not arrive.
+  /// Numbers and sends `frame`, followed by `bodies`. Returns false if the link is down. If the
+  /// send itself fails, calls on_down() before returning.
   bool send(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies, TimePoint now);
   bool send(v1::PeerFrame&& frame, const std::vector<SharedBytes>& bodies, TimePoint now) {
     return send(frame, bodies, now);
   }
 
-  /// Ends this epoch, e.g. because of a frame that makes no sense, and connects again later.
+  /// Ends the current epoch, for example after a protocol error, and schedules a reconnect.
   void reset(const Status& reason, TimePoint now);
-  /// Says goodbye and stays down for ever. No on_down().
+  /// Sends Close and shuts the link down permanently. Does not call on_down().
   void close(TimePoint now);
 
  private:
@@ -106,7 +105,7 @@ class NodeLink {
   void on_hello_ok(const v1::PeerHelloOk& hello, TimePoint now);
   void on_timers(TimePoint now);
   bool transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies, TimePoint now);
-  Duration pause();
+  Duration next_backoff();
 
   Options options_;
   LinkTransport& transport_;
@@ -115,18 +114,18 @@ class NodeLink {
   Logger& log_;
   State state_ = State::kWaiting;
   TimePoint retry_at_{};
-  std::uint32_t failures_ = 0;  // since the link was up last, for longer than it had waited
-  Duration last_pause_{};
+  std::uint32_t failures_ = 0;  // consecutive failures, which determine the backoff
+  Duration last_backoff_{};
   TimePoint up_since_{};
   Status last_error_;
   std::optional<Link> link_;
-  // Frames are parsed into memory that is used again for the next one.
+  // Backing memory for the arena, reused for each parsed frame.
   std::vector<char> arena_block_;
   google::protobuf::Arena arena_;
 };
 
-/// A LinkTransport over a DEALER socket, one for each connection. Keeps `poller` informed of the
-/// socket; context and poller outlive it. One thread.
+/// A LinkTransport that opens a DEALER socket per connection and registers it with `poller`. The
+/// context and poller must outlive it. Not thread-safe.
 class ZmqLinkTransport final : public LinkTransport {
  public:
   ZmqLinkTransport(ZmqContext& context, Poller& poller, std::string endpoint,

@@ -1,15 +1,16 @@
 #include "common/net/outgoing_connection.h"
 
+#include <fmt/core.h>
 #include <utility>
 
 namespace segue {
 
 namespace {
 
-// A link says hello before anything else, and then waits for the answer.
-constexpr std::size_t kMostKept = 16;
-// Of one name at the same time, each on its thread.
-constexpr std::size_t kMostLookups = 4;
+// A small buffer is enough, because a link sends only its hello until the peer replies.
+constexpr std::size_t kMaxPendingFrames = 16;
+// Maximum concurrent resolver threads per name.
+constexpr std::size_t kMaxLookups = 4;
 
 ZmqSocket::Options watched(ZmqSocket::Options options) {
   options.watch = true;
@@ -42,7 +43,7 @@ Status OutgoingConnection::open(const std::string& endpoint) {
   if (name_.empty()) return Status::ok();
   std::vector<std::shared_ptr<const NameLookup>>& lookups = lookups_[name_];
   const bool silent = !lookups.empty();
-  if (lookups.size() < kMostLookups) {
+  if (lookups.size() < kMaxLookups) {
     lookups.push_back(NameLookup::start(name_, resolver_, looked_up_));
   }
   if (const auto known = known_.find(name_); silent && known != known_.end()) {
@@ -60,13 +61,17 @@ void OutgoingConnection::use(const std::vector<std::string>& addresses) {
     fail(name, connected);
     return;
   }
-  for (Kept& frame : std::exchange(kept_, {})) {
+  for (PendingFrame& frame : std::exchange(pending_, {})) {
     (void)socket_->send({}, std::move(frame.header), frame.bodies, frame.with_bodies);
   }
 }
 
 void OutgoingConnection::fail(const std::string& name, const Status& why) {
-  lookup_failure_ = "the name '" + name + "' was not found: " + why.message();
+  lookup_failure_ = fmt::format("the name '{}' was not found: {}", name, why.message());
+  // send() or receive() may find the failure after the loop has called trouble(). Keep the poller
+  // awake until trouble() has reported it.
+  poller_.add_fd(looked_up_->fd());
+  looked_up_->signal();
 }
 
 Status OutgoingConnection::connect(const std::string& endpoint) {
@@ -78,12 +83,12 @@ Status OutgoingConnection::connect(const std::string& endpoint) {
 void OutgoingConnection::close(std::chrono::milliseconds linger) {
   if (!socket_.has_value()) return;
   poller_.remove(*socket_);
-  if (!name_.empty()) poller_.remove_fd(looked_up_->fd());
+  poller_.remove_fd(looked_up_->fd());
   socket_->set_linger(linger);
   socket_.reset();
   name_.clear();
   lookup_failure_.clear();
-  kept_.clear();
+  pending_.clear();
 }
 
 void OutgoingConnection::progress() {
@@ -117,8 +122,8 @@ bool OutgoingConnection::send(std::string header, const std::vector<SharedBytes>
   if (!socket_.has_value() || !lookup_failure_.empty()) return false;
   progress();
   if (name_.empty()) return socket_->send({}, std::move(header), bodies, with_bodies);
-  if (kept_.size() >= kMostKept) return false;
-  kept_.push_back({std::move(header), bodies, with_bodies});
+  if (pending_.size() >= kMaxPendingFrames) return false;
+  pending_.push_back({std::move(header), bodies, with_bodies});
   return true;
 }
 
@@ -131,8 +136,9 @@ bool OutgoingConnection::receive(WireMessage& message) {
 ZmqSocket::Trouble OutgoingConnection::trouble() {
   if (!socket_.has_value()) return ZmqSocket::Trouble::kNone;
   progress();
-  if (!lookup_failure_.empty()) return ZmqSocket::Trouble::kRefused;
-  return socket_->trouble();
+  if (lookup_failure_.empty()) return socket_->trouble();
+  poller_.remove_fd(looked_up_->fd());
+  return ZmqSocket::Trouble::kRefused;
 }
 
 }  // namespace segue

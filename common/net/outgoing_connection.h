@@ -15,48 +15,48 @@
 
 namespace segue {
 
-/// A DEALER socket to one endpoint at a time, whose host may be a name. ZeroMQ would look names up
-/// on its I/O thread, and while a name server is slow everything else of that context would stand
-/// still, links that are well included; here each name is looked up aside, anew for every
-/// connection, and ZeroMQ is given addresses. Where a name has several, each next attempt takes the
-/// next. A name server that has fallen silent does not cut hosts off that stayed where they were:
-/// the next attempt takes what the name stood for last. One thread; context and poller outlive it.
+/// A DEALER connection with asynchronous name resolution. ZeroMQ resolves names on its I/O thread,
+/// where slow DNS would stall all other sockets, so this class passes it only numeric addresses.
+/// Each attempt resolves the name again and rotates through its addresses. While DNS is
+/// unresponsive, the last known addresses are used. Not thread-safe. The context and poller must
+/// outlive it.
 class OutgoingConnection {
  public:
   OutgoingConnection(ZmqContext& context, Poller& poller, ZmqSocket::Options options,
-                     NameLookup::Resolver resolver = NameLookup::of_system);
+                     NameLookup::Resolver resolver = NameLookup::system_resolver);
   ~OutgoingConnection();
   OutgoingConnection(const OutgoingConnection&) = delete;
   OutgoingConnection& operator=(const OutgoingConnection&) = delete;
 
-  /// A fresh connection; drops the former one. Waits for nobody.
+  /// Closes any current connection and starts a new one. Does not block.
   Status open(const std::string& endpoint);
-  /// What was sent may go on being sent for `linger`.
+  /// Closes the connection, allowing `linger` for queued frames to be sent.
   void close(std::chrono::milliseconds linger);
 
-  /// Sends, or keeps a few frames until the address is known. False: nothing was taken.
+  /// Sends a frame, or buffers a few while the name is being resolved. Returns false if the frame
+  /// was not accepted.
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies);
-  /// Takes the next message if there is one. To be called whenever the poller has woken.
+  /// Receives one message without blocking. Must be called after every poller wake-up.
   bool receive(WireMessage& message);
-  /// The worst that has happened; kRefused when the name has no address. To be asked as
-  /// ZmqSocket::trouble().
+  /// Returns ZmqSocket::trouble(), or kRefused if name resolution failed. Must be called after
+  /// every poller wake-up.
   ZmqSocket::Trouble trouble();
-  /// What became of the lookup when it failed: `the name 'n1' is not known: ...`; else empty.
+  /// Returns the name resolution error, or an empty string.
   const std::string& lookup_failure() const { return lookup_failure_; }
 
  private:
-  struct Kept {
+  struct PendingFrame {
     std::string header;
     std::vector<SharedBytes> bodies;
     bool with_bodies;
   };
 
-  /// Connects when the address has been found by now.
+  /// Connects, or records the failure, if a lookup has finished.
   void progress();
-  /// The answer for `name_`: the first that has addresses, or the newest.
+  /// Returns the first successful lookup of `name_`, else the newest one if it failed, else null.
   const NameLookup* answered() const;
   Status connect(const std::string& endpoint);
-  /// Connects to one of the addresses of `name_`, which is done with by that.
+  /// Connects to the next of `addresses`, sends the buffered frames and clears `name_`.
   void use(const std::vector<std::string>& addresses);
   void fail(const std::string& name, const Status& why);
 
@@ -67,13 +67,13 @@ class OutgoingConnection {
   const std::shared_ptr<Wakeup> looked_up_;
   std::optional<ZmqSocket> socket_;
   std::string endpoint_;
-  std::string name_;  // looked up for the socket; empty once it is done
+  std::string name_;  // the host name being resolved, if any
   std::string lookup_failure_;
-  std::vector<Kept> kept_;
-  /// By name, oldest first. One that takes longer than an attempt serves the next one, which asks
-  /// again beside it: where a question to the name server was lost, the system waits for 5 seconds.
+  std::vector<PendingFrame> pending_;
+  /// Outstanding lookups by name, oldest first. A retry can use an older lookup's result, but also
+  /// starts its own, because the system resolver waits 5 seconds after a lost query.
   std::map<std::string, std::vector<std::shared_ptr<const NameLookup>>> lookups_;
-  std::map<std::string, std::vector<std::string>> known_;  // by name, as found last
+  std::map<std::string, std::vector<std::string>> known_;  // last resolved addresses by name
   std::size_t attempts_ = 0;
 };
 

@@ -6,6 +6,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <atomic>
 #include <cstring>
@@ -22,12 +23,12 @@ namespace {
 // Below this, copying into the frame is cheaper than keeping the owner alive through ZeroMQ.
 constexpr std::size_t kCopyBelow = 4096;
 
-// A slice keeps the whole buffer alive that it is part of. Of a peer that has so much unread,
-// slices up to this size are copied, so that it does not keep much more than it is sent.
+// A slice pins its entire parent buffer. Once a peer has kLagging bytes queued, small slices are
+// copied instead, so that a slow peer cannot pin much more memory than it is sent.
 constexpr std::uint64_t kLagging = 256 << 10;
 constexpr std::size_t kCopyOfLaggingBelow = 256 << 10;
 
-/// Bytes that one peer has not read, as far as they are counted. ZeroMQ's thread counts down.
+/// Bytes queued for one peer. ZeroMQ's I/O thread decrements the counters.
 struct Unread {
   std::atomic<std::uint64_t> by_bound[2] = {0, 0};
 
@@ -37,7 +38,7 @@ struct Unread {
   bool none() const { return by_bound[0] == 0 && by_bound[1] == 0; }
 };
 
-/// Where a frame is counted while ZeroMQ has it; nowhere without `unread`.
+/// Selects the counter that a queued frame is charged to. A null `unread` disables accounting.
 struct Counted {
   std::shared_ptr<Unread> unread;
   ZmqSocket::Bound bound = ZmqSocket::Bound::kWindow;
@@ -47,7 +48,7 @@ struct Counted {
   }
 };
 
-/// What ZeroMQ keeps alive until a frame has left.
+/// Keeps a frame's buffer alive, and its bytes counted, until ZeroMQ releases it.
 struct FrameOwner {
   FrameOwner(std::shared_ptr<const void> kept, std::size_t size, Counted where)
       : owner(std::move(kept)), bytes(size), counted(std::move(where)) {
@@ -83,32 +84,32 @@ zmq::message_t frame_of(std::string text, const Counted& counted) {
   return shared_frame(data, size, std::move(kept), counted);
 }
 
-zmq::message_t frame_of(const std::vector<SharedBytes>& pieces, const Counted& counted) {
+zmq::message_t frame_of(const std::vector<SharedBytes>& chunks, const Counted& counted) {
   const std::size_t copy_below =
       counted.bound == ZmqSocket::Bound::kWindow && counted.exceeds(kLagging) ? kCopyOfLaggingBelow
                                                                               : kCopyBelow;
-  if (pieces.size() == 1 && pieces[0].size() >= copy_below) {
-    return shared_frame(pieces[0].data(), pieces[0].size(), pieces[0].owner(), counted);
+  if (chunks.size() == 1 && chunks[0].size() >= copy_below) {
+    return shared_frame(chunks[0].data(), chunks[0].size(), chunks[0].owner(), counted);
   }
   std::size_t size = 0;
-  for (const SharedBytes& piece : pieces) size += piece.size();
+  for (const SharedBytes& chunk : chunks) size += chunk.size();
   if (counted.unread != nullptr) {
     std::string text;
     text.reserve(size);
-    for (const SharedBytes& piece : pieces) text += piece.view();
+    for (const SharedBytes& chunk : chunks) text += chunk.view();
     return frame_of(std::move(text), counted);
   }
   zmq::message_t frame(size);
   char* to = frame.data<char>();
-  for (const SharedBytes& piece : pieces) {
-    if (piece.empty()) continue;
-    std::memcpy(to, piece.data(), piece.size());
-    to += piece.size();
+  for (const SharedBytes& chunk : chunks) {
+    if (chunk.empty()) continue;
+    std::memcpy(to, chunk.data(), chunk.size());
+    to += chunk.size();
   }
   return frame;
 }
 
-/// The counters of a ROUTER socket's peers.
+/// Queued-byte counters for each peer of a ROUTER socket.
 class UnreadOfPeers {
  public:
   const std::shared_ptr<Unread>& of(std::string_view peer) {
@@ -120,17 +121,17 @@ class UnreadOfPeers {
   }
 
  private:
-  static constexpr std::size_t kFew = 1024;
+  static constexpr std::size_t kMinSweepSize = 1024;
 
-  // Nobody tells when a peer goes: those that have nothing unread may be forgotten.
+  // ZeroMQ does not report peer disconnects here, so drop the counters that are zero.
   void sweep() {
     std::erase_if(peers_, [](const auto& entry) { return entry.second->none(); });
-    sweep_at_ = std::max(kFew, 2 * peers_.size());
+    sweep_at_ = std::max(kMinSweepSize, 2 * peers_.size());
   }
 
   std::unordered_map<std::string, std::shared_ptr<Unread>> peers_;
   std::string key_;
-  std::size_t sweep_at_ = kFew;
+  std::size_t sweep_at_ = kMinSweepSize;
 };
 
 SharedBytes bytes_of(zmq::message_t frame) {
@@ -159,7 +160,7 @@ struct ZmqSocket::Holder {
         kind(of),
         max_unread_bytes(unread_limit) {}
   ~Holder() {
-    // In this order: ZeroMQ's thread would wait forever to tell an event when nobody takes it.
+    // Stop the monitor first, or ZeroMQ's I/O thread could block forever on sending an event.
     if (events) zmq_socket_monitor(socket.handle(), nullptr, 0);
     events.close();
   }
@@ -168,7 +169,7 @@ struct ZmqSocket::Holder {
   Kind kind;
   const std::uint64_t max_unread_bytes;
   UnreadOfPeers unread;
-  zmq::socket_t events;  // the other end of ZeroMQ's monitor, when watched
+  zmq::socket_t events;  // receives monitor events if Options::watch is set
   Trouble trouble = Trouble::kNone;
 };
 
@@ -186,14 +187,13 @@ ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
   if (kind == Kind::kRouter) socket.set(zmq::sockopt::router_mandatory, true);
   if (!options.watch) return;
   static std::atomic<std::uint64_t> monitors{0};
-  const std::string name = "inproc://monitor-" + std::to_string(++monitors);
-  // RETRIED also stands for attempts that have no descriptor to close, e.g. a socket file that is
-  // not there.
+  const std::string name = fmt::format("inproc://monitor-{}", ++monitors);
+  // CONNECT_RETRIED covers failures that produce no CLOSED event, such as a missing socket file.
   const int events = ZMQ_EVENT_CONNECT_RETRIED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_DISCONNECTED;
   SEGUE_CHECK(zmq_socket_monitor(socket.handle(), name.c_str(), events) == 0);
   holder_->events = zmq::socket_t(context.holder_->context, zmq::socket_type::pair);
   holder_->events.set(zmq::sockopt::linger, 0);
-  holder_->events.set(zmq::sockopt::rcvhwm, 0);  // as above: it must never have to wait
+  holder_->events.set(zmq::sockopt::rcvhwm, 0);  // never block ZeroMQ's I/O thread
   holder_->events.connect(name);
 }
 
@@ -204,26 +204,29 @@ ZmqSocket& ZmqSocket::operator=(ZmqSocket&&) noexcept = default;
 Status ZmqSocket::bind(const std::string& endpoint) {
   const std::string name = name_in_endpoint(endpoint);
   if (name.empty() || name == "*") return bind_address(endpoint, endpoint);
-  // ZeroMQ binds addresses and interfaces, no names.
-  const auto addresses = NameLookup::of_system(name);
+  // ZeroMQ cannot bind a host name, so resolve it first.
+  const auto addresses = NameLookup::system_resolver(name);
   if (!addresses.is_ok()) {
-    return Status(Code::kInvalidConfig, "cannot listen on " + endpoint + ": the name '" + name +
-                                            "' was not found: " + addresses.status().message());
+    return Status(Code::kInvalidConfig,
+                  fmt::format("cannot listen on {}: the name '{}' was not found: {}", endpoint,
+                              name, addresses.status().message()));
   }
   Status last;
   bool bound = false;
   for (const std::string& address : *addresses) {
     last = bind_address(endpoint_at(endpoint, address), endpoint);
     bound = bound || last.is_ok();
-    // A name may stand for addresses of which this machine has not all: IPv6 switched off, say.
+    // Skip addresses that are unavailable on this host, for example when IPv6 is disabled.
     if (!last.is_ok() && zmq_errno() != EADDRNOTAVAIL && zmq_errno() != EAFNOSUPPORT &&
         zmq_errno() != ENODEV) {
       return last;
     }
   }
   if (bound) return Status::ok();
-  return Status(last.code(), last.message() + "; '" + name +
-                                 "' is not an address of this machine: give 'listen', too");
+  return Status(
+      last.code(),
+      fmt::format("{}; '{}' is not an address of this machine: set 'listen' to a local address",
+                  last.message(), name));
 }
 
 Status ZmqSocket::bind_address(const std::string& address, const std::string& endpoint) {
@@ -231,7 +234,8 @@ Status ZmqSocket::bind_address(const std::string& address, const std::string& en
     holder_->socket.bind(address);
     return Status::ok();
   } catch (const zmq::error_t& error) {
-    return Status(Code::kInvalidConfig, "cannot listen on " + endpoint + ": " + error.what());
+    return Status(Code::kInvalidConfig,
+                  fmt::format("cannot listen on {}: {}", endpoint, error.what()));
   }
 }
 
@@ -240,12 +244,13 @@ Status ZmqSocket::connect(const std::string& endpoint) {
     holder_->socket.connect(endpoint);
     return Status::ok();
   } catch (const zmq::error_t& error) {
-    return Status(Code::kInvalidConfig, "cannot connect to " + endpoint + ": " + error.what());
+    return Status(Code::kInvalidConfig,
+                  fmt::format("cannot connect to {}: {}", endpoint, error.what()));
   }
 }
 
 std::string ZmqSocket::bound_endpoint() const {
-  // Over an IPv6 socket an IPv4 address is tcp://[::ffff:127.0.0.1]:5680.
+  // An IPv6 socket reports IPv4 addresses as tcp://[::ffff:127.0.0.1]:5680. Undo that mapping.
   std::string endpoint = holder_->socket.get(zmq::sockopt::last_endpoint);
   constexpr std::string_view kMapped = "[::ffff:";
   const std::size_t at = endpoint.find(kMapped);
@@ -268,7 +273,7 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
   try {
     const auto first = zmq::send_flags::dontwait | zmq::send_flags::sndmore;
     if (holder_->kind == Kind::kRouter) {
-      // With ROUTER_MANDATORY the first frame decides; the rest of a message is then always taken.
+      // With ROUTER_MANDATORY only the first frame of a message can be rejected.
       if (!socket.send(zmq::const_buffer(peer.data(), peer.size()), first)) return false;
     }
     if (!socket.send(frame_of(std::move(header), counted),
@@ -328,7 +333,7 @@ bool ZmqSocket::receive(WireMessage& message) {
 ZmqSocket::Trouble ZmqSocket::trouble() {
   if (!holder_->events) return Trouble::kNone;
   try {
-    // A number that says what happened, then where.
+    // Each event has two frames: the event type and the endpoint.
     zmq::message_t event;
     while (holder_->events.recv(event, zmq::recv_flags::dontwait)) {
       const bool more = event.more();
@@ -357,7 +362,7 @@ Wakeup::~Wakeup() {
 
 void Wakeup::signal() {
   const std::uint64_t one = 1;
-  // EAGAIN means that it rings already.
+  // EAGAIN means that a signal is already pending.
   [[maybe_unused]] const ssize_t written = write(fd_, &one, sizeof one);
 }
 
@@ -408,8 +413,9 @@ void Poller::wait(Duration timeout) {
 }
 
 ShutdownSignals::ShutdownSignals() {
-  // With standard input, output or error closed, the next descriptors would take their places.
-  // What is written to a closed output must fail: nobody has it. Only messages about that may go.
+  // Fill closed standard descriptors with /dev/null so that other files cannot get their numbers.
+  // The stdout substitute is read-only, so lost output is an error. The stderr substitute discards
+  // writes.
   int null = open("/dev/null", O_RDONLY);
   while (null >= 0 && null < STDERR_FILENO) null = dup(null);
   if (null >= 0) close(null);

@@ -13,7 +13,7 @@
 
 namespace segue {
 
-/// ZeroMQ's context: its I/O threads. Outlives its sockets. Safe from any thread.
+/// Owns ZeroMQ's I/O threads. Must outlive its sockets. Thread-safe.
 class ZmqContext {
  public:
   explicit ZmqContext(int io_threads = 1);
@@ -27,47 +27,44 @@ class ZmqContext {
   std::unique_ptr<Holder> holder_;
 };
 
-/// One message of Segue on the wire: a protobuf header and, for some, the bodies behind it.
+/// One ZeroMQ message: a protobuf frame, optionally followed by a frame of message bodies.
 struct WireMessage {
-  /// Who sent it, or whom it is for: ZeroMQ's routing id. Only on ROUTER sockets.
+  /// The peer's ZeroMQ routing id. Set only on ROUTER sockets.
   std::string peer;
   SharedBytes header;
   SharedBytes bodies;
-  /// The sender put more than two frames, or none, into the message; header and bodies are the
-  /// first two.
+  /// True if the message had no frames or more than two. Extra frames are discarded.
   bool malformed = false;
 };
 
-/// A DEALER or ROUTER socket. Belongs to the thread that made it; closes without waiting for unsent
-/// messages longer than `linger`.
+/// A DEALER or ROUTER socket, owned by the thread that created it.
 class ZmqSocket {
  public:
   enum class Kind { kDealer, kRouter };
-  /// What keeps frames for a peer that does not read from piling up in memory.
+  /// Selects how queued frames are limited when a peer stops reading.
   enum class Bound {
-    kWindow,   // the sender counts what is on the way by itself
-    kReading,  // nothing: no more is sent while max_unread_bytes wait
+    kWindow,   // the caller enforces its own flow-control window
+    kReading,  // send() fails while more than max_unread_bytes are queued
   };
   struct Options {
-    /// Messages that ZeroMQ may hold for one peer; what is beyond is refused, never dropped.
+    /// Maximum queued messages per peer. Beyond it send() fails; nothing is silently dropped.
     int high_water_mark = 10'000;
-    /// Bytes of Bound::kReading frames that may wait for one peer of a ROUTER to read; small frames
-    /// are not counted, the high-water mark bounds them. 0: no limit.
+    /// Maximum queued bytes of Bound::kReading frames per peer, or 0 for no limit. Small frames are
+    /// limited only by the high-water mark.
     std::uint64_t max_unread_bytes = 0;
-    /// A larger frame closes the connection it came on. 0: no limit.
+    /// Receiving a larger frame closes the connection. 0 means no limit.
     std::int64_t max_frame_bytes = 0;
     std::chrono::milliseconds linger{0};
     std::chrono::milliseconds reconnect_min{20};
     std::chrono::milliseconds reconnect_max{500};
-    /// For trouble(): costs a socket more.
+    /// Enables trouble(), at the cost of an extra monitor socket.
     bool watch = false;
   };
-  /// The worst that has happened to a connecting socket's connection. ZeroMQ goes on trying by
-  /// itself.
+  /// The most severe failure seen on an outgoing connection. ZeroMQ keeps reconnecting regardless.
   enum class Trouble {
     kNone,
-    kRefused,  // an attempt to connect failed: nobody listens, or no such host
-    kLost,     // it was there and ended: what was sent may be lost
+    kRefused,  // a connection attempt failed
+    kLost,     // an established connection ended, so frames may have been lost
   };
 
   ZmqSocket(ZmqContext& context, Kind kind, const Options& options);
@@ -75,36 +72,37 @@ class ZmqSocket {
   ZmqSocket(ZmqSocket&&) noexcept;
   ZmqSocket& operator=(ZmqSocket&&) noexcept;
 
-  /// INVALID_CONFIG with the endpoint and the system's reason (address in use, no such host...). Of
-  /// a name all addresses are bound that this machine has; looking it up may block.
+  /// Binds `endpoint`. For a host name, blocks to resolve it and binds all its local addresses.
+  /// Returns INVALID_CONFIG with the system's reason on failure.
   Status bind(const std::string& endpoint);
   Status connect(const std::string& endpoint);
-  /// The endpoint bound last, with the port that a wildcard was given.
+  /// Returns the most recently bound endpoint, with a wildcard port resolved.
   std::string bound_endpoint() const;
 
-  /// Sends without waiting. False: the peer is gone or too far behind, and nothing was sent.
-  /// `peer` is ignored on a DEALER. Bodies are sent back to back as one frame, a single large one
-  /// without copying; `with_bodies` sends the frame even when it is empty.
+  /// Sends without blocking. Returns false if the peer is disconnected or its queue is full. A
+  /// DEALER ignores `peer`. `bodies` are concatenated into one frame; a single large body is not
+  /// copied. `with_bodies` sends that frame even if it is empty.
   bool send(std::string_view peer, std::string header, const std::vector<SharedBytes>& bodies = {},
             bool with_bodies = false, Bound bound = Bound::kWindow);
-  /// How long unsent messages may go on being sent after the socket is closed.
+  /// Sets the time allowed for sending queued messages after the socket is closed.
   void set_linger(std::chrono::milliseconds linger);
-  /// Takes the next message if there is one.
+  /// Receives one message without blocking. Returns false if there is none.
   bool receive(WireMessage& message);
-  /// Only with Options::watch, else always kNone. Wakes a Poller when it changes; must be asked
-  /// then. What arrived before the connection was lost can be received after this says so.
+  /// Returns the most severe failure so far, or kNone without Options::watch. Connection events
+  /// keep a Poller awake until this is called. Messages that preceded a failure can still be
+  /// received.
   Trouble trouble();
 
  private:
   friend class Poller;
   struct Holder;
-  /// `endpoint`: as messages call it.
+  /// Binds a numeric `address`. `endpoint` is the original spelling, for error messages.
   Status bind_address(const std::string& address, const std::string& endpoint);
 
   std::unique_ptr<Holder> holder_;
 };
 
-/// Something other threads ring to wake a loop that sleeps in Poller::wait().
+/// Lets other threads wake an event loop from Poller::wait(). A signal stays pending until clear().
 class Wakeup {
  public:
   Wakeup();
@@ -112,9 +110,9 @@ class Wakeup {
   Wakeup(const Wakeup&) = delete;
   Wakeup& operator=(const Wakeup&) = delete;
 
-  /// From any thread; cheap when it rings already.
+  /// Makes fd() readable. Thread-safe. Call it after publishing the work.
   void signal();
-  /// By the loop, before it looks at what the others left.
+  /// Consumes pending signals. Call it before checking for work, or a wake-up can be lost.
   void clear();
   int fd() const { return fd_; }
 
@@ -122,7 +120,8 @@ class Wakeup {
   int fd_;
 };
 
-/// Waits for sockets and file descriptors. One thread.
+/// Waits for sockets and file descriptors. Level-triggered: zmq_poll() checks each socket's state
+/// before sleeping on ZeroMQ's edge-triggered descriptor. Not thread-safe.
 class Poller {
  public:
   Poller();
@@ -132,8 +131,8 @@ class Poller {
   void remove(ZmqSocket& socket);
   void add_fd(int fd);
   void remove_fd(int fd);
-  /// Returns when something is readable, or after `timeout` (rounded up to 1 ms; negative: at
-  /// once). EINTR counts as something. Which it was is found out by trying.
+  /// Blocks until any item is readable, a signal interrupts, or `timeout` (rounded up to
+  /// milliseconds) elapses. Does not report which item is ready; the caller tries them all.
   void wait(Duration timeout);
 
  private:
@@ -141,8 +140,8 @@ class Poller {
   std::unique_ptr<Holder> holder_;
 };
 
-/// Turns SIGTERM and SIGINT into a readable descriptor, and ignores SIGPIPE. Made first in main(),
-/// before any thread, so that every thread has the signals blocked.
+/// Delivers SIGTERM and SIGINT through a descriptor, and ignores SIGPIPE. Create it before starting
+/// any thread, so that all threads inherit the signal mask.
 class ShutdownSignals {
  public:
   ShutdownSignals();
@@ -151,7 +150,7 @@ class ShutdownSignals {
   ShutdownSignals& operator=(const ShutdownSignals&) = delete;
 
   int fd() const { return fd_; }
-  /// The signal that came since the last call; 0: none.
+  /// Consumes and returns a pending signal number, or 0 if there is none.
   int take();
 
  private:

@@ -18,7 +18,7 @@ TEST(Link, AcceptsFramesInOrder) {
   }
 }
 
-TEST(Link, TellsGapsRepeatsAndOtherEpochs) {
+TEST(Link, DetectsGapsDuplicatesAndOtherEpochs) {
   ManualClock clock;
   Link link(7, seconds(10), clock.now());
   EXPECT_EQ(link.on_frame(8, 1, clock.now()), Link::Verdict::kOtherEpoch);
@@ -28,7 +28,7 @@ TEST(Link, TellsGapsRepeatsAndOtherEpochs) {
   EXPECT_EQ(link.on_frame(7, 2, clock.now()), Link::Verdict::kAccept);
 }
 
-TEST(Link, WantsHeartbeatsAndNoticesSilence) {
+TEST(Link, SchedulesHeartbeatsAndExpiresOnSilence) {
   ManualClock clock;
   Link link(7, seconds(10), clock.now());
   EXPECT_FALSE(link.heartbeat_due(clock.now()));

@@ -12,7 +12,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-/// Keeps what the link sends; a test puts in what the node would answer.
+/// Records the frames that the link sends, and lets a test supply the node's replies.
 class FakeTransport final : public LinkTransport {
  public:
   int opened = 0;
@@ -48,11 +48,11 @@ class NodeLinkTest : public testing::Test, public NodeLink::Events {
   NodeLinkTest() : random_(1), link_(options(), transport_, *this, random_, log_) {}
 
   static NodeLink::Options options() {
-    NodeLink::Options made;
-    made.node_id = "n1";
-    made.endpoint = "ipc://n1";
-    made.hello.set_id("r1");
-    return made;
+    NodeLink::Options created;
+    created.node_id = "n1";
+    created.endpoint = "ipc://n1";
+    created.hello.set_id("r1");
+    return created;
   }
 
   void on_up(const v1::PeerHelloOk& hello) override {
@@ -64,12 +64,12 @@ class NodeLinkTest : public testing::Test, public NodeLink::Events {
     bodies_.emplace_back(bodies.view());
   }
 
-  /// The node's frame, numbered on by one.
+  /// Returns a node frame with the next sequence number.
   v1::NodeFrame frame() {
-    v1::NodeFrame made;
-    made.mutable_link()->set_epoch(transport_.sent.back().link().epoch());
-    made.mutable_link()->set_sequence(++sequence_);
-    return made;
+    v1::NodeFrame created;
+    created.mutable_link()->set_epoch(transport_.sent.back().link().epoch());
+    created.mutable_link()->set_sequence(++sequence_);
+    return created;
   }
   void put(const v1::NodeFrame& frame, std::string bodies = "") {
     WireMessage message;
@@ -104,7 +104,7 @@ class NodeLinkTest : public testing::Test, public NodeLink::Events {
   std::vector<std::string> bodies_;
 };
 
-TEST_F(NodeLinkTest, SaysHelloAndIsUpWhenTheNodeAnswers) {
+TEST_F(NodeLinkTest, ComesUpAfterTheHandshake) {
   link_.poll(clock_.now());
   ASSERT_EQ(transport_.sent.size(), 1u);
   EXPECT_EQ(transport_.sent[0].hello().id(), "r1");
@@ -116,7 +116,7 @@ TEST_F(NodeLinkTest, SaysHelloAndIsUpWhenTheNodeAnswers) {
   EXPECT_EQ(incarnations_, std::vector<std::uint64_t>{5});
 }
 
-TEST_F(NodeLinkTest, IsNotAwakeWhileItWaitsForTheNode) {
+TEST_F(NodeLinkTest, DoesNotSpinDuringTheHandshake) {
   link_.poll(clock_.now());
   int wakings = 0;
   for (; transport_.closed == 0; ++wakings) {
@@ -127,7 +127,7 @@ TEST_F(NodeLinkTest, IsNotAwakeWhileItWaitsForTheNode) {
   EXPECT_GE(wakings, 1);
 }
 
-TEST_F(NodeLinkTest, HandsFramesAndBodiesOnAndNumbersItsOwn) {
+TEST_F(NodeLinkTest, DeliversIncomingFramesAndNumbersOutgoingFrames) {
   bring_up();
   v1::NodeFrame confirms = frame();
   confirms.mutable_confirms()->add_confirms()->set_batch_id(9);
@@ -171,7 +171,7 @@ TEST_F(NodeLinkTest, ALostFrameResetsIntoAnotherEpochOnAFreshConnection) {
   EXPECT_TRUE(link_.is_up());
 }
 
-TEST_F(NodeLinkTest, ARestartedNodeEndsTheEpochWhateverTheSequence) {
+TEST_F(NodeLinkTest, AcceptsCloseWithAnySequenceNumber) {
   bring_up();
   v1::NodeFrame close = frame();
   close.mutable_link()->set_sequence(0);
@@ -196,7 +196,7 @@ TEST_F(NodeLinkTest, FramesOfAnotherEpochAreIgnored) {
   EXPECT_TRUE(link_.is_up());
 }
 
-TEST_F(NodeLinkTest, ASilentNodeIsGoneAfterTwoHeartbeats) {
+TEST_F(NodeLinkTest, GoesDownAfterTwoSilentHeartbeatIntervals) {
   bring_up();
   for (int i = 0; i < 3; ++i) {
     clock_.advance(seconds(1));
@@ -210,7 +210,7 @@ TEST_F(NodeLinkTest, ASilentNodeIsGoneAfterTwoHeartbeats) {
   EXPECT_EQ(downs_.size(), 1u);
 }
 
-TEST_F(NodeLinkTest, AnEndedConnectionIsNoticedAtOnceAfterWhatCameOverIt) {
+TEST_F(NodeLinkTest, DrainsFramesBeforeReportingADisconnect) {
   bring_up();
   v1::NodeFrame confirms = frame();
   confirms.mutable_confirms()->add_confirms()->set_batch_id(9);
@@ -230,7 +230,7 @@ TEST_F(NodeLinkTest, AnEndedConnectionIsNoticedAtOnceAfterWhatCameOverIt) {
   EXPECT_EQ(transport_.opened, 2);
 }
 
-TEST_F(NodeLinkTest, TriesAgainWithGrowingPausesUntilTheNodeAnswers) {
+TEST_F(NodeLinkTest, ReconnectsWithExponentialBackoff) {
   for (int i = 0; i < 200; ++i) {
     link_.poll(clock_.now());
     clock_.advance(seconds(1));
@@ -241,7 +241,7 @@ TEST_F(NodeLinkTest, TriesAgainWithGrowingPausesUntilTheNodeAnswers) {
   EXPECT_FALSE(link_.last_error().is_ok());
 }
 
-TEST_F(NodeLinkTest, WaitsLongerAndLongerWhenTheLinkEndsAsSoonAsItIsUp) {
+TEST_F(NodeLinkTest, BackoffGrowsWhileTheLinkFlaps) {
   const TimePoint end = clock_.now() + seconds(60);
   while (clock_.now() < end) {
     const int opened = transport_.opened;
@@ -256,8 +256,9 @@ TEST_F(NodeLinkTest, WaitsLongerAndLongerWhenTheLinkEndsAsSoonAsItIsUp) {
   }
   EXPECT_GT(transport_.opened, 25);
   EXPECT_LT(transport_.opened, 80);
-  // Once it has lasted, it comes back at once.
+  // The backoff resets once the link has stayed up.
   while (!link_.is_up()) {
+    ASSERT_LT(clock_.now(), end + seconds(60));
     const int opened = transport_.opened;
     link_.poll(clock_.now());
     if (transport_.opened > opened) {
@@ -282,7 +283,7 @@ TEST_F(NodeLinkTest, TheWrongNodeAtTheEndpointIsRefused) {
   EXPECT_NE(link_.last_error().message().find("'n2' answers at ipc://n1"), std::string::npos);
 }
 
-TEST_F(NodeLinkTest, AFrameThatCannotBeReadResets) {
+TEST_F(NodeLinkTest, MalformedFrameResetsTheLink) {
   bring_up();
   WireMessage message;
   message.header = SharedBytes::from("\xff\xff\xff");
@@ -292,7 +293,7 @@ TEST_F(NodeLinkTest, AFrameThatCannotBeReadResets) {
   EXPECT_EQ(downs_[0].code(), Code::kFrameError);
 }
 
-TEST_F(NodeLinkTest, ANodeThatDoesNotReadIsGivenUp) {
+TEST_F(NodeLinkTest, FullSendQueueResetsTheLink) {
   bring_up();
   transport_.full = true;
   EXPECT_FALSE(link_.send(v1::PeerFrame(), {}, clock_.now()));
@@ -300,7 +301,7 @@ TEST_F(NodeLinkTest, ANodeThatDoesNotReadIsGivenUp) {
   EXPECT_FALSE(link_.is_up());
 }
 
-TEST_F(NodeLinkTest, AConnectionThatEndedIsNotSaidToBeUnread) {
+TEST_F(NodeLinkTest, DisconnectIsNotReportedAsAFullQueue) {
   bring_up();
   transport_.full = true;
   transport_.gone = true;
@@ -309,7 +310,7 @@ TEST_F(NodeLinkTest, AConnectionThatEndedIsNotSaidToBeUnread) {
   EXPECT_NE(downs_[0].message().find("ipc://n1 is gone"), std::string::npos) << downs_[0].message();
 }
 
-TEST_F(NodeLinkTest, TakesABoundedNumberOfFramesAtOnce) {
+TEST_F(NodeLinkTest, LimitsFramesPerPoll) {
   bring_up();
   for (int i = 0; i < 5; ++i) {
     v1::NodeFrame confirms = frame();
@@ -322,7 +323,7 @@ TEST_F(NodeLinkTest, TakesABoundedNumberOfFramesAtOnce) {
   EXPECT_EQ(frames_.size(), 5u);
 }
 
-TEST_F(NodeLinkTest, CloseSaysGoodbyeAndStaysDown) {
+TEST_F(NodeLinkTest, CloseNotifiesTheNodeAndDoesNotReconnect) {
   bring_up();
   link_.close(clock_.now());
   EXPECT_TRUE(transport_.sent.back().has_close());

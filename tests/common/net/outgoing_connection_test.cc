@@ -9,6 +9,8 @@
 #include <thread>
 #include <vector>
 
+#include "tests/fakes/eventually.h"
+
 namespace segue {
 namespace {
 
@@ -38,7 +40,7 @@ class OutgoingConnections : public testing::Test {
     }
     return true;
   }
-  /// The next header that the server gets.
+  /// Waits for the server's next message and returns its header.
   std::string arrived() {
     WireMessage message;
     if (!wait([&] { return server_.receive(message); })) return "nothing arrived";
@@ -57,7 +59,7 @@ class OutgoingConnections : public testing::Test {
   std::string peer_;
 };
 
-TEST_F(OutgoingConnections, ASlowNameServerHoldsUpNobodyElse) {
+TEST_F(OutgoingConnections, SlowDnsDoesNotBlockOtherConnections) {
   std::promise<Addresses> answer;
   const std::shared_future<Addresses> known = answer.get_future().share();
   OutgoingConnection slow(context_, poller_, {},
@@ -84,7 +86,7 @@ TEST_F(OutgoingConnections, ASlowNameServerHoldsUpNobodyElse) {
   EXPECT_TRUE(answered(slow));
 }
 
-TEST_F(OutgoingConnections, ALookupThatTakesLongerThanAnAttemptServesTheNext) {
+TEST_F(OutgoingConnections, RetryReusesASlowLookup) {
   std::promise<Addresses> answer;
   const std::shared_future<Addresses> known = answer.get_future().share();
   const Counter lookups = std::make_shared<std::atomic<int>>(0);
@@ -107,7 +109,7 @@ TEST_F(OutgoingConnections, ALookupThatTakesLongerThanAnAttemptServesTheNext) {
   EXPECT_LE(*lookups, 2);
 }
 
-TEST_F(OutgoingConnections, AsksAgainWhereAnAnswerDoesNotCome) {
+TEST_F(OutgoingConnections, RetryStartsAnotherLookup) {
   std::promise<Addresses> lost;
   const std::shared_future<Addresses> known = lost.get_future().share();
   const Counter lookups = std::make_shared<std::atomic<int>>(0);
@@ -115,7 +117,7 @@ TEST_F(OutgoingConnections, AsksAgainWhereAnAnswerDoesNotCome) {
     return ++*lookups == 2 ? Addresses(std::vector<std::string>{"127.0.0.1"}) : known.get();
   });
   ASSERT_TRUE(connection.open(endpoint("lossy.example")).is_ok());
-  while (*lookups < 1) std::this_thread::yield();
+  ASSERT_TRUE(eventually([&] { return *lookups >= 1; }));
   ASSERT_TRUE(connection.open(endpoint("lossy.example")).is_ok());
   ASSERT_TRUE(connection.send("hello", {}, false));
   WireMessage message;
@@ -123,7 +125,7 @@ TEST_F(OutgoingConnections, AsksAgainWhereAnAnswerDoesNotCome) {
     (void)connection.receive(message);
     return server_.receive(message);
   }));
-  // However often it is tried, there are not ever more threads.
+  // The number of resolver threads stays bounded across retries.
   const Counter asked = std::make_shared<std::atomic<int>>(0);
   OutgoingConnection silent(context_, poller_, {}, [known, asked](const std::string&) {
     ++*asked;
@@ -132,10 +134,10 @@ TEST_F(OutgoingConnections, AsksAgainWhereAnAnswerDoesNotCome) {
   for (int i = 0; i < 100; ++i) ASSERT_TRUE(silent.open(endpoint("lossy.example")).is_ok());
   EXPECT_LE(*asked, 4);
   lost.set_value(Status(Code::kInvalidConfig, "enough"));
-  while (*asked < 4) std::this_thread::yield();
+  EXPECT_TRUE(eventually([&] { return *asked >= 4; }));
 }
 
-TEST_F(OutgoingConnections, TakesTheAddressOfLastTimeWhileTheNameServerIsSilent) {
+TEST_F(OutgoingConnections, UsesTheLastKnownAddressWhileDnsHangs) {
   std::promise<Addresses> lost;
   const std::shared_future<Addresses> known = lost.get_future().share();
   const Counter lookups = std::make_shared<std::atomic<int>>(0);
@@ -152,10 +154,10 @@ TEST_F(OutgoingConnections, TakesTheAddressOfLastTimeWhileTheNameServerIsSilent)
   };
   ASSERT_TRUE(connection.open(endpoint("once.example")).is_ok());
   ASSERT_TRUE(arrives("found"));
-  ASSERT_TRUE(connection.open(endpoint("once.example")).is_ok());  // asks, and gets no answer
+  ASSERT_TRUE(connection.open(endpoint("once.example")).is_ok());  // this lookup hangs
   ASSERT_TRUE(connection.open(endpoint("once.example")).is_ok());
   EXPECT_TRUE(arrives("found again"));
-  // An answer counts more than what was known, one that says no included.
+  // A DNS reply, even a negative one, overrides the cached address.
   lost.set_value(Status(Code::kInvalidConfig, "gone"));
   EXPECT_TRUE(wait([&] {
     EXPECT_TRUE(connection.open(endpoint("once.example")).is_ok());
@@ -164,11 +166,11 @@ TEST_F(OutgoingConnections, TakesTheAddressOfLastTimeWhileTheNameServerIsSilent)
   EXPECT_EQ(connection.lookup_failure(), "the name 'once.example' was not found: gone");
 }
 
-TEST_F(OutgoingConnections, TakesTheNextAddressAtTheNextAttemptAndAsksAnew) {
+TEST_F(OutgoingConnections, EachAttemptResolvesAgainAndRotatesAddresses) {
   const Counter lookups = std::make_shared<std::atomic<int>>(0);
   OutgoingConnection connection(context_, poller_, {}, [lookups](const std::string&) {
     ++*lookups;
-    return std::vector<std::string>{"::1", "127.0.0.1"};  // the server is not at the first
+    return std::vector<std::string>{"::1", "127.0.0.1"};  // the server listens only on IPv4
   });
   ASSERT_TRUE(connection.open(endpoint("both.example")).is_ok());
   ASSERT_TRUE(wait([&] { return connection.trouble() == ZmqSocket::Trouble::kRefused; }));
@@ -183,7 +185,7 @@ TEST_F(OutgoingConnections, TakesTheNextAddressAtTheNextAttemptAndAsksAnew) {
   EXPECT_EQ(*lookups, 2);
 }
 
-TEST_F(OutgoingConnections, SaysWhichNameWasNotFoundAndWhy) {
+TEST_F(OutgoingConnections, ReportsLookupFailures) {
   OutgoingConnection connection(context_, poller_, {}, [](const std::string&) {
     return Addresses(Status(Code::kInvalidConfig, "nobody knows it"));
   });
@@ -195,7 +197,26 @@ TEST_F(OutgoingConnections, SaysWhichNameWasNotFoundAndWhy) {
   EXPECT_EQ(connection.lookup_failure(), "");
 }
 
-TEST_F(OutgoingConnections, KeepsNoMoreThanAFewFramesForAnUnknownAddress) {
+TEST_F(OutgoingConnections, LookupFailureFoundByReceiveStillWakesThePoller) {
+  OutgoingConnection connection(context_, poller_, {}, [](const std::string&) {
+    return Addresses(Status(Code::kInvalidConfig, "unknown host"));
+  });
+  ASSERT_TRUE(connection.open(endpoint("gone.example")).is_ok());
+  WireMessage message;
+  ASSERT_TRUE(eventually(
+      [&] { return !connection.receive(message) && !connection.lookup_failure().empty(); }));
+  const auto time_asleep = [&](Duration timeout) {
+    const auto start = std::chrono::steady_clock::now();
+    poller_.wait(timeout);
+    return std::chrono::steady_clock::now() - start;
+  };
+  EXPECT_LT(time_asleep(seconds(20)), seconds(10));
+  EXPECT_EQ(connection.trouble(), ZmqSocket::Trouble::kRefused);
+  // Once the failure is reported, the poller must be able to sleep again.
+  EXPECT_GE(time_asleep(milliseconds(50)), milliseconds(40));
+}
+
+TEST_F(OutgoingConnections, BoundsFramesBufferedDuringALookup) {
   std::promise<Addresses> answer;
   const std::shared_future<Addresses> known = answer.get_future().share();
   OutgoingConnection connection(context_, poller_, {},
@@ -208,15 +229,15 @@ TEST_F(OutgoingConnections, KeepsNoMoreThanAFewFramesForAnUnknownAddress) {
   answer.set_value(Status(Code::kInvalidConfig, "enough"));
 }
 
-TEST(NameLookups, FindsWhatTheSystemKnows) {
-  const Addresses found = NameLookup::of_system("localhost");
+TEST(NameLookups, ResolvesLocalhost) {
+  const Addresses found = NameLookup::system_resolver("localhost");
   ASSERT_TRUE(found.is_ok()) << found.status().message();
   for (const std::string& address : *found) {
     EXPECT_TRUE(address.starts_with("127.") || address == "::1") << address;
   }
 }
 
-TEST(NameLookups, AreForNamesOnly) {
+TEST(NameLookups, ExtractsAndReplacesHostNames) {
   EXPECT_EQ(name_in_endpoint("tcp://n1:7101"), "n1");
   EXPECT_EQ(name_in_endpoint("tcp://a.example:1"), "a.example");
   EXPECT_EQ(name_in_endpoint("tcp://127.0.0.1:7101"), "");

@@ -45,10 +45,10 @@ TEST(ZmqSocket, CarriesHeaderAndBodiesBothWays) {
 }
 
 TEST(ZmqSocket, ListensOnTheAddressesOfAName) {
-  // A port that was free a moment ago.
+  // Find a free port.
   std::string port;
   {
-    ZmqContext gone;  // with its sockets, when it ends
+    ZmqContext gone;  // destroying the context releases the port
     ZmqSocket probe(gone, ZmqSocket::Kind::kRouter, {});
     ASSERT_TRUE(probe.bind("tcp://127.0.0.1:*").is_ok());
     const std::string bound = probe.bound_endpoint();
@@ -66,7 +66,7 @@ TEST(ZmqSocket, ListensOnTheAddressesOfAName) {
   EXPECT_EQ(message.header.view(), "hello");
 }
 
-TEST(ZmqSocket, SaysWhyItCannotListenOnAName) {
+TEST(ZmqSocket, BindReportsAnUnresolvableName) {
   ZmqContext context;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
   const Status unknown = router.bind("tcp://no-such-host.invalid:7000");
@@ -76,11 +76,11 @@ TEST(ZmqSocket, SaysWhyItCannotListenOnAName) {
       << unknown.message();
 }
 
-TEST(ZmqSocket, SendsNoMoreAnswersToAPeerThatDoesNotRead) {
-  constexpr std::uint64_t kMost = 4 << 20;
+TEST(ZmqSocket, LimitsRepliesQueuedForASlowPeer) {
+  constexpr std::uint64_t kMax = 4 << 20;
   ZmqContext context;
   ZmqSocket::Options options;
-  options.max_unread_bytes = kMost;
+  options.max_unread_bytes = kMax;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, options);
   ZmqSocket::Options lazy;
   lazy.high_water_mark = 1;
@@ -96,10 +96,10 @@ TEST(ZmqSocket, SendsNoMoreAnswersToAPeerThatDoesNotRead) {
          router.send(message.peer, "answer", body, true, ZmqSocket::Bound::kReading)) {
     ++sent;
   }
-  // What the system's buffers take is not counted.
+  // Allow for kernel socket buffers, which do not count towards the limit.
   EXPECT_LT(sent, 100);
   EXPECT_FALSE(router.send(message.peer, "small", {}, false, ZmqSocket::Bound::kReading));
-  // What has a window of its own goes on.
+  // Frames with their own flow control are exempt from the limit.
   EXPECT_TRUE(router.send(message.peer, "delivery", body, true, ZmqSocket::Bound::kWindow));
   WireMessage answer;
   for (int i = 0; i < sent; ++i) ASSERT_TRUE(wait_for(dealer, answer)) << i;
@@ -116,14 +116,14 @@ TEST(ZmqSocket, RefusesAnUnknownPeer) {
   EXPECT_FALSE(router.send("nobody", "x"));
 }
 
-TEST(ZmqSocket, TellsItsEndpointAsItWasGiven) {
+TEST(ZmqSocket, ReportsIpv4EndpointWithoutIpv6Mapping) {
   ZmqContext context;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
   ASSERT_TRUE(router.bind("tcp://127.0.0.1:*").is_ok());
   EXPECT_EQ(router.bound_endpoint().substr(0, 16), "tcp://127.0.0.1:");
 }
 
-TEST(ZmqSocket, NamesTheEndpointItCannotUse) {
+TEST(ZmqSocket, BindErrorIncludesTheEndpoint) {
   ZmqContext context;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
   const Status status = router.bind("tcp://no.such.host.invalid:1");
@@ -131,7 +131,7 @@ TEST(ZmqSocket, NamesTheEndpointItCannotUse) {
   EXPECT_NE(status.message().find("tcp://no.such.host.invalid:1"), std::string::npos);
 }
 
-// Waits until the socket's trouble is `wanted`, for at most ten seconds.
+// Waits up to ten seconds for trouble() to return `wanted`.
 bool wait_for(ZmqSocket& socket, ZmqSocket::Trouble wanted) {
   Poller poller;
   poller.add(socket);
@@ -143,7 +143,7 @@ bool wait_for(ZmqSocket& socket, ZmqSocket::Trouble wanted) {
   return false;
 }
 
-TEST(ZmqSocket, SaysThatNobodyListens) {
+TEST(ZmqSocket, ReportsARefusedConnection) {
   ZmqContext context;
   for (const char* nobody : {"tcp://127.0.0.1:1", "ipc:///no/such/directory/socket"}) {
     ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {.watch = true});
@@ -152,7 +152,7 @@ TEST(ZmqSocket, SaysThatNobodyListens) {
   }
 }
 
-TEST(ZmqSocket, ASocketThatIsClosedWhileItTriesHoldsUpNoOther) {
+TEST(ZmqSocket, ClosingAConnectingSocketDoesNotBlockOthers) {
   ZmqContext context;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
   ASSERT_TRUE(router.bind("tcp://127.0.0.1:*").is_ok());
@@ -171,7 +171,7 @@ TEST(ZmqSocket, ASocketThatIsClosedWhileItTriesHoldsUpNoOther) {
   EXPECT_TRUE(wait_for(router, message));
 }
 
-TEST(ZmqSocket, SaysThatItsConnectionEndedAndKeepsWhatCameOverIt) {
+TEST(ZmqSocket, ReportsDisconnectAndKeepsReceivedMessages) {
   ZmqContext context;
   ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {.watch = true});
   WireMessage message;
@@ -189,14 +189,43 @@ TEST(ZmqSocket, SaysThatItsConnectionEndedAndKeepsWhatCameOverIt) {
   EXPECT_EQ(message.header.view(), "last words");
 }
 
+Duration time_in_wait(Poller& poller, Duration timeout) {
+  const auto start = std::chrono::steady_clock::now();
+  poller.wait(timeout);
+  return std::chrono::steady_clock::now() - start;
+}
+
 TEST(Wakeup, WakesAPollerFromAnotherThread) {
   Wakeup wakeup;
   Poller poller;
   poller.add_fd(wakeup.fd());
-  std::thread other([&] { wakeup.signal(); });
-  poller.wait(seconds(10));
-  other.join();
+  std::thread signaller([&] { wakeup.signal(); });
+  EXPECT_LT(time_in_wait(poller, seconds(20)), seconds(10));
+  signaller.join();
+  // The signal stays pending until it is cleared.
+  EXPECT_LT(time_in_wait(poller, seconds(20)), seconds(10));
   wakeup.clear();
+  EXPECT_GE(time_in_wait(poller, std::chrono::milliseconds(50)), std::chrono::milliseconds(40));
+}
+
+// ZeroMQ's descriptor is edge-triggered, and any call on the socket can consume the edge.
+TEST(Poller, DoesNotSleepWhileAMessageIsUnread) {
+  ZmqContext context;
+  ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
+  ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {});
+  ASSERT_TRUE(router.bind("tcp://127.0.0.1:*").is_ok());
+  ASSERT_TRUE(dealer.connect(router.bound_endpoint()).is_ok());
+  ASSERT_TRUE(dealer.send("", "first"));
+  ASSERT_TRUE(dealer.send("", "second"));
+  WireMessage message;
+  ASSERT_TRUE(wait_for(router, message));
+  Poller poller;
+  poller.add(router);
+  for (int i = 0; i < 2; ++i) {
+    ASSERT_TRUE(router.send(message.peer, "reply"));
+    EXPECT_LT(time_in_wait(poller, seconds(20)), seconds(10));
+  }
+  EXPECT_TRUE(router.receive(message));
 }
 
 }  // namespace
