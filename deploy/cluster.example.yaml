@@ -1,71 +1,72 @@
-# A Segue cluster: one router and three nodes on one machine. Every process reads the same file and is
-# told by --id which one it is:
+# An example cluster with one router and three nodes on one machine. Every process reads the same
+# file and selects its own entry with --id:
 #
 #   segue-router --config cluster.yaml --id r1
 #   segue-node   --config cluster.yaml --id n1
 #
-# Every key is here. What is written is the default where there is one; a key may be left out then.
+# This file lists every key. Keys that have a default are shown with it and may be omitted.
 #
-# - Sizes take B, KB, MB, GB, TB (thousands) and KiB, MiB, GiB, TiB (1024s), or a number of bytes.
+# - Sizes take B, KB, MB, GB, TB (decimal) and KiB, MiB, GiB, TiB (binary), or a number of bytes.
 # - Durations take ms, s, m, h, d.
-# - In values, ${NAME} is replaced by the environment's variable, ${NAME:-default} by the default where
+# - In values, ${NAME} is replaced by the environment variable, ${NAME:-default} by the default where
 #   the variable is unset or empty, and $$ by a dollar sign.
-# - Unknown keys, anchors, aliases and tags are refused. --check validates the file and does nothing.
+# - Unknown keys, anchors, aliases and tags are rejected. --check validates the file and exits.
 
-# The cluster's name. A node refuses data of another cluster.
+# Cluster name. A node refuses to open data that belongs to another cluster.
 # Unit: 1 to 64 of a-z A-Z 0-9 _ -. Required.
 cluster: example
 
-# Slices of the key space, spread over the nodes. Fixed once the cluster has data.
+# Number of shards. Queues are hashed to shards, and shards are spread over the nodes. Cannot be
+# changed once the cluster has data.
 # Unit: count. From 1 to 4096. Default: 32.
 shards: 32
 
-# Memory of a node. Publishes to it wait when messages take 70 % of it (MEMORY in `segue status`).
+# Memory limit per node. Publishing to a node blocks when messages use 70 % of it (MEMORY in `segue
+# status`).
 # Unit: bytes. From 64MiB to 16TiB. Default: 512MiB.
 memory_limit: 512MiB
 
-# When a publish to a durable queue is confirmed: 'sync', after it is synced to disk; or
-# {interval_ms: N}, after it is written, which survives a crash of the process but not of the
-# machine. A queue may have its own.
+# When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: N}
+# confirms after the write, which survives a process crash but not a power loss. A queue can
+# override this with x-durability.
 # Unit: one word. Default: sync.
 durability: sync
 #
 # durability:
-#   # Instead of 'sync': how long written messages may stay unsynced.
+#   # Alternative to 'sync'. Maximum time that written messages stay unsynced.
 #   # Unit: milliseconds. From 1 to 60000. Default: see above.
 #   interval_ms: 10
 
-# Documents of exchanges, queues, bindings, policies and virtual hosts (segue definitions) that
-# the catalog's leader makes at each start, as far as they are missing; a path or a list, relative
-# to this file. None if left out.
+# Definitions file, or a list of files, relative to this file (see `segue definitions`). At each
+# start the catalog leader creates any missing objects from them. By default none are loaded.
 # Unit: path. Default: see above.
 # definitions: [definitions.yaml, /etc/segue/team-b.json]
 
 routers:
-  # The router's id, given to it with --id.
+  # Router id, passed to segue-router with --id.
   # Unit: 1 to 64 of a-z A-Z 0-9 _ -. Required.
   - id: r1
-    # Where clients reach the router: tcp://host:port, ipc://path or ipc://@name.
+    # Address that clients connect to: tcp://host:port, ipc://path or ipc://@name.
     # Unit: endpoint. Required.
     endpoint: tcp://127.0.0.1:5680
-    # What the router binds, if not its endpoint: tcp://*:port is every address.
+    # Bind address; tcp://*:port binds all interfaces. Defaults to the endpoint.
     # Unit: endpoint. Default: see above.
     # listen: tcp://*:5680
 
 nodes:
-  # The node's id, given to it with --id.
+  # Node id, passed to segue-node with --id.
   # Unit: 1 to 64 of a-z A-Z 0-9 _ -. Required.
   - id: n1
-    # Where routers and other nodes reach the node.
+    # Address that routers and other nodes connect to.
     # Unit: endpoint. Required.
     endpoint: tcp://127.0.0.1:7411
-    # What the node binds, if not its endpoint.
+    # Bind address. Defaults to the endpoint.
     # Unit: endpoint. Default: see above.
     # listen: tcp://*:7411
-    # The node's directory, if not <storage.data_dir>/<id>.
+    # Data directory of this node. Defaults to <storage.data_dir>/<id>.
     # Unit: path. Default: see above.
     # data_dir: /var/lib/segue/n1
-    # The node's own limit, if not the cluster's memory_limit.
+    # Memory limit of this node. Defaults to the cluster-wide memory_limit.
     # Unit: bytes. From 64MiB to 16TiB. Default: see above.
     # memory_limit: 2GiB
   - id: n2
@@ -74,128 +75,128 @@ nodes:
     endpoint: tcp://127.0.0.1:7413
 
 catalog:
-  # The node that decides about exchanges, queues and bindings; the first node if not given.
+  # Node that validates and orders changes to exchanges, queues and bindings. Defaults to the first
+  # node.
   # Unit: 1 to 64 of a-z A-Z 0-9 _ -. Default: see above.
   leader: n1
 
 storage:
-  # Directory of the nodes' directories; relative to where a process is started.
+  # Parent of the nodes' data directories, relative to the working directory.
   # Unit: path. Default: data.
   data_dir: data
-  # Size of a write-ahead log file; larger than limits.max_frame_bytes.
+  # Size of one write-ahead log (WAL) file. Must exceed limits.max_frame_bytes.
   # Unit: bytes. From 64KiB to 4GiB. Default: 64MiB.
   wal_file_bytes: 64MiB
-  # A queue's segment file is closed and the next begun when it reaches this size.
+  # Size at which a queue starts a new segment file.
   # Unit: bytes. From 4KiB to 4GiB. Default: 64MiB.
   segment_bytes: 64MiB
-  # A checkpoint is made when this much was logged since the last: a restart replays at most about
-  # this much.
+  # WAL growth that triggers a checkpoint. A restart replays at most about this much.
   # Unit: bytes. From 128KiB to 1TiB. Default: 256MiB.
   checkpoint_wal_bytes: 256MiB
-  # A checkpoint is made when the last is this old and anything was logged.
+  # Maximum time between checkpoints. No checkpoint is taken if the WAL has not grown.
   # Unit: duration. From 1s to 1d. Default: 5m.
   checkpoint_interval: 5m
-  # Log space kept for acknowledgements, so that a full disk can be drained; at most
-  # checkpoint_wal_bytes.
+  # WAL space reserved for acknowledgements, so that consumers can drain a full disk. Must not
+  # exceed checkpoint_wal_bytes.
   # Unit: bytes. From 64KiB to 1TiB. Default: 64MiB.
   wal_reserve_bytes: 64MiB
-  # Whether the log is written past the page cache (O_DIRECT) where the file system can.
+  # Whether WAL writes bypass the page cache (O_DIRECT), if the file system supports it.
   # Unit: true or false. Default: true.
   direct_io: true
-  # With less free disk space, publishes to the node are refused; consuming goes on.
+  # A node rejects publishes while it has less free disk space than this. Consuming continues.
   # Unit: bytes. From 0 to 16TiB. Default: 256MiB.
   free_disk_limit: 256MiB
-  # Bytes of complete segment files that a node verifies per second while its disk has nothing else to
-  # do, once an hour at most; 0: none.
+  # Rate at which the scrubber verifies completed segment files while the disk is idle. It makes at
+  # most one pass per hour. 0 disables it.
   # Unit: bytes. From 0 to 1TiB. Default: 4MiB.
   scrub_bytes_per_second: 4MiB
-  # `segue backup --online` has nodes write below this directory only; left out: wherever a node may.
+  # Restricts `segue backup --online` to targets under this directory. By default any path that the
+  # node can write to is allowed.
   # Unit: path. Default: see above.
   # backup_directory: /backup
 
 gc:
-  # A segment file with more messages than this, or more bytes than min_bytes, is compacted by itself.
+  # A segment file is large enough to be compacted on its own if it has more messages than this, or
+  # more bytes than min_bytes.
   # Unit: count. From 1 to 100000000. Default: 2000.
   min_messages: 2000
-  # The same in bytes; also the garbage that a queue may keep beside as much as its valid bytes.
+  # Size threshold that corresponds to min_messages. A queue may also keep garbage up to its valid
+  # (unsettled) bytes plus this amount.
   # Unit: bytes. From 4KiB to 4GiB. Default: 4MiB.
   min_bytes: 4MiB
-  # A segment file is compacted when a smaller share of its bytes is valid.
+  # A segment file is compacted when less than this percentage of its bytes is valid.
   # Unit: count. From 1 to 66. Default: 50.
   valid_percent: 50
-  # Neighbouring segment files are merged when their valid bytes fit in this share of
+  # Adjacent segment files are merged when their valid bytes fit in this percentage of
   # storage.segment_bytes.
   # Unit: count. From 1 to 100. Default: 75.
   merge_percent: 75
-  # Bytes that a node copies per second to collect garbage while there is little; more, the more there
-  # is.
+  # Base copy rate of garbage collection per node. The rate rises as garbage accumulates.
   # Unit: bytes. From 64KiB to 1TiB. Default: 64MiB.
   bytes_per_second: 64MiB
 
 limits:
-  # A larger message is refused; at most max_frame_bytes.
+  # Maximum message size. Must not exceed max_frame_bytes.
   # Unit: bytes. From 1KiB to 1GiB. Default: 16MiB.
   max_message_bytes: 16MiB
-  # A larger frame closes the session that sent it.
+  # Maximum frame size. A session that sends a larger frame is closed.
   # Unit: bytes. From 64KiB to 2047MiB. Default: 32MiB.
   max_frame_bytes: 32MiB
-  # Messages in one frame at most.
+  # Maximum number of messages in one frame.
   # Unit: count. From 1 to 1000000. Default: 65536.
   max_batch_messages: 65536
-  # Publishes of a session that may be unconfirmed at a time.
+  # Maximum number of unconfirmed publishes per session.
   # Unit: count. From 1 to 16777216. Default: 65536.
   max_unconfirmed: 65536
-  # Bytes that a session may publish ahead of their confirms; room for one message of
-  # max_message_bytes at least.
+  # Maximum unconfirmed bytes per session. Must fit one message of max_message_bytes.
   # Unit: bytes. From 64KiB to 16GiB. Default: 32MiB.
   publish_credit_bytes: 32MiB
-  # Bytes that a router may publish to a node ahead of their confirms.
+  # Maximum unconfirmed bytes from one router to one node.
   # Unit: bytes. From 64KiB to 16GiB. Default: 64MiB.
   node_publish_window_bytes: 64MiB
-  # Bytes on the way to a consumer that it has not received.
+  # Maximum bytes in flight to one consumer.
   # Unit: bytes. From 64KiB to 16GiB. Default: 16MiB.
   delivery_window_bytes: 16MiB
-  # Bytes on the way to all clients of a router that they have not received. Each node may use an
-  # equal part.
+  # Maximum bytes in flight to all clients of one router, divided equally among the nodes.
   # Unit: bytes. From 1MiB to 16TiB. Default: 512MiB.
   router_delivery_bytes: 512MiB
-  # Client sessions of a router.
+  # Maximum number of client sessions per router.
   # Unit: count. From 1 to 1000000. Default: 10000.
   max_sessions: 10000
-  # Requests of a session that may be unanswered at a time.
+  # Maximum number of outstanding requests per session.
   # Unit: count. From 1 to 1000000. Default: 1024.
   max_requests_in_flight: 1024
-  # Consumers of a session.
+  # Maximum number of consumers per session.
   # Unit: count. From 1 to 1000000. Default: 10000.
   max_consumers_per_session: 10000
 
 timeouts:
-  # A client session sends something this often; silent for two of them, it is closed.
+  # Client heartbeat interval. A session that is silent for two intervals is closed.
   # Unit: duration. From 100ms to 1h. Default: 10s.
   heartbeat: 10s
-  # The same between routers and nodes.
+  # Heartbeat interval between routers and nodes.
   # Unit: duration. From 20ms to 1h. Default: 1s.
   link_heartbeat: 1s
-  # How long publishes wait for the return of their shard's node before they are rejected.
+  # How long publishes wait for an unavailable node before they are rejected.
   # Unit: duration. From 0 to 1d. Default: 30s.
   shard_unavailable_timeout: 30s
-  # How long a request (declare, bind, get, ...) may take before it fails.
+  # Timeout for requests such as declare, bind and get.
   # Unit: duration. From 100ms to 1h. Default: 10s.
   request: 10s
-  # How long a process that is asked to stop may take to drain.
+  # Time allowed for draining during a graceful shutdown.
   # Unit: duration. From 0 to 1h. Default: 10s.
   shutdown: 10s
-  # First pause before a lost link is tried again; doubled each time.
+  # Initial reconnect backoff for a lost link. Doubles after each failed attempt.
   # Unit: duration. From 1ms to 1h. Default: 50ms.
   reconnect_min: 50ms
-  # Longest such pause.
+  # Maximum reconnect backoff.
   # Unit: duration. From 1ms to 1h. Default: 2s.
   reconnect_max: 2s
 
 logging:
-  # What is logged: this and what is more important.
+  # Minimum severity of logged events.
   # Unit: one word. One of: trace, debug, info, warn, error, off. Default: info.
   level: info
-  # Lines of key=value, or of JSON; to standard error.
+  # Format of the log on standard error, either key=value lines or JSON lines.
   # Unit: one word. One of: text, json. Default: text.
   format: text

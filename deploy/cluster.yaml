@@ -23,9 +23,8 @@ storage:
 
 memory_limit: ${SEGUE_MEMORY_LIMIT:-512MiB}
 
-# Exchanges, queues and the like that the cluster is to have, mounted beside this file in n1's container
-# (docs/operations.md, definitions):
-# definitions: definitions.yaml
+# To create exchanges and queues at startup, mount a definitions file next to this file in n1's
+# container and add the line `definitions: definitions.yaml`.
 
 logging:
   level: ${SEGUE_LOG_LEVEL:-info}

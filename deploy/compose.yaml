@@ -9,8 +9,8 @@ x-process: &process
     dockerfile: deploy/Dockerfile
   restart: unless-stopped
   stop_grace_period: 30s
-# Each container asks for itself only: that one node is down makes no other one unhealthy. The nodes
-# ask the router, so all of them are when it does not answer.
+# Each container checks only its own process, so one failed node does not mark the others unhealthy.
+# The checks go through the router, so they all fail while the router is down.
 x-health: &health
   interval: 10s
   timeout: 5s
@@ -23,7 +23,7 @@ services:
     command: ["segue-router", "--config", "/etc/segue/cluster.yaml", "--id", "r1"]
     ports: ["127.0.0.1:5680:5680"]
     environment: {SEGUE_ROUTER: "tcp://127.0.0.1:5680"}
-    healthcheck:  # of a cluster with users: SEGUE_USER and SEGUE_PASSWORD go into each environment
+    healthcheck:  # if the cluster has users, set SEGUE_USER and SEGUE_PASSWORD for each service
       <<: *health
       test: ["CMD", "segue", "status", "--member", "r1"]
   n1:

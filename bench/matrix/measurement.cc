@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <nlohmann/json.hpp>
 
 #include "cli/terminal/table_output.h"
 #include "common/text/json_input.h"
@@ -14,15 +15,15 @@ namespace {
 double number_at(const JsonValue& json, std::initializer_list<const char*> path) {
   const JsonValue* value = &json;
   for (const char* name : path) {
-    value = value->find(name);
+    value = find_member(*value, name);
     if (value == nullptr) return 0;
   }
-  return value->number(0);
+  return value->is_number() ? value->get<double>() : 0;
 }
 
 Result<JsonValue> parse(const std::string& text, const char* must_have) {
   Result<JsonValue> json = parse_json(text);
-  if (json && json->find(must_have) != nullptr) return json;
+  if (json && find_member(*json, must_have) != nullptr) return json;
   return Status(Code::kCorruption, "not the expected JSON: " + text.substr(0, 200));
 }
 
@@ -63,9 +64,9 @@ std::string latency_row(const Measurements& m) {
 Result<Measured> read_broker(const std::string& text, Scenario::Figure figure) {
   const Result<JsonValue> json = parse(text, "publish_per_s");
   if (!json) return json.status();
-  const auto* problem = json->find("problem");
-  if (problem != nullptr && problem->text() != nullptr && !problem->text()->empty()) {
-    return Status(Code::kInternalError, "the run went wrong: " + *problem->text());
+  const auto* problem = find_member(*json, "problem");
+  if (problem != nullptr && as_string(*problem) != nullptr && !as_string(*problem)->empty()) {
+    return Status(Code::kInternalError, "the run went wrong: " + *as_string(*problem));
   }
   Measured measured;
   const bool consume = figure == Scenario::Figure::kConsume;
@@ -74,11 +75,11 @@ Result<Measured> read_broker(const std::string& text, Scenario::Figure figure) {
   measured.p99 = number_at(*json, {"confirm_latency_us", "p99"});
   const double per_message = 1e6 / std::max(1.0, number_at(*json, {"confirmed"}));
   measured.client_cpu_us = number_at(*json, {"cpu_seconds"}) * per_message;
-  if (const JsonValue* cluster = json->find("cluster_cpu_seconds")) {
-    if (const auto* members = cluster->object()) {
-      for (const auto& [id, seconds] : *members) {
+  if (const JsonValue* cluster = find_member(*json, "cluster_cpu_seconds")) {
+    if (cluster->is_object()) {
+      for (const auto& [id, seconds] : cluster->items()) {
         (id.starts_with('r') ? measured.router_cpu_us : measured.node_cpu_us) +=
-            seconds.number(0) * per_message;
+            number_at(seconds, {}) * per_message;
       }
     }
   }

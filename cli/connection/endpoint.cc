@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cstring>
 #include <memory>
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "cli/terminal/console.h"
@@ -43,7 +44,7 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
        {std::pair("vhost", &endpoint.vhost), std::pair("user", &endpoint.user),
         std::pair("password", &endpoint.password)}) {
     if (name != setting) continue;
-    const auto* text = value.text();
+    const auto* text = as_string(value);
     if (text == nullptr) return wrong(endpoint.source, "\"" + name + "\" must be a string");
     *target = *text;
     return Status::ok();
@@ -52,11 +53,10 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
     return wrong(endpoint.source,
                  "no setting \"" + name + "\"; there are: routers, vhost, user, password");
   }
-  if (const auto* one = value.text()) return add_routers(endpoint, *one);
-  const auto* list = value.array();
-  if (list == nullptr) return wrong(endpoint.source, "\"routers\" must be a list of endpoints");
-  for (const JsonValue& item : *list) {
-    const auto* text = item.text();
+  if (const auto* one = as_string(value)) return add_routers(endpoint, *one);
+  if (!value.is_array()) return wrong(endpoint.source, "\"routers\" must be a list of endpoints");
+  for (const JsonValue& item : value) {
+    const auto* text = as_string(item);
     if (text == nullptr) return wrong(endpoint.source, "\"routers\" must be a list of strings");
     SEGUE_RETURN_IF_ERROR(add_router(endpoint, *text));
   }
@@ -66,9 +66,8 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
 Status read_file(Endpoint& endpoint, const std::string& text) {
   const Result<JsonValue> json = parse_json(text);
   if (!json) return wrong(endpoint.source, json.status().message());
-  const auto* object = json->object();
-  if (object == nullptr) return wrong(endpoint.source, "expected a JSON object");
-  for (const auto& [name, value] : *object) {
+  if (!json->is_object()) return wrong(endpoint.source, "expected a JSON object");
+  for (const auto& [name, value] : json->items()) {
     SEGUE_RETURN_IF_ERROR(read_member(endpoint, name, value));
   }
   return Status::ok();

@@ -137,7 +137,7 @@ Result<std::string> read_password(Console& console, const std::string& path) {
   if (!input) return input.status();
   std::string text;
   for (std::string block;
-       text.find('\n') == std::string::npos && text.size() <= kMostPasswordBytes;) {
+       text.find('\n') == std::string::npos && text.size() <= kMaxPasswordBytes;) {
     if (Status status = input->read(block); !status) return status;
     if (block.empty()) break;
     text += block;

@@ -1,6 +1,7 @@
 #include "cli/messages/ndjson.h"
 
 #include <limits>
+#include <nlohmann/json.hpp>
 
 #include "cli/messages/field_values.h"
 #include "common/base/base64.h"
@@ -34,7 +35,7 @@ constexpr TextProperty kTexts[] = {
 };
 
 Status read_text(std::string& to, const std::string& name, const JsonValue& value) {
-  const auto* text = value.text();
+  const auto* text = as_string(value);
   if (text == nullptr) return wrong_line("\"" + name + "\" must be a string");
   to = *text;
   return Status::ok();
@@ -42,7 +43,7 @@ Status read_text(std::string& to, const std::string& name, const JsonValue& valu
 
 Result<std::int64_t> read_number(const std::string& name, const JsonValue& value, std::int64_t min,
                                  std::int64_t max) {
-  const auto* number = value.whole();
+  const auto* number = as_integer(value);
   if (number == nullptr || *number < min || *number > max) {
     return wrong_line("\"" + name + "\" must be a whole number from " + std::to_string(min) +
                       " to " + std::to_string(max));
@@ -95,16 +96,15 @@ Status read_property(client::Properties& to, const std::string& name, const Json
 }
 
 Status read_properties(client::Properties& to, const JsonValue& value) {
-  const auto* object = value.object();
-  if (object == nullptr) return wrong_line("\"properties\" must be an object");
-  for (const auto& [name, member] : *object) {
+  if (!value.is_object()) return wrong_line("\"properties\" must be an object");
+  for (const auto& [name, member] : value.items()) {
     SEGUE_RETURN_IF_ERROR(read_property(to, name, member));
   }
   return Status::ok();
 }
 
 Status read_base64(std::string& to, const JsonValue& value) {
-  const auto* text = value.text();
+  const auto* text = as_string(value);
   auto bytes = text == nullptr ? std::nullopt : base64_decode(*text);
   if (!bytes) return wrong_line("\"body_base64\" must be base64");
   to = std::move(*bytes);
@@ -118,7 +118,7 @@ Status read_member(client::Message& to, const std::string& name, const JsonValue
   if (name == "routing_key") return read_text(to.header.routing_key, name, value);
   if (name == "properties") return read_properties(to.header.properties, value);
   if (name == "mandatory") {
-    const auto* truth = value.truth();
+    const auto* truth = as_bool(value);
     if (truth == nullptr) return wrong_line("\"mandatory\" must be true or false");
     to.header.mandatory = *truth;
     return Status::ok();
@@ -176,14 +176,12 @@ Result<client::Message> parse_message(std::string_view line,
                                       const client::MessageHeader& defaults) {
   const Result<JsonValue> json = parse_json(line);
   if (!json) return json.status();
-  const auto* object = json->object();
-  if (object == nullptr)
-    return wrong_line("expected an object, got " + std::string(json->kind_name()));
-  if ((json->find("body") == nullptr) == (json->find("body_base64") == nullptr)) {
+  if (!json->is_object()) return wrong_line("expected an object, got " + describe_type(*json));
+  if ((find_member(*json, "body") == nullptr) == (find_member(*json, "body_base64") == nullptr)) {
     return wrong_line("one of \"body\" and \"body_base64\" must be there");
   }
   client::Message message{defaults, {}};
-  for (const auto& [name, value] : *object) {
+  for (const auto& [name, value] : json->items()) {
     SEGUE_RETURN_IF_ERROR(read_member(message, name, value));
   }
   return message;

@@ -9,9 +9,8 @@
 
 namespace segue {
 
-/// A read-only run of bytes that keeps its owner alive: what a ZeroMQ frame, a file read or a
-/// string is turned into once, and then only sliced. Copying copies a pointer and a reference
-/// count, never the bytes. Safe to hand to another thread.
+/// An immutable, reference-counted slice of a buffer such as a ZeroMQ frame or a string. Copying or
+/// slicing it never copies the bytes. May be passed between threads.
 class SharedBytes {
  public:
   SharedBytes() = default;
@@ -19,7 +18,7 @@ class SharedBytes {
   SharedBytes(std::shared_ptr<const void> owner, const void* data, std::size_t size)
       : owner_(std::move(owner)), data_(static_cast<const char*>(data)), size_(size) {}
 
-  /// Takes the string's bytes over (one allocation, no copy of a long string).
+  /// Takes ownership of `text`. Costs one allocation.
   static SharedBytes from(std::string text) {
     auto owner = std::make_shared<const std::string>(std::move(text));
     const char* data = owner->data();
@@ -32,7 +31,7 @@ class SharedBytes {
   bool empty() const { return size_ == 0; }
   /// Valid while this object, or another slice of the same owner, lives.
   std::string_view view() const { return {data_, size_}; }
-  /// Bytes [offset, offset + length); the caller has checked the range.
+  /// Returns bytes [offset, offset + length). Requires the range to be within bounds.
   SharedBytes slice(std::size_t offset, std::size_t length) const {
     return SharedBytes(owner_, data_ + offset, length);
   }
@@ -44,7 +43,7 @@ class SharedBytes {
   std::size_t size_ = 0;
 };
 
-/// Little-endian numbers, as every file and frame of Segue has them.
+/// Stores `number` in little-endian order, which all Segue formats use.
 template <typename Number>
 inline void store_le(char* to, Number number) {
   static_assert(std::is_unsigned_v<Number>);

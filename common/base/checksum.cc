@@ -9,7 +9,7 @@ namespace segue {
 
 namespace {
 
-// Wider vectors than AVX2's would be faster here, and make everything else slower.
+// AVX-512 would hash faster, but using it slows down the rest of the process.
 SeededHash fastest_hash() {
 #if defined(__x86_64__)
   if (__builtin_cpu_supports("avx2") && xxh3_64_avx2() != nullptr) return xxh3_64_avx2();

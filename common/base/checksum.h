@@ -6,11 +6,11 @@
 
 namespace segue {
 
-/// XXH3-64 of `bytes` (xxHash specification 0.8, seed 0 unless given). Used for every checksum on
-/// disk and for placing queues on shards, so its values are part of the disk format.
+/// Returns the XXH3-64 hash of `bytes` (xxHash 0.8). All checksums and shard placement use it, so
+/// its values are part of the disk format.
 std::uint64_t xxh3_64(std::string_view bytes, std::uint64_t seed = 0);
 
-/// The same hash over bytes that come in pieces.
+/// Computes xxh3_64() incrementally.
 class StreamingChecksum {
  public:
   StreamingChecksum();
@@ -18,10 +18,10 @@ class StreamingChecksum {
   StreamingChecksum(const StreamingChecksum&) = delete;
   StreamingChecksum& operator=(const StreamingChecksum&) = delete;
 
-  /// Starts over.
+  /// Discards all input so far.
   void reset();
   void update(std::string_view bytes);
-  /// The hash of all bytes since the last reset(); does not change the state.
+  /// Returns the hash of all bytes since the last reset().
   std::uint64_t digest() const;
 
  private:

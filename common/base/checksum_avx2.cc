@@ -1,7 +1,7 @@
 #include "common/base/checksum_avx2.h"
 
-// Compiled for AVX2 where there is such a thing. Everything of the library is private to this file,
-// and nothing of the standard library's inline functions is used: others run on any processor.
+// This file is compiled with -mavx2 on x86-64. It must not use shared inline functions: the linker
+// could pick the AVX2 copy for code that has to run on any CPU.
 #if defined(__AVX2__)
 #define XXH_INLINE_ALL
 #include <xxhash.h>

@@ -6,21 +6,20 @@
 namespace segue {
 
 using Duration = std::chrono::nanoseconds;
-/// A point on the monotonic clock; only differences mean anything.
+/// A point on the monotonic clock. Only differences are meaningful.
 using TimePoint = std::chrono::time_point<std::chrono::steady_clock, Duration>;
 
-/// Where the time comes from. Cores get the time as an argument; this interface is for the
-/// composition roots and for code that must ask by itself.
+/// A source of time that tests can replace. State machines take the time as an argument instead.
 class Clock {
  public:
   virtual ~Clock() = default;
-  /// Monotonic time.
+  /// Returns the monotonic time.
   virtual TimePoint now() const = 0;
-  /// Milliseconds since 1970-01-01 UTC; may jump.
+  /// Returns the Unix time in milliseconds, which may jump in either direction.
   virtual std::int64_t wall_ms() const = 0;
 };
 
-/// The machine's clocks. Stateless; safe from any thread.
+/// The operating system's clocks. Thread-safe.
 class SystemClock final : public Clock {
  public:
   TimePoint now() const override { return std::chrono::steady_clock::now(); }

@@ -6,8 +6,8 @@
 
 namespace segue {
 
-/// A number that cannot be mistaken for another kind of number. `Tag` names the kind.
-/// Ordered, hashable, no arithmetic but next().
+/// A strongly typed integer id. Ids with different tags do not convert to each other. Supports
+/// comparison and hashing, but no arithmetic except next().
 template <typename Tag, typename Number>
 struct StrongId {
   Number value{};
@@ -16,30 +16,30 @@ struct StrongId {
   constexpr explicit StrongId(Number number) : value(number) {}
 
   constexpr auto operator<=>(const StrongId&) const = default;
-  /// The id that follows this one by `steps`.
+  /// Returns this id plus `steps`.
   constexpr StrongId next(Number steps = 1) const {
     return StrongId(static_cast<Number>(value + steps));
   }
 };
 
-/// A slice of the key space; a queue lives on exactly one shard.
+/// Identifies a shard. Each queue belongs to exactly one shard.
 using ShardId = StrongId<struct ShardIdTag, std::uint16_t>;
-/// A queue's number: given by the catalog, never used again.
+/// Identifies a queue. Assigned by the catalog and never reused.
 using QueueId = StrongId<struct QueueIdTag, std::uint64_t>;
-/// A message's place in its queue; from 1, never changes, may have holes.
+/// A message's permanent position in its queue. Starts at 1 and may have gaps.
 using Sequence = StrongId<struct SequenceTag, std::uint64_t>;
-/// A command's place in its shard's log; from 1, without holes.
+/// A command's position in its shard's log. Starts at 1 and has no gaps.
 using LogIndex = StrongId<struct LogIndexTag, std::uint64_t>;
-/// A leader's term of office over a shard. 1 with a single copy.
+/// A shard's leadership term. Always 1 without replication.
 using Epoch = StrongId<struct EpochTag, std::uint64_t>;
-/// Place in the catalog's total order of changes; 0 is the empty catalog.
+/// A position in the catalog's log. 0 is the empty catalog.
 using CatalogIndex = StrongId<struct CatalogIndexTag, std::uint64_t>;
-/// A consumer's number within one router's lifetime.
+/// Identifies a consumer within one incarnation of a router.
 using ConsumerId = StrongId<struct ConsumerIdTag, std::uint64_t>;
 
-// A queue with priorities keeps the messages of each priority in a lane of its own. To shards, the
-// log and files a lane is a queue like any other, with a number made from the queue's: so the
-// catalog gives numbers below 2^40 only. The lane of priority 0 is the queue itself.
+// A priority queue stores each priority in a separate lane. Shards, the log and storage treat a
+// lane as an ordinary queue whose id has the priority in its high bits, so queue ids must be below
+// 2^40. The lane of priority 0 has the queue's own id.
 
 inline constexpr int kLaneShift = 40;
 inline constexpr std::uint64_t kQueueIdLimit = std::uint64_t{1} << kLaneShift;
@@ -47,7 +47,7 @@ inline constexpr std::uint64_t kQueueIdLimit = std::uint64_t{1} << kLaneShift;
 constexpr QueueId lane_id(QueueId queue, std::uint8_t priority) {
   return QueueId{queue.value | std::uint64_t{priority} << kLaneShift};
 }
-/// One more lane, above all priorities: of messages whose time to be delivered has not come.
+/// The extra lane that holds delayed messages until they are due.
 inline constexpr std::uint64_t kDelayLane = 256;
 
 constexpr QueueId delay_lane_id(QueueId queue) {
@@ -63,9 +63,9 @@ constexpr bool is_delay_lane(QueueId lane) {
   return priority_of_lane(lane) == kDelayLane;
 }
 
-/// The catalog's own log, beside those of the queues' shards.
+/// The shard id reserved for the catalog's log.
 inline constexpr ShardId kCatalogShard{0xFFFF};
-/// Most shards that a cluster can be created with.
+/// Maximum number of shards in a cluster.
 inline constexpr std::uint16_t kMaxShards = 4096;
 
 }  // namespace segue

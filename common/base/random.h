@@ -5,17 +5,17 @@
 
 namespace segue {
 
-/// Where unpredictable numbers come from (epochs, ids, jitter).
+/// A source of non-cryptographic random numbers for epochs, ids and jitter.
 class Random {
  public:
   virtual ~Random() = default;
-  /// A number from the whole range, each as likely.
+  /// Returns a uniformly distributed 64-bit value.
   virtual std::uint64_t next_u64() = 0;
-  /// A number in [0, bound); bound > 0.
+  /// Returns a value in [0, bound). Requires bound > 0.
   std::uint64_t below(std::uint64_t bound) { return next_u64() % bound; }
 };
 
-/// Seeded from the operating system. One thread.
+/// A generator seeded by the operating system. Not thread-safe.
 class SystemRandom final : public Random {
  public:
   SystemRandom() {
@@ -29,7 +29,7 @@ class SystemRandom final : public Random {
   std::mt19937_64 engine_;
 };
 
-/// The same numbers for the same seed. One thread.
+/// A deterministic generator. Not thread-safe.
 class SeededRandom final : public Random {
  public:
   explicit SeededRandom(std::uint64_t seed) : engine_(seed) {}

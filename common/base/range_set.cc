@@ -20,7 +20,7 @@ bool RangeSet::find_from(std::uint64_t number, NumberRange* found) const {
 
 void RangeSet::add(NumberRange range) {
   if (!ranges_.empty()) {
-    // The common case: numbers that follow the highest range.
+    // Fast path: appending after the highest range.
     auto back = std::prev(ranges_.end());
     if (range.first > back->second) {
       count_ += range.count();
@@ -58,7 +58,7 @@ std::uint64_t RangeSet::remove(NumberRange range) {
       ++at;
       if (high < old.last) at = std::next(ranges_.emplace_hint(at, high + 1, old.last));
     } else if (high < old.last) {
-      // The node is used again under its new key: cutting a front costs no allocation.
+      // Reuse the map node so that trimming the front of a range does not allocate.
       const auto next = std::next(at);
       auto node = ranges_.extract(at);
       node.key() = high + 1;

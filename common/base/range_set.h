@@ -5,7 +5,7 @@
 
 namespace segue {
 
-/// Numbers first..last, both included; first <= last.
+/// The inclusive range [first, last]. Requires first <= last.
 struct NumberRange {
   std::uint64_t first = 0;
   std::uint64_t last = 0;
@@ -14,28 +14,28 @@ struct NumberRange {
   bool operator==(const NumberRange&) const = default;
 };
 
-/// A set of numbers, kept as ranges that neither touch nor overlap: its size goes with its holes,
-/// not with its numbers. Numbers are below 2^64 - 1.
+/// A set of integers below 2^64 - 1, stored as disjoint, non-adjacent ranges. Memory use is
+/// proportional to the number of gaps.
 class RangeSet {
  public:
   using Map = std::map<std::uint64_t, std::uint64_t>;  // first -> last
 
   bool empty() const { return ranges_.empty(); }
-  /// How many numbers it has.
+  /// Returns the number of integers in the set.
   std::uint64_t count() const { return count_; }
-  /// The lowest range; not on an empty set.
+  /// Returns the lowest range. Requires a non-empty set.
   NumberRange front() const { return {ranges_.begin()->first, ranges_.begin()->second}; }
-  /// The highest number; not on an empty set.
+  /// Returns the highest integer. Requires a non-empty set.
   std::uint64_t highest() const { return ranges_.rbegin()->second; }
   bool contains(std::uint64_t number) const;
-  /// The range that holds `number`, or the next above it; false if there is none.
+  /// Finds the first range that contains or follows `number`. Returns false if there is none.
   bool find_from(std::uint64_t number, NumberRange* found) const;
 
-  /// Adds what is not in it yet.
+  /// Adds `range`, which may overlap the set.
   void add(NumberRange range);
-  /// Takes out what is in it; how many numbers that were.
+  /// Removes `range` and returns how many of its integers were in the set.
   std::uint64_t remove(NumberRange range);
-  /// Takes out everything below `number`.
+  /// Removes all integers below `number`.
   void remove_below(std::uint64_t number) {
     if (number > 0 && !empty() && ranges_.begin()->first < number) remove({0, number - 1});
   }

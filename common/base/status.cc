@@ -1,5 +1,7 @@
 #include "common/base/status.h"
 
+#include <fmt/core.h>
+
 namespace segue {
 
 std::string_view code_name(Code code) {
@@ -66,7 +68,7 @@ Code code_from_number(std::uint32_t number) {
 
 std::string Status::to_string() const {
   if (is_ok()) return "OK";
-  return std::string(code_name(code_)) + ": " + message_;
+  return fmt::format("{}: {}", code_name(code_), message_);
 }
 
 }  // namespace segue

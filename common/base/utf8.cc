@@ -1,6 +1,6 @@
 #include "common/base/utf8.h"
 
-#include <cstdio>
+#include <fmt/core.h>
 
 namespace segue {
 
@@ -54,16 +54,11 @@ std::string printable(std::string_view text) {
     const Utf8Character character = next_utf8(text);
     if (character.valid && is_printable(character.code_point)) {
       out += text.substr(0, character.size);
+    } else if (character.valid && character.code_point > 0xFF) {
+      out += fmt::format("\\u{{{:x}}}", character.code_point);
     } else {
-      char escape[16];
-      if (character.valid && character.code_point > 0xFF) {
-        std::snprintf(escape, sizeof escape, "\\u{%x}", character.code_point);
-      } else {
-        const unsigned byte =
-            character.valid ? character.code_point : static_cast<unsigned char>(text.front());
-        std::snprintf(escape, sizeof escape, "\\x%02x", byte);
-      }
-      out += escape;
+      out += fmt::format("\\x{:02x}", character.valid ? character.code_point
+                                                      : static_cast<unsigned char>(text.front()));
     }
     text.remove_prefix(character.size);
   }

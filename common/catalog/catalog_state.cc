@@ -34,7 +34,7 @@ void erase_number(Map& map, const Key& key, typename Map::mapped_type::key_type 
   if (found->second.empty()) map.erase(found);
 }
 
-/// Cuts a snapshot's changes into entries.
+/// Splits a snapshot's changes into entries of bounded size.
 class SnapshotWriter {
  public:
   SnapshotWriter(CatalogIndex index, std::size_t changes_each)
@@ -107,7 +107,7 @@ void CatalogState::remove_vhost(const std::string& name) {
   vhosts_.erase(name);
   for (const auto& [exchange, type] : kPredeclared) exchanges_.erase({name, exchange});
   if (name != kDefaultVhost) return;
-  // It can only lose its limits.
+  // The default virtual host always exists, so removing it only resets its limits.
   v1::VhostDefinition always;
   always.set_name(name);
   set_vhost(always);
@@ -250,7 +250,7 @@ void CatalogState::add_queue(const v1::QueueDefinition& definition) {
 void CatalogState::update_queue(const v1::QueueDefinition& definition) {
   const auto found = queues_by_id_.find(QueueId(definition.id()));
   if (found == queues_by_id_.end()) return;
-  // Another copy of the state may have the same definition.
+  // Copy on write: other copies of the state may share this definition.
   auto queue = std::make_shared<v1::QueueDefinition>(*found->second);
   *queue->mutable_arguments() = definition.arguments();
   queues_[{queue->vhost(), queue->name()}] = queue;
@@ -307,9 +307,9 @@ std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) c
     assigned->set_node(shard_nodes_[shard]);
   }
   for (const auto& [name, vhost] : vhosts_) {
-    const bool as_always = name == kDefaultVhost && !vhost.has_max_queues() &&
-                           !vhost.has_max_sessions() && !vhost.has_max_bytes();
-    if (!as_always) *writer.add()->mutable_vhost_set() = vhost;
+    const bool is_default = name == kDefaultVhost && !vhost.has_max_queues() &&
+                            !vhost.has_max_sessions() && !vhost.has_max_bytes();
+    if (!is_default) *writer.add()->mutable_vhost_set() = vhost;
   }
   for (const auto& [key, exchange] : exchanges_) {
     if (!is_predeclared(exchange)) *writer.add()->mutable_exchange_created() = exchange;

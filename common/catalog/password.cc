@@ -16,7 +16,7 @@ namespace {
 constexpr std::size_t kSaltBytes = 16;
 constexpr std::size_t kMaxSaltBytes = 64;
 constexpr std::size_t kDigestBytes = crypto_hash_sha256_BYTES;
-constexpr std::size_t kNewPasswordLetters = 24;  // of 62: 142 bits
+constexpr std::size_t kNewPasswordLetters = 24;  // 142 bits of entropy
 
 std::string digest(std::string_view salt, std::string_view password) {
   const auto bytes = [](std::string_view text) {
@@ -31,7 +31,7 @@ std::string digest(std::string_view salt, std::string_view password) {
   return {reinterpret_cast<const char*>(out.data()), out.size()};
 }
 
-/// The salt and the digest, one behind the other.
+/// Returns the salt followed by the digest, or nullopt if `hash` is malformed.
 std::optional<std::string> decoded(std::string_view hash) {
   std::optional<std::string> bytes = base64_decode(hash);
   const bool fits =
@@ -39,7 +39,7 @@ std::optional<std::string> decoded(std::string_view hash) {
   return fits ? bytes : std::nullopt;
 }
 
-/// Random numbers need it; may be called again.
+/// Initializes libsodium's random number generator. Idempotent.
 void prepare() {
   SEGUE_CHECK(sodium_init() >= 0);
 }
@@ -47,10 +47,10 @@ void prepare() {
 }  // namespace
 
 Status check_password(std::string_view password) {
-  const char* const wrong = password.empty()                       ? "is empty"
-                            : password.size() > kMostPasswordBytes ? "has more than 1,024 bytes"
-                            : !is_utf8(password)                   ? "is not UTF-8"
-                                                                   : nullptr;
+  const char* const wrong = password.empty()                      ? "is empty"
+                            : password.size() > kMaxPasswordBytes ? "has more than 1,024 bytes"
+                            : !is_utf8(password)                  ? "is not UTF-8"
+                                                                  : nullptr;
   return wrong == nullptr ? Status() : Status(Code::kPreconditionFailed, wrong);
 }
 
@@ -61,7 +61,7 @@ std::string hash_password(std::string_view password) {
   return base64_encode(salt + digest(salt, password));
 }
 
-bool is_password(std::string_view password, std::string_view hash) {
+bool verify_password(std::string_view password, std::string_view hash) {
   const std::optional<std::string> bytes = decoded(hash);
   if (!bytes) return false;
   const std::string_view salt = std::string_view(*bytes).substr(0, bytes->size() - kDigestBytes);
@@ -72,8 +72,8 @@ bool is_password(std::string_view password, std::string_view hash) {
 Status check_password_hash(std::string_view hash) {
   if (decoded(hash)) return {};
   return Status(Code::kPreconditionFailed,
-                "the password's hash is not the base64 of a salt (1 to 64 bytes) and a SHA-256 (32 "
-                "bytes); `segue user hash` makes one");
+                "invalid password hash: expected the base64 of a salt (1 to 64 bytes) and a "
+                "SHA-256 digest (32 bytes); generate one with `segue user hash`");
 }
 
 std::string new_password() {

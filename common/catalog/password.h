@@ -8,23 +8,22 @@
 
 namespace segue {
 
-// What is kept of passwords. The door to libsodium; any thread.
+// Password hashing with libsodium. All functions are thread-safe.
 //
-// A hash is the base64 of a salt and of the SHA-256 of the salt and the password. With a salt of 4
-// bytes it is what RabbitMQ keeps (rabbit_password_hashing_sha256), so that its users can be taken
-// over: https://www.rabbitmq.com/docs/passwords
+// A hash is base64(salt + SHA-256(salt + password)). RabbitMQ uses the same format with a 4-byte
+// salt, so its users can be imported: https://www.rabbitmq.com/docs/passwords
 
-inline constexpr std::size_t kMostPasswordBytes = 1024;
-/// 1 to 1,024 bytes of UTF-8: with others nobody could log in. PRECONDITION_FAILED says what is
-/// wrong: "is empty".
+inline constexpr std::size_t kMaxPasswordBytes = 1024;
+/// Checks that `password` is 1 to 1,024 bytes of UTF-8. Otherwise returns PRECONDITION_FAILED with
+/// a sentence fragment such as "is empty".
 Status check_password(std::string_view password);
-/// A new one each time.
+/// Hashes `password` with a new random salt.
 std::string hash_password(std::string_view password);
-/// False for a hash that is none. Takes as long whatever is wrong with the password.
-bool is_password(std::string_view password, std::string_view hash);
-/// PRECONDITION_FAILED when it cannot be one.
+/// Compares `password` with `hash` in constant time. Returns false if the hash is malformed.
+bool verify_password(std::string_view password, std::string_view hash);
+/// Returns PRECONDITION_FAILED if `hash` is malformed.
 Status check_password_hash(std::string_view hash);
-/// A random password of letters and digits that nobody guesses.
+/// Generates a strong random alphanumeric password.
 std::string new_password();
 
 }  // namespace segue

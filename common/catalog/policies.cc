@@ -24,7 +24,7 @@ void Policies::set(const v1::PolicyDefinition& definition) {
   if (Result<Pattern> pattern = Pattern::compile(definition.pattern()); pattern.is_ok()) {
     policy->pattern = std::move(pattern).value();
   }
-  const auto counts_more = [](const Shared& one, const Shared& other) {
+  const auto takes_precedence = [](const Shared& one, const Shared& other) {
     const v1::PolicyDefinition& a = one->definition;
     const v1::PolicyDefinition& b = other->definition;
     return a.priority() != b.priority() ? a.priority() > b.priority() : a.name() < b.name();
@@ -32,7 +32,7 @@ void Policies::set(const v1::PolicyDefinition& definition) {
   std::vector<Shared>& order = by_vhost_[definition.vhost()];
   Shared shared = std::move(policy);
   steps_ += shared->steps();
-  order.insert(std::upper_bound(order.begin(), order.end(), shared, counts_more), shared);
+  order.insert(std::upper_bound(order.begin(), order.end(), shared, takes_precedence), shared);
   policies_[{definition.vhost(), definition.name()}] = std::move(shared);
   ++generation_;
 }

@@ -15,55 +15,56 @@
 
 namespace segue {
 
-/// The policies of a catalog, their patterns compiled once, and what they say of a name. Copies
-/// share what is compiled. One thread.
+/// Stores a catalog's policies and resolves the settings for a queue or exchange name. Copies share
+/// the compiled patterns. Not thread-safe.
 class Policies {
  public:
   enum class Target : std::uint8_t { kQueue, kExchange };
 
-  /// A value, and the name of the policy that it is of. Valid until the next change.
+  /// A setting and the name of the policy that supplies it. Valid until the next change.
   struct Value {
     const v1::FieldValue* value = nullptr;
     std::string_view policy;
   };
-  /// By key, as policies name it.
+  /// Settings by policy key, such as "message-ttl".
   using Values = std::map<std::string_view, Value>;
 
-  /// Adds it, or replaces the one of its name. One whose pattern cannot be compiled, of a newer
-  /// version, matches nothing.
+  /// Adds or replaces a policy. A pattern that this version cannot compile matches nothing.
   void set(const v1::PolicyDefinition& definition);
   void erase(std::string_view vhost, std::string_view name);
   void clear();
 
-  /// Null when missing; valid until the next change.
+  /// Returns the policy, or null. Valid until the next change.
   const v1::PolicyDefinition* find(std::string_view vhost, std::string_view name) const;
-  /// In order of name, those after `after`.
+  /// Returns up to `limit` policies whose names sort after `after`, in name order.
   std::vector<const v1::PolicyDefinition*> list(std::string_view vhost, std::string_view after,
                                                 std::size_t limit) const;
-  /// Of all virtual hosts.
+  /// Returns the policies of all virtual hosts.
   std::vector<const v1::PolicyDefinition*> all() const;
   struct Unusable {
     const v1::PolicyDefinition* policy = nullptr;
     Status why;
   };
-  /// Those that match nothing, as their pattern cannot be compiled.
+  /// Returns the policies whose patterns failed to compile.
   std::vector<Unusable> unusable() const;
   std::size_t count() const { return policies_.size(); }
   std::size_t count(std::string_view vhost) const;
-  /// Of all patterns together (Pattern::steps): what looking at one queue may cost.
+  /// Returns the sum of Pattern::steps() over all policies, which bounds the cost of matching a
+  /// name.
   std::uint64_t steps() const { return steps_; }
 
-  /// What is said of the name: of each key what the policy with the highest priority says, of equal
-  /// ones the one whose name comes first.
+  /// Merges all policies that match `name`. For each key the highest priority wins, and ties go to
+  /// the policy whose name sorts first.
   Values values_of(Target target, std::string_view vhost, std::string_view name) const;
-  /// Of one key; `value` is null when nothing is said.
+  /// Resolves a single key like values_of(). The result's `value` is null if no policy sets the
+  /// key.
   Value value_of(Target target, std::string_view vhost, std::string_view name,
                  std::string_view key) const;
 
-  /// Goes up with every change.
+  /// Returns a counter that increases with every change.
   std::uint64_t generation() const { return generation_; }
 
-  /// Whether it may say anything of such things. False for an unknown `apply_to`, too.
+  /// Returns true if the policy's `apply_to` covers `target`. An unknown `apply_to` covers nothing.
   static bool applies_to(const v1::PolicyDefinition& definition, Target target);
 
  private:
@@ -71,13 +72,13 @@ class Policies {
   using Shared = std::shared_ptr<const Policy>;
   using Key = std::pair<std::string, std::string>;  // vhost, name
 
-  /// Calls visit(policy) for those that match, the one that counts most first, until it says false.
+  /// Calls visit(policy) for each matching policy in order of precedence, until it returns false.
   template <typename Visit>
   void each_match(Target target, std::string_view vhost, std::string_view name,
                   const Visit& visit) const;
 
   std::map<Key, Shared> policies_;
-  // Of each virtual host, the one that counts most first.
+  // Each virtual host's policies, highest precedence first.
   std::map<std::string, std::vector<Shared>, std::less<>> by_vhost_;
   std::uint64_t generation_ = 0;
   std::uint64_t steps_ = 0;

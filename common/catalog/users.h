@@ -13,35 +13,34 @@
 
 namespace segue {
 
-/// The users of a catalog and what they may do, their patterns compiled once. One thread.
+/// Stores a catalog's users and their compiled permission patterns. Not thread-safe.
 class Users {
  public:
   enum class Right : std::uint8_t { kConfigure, kWrite, kRead };
 
-  /// Adds it, or replaces the one of its name.
+  /// Adds or replaces a user.
   void set(const v1::UserDefinition& user);
   void erase(std::string_view name);
-  /// The same of a permission. A pattern that cannot be compiled, of a newer version, matches
-  /// nothing; so does an empty one.
+  /// Adds or replaces a permission. A pattern that is empty or fails to compile matches nothing.
   void set(const v1::PermissionDefinition& permission);
   void erase_permission(std::string_view vhost, std::string_view user);
   void clear();
 
   std::size_t count() const { return users_.size(); }
   std::size_t administrators() const;
-  /// Null when missing; valid until the next change.
+  /// Returns the user, or null. Valid until the next change.
   const v1::UserDefinition* find(std::string_view name) const;
   const v1::PermissionDefinition* find_permission(std::string_view vhost,
                                                   std::string_view user) const;
-  /// In order of name, those after `after`.
+  /// Returns up to `limit` users whose names sort after `after`, in name order.
   std::vector<const v1::UserDefinition*> list(std::string_view after, std::size_t limit) const;
-  /// In order of virtual host.
+  /// Returns the user's permissions, ordered by virtual host.
   std::vector<const v1::PermissionDefinition*> permissions_of(std::string_view user) const;
 
   bool is_administrator(std::string_view user) const;
-  /// Whether the user may have a session in the virtual host.
+  /// Returns true if the user may open a session in the virtual host.
   bool may_enter(std::string_view user, std::string_view vhost) const;
-  /// `name`: of a queue or an exchange.
+  /// Returns true if the user has `right` on the queue or exchange `name`.
   bool may(std::string_view user, std::string_view vhost, Right right, std::string_view name) const;
 
  private:

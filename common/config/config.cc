@@ -1,5 +1,6 @@
 #include "common/config/config.h"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <filesystem>
 
@@ -26,10 +27,10 @@ std::string join_ids(const std::vector<Process>& processes) {
 }
 
 std::string join_path(const std::string& directory, const std::string& name) {
-  return directory.ends_with('/') ? directory + name : directory + "/" + name;
+  return directory.ends_with('/') ? directory + name : fmt::format("{}/{}", directory, name);
 }
 
-/// Fills in what follows from other keys, and from where the file is.
+/// Fills in defaults that depend on other keys, and resolves relative definitions paths.
 void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfig& config) {
   const std::filesystem::path directory = std::filesystem::path(file_name).parent_path();
   for (std::string& path : config.definitions) path = (directory / path).string();
@@ -41,7 +42,7 @@ void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfi
     NodeConfig& node = config.nodes[i];
     if (node.listen.empty()) node.listen = node.endpoint;
     if (node.data_dir.empty()) node.data_dir = join_path(config.storage.data_dir, node.id);
-    if (!reader.has("nodes[" + std::to_string(i) + "].memory_limit")) {
+    if (!reader.has(fmt::format("nodes[{}].memory_limit", i))) {
       node.memory_limit = config.memory_limit;
     }
   }
@@ -49,9 +50,9 @@ void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfi
 }
 
 Status too_large(std::string_view file_name) {
-  return {Code::kInvalidConfig, std::string(file_name) + ": expected at most " +
-                                    std::to_string(kMaxConfigBytes) +
-                                    " bytes of configuration, found more"};
+  return {Code::kInvalidConfig,
+          fmt::format("{}: expected at most {} bytes of configuration, found more", file_name,
+                      kMaxConfigBytes)};
 }
 
 }  // namespace
@@ -74,10 +75,10 @@ std::string ClusterConfig::node_ids() const {
 
 std::string ClusterConfig::summary() const {
   const auto counted = [](std::size_t number, const char* noun) {
-    return ", " + std::to_string(number) + " " + noun + (number == 1 ? "" : "s");
+    return fmt::format(", {} {}{}", number, noun, number == 1 ? "" : "s");
   };
-  return "cluster '" + cluster + "'" + counted(routers.size(), "router") +
-         counted(nodes.size(), "node") + counted(shards, "shard");
+  return fmt::format("cluster '{}'{}{}{}", cluster, counted(routers.size(), "router"),
+                     counted(nodes.size(), "node"), counted(shards, "shard"));
 }
 
 Result<ClusterConfig> parse_cluster_config(std::string_view text, std::string_view file_name,
@@ -98,8 +99,8 @@ Result<ClusterConfig> load_cluster_config(const std::string& path,
                                           const EnvironmentLookup& environment) {
   const Result<std::string> text = read_regular_file(path, kMaxConfigBytes);
   if (text) return parse_cluster_config(*text, path, environment);
-  return Status(text.status().code(),
-                "cannot read the configuration '" + path + "': " + text.status().message());
+  return Status(text.status().code(), fmt::format("cannot read the configuration '{}': {}", path,
+                                                  text.status().message()));
 }
 
 }  // namespace segue

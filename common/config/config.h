@@ -12,28 +12,27 @@
 
 namespace segue {
 
-// One YAML file describes a whole cluster; every process reads the same one and finds itself in it
-// by its id. What each key means, its unit, default and range stand in one table (config_keys.h)
-// and, for people, in deploy/cluster.example.yaml. Byte counts and durations here have the defaults
-// of the table.
+// One YAML file describes the entire cluster, and each process finds its own entry by id. The table
+// in config_keys.cc defines each key's meaning, range and default. The defaults here must match it.
+// See also deploy/cluster.example.yaml.
 
 /// A process that clients connect to.
 struct RouterConfig {
   std::string id;
-  std::string endpoint;  // where clients reach it: tcp://host:port, ipc://path or ipc://@name
-  std::string listen;    // what it binds; the endpoint unless given
+  std::string endpoint;  // address for clients: tcp://host:port, ipc://path or ipc://@name
+  std::string listen;    // bind address; defaults to the endpoint
 };
 
 /// A process that holds shards.
 struct NodeConfig {
   std::string id;
-  std::string endpoint;  // where routers and other nodes reach it
-  std::string listen;    // what it binds; the endpoint unless given
-  std::string data_dir;  // never empty after loading: its own, or <storage.data_dir>/<id>
-  std::uint64_t memory_limit = 512ull << 20;  // its own, or the cluster's
+  std::string endpoint;                       // address for routers and other nodes
+  std::string listen;                         // bind address; defaults to the endpoint
+  std::string data_dir;                       // defaults to <storage.data_dir>/<id>
+  std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
 };
 
-/// What nodes keep on disk, and how.
+/// Settings of the storage engine.
 struct StorageConfig {
   std::string data_dir = "data";
   std::uint64_t wal_file_bytes = 64ull << 20;
@@ -43,12 +42,11 @@ struct StorageConfig {
   std::uint64_t wal_reserve_bytes = 64ull << 20;
   bool direct_io = true;
   std::uint64_t free_disk_limit = 256ull << 20;
-  std::uint64_t scrub_bytes_per_second = 4ull << 20;  // 0: no scrubber
-  std::string
-      backup_directory;  // where nodes make backups that they are asked for; empty: anywhere
+  std::uint64_t scrub_bytes_per_second = 4ull << 20;  // 0 disables the scrubber
+  std::string backup_directory;  // required parent of online backups; empty allows any path
 };
 
-/// When garbage in queues' segment files is collected.
+/// Thresholds and rate of segment garbage collection.
 struct GcConfig {
   std::uint32_t min_messages = 2000;
   std::uint64_t min_bytes = 4ull << 20;
@@ -57,14 +55,13 @@ struct GcConfig {
   std::uint64_t bytes_per_second = 64ull << 20;
 };
 
-/// When a publish to a durable queue counts as durable, unless the queue says otherwise.
+/// The default confirm mode of durable queues.
 struct DurabilityConfig {
-  bool sync = true;                       // confirmed after it is synced
-  std::chrono::milliseconds interval{0};  // without sync: written, and synced this often
+  bool sync = true;                       // confirm only after fsync
+  std::chrono::milliseconds interval{0};  // fsync interval when `sync` is false
 };
 
-/// What one peer may make a process hold or do. Each is a promise that the process's memory is
-/// bounded.
+/// Limits that bound the memory a peer can make a process use.
 struct LimitsConfig {
   std::uint64_t max_message_bytes = 16ull << 20;
   std::uint64_t max_frame_bytes = 32ull << 20;
@@ -94,14 +91,13 @@ struct LoggingConfig {
   std::string format = "text";  // text | json
 };
 
-/// A whole cluster, checked: ids and endpoints are valid and unique, numbers in range, and
-/// combinations possible.
+/// A validated cluster configuration.
 struct ClusterConfig {
   std::string cluster;
   std::uint32_t shards = 32;
   std::vector<RouterConfig> routers;
   std::vector<NodeConfig> nodes;
-  std::string catalog_leader;  // a node's id; the first node unless given
+  std::string catalog_leader;  // node id; defaults to the first node
   StorageConfig storage;
   GcConfig gc;
   DurabilityConfig durability;
@@ -109,38 +105,37 @@ struct ClusterConfig {
   TimeoutsConfig timeouts;
   std::uint64_t memory_limit = 512ull << 20;
   LoggingConfig logging;
-  std::vector<std::string> definitions;  // paths of documents; see common/definitions/definitions.h
+  std::vector<std::string> definitions;  // paths of definitions files to load at startup
 
-  /// The router or node of this id; nullptr if there is none. Valid as long as the vectors are
-  /// unchanged.
+  /// These return the entry with `id`, or null. Valid until the vectors change.
   const RouterConfig* find_router(std::string_view id) const;
   const NodeConfig* find_node(std::string_view id) const;
-  /// "r1, r2": for messages that say which ids there are.
+  /// These return comma-separated ids for error messages, such as "r1, r2".
   std::string router_ids() const;
   std::string node_ids() const;
-  /// "cluster 'local', 1 router, 3 nodes, 32 shards".
+  /// Returns a summary such as "cluster 'local', 1 router, 3 nodes, 32 shards".
   std::string summary() const;
 };
 
-/// Gives the value of an environment variable; nothing if it is not set.
+/// Returns the value of an environment variable, or nullopt if it is unset.
 using EnvironmentLookup = std::function<std::optional<std::string>(std::string_view name)>;
 
-/// The environment of this process.
+/// Returns a lookup into this process's environment.
 EnvironmentLookup process_environment();
 
-/// Most bytes that a configuration file may have.
+/// Maximum size of a configuration file.
 inline constexpr std::size_t kMaxConfigBytes = 1 << 20;
 
-/// Parses and checks a configuration. `${NAME}` and `${NAME:-default}` in values are replaced by
-/// what `environment` gives, `$$` by a dollar sign. Any bytes may be given; never throws.
+/// Parses and validates a configuration, expanding `${NAME}`, `${NAME:-default}` and `$$` in
+/// values. Safe on arbitrary input and never throws.
 ///
-/// On failure INVALID_CONFIG; the message has a line for each problem found (at most 50), each as
-/// `file:line:column: key 'path.to.key': what was expected, what was found`.
+/// Returns INVALID_CONFIG with up to 50 problems, one per line, in the form `file:line:column: key
+/// 'path.to.key': expected X, found Y`.
 Result<ClusterConfig> parse_cluster_config(std::string_view text, std::string_view file_name,
                                            const EnvironmentLookup& environment);
 
-/// Reads the file and parses it. IO_ERROR when it is missing or unreadable, INVALID_CONFIG too when
-/// it is no regular file or too large.
+/// Reads and parses a configuration file. Returns IO_ERROR if it is unreadable, and INVALID_CONFIG
+/// if it is invalid, too large or not a regular file.
 Result<ClusterConfig> load_cluster_config(const std::string& path,
                                           const EnvironmentLookup& environment);
 

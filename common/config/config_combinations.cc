@@ -1,3 +1,4 @@
+#include <fmt/core.h>
 #include <map>
 
 #include "common/config/config_reader.h"
@@ -7,23 +8,23 @@
 namespace segue {
 namespace {
 
-// What a message costs of a publish window beside its body (client.proto, Publish).
+// Publish credit charged per message in addition to its body (see Publish in client.proto).
 constexpr std::uint64_t kMessageCost = 64;
 
-/// Finds what stands twice where it must not.
+/// Reports repeated values among keys that must be unique.
 class Duplicates {
  public:
   Duplicates(const ConfigReader& reader, ConfigProblems& problems)
       : reader_(reader), problems_(problems) {}
 
   void check(const std::string& value, const std::string& path) {
-    if (value.empty()) return;  // missing or wrong, and reported as that
+    if (value.empty()) return;  // already reported as missing or invalid
     const auto [first, is_new] = first_.emplace(value, path);
     if (is_new) return;
-    problems_.add(reader_.position(path), path,
-                  "expected one that nobody else has, found " + in_quotes(value) +
-                      ", which is also " + first->second + " in line " +
-                      std::to_string(reader_.position(first->second).line));
+    problems_.add(
+        reader_.position(path), path,
+        fmt::format("expected a unique value, found {}, which is also {} in line {}",
+                    in_quotes(value), first->second, reader_.position(first->second).line));
   }
 
  private:
@@ -37,24 +38,24 @@ void check_duplicates(const ConfigReader& reader, const ClusterConfig& config,
   Duplicates ids(reader, problems);
   Duplicates endpoints(reader, problems);
   for (std::size_t i = 0; i < config.routers.size(); ++i) {
-    const std::string path = "routers[" + std::to_string(i) + "]";
+    const std::string path = fmt::format("routers[{}]", i);
     ids.check(config.routers[i].id, path + ".id");
     endpoints.check(config.routers[i].endpoint, path + ".endpoint");
   }
   for (std::size_t i = 0; i < config.nodes.size(); ++i) {
-    const std::string path = "nodes[" + std::to_string(i) + "]";
+    const std::string path = fmt::format("nodes[{}]", i);
     ids.check(config.nodes[i].id, path + ".id");
     endpoints.check(config.nodes[i].endpoint, path + ".endpoint");
   }
 }
 
-/// A size, and the key that says it.
+/// A size and its configuration key.
 struct NamedSize {
   std::string path;
   std::uint64_t bytes;
 };
 
-/// Requires `large` to hold `small` and `extra` more. Reported at the one that the file gives.
+/// Checks that small + extra <= large. Reports a violation at whichever key the file sets.
 class Fits {
  public:
   Fits(const ConfigReader& reader, ConfigProblems& problems)
@@ -62,16 +63,17 @@ class Fits {
 
   void check(const NamedSize& small, const NamedSize& large, std::uint64_t extra) {
     if (small.bytes + extra <= large.bytes) return;
-    const std::string more = extra > 0 ? " and " + std::to_string(extra) + " bytes more" : "";
+    const std::string more = extra > 0 ? fmt::format(" and {} bytes more", extra) : "";
     if (reader_.has(large.path)) {
       problems_.add(reader_.position(large.path), large.path,
-                    "expected at least " + small.path + " (" + format_size(small.bytes) + ")" +
-                        more + ", found " + format_size(large.bytes));
+                    fmt::format("expected at least {} ({}){}, found {}", small.path,
+                                format_size(small.bytes), more, format_size(large.bytes)));
     } else {
-      problems_.add(reader_.position(small.path), small.path,
-                    "expected at most " + large.path + " (" + format_size(large.bytes) + ")" +
-                        (extra > 0 ? " less " + std::to_string(extra) + " bytes" : "") +
-                        ", found " + format_size(small.bytes));
+      problems_.add(
+          reader_.position(small.path), small.path,
+          fmt::format("expected at most {} ({}){}, found {}", large.path, format_size(large.bytes),
+                      extra > 0 ? fmt::format(" less {} bytes", extra) : "",
+                      format_size(small.bytes)));
     }
   }
 
@@ -93,15 +95,15 @@ void check_sizes(const ConfigReader& reader, const ClusterConfig& config,
   const NamedSize checkpoint{"storage.checkpoint_wal_bytes", config.storage.checkpoint_wal_bytes};
   const NamedSize reserve{"storage.wal_reserve_bytes", config.storage.wal_reserve_bytes};
   fits.check(message, frame, 0);
-  fits.check(message, credit, kMessageCost);  // or it could never be published
+  fits.check(message, credit, kMessageCost);  // or the largest message could never be published
   fits.check(message, window, kMessageCost);
   fits.check(frame, wal_file,
-             kWalRecordRoom);  // a batch is one record, and a record is in one file
+             kWalRecordRoom);  // a batch is one WAL record, which cannot span files
   fits.check(wal_file, checkpoint, 0);
   fits.check(reserve, checkpoint, 0);
   fits.check(window, {"memory_limit", config.memory_limit}, 0);
   for (std::size_t i = 0; i < config.nodes.size(); ++i) {
-    const std::string path = "nodes[" + std::to_string(i) + "].memory_limit";
+    const std::string path = fmt::format("nodes[{}].memory_limit", i);
     if (reader.has(path)) fits.check(window, {path, config.nodes[i].memory_limit}, 0);
   }
 }
@@ -113,25 +115,25 @@ void check_durations(const ConfigReader& reader, const ClusterConfig& config,
   const std::string_view path =
       reader.has("timeouts.reconnect_min") ? "timeouts.reconnect_min" : "timeouts.reconnect_max";
   problems.add(reader.position(path), path,
-               "expected reconnect_min to be at most reconnect_max, found " +
-                   format_duration(timeouts.reconnect_min) + " and " +
-                   format_duration(timeouts.reconnect_max));
+               fmt::format("expected reconnect_min to be at most reconnect_max, found {} and {}",
+                           format_duration(timeouts.reconnect_min),
+                           format_duration(timeouts.reconnect_max)));
 }
 
 void check_nodes(const ConfigReader& reader, const ClusterConfig& config,
                  ConfigProblems& problems) {
   if (config.nodes.size() > config.shards) {
     const std::string_view path = reader.has("shards") ? "shards" : "nodes";
-    problems.add(reader.position(path), path,
-                 "expected at least one shard for each node, found " +
-                     counted(config.shards, "shard") + " and " +
-                     counted(config.nodes.size(), "node"));
+    problems.add(
+        reader.position(path), path,
+        fmt::format("expected at least one shard for each node, found {} and {}",
+                    counted(config.shards, "shard"), counted(config.nodes.size(), "node")));
   }
   if (!config.nodes.empty() && !config.catalog_leader.empty() &&
       config.find_node(config.catalog_leader) == nullptr) {
     problems.add(reader.position("catalog.leader"), "catalog.leader",
-                 "expected a node's id (" + config.node_ids() + "), found " +
-                     in_quotes(config.catalog_leader));
+                 fmt::format("expected a node's id ({}), found {}", config.node_ids(),
+                             in_quotes(config.catalog_leader)));
   }
 }
 

@@ -1,3 +1,4 @@
+#include <fmt/core.h>
 #include <charconv>
 
 #include "common/config/config_problems.h"
@@ -8,12 +9,12 @@ namespace {
 
 constexpr std::string_view kTcp = "tcp://";
 constexpr std::string_view kIpc = "ipc://";
-// What a socket's address has room for, with its ending zero.
+// The size of sockaddr_un::sun_path minus the terminating NUL.
 constexpr std::size_t kMaxIpcPath = 107;
 constexpr std::size_t kMaxHost = 253;
 
 Status refuse_endpoint(std::string_view expected, std::string_view text) {
-  return {Code::kInvalidConfig, "expected " + std::string(expected) + ", found " + in_quotes(text)};
+  return {Code::kInvalidConfig, fmt::format("expected {}, found {}", expected, in_quotes(text))};
 }
 
 bool is_letter_or_digit(char letter) {
@@ -55,8 +56,8 @@ Status check_tcp(std::string_view text, EndpointUse use) {
   const bool all_addresses = host == "*" || host == "0.0.0.0" || host == "[::]";
   if (all_addresses && use == EndpointUse::kListen) return Status::ok();
   if (all_addresses) {
-    return refuse_endpoint(
-        "a host that others can connect to (what the process binds stands in 'listen')", text);
+    return refuse_endpoint("a host that others can connect to (put the bind address in 'listen')",
+                           text);
   }
   if (is_ip6(host) || is_host_name(host)) return Status::ok();
   return refuse_endpoint(host.empty() ? "a host before the port"
@@ -75,7 +76,7 @@ Status check_ipc(std::string_view text) {
     }
   }
   if (path.size() > kMaxIpcPath) {
-    return refuse_endpoint("a path of at most " + std::to_string(kMaxIpcPath) + " bytes", text);
+    return refuse_endpoint(fmt::format("a path of at most {} bytes", kMaxIpcPath), text);
   }
   return Status::ok();
 }

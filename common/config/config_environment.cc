@@ -1,3 +1,4 @@
+#include <fmt/core.h>
 #include <cstdlib>
 
 #include "common/config/config_problems.h"
@@ -6,7 +7,7 @@
 namespace segue {
 namespace {
 
-// More than any value of a configuration needs; bounds what variables can make of one.
+// Maximum size of a value after variable expansion.
 constexpr std::size_t kMaxExpandedBytes = 64 << 10;
 
 bool is_variable_name(std::string_view name) {
@@ -23,21 +24,21 @@ Status invalid(std::string message) {
   return {Code::kInvalidConfig, std::move(message)};
 }
 
-/// What `${reference}` stands for.
+/// Returns the expansion of `${reference}`.
 Result<std::string> lookup(std::string_view reference, const EnvironmentLookup& environment) {
   const std::size_t mark = reference.find(":-");
   const std::string_view name = reference.substr(0, mark);
   if (!is_variable_name(name)) {
     return invalid(
         "expected ${NAME} or ${NAME:-default} with a NAME of letters, digits and _, found " +
-        in_quotes("${" + std::string(reference) + "}"));
+        in_quotes(fmt::format("${{{}}}", reference)));
   }
   std::optional<std::string> value = environment(name);
   if (mark == std::string_view::npos) {
     if (value) return *std::move(value);
-    return invalid("the environment variable " + std::string(name) +
-                   " is not set; set it, or give a default with ${" + std::string(name) +
-                   ":-default}");
+    return invalid(fmt::format(
+        "the environment variable {} is not set; set it, or give a default with ${{{}:-default}}",
+        name, name));
   }
   if (value && !value->empty()) return *std::move(value);
   return std::string(reference.substr(mark + 2));
@@ -76,8 +77,8 @@ Result<std::string> expand_environment(std::string_view text,
     out += *value;
     text.remove_prefix(end + 1);
     if (out.size() > kMaxExpandedBytes) {
-      return invalid("expected at most " + std::to_string(kMaxExpandedBytes) +
-                     " bytes with the environment's variables filled in");
+      return invalid(fmt::format("expected at most {} bytes after expanding environment variables",
+                                 kMaxExpandedBytes));
     }
   }
   return out;

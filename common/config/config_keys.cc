@@ -1,5 +1,6 @@
 #include "common/config/config_keys.h"
 
+#include <fmt/core.h>
 #include <array>
 
 #include "common/base/ids.h"
@@ -31,169 +32,165 @@ constexpr std::uint64_t kNone = 0;  // for types without a range
 // path, type, required, default, min, max, choices, description, field
 constexpr auto kKeys = std::to_array<ConfigKey>({
     {"cluster", kId, true, "", kNone, kNone, "",
-     "The cluster's name. A node refuses data of another cluster.", SEGUE_FIELD(cluster)},
+     "Cluster name. A node refuses to open data that belongs to another cluster.",
+     SEGUE_FIELD(cluster)},
     {"shards", kCount, false, "32", 1, kMaxShards, "",
-     "Slices of the key space, spread over the nodes. Fixed once the cluster has data.",
+     "Number of shards. Queues are hashed to shards, and shards are spread over the nodes. Cannot "
+     "be changed once the cluster has data.",
      SEGUE_FIELD(shards)},
     {"memory_limit", kSize, false, "512MiB", 64 * kMiB, 16 * kTiB, "",
-     "Memory of a node. Publishes to it wait when messages take 70 % of it (MEMORY in `segue "
-     "status`).",
+     "Memory limit per node. Publishing to a node blocks when messages use 70 % of it (MEMORY in "
+     "`segue status`).",
      SEGUE_FIELD(memory_limit)},
     {"durability", kChoice, false, "sync", kNone, kNone, "sync",
-     "When a publish to a durable queue is confirmed: 'sync', after it is synced to disk; or "
-     "{interval_ms: N}, after it is written, which survives a crash of the process but not of the "
-     "machine. A queue may have its own.",
+     "When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: "
+     "N} confirms after the write, which survives a process crash but not a power loss. A queue "
+     "can override this with x-durability.",
      [](ClusterConfig& config, std::size_t) -> ConfigField { return &config.durability.sync; }},
     {"durability.interval_ms", kMilliseconds, false, "", 1, 60 * kSecond, "",
-     "Instead of 'sync': how long written messages may stay unsynced.",
+     "Alternative to 'sync'. Maximum time that written messages stay unsynced.",
      SEGUE_FIELD(durability.interval)},
     {"definitions", kPaths, false, "", kNone, kNone, "",
-     "Documents of exchanges, queues, bindings, policies and virtual hosts (segue definitions) "
-     "that "
-     "the catalog's leader makes at each start, as far as they are missing; a path or a list, "
-     "relative to this file. None if left out.",
+     "Definitions file, or a list of files, relative to this file (see `segue definitions`). At "
+     "each start the catalog leader creates any missing objects from them. By default none are "
+     "loaded.",
      SEGUE_FIELD(definitions)},
 
-    {"routers[].id", kId, true, "", kNone, kNone, "", "The router's id, given to it with --id.",
-     SEGUE_ELEMENT_FIELD(routers, id)},
+    {"routers[].id", kId, true, "", kNone, kNone, "",
+     "Router id, passed to segue-router with --id.", SEGUE_ELEMENT_FIELD(routers, id)},
     {"routers[].endpoint", kEndpoint, true, "", kNone, kNone, "",
-     "Where clients reach the router: tcp://host:port, ipc://path or ipc://@name.",
+     "Address that clients connect to: tcp://host:port, ipc://path or ipc://@name.",
      SEGUE_ELEMENT_FIELD(routers, endpoint)},
     {"routers[].listen", kListen, false, "", kNone, kNone, "",
-     "What the router binds, if not its endpoint: tcp://*:port is every address.",
+     "Bind address; tcp://*:port binds all interfaces. Defaults to the endpoint.",
      SEGUE_ELEMENT_FIELD(routers, listen)},
 
-    {"nodes[].id", kId, true, "", kNone, kNone, "", "The node's id, given to it with --id.",
+    {"nodes[].id", kId, true, "", kNone, kNone, "", "Node id, passed to segue-node with --id.",
      SEGUE_ELEMENT_FIELD(nodes, id)},
     {"nodes[].endpoint", kEndpoint, true, "", kNone, kNone, "",
-     "Where routers and other nodes reach the node.", SEGUE_ELEMENT_FIELD(nodes, endpoint)},
+     "Address that routers and other nodes connect to.", SEGUE_ELEMENT_FIELD(nodes, endpoint)},
     {"nodes[].listen", kListen, false, "", kNone, kNone, "",
-     "What the node binds, if not its endpoint.", SEGUE_ELEMENT_FIELD(nodes, listen)},
+     "Bind address. Defaults to the endpoint.", SEGUE_ELEMENT_FIELD(nodes, listen)},
     {"nodes[].data_dir", kPath, false, "", kNone, kNone, "",
-     "The node's directory, if not <storage.data_dir>/<id>.", SEGUE_ELEMENT_FIELD(nodes, data_dir)},
+     "Data directory of this node. Defaults to <storage.data_dir>/<id>.",
+     SEGUE_ELEMENT_FIELD(nodes, data_dir)},
     {"nodes[].memory_limit", kSize, false, "", 64 * kMiB, 16 * kTiB, "",
-     "The node's own limit, if not the cluster's memory_limit.",
+     "Memory limit of this node. Defaults to the cluster-wide memory_limit.",
      SEGUE_ELEMENT_FIELD(nodes, memory_limit)},
 
     {"catalog.leader", kId, false, "", kNone, kNone, "",
-     "The node that decides about exchanges, queues and bindings; the first node if not given.",
+     "Node that validates and orders changes to exchanges, queues and bindings. Defaults to the "
+     "first node.",
      SEGUE_FIELD(catalog_leader)},
 
     {"storage.data_dir", kPath, false, "data", kNone, kNone, "",
-     "Directory of the nodes' directories; relative to where a process is started.",
+     "Parent of the nodes' data directories, relative to the working directory.",
      SEGUE_FIELD(storage.data_dir)},
     {"storage.wal_file_bytes", kSize, false, "64MiB", 64 * kKiB, 4 * kGiB, "",
-     "Size of a write-ahead log file; larger than limits.max_frame_bytes.",
+     "Size of one write-ahead log (WAL) file. Must exceed limits.max_frame_bytes.",
      SEGUE_FIELD(storage.wal_file_bytes)},
     {"storage.segment_bytes", kSize, false, "64MiB", 4 * kKiB, 4 * kGiB, "",
-     "A queue's segment file is closed and the next begun when it reaches this size.",
-     SEGUE_FIELD(storage.segment_bytes)},
+     "Size at which a queue starts a new segment file.", SEGUE_FIELD(storage.segment_bytes)},
     {"storage.checkpoint_wal_bytes", kSize, false, "256MiB", 128 * kKiB, kTiB, "",
-     "A checkpoint is made when this much was logged since the last: a restart replays at most "
-     "about this much.",
+     "WAL growth that triggers a checkpoint. A restart replays at most about this much.",
      SEGUE_FIELD(storage.checkpoint_wal_bytes)},
     {"storage.checkpoint_interval", kDuration, false, "5m", kSecond, kDay, "",
-     "A checkpoint is made when the last is this old and anything was logged.",
+     "Maximum time between checkpoints. No checkpoint is taken if the WAL has not grown.",
      SEGUE_FIELD(storage.checkpoint_interval)},
     {"storage.wal_reserve_bytes", kSize, false, "64MiB", 64 * kKiB, kTiB, "",
-     "Log space kept for acknowledgements, so that a full disk can be drained; at most "
-     "checkpoint_wal_bytes.",
+     "WAL space reserved for acknowledgements, so that consumers can drain a full disk. Must not "
+     "exceed checkpoint_wal_bytes.",
      SEGUE_FIELD(storage.wal_reserve_bytes)},
     {"storage.direct_io", kBoolean, false, "true", kNone, kNone, "",
-     "Whether the log is written past the page cache (O_DIRECT) where the file system can.",
+     "Whether WAL writes bypass the page cache (O_DIRECT), if the file system supports it.",
      SEGUE_FIELD(storage.direct_io)},
     {"storage.free_disk_limit", kSize, false, "256MiB", 0, 16 * kTiB, "",
-     "With less free disk space, publishes to the node are refused; consuming goes on.",
+     "A node rejects publishes while it has less free disk space than this. Consuming continues.",
      SEGUE_FIELD(storage.free_disk_limit)},
     {"storage.scrub_bytes_per_second", kSize, false, "4MiB", 0, kTiB, "",
-     "Bytes of complete segment files that a node verifies per second while its disk has nothing "
-     "else to do, once an hour at most; 0: none.",
+     "Rate at which the scrubber verifies completed segment files while the disk is idle. It makes "
+     "at most one pass per hour. 0 disables it.",
      SEGUE_FIELD(storage.scrub_bytes_per_second)},
     {"storage.backup_directory", kPath, false, "", kNone, kNone, "",
-     "`segue backup --online` has nodes write below this directory only; left out: wherever a node "
-     "may.",
+     "Restricts `segue backup --online` to targets under this directory. By default any path that "
+     "the node can write to is allowed.",
      SEGUE_FIELD(storage.backup_directory)},
 
     {"gc.min_messages", kCount, false, "2000", 1, 100'000'000, "",
-     "A segment file with more messages than this, or more bytes than min_bytes, is compacted by "
-     "itself.",
+     "A segment file is large enough to be compacted on its own if it has more messages than this, "
+     "or more bytes than min_bytes.",
      SEGUE_FIELD(gc.min_messages)},
     {"gc.min_bytes", kSize, false, "4MiB", 4 * kKiB, 4 * kGiB, "",
-     "The same in bytes; also the garbage that a queue may keep beside as much as its valid bytes.",
+     "Size threshold that corresponds to min_messages. A queue may also keep garbage up to its "
+     "valid (unsettled) bytes plus this amount.",
      SEGUE_FIELD(gc.min_bytes)},
     {"gc.valid_percent", kCount, false, "50", 1, 66, "",
-     "A segment file is compacted when a smaller share of its bytes is valid.",
+     "A segment file is compacted when less than this percentage of its bytes is valid.",
      SEGUE_FIELD(gc.valid_percent)},
     {"gc.merge_percent", kCount, false, "75", 1, 100, "",
-     "Neighbouring segment files are merged when their valid bytes fit in this share of "
+     "Adjacent segment files are merged when their valid bytes fit in this percentage of "
      "storage.segment_bytes.",
      SEGUE_FIELD(gc.merge_percent)},
     {"gc.bytes_per_second", kSize, false, "64MiB", 64 * kKiB, kTiB, "",
-     "Bytes that a node copies per second to collect garbage while there is little; more, the more "
-     "there is.",
+     "Base copy rate of garbage collection per node. The rate rises as garbage accumulates.",
      SEGUE_FIELD(gc.bytes_per_second)},
 
     {"limits.max_message_bytes", kSize, false, "16MiB", kKiB, kGiB, "",
-     "A larger message is refused; at most max_frame_bytes.",
+     "Maximum message size. Must not exceed max_frame_bytes.",
      SEGUE_FIELD(limits.max_message_bytes)},
     {"limits.max_frame_bytes", kSize, false, "32MiB", 64 * kKiB, 2 * kGiB - kMiB, "",
-     "A larger frame closes the session that sent it.", SEGUE_FIELD(limits.max_frame_bytes)},
+     "Maximum frame size. A session that sends a larger frame is closed.",
+     SEGUE_FIELD(limits.max_frame_bytes)},
     {"limits.max_batch_messages", kCount, false, "65536", 1, 1'000'000, "",
-     "Messages in one frame at most.", SEGUE_FIELD(limits.max_batch_messages)},
+     "Maximum number of messages in one frame.", SEGUE_FIELD(limits.max_batch_messages)},
     {"limits.max_unconfirmed", kCount, false, "65536", 1, 16'777'216, "",
-     "Publishes of a session that may be unconfirmed at a time.",
-     SEGUE_FIELD(limits.max_unconfirmed)},
+     "Maximum number of unconfirmed publishes per session.", SEGUE_FIELD(limits.max_unconfirmed)},
     {"limits.publish_credit_bytes", kSize, false, "32MiB", 64 * kKiB, 16 * kGiB, "",
-     "Bytes that a session may publish ahead of their confirms; room for one message of "
-     "max_message_bytes at least.",
+     "Maximum unconfirmed bytes per session. Must fit one message of max_message_bytes.",
      SEGUE_FIELD(limits.publish_credit_bytes)},
     {"limits.node_publish_window_bytes", kSize, false, "64MiB", 64 * kKiB, 16 * kGiB, "",
-     "Bytes that a router may publish to a node ahead of their confirms.",
+     "Maximum unconfirmed bytes from one router to one node.",
      SEGUE_FIELD(limits.node_publish_window_bytes)},
     {"limits.delivery_window_bytes", kSize, false, "16MiB", 64 * kKiB, 16 * kGiB, "",
-     "Bytes on the way to a consumer that it has not received.",
-     SEGUE_FIELD(limits.delivery_window_bytes)},
+     "Maximum bytes in flight to one consumer.", SEGUE_FIELD(limits.delivery_window_bytes)},
     {"limits.router_delivery_bytes", kSize, false, "512MiB", kMiB, 16 * kTiB, "",
-     "Bytes on the way to all clients of a router that they have not received. Each node may use "
-     "an "
-     "equal part.",
+     "Maximum bytes in flight to all clients of one router, divided equally among the nodes.",
      SEGUE_FIELD(limits.router_delivery_bytes)},
     {"limits.max_sessions", kCount, false, "10000", 1, 1'000'000, "",
-     "Client sessions of a router.", SEGUE_FIELD(limits.max_sessions)},
+     "Maximum number of client sessions per router.", SEGUE_FIELD(limits.max_sessions)},
     {"limits.max_requests_in_flight", kCount, false, "1024", 1, 1'000'000, "",
-     "Requests of a session that may be unanswered at a time.",
+     "Maximum number of outstanding requests per session.",
      SEGUE_FIELD(limits.max_requests_in_flight)},
     {"limits.max_consumers_per_session", kCount, false, "10000", 1, 1'000'000, "",
-     "Consumers of a session.", SEGUE_FIELD(limits.max_consumers_per_session)},
+     "Maximum number of consumers per session.", SEGUE_FIELD(limits.max_consumers_per_session)},
 
     {"timeouts.heartbeat", kDuration, false, "10s", 100, kHour, "",
-     "A client session sends something this often; silent for two of them, it is closed.",
+     "Client heartbeat interval. A session that is silent for two intervals is closed.",
      SEGUE_FIELD(timeouts.heartbeat)},
     {"timeouts.link_heartbeat", kDuration, false, "1s", 20, kHour, "",
-     "The same between routers and nodes.", SEGUE_FIELD(timeouts.link_heartbeat)},
+     "Heartbeat interval between routers and nodes.", SEGUE_FIELD(timeouts.link_heartbeat)},
     {"timeouts.shard_unavailable_timeout", kDuration, false, "30s", 0, kDay, "",
-     "How long publishes wait for the return of their shard's node before they are rejected.",
+     "How long publishes wait for an unavailable node before they are rejected.",
      SEGUE_FIELD(timeouts.shard_unavailable_timeout)},
     {"timeouts.request", kDuration, false, "10s", 100, kHour, "",
-     "How long a request (declare, bind, get, ...) may take before it fails.",
-     SEGUE_FIELD(timeouts.request)},
+     "Timeout for requests such as declare, bind and get.", SEGUE_FIELD(timeouts.request)},
     {"timeouts.shutdown", kDuration, false, "10s", 0, kHour, "",
-     "How long a process that is asked to stop may take to drain.", SEGUE_FIELD(timeouts.shutdown)},
+     "Time allowed for draining during a graceful shutdown.", SEGUE_FIELD(timeouts.shutdown)},
     {"timeouts.reconnect_min", kDuration, false, "50ms", 1, kHour, "",
-     "First pause before a lost link is tried again; doubled each time.",
+     "Initial reconnect backoff for a lost link. Doubles after each failed attempt.",
      SEGUE_FIELD(timeouts.reconnect_min)},
-    {"timeouts.reconnect_max", kDuration, false, "2s", 1, kHour, "", "Longest such pause.",
+    {"timeouts.reconnect_max", kDuration, false, "2s", 1, kHour, "", "Maximum reconnect backoff.",
      SEGUE_FIELD(timeouts.reconnect_max)},
 
     {"logging.level", kChoice, false, "info", kNone, kNone, "trace|debug|info|warn|error|off",
-     "What is logged: this and what is more important.", SEGUE_FIELD(logging.level)},
+     "Minimum severity of logged events.", SEGUE_FIELD(logging.level)},
     {"logging.format", kChoice, false, "text", kNone, kNone, "text|json",
-     "Lines of key=value, or of JSON; to standard error.", SEGUE_FIELD(logging.format)},
+     "Format of the log on standard error, either key=value lines or JSON lines.",
+     SEGUE_FIELD(logging.format)},
 });
 
 Status refuse(std::string_view expected, std::string_view found) {
-  return {Code::kInvalidConfig,
-          "expected " + std::string(expected) + ", found " + in_quotes(found)};
+  return {Code::kInvalidConfig, fmt::format("expected {}, found {}", expected, in_quotes(found))};
 }
 
 std::string format_number(const ConfigKey& key, std::uint64_t number) {
@@ -208,7 +205,7 @@ std::string format_number(const ConfigKey& key, std::uint64_t number) {
 }
 
 std::string range_of(const ConfigKey& key) {
-  return format_number(key, key.min) + " to " + format_number(key, key.max);
+  return fmt::format("{} to {}", format_number(key, key.min), format_number(key, key.max));
 }
 
 Result<std::uint64_t> parse_number(const ConfigKey& key, std::string_view text) {
@@ -261,14 +258,14 @@ Status set_boolean(std::string_view text, const ConfigField& field) {
 }
 
 Status check_path(std::string_view text) {
-  constexpr std::size_t kMaxPath = 3000;  // leaves room in PATH_MAX for what lies below
+  constexpr std::size_t kMaxPath = 3000;  // leaves room in PATH_MAX for file names
   for (const char letter : text) {
     if (static_cast<unsigned char>(letter) < 0x20 || letter == 0x7F) {
       return refuse("a path without control characters", text);
     }
   }
   if (!text.empty() && text.size() <= kMaxPath) return Status::ok();
-  return refuse("a path of 1 to " + std::to_string(kMaxPath) + " bytes", text);
+  return refuse(fmt::format("a path of 1 to {} bytes", kMaxPath), text);
 }
 
 Status set_text(Status checked, std::string_view text, const ConfigField& field) {
@@ -338,16 +335,16 @@ Status set_config_value(const ConfigKey& key, std::string_view text, ClusterConf
 }
 
 std::string config_key_facts(const ConfigKey& key) {
-  std::string facts = "Unit: " + std::string(unit_of(key.type)) + ".";
-  if (key.max > 0) facts += " From " + range_of(key) + ".";
+  std::string facts = fmt::format("Unit: {}.", unit_of(key.type));
+  if (key.max > 0) facts += fmt::format(" From {}.", range_of(key));
   if (key.type == kChoice && key.path != "durability") {
     std::string words;
     for (const char letter : key.choices) words += letter == '|' ? ", " : std::string(1, letter);
-    facts += " One of: " + words + ".";
+    facts += fmt::format(" One of: {}.", words);
   }
   if (key.required) return facts + " Required.";
   if (key.default_text.empty()) return facts + " Default: see above.";
-  return facts + " Default: " + std::string(key.default_text) + ".";
+  return fmt::format("{} Default: {}.", facts, key.default_text);
 }
 
 }  // namespace segue

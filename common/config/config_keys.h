@@ -13,51 +13,48 @@
 
 namespace segue {
 
-/// What a key's value is, and so how it is written.
+/// The type of a configuration value.
 enum class ConfigType {
   kId,
   kEndpoint,
   kListen,
   kPath,
-  kPaths,         // one, or a list of them
+  kPaths,         // a path or a list of paths
   kSize,          // bytes
-  kCount,         // a whole number
-  kMilliseconds,  // a whole number of milliseconds
-  kDuration,      // with its unit
+  kCount,         // an integer
+  kMilliseconds,  // an integer without a unit suffix
+  kDuration,      // an integer with a unit suffix, such as 30s
   kBoolean,
   kChoice,
 };
 
-/// Where a key's value is kept.
+/// Points to the ClusterConfig member that stores a key's value.
 using ConfigField = std::variant<std::string*, std::uint64_t*, std::uint32_t*,
                                  std::chrono::milliseconds*, bool*, std::vector<std::string>*>;
 
-/// Everything there is to know about one key. The table of them drives parsing, checking and the
-/// test of deploy/cluster.example.yaml; the defaults themselves are those of ClusterConfig, and a
-/// test compares the two.
+/// The schema of one configuration key, used for parsing and validation. Tests check it against
+/// deploy/cluster.example.yaml and the defaults in ClusterConfig.
 struct ConfigKey {
   std::string_view path;  // "limits.max_sessions"; "nodes[].id" for a key of each element
   ConfigType type;
   bool required;
-  std::string_view default_text;  // as one would write it; empty: described in words
-  std::uint64_t min;              // of sizes in bytes, counts, and durations in milliseconds
+  std::string_view default_text;  // in YAML syntax; empty if the description explains it
+  std::uint64_t min;              // sizes in bytes, durations in milliseconds
   std::uint64_t max;
-  std::string_view choices;  // of kChoice: "a|b"
+  std::string_view choices;  // for kChoice, e.g. "a|b"
   std::string_view description;
   ConfigField (*field)(ClusterConfig& config, std::size_t element);
 };
 
-/// All keys, in the order of the documentation.
+/// Returns all keys in documentation order.
 std::span<const ConfigKey> config_keys();
 
-/// Reads `text` as the key's value into the key's field of `config` (of its list's element with the
-/// number `element`); of several paths it is one more. INVALID_CONFIG says what was expected and
-/// what was found.
+/// Parses `text` and stores it in `config`. `element` is the index for keys under `routers` and
+/// `nodes`. A kPaths value is appended. Returns INVALID_CONFIG for an invalid value.
 Status set_config_value(const ConfigKey& key, std::string_view text, ClusterConfig& config,
                         std::size_t element);
 
-/// "Unit: bytes. From 1KiB to 1GiB. Default: 16MiB.": the line that stands in the example above the
-/// key.
+/// Returns a summary such as "Unit: bytes. From 1KiB to 1GiB. Default: 16MiB."
 std::string config_key_facts(const ConfigKey& key);
 
 }  // namespace segue

@@ -1,5 +1,7 @@
 #include "common/config/config_problems.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -9,7 +11,7 @@
 namespace segue {
 
 void ConfigProblems::add(ConfigPosition position, std::string text) {
-  // Kept up to a bound that leaves enough to put into order.
+  // Keep more errors than are shown, because they are sorted by position before truncation.
   if (problems_.size() < kMaxShown * 20) {
     problems_.push_back({position, std::move(text)});
   } else {
@@ -18,7 +20,7 @@ void ConfigProblems::add(ConfigPosition position, std::string text) {
 }
 
 void ConfigProblems::add(ConfigPosition position, std::string_view path, std::string_view text) {
-  add(position, "key " + in_quotes(path) + ": " + std::string(text));
+  add(position, fmt::format("key {}: {}", in_quotes(path), text));
 }
 
 Status ConfigProblems::to_status() const {
@@ -33,17 +35,16 @@ Status ConfigProblems::to_status() const {
   for (std::size_t i = 0; i < shown; ++i) {
     if (i > 0) message += '\n';
     if (!file_name_.empty()) message += file_name_ + ':';
-    message += std::to_string(sorted[i].position.line) + ':' +
-               std::to_string(sorted[i].position.column) + ": " + sorted[i].text;
+    message += fmt::format("{}:{}: {}", sorted[i].position.line, sorted[i].position.column,
+                           sorted[i].text);
   }
   const std::size_t more = sorted.size() - shown + left_out_;
-  if (more > 0) message += "\nand " + std::to_string(more) + " more problems";
+  if (more > 0) message += fmt::format("\nand {} more problems", more);
   return {Code::kInvalidConfig, std::move(message)};
 }
 
 std::string in_quotes(std::string_view text) {
   constexpr std::size_t kMaxShownBytes = 80;
-  constexpr std::string_view kHex = "0123456789abcdef";
   std::string out = "'";
   while (!text.empty()) {
     const Utf8Character character = next_utf8(text);
@@ -56,9 +57,7 @@ std::string in_quotes(std::string_view text) {
       out += bytes;
     } else {
       for (const char raw : bytes) {
-        out += "\\x";
-        out += kHex[static_cast<unsigned char>(raw) >> 4];
-        out += kHex[static_cast<unsigned char>(raw) & 0xF];
+        out += fmt::format("\\x{:02x}", static_cast<unsigned char>(raw));
       }
     }
     text.remove_prefix(character.size);

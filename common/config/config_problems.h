@@ -9,29 +9,29 @@
 
 namespace segue {
 
-/// A place in a configuration file; from 1.
+/// A 1-based position in a configuration file.
 struct ConfigPosition {
   int line = 1;
   int column = 1;
 };
 
-/// All that is wrong with one configuration file, in the order of its lines.
+/// Collects the errors in one configuration file and reports them in line order.
 class ConfigProblems {
  public:
   /// `file_name` may be empty.
   explicit ConfigProblems(std::string_view file_name) : file_name_(file_name) {}
 
-  /// What is wrong with the file at a place.
+  /// Records an error at `position`.
   void add(ConfigPosition position, std::string text);
-  /// What is wrong with the value of a key.
+  /// Records an error in the value of the key `path`.
   void add(ConfigPosition position, std::string_view path, std::string_view text);
 
   bool empty() const { return problems_.empty(); }
-  /// INVALID_CONFIG with a line for each problem; OK if there is none.
+  /// Returns INVALID_CONFIG with one line per error, or OK if there are none.
   Status to_status() const;
 
  private:
-  // A file of junk makes no endless message.
+  // Bounds the length of the error message.
   static constexpr std::size_t kMaxShown = 50;
 
   struct Problem {
@@ -44,7 +44,7 @@ class ConfigProblems {
   std::size_t left_out_ = 0;
 };
 
-/// Text of a configuration as a message shows it: in quotes, with escapes, cut when it is long.
+/// Quotes, escapes and truncates `text` for use in an error message.
 std::string in_quotes(std::string_view text);
 
 }  // namespace segue

@@ -1,5 +1,6 @@
 #include "common/config/config_reader.h"
 
+#include <fmt/core.h>
 #include <vector>
 
 #include "common/config/config_values.h"
@@ -8,7 +9,7 @@
 namespace segue {
 namespace {
 
-// Of one list; far more than any cluster has.
+// Maximum length of a list.
 constexpr std::size_t kMaxElements = 1000;
 
 const ConfigKey* find_key(std::string_view schema) {
@@ -18,7 +19,7 @@ const ConfigKey* find_key(std::string_view schema) {
   return nullptr;
 }
 
-/// Whether keys lie inside: "limits" has, and so has "nodes[]".
+/// Returns true if `schema` has nested keys, like "limits" or "nodes[]".
 bool is_section(std::string_view schema) {
   for (const ConfigKey& key : config_keys()) {
     if (key.path.starts_with(schema) && key.path.substr(schema.size()).starts_with('.'))
@@ -31,12 +32,12 @@ std::string list_schema(const std::string& schema) {
   return schema + "[]";
 }
 
-/// The path's part after its last dot.
+/// Returns the part of `path` after its last dot.
 std::string_view last_part(std::string_view path) {
   return path.substr(path.rfind('.') + 1);
 }
 
-/// The names that may stand directly inside a section, "" being the whole file.
+/// Returns the key names allowed directly in a section. An empty `schema` is the top level.
 std::vector<std::string_view> names_inside(std::string_view schema) {
   std::vector<std::string_view> names;
   for (const ConfigKey& key : config_keys()) {
@@ -51,7 +52,7 @@ std::vector<std::string_view> names_inside(std::string_view schema) {
   return names;
 }
 
-/// Another section's key of the same name: people put keys a level too high or too low.
+/// Finds a key called `name` in any section, to diagnose wrong indentation.
 std::string_view key_elsewhere(std::string_view name) {
   for (const ConfigKey& key : config_keys()) {
     if (last_part(key.path) == name) return key.path;
@@ -88,8 +89,7 @@ void ConfigReader::read_map(const ConfigNode& node, const Scope& scope) {
       read_entry(entry, scope);
     } else {
       problems_.add(entry.position, scope.inside(entry.key).path,
-                    "expected once, found again; it stands in line " +
-                        std::to_string(first->second.line) + " already");
+                    fmt::format("duplicate key; first defined in line {}", first->second.line));
     }
   }
   report_missing(node, scope);
@@ -129,14 +129,14 @@ void ConfigReader::read_list(const ConfigNode& node, const Scope& scope) {
                          "expected a list with an element for each process, found " + found);
   }
   if (node.items.size() > kMaxElements) {
-    return problems_.add(node.position, scope.path,
-                         "expected at most " + std::to_string(kMaxElements) + " elements, found " +
-                             std::to_string(node.items.size()));
+    return problems_.add(
+        node.position, scope.path,
+        fmt::format("expected at most {} elements, found {}", kMaxElements, node.items.size()));
   }
   const std::string schema = list_schema(scope.schema);
   resize_list(schema, node.items.size());
   for (std::size_t i = 0; i < node.items.size(); ++i) {
-    const Scope element{scope.path + "[" + std::to_string(i) + "]", schema, i};
+    const Scope element{fmt::format("{}[{}]", scope.path, i), schema, i};
     const ConfigNode& item = node.items[i];
     positions_[element.path] = item.position;
     if (item.kind == ConfigNode::Kind::kMap) {
@@ -150,13 +150,13 @@ void ConfigReader::read_list(const ConfigNode& node, const Scope& scope) {
 
 void ConfigReader::read_paths(const ConfigKey& key, const ConfigNode& node, const Scope& scope) {
   if (node.items.size() > kMaxElements) {
-    return problems_.add(node.position, scope.path,
-                         "expected at most " + std::to_string(kMaxElements) + " paths, found " +
-                             std::to_string(node.items.size()));
+    return problems_.add(
+        node.position, scope.path,
+        fmt::format("expected at most {} paths, found {}", kMaxElements, node.items.size()));
   }
   for (std::size_t i = 0; i < node.items.size(); ++i) {
     Scope element = scope;
-    element.path += "[" + std::to_string(i) + "]";
+    element.path += fmt::format("[{}]", i);
     read_value(key, node.items[i], element);
   }
 }
@@ -165,7 +165,7 @@ void ConfigReader::read_value(const ConfigKey& key, const ConfigNode& node, cons
   if (node.kind != ConfigNode::Kind::kScalar) {
     return problems_.add(
         node.position, scope.path,
-        "expected a value (" + config_key_facts(key) + "), found " + describe(node));
+        fmt::format("expected a value ({}), found {}", config_key_facts(key), describe(node)));
   }
   const Result<std::string> text = expand_environment(node.scalar, environment_);
   if (!text) return problems_.add(node.position, scope.path, text.status().message());
@@ -174,8 +174,9 @@ void ConfigReader::read_value(const ConfigKey& key, const ConfigNode& node, cons
     positions_[scope.path] = node.position;
   } else {
     const bool expanded = *text != node.scalar;
-    problems_.add(node.position, scope.path,
-                  status.message() + (expanded ? " (from " + in_quotes(node.scalar) + ")" : ""));
+    problems_.add(
+        node.position, scope.path,
+        status.message() + (expanded ? fmt::format(" (from {})", in_quotes(node.scalar)) : ""));
   }
 }
 
@@ -183,9 +184,9 @@ void ConfigReader::report_unknown(const ConfigNode::Entry& entry, const Scope& s
   std::string text = "unknown key";
   const std::vector<std::string_view> names = names_inside(scope.schema);
   if (const auto near = closest_match(entry.key, names)) {
-    text += "; did you mean " + in_quotes(*near) + "?";
+    text += fmt::format("; did you mean {}?", in_quotes(*near));
   } else if (const std::string_view elsewhere = key_elsewhere(entry.key); !elsewhere.empty()) {
-    text += "; did you mean " + in_quotes(elsewhere) + "?";
+    text += fmt::format("; did you mean {}?", in_quotes(elsewhere));
   } else {
     text += "; expected one of";
     for (std::size_t i = 0; i < names.size(); ++i) {
@@ -204,8 +205,8 @@ void ConfigReader::report_missing(const ConfigNode& node, const Scope& scope) {
     const bool required = key != nullptr ? key->required : is_section(list_schema(inner.schema));
     if (required && !present.contains(name)) {
       problems_.add(node.position, inner.path,
-                    "expected " + std::string(key != nullptr ? "a value" : "a list") +
-                        ", found nothing; the key is required");
+                    fmt::format("expected {}, found nothing; the key is required",
+                                key != nullptr ? "a value" : "a list"));
     }
   }
 }

@@ -13,8 +13,8 @@
 
 namespace segue {
 
-/// Fills a ClusterConfig from a tree by the table of keys: finds unknown, repeated and missing keys
-/// and wrong values. What several keys say together is checked elsewhere (check_combinations).
+/// Fills a ClusterConfig from a YAML tree. Reports invalid values and unknown, duplicate or missing
+/// keys. check_combinations() validates the constraints between keys.
 class ConfigReader {
  public:
   ConfigReader(const EnvironmentLookup& environment, ConfigProblems& problems)
@@ -23,13 +23,13 @@ class ConfigReader {
   void read(const ConfigNode& root);
 
   ClusterConfig& config() { return config_; }
-  /// Whether the file gives this key ("nodes[1].listen") a value.
+  /// Returns true if the file sets the key `path`, such as "nodes[1].listen".
   bool has(std::string_view path) const { return positions_.contains(path); }
-  /// Where the file gives it; the file's start if it does not.
+  /// Returns the key's position, or the start of the file if the key is absent.
   ConfigPosition position(std::string_view path) const;
 
  private:
-  /// A place in the file: "nodes[1]" is the schema's "nodes[]" with element 1.
+  /// A location in the tree. The path "nodes[1]" has schema "nodes[]" and element 1.
   struct Scope {
     std::string path;
     std::string schema;
@@ -53,8 +53,8 @@ class ConfigReader {
   std::map<std::string, ConfigPosition, std::less<>> positions_;
 };
 
-/// Reports what is impossible together: duplicate ids and endpoints, sizes that do not fit into one
-/// another, a catalog leader that is no node.
+/// Reports conflicts between keys, such as duplicate ids, inconsistent size limits or an unknown
+/// catalog leader.
 void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
                         ConfigProblems& problems);
 

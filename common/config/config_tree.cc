@@ -4,6 +4,7 @@
 #include <yaml-cpp/exceptions.h>
 #include <yaml-cpp/parser.h>
 
+#include <fmt/core.h>
 #include <sstream>
 #include <utility>
 
@@ -19,7 +20,7 @@ ConfigPosition position_of(const YAML::Mark& mark) {
   return {mark.line + 1, mark.column + 1};
 }
 
-/// Ends the parse from inside an event; does not leave this file.
+/// Thrown by an event handler to abort parsing. Caught in parse_config_tree().
 struct Refusal {
   ConfigPosition position;
   std::string text;
@@ -74,7 +75,7 @@ class TreeBuilder final : public YAML::EventHandler {
  private:
   struct Open {
     ConfigNode node;
-    std::optional<ConfigNode> key;  // of a map: read, and its value not yet
+    std::optional<ConfigNode> key;  // a map key whose value has not been read yet
   };
 
   static void refuse_anchor(const YAML::Mark& mark, YAML::anchor_t anchor) {
@@ -84,7 +85,7 @@ class TreeBuilder final : public YAML::EventHandler {
   }
 
   static void refuse_tag(const YAML::Mark& mark, const std::string& tag) {
-    // yaml-cpp says "?" for no tag and "!" for a scalar in quotes.
+    // yaml-cpp reports "?" for an untagged node and "!" for a quoted scalar.
     if (!tag.empty() && tag != "?" && tag != "!") {
       throw Refusal{position_of(mark), "tags are not supported, found " + in_quotes(tag)};
     }
@@ -92,7 +93,7 @@ class TreeBuilder final : public YAML::EventHandler {
 
   ConfigNode make(ConfigNode::Kind kind, const YAML::Mark& mark) {
     if (++nodes_ > max_values_) {
-      throw Refusal{position_of(mark), "more than " + std::to_string(max_values_) + " values"};
+      throw Refusal{position_of(mark), fmt::format("more than {} values", max_values_)};
     }
     ConfigNode node;
     node.kind = kind;
@@ -105,8 +106,7 @@ class TreeBuilder final : public YAML::EventHandler {
     refuse_anchor(mark, anchor);
     refuse_tag(mark, tag);
     if (open_.size() >= kMaxDepth) {
-      throw Refusal{position_of(mark),
-                    "nested deeper than " + std::to_string(kMaxDepth) + " levels"};
+      throw Refusal{position_of(mark), fmt::format("nested deeper than {} levels", kMaxDepth)};
     }
     open_.push_back({make(kind, mark), std::nullopt});
   }
@@ -131,7 +131,7 @@ class TreeBuilder final : public YAML::EventHandler {
       }
       parent.key = std::move(node);
     } else {
-      // yaml-cpp puts a value that is missing where the next thing is.
+      // yaml-cpp gives a missing value the position of the next token. The key's is more useful.
       if (node.kind == ConfigNode::Kind::kNull) node.position = parent.key->position;
       parent.node.entries.push_back(
           {std::move(parent.key->scalar), parent.key->position, std::move(node)});
@@ -146,7 +146,7 @@ class TreeBuilder final : public YAML::EventHandler {
   int documents_ = 0;
 };
 
-/// Text that people can have written: UTF-8 without control characters.
+/// Checks that `text` is UTF-8 without control characters.
 bool check_text(std::string_view text, ConfigProblems& problems) {
   ConfigPosition position;
   while (!text.empty()) {

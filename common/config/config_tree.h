@@ -10,7 +10,7 @@
 
 namespace segue {
 
-/// What stands in a YAML file, before it is known what it should be.
+/// A node of a parsed YAML document, before schema validation.
 struct ConfigNode {
   enum class Kind { kNull, kScalar, kMap, kList };
 
@@ -19,7 +19,7 @@ struct ConfigNode {
   Kind kind = Kind::kNull;
   ConfigPosition position;
   std::string scalar;             // kScalar
-  bool in_quotes = false;         // it stands in quotes, or as a block of text
+  bool in_quotes = false;         // true for a quoted or block scalar
   std::vector<Entry> entries;     // kMap: in the file's order, keys may repeat
   std::vector<ConfigNode> items;  // kList
 };
@@ -30,13 +30,13 @@ struct ConfigNode::Entry {
   ConfigNode value;
 };
 
-/// Reads YAML. Nothing, and a problem, when the text is not one document of plain maps, lists and
-/// scalars: not UTF-8, a syntax error, several documents, anchors, aliases, tags, or larger than a
-/// configuration can be (`max_values`). Takes any bytes; never throws.
+/// Parses one YAML document of plain maps, lists and scalars. Records a problem and returns nullopt
+/// for invalid UTF-8, syntax errors, multiple documents, anchors, aliases, tags or more than
+/// `max_values` values. Never throws.
 std::optional<ConfigNode> parse_config_tree(std::string_view text, ConfigProblems& problems,
                                             std::size_t max_values = 100'000);
 
-/// "a map", "a list", "nothing" or the scalar in quotes: for messages that say what was found.
+/// Describes `node` for an error message: "a map", "a list", "nothing" or the quoted scalar.
 std::string describe(const ConfigNode& node);
 
 }  // namespace segue

@@ -1,5 +1,6 @@
 #include "common/config/config_values.h"
 
+#include <fmt/core.h>
 #include <array>
 #include <charconv>
 #include <limits>
@@ -29,15 +30,14 @@ constexpr std::array<Unit, 5> kDurationUnits = {
 
 constexpr std::string_view kSizeExpected = "a size such as 64MiB, 1GB or 4096 (bytes)";
 constexpr std::string_view kDurationExpected = "a duration such as 500ms, 30s, 5m, 2h or 1d";
-constexpr std::string_view kCountExpected = "a whole number";
+constexpr std::string_view kCountExpected = "an integer";
 
 Status unexpected(std::string_view expected, std::string_view found) {
-  return {Code::kInvalidConfig,
-          "expected " + std::string(expected) + ", found " + in_quotes(found)};
+  return {Code::kInvalidConfig, fmt::format("expected {}, found {}", expected, in_quotes(found))};
 }
 
-/// Digits, then perhaps a blank, then a unit. `unitless` is the factor of a number without a unit;
-/// 0: only the number 0 may be without.
+/// Parses digits, an optional space and a unit. `unitless` is the multiplier when the unit is
+/// omitted. If it is 0, every number except 0 requires a unit.
 Result<std::uint64_t> parse_with_unit(std::string_view text, std::span<const Unit> units,
                                       std::uint64_t unitless, std::string_view expected) {
   std::uint64_t number = 0;
@@ -81,8 +81,8 @@ Result<std::uint64_t> parse_size(std::string_view text) {
 Result<std::chrono::milliseconds> parse_duration(std::string_view text) {
   const Result<std::uint64_t> ms = parse_with_unit(text, kDurationUnits, 0, kDurationExpected);
   if (!ms) return ms.status();
-  constexpr std::uint64_t kMost = std::numeric_limits<std::int64_t>::max();
-  if (*ms > kMost) return unexpected(kDurationExpected, text);
+  constexpr std::uint64_t kMax = std::numeric_limits<std::int64_t>::max();
+  if (*ms > kMax) return unexpected(kDurationExpected, text);
   return std::chrono::milliseconds(static_cast<std::int64_t>(*ms));
 }
 
@@ -91,9 +91,8 @@ Result<std::uint64_t> parse_count(std::string_view text) {
 }
 
 std::string format_size(std::uint64_t bytes) {
-  // Plain below 1 KiB, and wherever only "B" would fit.
-  std::string text = format_with_unit(bytes, std::span(kSizeUnits).first(8));
-  return text;
+  // Excludes the unit "B", so that a plain byte count has no suffix.
+  return format_with_unit(bytes, std::span(kSizeUnits).first(8));
 }
 
 std::string format_duration(std::chrono::milliseconds duration) {

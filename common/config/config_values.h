@@ -10,32 +10,31 @@
 
 namespace segue {
 
-// Values as people write them, in the configuration and on the command line. Failures are
-// INVALID_CONFIG with "expected ..., found ...".
+// Parsers for values in the configuration and on the command line. They fail with INVALID_CONFIG
+// and a message of the form "expected ..., found ...".
 
-/// "64MiB", "1GB", "4096": a count of bytes. Units B, KB, MB, GB, TB (thousands) and KiB, MiB, GiB,
-/// TiB (1024s).
+/// Parses a byte count such as "64MiB", "1GB" or "4096". KB to TB are decimal, KiB to TiB binary.
 Result<std::uint64_t> parse_size(std::string_view text);
-/// "500ms", "30s", "5m", "2h", "1d"; a plain number only if it is 0.
+/// Parses a duration such as "500ms", "30s", "5m", "2h" or "1d". Only 0 may omit the unit.
 Result<std::chrono::milliseconds> parse_duration(std::string_view text);
-/// A whole number, not negative.
+/// Parses a non-negative integer.
 Result<std::uint64_t> parse_count(std::string_view text);
 
-/// The shortest form that parse_size reads back as the same: 67108864 is "64MiB".
+/// Formats a size exactly, for parse_size(). For example, 67108864 becomes "64MiB".
 std::string format_size(std::uint64_t bytes);
-/// The shortest form that parse_duration reads back as the same.
+/// Formats a duration exactly, for parse_duration().
 std::string format_duration(std::chrono::milliseconds duration);
 
 enum class EndpointUse {
-  kConnect,  // where others reach a process
-  kListen,   // what a process binds: `*`, 0.0.0.0 and [::] are all its addresses
+  kConnect,  // an address to connect to
+  kListen,   // a bind address, which may use the wildcards `*`, 0.0.0.0 and [::]
 };
 
-/// Whether `text` is an endpoint: `tcp://host:port` (port 1 to 65535), `ipc://path` or
-/// `ipc://@name` (abstract); at most 107 bytes after `ipc://`.
+/// Checks that `text` is `tcp://host:port`, `ipc://path` or `ipc://@name` (an abstract socket). An
+/// IPC address is limited to 107 bytes.
 Status check_endpoint(std::string_view text, EndpointUse use);
 
-/// Whether `text` may be the id of a router, a node or a cluster: 1 to 64 of a-z A-Z 0-9 _ -.
+/// Checks that a router, node or cluster id has 1 to 64 characters from a-z A-Z 0-9 _ -.
 Status check_id(std::string_view text);
 
 /// Replaces `${NAME}` by the variable, `${NAME:-default}` by the default where the variable is

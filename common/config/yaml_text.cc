@@ -1,7 +1,9 @@
 #include "common/config/yaml_text.h"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <cctype>
+#include <nlohmann/json.hpp>
 #include <set>
 #include <utility>
 
@@ -12,8 +14,8 @@ namespace segue {
 
 namespace {
 
-/// Documents of definitions have more in them than a configuration.
-constexpr std::size_t kMostValues = 10'000'000;
+/// Definitions files can be much larger than a configuration.
+constexpr std::size_t kMaxValues = 10'000'000;
 
 bool is_number(std::string_view text) {
   if (text.starts_with('-')) text.remove_prefix(1);
@@ -39,14 +41,15 @@ JsonValue value_of_node(const ConfigNode& node) {
     case ConfigNode::Kind::kScalar:
       return scalar(node);
     case ConfigNode::Kind::kMap: {
-      JsonValue::Object members;
+      JsonValue::object_t members;
+      members.reserve(node.entries.size());
       for (const ConfigNode::Entry& entry : node.entries) {
         members.emplace_back(entry.key, value_of_node(entry.value));
       }
       return JsonValue(std::move(members));
     }
     case ConfigNode::Kind::kList: {
-      JsonValue::Array items;
+      JsonValue::array_t items;
       for (const ConfigNode& item : node.items) items.push_back(value_of_node(item));
       return JsonValue(std::move(items));
     }
@@ -58,14 +61,14 @@ void find_repeated_keys(const ConfigNode& node, ConfigProblems& problems) {
   std::set<std::string_view> keys;
   for (const ConfigNode::Entry& entry : node.entries) {
     if (!keys.insert(entry.key).second) {
-      problems.add(entry.position, "key " + in_quotes(entry.key) + " is there twice");
+      problems.add(entry.position, fmt::format("key {} appears twice", in_quotes(entry.key)));
     }
     find_repeated_keys(entry.value, problems);
   }
   for (const ConfigNode& item : node.items) find_repeated_keys(item, problems);
 }
 
-// Text that reads as itself without quotes, in any reader of YAML.
+// Returns true if every YAML parser reads `text` as the same string without quotes.
 bool is_plain(std::string_view text) {
   static constexpr std::string_view kWords[] = {"null", "true", "false", "yes", "no", "on",
                                                 "off",  "y",    "n",     "inf", "nan"};
@@ -81,7 +84,7 @@ bool is_plain(std::string_view text) {
   return std::find(std::begin(kWords), std::end(kWords), lower) == std::end(kWords);
 }
 
-// A string of JSON is one of YAML, but that DEL has to be escaped there.
+// A JSON string is also a YAML string, except that YAML requires DEL to be escaped.
 std::string quoted_text(std::string_view text) {
   if (is_plain(text)) return std::string(text);
   std::string out;
@@ -97,25 +100,25 @@ std::string quoted_text(std::string_view text) {
 
 class YamlWriter {
  public:
-  /// `value` behind a key or the dash of a list.
+  /// Writes `value`, indented by `depth` levels.
   void write(const JsonValue& value, std::size_t depth) {
-    if (const auto* members = value.object(); members != nullptr && !members->empty()) {
-      for (const auto& [name, member] : *members) {
+    if (value.is_object() && !value.empty()) {
+      for (const auto& [name, member] : value.items()) {
         begin_line(depth);
         out_ += quoted_text(name) + ":";
         write_member(member, depth + 1);
       }
-    } else if (const auto* items = value.array(); items != nullptr && !items->empty()) {
-      for (const JsonValue& item : *items) {
+    } else if (is_nested(value)) {
+      for (const JsonValue& item : value) {
         begin_line(depth);
         out_ += "-";
-        // Its first line goes on behind the dash.
+        // A nested item starts on the same line as its dash.
         if (is_nested(item)) {
           out_ += " ";
           in_line_ = true;
           write(item, depth + 1);
         } else {
-          out_ += " " + leaf(item) + "\n";
+          out_ += fmt::format(" {}\n", leaf(item));
         }
       }
     } else {
@@ -125,25 +128,19 @@ class YamlWriter {
   std::string take() { return std::move(out_); }
 
  private:
-  static bool is_nested(const JsonValue& value) {
-    return (value.object() != nullptr && !value.object()->empty()) ||
-           (value.array() != nullptr && !value.array()->empty());
-  }
+  static bool is_nested(const JsonValue& value) { return value.is_structured() && !value.empty(); }
   static std::string leaf(const JsonValue& value) {
-    if (const auto* text = value.text()) return quoted_text(*text);
-    if (const auto* truth = value.truth()) return *truth ? "true" : "false";
-    if (const auto* whole = value.whole()) return std::to_string(*whole);
-    if (const auto* digits = value.huge_digits()) return *digits;
-    if (const auto* real = value.real()) return JsonWriter().exact(*real).take();
-    if (value.object() != nullptr) return "{}";
-    return value.array() != nullptr ? "[]" : "null";
+    if (const auto* text = as_string(value)) return quoted_text(*text);
+    if (const auto digits = big_integer_digits(value)) return *digits;
+    if (value.is_number_float()) return JsonWriter().exact(value.get<double>()).take();
+    return value.dump();
   }
   void begin_line(std::size_t depth) {
     if (!std::exchange(in_line_, false)) out_.append(depth * 2, ' ');
   }
   void write_member(const JsonValue& member, std::size_t depth) {
     if (!is_nested(member)) {
-      out_ += " " + leaf(member) + "\n";
+      out_ += fmt::format(" {}\n", leaf(member));
       return;
     }
     out_ += "\n";
@@ -158,7 +155,7 @@ class YamlWriter {
 
 Result<JsonValue> parse_yaml(std::string_view text, std::string_view file_name) {
   ConfigProblems problems(file_name);
-  const std::optional<ConfigNode> tree = parse_config_tree(text, problems, kMostValues);
+  const std::optional<ConfigNode> tree = parse_config_tree(text, problems, kMaxValues);
   if (tree) find_repeated_keys(*tree, problems);
   if (const Status status = problems.to_status(); !status) return status;
   return value_of_node(*tree);

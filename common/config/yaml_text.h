@@ -8,15 +8,13 @@
 
 namespace segue {
 
-/// YAML that says the same as a JSON text, for documents that people write.
-
-/// Reads maps, lists and scalars. A scalar without quotes is null (also `~` and nothing), true,
-/// false or a number if JSON would read it so, else text; one in quotes is text. No anchors,
-/// aliases and tags; at most 16 deep. INVALID_CONFIG says what is wrong and where: a line for each
-/// problem, as `file:line:column: ...`, or `line:column: ...` without a `file_name`.
+/// Parses YAML into a JSON value. An unquoted scalar is a null, boolean or number if it would be
+/// one in JSON (`~` and an empty value are also null). Other scalars are strings. Rejects anchors,
+/// aliases, tags and nesting beyond 16 levels. Returns INVALID_CONFIG with one `file:line:column:
+/// ...` line per problem.
 Result<JsonValue> parse_yaml(std::string_view text, std::string_view file_name = {});
 
-/// The way back, with two blanks for each level. parse_yaml() reads it as an equal value.
+/// Formats `value` as YAML that parse_yaml() reads back unchanged.
 std::string yaml_text(const JsonValue& value);
 
 }  // namespace segue

@@ -1,5 +1,6 @@
 #include "common/definitions/definitions.h"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <set>
 
@@ -12,10 +13,10 @@ namespace segue {
 namespace {
 
 std::string in_quotes(const std::string& name) {
-  return "'" + printable(name) + "'";
+  return fmt::format("'{}'", printable(name));
 }
 
-/// Gathers what of one object is not as it is wanted.
+/// Describes the attributes of one object that differ from their desired values.
 class Differences {
  public:
   void add(const char* what, bool wanted, bool current) {
@@ -25,7 +26,7 @@ class Differences {
   void add(const std::string& what, const std::string& wanted, const std::string& current) {
     if (wanted == current) return;
     if (!text_.empty()) text_ += "; ";
-    text_ += what + " is " + current + ", wanted " + wanted;
+    text_ += fmt::format("{} is {}, wanted {}", what, current, wanted);
   }
   void add(const FieldMap& wanted, const FieldMap& current) {
     std::set<std::string> names;
@@ -93,9 +94,9 @@ std::string difference(const v1::UserDefinition& wanted, const v1::UserDefinitio
   Differences differences;
   differences.add("administrator", wanted.administrator(), current.administrator());
   std::string text = differences.take();
-  // What they are is nobody's business.
+  // Never print password hashes.
   if (wanted.password_hash() == current.password_hash()) return text;
-  return text + (text.empty() ? "" : "; ") + "password_hash is another one";
+  return fmt::format("{}{}password_hash differs", text, text.empty() ? "" : "; ");
 }
 
 std::string difference(const v1::PermissionDefinition& wanted,
@@ -116,11 +117,11 @@ Compared compared(const Definition& wanted, const Definition* current) {
 }
 
 Compared compared_vhost(const v1::VhostDefinition& wanted, const CatalogState& current) {
-  const v1::VhostDefinition* const there = current.find_vhost(wanted.name());
-  if (there != nullptr && there->closing()) return {};
-  Compared result = compared(wanted, there);
+  const v1::VhostDefinition* const existing = current.find_vhost(wanted.name());
+  if (existing != nullptr && existing->closing()) return {};
+  Compared result = compared(wanted, existing);
   if (result.state == Compared::State::kDifferent && wanted.name() == kDefaultVhost &&
-      difference(*there, v1::VhostDefinition()).empty()) {
+      difference(*existing, v1::VhostDefinition()).empty()) {
     return {};
   }
   return result;
@@ -130,10 +131,10 @@ Compared compared_vhost(const v1::VhostDefinition& wanted, const CatalogState& c
 
 std::string binding_text(const v1::BindingDefinition& binding) {
   std::string text =
-      "binding of exchange " + in_quotes(binding.exchange()) + " to " +
-      (binding.to_exchange().empty() ? "queue " + in_quotes(binding.queue())
-                                     : "exchange " + in_quotes(binding.to_exchange())) +
-      " with key " + in_quotes(binding.routing_key());
+      fmt::format("binding of exchange {} to {} with key {}", in_quotes(binding.exchange()),
+                  binding.to_exchange().empty() ? "queue " + in_quotes(binding.queue())
+                                                : "exchange " + in_quotes(binding.to_exchange()),
+                  in_quotes(binding.routing_key()));
   if (!binding.arguments().empty()) text += " and arguments " + json_of(binding.arguments());
   return text;
 }
@@ -169,7 +170,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
     if (!seen.insert(binding_identity(binding)).second) continue;
     *add(binding.vhost(), binding_text(binding)).mutable_bind() = binding;
   }
-  // Others cannot be made before there is an administrator.
+  // Administrators come first, because the first user must be one.
   for (const bool administrators : {true, false}) {
     for (const auto& [name, user] : definitions.users) {
       if (user.administrator() != administrators) continue;
@@ -259,23 +260,23 @@ CatalogState catalog_of(const Definitions& definitions) {
 DefinitionDifferences compare_definitions(const Definitions& wanted, const Definitions& current,
                                           const std::string& home) {
   DefinitionDifferences out;
-  const CatalogState there = catalog_of(current);
+  const CatalogState existing = catalog_of(current);
   for (const DefinedObject& object : objects_of(wanted, home)) {
-    const Compared result = compare(object.operation, there);
+    const Compared result = compare(object.operation, existing);
     if (result.state == Compared::State::kMissing) out.missing.push_back(object.text);
     if (result.state == Compared::State::kDifferent) {
-      out.different.push_back(object.text + ": " + result.difference);
+      out.different.push_back(fmt::format("{}: {}", object.text, result.difference));
     }
   }
   const CatalogState asked = catalog_of(wanted);
   for (const DefinedObject& object : objects_of(current, home)) {
-    // A document without virtual hosts says nothing of them, and one without users nothing of
-    // those; "/" is always there.
+    // Existing users or virtual hosts are surplus only if the document has such a section. The
+    // default virtual host is never surplus.
     const bool of_users = object.operation.has_set_user() || object.operation.has_set_permission();
-    const bool told = of_users ? !wanted.users.empty()
-                               : !object.operation.has_declare_vhost() ||
-                                     (!wanted.vhosts.empty() && object.vhost != kDefaultVhost);
-    if (told && compare(object.operation, asked).state == Compared::State::kMissing) {
+    const bool covered = of_users ? !wanted.users.empty()
+                                  : !object.operation.has_declare_vhost() ||
+                                        (!wanted.vhosts.empty() && object.vhost != kDefaultVhost);
+    if (covered && compare(object.operation, asked).state == Compared::State::kMissing) {
       out.surplus.push_back(object.text);
     }
   }

@@ -13,24 +13,23 @@
 
 namespace segue {
 
-/// What a cluster is to have: a document that people keep, compare and carry to another cluster.
-/// Every object has its virtual host set; numbers and owners, which are the catalog's to give, are
-/// not.
+/// A cluster's desired topology, for export, import and comparison. Every object has its virtual
+/// host set. Ids and owners are unset, because the catalog assigns them.
 struct Definitions {
   using Key = std::pair<std::string, std::string>;  // virtual host, name
 
-  std::map<std::string, v1::VhostDefinition> vhosts{};  // empty: none is said to be there
+  std::map<std::string, v1::VhostDefinition> vhosts{};  // empty if the document omits them
   std::map<Key, v1::ExchangeDefinition> exchanges{};
   std::map<Key, v1::QueueDefinition> queues{};
   std::map<Key, v1::PolicyDefinition> policies{};
   std::vector<v1::BindingDefinition> bindings{};
-  std::map<std::string, v1::UserDefinition> users{};      // empty: nothing is said of users
+  std::map<std::string, v1::UserDefinition> users{};      // empty if the document omits them
   std::map<Key, v1::PermissionDefinition> permissions{};  // virtual host, user
 };
 
-/// Something of a document of another broker that is not taken as it stands.
+/// Describes an object that was adapted or skipped when importing from RabbitMQ.
 struct DefinitionNote {
-  bool left_out = false;  // as a whole; else it was adapted
+  bool left_out = false;  // true if skipped, false if adapted
   std::string object;     // "queue 'a'"
   std::string text;
 };
@@ -42,61 +41,59 @@ struct ReadDefinitions {
 };
 
 struct ReadDefinitionsOptions {
-  /// Where objects go of which the document does not say it.
+  /// The virtual host for objects that do not specify one.
   std::string vhost = "/";
-  /// Of a document of RabbitMQ the objects of this virtual host alone, which go to `vhost`; not
-  /// set: all, each in its own.
+  /// If set, imports only this virtual host of a RabbitMQ document, into `vhost`.
   std::optional<std::string> from_vhost{};
-  /// What messages begin with: a file's name. Not set: nothing.
+  /// Optional file name that prefixes error messages.
   std::string name{};
 };
 
-/// The most bytes that a document may have which a process reads at its start: it takes some 65
-/// times as much memory.
-inline constexpr std::size_t kMostDefinitionsBytes = std::size_t{16} << 20;
+/// Maximum size of a definitions file loaded at startup. Parsing can use about 65 times as much
+/// memory.
+inline constexpr std::size_t kMaxDefinitionsBytes = std::size_t{16} << 20;
 
-/// Reads what definitions_json() wrote, the same as YAML (a text that does not begin with a brace),
-/// or what RabbitMQ's export of definitions did. INVALID_CONFIG says which member is wrong, or
-/// where (line:column) the YAML is.
+/// Parses Segue definitions in JSON or YAML, or a RabbitMQ definitions export. Returns
+/// INVALID_CONFIG with the invalid member or the position of a syntax error.
 Result<ReadDefinitions> read_definitions(std::string_view text,
                                          const ReadDefinitionsOptions& options);
-/// The same of a file that is read at a start; messages begin with its path. IO_ERROR when it
-/// cannot be read, INVALID_CONFIG too when it is no regular file or too large.
+/// Reads and parses a definitions file. Returns IO_ERROR if it is unreadable, and INVALID_CONFIG if
+/// it is invalid, too large or not a regular file.
 Result<ReadDefinitions> load_definitions(const std::string& path);
 
-/// The document; equal definitions make equal texts. It says of each object in which virtual host
-/// it is if there are `vhosts`; else all are in one, which it does not say.
+/// Serializes `definitions` as deterministic JSON. Objects include their virtual host only if
+/// `definitions.vhosts` is not empty.
 std::string definitions_json(const Definitions& definitions);
-/// The same as YAML.
+/// Serializes `definitions` as YAML, with the same content as definitions_json().
 std::string definitions_yaml(const Definitions& definitions);
 
-/// One thing that definitions want.
+/// One object of a definitions document.
 struct DefinedObject {
-  std::string vhost;  // that it is in; of a virtual host its name, of a user nothing
-  std::string text;   // "queue 'a'"; with " of virtual host 'b'" if that is not the reader's own
-  /// Makes it.
+  std::string vhost;  // the object's virtual host; empty for a user
+  std::string text;   // label for messages, e.g. "queue 'a' of virtual host 'b'"
+  /// The operation that creates the object.
   v1::CatalogOperation operation;
 };
 
-/// All of them in the order in which they can be made. `home` is the virtual host that is not told.
+/// Returns all objects in dependency order. Labels omit the virtual host `home`.
 std::vector<DefinedObject> objects_of(const Definitions& definitions, const std::string& home);
 
-/// How something that is wanted is to what there is.
+/// The result of comparing a desired object with the catalog.
 struct Compared {
   enum class State { kMissing, kEqual, kDifferent };
   State state = State::kMissing;
-  /// Of what is different: "durable is false, wanted true; x-expires is not set, wanted 10".
+  /// For kDifferent, a description such as "durable is false, wanted true".
   std::string difference{};
 };
-/// Compares what an operation of objects_of() makes with what has its name. The virtual host "/",
-/// which is always there, counts as missing while it has no limits and is to have some.
+/// Compares the object that `wanted` would create with the existing one. The virtual host "/"
+/// counts as missing if it has no limits and `wanted` sets some.
 Compared compare(const v1::CatalogOperation& wanted, const CatalogState& current);
 
-/// A catalog of these, and no more: for compare().
+/// Builds a catalog that contains exactly `definitions`, for use with compare().
 CatalogState catalog_of(const Definitions& definitions);
 
-/// What is different between two of them, as lines for people: "+ queue 'a'" is only in `wanted`,
-/// "- ..." only in `current`, "~ queue 'a': durable is false, wanted true" in both.
+/// Labels of the objects that are only in `wanted` (missing), differ between the two documents, or
+/// are only in `current` (surplus).
 struct DefinitionDifferences {
   std::vector<std::string> missing;
   std::vector<std::string> different;
@@ -106,7 +103,7 @@ struct DefinitionDifferences {
 DefinitionDifferences compare_definitions(const Definitions& wanted, const Definitions& current,
                                           const std::string& home);
 
-/// "exchange 'a' to queue 'b' with key 'k' and arguments {..}"
+/// Returns a label such as "binding of exchange 'a' to queue 'b' with key 'k'".
 std::string binding_text(const v1::BindingDefinition& binding);
 
 }  // namespace segue

@@ -1,94 +1,99 @@
-// Reading a document of definitions of our own (common/definitions/definitions.h); of RabbitMQ's in
-// definitions_rabbitmq.cc.
+// Reads Segue's definitions format. See definitions_rabbitmq.cc for RabbitMQ's.
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
 #include "common/definitions/definitions_members.h"
 #include "common/process/regular_file.h"
 
+#include <nlohmann/json.hpp>
+
+#include <fmt/core.h>
+
 namespace segue {
 
 namespace {
 
-/// Reads the lists of one document into definitions.
-class OwnReader {
+/// Converts a document in Segue's format to Definitions.
+class NativeReader {
  public:
-  OwnReader(const JsonValue& document, const std::string& vhost, Definitions& to)
+  NativeReader(const JsonValue& document, const std::string& vhost, Definitions& to)
       : document_(document), vhost_(vhost), to_(to) {}
 
   Status read() {
-    const JsonValue* format = document_.find("segue_definitions");
-    if (format->whole() == nullptr || *format->whole() != 1) {
-      return wrong_definitions("segue_definitions is not 1: the document is of a newer version");
+    const JsonValue* format = find_member(document_, "segue_definitions");
+    if (as_integer(*format) == nullptr || *as_integer(*format) != 1) {
+      return invalid_definitions(
+          "segue_definitions is not 1: the document requires a newer version of Segue");
     }
     Members top(document_, "the document");
     top.only({"segue_definitions", "vhosts", "exchanges", "queues", "bindings", "policies", "users",
               "permissions"});
     SEGUE_RETURN_IF_ERROR(top.status());
-    SEGUE_RETURN_IF_ERROR(each("vhosts", &OwnReader::vhost));
-    SEGUE_RETURN_IF_ERROR(each("exchanges", &OwnReader::exchange));
-    SEGUE_RETURN_IF_ERROR(each("queues", &OwnReader::queue));
-    SEGUE_RETURN_IF_ERROR(each("policies", &OwnReader::policy));
-    SEGUE_RETURN_IF_ERROR(each("bindings", &OwnReader::binding));
-    SEGUE_RETURN_IF_ERROR(each("users", &OwnReader::user));
-    return each("permissions", &OwnReader::permission);
+    SEGUE_RETURN_IF_ERROR(each("vhosts", &NativeReader::vhost));
+    SEGUE_RETURN_IF_ERROR(each("exchanges", &NativeReader::exchange));
+    SEGUE_RETURN_IF_ERROR(each("queues", &NativeReader::queue));
+    SEGUE_RETURN_IF_ERROR(each("policies", &NativeReader::policy));
+    SEGUE_RETURN_IF_ERROR(each("bindings", &NativeReader::binding));
+    SEGUE_RETURN_IF_ERROR(each("users", &NativeReader::user));
+    return each("permissions", &NativeReader::permission);
   }
 
  private:
-  using ReadItem = Status (OwnReader::*)(Members& members, const std::string& place);
+  using ReadItem = Status (NativeReader::*)(Members& members, const std::string& path);
 
   Status each(const char* list, ReadItem read_item) {
-    return each_item(document_, list, [&](const JsonValue& item, const std::string& place) {
-      Members members(item, place);
-      return (this->*read_item)(members, place);
+    return each_item(document_, list, [&](const JsonValue& item, const std::string& path) {
+      Members members(item, path);
+      return (this->*read_item)(members, path);
     });
   }
-  static Status twice(const std::string& place, const char* kind, const std::string& name) {
-    return wrong_definitions(place + ": " + kind + " '" + printable(name) +
-                             "' is in the document twice");
+  static Status twice(const std::string& path, const char* kind, const std::string& name) {
+    return invalid_definitions(
+        fmt::format("{}: {} '{}' is in the document twice", path, kind, printable(name)));
   }
 
-  Status vhost(Members& members, const std::string& place) {
+  Status vhost(Members& members, const std::string& path) {
     members.only({"name", "max_queues", "max_sessions", "max_bytes"});
     v1::VhostDefinition vhost;
     vhost.set_name(members.text("name"));
-    if (const auto most = members.limit("max_queues")) vhost.set_max_queues(*most);
-    if (const auto most = members.limit("max_sessions")) vhost.set_max_sessions(*most);
-    if (const auto most = members.limit("max_bytes")) vhost.set_max_bytes(*most);
+    if (const auto max = members.limit("max_queues")) vhost.set_max_queues(*max);
+    if (const auto max = members.limit("max_sessions")) vhost.set_max_sessions(*max);
+    if (const auto max = members.limit("max_bytes")) vhost.set_max_bytes(*max);
     SEGUE_RETURN_IF_ERROR(members.status());
     if (to_.vhosts.emplace(vhost.name(), vhost).second) return {};
-    return twice(place, "virtual host", vhost.name());
+    return twice(path, "virtual host", vhost.name());
   }
-  Status exchange(Members& members, const std::string& place) {
+  Status exchange(Members& members, const std::string& path) {
     members.only({"name", "vhost", "type", "durable", "auto_delete", "internal", "arguments"});
     v1::ExchangeDefinition exchange;
     exchange.set_vhost(members.text("vhost", vhost_));
     exchange.set_type(members.text("type"));
-    exchange.set_durable(members.truth("durable", true));
-    exchange.set_auto_delete(members.truth("auto_delete", false));
-    exchange.set_internal(members.truth("internal", false));
+    exchange.set_durable(members.boolean("durable", true));
+    exchange.set_auto_delete(members.boolean("auto_delete", false));
+    exchange.set_internal(members.boolean("internal", false));
     *exchange.mutable_arguments() = members.fields("arguments");
     exchange.set_name(members.text("name"));
     SEGUE_RETURN_IF_ERROR(members.status());
     const Definitions::Key key(exchange.vhost(), exchange.name());
     if (to_.exchanges.emplace(key, exchange).second) return {};
-    return twice(place, "exchange", exchange.name());
+    return twice(path, "exchange", exchange.name());
   }
-  Status queue(Members& members, const std::string& place) {
+  Status queue(Members& members, const std::string& path) {
     members.only({"name", "vhost", "durable", "auto_delete", "arguments"});
     v1::QueueDefinition queue;
     queue.set_vhost(members.text("vhost", vhost_));
-    queue.set_durable(members.truth("durable", true));
-    queue.set_auto_delete(members.truth("auto_delete", false));
+    queue.set_durable(members.boolean("durable", true));
+    queue.set_auto_delete(members.boolean("auto_delete", false));
     *queue.mutable_arguments() = members.fields("arguments");
     queue.set_name(members.text("name"));
     SEGUE_RETURN_IF_ERROR(members.status());
     if (queue.name().empty()) {
-      return wrong_definitions(place + ".name is empty: a server would make one up each time");
+      return invalid_definitions(
+          path + ".name is empty: every import would create another server-named queue");
     }
     if (to_.queues.emplace(Definitions::Key(queue.vhost(), queue.name()), queue).second) return {};
-    return twice(place, "queue", queue.name());
+    return twice(path, "queue", queue.name());
   }
-  Status policy(Members& members, const std::string& place) {
+  Status policy(Members& members, const std::string& path) {
     members.only({"name", "vhost", "pattern", "apply_to", "priority", "definition"});
     v1::PolicyDefinition policy;
     policy.set_vhost(members.text("vhost", vhost_));
@@ -100,9 +105,9 @@ class OwnReader {
     SEGUE_RETURN_IF_ERROR(members.status());
     const Definitions::Key key(policy.vhost(), policy.name());
     if (to_.policies.emplace(key, policy).second) return {};
-    return twice(place, "policy", policy.name());
+    return twice(path, "policy", policy.name());
   }
-  Status binding(Members& members, const std::string& place) {
+  Status binding(Members& members, const std::string& path) {
     members.only({"exchange", "vhost", "queue", "to_exchange", "routing_key", "arguments"});
     v1::BindingDefinition binding;
     binding.set_vhost(members.text("vhost", vhost_));
@@ -113,22 +118,22 @@ class OwnReader {
     *binding.mutable_arguments() = members.fields("arguments");
     SEGUE_RETURN_IF_ERROR(members.status());
     if (binding.queue().empty() == binding.to_exchange().empty()) {
-      return wrong_definitions(place + " must have either a queue or a to_exchange");
+      return invalid_definitions(path + " must have either a queue or a to_exchange");
     }
     to_.bindings.push_back(std::move(binding));
     return {};
   }
-  Status user(Members& members, const std::string& place) {
+  Status user(Members& members, const std::string& path) {
     members.only({"name", "password_hash", "administrator"});
     v1::UserDefinition user;
     user.set_name(members.text("name"));
     user.set_password_hash(members.text("password_hash"));
-    user.set_administrator(members.truth("administrator", false));
+    user.set_administrator(members.boolean("administrator", false));
     SEGUE_RETURN_IF_ERROR(members.status());
     if (to_.users.emplace(user.name(), user).second) return {};
-    return twice(place, "user", user.name());
+    return twice(path, "user", user.name());
   }
-  Status permission(Members& members, const std::string& place) {
+  Status permission(Members& members, const std::string& path) {
     members.only({"user", "vhost", "configure", "write", "read"});
     v1::PermissionDefinition permission;
     permission.set_vhost(members.text("vhost", vhost_));
@@ -139,7 +144,7 @@ class OwnReader {
     SEGUE_RETURN_IF_ERROR(members.status());
     const Definitions::Key key(permission.vhost(), permission.user());
     if (to_.permissions.emplace(key, permission).second) return {};
-    return twice(place, "the permission of user", permission.user());
+    return twice(path, "the permission of user", permission.user());
   }
 
   const JsonValue& document_;
@@ -149,22 +154,21 @@ class OwnReader {
 
 Result<ReadDefinitions> read_document(const JsonValue& document,
                                       const ReadDefinitionsOptions& options) {
-  if (document.object() == nullptr) {
-    return wrong_definitions("the document is " + std::string(document.kind_name()) +
-                             "; definitions are an object");
+  if (!document.is_object()) {
+    return invalid_definitions(
+        fmt::format("the document is {}; definitions are an object", describe_type(document)));
   }
   ReadDefinitions read;
-  if (document.find("segue_definitions") != nullptr) {
-    SEGUE_RETURN_IF_ERROR(OwnReader(document, options.vhost, read.definitions).read());
+  if (find_member(document, "segue_definitions") != nullptr) {
+    SEGUE_RETURN_IF_ERROR(NativeReader(document, options.vhost, read.definitions).read());
     return read;
   }
-  const bool rabbitmq =
-      document.find("rabbit_version") != nullptr || document.find("rabbitmq_version") != nullptr;
+  const bool rabbitmq = find_member(document, "rabbit_version") != nullptr ||
+                        find_member(document, "rabbitmq_version") != nullptr;
   if (!rabbitmq) {
-    return wrong_definitions(
-        "the document is not one of definitions: it has neither a member "
-        "\"segue_definitions\" (written by `segue definitions export`) nor "
-        "\"rabbit_version\" (by RabbitMQ)");
+    return invalid_definitions(
+        "not a definitions document: it has neither a member \"segue_definitions\" (written by "
+        "`segue definitions export`) nor \"rabbit_version\" (by RabbitMQ)");
   }
   SEGUE_RETURN_IF_ERROR(read_rabbitmq_definitions(document, options, read));
   return read;
@@ -175,12 +179,13 @@ Result<ReadDefinitions> read_document(const JsonValue& document,
 Result<ReadDefinitions> read_definitions(std::string_view text,
                                          const ReadDefinitionsOptions& options) {
   const auto wrong = [&](const Status& status) {
-    return wrong_definitions((options.name.empty() ? "" : options.name + ": ") + status.message());
+    return invalid_definitions((options.name.empty() ? "" : options.name + ": ") +
+                               status.message());
   };
   const std::size_t begin = text.find_first_not_of(" \t\r\n");
   const bool yaml = begin != std::string_view::npos && text[begin] != '{' && text[begin] != '[';
   const Result<JsonValue> document = yaml ? parse_yaml(text, options.name) : parse_json(text);
-  // What is wrong with YAML has the name at each of its lines.
+  // YAML errors already include the file name.
   if (!document) return yaml ? document.status() : wrong(document.status());
   Result<ReadDefinitions> read = read_document(*document, options);
   if (!read) return wrong(read.status());
@@ -188,10 +193,10 @@ Result<ReadDefinitions> read_definitions(std::string_view text,
 }
 
 Result<ReadDefinitions> load_definitions(const std::string& path) {
-  const Result<std::string> text = read_regular_file(path, kMostDefinitionsBytes);
+  const Result<std::string> text = read_regular_file(path, kMaxDefinitionsBytes);
   if (text) return read_definitions(*text, {.name = path});
   return Status(text.status().code(),
-                "cannot read the definitions '" + path + "': " + text.status().message());
+                fmt::format("cannot read the definitions '{}': {}", path, text.status().message()));
 }
 
 }  // namespace segue

@@ -1,8 +1,10 @@
 #pragma once
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <cstdint>
 #include <initializer_list>
+#include <nlohmann/json.hpp>
 #include <optional>
 #include <set>
 #include <string>
@@ -17,127 +19,128 @@
 
 namespace segue {
 
-// What readers of documents of definitions have in common.
+// Helpers shared by the readers of Segue and RabbitMQ definitions.
 
-inline Status wrong_definitions(std::string message) {
+inline Status invalid_definitions(std::string message) {
   return Status(Code::kInvalidConfig, std::move(message));
 }
 
-/// One object of the document, read member by member. The first thing that is wrong is kept.
+/// Reads typed members of a JSON object. status() returns the first error.
 class Members {
  public:
-  Members(const JsonValue& object, std::string place) : object_(object), place_(std::move(place)) {
-    if (object_.object() == nullptr) {
-      fail(place_ + " is " + std::string(object_.kind_name()) + "; it must be an object");
+  Members(const JsonValue& object, std::string path) : object_(object), path_(std::move(path)) {
+    if (!object_.is_object()) {
+      fail(fmt::format("{} is {}; it must be an object", path_, describe_type(object_)));
     }
   }
 
-  bool has(std::string_view name) const { return object_.find(name) != nullptr; }
-  std::string text(const char* name, std::optional<std::string> otherwise = std::nullopt) {
-    const JsonValue* value = object_.find(name);
-    if (value == nullptr && otherwise) return *otherwise;
-    if (value == nullptr || value->text() == nullptr) {
-      fail(place_ + "." + name + " is " + kind(value) + "; it must be a string");
+  bool has(std::string_view name) const { return find_member(object_, name) != nullptr; }
+  std::string text(const char* name, std::optional<std::string> fallback = std::nullopt) {
+    const JsonValue* value = find_member(object_, name);
+    if (value == nullptr && fallback) return *fallback;
+    if (value == nullptr || as_string(*value) == nullptr) {
+      fail(fmt::format("{}.{} is {}; it must be a string", path_, name, kind(value)));
       return {};
     }
-    return *value->text();
+    return *as_string(*value);
   }
-  bool truth(const char* name, bool otherwise) {
-    const JsonValue* value = object_.find(name);
-    if (value == nullptr) return otherwise;
-    if (value->truth() == nullptr) {
-      fail(place_ + "." + name + " is " + kind(value) + "; it must be true or false");
-      return otherwise;
+  bool boolean(const char* name, bool fallback) {
+    const JsonValue* value = find_member(object_, name);
+    if (value == nullptr) return fallback;
+    if (as_bool(*value) == nullptr) {
+      fail(fmt::format("{}.{} is {}; it must be true or false", path_, name, kind(value)));
+      return fallback;
     }
-    return *value->truth();
+    return *as_bool(*value);
   }
-  /// A whole number, not negative; nothing if it is missing.
+  /// Reads a non-negative integer. Returns nullopt if the member is missing.
   std::optional<std::uint64_t> limit(const char* name) {
-    const JsonValue* value = object_.find(name);
+    const JsonValue* value = find_member(object_, name);
     if (value == nullptr) return std::nullopt;
-    if (value->whole() != nullptr && *value->whole() >= 0) {
-      return static_cast<std::uint64_t>(*value->whole());
+    if (as_integer(*value) != nullptr && *as_integer(*value) >= 0) {
+      return static_cast<std::uint64_t>(*as_integer(*value));
     }
-    fail(place_ + "." + name + " is " + kind(value) +
-         (value->whole() != nullptr ? " below 0" : "") + "; it must be a whole number from 0 on");
+    fail(fmt::format("{}.{} is {}{}; it must be a non-negative integer", path_, name, kind(value),
+                     as_integer(*value) != nullptr ? " below 0" : ""));
     return std::nullopt;
   }
-  /// A whole number of 32 bits; 0 if it is missing.
+  /// Reads a 32-bit integer. Returns 0 if the member is missing.
   std::int32_t number(const char* name) {
-    const JsonValue* value = object_.find(name);
+    const JsonValue* value = find_member(object_, name);
     if (value == nullptr) return 0;
-    const bool fits =
-        value->whole() != nullptr && *value->whole() == static_cast<std::int32_t>(*value->whole());
-    if (fits) return static_cast<std::int32_t>(*value->whole());
-    fail(place_ + "." + name + " is " + kind(value) + "; it must be a whole number of 32 bits");
+    const bool fits = as_integer(*value) != nullptr &&
+                      *as_integer(*value) == static_cast<std::int32_t>(*as_integer(*value));
+    if (fits) return static_cast<std::int32_t>(*as_integer(*value));
+    fail(fmt::format("{}.{} is {}; it must be a 32-bit integer", path_, name, kind(value)));
     return 0;
   }
-  /// The names of fields(), each once, in the order of the document.
+  /// Returns the distinct keys of the table `name`, in document order.
   std::vector<std::string> field_names(const char* name) const {
-    const JsonValue* value = object_.find(name);
+    const JsonValue* value = find_member(object_, name);
     std::vector<std::string> names;
-    if (value == nullptr || value->object() == nullptr) return names;
+    if (value == nullptr || !value->is_object()) return names;
     std::set<std::string_view> known;
-    for (const auto& [field, content] : *value->object()) {
+    for (const auto& [field, content] : value->items()) {
       if (known.insert(field).second) names.push_back(field);
     }
     return names;
   }
   FieldMap fields(const char* name) {
-    const JsonValue* value = object_.find(name);
+    const JsonValue* value = find_member(object_, name);
     if (value == nullptr) return {};
-    // An empty table of a language without tables.
-    if (value->array() != nullptr && value->array()->empty()) return {};
+    // Some exporters write an empty table as [].
+    if (value->is_array() && value->empty()) return {};
     Result<FieldMap> read = fields_of(*value);
     if (!read) {
-      fail(place_ + "." + name + ": " + read.status().message());
+      fail(fmt::format("{}.{}: {}", path_, name, read.status().message()));
       return {};
     }
     return std::move(*read);
   }
-  /// Members that nobody asked for are mistakes.
+  /// Rejects any member that is not in `known`.
   void only(std::initializer_list<std::string_view> known) {
-    if (object_.object() == nullptr) return;
-    for (const auto& [name, value] : *object_.object()) {
+    if (!object_.is_object()) return;
+    for (const auto& [name, value] : object_.items()) {
       if (std::find(known.begin(), known.end(), name) != known.end()) continue;
       std::string list;
       for (const std::string_view one : known)
         list += (list.empty() ? "" : ", ") + std::string(one);
-      fail(place_ + " has a member '" + printable(name) + "' that is not known; there are " + list);
+      fail(fmt::format("{} has an unknown member '{}'; valid members: {}", path_, printable(name),
+                       list));
     }
   }
   const Status& status() const { return status_; }
 
  private:
   static std::string kind(const JsonValue* value) {
-    return value == nullptr ? "missing" : std::string(value->kind_name());
+    return value == nullptr ? "missing" : describe_type(*value);
   }
   void fail(std::string message) {
-    if (status_.is_ok()) status_ = wrong_definitions(std::move(message));
+    if (status_.is_ok()) status_ = invalid_definitions(std::move(message));
   }
 
   const JsonValue& object_;
-  std::string place_;
+  std::string path_;
   Status status_;
 };
 
-/// Calls visit(object, place) for each item of a list that may be missing.
+/// Calls visit(item, path) for each item of the optional list `name`.
 template <typename Visit>
 Status each_item(const JsonValue& document, const char* name, const Visit& visit) {
-  const JsonValue* list = document.find(name);
+  const JsonValue* list = find_member(document, name);
   if (list == nullptr) return {};
-  if (list->array() == nullptr) {
-    return wrong_definitions(std::string(name) + " is " + std::string(list->kind_name()) +
-                             "; it must be a list");
+  if (!list->is_array()) {
+    return invalid_definitions(
+        fmt::format("{} is {}; it must be a list", name, describe_type(*list)));
   }
-  for (std::size_t i = 0; i < list->array()->size(); ++i) {
-    const std::string place = std::string(name) + "[" + std::to_string(i) + "]";
-    if (const Status status = visit((*list->array())[i], place); !status) return status;
+  for (std::size_t i = 0; i < list->size(); ++i) {
+    const std::string path = fmt::format("{}[{}]", name, i);
+    SEGUE_RETURN_IF_ERROR(visit((*list)[i], path));
   }
   return {};
 }
 
-/// RabbitMQ's document.
+/// Converts a RabbitMQ definitions export and notes every adapted or skipped object in `to`.
 Status read_rabbitmq_definitions(const JsonValue& document, const ReadDefinitionsOptions& options,
                                  ReadDefinitions& to);
 

@@ -1,4 +1,6 @@
-// Writing documents of definitions (common/definitions/definitions.h).
+// Writes definitions as JSON or YAML.
+#include <fmt/core.h>
+#include <nlohmann/json.hpp>
 #include <tuple>
 
 #include "common/config/yaml_text.h"
@@ -10,7 +12,7 @@ namespace segue {
 
 namespace {
 
-/// The lines of a document's lists.
+/// Formats a JSON list with one object per line.
 class Lines {
  public:
   explicit Lines(bool with_vhosts) : with_vhosts_(with_vhosts) {}
@@ -26,7 +28,7 @@ class Lines {
   }
   void end() { lines_.push_back(json_.end_object().take()); }
   std::string section(const char* name) {
-    std::string out = std::string(",\n\"") + name + "\": [";
+    std::string out = fmt::format(",\n\"{}\": [", name);
     for (std::size_t i = 0; i < lines_.size(); ++i) out += (i == 0 ? "\n  " : ",\n  ") + lines_[i];
     out += lines_.empty() ? "]" : "\n]";
     lines_.clear();
@@ -128,7 +130,7 @@ void write_permissions(const Definitions& definitions, Lines& lines) {
 
 std::string definitions_yaml(const Definitions& definitions) {
   const auto document = parse_json(definitions_json(definitions));
-  // Nested deeper than the reader goes; JSON is YAML, too.
+  // If the nesting exceeds the parser's limit, fall back to JSON, which is also valid YAML.
   return document ? yaml_text(*document) : definitions_json(definitions);
 }
 

@@ -1,8 +1,10 @@
-// Reading the document that RabbitMQ exports (common/definitions/definitions.h).
+// Imports RabbitMQ's definitions export.
+#include <fmt/core.h>
 #include <algorithm>
 #include <array>
 #include <limits>
 #include <map>
+#include <nlohmann/json.hpp>
 #include <set>
 #include <sstream>
 
@@ -18,9 +20,8 @@ namespace segue {
 namespace {
 
 constexpr std::string_view kDeduplicationPlugin = "x-message-deduplication";
-/// Arguments of its queues that are left out: how it keeps them is ours to know, and what a plugin
-/// does there has another name here.
-constexpr std::array kNotNeeded = {
+/// Queue arguments that are dropped because they configure RabbitMQ's storage or plugins.
+constexpr std::array kIgnoredArguments = {
     std::string_view("x-queue-type"),
     std::string_view("x-queue-mode"),
     std::string_view("x-queue-version"),
@@ -35,7 +36,7 @@ constexpr std::array kNotNeeded = {
     std::string_view("x-ha-policy"),
 };
 
-/// What its policies set that has the same meaning here.
+/// Policy keys that mean the same in RabbitMQ and Segue.
 constexpr std::array kPolicyKeys = {
     std::string_view("message-ttl"),        std::string_view("expires"),
     std::string_view("max-length"),         std::string_view("max-length-bytes"),
@@ -44,22 +45,22 @@ constexpr std::array kPolicyKeys = {
     std::string_view("delivery-limit"),     std::string_view("consumer-timeout"),
 };
 
-/// Types of exchanges that are here as well.
+/// Exchange types that Segue supports.
 constexpr std::array kKnownTypes = {std::string_view("direct"), std::string_view("fanout"),
                                     std::string_view("topic"), std::string_view("headers"),
                                     std::string_view("x-consistent-hash")};
 
-/// Arguments of exchanges that have the same meaning here.
+/// Exchange arguments that mean the same in RabbitMQ and Segue.
 constexpr std::array kExchangeArguments = {std::string_view("alternate-exchange"),
                                            std::string_view("hash-header"),
                                            std::string_view("hash-property")};
 
-/// How it hashes passwords unless it was told otherwise.
+/// RabbitMQ's default password hashing algorithm.
 constexpr std::string_view kHashing = "rabbit_password_hashing_sha256";
-/// The user that it makes by itself, and the password.
+/// The name and password of RabbitMQ's default user.
 constexpr std::string_view kGuest = "guest";
 
-/// "x-delivery-limit": -1.
+/// Returns true for a negative value, which RabbitMQ uses to mean unlimited.
 bool is_no_limit(const v1::FieldValue& value) {
   return value.kind_case() == v1::FieldValue::kIntValue && value.int_value() < 0;
 }
@@ -88,24 +89,23 @@ class RabbitReader {
       SEGUE_RETURN_IF_ERROR(each("users", &RabbitReader::user));
       SEGUE_RETURN_IF_ERROR(each("permissions", &RabbitReader::permission));
     }
-    policies_that_join();
+    note_merged_policies();
     other_sections();
     return other_vhosts();
   }
 
  private:
-  using ReadItem = Status (RabbitReader::*)(const JsonValue& item, const std::string& place);
+  using ReadItem = Status (RabbitReader::*)(const JsonValue& item, const std::string& path);
 
   Status each(const char* list, ReadItem read_item) {
-    return each_item(document_, list, [&](const JsonValue& item, const std::string& place) {
-      return (this->*read_item)(item, place);
+    return each_item(document_, list, [&](const JsonValue& item, const std::string& path) {
+      return (this->*read_item)(item, path);
     });
   }
   void note(bool left_out, std::string object, std::string text) {
     to_.notes.push_back({left_out, std::move(object), std::move(text)});
   }
-  /// Where the item goes; nothing if it is not wanted: those of other virtual hosts are told of
-  /// together.
+  /// Returns the virtual host to import the item into, or nullopt if `from_vhost` excludes it.
   std::optional<std::string> destination(Members& members) {
     const std::string vhost = members.text("vhost", options_.from_vhost.value_or(options_.vhost));
     if (!options_.from_vhost) return vhost;
@@ -114,94 +114,96 @@ class RabbitReader {
     return options_.vhost;
   }
   std::string object(const char* kind, const std::string& vhost, const std::string& name) const {
-    return std::string(kind) + " '" + printable(name) + "'" + where(vhost);
+    return fmt::format("{} '{}'{}", kind, printable(name), where(vhost));
   }
   std::string where(const std::string& vhost) const {
-    return vhost == options_.vhost ? "" : " of virtual host '" + printable(vhost) + "'";
+    return vhost == options_.vhost ? "" : fmt::format(" of virtual host '{}'", printable(vhost));
   }
-  static bool is_own(const std::string& name) { return name.empty() || name.starts_with("amq."); }
+  static bool is_builtin(const std::string& name) {
+    return name.empty() || name.starts_with("amq.");
+  }
 
-  // Limits are a list when there are none.
-  Status vhost(const JsonValue& item, const std::string& place) {
-    Members members(item, place);
+  // RabbitMQ writes `limits` as an empty list when there are none.
+  Status vhost(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
     const std::string name = members.text("name");
     SEGUE_RETURN_IF_ERROR(members.status());
     to_.definitions.vhosts[name].set_name(name);
-    const JsonValue* limits = item.find("limits");
-    if (limits == nullptr || limits->object() == nullptr) return {};
-    return take_limits(name, *limits, place + ".limits");
+    const JsonValue* limits = find_member(item, "limits");
+    if (limits == nullptr || !limits->is_object()) return {};
+    return take_limits(name, *limits, path + ".limits");
   }
-  Status parameter(const JsonValue& item, const std::string& place) {
-    const JsonValue* component = item.find("component");
-    const JsonValue* value = item.find("value");
-    const bool limits = component != nullptr && component->text() != nullptr &&
-                        *component->text() == "vhost-limits" && value != nullptr;
+  Status parameter(const JsonValue& item, const std::string& path) {
+    const JsonValue* component = find_member(item, "component");
+    const JsonValue* value = find_member(item, "value");
+    const bool limits = component != nullptr && as_string(*component) != nullptr &&
+                        *as_string(*component) == "vhost-limits" && value != nullptr;
     if (!limits) {
       ++other_parameters_;
       return {};
     }
-    Members members(item, place);
+    Members members(item, path);
     const std::string vhost = members.text("vhost", options_.vhost);
     SEGUE_RETURN_IF_ERROR(members.status());
-    return take_limits(vhost, *value, place + ".value");
+    return take_limits(vhost, *value, path + ".value");
   }
-  Status take_limits(const std::string& vhost, const JsonValue& limits, const std::string& place) {
-    Members members(limits, place);
+  Status take_limits(const std::string& vhost, const JsonValue& limits, const std::string& path) {
+    Members members(limits, path);
     SEGUE_RETURN_IF_ERROR(members.status());
     v1::VhostDefinition& definition = to_.definitions.vhosts[vhost];
     definition.set_name(vhost);
-    for (const auto& [name, value] : *limits.object()) {
-      // Below 0: no limit.
-      const bool limit = value.whole() != nullptr && *value.whole() >= 0;
+    for (const auto& [name, value] : limits.items()) {
+      // A negative value means unlimited.
+      const bool limit = as_integer(value) != nullptr && *as_integer(value) >= 0;
       if (name == "max-queues") {
-        if (limit) definition.set_max_queues(static_cast<std::uint64_t>(*value.whole()));
+        if (limit) definition.set_max_queues(static_cast<std::uint64_t>(*as_integer(value)));
       } else if (name == "max-connections") {
         if (!limit) continue;
-        definition.set_max_sessions(static_cast<std::uint64_t>(*value.whole()));
-        note(false, "virtual host '" + printable(vhost) + "'",
-             "its limit max-connections is one of sessions at each router here (max_sessions)");
+        definition.set_max_sessions(static_cast<std::uint64_t>(*as_integer(value)));
+        note(false, fmt::format("virtual host '{}'", printable(vhost)),
+             "its limit max-connections becomes max_sessions, which applies per router");
       } else {
-        note(false, "virtual host '" + printable(vhost) + "'",
-             "its limit '" + printable(name) + "' has no meaning here, and is left out");
+        note(false, fmt::format("virtual host '{}'", printable(vhost)),
+             fmt::format("its limit '{}' is not supported and is ignored", printable(name)));
       }
     }
     return {};
   }
 
-  Status exchange(const JsonValue& item, const std::string& place) {
-    Members members(item, place);
+  Status exchange(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
     const std::string name = members.text("name");
     std::string type = members.text("type");
     v1::ExchangeDefinition exchange;
-    exchange.set_durable(members.truth("durable", true));
-    exchange.set_auto_delete(members.truth("auto_delete", false));
-    exchange.set_internal(members.truth("internal", false));
+    exchange.set_durable(members.boolean("durable", true));
+    exchange.set_auto_delete(members.boolean("auto_delete", false));
+    exchange.set_internal(members.boolean("internal", false));
     FieldMap arguments = members.fields("arguments");
     const std::optional<std::string> vhost = destination(members);
-    if (!members.status() || !vhost || is_own(name)) return members.status();
-    const std::string told = object("exchange", *vhost, name);
+    if (!members.status() || !vhost || is_builtin(name)) return members.status();
+    const std::string label = object("exchange", *vhost, name);
     const auto delayed = arguments.find("x-delayed-type");
     if (type == kDelayedExchangeType && delayed != arguments.end()) {
       type = delayed->second.string_value();
       if (contains(kKnownTypes, type)) {
-        note(false, told,
-             "is of type 'x-delayed-message' there, and of its x-delayed-type '" + type +
-                 "' here: " + std::string(kDelaysElsewhere));
+        note(false, label,
+             fmt::format("type 'x-delayed-message' is replaced by its x-delayed-type '{}': {}",
+                         type, kDelayedMessageHint));
       }
       arguments.erase("x-delayed-type");
     }
     if (!contains(kKnownTypes, type)) {
-      note(true, told, "there is no exchange type '" + printable(type) + "' here");
+      note(true, label, fmt::format("exchange type '{}' is not supported", printable(type)));
       left_out_exchanges_.emplace(*vhost, name);
       return {};
     }
     for (const std::string& argument : members.field_names("arguments")) {
-      if (!arguments.contains(argument)) continue;  // the type that it became
+      if (!arguments.contains(argument)) continue;  // x-delayed-type was handled above
       if (contains(kExchangeArguments, argument)) {
         (*exchange.mutable_arguments())[argument] = arguments.at(argument);
       } else {
-        note(false, told,
-             "its argument '" + printable(argument) + "' has no meaning here, and is left out");
+        note(false, label,
+             fmt::format("its argument '{}' is not supported and is ignored", printable(argument)));
       }
     }
     exchange.set_vhost(*vhost);
@@ -211,37 +213,38 @@ class RabbitReader {
     return {};
   }
 
-  Status queue(const JsonValue& item, const std::string& place) {
-    Members members(item, place);
+  Status queue(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
     const std::string name = members.text("name");
     v1::QueueDefinition queue;
-    queue.set_durable(members.truth("durable", true));
-    queue.set_auto_delete(members.truth("auto_delete", false));
+    queue.set_durable(members.boolean("durable", true));
+    queue.set_auto_delete(members.boolean("auto_delete", false));
     const FieldMap arguments = members.fields("arguments");
     const std::optional<std::string> vhost = destination(members);
     if (!members.status() || !vhost) return members.status();
-    const std::string told = object("queue", *vhost, name);
-    if (is_own(name)) {
-      note(true, told, "names that begin with 'amq.' are the server's to give");
+    const std::string label = object("queue", *vhost, name);
+    if (is_builtin(name)) {
+      note(true, label, "names that begin with 'amq.' are reserved");
       left_out_queues_.emplace(*vhost, name);
       return {};
     }
     const auto type = arguments.find("x-queue-type");
     if (type != arguments.end() && type->second.string_value() == "stream") {
-      note(true, told, "is a stream: there are only queues here");
+      note(true, label, "is a stream: Segue supports only queues");
       left_out_queues_.emplace(*vhost, name);
       return {};
     }
     for (const std::string& argument : members.field_names("arguments")) {
-      std::string why(why_not_needed(argument));
-      if (why.empty() && find_queue_argument(argument) == nullptr) why = "has no meaning here";
+      std::string why(why_unsupported(argument));
+      if (why.empty() && find_queue_argument(argument) == nullptr) why = "is not supported";
       if (why.empty() && argument == kDeliveryLimit.name && is_no_limit(arguments.at(argument))) {
-        why = "means no limit, as its absence does here";
+        why = "means no limit, which is the default";
       }
       if (why.empty()) {
         (*queue.mutable_arguments())[argument] = arguments.at(argument);
       } else {
-        note(false, told, "its argument '" + printable(argument) + "' is left out: it " + why);
+        note(false, label,
+             fmt::format("its argument '{}' is ignored: it {}", printable(argument), why));
       }
     }
     queue.set_vhost(*vhost);
@@ -250,8 +253,8 @@ class RabbitReader {
     return {};
   }
 
-  Status binding(const JsonValue& item, const std::string& place) {
-    Members members(item, place);
+  Status binding(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
     v1::BindingDefinition binding;
     binding.set_exchange(members.text("source"));
     const std::string to = members.text("destination");
@@ -264,22 +267,23 @@ class RabbitReader {
     binding.set_routing_key(members.text("routing_key", ""));
     *binding.mutable_arguments() = members.fields("arguments");
     const std::optional<std::string> vhost = destination(members);
-    // Those of the default exchange are there by themselves.
+    // Bindings of the default exchange are implicit.
     if (!members.status() || !vhost || binding.exchange().empty()) return members.status();
     binding.set_vhost(*vhost);
     const bool missing = left_out_exchanges_.contains({*vhost, binding.exchange()}) ||
                          (to_queue ? left_out_queues_ : left_out_exchanges_).contains({*vhost, to});
     if (missing) {
-      note(true, binding_text(binding) + where(*vhost), "what it binds is left out");
+      note(true, binding_text(binding) + where(*vhost),
+           "its source or destination is not imported");
     } else {
       to_.definitions.bindings.push_back(std::move(binding));
     }
     return {};
   }
 
-  /// Keys that say how RabbitMQ keeps messages go; what else is not known is left out too.
-  Status policy(const JsonValue& item, const std::string& place) {
-    Members members(item, place);
+  /// Imports a policy, dropping unsupported keys.
+  Status policy(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
     v1::PolicyDefinition policy;
     policy.set_name(members.text("name"));
     policy.set_pattern(members.text("pattern"));
@@ -288,92 +292,95 @@ class RabbitReader {
     const FieldMap definition = members.fields("definition");
     const std::optional<std::string> vhost = destination(members);
     if (!members.status() || !vhost) return members.status();
-    const std::string told = object("policy", *vhost, policy.name());
+    const std::string label = object("policy", *vhost, policy.name());
     policy.set_vhost(*vhost);
     if (policy.apply_to() == "classic_queues" || policy.apply_to() == "quorum_queues") {
-      note(false, told, "is for " + policy.apply_to() + " there, and for all queues here");
+      note(false, label,
+           fmt::format("applies to {} in RabbitMQ, but to all queues in Segue", policy.apply_to()));
       policy.set_apply_to("queues");
     } else if (policy.apply_to() == "streams") {
-      note(true, told, "is for streams: there are only queues here");
+      note(true, label, "is for streams: Segue supports only queues");
       return {};
     }
-    v1::PolicyDefinition as_there = policy;
-    as_there.mutable_definition()->insert(definition.begin(), definition.end());
-    policies_there_.set(as_there);
+    v1::PolicyDefinition original = policy;
+    original.mutable_definition()->insert(definition.begin(), definition.end());
+    rabbitmq_policies_.set(original);
     for (const std::string& key : members.field_names("definition")) {
       if (key == "delivery-limit" && is_no_limit(definition.at(key))) {
-        note(false, told, "its key 'delivery-limit' means no limit, and is left out");
+        note(false, label, "its key 'delivery-limit' means no limit and is ignored");
       } else if (contains(kPolicyKeys, key)) {
         (*policy.mutable_definition())[key] = definition.at(key);
       } else {
-        note(false, told, "its key '" + printable(key) + "' has no meaning here, and is left out");
+        note(false, label,
+             fmt::format("its key '{}' is not supported and is ignored", printable(key)));
       }
     }
     if (policy.definition().empty()) {
-      note(true, told, "nothing is left that it sets");
+      note(true, label, "sets no supported keys");
       return {};
     }
     to_.definitions.policies[{*vhost, policy.name()}] = std::move(policy);
     return {};
   }
 
-  /// Its hashes are ours, if they are of the usual kind.
-  Status user(const JsonValue& item, const std::string& place) {
-    Members members(item, place);
+  /// Imports a user. Only RabbitMQ's default SHA-256 password hashes are compatible.
+  Status user(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
     v1::UserDefinition user;
     user.set_name(members.text("name"));
     user.set_password_hash(members.text("password_hash", ""));
     const std::string hashing = members.text("hashing_algorithm", std::string(kHashing));
     if (!members.status()) return members.status();
-    const std::string told = "user '" + printable(user.name()) + "'";
+    const std::string label = fmt::format("user '{}'", printable(user.name()));
     std::string why;
     if (hashing != kHashing || !check_password_hash(user.password_hash())) {
-      why = "its password cannot be taken over (" +
-            (hashing == kHashing ? "there is none" : printable(hashing)) +
-            "): make it anew (segue user create)";
-    } else if (user.name() == kGuest && is_password(kGuest, user.password_hash())) {
-      why = "everybody knows its password: make a user of your own (segue user create)";
+      why =
+          fmt::format("its password cannot be imported ({}): recreate the user (segue user create)",
+                      hashing == kHashing ? "there is none" : printable(hashing));
+    } else if (user.name() == kGuest && verify_password(kGuest, user.password_hash())) {
+      why = "has the well-known default password: create your own user (segue user create)";
     }
     if (!why.empty()) {
-      note(true, told, std::move(why));
+      note(true, label, std::move(why));
       return {};
     }
     for (const std::string& tag : tags_of(item)) {
       if (tag == "administrator") {
         user.set_administrator(true);
       } else {
-        note(false, told, "its tag '" + printable(tag) + "' has no meaning here, and is left out");
+        note(false, label,
+             fmt::format("its tag '{}' is not supported and is ignored", printable(tag)));
       }
     }
     to_.definitions.users[user.name()] = std::move(user);
     return {};
   }
-  /// A list, or a text with commas.
+  /// Returns the user's tags, which may be a list or a comma-separated string.
   static std::vector<std::string> tags_of(const JsonValue& user) {
     std::vector<std::string> tags;
-    const JsonValue* const value = user.find("tags");
+    const JsonValue* const value = find_member(user, "tags");
     if (value == nullptr) return tags;
-    if (value->array() != nullptr) {
-      for (const JsonValue& tag : *value->array()) {
-        if (tag.text() != nullptr) tags.push_back(*tag.text());
+    if (value->is_array()) {
+      for (const JsonValue& tag : *value) {
+        if (as_string(tag) != nullptr) tags.push_back(*as_string(tag));
       }
-    } else if (value->text() != nullptr) {
-      std::istringstream words(*value->text());
+    } else if (as_string(*value) != nullptr) {
+      std::istringstream words(*as_string(*value));
       for (std::string tag; std::getline(words, tag, ',');) {
         if (!tag.empty()) tags.push_back(tag);
       }
     }
     return tags;
   }
-  Status permission(const JsonValue& item, const std::string& place) {
-    Members members(item, place);
+  Status permission(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
     v1::PermissionDefinition permission;
     permission.set_vhost(members.text("vhost", options_.vhost));
     permission.set_user(members.text("user"));
     permission.set_configure(members.text("configure", ""));
     permission.set_write(members.text("write", ""));
     permission.set_read(members.text("read", ""));
-    // Of one that is left out nothing more is told.
+    // Permissions of skipped users are dropped without a further note.
     if (!members.status() || !to_.definitions.users.contains(permission.user())) {
       return members.status();
     }
@@ -381,25 +388,26 @@ class RabbitReader {
     return {};
   }
 
-  /// Of the policies that match a name, RabbitMQ goes by one as a whole, and Segue by each key:
-  /// tells which of them say something here that they do not say there.
-  void policies_that_join() {
+  /// Warns about policies that take effect only in Segue. RabbitMQ applies just the
+  /// highest-priority matching policy, whereas Segue merges all matching policies key by key.
+  void note_merged_policies() {
     struct Joins {
-      std::string first;  // that it is in force for
+      std::string first;  // the first affected object
       std::set<std::string> keys;
     };
     std::map<Definitions::Key, Joins> joining;
     const auto look_at = [&](Policies::Target target, const Definitions::Key& key,
                              const char* kind) {
-      const Policies::Values values = policies_there_.values_of(target, key.first, key.second);
-      const auto priority_of = [&](const Policies::Value& said) {
-        return policies_there_.find(key.first, said.policy)->priority();
+      const Policies::Values values = rabbitmq_policies_.values_of(target, key.first, key.second);
+      const auto priority_of = [&](const Policies::Value& setting) {
+        return rabbitmq_policies_.find(key.first, setting.policy)->priority();
       };
-      std::int32_t alone = std::numeric_limits<std::int32_t>::min();
-      for (const auto& [name, said] : values) alone = std::max(alone, priority_of(said));
-      for (const auto& [name, said] : values) {
-        if (priority_of(said) == alone || !contains(kPolicyKeys, name)) continue;
-        Joins& joins = joining[{key.first, std::string(said.policy)}];
+      std::int32_t top_priority = std::numeric_limits<std::int32_t>::min();
+      for (const auto& [name, setting] : values)
+        top_priority = std::max(top_priority, priority_of(setting));
+      for (const auto& [name, setting] : values) {
+        if (priority_of(setting) == top_priority || !contains(kPolicyKeys, name)) continue;
+        Joins& joins = joining[{key.first, std::string(setting.policy)}];
         joins.keys.emplace(name);
         if (joins.first.empty()) joins.first = object(kind, key.first, key.second);
       }
@@ -413,12 +421,13 @@ class RabbitReader {
     for (const auto& [policy, joins] : joining) {
       std::string keys;
       for (const std::string& key : joins.keys) {
-        keys += (keys.empty() ? "'" : ", '") + key + "'";
+        keys += fmt::format("{}{}'", keys.empty() ? "'" : ", '", key);
       }
       note(false, object("policy", policy.first, policy.second),
-           "says " + keys + " of " + joins.first +
-               " here, but not there, where a policy of higher priority alone counts: change its "
-               "pattern if that is not wanted");
+           fmt::format(
+               "sets {} on {} because Segue merges matching policies, whereas RabbitMQ applies "
+               "only the one with the highest priority; change its pattern to avoid this",
+               keys, joins.first));
     }
   }
 
@@ -426,23 +435,23 @@ class RabbitReader {
     constexpr std::array kRead = {std::string_view("exchanges"), std::string_view("queues"),
                                   std::string_view("bindings"), std::string_view("vhosts"),
                                   std::string_view("policies")};
-    for (const auto& [name, value] : *document_.object()) {
-      if (contains(kRead, name) || value.array() == nullptr) continue;
-      std::size_t number = value.array()->size();
-      if (name == "permissions") continue;  // they go with their users
+    for (const auto& [name, value] : document_.items()) {
+      if (contains(kRead, name) || !value.is_array()) continue;
+      std::size_t number = value.size();
+      if (name == "permissions") continue;  // imported together with the users
       if (name == "users") {
         if (options_.from_vhost && number > 0) {
-          note(true, "users", "are of all virtual hosts: --all-vhosts takes them along");
+          note(true, "users", "are cluster-wide: use --all-vhosts to import them");
         }
         continue;
       }
       if (name == "parameters" && !options_.from_vhost) number = other_parameters_;
       if (number == 0) continue;
-      const std::string how_many = " (" + std::to_string(number) + " in the document)";
+      const std::string how_many = fmt::format(" ({} in the document)", number);
       note(true, printable(name),
            name == "topic_permissions"
-               ? "whoever may write to an exchange may use any routing key here" + how_many
-               : "Segue has no such thing" + how_many);
+               ? "not supported: write permission on an exchange allows any routing key" + how_many
+               : "not supported by Segue" + how_many);
     }
   }
 
@@ -451,16 +460,17 @@ class RabbitReader {
     const std::string& wanted = *options_.from_vhost;
     std::string names;
     for (const auto& [vhost, objects] : objects_of_) {
-      names += (names.empty() ? "'" : ", '") + printable(vhost) + "'";
+      names += fmt::format("{}{}'", names.empty() ? "'" : ", '", printable(vhost));
       if (vhost == wanted) continue;
-      note(true, "virtual host '" + printable(vhost) + "'",
-           "has " + counted(objects, "object") +
-               "; --from-vhost takes these in place of those of '" + printable(wanted) +
-               "', --all-vhosts all");
+      note(true, fmt::format("virtual host '{}'", printable(vhost)),
+           fmt::format("has {}; use --from-vhost to import it instead of '{}', or --all-vhosts to "
+                       "import everything",
+                       counted(objects, "object"), printable(wanted)));
     }
     if (objects_of_.empty() || objects_of_.contains(wanted)) return {};
-    return wrong_definitions("there is nothing of the virtual host '" + printable(wanted) +
-                             "' in the document, but of " + names);
+    return invalid_definitions(
+        fmt::format("the document has no objects in virtual host '{}'; it contains {}",
+                    printable(wanted), names));
   }
 
   const JsonValue& document_;
@@ -470,20 +480,20 @@ class RabbitReader {
   std::set<Definitions::Key> left_out_queues_;
   std::map<std::string, std::uint64_t> objects_of_;  // by virtual host
   std::size_t other_parameters_ = 0;
-  Policies policies_there_;
+  Policies rabbitmq_policies_;
 };
 
 }  // namespace
 
-std::string_view why_not_needed(std::string_view queue_argument) {
-  if (!contains(kNotNeeded, queue_argument)) return {};
+std::string_view why_unsupported(std::string_view queue_argument) {
+  if (!contains(kIgnoredArguments, queue_argument)) return {};
   if (queue_argument == "x-dead-letter-strategy") {
-    return "means nothing here, where dead letters are never lost";
+    return "is unnecessary because dead letters are never lost";
   }
   if (queue_argument == kDeduplicationPlugin) {
-    return "is a plugin's of RabbitMQ: the argument x-deduplication-window does that here";
+    return "belongs to a RabbitMQ plugin: use x-deduplication-window instead";
   }
-  return "is about how RabbitMQ keeps messages";
+  return "is specific to RabbitMQ's storage";
 }
 
 Status read_rabbitmq_definitions(const JsonValue& document, const ReadDefinitionsOptions& options,

@@ -4,8 +4,8 @@
 
 namespace segue {
 
-/// Lets this process open as many files and connections as it may: raises its soft limit, which is
-/// often 1,024, to the hard one. What it is afterwards. In main(), before any thread.
+/// Raises the soft limit on open files to the hard limit and returns the resulting limit. Call it
+/// before starting any thread.
 std::uint64_t raise_descriptor_limit();
 
 }  // namespace segue

@@ -5,6 +5,7 @@
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 
+#include <fmt/core.h>
 #include <array>
 #include <map>
 #include <utility>
@@ -20,7 +21,7 @@ class NullLogSink final : public LogSink {
   void write(const LogEvent&) override {}
 };
 
-/// Hands formatted lines to one of spdlog's sinks. The logger's lock is the only one needed.
+/// Adapts a single-threaded spdlog sink. The Logger's mutex protects it.
 class SpdlogSink final : public LogSink {
  public:
   SpdlogSink(std::unique_ptr<spdlog::sinks::sink> sink, LogFormat format)
@@ -56,12 +57,12 @@ std::string_view log_level_name(LogLevel level) {
   return kLevelNames.at(static_cast<std::size_t>(level));
 }
 
-/// Counts the events of each name in its current second.
+/// Limits the rate of each event name using one-second windows.
 class Logger::RateLimits {
  public:
   struct Decision {
     bool write = true;
-    std::uint64_t suppressed_before = 0;  // left out in the second that has ended
+    std::uint64_t suppressed_before = 0;  // events dropped in the previous window
   };
 
   explicit RateLimits(std::uint32_t per_second) : per_second_(per_second) {}
@@ -70,8 +71,7 @@ class Logger::RateLimits {
     if (per_second_ == 0) return {};
     auto found = windows_.find(event);
     if (found == windows_.end()) {
-      // Names are constants of the program; should one be made up at run time, memory stays
-      // bounded.
+      // Bound memory use in case event names are generated at run time.
       if (windows_.size() >= kMaxNames) return {};
       found = windows_.emplace(std::string(event), Window{now, 0, 0}).first;
     }
@@ -87,11 +87,11 @@ class Logger::RateLimits {
     return decision;
   }
 
-  /// Calls `tell(event, count)` for each name that has events left out, and forgets them.
-  template <typename Tell>
-  void drain(const Tell& tell) {
+  /// Calls report(event, count) for each name with suppressed events, and resets the count.
+  template <typename Report>
+  void drain(const Report& report) {
     for (auto& [event, window] : windows_) {
-      if (window.suppressed > 0) tell(event, std::exchange(window.suppressed, 0));
+      if (window.suppressed > 0) report(event, std::exchange(window.suppressed, 0));
     }
   }
 
@@ -155,7 +155,8 @@ Result<std::unique_ptr<LogSink>> file_log_sink(const std::string& path, LogForma
     return std::unique_ptr<LogSink>(std::make_unique<SpdlogSink>(
         std::make_unique<spdlog::sinks::basic_file_sink_st>(path), format));
   } catch (const std::exception& error) {
-    return Status(Code::kIoError, "cannot open the log file '" + path + "': " + error.what());
+    return Status(Code::kIoError,
+                  fmt::format("cannot open the log file '{}': {}", path, error.what()));
   }
 }
 

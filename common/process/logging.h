@@ -21,13 +21,13 @@ namespace segue {
 
 enum class LogLevel : std::uint8_t { kTrace, kDebug, kInfo, kWarn, kError, kOff };
 
-/// "info" and so on; nothing for another word.
+/// Parses a level name such as "info". Returns nullopt for an unknown name.
 std::optional<LogLevel> log_level_from_name(std::string_view name);
 std::string_view log_level_name(LogLevel level);
 
 enum class LogFormat : std::uint8_t { kText, kJson };
 
-/// A field's value. Views are used during the call only.
+/// The value of a log field. Borrows strings for the duration of the logging call.
 class LogValue {
  public:
   using Variant = std::variant<bool, std::int64_t, std::uint64_t, double, std::string_view>;
@@ -69,7 +69,7 @@ struct LogField {
   LogValue value;
 };
 
-/// One event as it goes to a sink. Valid during the call only.
+/// An event passed to a sink. Valid only during the call.
 struct LogEvent {
   LogLevel level;
   std::int64_t wall_ms;
@@ -77,7 +77,7 @@ struct LogEvent {
   std::span<const LogField> fields;
 };
 
-/// Where events go. Called under the logger's lock: one event at a time.
+/// A destination for log events. The logger serializes all calls.
 class LogSink {
  public:
   virtual ~LogSink() = default;
@@ -85,24 +85,22 @@ class LogSink {
   virtual void flush() {}
 };
 
-/// Writes what a process does, one line per event. Made by the composition root and passed by
-/// reference; there is no global one. Safe from any thread: a lock is held while a line is
-/// formatted and written, which is why nothing is logged per message.
+/// A structured logger that writes one line per event. Passed by reference; there is no global
+/// instance. Thread-safe, but holds a lock while writing, so do not log per message.
 ///
 ///     log.info("node_started", {{"node", id}, {"shards", 32}});
 ///     2026-01-31T12:00:00.000Z INFO event=node_started node=n1 shards=32
 ///
-/// An event's name is a constant in snake_case. Of each name at most `events_per_second` are
-/// written in a second; the next event of it after that second, and flush(), tells with
-/// `suppressed=N` in an event `log_events_suppressed` how many were left out.
+/// Event names are snake_case constants. Each name is limited to `events_per_second`. Dropped
+/// events are counted and reported as `log_events_suppressed` by the next such event or by flush().
 class Logger {
  public:
   struct Options {
     LogLevel level = LogLevel::kInfo;
-    std::uint32_t events_per_second = 10;  // of each event's name; 0: no limit
+    std::uint32_t events_per_second = 10;  // per event name; 0 disables the limit
   };
 
-  /// `clock` outlives the logger.
+  /// `clock` must outlive the logger.
   Logger(std::unique_ptr<LogSink> sink, const Clock& clock, Options options);
   ~Logger();
   Logger(const Logger&) = delete;
@@ -119,9 +117,9 @@ class Logger {
     if (enabled(level)) write(level, event, std::span(fields.begin(), fields.size()));
   }
 
-  /// Whether events of this level are written: to skip work that only a log line needs.
+  /// Returns true if `level` is logged. Use it to skip computing expensive fields.
   bool enabled(LogLevel level) const { return level >= level_; }
-  /// Writes what is still held back.
+  /// Reports suppressed events and flushes the sink.
   void flush();
 
  private:
@@ -137,18 +135,17 @@ class Logger {
   std::unique_ptr<RateLimits> limits_;
 };
 
-/// Drops everything.
+/// Returns a sink that discards all events.
 std::unique_ptr<LogSink> null_log_sink();
-/// Lines to standard error, written at once.
+/// Returns an unbuffered sink that writes to standard error.
 std::unique_ptr<LogSink> stderr_log_sink(LogFormat format);
-/// Lines appended to a file; IO_ERROR if it cannot be opened.
+/// Returns a sink that appends to `path`, or IO_ERROR if the file cannot be opened.
 Result<std::unique_ptr<LogSink>> file_log_sink(const std::string& path, LogFormat format);
 
-/// The event as a line without its end: `<time> LEVEL event=name key=value ...`. Values that have
-/// spaces, quotes, `=` or control characters are quoted, with escapes; no event can look like two.
+/// Formats `event` as `<time> LEVEL event=name key=value ...`, without a newline. Quotes and
+/// escapes values so that they cannot forge fields or lines.
 std::string format_text(const LogEvent& event);
-/// The event as a JSON object on one line: time, level, event, and the fields. Always valid UTF-8:
-/// other bytes become U+FFFD.
+/// Formats `event` as a single-line JSON object. Replaces invalid UTF-8 with U+FFFD.
 std::string format_json(const LogEvent& event);
 
 }  // namespace segue

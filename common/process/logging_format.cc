@@ -20,7 +20,7 @@ void append_number(std::string& out, double number) {
   out.append(buffer.data(), end.ptr);
 }
 
-/// Appends one byte as both formats escape it; true if it needed that.
+/// Appends the backslash escape for `byte`. Returns false if the byte has none.
 bool append_escape(std::string& out, unsigned char byte) {
   switch (byte) {
     case '"':
@@ -43,8 +43,7 @@ bool append_escape(std::string& out, unsigned char byte) {
   }
 }
 
-/// Every character that is not printed as itself (control characters, also those above U+007F; the
-/// line and paragraph separators) and each byte that is not UTF-8 becomes an escape.
+/// Appends `value` in quotes, escaping unprintable characters and invalid UTF-8.
 void append_text_quoted(std::string& out, std::string_view value) {
   out += '"';
   for (std::size_t at = 0; at < value.size();) {
@@ -109,7 +108,7 @@ void append_json_string(std::string& out, std::string_view value) {
     if (!character.valid) {
       out += "\xEF\xBF\xBD";
     } else if (append_escape(out, byte)) {
-      // written
+      // append_escape() has written the character.
     } else if (is_printable(character.code_point)) {
       out += value.substr(at, character.size);
     } else {

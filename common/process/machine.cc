@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <fmt/core.h>
 #include <fstream>
 
 namespace segue {
@@ -11,7 +12,7 @@ std::string machine_name() {
   std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
   struct stat pids {};
   if (boot.empty() || ::stat("/proc/self/ns/pid", &pids) != 0) return {};
-  return boot + "/" + std::to_string(pids.st_ino);
+  return fmt::format("{}/{}", boot, pids.st_ino);
 }
 
 }  // namespace segue

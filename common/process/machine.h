@@ -4,9 +4,8 @@
 
 namespace segue {
 
-/// Names the space in which process numbers of this process count: this boot of this machine, and
-/// within it the container. Two processes with equal names see each other's numbers. Empty when the
-/// system does not say.
+/// Returns an identifier for this boot and PID namespace, or an empty string if unavailable.
+/// Process ids are comparable between processes that have the same identifier.
 std::string machine_name();
 
 }  // namespace segue

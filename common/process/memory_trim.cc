@@ -7,12 +7,12 @@
 namespace segue {
 namespace {
 
-/// Larger buffers are mapped, and unmapped when freed: of a small limit the holes that they would
-/// leave in the heap are a part that matters.
-constexpr std::uint64_t kMostMappedBytes = 4 << 20;
-constexpr std::uint64_t kLeastMappedBytes = 256 << 10;
-constexpr int kTrimBytes = 32 << 20;  // free memory kept at the heap's end, at most
-constexpr std::uint64_t kLeastTrimBytes = 1 << 20;
+/// Bounds of the mmap threshold. Mapping large buffers separately avoids heap fragmentation, which
+/// matters most under a small memory limit.
+constexpr std::uint64_t kMaxMappedBytes = 4 << 20;
+constexpr std::uint64_t kMinMappedBytes = 256 << 10;
+constexpr int kTrimBytes = 32 << 20;  // maximum free memory kept at the top of the heap
+constexpr std::uint64_t kMinTrimBytes = 1 << 20;
 constexpr int kArenas = 2;
 constexpr std::uint64_t kWorthTrimming = 64ull << 20;
 constexpr Duration kPause = std::chrono::seconds(5);
@@ -22,9 +22,9 @@ constexpr Duration kPause = std::chrono::seconds(5);
 void configure_allocator(std::uint64_t memory_limit) {
   mallopt(M_ARENA_MAX, kArenas);
   mallopt(M_MMAP_THRESHOLD,
-          static_cast<int>(std::clamp(memory_limit / 128, kLeastMappedBytes, kMostMappedBytes)));
-  mallopt(M_TRIM_THRESHOLD, static_cast<int>(std::clamp<std::uint64_t>(
-                                memory_limit / 16, kLeastTrimBytes, kTrimBytes)));
+          static_cast<int>(std::clamp(memory_limit / 128, kMinMappedBytes, kMaxMappedBytes)));
+  mallopt(M_TRIM_THRESHOLD, static_cast<int>(std::clamp<std::uint64_t>(memory_limit / 16,
+                                                                       kMinTrimBytes, kTrimBytes)));
 }
 
 void MemoryTrim::on_tick(TimePoint now, std::uint64_t in_use) {

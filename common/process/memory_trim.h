@@ -6,17 +6,15 @@
 
 namespace segue {
 
-/// Sets the allocator up so that memory that is freed goes back to the system: few arenas, large
-/// buffers mapped on their own, and of free memory no more kept than a part of what the process may
-/// take. Once, at the start of the process.
+/// Tunes malloc to return freed memory to the operating system, with thresholds scaled to
+/// `memory_limit`. Call it once at startup.
 void configure_allocator(std::uint64_t memory_limit);
 
-/// Gives free memory back from time to time, after much of it was freed. One thread.
+/// Calls malloc_trim() after a large drop in memory use. Not thread-safe.
 class MemoryTrim {
  public:
-  /// `in_use`: what the process knows to hold, in bytes. Trims when that has fallen far below its
-  /// peak since the last trim, at most every few seconds, since it costs milliseconds; and once
-  /// more after that, for what was still being freed.
+  /// Trims if `in_use` (in bytes) is far below its peak, and once more later to catch deferred
+  /// frees. Trimming takes milliseconds, so it runs at most every few seconds.
   void on_tick(TimePoint now, std::uint64_t in_use);
 
  private:

@@ -4,8 +4,7 @@
 
 namespace segue {
 
-/// Writes an error of a program to standard error: each line of `text` with the program's name in
-/// front.
+/// Prints `text` to standard error, prefixing each line with the program's name.
 void tell_program_error(std::string_view program, std::string_view text);
 
 }  // namespace segue

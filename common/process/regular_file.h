@@ -7,10 +7,9 @@
 
 namespace segue {
 
-/// Reads a whole file that a process needs before it can start: regular files only, since a pipe or
-/// a device may keep it waiting for ever or have no end. `path` may be a symbolic link to one. May
-/// wait for the disk. Errors are the reason alone ("No such file or directory"): IO_ERROR when it
-/// cannot be read, INVALID_CONFIG when it is none or has more than `most_bytes`.
-Result<std::string> read_regular_file(const std::string& path, std::size_t most_bytes);
+/// Reads an entire file, following symbolic links. Returns IO_ERROR if it is unreadable. Returns
+/// INVALID_CONFIG if it exceeds `max_bytes` or is not a regular file, since a pipe or device could
+/// block forever. Error messages do not include the path.
+Result<std::string> read_regular_file(const std::string& path, std::size_t max_bytes);
 
 }  // namespace segue

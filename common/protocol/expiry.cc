@@ -8,7 +8,7 @@ namespace segue {
 
 namespace {
 
-// Of segue.v1.MessageHeader and segue.v1.Properties.
+// Field numbers in segue.v1.MessageHeader and segue.v1.Properties.
 constexpr std::uint32_t kPropertiesField = 4;
 constexpr std::uint32_t kExpirationField = 8;
 constexpr std::uint32_t kDelayField = 14;
@@ -30,7 +30,7 @@ std::int64_t find_expiration(std::string_view header) {
 }
 
 MessageTimes find_times(std::string_view header) {
-  // As protobuf reads them: of a field that stands there twice the last one counts.
+  // As in protobuf, the last occurrence of a field wins.
   std::string_view expiration;
   std::int64_t delay = 0;
   std::int64_t deliver_at = 0;

@@ -1,5 +1,6 @@
 #include "common/protocol/export_stream.h"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <utility>
 
@@ -18,12 +19,12 @@ constexpr std::string_view kEndMagic = "SGXE";
 constexpr std::uint32_t kVersion = 1;
 constexpr std::size_t kHead = 48;
 constexpr std::size_t kChecksumAt = 40;
-constexpr std::uint32_t kMostName = 1024;
-/// Of one block; a writer's have about a megabyte, or one message.
-constexpr std::uint64_t kMostBatch = 256ull << 20;
-constexpr std::uint64_t kMostBodies = 2ull << 30;
+constexpr std::uint32_t kMaxName = 1024;
+/// Sanity limits per block. Normal blocks hold about a megabyte, or one larger message.
+constexpr std::uint64_t kMaxBatch = 256ull << 20;
+constexpr std::uint64_t kMaxBodies = 2ull << 30;
 
-/// Appends the checksum of what was appended since `begin`.
+/// Appends the checksum of the bytes of `to` from offset `begin`.
 void append_checksum(std::string& to, std::size_t begin, std::uint64_t seed) {
   append_le(to, xxh3_64(std::string_view(to).substr(begin), seed));
 }
@@ -31,10 +32,10 @@ void append_checksum(std::string& to, std::size_t begin, std::uint64_t seed) {
 std::uint64_t number_at(std::string_view head, std::size_t at) {
   return load_le<std::uint64_t>(head.data() + at);
 }
-std::uint32_t small_at(std::string_view head, std::size_t at) {
+std::uint32_t u32_at(std::string_view head, std::size_t at) {
   return load_le<std::uint32_t>(head.data() + at);
 }
-bool is_whole(std::string_view head, std::uint64_t seed) {
+bool checksum_matches(std::string_view head, std::uint64_t seed) {
   return number_at(head, kChecksumAt) == xxh3_64(head.substr(0, kChecksumAt), seed);
 }
 
@@ -53,7 +54,7 @@ bool headers_are_readable(const MessageBatch& messages) {
 std::string ExportWriter::header(const ExportHeader& header) {
   const std::string_view name =
       std::string_view(header.queue)
-          .substr(0, std::min<std::size_t>(header.queue.size(), kMostName));
+          .substr(0, std::min<std::size_t>(header.queue.size(), kMaxName));
   std::string out(kMagic);
   append_le(out, kVersion);
   append_le(out, static_cast<std::uint32_t>(name.size()));
@@ -116,14 +117,13 @@ void ExportParser::take(std::size_t bytes) {
 }
 
 Status ExportParser::damaged(const std::string& what) const {
-  return Status(Code::kCorruption, "is damaged at offset " + std::to_string(offset_) + ": " + what);
+  return Status(Code::kCorruption, fmt::format("is damaged at offset {}: {}", offset_, what));
 }
 
 Result<ExportParser::Event> ExportParser::need_more(const char* what) const {
   if (!finished_) return Event{};
-  return Status(Code::kCorruption, "is cut short: it ends at offset " +
-                                       std::to_string(offset_ + buffer_.size() - begin_) + ", " +
-                                       what);
+  return Status(Code::kCorruption, fmt::format("is truncated: it ends at offset {}, {}",
+                                               offset_ + buffer_.size() - begin_, what));
 }
 
 Result<ExportParser::Event> ExportParser::next() {
@@ -142,26 +142,27 @@ Result<ExportParser::Event> ExportParser::step() {
     case State::kEnded:
       break;
   }
-  if (has(1)) return damaged("there are bytes behind its end");
+  if (has(1)) return damaged("unexpected bytes after the end record");
   return Event{};
 }
 
 Result<ExportParser::Event> ExportParser::read_header() {
   const std::string_view begin = front(std::min(kMagic.size(), buffer_.size() - begin_));
   if (begin != kMagic.substr(0, begin.size()) || (finished_ && begin.size() < kMagic.size())) {
-    return Status(Code::kInvalidConfig, "is no stream that `segue export` has written");
+    return Status(Code::kInvalidConfig, "is not a `segue export` stream");
   }
   if (!has(kHead)) return need_more("in its header");
   const std::string_view head = front(kHead);
-  if (!is_whole(head, 0)) return damaged("its header fails its checksum");
-  const std::uint32_t version = small_at(head, 8);
+  if (!checksum_matches(head, 0)) return damaged("its header fails its checksum");
+  const std::uint32_t version = u32_at(head, 8);
   if (version > kVersion) {
-    return Status(Code::kInvalidConfig, "has format version " + std::to_string(version) +
-                                            ", this program reads version " +
-                                            std::to_string(kVersion));
+    return Status(
+        Code::kInvalidConfig,
+        fmt::format("has format version {}, this program reads version {}", version, kVersion));
   }
-  const std::uint32_t name_bytes = small_at(head, 12);
-  if (version == 0 || name_bytes > kMostName) return damaged("its header contradicts itself");
+  const std::uint32_t name_bytes = u32_at(head, 12);
+  if (version == 0 || name_bytes > kMaxName)
+    return damaged("its header has an invalid version or name length");
   if (!has(kHead + name_bytes)) return need_more("in its header");
   header_.taken_ms = static_cast<std::int64_t>(number_at(head, 16));
   header_.salt = number_at(head, 24);
@@ -176,30 +177,30 @@ Result<ExportParser::Event> ExportParser::read_header() {
 }
 
 Result<ExportParser::Event> ExportParser::read_block() {
-  if (!has(kHead)) return need_more("without the record that ends a whole one");
+  if (!has(kHead)) return need_more("before the end record");
   const std::string_view head = front(kHead);
-  if (!is_whole(head, seed_)) return damaged("the head of a block fails its checksum");
+  if (!checksum_matches(head, seed_)) return damaged("a block header fails its checksum");
   if (head.starts_with(kEndMagic)) return read_end(head);
-  const std::uint32_t count = small_at(head, 4);
-  const std::uint32_t batch_bytes = small_at(head, 8);
+  const std::uint32_t count = u32_at(head, 4);
+  const std::uint32_t batch_bytes = u32_at(head, 8);
   const std::uint64_t body_bytes = number_at(head, 16);
   if (!head.starts_with(kBlockMagic) || number_at(head, 24) != totals_.blocks ||
-      batch_bytes > kMostBatch || body_bytes > kMostBodies) {
-    return damaged("what stands there is not block " + std::to_string(totals_.blocks));
+      batch_bytes > kMaxBatch || body_bytes > kMaxBodies) {
+    return damaged(fmt::format("expected a valid header for block {}", totals_.blocks));
   }
-  const std::size_t whole = kHead + batch_bytes + body_bytes;
-  if (!has(whole)) return need_more("in a block");
-  const std::string_view content = front(whole).substr(kHead);
+  const std::size_t block_bytes = kHead + batch_bytes + body_bytes;
+  if (!has(block_bytes)) return need_more("in a block");
+  const std::string_view content = front(block_bytes).substr(kHead);
   if (number_at(head, 32) != xxh3_64(content)) {
-    return damaged("block " + std::to_string(totals_.blocks) + " fails its checksum");
+    return damaged(fmt::format("block {} fails its checksum", totals_.blocks));
   }
   auto messages =
       MessageBatch::parse(SharedBytes::from(std::string(content.substr(0, batch_bytes))),
                           SharedBytes::from(std::string(content.substr(batch_bytes))));
   if (!messages.is_ok() || (*messages)->count() != count || !headers_are_readable(**messages)) {
-    return damaged("the messages of block " + std::to_string(totals_.blocks) + " cannot be read");
+    return damaged(fmt::format("the messages of block {} cannot be read", totals_.blocks));
   }
-  take(whole);
+  take(block_bytes);
   ++totals_.blocks;
   totals_.messages += count;
   totals_.body_bytes += body_bytes;
@@ -207,12 +208,12 @@ Result<ExportParser::Event> ExportParser::read_block() {
 }
 
 Result<ExportParser::Event> ExportParser::read_end(std::string_view head) {
-  const ExportTotals told{number_at(head, 8), number_at(head, 16), number_at(head, 24),
-                          number_at(head, 32)};
-  totals_.left_out = told.left_out;
-  if (!(told == totals_)) {
-    return damaged("it has " + counted(totals_.messages, "message") + ", its end says " +
-                   std::to_string(told.messages));
+  const ExportTotals recorded{number_at(head, 8), number_at(head, 16), number_at(head, 24),
+                              number_at(head, 32)};
+  totals_.left_out = recorded.left_out;
+  if (!(recorded == totals_)) {
+    return damaged(fmt::format("it has {}, but its end record reports {}",
+                               counted(totals_.messages, "message"), recorded.messages));
   }
   take(kHead);
   state_ = State::kEnded;

@@ -9,16 +9,16 @@
 
 namespace segue {
 
-// The stream that `segue export` writes; docs/export-format.md draws it.
+// The stream format of `segue export`. See docs/reference/export-format.md.
 
-/// Where the messages come from.
+/// Identifies the source of an export.
 struct ExportHeader {
   std::string queue;
   std::int64_t taken_ms = 0;  // since 1970-01-01 UTC
-  std::uint64_t salt = 0;     // random: no block of another stream passes for one of this
+  std::uint64_t salt = 0;     // random, so that blocks from another stream fail their checksums
 };
 
-/// What a whole stream has.
+/// Totals stored in the stream's end record.
 struct ExportTotals {
   std::uint64_t blocks = 0;
   std::uint64_t messages = 0;
@@ -28,11 +28,11 @@ struct ExportTotals {
   bool operator==(const ExportTotals&) const = default;
 };
 
-/// Makes the parts of a stream, in order: header, blocks, end.
+/// Serializes an export stream. Call header(), then block() for each batch, then end().
 class ExportWriter {
  public:
   std::string header(const ExportHeader& header);
-  /// Messages as MessageBatchBuilder gives them; at least one.
+  /// Returns a serialized block. Requires at least one message.
   std::string block(const MessageBatchBuilder::Built& messages);
   std::string end(std::uint64_t left_out = 0);
   const ExportTotals& totals() const { return totals_; }
@@ -42,17 +42,17 @@ class ExportWriter {
   ExportTotals totals_;
 };
 
-/// Reads such a stream, whatever its bytes are. Keeps one block in memory, as far as it has come.
+/// Parses an untrusted export stream incrementally, buffering one block at a time.
 ///
 ///     parser.add(bytes); or parser.finish();
 ///     while (true) { auto event = parser.next(); ... until kMore or an error }
 class ExportParser {
  public:
   enum class Kind {
-    kMore,    // add() or finish() first
-    kHeader,  // header() is known
-    kBlock,   // its messages are in the event
-    kEnd,     // the stream is whole; totals() are those of its end
+    kMore,    // call add() or finish() to continue
+    kHeader,  // header() is now available
+    kBlock,   // Event::messages holds the block's messages
+    kEnd,     // the stream is complete and totals() is final
   };
   struct Event {
     Kind kind = Kind::kMore;
@@ -60,14 +60,14 @@ class ExportParser {
   };
 
   void add(std::string_view bytes);
-  /// There is nothing more.
+  /// Marks the end of the input.
   void finish() { finished_ = true; }
-  /// CORRUPTION, with the offset, when the stream is damaged, cut short or goes on behind its end;
-  /// INVALID_CONFIG when it is none, or a newer one. The same error ever after.
+  /// Returns the next event. Fails with CORRUPTION and an offset for damaged, truncated or trailing
+  /// data, and with INVALID_CONFIG for an unknown format or newer version. Errors are permanent.
   Result<Event> next();
 
   const ExportHeader& header() const { return header_; }
-  /// Of the blocks so far.
+  /// Returns the totals of the blocks read so far.
   const ExportTotals& totals() const { return totals_; }
 
  private:
@@ -82,14 +82,14 @@ class ExportParser {
     return std::string_view(buffer_).substr(begin_, bytes);
   }
   void take(std::size_t bytes);
-  /// kMore, or the error that the stream ends here.
+  /// Returns kMore, or a truncation error if the input has ended.
   Result<Event> need_more(const char* what) const;
   Status damaged(const std::string& what) const;
 
   State state_ = State::kHeader;
   std::string buffer_;
-  std::size_t begin_ = 0;     // of what is not taken yet
-  std::uint64_t offset_ = 0;  // of that in the stream
+  std::size_t begin_ = 0;     // first unconsumed byte in buffer_
+  std::uint64_t offset_ = 0;  // stream offset of begin_
   bool finished_ = false;
   std::uint64_t seed_ = 0;
   ExportHeader header_;

@@ -1,6 +1,9 @@
 #include "common/protocol/field_json.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
+#include <nlohmann/json.hpp>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -11,32 +14,33 @@ namespace segue {
 
 namespace {
 
-Status wrong(std::string message) {
+Status invalid_field(std::string message) {
   return Status(Code::kInvalidConfig, std::move(message));
 }
 
-// {"$bytes": ..} and {"$timestamp_ms": ..}; nothing for another object.
-std::optional<Result<v1::FieldValue>> special_of(const JsonValue::Object& object) {
-  if (object.size() != 1 || !object[0].first.starts_with('$')) return std::nullopt;
-  const auto& [name, value] = object[0];
+// Decodes {"$bytes": ...} or {"$timestamp_ms": ...}. Returns nullopt for an ordinary object.
+std::optional<Result<v1::FieldValue>> tagged_value_of(const JsonValue::object_t& object) {
+  if (object.size() != 1 || !object.front().first.starts_with('$')) return std::nullopt;
+  const auto& [name, value] = object.front();
   v1::FieldValue field;
   if (name == "$bytes") {
-    const auto* text = value.text();
+    const auto* text = as_string(value);
     auto bytes = text == nullptr ? std::nullopt : base64_decode(*text);
-    if (!bytes) return wrong("\"$bytes\" must be base64");
+    if (!bytes) return invalid_field("\"$bytes\" must be base64");
     field.set_bytes_value(std::move(*bytes));
     return field;
   }
   if (name == "$timestamp_ms") {
-    const auto* number = value.whole();
-    if (number == nullptr) return wrong("\"$timestamp_ms\" must be a whole number");
+    const auto* number = as_integer(value);
+    if (number == nullptr) return invalid_field("\"$timestamp_ms\" must be an integer");
     field.set_timestamp_ms(*number);
     return field;
   }
-  return wrong("no kind of value \"" + name + "\"; there are: $bytes, $timestamp_ms");
+  return invalid_field(
+      fmt::format("unknown type tag \"{}\"; valid tags: $bytes, $timestamp_ms", name));
 }
 
-Result<v1::FieldValue> array_of(const JsonValue::Array& array) {
+Result<v1::FieldValue> array_of(const JsonValue& array) {
   v1::FieldValue field;
   auto* values = field.mutable_array_value()->mutable_values();
   for (const JsonValue& item : array) {
@@ -48,7 +52,8 @@ Result<v1::FieldValue> array_of(const JsonValue::Array& array) {
 }
 
 Result<v1::FieldValue> object_of(const JsonValue& json) {
-  if (auto special = special_of(*json.object())) return std::move(*special);
+  if (auto tagged = tagged_value_of(json.get_ref<const JsonValue::object_t&>()))
+    return std::move(*tagged);
   Result<FieldMap> fields = fields_of(json);
   if (!fields) return fields.status();
   v1::FieldValue field;
@@ -107,42 +112,30 @@ void write_fields(JsonWriter& json, const FieldMap& fields) {
 }
 
 Result<v1::FieldValue> field_of(const JsonValue& json) {
-  v1::FieldValue field;
-  switch (json.kind()) {
-    case JsonValue::Kind::kNull:
-      break;
-    case JsonValue::Kind::kTruth:
-      field.set_bool_value(*json.truth());
-      break;
-    case JsonValue::Kind::kWhole:
-      field.set_int_value(*json.whole());
-      break;
-    case JsonValue::Kind::kReal:
-      field.set_double_value(*json.real());
-      break;
-    case JsonValue::Kind::kText:
-      field.set_string_value(*json.text());
-      break;
-    case JsonValue::Kind::kArray:
-      return array_of(*json.array());
-    case JsonValue::Kind::kObject:
-      return object_of(json);
-    case JsonValue::Kind::kHuge:
-      return wrong("the whole number " + json.huge_digits()->substr(0, 40) +
-                   " does not fit 64 bits with a sign; as a string it keeps all digits, with a "
-                   "point or an exponent it is a floating point number");
+  if (json.is_array()) return array_of(json);
+  if (json.is_object()) return object_of(json);
+  if (const auto digits = big_integer_digits(json)) {
+    return invalid_field(
+        fmt::format("the integer {} does not fit 64 bits (signed); quote it to keep all digits, or "
+                    "add a decimal point to store it as a floating-point number",
+                    digits->substr(0, 40)));
   }
+  v1::FieldValue field;
+  if (json.is_boolean()) field.set_bool_value(json.get<bool>());
+  if (json.is_number_integer()) field.set_int_value(json.get<std::int64_t>());
+  if (json.is_number_float()) field.set_double_value(json.get<double>());
+  if (json.is_string()) field.set_string_value(json.get<std::string>());
   return field;
 }
 
 Result<FieldMap> fields_of(const JsonValue& json) {
-  if (json.object() == nullptr) {
-    return wrong("expected an object, got " + std::string(json.kind_name()));
+  if (!json.is_object()) {
+    return invalid_field("expected an object, got " + describe_type(json));
   }
   FieldMap fields;
-  for (const auto& [name, item] : *json.object()) {
+  for (const auto& [name, item] : json.items()) {
     Result<v1::FieldValue> value = field_of(item);
-    if (!value) return wrong("\"" + name + "\": " + value.status().message());
+    if (!value) return invalid_field(fmt::format("\"{}\": {}", name, value.status().message()));
     fields[name] = std::move(*value);
   }
   return fields;

@@ -11,16 +11,16 @@ namespace segue {
 
 using FieldMap = google::protobuf::Map<std::string, v1::FieldValue>;
 
-/// Typed values of the wire as JSON: null, true, 1, 1.5, "text", [..], {..}; bytes are
-/// {"$bytes": base64} and moments {"$timestamp_ms": milliseconds}.
+/// Writes a field value as JSON. Bytes become {"$bytes": base64} and timestamps become
+/// {"$timestamp_ms": milliseconds}.
 void write_field(JsonWriter& json, const v1::FieldValue& value);
-/// In order of name: equal tables make equal texts.
+/// Writes a table with its keys sorted, so that the output is deterministic.
 void write_fields(JsonWriter& json, const FieldMap& fields);
-/// What these write, as a text.
+/// These return the output of write_fields() or write_field() as a string.
 std::string json_of(const FieldMap& fields);
 std::string json_of(const v1::FieldValue& value);
 
-/// The way back. INVALID_CONFIG says which member is wrong.
+/// These convert JSON back to field values. They return INVALID_CONFIG naming an invalid member.
 Result<v1::FieldValue> field_of(const JsonValue& json);
 Result<FieldMap> fields_of(const JsonValue& json);
 

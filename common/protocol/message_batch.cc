@@ -1,5 +1,6 @@
 #include "common/protocol/message_batch.h"
 
+#include <fmt/core.h>
 #include <algorithm>
 
 #include <cstring>
@@ -37,28 +38,27 @@ Result<MessageBatchPtr> MessageBatch::parse(SharedBytes batch, SharedBytes bodie
   parsed->offsets_.push_back(0);
   for (const std::uint32_t size : raw.sizes()) parsed->offsets_.push_back(end += size);
   if (end != parsed->bodies_.size()) {
-    return bad("field sizes adds up to " + std::to_string(end) + " bytes but the bodies have " +
-               std::to_string(parsed->bodies_.size()));
+    return bad(fmt::format("field sizes adds up to {} bytes but the bodies have {}", end,
+                           parsed->bodies_.size()));
   }
   if (raw.header_index().empty()) {
     if (raw.headers_size() != 1) {
-      return bad(
-          "field header_index is missing: it may only be left out with one header, there are " +
-          std::to_string(raw.headers_size()));
+      return bad(fmt::format(
+          "field header_index is missing: it may only be left out with one header, there are {}",
+          raw.headers_size()));
     }
   } else if (raw.header_index_size() != raw.sizes_size()) {
-    return bad("field header_index has " + std::to_string(raw.header_index_size()) +
-               " entries for " + counted(raw.sizes_size(), "message"));
+    return bad(fmt::format("field header_index has {} entries for {}", raw.header_index_size(),
+                           counted(raw.sizes_size(), "message")));
   }
   const auto header_count = static_cast<std::uint32_t>(raw.headers_size());
   for (const std::uint32_t index : raw.header_index()) {
     if (index >= header_count) {
-      return bad("field header_index names header " + std::to_string(index) + " of " +
-                 std::to_string(header_count));
+      return bad(fmt::format("field header_index names header {} of {}", index, header_count));
     }
   }
   parsed->header_index_.assign(raw.header_index().begin(), raw.header_index().end());
-  // The headers are kept in one buffer of their own: a few bytes, copied once.
+  // Headers are small, so copy them into a single buffer.
   std::size_t header_bytes = 0;
   for (const std::string& header : raw.headers()) header_bytes += header.size();
   auto store = std::make_shared<std::string>();
@@ -83,17 +83,17 @@ void MessageBatch::find_message_times() {
     if (times.expiration == kNoExpiration) continue;
     if (expirations_.empty()) expirations_.assign(headers_.size(), kNoExpiration);
     expirations_[i] = times.expiration;
-    if (!can_expire() || times.expiration < least_expiration_) least_expiration_ = times.expiration;
+    if (!can_expire() || times.expiration < min_expiration_) min_expiration_ = times.expiration;
   }
 }
 
-std::int64_t MessageRun::least_own_expiration(std::uint32_t place, std::uint32_t length) const {
-  if (!delayed) return batch->least_expiration();
-  std::int64_t least = kNever;
-  for (const std::uint32_t end = place + length; place < end; ++place) {
-    least = std::min(least, own_expiration(place));
+std::int64_t MessageRun::min_own_expiration(std::uint32_t position, std::uint32_t length) const {
+  if (!delayed) return batch->min_expiration();
+  std::int64_t min = kNever;
+  for (const std::uint32_t end = position + length; position < end; ++position) {
+    min = std::min(min, own_expiration(position));
   }
-  return least;
+  return min;
 }
 
 std::size_t MessageBatch::memory_bytes() const {

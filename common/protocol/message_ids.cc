@@ -8,8 +8,7 @@ namespace segue {
 
 namespace {
 
-// Of segue.v1.MessageHeader, segue.v1.Properties, an entry of its table of headers, and
-// segue.v1.FieldValue.
+// Field numbers in MessageHeader, Properties, a protobuf map entry and FieldValue.
 constexpr std::uint64_t kMessagePropertiesField = 4;
 constexpr std::uint64_t kHeadersField = 3;
 constexpr std::uint64_t kGroupIdField = 16;
@@ -28,17 +27,17 @@ std::string_view id_in(std::string_view value) {
 
 }  // namespace
 
-// As protobuf reads them: of a field that stands there twice the last one counts.
+// As in protobuf, the last occurrence of a field wins.
 
 std::string_view find_group_id(std::string_view header) {
   std::string_view id;
-  const bool sound = for_each_field(header, [&](std::uint64_t number, std::string_view bytes) {
+  const bool valid = for_each_field(header, [&](std::uint64_t number, std::string_view bytes) {
     if (number != kMessagePropertiesField) return;
     for_each_field(bytes, [&](std::uint64_t field, std::string_view value) {
       if (field == kGroupIdField) id = value;
     });
   });
-  return sound ? id : std::string_view();
+  return valid ? id : std::string_view();
 }
 
 std::string_view find_deduplication_id(std::string_view header) {
@@ -52,13 +51,13 @@ std::string_view find_deduplication_id(std::string_view header) {
     });
     if (name == kDeduplicationHeader) id = id_in(value);
   };
-  const bool sound = for_each_field(header, [&](std::uint64_t number, std::string_view bytes) {
+  const bool valid = for_each_field(header, [&](std::uint64_t number, std::string_view bytes) {
     if (number != kMessagePropertiesField) return;
     for_each_field(bytes, [&](std::uint64_t field, std::string_view value) {
       if (field == kHeadersField) look_at_entry(value);
     });
   });
-  return sound ? id : std::string_view();
+  return valid ? id : std::string_view();
 }
 
 }  // namespace segue

@@ -5,18 +5,17 @@
 
 namespace segue {
 
-/// The header of a message that names it for a queue's deduplication window, and how long it may
-/// be.
+/// The header that carries a message's deduplication id, and the id's maximum length.
 inline constexpr std::string_view kDeduplicationHeader = "x-deduplication-id";
 inline constexpr std::size_t kMaxDeduplicationId = 255;
 
-// What serialized MessageHeaders say, found without parsing the rest; views into them, empty if
-// they do not say it, or are no headers.
+// These functions scan a serialized MessageHeader without fully parsing it. They return a view into
+// it, which is empty if the field is absent or the header is malformed.
 
-/// Properties.group_id.
+/// Returns Properties.group_id.
 std::string_view find_group_id(std::string_view header);
 
-/// The text or the bytes of the header kDeduplicationHeader.
+/// Returns the string or bytes value of kDeduplicationHeader.
 std::string_view find_deduplication_id(std::string_view header);
 
 }  // namespace segue

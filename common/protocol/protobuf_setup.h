@@ -4,8 +4,8 @@
 
 namespace segue {
 
-/// Keeps the protobuf library from writing to standard error: what cannot be parsed comes from
-/// outside, and whoever parses it logs that with limits. Once, at the start of main().
+/// Disables protobuf's own logging, which a peer could flood with malformed frames. Callers log
+/// parse errors with rate limits. Call it once at startup.
 inline void silence_protobuf() {
   google::protobuf::SetLogHandler(nullptr);
 }

@@ -5,17 +5,16 @@
 
 namespace segue {
 
-// What people bring along from RabbitMQ: reading its documents and refusing the same in a declare
-// tell it alike.
+// Explanations of RabbitMQ-specific features, shared by import notes and declare errors.
 
-/// Why a queue's argument of RabbitMQ means nothing here, as a predicate ("is about ..."); empty
-/// for any other.
-std::string_view why_not_needed(std::string_view queue_argument);
+/// Explains why a RabbitMQ queue argument is unsupported, as a sentence fragment ("is specific to
+/// ..."). Returns an empty string for any other argument.
+std::string_view why_unsupported(std::string_view queue_argument);
 
-/// The type of its exchanges with delays, and what to know of their delays here.
+/// The exchange type of RabbitMQ's delayed-message plugin, and a hint about Segue's equivalent.
 inline constexpr std::string_view kDelayedExchangeType = "x-delayed-message";
-inline constexpr std::string_view kDelaysElsewhere =
-    "any exchange takes delayed messages; their delay is the property `delay`, and not the header "
+inline constexpr std::string_view kDelayedMessageHint =
+    "every exchange supports delayed messages; set the property `delay` instead of the header "
     "x-delay";
 
 }  // namespace segue

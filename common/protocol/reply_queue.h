@@ -4,8 +4,7 @@
 
 namespace segue {
 
-/// Whether `name` is that of the pseudo queue for replies: "amq.reply-to", or as RabbitMQ calls it
-/// "amq.rabbitmq.reply-to".
+/// Returns true if `name` is the direct reply-to pseudo-queue, in Segue's or RabbitMQ's spelling.
 constexpr bool is_reply_queue(std::string_view name) {
   return name == "amq.reply-to" || name == "amq.rabbitmq.reply-to";
 }

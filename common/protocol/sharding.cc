@@ -37,7 +37,7 @@ std::vector<std::string> place_shards(std::uint16_t shard_count,
     for (const std::string& node_id : node_ids) {
       const std::uint64_t own = weight(node_id, shard);
       std::string& owner = owners[shard];
-      // Equal weights are all but impossible; the smaller id wins, so that order never matters.
+      // Break ties by id so that the result never depends on the order of the nodes.
       if (owner.empty() || own > highest || (own == highest && node_id < owner)) {
         owner = node_id;
         highest = own;

@@ -6,8 +6,7 @@
 
 namespace segue {
 
-// Looking for single fields in serialized protobuf messages without parsing the rest. Bytes that
-// are no message end the search.
+// Scans serialized protobuf messages for individual fields without fully parsing them.
 
 namespace wire {
 
@@ -35,9 +34,8 @@ inline bool skip(std::string_view& bytes, std::size_t count) {
 
 }  // namespace wire
 
-/// Calls visit(number, value) for each length-delimited field (texts, bytes, messages), and
-/// visit_number(number, value) for each whole number, in the order in which they stand there; false
-/// if the bytes are no message.
+/// Calls visit(field_number, bytes) for each length-delimited field and visit_number(field_number,
+/// value) for each varint, in wire order. Returns false on malformed input.
 template <typename Visit, typename VisitNumber>
 bool for_each_field(std::string_view bytes, const Visit& visit, const VisitNumber& visit_number) {
   while (!bytes.empty()) {
@@ -67,7 +65,7 @@ bool for_each_field(std::string_view bytes, const Visit& visit, const VisitNumbe
   return true;
 }
 
-/// The same of length-delimited fields alone.
+/// Visits only the length-delimited fields.
 template <typename Visit>
 bool for_each_field(std::string_view bytes, const Visit& visit) {
   return for_each_field(bytes, visit, [](std::uint64_t /*number*/, std::uint64_t /*value*/) {});

@@ -11,7 +11,7 @@
 
 namespace segue {
 
-/// An exchange's bindings by number: what unbind() needs to find the binding in the compiled form.
+/// Maps binding numbers to their key and target, which unbind() needs to update the routing index.
 class BindingList {
  public:
   struct Binding {
@@ -19,14 +19,14 @@ class BindingList {
     std::string routing_key;
   };
 
-  /// False, and nothing changed, if the number is there.
+  /// Adds the binding. Returns false if its number is already present.
   bool add(const ExchangeBinding& binding) {
     return bindings_
         .try_emplace(binding.number, Binding{binding.target, std::string(binding.routing_key)})
         .second;
   }
 
-  /// Removes the binding and returns it; nothing if there is none.
+  /// Removes and returns the binding, or returns nullopt if it is unknown.
   std::optional<Binding> take(BindingNumber number) {
     const auto found = bindings_.find(number);
     if (found == bindings_.end()) return std::nullopt;

@@ -8,7 +8,7 @@ bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const Rout
                               std::vector<QueueId>& queues) {
   queues.clear();
   if (exchange.name().empty()) {
-    // The default exchange: every queue by its name.
+    // The default exchange routes to the queue named by the routing key.
     if (const auto* queue = state_.find_queue(exchange.vhost(), message.routing_key)) {
       queues.push_back(QueueId(queue->id()));
     }
@@ -20,7 +20,7 @@ bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const Rout
   visit(number_of({exchange.vhost(), exchange.name()}));
   follow(0, message, queues);
   for (std::size_t asked = 0; queues.empty() && asked < walked_.size();) {
-    // All of them, then all that these lead to: what comes out does not depend on an order.
+    // Try the alternates level by level, so that the result does not depend on the visiting order.
     const std::size_t end = walked_.size();
     for (; asked < end; ++asked) visit_alternate(walked_[asked]);
     follow(end, message, queues);
@@ -39,9 +39,9 @@ void CompiledExchanges::visit(ExchangeNumber number) {
 
 void CompiledExchanges::visit_alternate(ExchangeNumber number) {
   Exchange& exchange = exchanges_[number.value];
-  look_at_policies(exchange);
+  refresh_alternate(exchange);
   if (exchange.alternate.empty()) return;
-  // It may be declared later, or never.
+  // The alternate exchange does not have to exist.
   const Key alternate(exchange.key.first, exchange.alternate);
   if (state_.find_exchange(alternate.first, alternate.second) != nullptr) {
     visit(number_of(alternate));
@@ -56,7 +56,7 @@ void CompiledExchanges::follow(std::size_t from, const RoutedMessage& message,
     targets_.clear();
     if (exchange.router != nullptr) {
       exchange.router->match(message, targets_);
-      if (exchange.router->looks_beyond_key()) by_key_alone_ = false;
+      if (exchange.router->uses_properties()) by_key_alone_ = false;
     }
     if (targets_.empty()) visit_alternate(walked_[at]);
     for (const RouteTarget target : targets_) {
@@ -93,22 +93,22 @@ void CompiledExchanges::compile(Exchange& exchange) {
   exchange.own_alternate = alternate != definition->arguments().end();
   exchange.alternate = exchange.own_alternate ? alternate->second.string_value() : "";
   exchange.policies_at = 0;
-  auto made = make_exchange_router(definition->type(), definition->arguments());
-  // A type of a newer version: it matches nothing here.
-  if (!made) return;
-  exchange.router = std::move(*made);
+  auto created = make_exchange_router(definition->type(), definition->arguments());
+  // An exchange type from a newer version matches nothing.
+  if (!created) return;
+  exchange.router = std::move(*created);
   for (const std::uint64_t number : state_.bindings_from(vhost, name)) {
     bind(exchange, *state_.find_binding(number));
   }
 }
 
-void CompiledExchanges::look_at_policies(Exchange& exchange) {
+void CompiledExchanges::refresh_alternate(Exchange& exchange) {
   const Policies& policies = state_.policies();
   if (exchange.own_alternate || exchange.policies_at == policies.generation()) return;
   exchange.policies_at = policies.generation();
-  const auto said = policies.value_of(Policies::Target::kExchange, exchange.key.first,
-                                      exchange.key.second, kAlternateExchange);
-  exchange.alternate = said.value == nullptr ? "" : said.value->string_value();
+  const auto setting = policies.value_of(Policies::Target::kExchange, exchange.key.first,
+                                         exchange.key.second, kAlternateExchange);
+  exchange.alternate = setting.value == nullptr ? "" : setting.value->string_value();
 }
 
 void CompiledExchanges::bind(Exchange& exchange, const v1::BindingDefinition& binding) {
@@ -135,7 +135,7 @@ void CompiledExchanges::forget(const Key& key, bool gone) {
   exchange = {};
   exchange.key = key;
   if (!gone) return;
-  // Bindings to it were deleted before.
+  // The number is safe to reuse: all bindings to this exchange have already been deleted.
   free_.push_back(number);
   numbers_.erase(known);
 }
@@ -164,7 +164,7 @@ void CompiledExchanges::on_change(const v1::CatalogChange& change) {
       break;
     }
     case v1::CatalogChange::kVhostDeleted: {
-      // Its predeclared exchanges go without a word.
+      // Predeclared exchanges are deleted implicitly, without catalog changes of their own.
       const std::string& vhost = change.vhost_deleted();
       std::vector<Key> keys;
       for (auto at = numbers_.lower_bound({vhost, ""});

@@ -16,26 +16,25 @@
 
 namespace segue {
 
-/// The exchanges of a catalog, compiled for matching: each when the first message comes for it, and
-/// kept up to date from then on. One thread.
+/// Routes messages through a catalog's exchanges. Each exchange is compiled on first use and then
+/// updated incrementally. Not thread-safe.
 ///
-/// A message goes on from exchange to exchange along bindings, and comes to each once, whatever
-/// cycles they make. An exchange without a binding that matches hands it to its alternate exchange;
-/// and when no queue was found at the end, so do all others that it came to.
+/// A message visits each exchange at most once, even if bindings form a cycle. An exchange with no
+/// matching binding passes it to its alternate exchange. If the message still reaches no queue, the
+/// alternates of all visited exchanges are tried.
 class CompiledExchanges {
  public:
-  /// `state` outlives it.
+  /// `state` must outlive this object.
   explicit CompiledExchanges(const CatalogState& state) : state_(state) {}
 
-  /// Sets `queues` to those that the message goes to, each once, in the order of their ids.
-  /// `exchange` is one of the state's. True if every message with this routing key goes there;
-  /// false if only equal headers and properties ensure that.
+  /// Sets `queues` to the message's destinations, sorted and without duplicates. Requires an
+  /// exchange from the catalog. Returns true if the result depends only on the routing key.
   bool match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message,
              std::vector<QueueId>& queues);
 
-  /// The change has been applied to the state.
+  /// Updates the compiled exchanges. Call it after applying `change` to the catalog.
   void on_change(const v1::CatalogChange& change);
-  /// Everything was replaced.
+  /// Discards all compiled exchanges. Call it after the catalog is reset.
   void clear();
 
  private:
@@ -44,23 +43,23 @@ class CompiledExchanges {
   struct Exchange {
     Key key;
     bool compiled = false;
-    std::unique_ptr<ExchangeRouter> router;  // null, compiled: of a type that is not known here
-    std::string alternate;                   // empty: none
-    bool own_alternate = false;              // by its argument, which goes before policies
-    std::uint64_t policies_at = 0;           // of the policies that `alternate` is by
-    std::uint64_t visited_at = 0;            // the walk that came here last
+    std::unique_ptr<ExchangeRouter> router;  // null before compilation and for an unknown type
+    std::string alternate;                   // name of the alternate exchange, if any
+    bool own_alternate = false;              // set by an argument, which overrides policies
+    std::uint64_t policies_at = 0;           // policy generation when `alternate` was resolved
+    std::uint64_t visited_at = 0;            // value of walk_ at the last visit
   };
 
   ExchangeNumber number_of(const Key& key);
   void compile(Exchange& exchange);
-  void look_at_policies(Exchange& exchange);
+  void refresh_alternate(Exchange& exchange);
   void bind(Exchange& exchange, const v1::BindingDefinition& binding);
-  /// `gone`: its number may be used again.
+  /// Discards an exchange's compiled form. If `gone`, also frees its number for reuse.
   void forget(const Key& key, bool gone);
 
   void visit(ExchangeNumber number);
   void visit_alternate(ExchangeNumber number);
-  /// Visits what the exchanges from place `from` of the walk lead to, and so on.
+  /// Routes the message breadth-first through the exchanges in walked_, starting at index `from`.
   void follow(std::size_t from, const RoutedMessage& message, std::vector<QueueId>& queues);
 
   const CatalogState& state_;
@@ -68,7 +67,7 @@ class CompiledExchanges {
   std::vector<ExchangeNumber> free_;
   std::map<Key, ExchangeNumber> numbers_;
   std::unordered_map<std::uint64_t, ExchangeNumber> exchange_of_binding_;
-  // Of the walk under way.
+  // State of the current match() call.
   std::uint64_t walk_ = 0;
   std::vector<ExchangeNumber> walked_;
   bool by_key_alone_ = true;

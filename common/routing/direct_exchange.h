@@ -6,7 +6,7 @@
 
 namespace segue {
 
-/// Type "direct": a message goes where its routing key is the binding's.
+/// The "direct" exchange: matches bindings whose key equals the routing key.
 class DirectExchange final : public ExchangeRouter {
  public:
   Status bind(const ExchangeBinding& binding) override {

@@ -9,13 +9,13 @@
 
 namespace segue {
 
-/// Targets by exact routing key. A lookup costs one hash, however many keys there are.
+/// A hash table from exact routing keys to targets.
 class DirectTable {
  public:
   void add(std::string_view routing_key, RouteTarget target);
-  /// Takes one binding of the target by this key away.
+  /// Removes one binding from `routing_key` to `target`.
   void remove(std::string_view routing_key, RouteTarget target);
-  /// Sets `targets` to those bound by the key, in order.
+  /// Sets `targets` to the sorted targets bound with `routing_key`.
   void match(std::string_view routing_key, std::vector<RouteTarget>& targets) const;
   std::size_t key_count() const { return targets_.size(); }
 

@@ -1,5 +1,6 @@
 #include "common/routing/exchange_router.h"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <array>
 #include <string>
@@ -52,13 +53,13 @@ Status no_such_type(std::string_view name) {
     names.push_back(type.name);
     known += (known.empty() ? "" : ", ") + std::string(type.name);
   }
-  std::string message = "there is no exchange type '" + std::string(name.substr(0, kMaxShown)) +
-                        "'; the types are " + known;
+  std::string message = fmt::format("there is no exchange type '{}'; the types are {}",
+                                    name.substr(0, kMaxShown), known);
   if (name == kDelayedExchangeType) {
-    message += "; declare it with the type that is its x-delayed-type: ";
-    message += kDelaysElsewhere;
+    message += "; use its x-delayed-type as the exchange type: ";
+    message += kDelayedMessageHint;
   } else if (const auto near = closest_match(name, names)) {
-    message += "; did you mean '" + std::string(*near) + "'?";
+    message += fmt::format("; did you mean '{}'?", *near);
   }
   return {Code::kPreconditionFailed, std::move(message)};
 }

@@ -8,7 +8,7 @@
 
 namespace segue {
 
-/// Type "fanout": a message goes to every target; keys mean nothing.
+/// The "fanout" exchange: routes to every target and ignores the routing key.
 class FanoutExchange final : public ExchangeRouter {
  public:
   Status bind(const ExchangeBinding& binding) override {
@@ -40,7 +40,7 @@ class FanoutExchange final : public ExchangeRouter {
  private:
   BindingList bindings_;
   TargetSet targets_;
-  std::vector<RouteTarget> compiled_;  // of targets_, unless stale_
+  std::vector<RouteTarget> compiled_;  // flat copy of targets_, rebuilt when stale_
   bool stale_ = false;
 };
 

@@ -3,6 +3,7 @@
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -18,7 +19,7 @@ namespace segue {
 namespace {
 
 constexpr std::uint64_t kProbes = 21;
-constexpr std::uint32_t kPointsEach = 8;  // for one of weight
+constexpr std::uint32_t kPointsEach = 8;  // ring points per unit of weight
 constexpr const char* kHeader = "hash-header";
 constexpr const char* kProperty = "hash-property";
 constexpr std::array<std::string_view, 3> kProperties = {"message_id", "correlation_id",
@@ -28,24 +29,24 @@ std::optional<std::uint32_t> weight_of(std::string_view routing_key) {
   std::uint32_t weight = 0;
   const char* const end = routing_key.data() + routing_key.size();
   const auto [stopped, error] = std::from_chars(routing_key.data(), end, weight);
-  if (routing_key.starts_with('0')) return std::nullopt;  // one weight, one key
-  if (error != std::errc() || stopped != end || weight < 1 || weight > HashExchange::kMostWeight) {
+  if (routing_key.starts_with('0')) return std::nullopt;  // allow only one spelling per weight
+  if (error != std::errc() || stopped != end || weight < 1 || weight > HashExchange::kMaxWeight) {
     return std::nullopt;
   }
   return weight;
 }
 
-/// One of the places that a text has on the ring, from its hash. Hashing the text again with small
-/// seeds would not do: of texts of three bytes, alike ones would share most of their places.
-/// Source: SplitMix64; Steele, Lea, Flood, "Fast Splittable Pseudorandom Number Generators", 2014.
-std::uint64_t place_of(std::uint64_t hash, std::uint64_t probe) {
-  std::uint64_t place = hash + probe * 0x9e3779b97f4a7c15;
-  place = (place ^ (place >> 30)) * 0xbf58476d1ce4e5b9;
-  place = (place ^ (place >> 27)) * 0x94d049bb133111eb;
-  return place ^ (place >> 31);
+/// Derives a probe's ring position from the key's hash. Rehashing with small seeds would give
+/// similar three-byte keys mostly the same positions. Uses SplitMix64; see Steele, Lea and Flood,
+/// "Fast Splittable Pseudorandom Number Generators", 2014.
+std::uint64_t probe_position(std::uint64_t hash, std::uint64_t probe) {
+  std::uint64_t position = hash + probe * 0x9e3779b97f4a7c15;
+  position = (position ^ (position >> 30)) * 0xbf58476d1ce4e5b9;
+  position = (position ^ (position >> 27)) * 0x94d049bb133111eb;
+  return position ^ (position >> 31);
 }
 
-/// The argument's text; null if it is not given, or no text.
+/// Returns the argument's value, or null if it is missing or not a string.
 const std::string* text_argument(const FieldValues& arguments, const char* name) {
   const auto given = arguments.find(name);
   if (given == arguments.end()) return nullptr;
@@ -78,9 +79,9 @@ Status HashExchange::check_arguments(const FieldValues& arguments) {
 Status HashExchange::check_binding(std::string_view routing_key) {
   if (weight_of(routing_key)) return {};
   return Status(Code::kPreconditionFailed,
-                "the binding key of an exchange of type 'x-consistent-hash' is a weight, a whole "
-                "number between 1 and " +
-                    std::to_string(kMostWeight));
+                fmt::format("the binding key of an exchange of type 'x-consistent-hash' is a "
+                            "weight, an integer between 1 and {}",
+                            kMaxWeight));
 }
 
 HashExchange::HashExchange(const FieldValues& arguments) {
@@ -111,7 +112,7 @@ void HashExchange::unbind(BindingNumber number) {
   if (bindings_.erase(number) > 0) stale_ = true;
 }
 
-/// A target's points depend on its name alone: they are the same on every router.
+/// Rebuilds the ring. Points depend only on target names, so every router builds the same ring.
 void HashExchange::compile() {
   ring_.clear();
   std::string text;
@@ -160,15 +161,15 @@ RouteTarget HashExchange::target_of(std::string_view text) const {
   const Point* chosen = &ring_.front();
   const std::uint64_t hash = xxh3_64(text);
   for (std::uint64_t probe = 1; probe <= kProbes; ++probe) {
-    const std::uint64_t place = place_of(hash, probe);
-    auto behind = std::lower_bound(
-        ring_.begin(), ring_.end(), place,
-        [](const Point& point, std::uint64_t wanted) { return point.place < wanted; });
-    if (behind == ring_.end()) behind = ring_.begin();
-    const std::uint64_t distance = behind->place - place;  // around the ring
+    const std::uint64_t position = probe_position(hash, probe);
+    auto successor = std::lower_bound(
+        ring_.begin(), ring_.end(), position,
+        [](const Point& point, std::uint64_t wanted) { return point.position < wanted; });
+    if (successor == ring_.end()) successor = ring_.begin();
+    const std::uint64_t distance = successor->position - position;  // wraps around the ring
     if (distance >= nearest) continue;
     nearest = distance;
-    chosen = &*behind;
+    chosen = &*successor;
   }
   return chosen->target;
 }

@@ -11,26 +11,24 @@
 
 namespace segue {
 
-/// Type "x-consistent-hash": each message goes to one of the targets, always the same for the same
-/// key as long as the bindings are, and in proportion to their weights, which are the binding keys
-/// (1 to 1,000). When a binding comes or goes only the keys move that it gets or had. What is
-/// hashed is the routing key, or what the exchange's arguments name: `hash-header`, a header; or
-/// `hash-property`, one of message_id, correlation_id and timestamp. What lacks it counts as empty.
+/// The "x-consistent-hash" exchange: routes each message to one target. Binding keys are weights
+/// from 1 to 1,000. Adding or removing a binding moves only that binding's keys. Hashes the routing
+/// key, unless the argument `hash-header` or `hash-property` selects another value. A missing value
+/// hashes as empty.
 ///
-/// Multi-probe consistent hashing: a binding has points on a ring, 8 for one of weight; a key is
-/// hashed several times, and belongs to the point that is nearest behind one of its hashes. So the
-/// ring needs few points for an even spread. Source: Appleton, O'Reilly, "Multi-Probe
-/// Consistent Hashing", 2015; with 21 probes the largest share is about 1.05 times its due.
+/// Each binding has 8 points on a ring per unit of weight. A key is probed at 21 positions and goes
+/// to the closest following point, which gives a peak-to-average load of about 1.05. See Appleton
+/// and O'Reilly, "Multi-Probe Consistent Hashing", 2015.
 class HashExchange final : public ExchangeRouter {
  public:
-  static constexpr int kMostWeight = 1000;
+  static constexpr int kMaxWeight = 1000;
 
   explicit HashExchange(const FieldValues& arguments);
 
   Status bind(const ExchangeBinding& binding) override;
   void unbind(BindingNumber number) override;
   void match(const RoutedMessage& message, std::vector<RouteTarget>& targets) override;
-  bool looks_beyond_key() const override { return source_ != Source::kRoutingKey; }
+  bool uses_properties() const override { return source_ != Source::kRoutingKey; }
   std::size_t binding_count() const override { return bindings_.size(); }
 
   static Status check_arguments(const FieldValues& arguments);
@@ -44,7 +42,7 @@ class HashExchange final : public ExchangeRouter {
     std::uint32_t weight = 0;
   };
   struct Point {
-    std::uint64_t place = 0;
+    std::uint64_t position = 0;
     RouteTarget target;
     auto operator<=>(const Point&) const = default;
   };

@@ -19,7 +19,7 @@ struct MatchMode {
   bool with_x = false;
 };
 
-/// Nothing if the value is none of the four.
+/// Parses x-match. Returns nullopt if it is invalid.
 std::optional<MatchMode> mode_of(const FieldValues& arguments) {
   const auto given = arguments.find(std::string(kMatch));
   if (given == arguments.end()) return MatchMode{};
@@ -36,7 +36,7 @@ bool is_void(const v1::FieldValue& value) {
   return value.kind_case() == v1::FieldValue::KIND_NOT_SET;
 }
 
-/// Bytes that are equal exactly when type and value are; not empty but for the void value.
+/// Serializes `value` deterministically, for comparison. Only the void value encodes as empty.
 std::string canonical(const v1::FieldValue& value) {
   std::string bytes;
   {
@@ -68,24 +68,24 @@ Status HeadersExchange::bind(const ExchangeBinding& binding) {
   if (bindings_.contains(binding.number)) return {};
   const auto mode = mode_of(binding.arguments);
   if (!mode) return check(binding.arguments);
-  Binding made{binding.target, mode->all, {}, {}};
+  Binding created{binding.target, mode->all, {}, {}};
   for (const auto& [name, value] : binding.arguments) {
     if (name == kMatch || (!mode->with_x && name.starts_with("x-"))) continue;
-    made.conditions.push_back({name, is_void(value) ? "" : canonical(value)});
+    created.conditions.push_back({name, is_void(value) ? "" : canonical(value)});
   }
-  if (made.all && made.conditions.empty()) unconditional_.insert(binding.number);
+  if (created.all && created.conditions.empty()) unconditional_.insert(binding.number);
   const Condition* rarest = nullptr;
   std::size_t fewest = 0;
-  for (const Condition& condition : made.conditions) {
+  for (const Condition& condition : created.conditions) {
     std::string key = condition_key(condition.name, condition.value);
-    if (!made.all) {
+    if (!created.all) {
       by_condition_[key].insert(binding.number);
-      made.found_by.push_back(std::move(key));
+      created.found_by.push_back(std::move(key));
       continue;
     }
     const auto others = by_condition_.find(key);
     const std::size_t count = others == by_condition_.end() ? 0 : others->second.size();
-    // At equal counts one with a value: more headers have any.
+    // On a tie, prefer a value test, which is more selective than a presence test.
     if (rarest == nullptr || count < fewest ||
         (count == fewest && rarest->value.empty() && !condition.value.empty())) {
       rarest = &condition;
@@ -93,10 +93,10 @@ Status HeadersExchange::bind(const ExchangeBinding& binding) {
     }
   }
   if (rarest != nullptr) {
-    made.found_by.push_back(condition_key(rarest->name, rarest->value));
-    by_condition_[made.found_by.back()].insert(binding.number);
+    created.found_by.push_back(condition_key(rarest->name, rarest->value));
+    by_condition_[created.found_by.back()].insert(binding.number);
   }
-  bindings_.emplace(binding.number, std::move(made));
+  bindings_.emplace(binding.number, std::move(created));
   return {};
 }
 

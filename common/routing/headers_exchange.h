@@ -13,20 +13,18 @@
 
 namespace segue {
 
-/// Type "headers": a binding's arguments are conditions on the message's headers: an equal value of
-/// the same type, or, for the void value, that the header is there. `x-match` says whether all of
-/// them must hold or any; conditions on names that begin with "x-" count with all-with-x and
-/// any-with-x only. Without a condition, all of them hold and none does.
+/// The "headers" exchange. Each binding argument requires a header with the same type and value, or
+/// just its presence if the argument is void. `x-match` selects whether all or any must match.
+/// Names starting with "x-" count only in all-with-x and any-with-x. With no conditions, "all"
+/// always matches and "any" never does.
 ///
-/// A binding that wants all its conditions is found by one of them only, the one that the fewest
-/// share; so a lookup costs what has that one condition in common with the message, not all there
-/// is.
+/// An "all" binding is indexed only under its rarest condition, so a lookup examines few bindings.
 class HeadersExchange final : public ExchangeRouter {
  public:
   Status bind(const ExchangeBinding& binding) override;
   void unbind(BindingNumber number) override;
   void match(const RoutedMessage& message, std::vector<RouteTarget>& targets) override;
-  bool looks_beyond_key() const override { return true; }
+  bool uses_properties() const override { return true; }
   std::size_t binding_count() const override { return bindings_.size(); }
 
   static Status check(const FieldValues& arguments);
@@ -34,7 +32,7 @@ class HeadersExchange final : public ExchangeRouter {
  private:
   struct Condition {
     std::string name;
-    std::string value;  // canonical; empty: any
+    std::string value;  // canonical encoding; empty matches any value
   };
   struct Binding {
     RouteTarget target;
@@ -44,7 +42,7 @@ class HeadersExchange final : public ExchangeRouter {
   };
   using Numbers = std::unordered_set<BindingNumber>;
 
-  /// Adds the targets of the bindings that are found by the condition and hold.
+  /// Appends the targets of the candidate bindings in `numbers` that match `headers`.
   void take(const Numbers& numbers, const FieldValues& headers, std::vector<RouteTarget>& targets);
   static bool holds(const Condition& condition, const FieldValues& headers);
 

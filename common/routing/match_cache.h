@@ -9,25 +9,25 @@
 
 namespace segue {
 
-/// Remembers to which targets recent routing keys led to. Bounded in entries and targets; what was
-/// not asked for lately goes first. Two generations: when the young one is full it becomes the old
-/// one, and the old one is dropped; an entry that is asked for again moves to the young one.
+/// A bounded cache from routing keys to targets that approximates LRU with two generations. When
+/// the young generation fills up, it replaces the old one. A hit promotes an entry to the young
+/// generation.
 class MatchCache {
  public:
   struct Limits {
-    std::size_t entries = 1024;        // of a generation
-    std::size_t targets = 64 << 10;    // of a generation, over all entries
-    std::size_t entry_targets = 4096;  // a larger result is not kept
-    std::size_t key_bytes = 255;       // a longer key is not kept
+    std::size_t entries = 1024;        // per generation
+    std::size_t targets = 64 << 10;    // total per generation
+    std::size_t entry_targets = 4096;  // larger results are not cached
+    std::size_t key_bytes = 255;       // longer keys are not cached
   };
 
   MatchCache() : MatchCache(Limits{}) {}
   explicit MatchCache(Limits limits) : limits_(limits) {}
 
-  /// The targets of the key, or nullptr if they are not remembered. Valid until the next call.
+  /// Returns the cached targets, or null on a miss. Valid until the next call.
   const std::vector<RouteTarget>* find(std::string_view routing_key);
   void put(std::string_view routing_key, const std::vector<RouteTarget>& targets);
-  /// Forgets everything: bindings changed.
+  /// Empties the cache. Must be called whenever the bindings change.
   void clear();
   std::size_t size() const { return young_.entries.size() + old_.entries.size(); }
 

@@ -7,13 +7,13 @@
 
 namespace segue {
 
-/// An exchange's number in one table of compiled exchanges; used again when the exchange is gone.
+/// An exchange's index in one CompiledExchanges. Reused after the exchange is deleted.
 using ExchangeNumber = StrongId<struct ExchangeNumberTag, std::uint32_t>;
 
-/// Where a binding leads: to a queue, or on to another exchange. Queues come first in order.
+/// A binding's destination: a queue or an exchange. Queues sort before exchanges.
 class RouteTarget {
  public:
-  // NOLINTNEXTLINE(google-explicit-constructor): a queue is what a target is, mostly
+  // NOLINTNEXTLINE(google-explicit-constructor)
   constexpr RouteTarget(QueueId queue) : value_(queue.value) {}
   // NOLINTNEXTLINE(google-explicit-constructor)
   constexpr RouteTarget(ExchangeNumber exchange) : value_(kExchange | exchange.value) {}

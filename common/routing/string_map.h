@@ -7,7 +7,7 @@
 
 namespace segue {
 
-/// Hashes strings and views alike, so that a lookup makes no string.
+/// A transparent hash, so that lookups by string_view do not allocate.
 struct StringHash {
   using is_transparent = void;
   std::size_t operator()(std::string_view text) const noexcept {
@@ -15,7 +15,7 @@ struct StringHash {
   }
 };
 
-/// A hash map by string that is searched by view. Its order reaches no output.
+/// A string-keyed hash map that supports lookup by string_view.
 template <typename Value>
 using StringMap = std::unordered_map<std::string, Value, StringHash, std::equal_to<>>;
 

@@ -8,12 +8,12 @@
 
 namespace segue {
 
-/// Targets, each with how many bindings lead to it.
+/// A set of targets, reference-counted by binding.
 class TargetSet {
  public:
   void add(RouteTarget target) { ++bindings_[target]; }
 
-  /// Takes one binding away. The target has one.
+  /// Removes one binding to `target`, and the target itself with its last binding.
   void remove(RouteTarget target) {
     const auto found = bindings_.find(target);
     if (found != bindings_.end() && --found->second == 0) bindings_.erase(found);
@@ -21,7 +21,7 @@ class TargetSet {
 
   bool empty() const { return bindings_.empty(); }
 
-  /// Appends the targets in their order.
+  /// Appends the targets in sorted order.
   void append_to(std::vector<RouteTarget>& targets) const {
     for (const auto& [target, count] : bindings_) targets.push_back(target);
   }

@@ -7,8 +7,8 @@
 
 namespace segue {
 
-/// Type "topic": a message goes where the binding's pattern matches its routing key (see
-/// TopicTrie). Keys repeat, so results are remembered until a binding changes.
+/// The "topic" exchange: matches routing keys against wildcard patterns (see TopicTrie). Caches
+/// results until a binding changes.
 class TopicExchange final : public ExchangeRouter {
  public:
   Status bind(const ExchangeBinding& binding) override {

@@ -29,24 +29,24 @@ TopicTrie::NodeIndex TopicTrie::child(NodeIndex parent, std::string_view word) c
 }
 
 TopicTrie::NodeIndex TopicTrie::make_child(NodeIndex parent, std::string_view word) {
-  NodeIndex made = 0;
+  NodeIndex created = 0;
   if (free_.empty()) {
-    made = static_cast<NodeIndex>(nodes_.size());
+    created = static_cast<NodeIndex>(nodes_.size());
     nodes_.emplace_back();
   } else {
-    made = free_.back();
+    created = free_.back();
     free_.pop_back();
   }
   Node& node = nodes_[parent];
   if (word == "*") {
-    node.star = made;
+    node.star = created;
   } else if (word == "#") {
-    node.hash = made;
-    nodes_[made].after_hash = true;
+    node.hash = created;
+    nodes_[created].after_hash = true;
   } else {
-    node.words.emplace(std::string(word), made);
+    node.words.emplace(std::string(word), created);
   }
-  return made;
+  return created;
 }
 
 void TopicTrie::remove_child(NodeIndex parent, std::string_view word) {
@@ -79,7 +79,7 @@ void TopicTrie::add(std::string_view pattern, RouteTarget target) {
 
 void TopicTrie::remove(std::string_view pattern, RouteTarget target) {
   std::vector<std::pair<NodeIndex, std::string_view>>
-      path;  // each node with the word taken from it
+      path;  // (parent, word) for each edge followed
   NodeIndex at = kRoot;
   for_each_word(pattern, [&](std::string_view word) {
     if (at == kNoNode) return;
@@ -97,7 +97,7 @@ void TopicTrie::remove(std::string_view pattern, RouteTarget target) {
 }
 
 void TopicTrie::reach(NodeIndex node) {
-  // A `#` may stand for no word at all, so whoever reaches a node reaches its `#` too.
+  // `#` can match zero words, so activating a node also activates its `#` child.
   while (node != kNoNode && nodes_[node].reached_at != step_) {
     nodes_[node].reached_at = step_;
     active_.push_back(node);

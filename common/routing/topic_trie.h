@@ -11,22 +11,22 @@
 
 namespace segue {
 
-/// Targets by topic pattern. Patterns and keys are words separated by dots; the empty text has no
-/// words, and "a..b" has an empty one in the middle. In a pattern the word `*` stands for exactly
-/// one word, `#` for any number, also none; inside a longer word they mean themselves.
+/// Maps topic patterns to targets. Patterns and keys are dot-separated words; "" has no words and
+/// "a..b" has three. The pattern word `*` matches exactly one word and `#` matches zero or more.
+/// Both are literal inside a longer word.
 ///
-/// A trie of words. A lookup keeps the set of nodes that the words so far can lead to, so its cost
-/// is at most words times nodes, and never exponential, whatever the patterns. One thread.
+/// Matching simulates an NFA over the trie, so it costs O(words * nodes) for any patterns. Not
+/// thread-safe.
 class TopicTrie {
  public:
   TopicTrie() { nodes_.emplace_back(); }
 
   void add(std::string_view pattern, RouteTarget target);
-  /// Takes one binding of the target by this pattern away.
+  /// Removes one binding from `pattern` to `target`.
   void remove(std::string_view pattern, RouteTarget target);
-  /// Sets `targets` to those of all patterns that match the key, each once, in order.
+  /// Sets `targets` to the targets of all matching patterns, sorted and without duplicates.
   void match(std::string_view key, std::vector<RouteTarget>& targets);
-  /// Nodes in use; 1 without patterns.
+  /// Returns the number of trie nodes in use, including the root.
   std::size_t node_count() const { return nodes_.size() - free_.size(); }
 
  private:
@@ -36,10 +36,10 @@ class TopicTrie {
 
   struct Node {
     StringMap<NodeIndex> words;
-    NodeIndex star = kNoNode;      // child by `*`
-    NodeIndex hash = kNoNode;      // child by `#`
-    bool after_hash = false;       // this node is a `#`: any further word leads back to it
-    std::uint64_t reached_at = 0;  // the step_ that put it into the active set last
+    NodeIndex star = kNoNode;      // child for `*`
+    NodeIndex hash = kNoNode;      // child for `#`
+    bool after_hash = false;       // a `#` node, which loops to itself on any word
+    std::uint64_t reached_at = 0;  // the last step_ in which this node was active
     TargetSet targets;
   };
 
@@ -52,7 +52,7 @@ class TopicTrie {
 
   std::vector<Node> nodes_;
   std::vector<NodeIndex> free_;
-  // Scratch of match(), kept so that a lookup allocates nothing.
+  // Scratch space reused by match() to avoid allocations.
   std::vector<NodeIndex> active_;
   std::vector<NodeIndex> previous_;
   std::uint64_t step_ = 0;

@@ -1,7 +1,8 @@
 #include "common/rules/catalog_checks.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
-#include <cstdio>
 #include <map>
 
 #include "common/base/utf8.h"
@@ -22,36 +23,36 @@ std::size_t bytes_of(const Arguments& arguments) {
   return bytes;
 }
 
-/// By name: of several that are wrong it is always the same one that is told.
+/// Sorts the arguments by name, so that the first error reported is deterministic.
 std::map<std::string, v1::FieldValue> in_order(const Arguments& arguments) {
   return {arguments.begin(), arguments.end()};
 }
 
 std::string range_of(const QueueArgument& argument) {
-  return "between " + std::to_string(argument.least) + " and " + std::to_string(argument.most);
+  return fmt::format("between {} and {}", argument.min, argument.max);
 }
 
-/// What a value of the argument has to be, for people; empty when `value` is that.
+/// Implements unmet_requirement().
 std::string wants(const QueueArgument& argument, const v1::FieldValue& value) {
   using Kind = QueueArgument::Kind;
   const bool number = value.kind_case() == v1::FieldValue::kIntValue &&
-                      value.int_value() >= argument.least && value.int_value() <= argument.most;
+                      value.int_value() >= argument.min && value.int_value() <= argument.max;
   const bool text = value.kind_case() == v1::FieldValue::kStringValue;
   switch (argument.kind) {
     case Kind::kNumber:
-      return number ? "" : "a whole number " + range_of(argument);
+      return number ? "" : "an integer " + range_of(argument);
     case Kind::kTime:
-      return number ? "" : "a whole number of milliseconds " + range_of(argument);
+      return number ? "" : "an integer number of milliseconds " + range_of(argument);
     case Kind::kBoolean:
       return value.kind_case() == v1::FieldValue::kBoolValue ? "" : "true or false";
     case Kind::kDurability:
       if (number || (text && value.string_value() == "sync")) return "";
-      return "'sync' or a whole number of milliseconds " + range_of(argument);
+      return "'sync' or an integer number of milliseconds " + range_of(argument);
     case Kind::kName:
       if (text && value.string_value().size() <= kMaxNameBytes && is_utf8(value.string_value())) {
         return "";
       }
-      return "a text of at most 255 bytes of UTF-8";
+      return "a string of at most 255 bytes of UTF-8";
     case Kind::kWord:
       break;
   }
@@ -59,7 +60,7 @@ std::string wants(const QueueArgument& argument, const v1::FieldValue& value) {
   for (const std::string_view word : argument.words) {
     if (text && value.string_value() == word) return "";
     if (!words.empty()) words += word == argument.words.back() ? " or " : ", ";
-    words += "'" + std::string(word) + "'";
+    words += fmt::format("'{}'", word);
   }
   return words;
 }
@@ -93,16 +94,17 @@ class Comparison {
     }
     differs("arguments", "the ones it was declared with", "others");
   }
-  /// What else can be done about a difference.
+  /// Sets advice to append to the error message.
   void set_hint(std::string hint) { hint_ = std::move(hint); }
   Status result() const { return result_; }
 
  private:
   void differs(const char* argument, const std::string& current, const std::string& wanted) {
     if (!result_.is_ok()) return;
-    result_ = unmet(object_ + " exists and differs in " + quoted_name(argument) + ": wanted " +
-                    wanted + ", current value is " + current +
-                    "; declare it as it is, or delete it first" + hint_);
+    result_ =
+        unmet(fmt::format("{} exists and differs in {}: wanted {}, current value is {}; declare it "
+                          "with its current settings, or delete it first{}",
+                          object_, quoted_name(argument), wanted, current, hint_));
   }
 
   std::string object_;
@@ -120,16 +122,16 @@ Arguments unchangeable(const Arguments& arguments) {
 }
 
 Status check_retries(const v1::QueueDefinition& queue, const std::string& object) {
-  const bool rests = value_of(queue, kRetryDelay) != nullptr;
+  const bool has_backoff = value_of(queue, kRetryDelay) != nullptr;
   for (const QueueArgument* argument : {&kRetryDelayMax, &kRetryFactor}) {
-    if (rests || value_of(queue, *argument) == nullptr) continue;
-    return unmet(object + ": the argument '" + std::string(argument->name) +
-                 "' needs 'x-retry-delay'; give that too");
+    if (has_backoff || value_of(queue, *argument) == nullptr) continue;
+    return unmet(fmt::format("{}: the argument '{}' needs 'x-retry-delay'; set both", object,
+                             argument->name));
   }
-  if (rests && is_set(queue, kMessageGroups)) {
+  if (has_backoff && is_set(queue, kMessageGroups)) {
     return unmet(object +
-                 ": 'x-message-groups' and 'x-retry-delay' contradict each other: a message "
-                 "that rests lets others of its group pass; give one of them");
+                 ": 'x-message-groups' and 'x-retry-delay' contradict each other: later messages "
+                 "of a group would overtake a message in retry backoff; set only one of them");
   }
   return {};
 }
@@ -137,23 +139,21 @@ Status check_retries(const v1::QueueDefinition& queue, const std::string& object
 }  // namespace
 
 std::string quoted_name(std::string_view name) {
-  constexpr std::size_t kMostShown = 300;
+  constexpr std::size_t kMaxShown = 300;
   std::string text = "'";
-  std::string_view rest = name.substr(0, kMostShown);
+  std::string_view rest = name.substr(0, kMaxShown);
   while (!rest.empty()) {
     const Utf8Character character = next_utf8(rest);
     if (character.valid && is_printable(character.code_point)) {
       text += rest.substr(0, character.size);
     } else {
       for (std::size_t i = 0; i < character.size; ++i) {
-        char escaped[8];
-        std::snprintf(escaped, sizeof escaped, "\\x%02x", static_cast<unsigned char>(rest[i]));
-        text += escaped;
+        text += fmt::format("\\x{:02x}", static_cast<unsigned char>(rest[i]));
       }
     }
     rest.remove_prefix(character.size);
   }
-  if (name.size() > kMostShown) text += "...";
+  if (name.size() > kMaxShown) text += "...";
   return text + "'";
 }
 
@@ -168,9 +168,9 @@ std::string describe(const v1::FieldValue& value) {
     case v1::FieldValue::kStringValue:
       return quoted_name(value.string_value());
     case v1::FieldValue::kBytesValue:
-      return std::to_string(value.bytes_value().size()) + " bytes";
+      return fmt::format("{} bytes", value.bytes_value().size());
     case v1::FieldValue::kTimestampMs:
-      return "the time " + std::to_string(value.timestamp_ms());
+      return fmt::format("the time {}", value.timestamp_ms());
     case v1::FieldValue::kTableValue:
       return "a table";
     case v1::FieldValue::kArrayValue:
@@ -182,29 +182,31 @@ std::string describe(const v1::FieldValue& value) {
 }
 
 Status no_such_vhost(std::string_view vhost) {
-  return Status(Code::kNotFound, "there is no virtual host " + quoted_name(vhost) +
-                                     "; make it first (segue vhost create)");
+  return Status(Code::kNotFound,
+                fmt::format("there is no virtual host {}; create it first (segue vhost create)",
+                            quoted_name(vhost)));
 }
 
 Status check_name(std::string_view what, const std::string& name) {
   const std::string object = std::string(what) + " name";
-  if (name.empty()) return unmet("the " + object + " is empty");
+  if (name.empty()) return unmet(fmt::format("the {} is empty", object));
   if (name.size() > kMaxNameBytes) {
-    return unmet("the " + object + " " + quoted_name(name) + " has " + std::to_string(name.size()) +
-                 " bytes; at most 255 are taken");
+    return unmet(fmt::format("the {} {} has {} bytes; the limit is 255", object, quoted_name(name),
+                             name.size()));
   }
-  if (!is_utf8(name)) return unmet("the " + object + " " + quoted_name(name) + " is not UTF-8");
+  if (!is_utf8(name))
+    return unmet(fmt::format("the {} {} is not UTF-8", object, quoted_name(name)));
   return {};
 }
 
 Status check_argument_bytes(const std::string& object, const Arguments& arguments) {
   const std::size_t bytes = bytes_of(arguments);
   if (bytes <= kMaxArgumentBytes) return {};
-  return unmet("the arguments of " + object + " have " + std::to_string(bytes) +
-               " bytes; at most " + std::to_string(kMaxArgumentBytes) + " are taken");
+  return unmet(fmt::format("the arguments of {} have {} bytes; the limit is {}", object, bytes,
+                           kMaxArgumentBytes));
 }
 
-std::string wanted_value(const QueueArgument& argument, const v1::FieldValue& value) {
+std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValue& value) {
   return wants(argument, value);
 }
 
@@ -213,24 +215,27 @@ Status check_exchange(const v1::ExchangeDefinition& exchange) {
   const std::string object = "exchange " + quoted_name(exchange.name());
   SEGUE_RETURN_IF_ERROR(check_argument_bytes(object, exchange.arguments()));
   if (const Status type = check_exchange_type(exchange.type(), exchange.arguments()); !type) {
-    return unmet(object + ": " + type.message());
+    return unmet(fmt::format("{}: {}", object, type.message()));
   }
   for (const auto& [name, value] : in_order(exchange.arguments())) {
     if (!is_exchange_argument(exchange.type(), name)) {
-      return unmet(object + ": the argument " + quoted_name(name) +
-                   " is not known; an exchange of type '" + exchange.type() + "' has " +
-                   exchange_arguments(exchange.type()));
+      return unmet(fmt::format("{}: the argument {} is not known; an exchange of type '{}' has {}",
+                               object, quoted_name(name), exchange.type(),
+                               exchange_arguments(exchange.type())));
     }
   }
   const auto alternate = exchange.arguments().find(std::string(kAlternateExchange));
   if (alternate == exchange.arguments().end()) return {};
   if (alternate->second.kind_case() != v1::FieldValue::kStringValue) {
-    return unmet("argument 'alternate-exchange' of " + object + " is " +
-                 describe(alternate->second) + "; it must be the name of an exchange");
+    return unmet(
+        fmt::format("argument 'alternate-exchange' of {} is {}; it must be the name of an exchange",
+                    object, describe(alternate->second)));
   }
   if (alternate->second.string_value().empty()) {
-    return unmet("argument 'alternate-exchange' of " + object +
-                 " is empty; it must be the name of an exchange, and not of the default one");
+    return unmet(
+        fmt::format("argument 'alternate-exchange' of {} is empty; it must be the name of an "
+                    "exchange, other than the default exchange",
+                    object));
   }
   return check_name("alternate exchange", alternate->second.string_value());
 }
@@ -242,55 +247,54 @@ Status check_queue(const v1::QueueDefinition& queue) {
   for (const auto& [name, value] : in_order(queue.arguments())) {
     const QueueArgument* argument = find_queue_argument(name);
     if (argument == nullptr) {
-      if (const std::string_view why = why_not_needed(name); !why.empty()) {
-        return unmet(object + ": the argument " + quoted_name(name) + " " + std::string(why) +
-                     "; leave it out");
+      if (const std::string_view why = why_unsupported(name); !why.empty()) {
+        return unmet(
+            fmt::format("{}: the argument {} {}; leave it out", object, quoted_name(name), why));
       }
-      return unmet(object + ": the argument " + quoted_name(name) + " is not known; there are " +
-                   queue_argument_names());
+      return unmet(fmt::format("{}: the argument {} is not known; valid arguments: {}", object,
+                               quoted_name(name), queue_argument_names()));
     }
     if (const std::string wanted = wants(*argument, value); !wanted.empty()) {
-      return unmet("argument '" + name + "' of " + object + " is " + describe(value) +
-                   "; it must be " + wanted);
+      return unmet(fmt::format("argument '{}' of {} is {}; it must be {}", name, object,
+                               describe(value), wanted));
     }
   }
   if (value_of(queue, kDeadLetterRoutingKey) != nullptr &&
       value_of(queue, kDeadLetterExchange) == nullptr) {
     return unmet(object +
-                 ": the argument 'x-dead-letter-routing-key' needs 'x-dead-letter-exchange'; "
-                 "give that too (an empty text is the default exchange)");
+                 ": the argument 'x-dead-letter-routing-key' needs 'x-dead-letter-exchange'; set "
+                 "both (an empty string selects the default exchange)");
   }
   if (value_of(queue, kDeduplicationMax) != nullptr &&
       value_of(queue, kDeduplicationWindow) == nullptr) {
     return unmet(object +
-                 ": the argument 'x-deduplication-max' needs 'x-deduplication-window'; give that "
-                 "too");
+                 ": the argument 'x-deduplication-max' needs 'x-deduplication-window'; set both");
   }
   if (is_set(queue, kMessageGroups) && value_of(queue, kMaxPriority) != nullptr) {
-    return unmet(object +
-                 ": 'x-message-groups' and 'x-max-priority' contradict each other: the messages of "
-                 "a group are delivered in order, and priorities would change it; give one of "
-                 "them");
+    return unmet(
+        object +
+        ": 'x-message-groups' and 'x-max-priority' contradict each other: the messages of a group "
+        "are delivered in order, and priorities would change it; set only one of them");
   }
   return check_retries(queue, object);
 }
 
 Status check_binding(const std::string& type, const v1::BindingDefinition& binding) {
   const std::string object =
-      "the binding of " +
-      (binding.to_exchange().empty() ? "queue " + quoted_name(binding.queue())
-                                     : "exchange " + quoted_name(binding.to_exchange())) +
-      " to exchange " + quoted_name(binding.exchange());
+      fmt::format("the binding of {} to exchange {}",
+                  binding.to_exchange().empty() ? "queue " + quoted_name(binding.queue())
+                                                : "exchange " + quoted_name(binding.to_exchange()),
+                  quoted_name(binding.exchange()));
   if (binding.routing_key().size() > kMaxNameBytes) {
-    return unmet(object + " has a routing key of " + std::to_string(binding.routing_key().size()) +
-                 " bytes; at most 255 are taken");
+    return unmet(fmt::format("{} has a routing key of {} bytes; the limit is 255", object,
+                             binding.routing_key().size()));
   }
   if (!is_utf8(binding.routing_key())) {
     return unmet(object + " has a routing key that is not UTF-8");
   }
   SEGUE_RETURN_IF_ERROR(check_argument_bytes(object, binding.arguments()));
-  const Status sense = check_exchange_binding(type, binding.routing_key(), binding.arguments());
-  return sense ? sense : unmet(object + ": " + sense.message());
+  const Status status = check_exchange_binding(type, binding.routing_key(), binding.arguments());
+  return status ? status : unmet(fmt::format("{}: {}", object, status.message()));
 }
 
 Status check_same(const v1::ExchangeDefinition& current, const v1::ExchangeDefinition& wanted) {
@@ -308,7 +312,7 @@ Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition&
   comparison.add("durable", current.durable(), wanted.durable());
   comparison.add("exclusive", current.exclusive(), wanted.exclusive());
   comparison.add("auto_delete", current.auto_delete(), wanted.auto_delete());
-  // What is left may be changeable.
+  // Suggest an update only if it would succeed.
   const bool can_be_changed = check_update(current, wanted).is_ok();
   if (can_be_changed)
     comparison.set_hint(", or change it in place (update; on the command line --update)");
@@ -318,7 +322,7 @@ Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition&
 
 Status check_update(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted) {
   Comparison comparison("queue " + quoted_name(current.name()));
-  comparison.set_hint("; in place can be changed: " + changeable_argument_names());
+  comparison.set_hint("; arguments that can be updated in place: " + changeable_argument_names());
   comparison.add("durable", current.durable(), wanted.durable());
   comparison.add("exclusive", current.exclusive(), wanted.exclusive());
   comparison.add("auto_delete", current.auto_delete(), wanted.auto_delete());

@@ -10,43 +10,41 @@
 
 namespace segue {
 
-// What names, arguments and attributes must look like, whatever else exists. Messages say which
-// field is wrong, what it is and what it may be.
+// Validation that does not depend on the catalog's contents. The check functions fail with
+// PRECONDITION_FAILED and a message that names the field and its allowed values.
 
-/// Most bytes of a name or a routing key.
+/// Maximum length of a name or routing key.
 inline constexpr std::size_t kMaxNameBytes = 255;
-/// Most bytes of the arguments of one object.
+/// Maximum total size of one object's arguments.
 inline constexpr std::size_t kMaxArgumentBytes = 64 * 1024;
 
 using Arguments = google::protobuf::Map<std::string, v1::FieldValue>;
 
-/// 1 to 255 bytes of UTF-8; `what` is "queue" or "exchange". PRECONDITION_FAILED.
+/// Checks that `name` is 1 to 255 bytes of UTF-8. `what` is the object type, such as "queue".
 Status check_name(std::string_view what, const std::string& name);
-/// The arguments of `object` are not too large together. PRECONDITION_FAILED.
+/// Checks that the arguments fit in kMaxArgumentBytes. `object` labels the error.
 Status check_argument_bytes(const std::string& object, const Arguments& arguments);
-/// What a value of the argument has to be, for people; empty when `value` is that.
-std::string wanted_value(const QueueArgument& argument, const v1::FieldValue& value);
-/// Type and arguments. PRECONDITION_FAILED.
+/// Returns an empty string if `value` is valid, otherwise a description of the allowed values.
+std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValue& value);
+/// Validates an exchange's name, type and arguments.
 Status check_exchange(const v1::ExchangeDefinition& exchange);
-/// Arguments. PRECONDITION_FAILED.
+/// Validates a queue's name and arguments.
 Status check_queue(const v1::QueueDefinition& queue);
-/// Routing key and arguments, for an exchange of the type. PRECONDITION_FAILED.
+/// Validates a binding's routing key and arguments for an exchange of `type`.
 Status check_binding(const std::string& type, const v1::BindingDefinition& binding);
 
-/// Whether what exists is what is wanted; if not, PRECONDITION_FAILED naming the first argument
-/// that differs, the wanted and the current value.
+/// Checks that a redeclare matches the existing object. The error describes the first difference.
 Status check_same(const v1::ExchangeDefinition& current, const v1::ExchangeDefinition& wanted);
 Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted);
 
-/// Whether a queue that exists can become what is wanted without being made anew: only arguments
-/// may differ that can be changed (QueueArgument.changeable). PRECONDITION_FAILED as above.
+/// Checks that the definitions differ only in arguments that can be updated in place.
 Status check_update(const v1::QueueDefinition& current, const v1::QueueDefinition& wanted);
 
-/// NOT_FOUND, and what to do.
+/// Returns the NOT_FOUND error for an unknown virtual host.
 Status no_such_vhost(std::string_view vhost);
-/// A value as people read it: 12, 'text', true, none.
+/// Formats `value` for an error message, e.g. 12, 'text', true or none.
 std::string describe(const v1::FieldValue& value);
-/// A name in a message: in quotes, without what would upset a terminal, cut when long.
+/// Quotes, escapes and truncates `name` for an error message.
 std::string quoted_name(std::string_view name);
 
 }  // namespace segue

@@ -1,7 +1,8 @@
 #include "common/rules/catalog_rules.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
-#include <cstdio>
 #include <set>
 
 #include "common/protocol/sharding.h"
@@ -33,17 +34,16 @@ Status not_the_default_exchange(const std::string& name) {
   if (!name.empty()) return {};
   return access_refused(
       "the default exchange cannot be declared, deleted or bound: every queue is bound to it by "
-      "its "
-      "name");
+      "its name");
 }
 
 Status not_reserved(const std::string& name) {
   if (!is_reserved(name)) return {};
-  return access_refused("exchange " + quoted_name(name) +
-                        ": names that begin with 'amq.' are the broker's own");
+  return access_refused(
+      fmt::format("exchange {}: names that begin with 'amq.' are reserved", quoted_name(name)));
 }
 
-bool is_nobody(const v1::SessionOwner& asker) {
+bool is_internal(const v1::SessionOwner& asker) {
   return asker.router_id().empty() && asker.router_incarnation() == 0 && asker.session_id() == 0;
 }
 
@@ -52,19 +52,19 @@ bool is_same_session(const v1::SessionOwner& a, const v1::SessionOwner& b) {
          a.session_id() == b.session_id();
 }
 
-/// Exclusive queues are for their session, and for the cluster itself.
+/// Allows access to an exclusive queue only for its owning session and for internal operations.
 Status check_owner(const v1::QueueDefinition& queue, const v1::SessionOwner& asker) {
-  if (!queue.exclusive() || is_nobody(asker) || is_same_session(queue.owner(), asker)) return {};
-  return Status(Code::kResourceLocked, "queue " + quoted_name(queue.name()) +
-                                           " is exclusive to another session; use another name, or "
-                                           "wait until that session ends");
+  if (!queue.exclusive() || is_internal(asker) || is_same_session(queue.owner(), asker)) return {};
+  return Status(Code::kResourceLocked, fmt::format("queue {} is exclusive to another session; use "
+                                                   "another name, or wait until that session ends",
+                                                   quoted_name(queue.name())));
 }
 
 const v1::ExchangeDefinition* exchange_of(const CatalogState& state, const std::string& vhost,
                                           const std::string& name, Status& status) {
   const v1::ExchangeDefinition* exchange = state.find_exchange(vhost, name);
   if (exchange == nullptr) {
-    status = not_found("there is no exchange " + quoted_name(name) + "; declare it first");
+    status = not_found(fmt::format("there is no exchange {}; declare it first", quoted_name(name)));
   }
   return exchange;
 }
@@ -76,8 +76,8 @@ void delete_exchange_key(const v1::ExchangeDefinition& exchange,
   key->set_name(exchange.name());
 }
 
-/// What goes with something that is deleted: its bindings, and exchanges that are auto-delete and
-/// lose the last binding from them by that, with theirs.
+/// Computes a cascading delete: an object's bindings and, recursively, the auto-delete exchanges
+/// that lose their last outgoing binding.
 class Deletion {
  public:
   Deletion(const CatalogState& state, const std::string& vhost,
@@ -101,8 +101,8 @@ class Deletion {
     delete_exchange_key(exchange, changes_);
   }
 
-  /// To be called at the end.
-  void bare_exchanges() {
+  /// Deletes the auto-delete exchanges that have no bindings left. Call it last.
+  void cascade_auto_delete() {
     while (!touched_.empty()) {
       const std::string name = std::move(touched_.back());
       touched_.pop_back();
@@ -158,14 +158,14 @@ void delete_exchange(const CatalogState& state, const v1::DeleteExchangeOp& oper
   if (exchange == nullptr) return;
   const std::vector<std::uint64_t> bindings = state.bindings_from(vhost, operation.name());
   if (operation.if_unused() && !bindings.empty()) {
-    status = Status(Code::kPreconditionFailed, "exchange " + quoted_name(operation.name()) +
-                                                   " is in use: it has " +
-                                                   counted(bindings.size(), "binding"));
+    status = Status(Code::kPreconditionFailed,
+                    fmt::format("exchange {} is in use: it has {}", quoted_name(operation.name()),
+                                counted(bindings.size(), "binding")));
     return;
   }
   Deletion deletion(state, vhost, decision.changes);
   deletion.exchange(*exchange);
-  deletion.bare_exchanges();
+  deletion.cascade_auto_delete();
 }
 
 void delete_queue(const CatalogState& state, const v1::DeleteQueueOp& operation,
@@ -180,23 +180,26 @@ void delete_queue(const CatalogState& state, const v1::DeleteQueueOp& operation,
   decision.changes = CatalogRules::deletion(state, *queue);
 }
 
-/// The queue or the exchange that a binding leads to; a missing one is no failure of an unbind.
+/// Validates a binding's destination. An unbind does not require it to exist.
 Status check_destination(const CatalogState& state, const v1::BindingDefinition& binding,
-                         const v1::SessionOwner& asker, bool must_be_there) {
+                         const v1::SessionOwner& asker, bool must_exist) {
   if (!binding.queue().empty() && !binding.to_exchange().empty()) {
-    return Status(Code::kPreconditionFailed,
-                  "a binding leads to a queue or to an exchange: " + quoted_name(binding.queue()) +
-                      " and " + quoted_name(binding.to_exchange()) + " are given");
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format(
+            "a binding needs exactly one destination, but both queue {} and exchange {} are set",
+            quoted_name(binding.queue()), quoted_name(binding.to_exchange())));
   }
   if (!binding.to_exchange().empty()) {
     Status status;
-    if (must_be_there) exchange_of(state, binding.vhost(), binding.to_exchange(), status);
+    if (must_exist) exchange_of(state, binding.vhost(), binding.to_exchange(), status);
     return status;
   }
   const v1::QueueDefinition* queue = state.find_queue(binding.vhost(), binding.queue());
   if (queue != nullptr) return check_owner(*queue, asker);
-  if (!must_be_there) return {};
-  return not_found("there is no queue " + quoted_name(binding.queue()) + "; declare it first");
+  if (!must_exist) return {};
+  return not_found(
+      fmt::format("there is no queue {}; declare it first", quoted_name(binding.queue())));
 }
 
 void bind(const CatalogState& state, v1::BindingDefinition binding, const v1::SessionOwner& asker,
@@ -228,11 +231,11 @@ void unbind(const CatalogState& state, v1::BindingDefinition like, const v1::Ses
   if (binding == nullptr) return;
   Deletion deletion(state, like.vhost(), decision.changes);
   deletion.binding(binding->number());
-  deletion.bare_exchanges();
+  deletion.cascade_auto_delete();
 }
 
-/// What is to be made, in which virtual host; empty for what takes away.
-std::string makes_in(const v1::CatalogOperation& operation) {
+/// Returns the virtual host in which the operation creates an object, or an empty string.
+std::string target_vhost(const v1::CatalogOperation& operation) {
   switch (operation.kind_case()) {
     case v1::CatalogOperation::kDeclareExchange:
       return operation.declare_exchange().exchange().vhost();
@@ -251,16 +254,17 @@ std::string makes_in(const v1::CatalogOperation& operation) {
   }
 }
 
-/// Nothing new is taken in a virtual host that is being deleted.
+/// Rejects the creation of objects in a virtual host that is being deleted.
 Status check_open(const CatalogState& state, const v1::CatalogOperation& operation) {
-  const std::string name = makes_in(operation);
+  const std::string name = target_vhost(operation);
   const v1::VhostDefinition* const vhost = state.find_vhost(name);
   if (vhost == nullptr || !vhost->closing()) return {};
   const bool again = operation.kind_case() == v1::CatalogOperation::kDeclareVhost;
-  return Status(again ? Code::kPreconditionFailed : Code::kNotFound,
-                "virtual host " + quoted_name(name) +
-                    " is being deleted; wait until it is gone (segue vhost list)" +
-                    (again ? "" : ", and use another or make it anew"));
+  return Status(
+      again ? Code::kPreconditionFailed : Code::kNotFound,
+      fmt::format("virtual host {} is being deleted; wait until it is gone (segue vhost list){}",
+                  quoted_name(name),
+                  again ? "" : ", then create it again, or use another virtual host"));
 }
 
 }  // namespace
@@ -269,7 +273,7 @@ CatalogDecision CatalogRules::decide(const CatalogState& state,
                                      const v1::CatalogOperation& operation) {
   CatalogDecision decision;
   if (!(decision.status = check_open(state, operation)).is_ok()) {
-    decision.entity = makes_in(operation);
+    decision.entity = target_vhost(operation);
     return decision;
   }
   switch (operation.kind_case()) {
@@ -316,8 +320,9 @@ CatalogDecision CatalogRules::decide(const CatalogState& state,
       decide_delete_permission(state, operation.delete_permission(), decision);
       break;
     case v1::CatalogOperation::KIND_NOT_SET:
-      decision.status = Status(Code::kNotImplemented,
-                               "this node does not know the operation; it is of another version");
+      decision.status =
+          Status(Code::kNotImplemented,
+                 "unknown catalog operation; check that all processes run the same version");
       break;
   }
   return decision;
@@ -344,22 +349,22 @@ void CatalogRules::declare_queue(const CatalogState& state, const v1::DeclareQue
     wanted.set_name(new_queue_name(state, wanted.vhost()));
     decision.entity = wanted.name();
   } else if (current == nullptr && is_reserved(wanted.name())) {
-    status = access_refused("queue " + quoted_name(wanted.name()) +
-                            ": names that begin with 'amq.' are the broker's own");
+    status = access_refused(fmt::format("queue {}: names that begin with 'amq.' are reserved",
+                                        quoted_name(wanted.name())));
     return;
   }
   if (!(status = check_queue(wanted)).is_ok()) return;
   if (current != nullptr) return redeclare(*current, wanted, operation.update(), decision);
   if (!(status = check_room_for_queue(state, wanted.vhost())).is_ok()) return;
   if (state.queue_count() >= max_queues_) {
-    status = Status(Code::kResourceError, "the cluster has " + counted(max_queues_, "queue") +
-                                              ", the most that a catalog takes; delete "
-                                              "some first");
+    status = Status(Code::kResourceError,
+                    fmt::format("the cluster has {}, which is the maximum; delete some first",
+                                counted(max_queues_, "queue")));
     return;
   }
   if (state.next_queue_id() >= kQueueIdLimit) {
-    status = Status(Code::kResourceError, "the cluster has used up its " +
-                                              std::to_string(kQueueIdLimit) + " queue numbers");
+    status = Status(Code::kResourceError,
+                    fmt::format("the cluster has used up its {} queue numbers", kQueueIdLimit));
     return;
   }
   wanted.set_id(state.next_queue_id());
@@ -392,7 +397,7 @@ std::vector<v1::CatalogChange> CatalogRules::deletion(const CatalogState& state,
     deletion.binding(number);
   }
   changes.emplace_back().set_queue_deleted(queue.id());
-  deletion.bare_exchanges();
+  deletion.cascade_auto_delete();
   return changes;
 }
 
@@ -401,17 +406,15 @@ std::vector<v1::CatalogChange> CatalogRules::deletion(const CatalogState& state,
   std::vector<v1::CatalogChange> changes;
   Deletion deletion(state, exchange.vhost(), changes);
   deletion.exchange(exchange);
-  deletion.bare_exchanges();
+  deletion.cascade_auto_delete();
   return changes;
 }
 
 std::string CatalogRules::new_queue_name(const CatalogState& state, const std::string& vhost) {
   for (;;) {
-    const unsigned long long high = random_.next_u64();
-    const unsigned long long low = random_.next_u64();
-    char number[40];
-    std::snprintf(number, sizeof number, "%016llx%016llx", high, low);
-    std::string name = std::string(kMadeNamePrefix) + number;
+    const std::uint64_t high = random_.next_u64();
+    const std::uint64_t low = random_.next_u64();
+    std::string name = fmt::format("{}{:016x}{:016x}", kGeneratedNamePrefix, high, low);
     if (state.find_queue(vhost, name) == nullptr) return name;
   }
 }

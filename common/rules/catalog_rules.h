@@ -11,34 +11,34 @@
 
 namespace segue {
 
-/// What an operation on the catalog comes to.
+/// The result of validating a catalog operation.
 struct CatalogDecision {
-  /// Refused: the reason, and nothing changes.
+  /// An error if the operation is rejected, in which case there are no changes.
   Status status;
-  /// The object that the status is about.
+  /// Name of the object that `status` refers to.
   std::string entity;
-  /// In the order in which they are to be applied. Empty: nothing needs to change.
+  /// The changes to apply, in order. Empty if the operation has no effect.
   std::vector<v1::CatalogChange> changes;
   bool created = false;
   bool updated = false;
-  /// Of a declare: the queue as it is now.
+  /// For a queue declare, the resulting definition.
   v1::QueueDefinition queue;
 };
 
-/// The rules of exchanges, queues and bindings: looks at what exists and says what an operation
-/// does to it. Changes nothing by itself. One thread.
+/// Validates operations against the catalog and computes their changes, without applying them. Not
+/// thread-safe.
 class CatalogRules {
  public:
-  /// `random` names queues that are declared without a name; outlives the rules.
+  /// `random` generates queue names and must outlive this object.
   CatalogRules(std::uint32_t max_queues, Random& random)
       : max_queues_(max_queues), random_(random) {}
 
   CatalogDecision decide(const CatalogState& state, const v1::CatalogOperation& operation);
-  /// The changes that take a queue away with its bindings, and the auto-delete exchanges that are
-  /// left without any.
+  /// Returns the changes that delete a queue, its bindings, and any auto-delete exchanges left
+  /// without bindings.
   static std::vector<v1::CatalogChange> deletion(const CatalogState& state,
                                                  const v1::QueueDefinition& queue);
-  /// The same of an exchange.
+  /// Returns the changes that delete an exchange, with the same cascade as for a queue.
   static std::vector<v1::CatalogChange> deletion(const CatalogState& state,
                                                  const v1::ExchangeDefinition& exchange);
 

@@ -1,5 +1,6 @@
 #include "common/rules/policy_rules.h"
 
+#include <fmt/core.h>
 #include <string>
 #include <utility>
 
@@ -31,9 +32,9 @@ void decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
   if (current != nullptr && is_same(*current, policy)) return;
   if (current == nullptr && state.policies().count() >= kMaxPolicies) {
     decision.status =
-        Status(Code::kResourceError, "the cluster has " + std::to_string(kMaxPolicies) +
-                                         " policies, the most that a catalog takes; delete some "
-                                         "first");
+        Status(Code::kResourceError,
+               fmt::format("the cluster has {} policies, which is the maximum; delete some first",
+                           kMaxPolicies));
     return;
   }
   decision.created = current == nullptr;

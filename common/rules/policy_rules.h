@@ -6,13 +6,12 @@
 
 namespace segue {
 
-// What operations on policies come to (CatalogRules).
+// The policy operations of CatalogRules.
 
-/// Makes or replaces one. PRECONDITION_FAILED as check_policy(); RESOURCE_ERROR when there are too
-/// many.
+/// Creates or replaces a policy. Fails like check_policy(), or with RESOURCE_ERROR at kMaxPolicies.
 void decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
                        CatalogDecision& decision);
-/// One that is not there is deleted already.
+/// Deletes a policy. Succeeds if it does not exist.
 void decide_delete_policy(const CatalogState& state, v1::PolicyKey key, CatalogDecision& decision);
 
 }  // namespace segue

@@ -66,7 +66,7 @@ std::optional<std::int64_t> number_of(const v1::QueueDefinition& definition,
   const v1::FieldValue* value = value_of(definition, argument);
   if (value == nullptr || value->kind_case() != v1::FieldValue::kIntValue) return std::nullopt;
   const std::int64_t number = value->int_value();
-  if (number < argument.least || number > argument.most) return std::nullopt;
+  if (number < argument.min || number > argument.max) return std::nullopt;
   return number;
 }
 

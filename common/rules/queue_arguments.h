@@ -12,36 +12,35 @@
 
 namespace segue {
 
-/// An argument that a queue may be declared with: its name and what its value may be. check_queue()
-/// refuses others.
+/// The name, type and allowed values of a supported queue argument.
 struct QueueArgument {
   enum class Kind : std::uint8_t {
-    kNumber,  // a whole number from `least` to `most`
-    kTime,    // the same, of milliseconds
+    kNumber,  // an integer in [min, max]
+    kTime,    // milliseconds in [min, max]
     kBoolean,
     kWord,        // one of `words`
-    kName,        // a text of at most 255 bytes of UTF-8
-    kDurability,  // "sync", or a whole number from `least` to `most`
+    kName,        // a UTF-8 string of at most 255 bytes
+    kDurability,  // "sync", or an integer in [min, max]
   };
   std::string_view name;
   Kind kind = Kind::kNumber;
-  std::int64_t least = 0;
-  std::int64_t most = 0;
+  std::int64_t min = 0;
+  std::int64_t max = 0;
   std::span<const std::string_view> words = {};
-  bool changeable = false;  // in place, by a declare with `update`
+  bool changeable = false;  // can be updated on an existing queue
 };
 
-// All of them stand in the table at the end of queue_arguments.cc.
+// Every argument below must also be listed in kArguments in queue_arguments.cc.
 
-/// A whole number that can be changed in place.
-constexpr QueueArgument changeable_number(std::string_view name, std::int64_t least,
-                                          std::int64_t most) {
-  return {name, QueueArgument::Kind::kNumber, least, most, {}, true};
+/// Defines an integer argument that can be updated in place.
+constexpr QueueArgument changeable_number(std::string_view name, std::int64_t min,
+                                          std::int64_t max) {
+  return {name, QueueArgument::Kind::kNumber, min, max, {}, true};
 }
 
-/// A time in milliseconds that can be changed in place.
-constexpr QueueArgument changeable_time(std::string_view name, std::int64_t least) {
-  return {name, QueueArgument::Kind::kTime, least, kMaxExpirationMs, {}, true};
+/// Defines a duration argument, in milliseconds, that can be updated in place.
+constexpr QueueArgument changeable_time(std::string_view name, std::int64_t min) {
+  return {name, QueueArgument::Kind::kTime, min, kMaxExpirationMs, {}, true};
 }
 
 inline constexpr QueueArgument kDurabilityArgument{"x-durability", QueueArgument::Kind::kDurability,
@@ -81,23 +80,23 @@ inline constexpr QueueArgument kRetryDelayMax = changeable_time("x-retry-delay-m
 inline constexpr QueueArgument kRetryFactor = changeable_number("x-retry-factor", 1, 100);
 inline constexpr QueueArgument kConsumerTimeout = changeable_time("x-consumer-timeout", 1);
 
-/// Null when there is no such argument.
+/// Returns the argument called `name`, or null if it is not supported.
 const QueueArgument* find_queue_argument(std::string_view name);
-/// The names of all, for a message to people.
+/// Returns all argument names, comma-separated, for error messages.
 std::string queue_argument_names();
-/// Those that can be changed in place.
+/// Returns the comma-separated names of the arguments that can be updated in place.
 std::string changeable_argument_names();
 
-// What a definition that was checked has for an argument.
+// Accessors for the arguments of a validated queue definition.
 
-/// Null: not given.
+/// Returns the argument's value, or null if it is not set.
 const v1::FieldValue* value_of(const v1::QueueDefinition& definition,
                                const QueueArgument& argument);
 std::optional<std::int64_t> number_of(const v1::QueueDefinition& definition,
                                       const QueueArgument& argument);
-/// False unless it is given and true.
+/// Returns true if the boolean argument is set to true.
 bool is_set(const v1::QueueDefinition& definition, const QueueArgument& argument);
-/// Empty: not given.
+/// Returns the string argument, or an empty string if it is not set.
 std::string text_of(const v1::QueueDefinition& definition, const QueueArgument& argument);
 
 }  // namespace segue

@@ -1,5 +1,6 @@
 #include "common/rules/queue_policies.h"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <array>
 #include <map>
@@ -16,7 +17,7 @@ using Target = Policies::Target;
 
 constexpr std::string_view kArgumentPrefix = "x-";
 
-/// Of these the lower one counts, whoever says it.
+/// Arguments for which the lower of the queue's and the policy's value applies.
 constexpr std::array kLimits = {&kConsumerTimeout, &kDeliveryLimit,  &kExpires,
                                 &kMaxLength,       &kMaxLengthBytes, &kMessageTtl};
 
@@ -28,7 +29,7 @@ std::string argument_of(std::string_view key) {
   return std::string(kArgumentPrefix) + std::string(key);
 }
 
-/// "x-a, x-b" as keys: "a, b".
+/// Returns the comma-separated policy keys for queues.
 std::string queue_keys() {
   std::string keys;
   const std::string names = changeable_argument_names();
@@ -46,16 +47,16 @@ Status check_queue_key(const std::string& object, const std::string& key,
   const QueueArgument* argument = find_queue_argument(argument_of(key));
   if (argument == nullptr || !argument->changeable) {
     std::string why = "is not known";
-    if (argument != nullptr) why = "can only be an argument of a declare ('x-" + key + "')";
-    if (key.starts_with(kArgumentPrefix)) why += " (keys of policies have no 'x-')";
-    return refused(object + ": the key " + quoted_name(key) + " " + why + "; there are " +
-                   queue_keys() + " for queues and " + std::string(kAlternateExchange) +
-                   " for exchanges");
+    if (argument != nullptr)
+      why = fmt::format("can only be set as an argument when the queue is declared ('x-{}')", key);
+    if (key.starts_with(kArgumentPrefix)) why += " (policy keys have no 'x-' prefix)";
+    return refused(fmt::format("{}: the key {} {}; valid keys: {} for queues and {} for exchanges",
+                               object, quoted_name(key), why, queue_keys(), kAlternateExchange));
   }
-  const std::string wanted = wanted_value(*argument, value);
+  const std::string wanted = unmet_requirement(*argument, value);
   if (wanted.empty()) return {};
-  return refused("the key '" + key + "' of " + object + " is " + describe(value) + "; it must be " +
-                 wanted);
+  return refused(
+      fmt::format("the key '{}' of {} is {}; it must be {}", key, object, describe(value), wanted));
 }
 
 Status check_exchange_key(const std::string& object, const v1::FieldValue& value) {
@@ -63,8 +64,10 @@ Status check_exchange_key(const std::string& object, const v1::FieldValue& value
   if (text && !value.string_value().empty() && value.string_value().size() <= kMaxNameBytes) {
     return {};
   }
-  return refused("the key 'alternate-exchange' of " + object + " is " + describe(value) +
-                 "; it must be the name of an exchange, and not of the default one");
+  return refused(
+      fmt::format("the key 'alternate-exchange' of {} is {}; it must be the name of an exchange, "
+                  "other than the default exchange",
+                  object, describe(value)));
 }
 
 bool is_limit(std::string_view argument) {
@@ -72,24 +75,24 @@ bool is_limit(std::string_view argument) {
                      [&](const QueueArgument* limit) { return limit->name == argument; });
 }
 
-/// Whether the policy's value goes before the queue's own.
+/// Returns true if the policy's value overrides the queue's own argument.
 bool overrules(std::string_view argument, const v1::FieldValue& policy, const v1::FieldValue& own) {
   return is_limit(argument) && policy.int_value() < own.int_value();
 }
 
-/// Of the values those that are in force, by the argument's name.
-std::map<std::string, Policies::Value> those_in_force(const v1::QueueDefinition& queue,
-                                                      const Policies::Values& values) {
+/// Returns the policy values that apply to `queue`, keyed by argument name.
+std::map<std::string, Policies::Value> applicable_values(const v1::QueueDefinition& queue,
+                                                         const Policies::Values& values) {
   std::map<std::string, Policies::Value> counting;
-  for (const auto& [key, said] : values) {
+  for (const auto& [key, match] : values) {
     const std::string name = argument_of(key);
     const QueueArgument* argument = find_queue_argument(name);
-    // Of exchanges, or of a newer version.
+    // Skip exchange keys and keys from a newer version.
     if (argument == nullptr || !argument->changeable) continue;
-    if (!wanted_value(*argument, *said.value).empty()) continue;
+    if (!unmet_requirement(*argument, *match.value).empty()) continue;
     const auto own = queue.arguments().find(name);
-    if (own != queue.arguments().end() && !overrules(name, *said.value, own->second)) continue;
-    counting.emplace(name, said);
+    if (own != queue.arguments().end() && !overrules(name, *match.value, own->second)) continue;
+    counting.emplace(name, match);
   }
   return counting;
 }
@@ -102,17 +105,17 @@ Status check_policy(const v1::PolicyDefinition& policy) {
   const bool queues = Policies::applies_to(policy, Target::kQueue);
   const bool exchanges = Policies::applies_to(policy, Target::kExchange);
   if (!queues && !exchanges) {
-    return refused(object + " is for " + quoted_name(policy.apply_to()) +
-                   "; it must be for 'queues', 'exchanges' or 'all'");
+    return refused(fmt::format("{} is for {}; it must be for 'queues', 'exchanges' or 'all'",
+                               object, quoted_name(policy.apply_to())));
   }
   const auto pattern = Pattern::compile(policy.pattern());
   if (!pattern.is_ok()) {
-    return refused("the pattern " + quoted_name(policy.pattern()) + " of " + object + ": " +
-                   pattern.status().message());
+    return refused(fmt::format("the pattern {} of {}: {}", quoted_name(policy.pattern()), object,
+                               pattern.status().message()));
   }
   if (policy.definition().empty()) {
-    return refused(object + " sets nothing; there are " + queue_keys() + " for queues and " +
-                   std::string(kAlternateExchange) + " for exchanges");
+    return refused(fmt::format("{} sets nothing; valid keys: {} for queues and {} for exchanges",
+                               object, queue_keys(), kAlternateExchange));
   }
   SEGUE_RETURN_IF_ERROR(check_argument_bytes(object, policy.definition()));
   const std::map<std::string, v1::FieldValue> definition(policy.definition().begin(),
@@ -122,30 +125,30 @@ Status check_policy(const v1::PolicyDefinition& policy) {
     SEGUE_RETURN_IF_ERROR(of_exchanges ? check_exchange_key(object, value)
                                        : check_queue_key(object, key, value));
     if (of_exchanges ? exchanges : queues) continue;
-    return refused(object + " is for " + policy.apply_to() + ", but its key '" + key +
-                   "' is one of " + (of_exchanges ? "exchanges" : "queues"));
+    return refused(fmt::format("{} is for {}, but its key '{}' applies to {}", object,
+                               policy.apply_to(), key, of_exchanges ? "exchanges" : "queues"));
   }
   return {};
 }
 
 namespace {
 
-/// What policies say and what has no effect without, or beside, something else: a declare would be
-/// refused with it.
-void take_out_idle(const v1::QueueDefinition& queue, v1::QueueDefinition& definition) {
+/// Removes policy settings that lack a prerequisite or conflict with another setting. A declare
+/// would reject these combinations.
+void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& definition) {
   const auto has = [&](const QueueArgument& argument) {
     return value_of(definition, argument) != nullptr;
   };
-  const auto take_out = [&](const QueueArgument& argument) {
+  const auto drop = [&](const QueueArgument& argument) {
     if (value_of(queue, argument) == nullptr) {
       definition.mutable_arguments()->erase(std::string(argument.name));
     }
   };
-  if (!has(kDeadLetterExchange)) take_out(kDeadLetterRoutingKey);
-  if (is_set(definition, kMessageGroups)) take_out(kRetryDelay);
+  if (!has(kDeadLetterExchange)) drop(kDeadLetterRoutingKey);
+  if (is_set(definition, kMessageGroups)) drop(kRetryDelay);
   if (!has(kRetryDelay)) {
-    take_out(kRetryDelayMax);
-    take_out(kRetryFactor);
+    drop(kRetryDelayMax);
+    drop(kRetryFactor);
   }
 }
 
@@ -153,16 +156,16 @@ void take_out_idle(const v1::QueueDefinition& queue, v1::QueueDefinition& defini
 
 v1::QueueDefinition in_force(const v1::QueueDefinition& queue, const Policies::Values& values) {
   v1::QueueDefinition definition = queue;
-  for (const auto& [name, said] : those_in_force(queue, values)) {
-    (*definition.mutable_arguments())[name] = *said.value;
+  for (const auto& [name, match] : applicable_values(queue, values)) {
+    (*definition.mutable_arguments())[name] = *match.value;
   }
-  take_out_idle(queue, definition);
+  remove_ineffective(queue, definition);
   return definition;
 }
 
 EffectiveQueue effective_of(const v1::QueueDefinition& queue, const Policies& policies) {
   const Policies::Values values = policies.values_of(Target::kQueue, queue.vhost(), queue.name());
-  const auto by_policy = those_in_force(queue, values);
+  const auto by_policy = applicable_values(queue, values);
   EffectiveQueue effective;
   effective.definition = in_force(queue, values);
   const std::map<std::string, v1::FieldValue> all(effective.definition.arguments().begin(),
@@ -171,17 +174,17 @@ EffectiveQueue effective_of(const v1::QueueDefinition& queue, const Policies& po
     v1::EffectiveSetting& setting = effective.settings.emplace_back();
     setting.set_name(name);
     *setting.mutable_value() = value;
-    const auto said = by_policy.find(name);
-    setting.set_origin(said == by_policy.end() ? "argument"
-                                               : "policy " + std::string(said->second.policy));
+    const auto match = by_policy.find(name);
+    setting.set_origin(match == by_policy.end() ? "argument"
+                                                : "policy " + std::string(match->second.policy));
   }
   return effective;
 }
 
 std::string identity_of(const Policies::Values& values) {
   std::string identity;
-  for (const auto& [key, said] : values) {
-    const std::string value = said.value->SerializeAsString();
+  for (const auto& [key, match] : values) {
+    const std::string value = match.value->SerializeAsString();
     append_le(identity, static_cast<std::uint32_t>(key.size()));
     identity += key;
     append_le(identity, static_cast<std::uint32_t>(value.size()));

@@ -10,29 +10,27 @@
 
 namespace segue {
 
-/// Policies of one catalog at most: each is looked at for each queue.
+/// Maximum number of policies. Bounds the cost of matching every policy against every queue.
 inline constexpr std::size_t kMaxPolicies = 1000;
 
-/// Name, pattern, keys and values. What a policy may set of a queue are the arguments that can be
-/// changed in place (QueueArgument.changeable), without their "x-"; of an exchange its alternate
-/// exchange. PRECONDITION_FAILED names what is wrong.
+/// Validates a policy, failing with PRECONDITION_FAILED. Valid keys are the changeable queue
+/// arguments without their "x-" prefix, and alternate-exchange.
 Status check_policy(const v1::PolicyDefinition& policy);
 
-/// What is in force for a queue.
+/// A queue's settings after applying policies.
 struct EffectiveQueue {
-  /// The definition, with the arguments that are in force.
+  /// The definition with its effective arguments.
   v1::QueueDefinition definition;
-  /// All of them, in order of name, with their origins.
+  /// Each effective argument and its origin, in name order.
   std::vector<v1::EffectiveSetting> settings;
 };
 
-/// Merges a queue's arguments with what policies say: of a limit (length, time to live, ...) the
-/// lower one counts, of everything else the queue's own argument. Without policies for it, the
-/// definition as it is.
+/// Merges a queue's arguments with the matching policies. For limits such as length and TTL the
+/// lower value wins. Otherwise the queue's own argument wins.
 EffectiveQueue effective_of(const v1::QueueDefinition& queue, const Policies& policies);
-/// The definition alone.
+/// Merges `values` into the queue's arguments like effective_of(), without recording origins.
 v1::QueueDefinition in_force(const v1::QueueDefinition& queue, const Policies::Values& values);
-/// Equal for two sets of values exactly when they say the same.
+/// Serializes the keys and values, for detecting changes to a queue's policy settings.
 std::string identity_of(const Policies::Values& values);
 
 }  // namespace segue

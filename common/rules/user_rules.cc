@@ -1,5 +1,6 @@
 #include "common/rules/user_rules.h"
 
+#include <fmt/core.h>
 #include <utility>
 
 #include "common/catalog/password.h"
@@ -9,31 +10,31 @@
 namespace segue {
 namespace {
 
-Status not_so(std::string text) {
+Status user_error(std::string text) {
   return Status(Code::kPreconditionFailed, std::move(text));
 }
 
-/// Whether administrators are left when the user is none.
-bool has_others(const CatalogState& state, const v1::UserDefinition& user) {
+bool has_other_administrator(const CatalogState& state, const v1::UserDefinition& user) {
   return state.users().administrators() > (user.administrator() ? 1U : 0U);
 }
 
 Status check_new_user(const CatalogState& state, const v1::UserDefinition& user) {
   SEGUE_RETURN_IF_ERROR(check_name("user", user.name()));
   if (user.password_hash().empty()) {
-    return not_so("user " + quoted_name(user.name()) + " is new, and needs a password");
+    return user_error(
+        fmt::format("user {} is new, and needs a password", quoted_name(user.name())));
   }
   if (state.users().count() < kMaxUsers) return {};
-  return Status(Code::kResourceError, "the cluster has " + std::to_string(kMaxUsers) +
-                                          " users, the most that a catalog takes; delete some "
-                                          "first");
+  return Status(
+      Code::kResourceError,
+      fmt::format("the cluster has {} users, which is the maximum; delete some first", kMaxUsers));
 }
 
 Status check_pattern(const char* which, const std::string& user, const std::string& expression) {
   const auto pattern = Pattern::compile(expression);
   if (pattern) return {};
-  return not_so(std::string("the ") + which + " pattern " + quoted_name(expression) + " for user " +
-                quoted_name(user) + ": " + pattern.status().message());
+  return user_error(fmt::format("the {} pattern {} for user {}: {}", which, quoted_name(expression),
+                                quoted_name(user), pattern.status().message()));
 }
 
 std::string text_of(const v1::PermissionDefinition& permission) {
@@ -54,14 +55,16 @@ void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
   Status& status = decision.status;
   if (current == nullptr && !(status = check_new_user(state, user)).is_ok()) return;
   if (!(status = check_password_hash(user.password_hash())).is_ok()) return;
-  if (!user.administrator() && !has_others(state, current == nullptr ? user : *current)) {
-    status = not_so(current == nullptr
-                        ? "user " + quoted_name(user.name()) +
-                              " cannot be the first one: that must be an administrator, since from "
-                              "then on only users can do anything, and only administrators make "
-                              "others (segue user create NAME --administrator)"
-                        : "user " + quoted_name(user.name()) +
-                              " is the only administrator; make another one first");
+  if (!user.administrator() &&
+      !has_other_administrator(state, current == nullptr ? user : *current)) {
+    status = user_error(
+        current == nullptr
+            ? fmt::format("user {} cannot be created yet: the first user must be an administrator, "
+                          "because it turns on authentication and only administrators can create "
+                          "users (segue user create NAME --administrator)",
+                          quoted_name(user.name()))
+            : fmt::format("user {} is the only administrator; create another administrator first",
+                          quoted_name(user.name())));
     return;
   }
   if (current != nullptr && current->password_hash() == user.password_hash() &&
@@ -78,10 +81,11 @@ void decide_delete_user(const CatalogState& state, const std::string& name,
   decision.entity = name;
   const v1::UserDefinition* const user = state.users().find(name);
   if (user == nullptr) return;
-  if (state.users().count() > 1 && !has_others(state, *user)) {
-    decision.status = not_so("user " + quoted_name(name) +
-                             " is the only administrator; make another one first, or delete the "
-                             "other users");
+  if (state.users().count() > 1 && !has_other_administrator(state, *user)) {
+    decision.status =
+        user_error(fmt::format("user {} is the only administrator; create another administrator "
+                               "first, or delete the other users",
+                               quoted_name(name)));
     return;
   }
   for (const v1::PermissionDefinition* permission : state.users().permissions_of(name)) {
@@ -102,8 +106,9 @@ void decide_set_permission(const CatalogState& state, v1::PermissionDefinition p
     return;
   }
   if (state.users().find(permission.user()) == nullptr) {
-    status = Status(Code::kNotFound, "there is no user " + quoted_name(permission.user()) +
-                                         "; make it first (segue user create)");
+    status = Status(Code::kNotFound,
+                    fmt::format("there is no user {}; create it first (segue user create)",
+                                quoted_name(permission.user())));
     return;
   }
   for (const auto& [which, expression] :

@@ -9,22 +9,22 @@
 
 namespace segue {
 
-// What operations on users and their permissions come to (CatalogRules). As long as there is a user
-// there is an administrator: nobody could do anything about users else.
+// The user and permission operations of CatalogRules. If any users exist, at least one is an
+// administrator, so that users can always be managed.
 
-/// The most that a catalog takes.
+/// Maximum number of users in a cluster.
 inline constexpr std::size_t kMaxUsers = 10'000;
 
-/// Makes or changes one. PRECONDITION_FAILED when the name makes no sense, a new one has no
-/// password, or there would be no administrator; RESOURCE_ERROR when there are too many.
+/// Creates or updates a user. Fails with PRECONDITION_FAILED if the name is invalid, a new user has
+/// no password or no administrator would remain, and with RESOURCE_ERROR at kMaxUsers.
 void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
                      CatalogDecision& decision);
-/// One that is not there is deleted already. PRECONDITION_FAILED for the last administrator, unless
-/// it is the last user.
+/// Deletes a user. Succeeds if it does not exist. Fails with PRECONDITION_FAILED for the last
+/// administrator while other users exist.
 void decide_delete_user(const CatalogState& state, const std::string& name,
                         CatalogDecision& decision);
-/// NOT_FOUND without such a user or virtual host; PRECONDITION_FAILED names the pattern that is
-/// wrong.
+/// Sets a permission. Fails with NOT_FOUND for an unknown user or virtual host, and with
+/// PRECONDITION_FAILED for an invalid pattern.
 void decide_set_permission(const CatalogState& state, v1::PermissionDefinition permission,
                            CatalogDecision& decision);
 void decide_delete_permission(const CatalogState& state, v1::PermissionKey key,

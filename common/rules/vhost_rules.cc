@@ -1,5 +1,6 @@
 #include "common/rules/vhost_rules.h"
 
+#include <fmt/core.h>
 #include <optional>
 #include <utility>
 
@@ -23,32 +24,32 @@ std::vector<std::pair<const char*, std::optional<std::uint64_t>>> limits_of(
           {"max_bytes", given(vhost.has_max_bytes(), vhost.max_bytes())}};
 }
 
-/// The first limit that differs, for people; empty when none does.
+/// Describes the first limit that differs, or returns an empty string.
 std::string vhost_difference(const v1::VhostDefinition& current,
                              const v1::VhostDefinition& wanted) {
   const auto has = limits_of(current);
   const auto wants = limits_of(wanted);
   for (std::size_t i = 0; i < has.size(); ++i) {
     if (has[i].second == wants[i].second) continue;
-    return std::string(has[i].first) + ": wanted " + limit(wants[i].second) +
-           ", current value is " + limit(has[i].second);
+    return fmt::format("{}: wanted {}, current value is {}", has[i].first, limit(wants[i].second),
+                       limit(has[i].second));
   }
   return "";
 }
 
-/// Exchanges that nobody declared have bindings, too.
-bool binding_step(const CatalogState& state, const std::string& vhost, std::size_t most,
+/// Deletes the next exchange, or the bindings of predeclared exchanges. Returns false when done.
+bool binding_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                   std::vector<v1::CatalogChange>& changes) {
   const std::size_t before = changes.size();
-  for (const v1::ExchangeDefinition* exchange : state.list_exchanges(vhost, "", most)) {
+  for (const v1::ExchangeDefinition* exchange : state.list_exchanges(vhost, "", max)) {
     const bool own = std::string_view(exchange->name()).starts_with(kReservedNamePrefix);
     if (!own) {
       const auto gone = CatalogRules::deletion(state, *exchange);
       changes.insert(changes.end(), gone.begin(), gone.end());
-      return true;  // it may have taken others along
+      return true;  // the deletion may have cascaded to other listed exchanges
     }
     for (const std::uint64_t number : state.bindings_from(vhost, exchange->name())) {
-      if (changes.size() - before >= most) return true;
+      if (changes.size() - before >= max) return true;
       changes.emplace_back().set_binding_deleted(number);
     }
   }
@@ -65,19 +66,19 @@ void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& o
   const v1::VhostDefinition* current = state.find_vhost(wanted.name());
   if (current == nullptr && state.vhost_count() >= kMaxVhosts) {
     decision.status =
-        Status(Code::kResourceError, "the cluster has " + std::to_string(kMaxVhosts) +
-                                         " virtual hosts, the most that a catalog takes");
+        Status(Code::kResourceError,
+               fmt::format("the cluster has {} virtual hosts, which is the maximum", kMaxVhosts));
     return;
   }
   if (current != nullptr) {
     const std::string differs = vhost_difference(*current, wanted);
     if (differs.empty()) return;
     if (!operation.update()) {
-      decision.status = Status(
-          Code::kPreconditionFailed,
-          "virtual host " + quoted_name(wanted.name()) + " exists and differs in " + differs +
-              "; create it as it is, or change it in place (update; on the command "
-              "line --update)");
+      decision.status =
+          Status(Code::kPreconditionFailed,
+                 fmt::format("virtual host {} exists and differs in {}; create it with its current "
+                             "limits, or change it in place (update; on the command line --update)",
+                             quoted_name(wanted.name()), differs));
       return;
     }
   }
@@ -108,28 +109,29 @@ Status check_room_for_queue(const CatalogState& state, const std::string& vhost)
   if (!definition->has_max_queues() || state.queue_count(vhost) < definition->max_queues()) {
     return {};
   }
-  return Status(Code::kResourceError, "virtual host " + quoted_name(vhost) + " has " +
-                                          counted(state.queue_count(vhost), "queue") +
-                                          ", and its max_queues is " +
-                                          std::to_string(definition->max_queues()) +
-                                          "; delete some first, or raise the limit");
+  return Status(
+      Code::kResourceError,
+      fmt::format(
+          "virtual host {} has {}, and its max_queues is {}; delete some first, or raise the limit",
+          quoted_name(vhost), counted(state.queue_count(vhost), "queue"),
+          definition->max_queues()));
 }
 
-bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t most,
+bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                    std::vector<v1::CatalogChange>& changes) {
   const auto queues = state.list_queues(vhost, "", 1);
   if (!queues.empty()) {
     changes = CatalogRules::deletion(state, *queues.front());
     return false;
   }
-  if (binding_step(state, vhost, most, changes)) return false;
-  for (const v1::PolicyDefinition* policy : state.policies().list(vhost, "", most)) {
+  if (binding_step(state, vhost, max, changes)) return false;
+  for (const v1::PolicyDefinition* policy : state.policies().list(vhost, "", max)) {
     v1::PolicyKey& key = *changes.emplace_back().mutable_policy_deleted();
     key.set_vhost(policy->vhost());
     key.set_name(policy->name());
   }
   for (const v1::UserDefinition* user : state.users().list("", state.users().count())) {
-    if (changes.size() >= most) break;
+    if (changes.size() >= max) break;
     if (state.users().find_permission(vhost, user->name()) == nullptr) continue;
     v1::PermissionKey& key = *changes.emplace_back().mutable_permission_deleted();
     key.set_vhost(vhost);

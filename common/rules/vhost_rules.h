@@ -10,26 +10,25 @@
 
 namespace segue {
 
-// What operations on virtual hosts come to (CatalogRules).
+// The virtual host operations of CatalogRules.
 
-/// The most that a catalog takes.
+/// Maximum number of virtual hosts in a cluster.
 inline constexpr std::size_t kMaxVhosts = 1000;
 
-/// PRECONDITION_FAILED when it exists with other limits, unless it is to take them over, or the
-/// name makes no sense; RESOURCE_ERROR when there are too many.
+/// Creates or updates a virtual host. Fails with PRECONDITION_FAILED for an invalid name or for
+/// different limits without `update`, and with RESOURCE_ERROR at kMaxVhosts.
 void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& operation,
                           CatalogDecision& decision);
-/// The change marks it as closing, if it is there and is not yet: from then on nothing new is made
-/// in it, and deletion_step() is to take it away. ACCESS_REFUSED for "/".
+/// Marks a virtual host as closing, which blocks new objects until deletion_step() removes it.
+/// Fails with ACCESS_REFUSED for "/".
 void decide_delete_vhost(const CatalogState& state, const std::string& name,
                          CatalogDecision& decision);
-/// NOT_FOUND without such a virtual host; RESOURCE_ERROR when it has its number of queues.
+/// Returns NOT_FOUND for an unknown virtual host, or RESOURCE_ERROR if it has reached max_queues.
 Status check_room_for_queue(const CatalogState& state, const std::string& vhost);
 
-/// The changes that take away the next of what is in a virtual host that is closing, about `most`
-/// at a time: to be applied before the next step. When nothing is left, the change is the one that
-/// deletes the virtual host itself, and it returns true.
-bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t most,
+/// Computes the next batch of roughly `max` changes that empty a closing virtual host. Apply them
+/// before calling again. Returns true for the final batch, which deletes the virtual host itself.
+bool deletion_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                    std::vector<v1::CatalogChange>& changes);
 
 }  // namespace segue

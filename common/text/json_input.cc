@@ -1,132 +1,136 @@
 #include "common/text/json_input.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
-#include <limits>
+#include <iterator>
 #include <nlohmann/json.hpp>
+#include <utility>
+#include <vector>
 
 namespace segue {
-
 namespace {
 
 constexpr std::size_t kMaxJsonDepth = 64;
 
-// Builds our values from the parser's events, so that neither side needs recursion or exceptions.
-class Builder : public nlohmann::json_sax<nlohmann::json> {
+// Builds a document from parser events. The library's own builder has no depth limit, silently
+// rounds big integers, and takes quadratic time on an ordered object with many keys.
+class JsonBuilder final : public nlohmann::json_sax<JsonValue> {
  public:
-  bool null() override { return add(JsonValue()); }
-  bool boolean(bool truth) override { return add(JsonValue(truth)); }
-  bool number_integer(number_integer_t number) override {
-    return add(JsonValue(std::int64_t{number}));
+  explicit JsonBuilder(std::string_view text) : text_(text) {}
+
+  bool null() override { return add(nullptr); }
+  bool boolean(bool value) override { return add(value); }
+  bool number_integer(std::int64_t number) override { return add(number); }
+  bool number_unsigned(std::uint64_t number) override {
+    return std::in_range<std::int64_t>(number) ? add(static_cast<std::int64_t>(number))
+                                               : add_big_integer(std::to_string(number));
   }
-  bool number_unsigned(number_unsigned_t number) override {
-    if (number > static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max())) {
-      return add(JsonValue::huge(std::to_string(number), static_cast<double>(number)));
-    }
-    return add(JsonValue(static_cast<std::int64_t>(number)));
+  bool number_float(double number, const std::string& text) override {
+    return text.find_first_of(".eE") == std::string::npos ? add_big_integer(text) : add(number);
   }
-  bool number_float(number_float_t number, const string_t& text) override {
-    if (text.find_first_of(".eE") == string_t::npos) return add(JsonValue::huge(text, number));
-    return add(JsonValue(double{number}));
-  }
-  bool string(string_t& text) override { return add(JsonValue(std::move(text))); }
+  bool string(std::string& text) override { return add(std::move(text)); }
   bool binary(binary_t& /*bytes*/) override { return false; }
-  bool start_object(std::size_t /*count*/) override { return open(JsonValue(JsonValue::Object())); }
-  bool start_array(std::size_t /*count*/) override { return open(JsonValue(JsonValue::Array())); }
-  bool key(string_t& name) override {
-    open_.back().key = std::move(name);
+  bool start_object(std::size_t /*count*/) override { return open(); }
+  bool start_array(std::size_t /*count*/) override { return open(); }
+  bool key(std::string& name) override {
+    open_.back().members.emplace_back(std::move(name), nullptr);
     return true;
   }
-  bool end_object() override { return close(); }
-  bool end_array() override { return close(); }
+  bool end_object() override {
+    auto& members = open_.back().members;
+    return close(JsonValue::object_t(std::make_move_iterator(members.begin()),
+                                     std::make_move_iterator(members.end())));
+  }
+  bool end_array() override { return close(std::move(open_.back().items)); }
   bool parse_error(std::size_t position, const std::string& /*token*/,
-                   const nlohmann::detail::exception& /*error*/) override {
-    error_ = "not valid JSON at byte " + std::to_string(position);
-    error_byte_ = position;
+                   const JsonValue::exception& /*error*/) override {
+    error_ = fmt::format("not valid JSON at byte {}", position);
+    const auto line = 1 + std::ranges::count(text_.substr(0, position), '\n');
+    if (line > 1) error_ += fmt::format(", line {}", line);
     return false;
   }
 
   const std::string& error() const { return error_; }
-  std::size_t error_byte() const { return error_byte_; }
   JsonValue take() { return std::move(root_); }
 
  private:
-  struct Open {
-    JsonValue value;
-    std::string key;
+  struct Container {
+    JsonValue::array_t items;
+    std::vector<std::pair<std::string, JsonValue>> members;
   };
 
-  bool open(JsonValue value) {
+  bool open() {
     if (open_.size() >= kMaxJsonDepth) {
-      error_ = "nested deeper than " + std::to_string(kMaxJsonDepth) + " levels";
+      error_ = fmt::format("nested deeper than {} levels", kMaxJsonDepth);
       return false;
     }
-    open_.push_back({std::move(value), {}});
+    open_.emplace_back();
     return true;
   }
-
-  bool close() {
-    JsonValue done = std::move(open_.back().value);
+  bool close(JsonValue container) {
     open_.pop_back();
-    return add(std::move(done));
+    return add(std::move(container));
   }
-
   bool add(JsonValue value) {
     if (open_.empty()) {
       root_ = std::move(value);
+    } else if (open_.back().members.empty()) {
+      open_.back().items.push_back(std::move(value));
     } else {
-      open_.back().value.append(std::move(open_.back().key), std::move(value));
+      open_.back().members.back().second = std::move(value);
     }
     return true;
   }
+  // JSON text cannot produce a binary value, so that type is free to hold the digits.
+  bool add_big_integer(const std::string& digits) {
+    return add(JsonValue::binary(std::vector<std::uint8_t>(digits.begin(), digits.end())));
+  }
 
+  std::string_view text_;
   JsonValue root_;
-  std::vector<Open> open_;
+  std::vector<Container> open_;
   std::string error_;
-  std::size_t error_byte_ = 0;
 };
 
 }  // namespace
 
-double JsonValue::number(double otherwise) const {
-  if (kind_ == Kind::kWhole) return static_cast<double>(whole_);
-  return kind_ == Kind::kReal || kind_ == Kind::kHuge ? real_ : otherwise;
+Result<JsonValue> parse_json(std::string_view text) {
+  JsonBuilder builder(text);
+  if (JsonValue::sax_parse(text.begin(), text.end(), &builder)) return builder.take();
+  return Status(Code::kInvalidConfig, builder.error());
 }
 
-const JsonValue* JsonValue::find(std::string_view name) const {
-  for (auto member = members_.rbegin(); member != members_.rend(); ++member) {
+const JsonValue* find_member(const JsonValue& object, std::string_view name) {
+  const auto* members = object.get_ptr<const JsonValue::object_t*>();
+  if (members == nullptr) return nullptr;
+  for (auto member = members->rbegin(); member != members->rend(); ++member) {
     if (member->first == name) return &member->second;
   }
   return nullptr;
 }
 
-std::string_view JsonValue::kind_name() const {
-  constexpr std::string_view kNames[] = {"null",     "a truth value", "a number",  "a number",
-                                         "a string", "an array",      "an object", "a number"};
-  return kNames[static_cast<std::size_t>(kind_)];
+const bool* as_bool(const JsonValue& value) {
+  return value.get_ptr<const bool*>();
 }
 
-void JsonValue::append(std::string key, JsonValue value) {
-  if (kind_ == Kind::kArray) {
-    items_.push_back(std::move(value));
-  } else {
-    members_.emplace_back(std::move(key), std::move(value));
-  }
+const std::int64_t* as_integer(const JsonValue& value) {
+  return value.get_ptr<const std::int64_t*>();
 }
 
-Result<JsonValue> parse_json(std::string_view text) {
-  Builder builder;
-  if (!nlohmann::json::sax_parse(text.begin(), text.end(), &builder)) {
-    std::string error = builder.error().empty() ? "not valid JSON" : builder.error();
-    if (const auto line = 1 + std::count(text.begin(),
-                                         text.begin() + static_cast<std::ptrdiff_t>(std::min(
-                                                            text.size(), builder.error_byte())),
-                                         '\n');
-        line > 1) {
-      error += ", line " + std::to_string(line);
-    }
-    return Status(Code::kInvalidConfig, std::move(error));
-  }
-  return builder.take();
+const std::string* as_string(const JsonValue& value) {
+  return value.get_ptr<const std::string*>();
+}
+
+std::optional<std::string> big_integer_digits(const JsonValue& value) {
+  if (!value.is_binary()) return std::nullopt;
+  return std::string(value.get_binary().begin(), value.get_binary().end());
+}
+
+std::string describe_type(const JsonValue& value) {
+  if (value.is_null()) return "null";
+  if (value.is_binary()) return "a number";
+  return fmt::format("{} {}", value.is_structured() ? "an" : "a", value.type_name());
 }
 
 }  // namespace segue

@@ -1,8 +1,9 @@
 #include "common/text/json_output.h"
 
+#include <fmt/core.h>
+
 #include <charconv>
 #include <cmath>
-#include <cstdio>
 #include <utility>
 
 #include "common/base/utf8.h"
@@ -36,9 +37,7 @@ void append_character(std::string& out, std::string_view bytes, const Utf8Charac
       break;
   }
   if (character.code_point < 0x20 || character.code_point == 0x7F) {
-    char escape[8];
-    std::snprintf(escape, sizeof escape, "\\u%04x", character.code_point);
-    out += escape;
+    out += fmt::format("\\u{:04x}", character.code_point);
     return;
   }
   out += bytes.substr(0, character.size);
@@ -101,8 +100,8 @@ JsonWriter& JsonWriter::value(std::string_view text) {
   return raw(json_quoted(text));
 }
 
-JsonWriter& JsonWriter::value(bool truth) {
-  return raw(truth ? "true" : "false");
+JsonWriter& JsonWriter::value(bool flag) {
+  return raw(flag ? "true" : "false");
 }
 
 JsonWriter& JsonWriter::value(std::uint64_t number) {
@@ -115,9 +114,7 @@ JsonWriter& JsonWriter::value(std::int64_t number) {
 
 JsonWriter& JsonWriter::value(double number, int decimals) {
   if (!std::isfinite(number)) return null();
-  char text[64];
-  std::snprintf(text, sizeof text, "%.*f", decimals, number);
-  return raw(text);
+  return raw(fmt::format("{:.{}f}", number, decimals));
 }
 
 JsonWriter& JsonWriter::exact(double number) {

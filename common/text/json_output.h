@@ -6,9 +6,8 @@
 
 namespace segue {
 
-/// Builds one JSON text. Keys and values come in order; the caller closes what it opens. Strings
-/// that are not UTF-8 have their bad bytes replaced by U+FFFD, so that the text is always valid.
-/// One thread.
+/// A streaming JSON writer. The caller must balance begin and end calls. Invalid UTF-8 in strings
+/// is replaced with U+FFFD. Not thread-safe.
 ///
 ///     JsonWriter json;
 ///     json.begin_object().field("name", name).key("shards").begin_array();
@@ -25,17 +24,17 @@ class JsonWriter {
   JsonWriter& value(std::string_view text);
   JsonWriter& value(const char* text) { return value(std::string_view(text)); }
   JsonWriter& value(const std::string& text) { return value(std::string_view(text)); }
-  JsonWriter& value(bool truth);
+  JsonWriter& value(bool flag);
   JsonWriter& value(std::uint64_t number);
   JsonWriter& value(std::int64_t number);
   JsonWriter& value(std::uint32_t number) { return value(std::uint64_t{number}); }
   JsonWriter& value(std::int32_t number) { return value(std::int64_t{number}); }
-  /// Rounded to `decimals`; null when it is not finite.
+  /// Writes `number` rounded to `decimals`, or null if it is not finite.
   JsonWriter& value(double number, int decimals = 3);
-  /// As short as reads back as the same number, and never without a point or an exponent.
+  /// Writes the shortest form that round-trips, always with a decimal point or an exponent.
   JsonWriter& exact(double number);
   JsonWriter& null();
-  /// A JSON text as it is.
+  /// Writes already serialized JSON verbatim.
   JsonWriter& raw(std::string_view json);
 
   template <typename T>
@@ -43,7 +42,7 @@ class JsonWriter {
     return key(name).value(content);
   }
 
-  /// What was written; the writer is empty afterwards.
+  /// Returns the output and resets the writer.
   std::string take();
 
  private:
@@ -53,7 +52,7 @@ class JsonWriter {
   bool comma_ = false;
 };
 
-/// `text` as a JSON string with its quotes.
+/// Returns `text` as a quoted JSON string.
 std::string json_quoted(std::string_view text);
 
 }  // namespace segue

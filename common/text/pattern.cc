@@ -2,13 +2,13 @@
 
 #include <re2/re2.h>
 
+#include <fmt/core.h>
 #include <utility>
 
 namespace segue {
 namespace {
 
-// For the compiled form, and for the automaton that matching builds; RE2 goes on in a slower way,
-// still in linear time, where that does not do.
+// Memory budget for the program and its DFA. Beyond it RE2 uses a slower, still linear, matcher.
 constexpr std::int64_t kMaxMemory = 1 << 20;
 
 }  // namespace
@@ -16,8 +16,8 @@ constexpr std::int64_t kMaxMemory = 1 << 20;
 Result<Pattern> Pattern::compile(std::string_view expression) {
   if (expression.size() > kMaxBytes) {
     return Status(Code::kPreconditionFailed,
-                  "the regular expression has " + std::to_string(expression.size()) +
-                      " bytes; at most " + std::to_string(kMaxBytes) + " are taken");
+                  fmt::format("the regular expression has {} bytes; the limit is {}",
+                              expression.size(), kMaxBytes));
   }
   re2::RE2::Options options;
   options.set_log_errors(false);
@@ -26,9 +26,9 @@ Result<Pattern> Pattern::compile(std::string_view expression) {
       re2::StringPiece(expression.data(), expression.size()), options);
   if (compiled->ok() && compiled->ProgramSize() > kMaxSteps) {
     return Status(Code::kPreconditionFailed,
-                  "the regular expression has " + std::to_string(compiled->ProgramSize()) +
-                      " steps when it is compiled, and at most " + std::to_string(kMaxSteps) +
-                      " are taken; repeat less in it");
+                  fmt::format("the regular expression compiles to {} steps, but the limit is {}; "
+                              "use smaller repetition counts",
+                              compiled->ProgramSize(), kMaxSteps));
   }
   if (compiled->ok()) return Pattern(std::move(compiled));
   return Status(Code::kPreconditionFailed,

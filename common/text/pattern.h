@@ -13,25 +13,24 @@ class RE2;
 
 namespace segue {
 
-/// A regular expression, compiled once. Matching takes a time that grows with the text's length
-/// only, whatever the expression: one that a stranger gave does no harm. The door to RE2. Copies
-/// share what is compiled; any thread.
+/// A compiled RE2 regular expression. Matching takes linear time, so untrusted patterns are safe.
+/// Copies share the compiled program. Thread-safe.
 class Pattern {
  public:
-  /// Most bytes of an expression.
+  /// Maximum length of an expression.
   static constexpr std::size_t kMaxBytes = 1024;
-  /// Most steps of its compiled form. A match may take so many for each byte of a text, and
-  /// policies are matched with every queue: (.?){999} is short and would stop a node for seconds.
+  /// Maximum size of the compiled program, which bounds the cost per input byte. A short policy
+  /// pattern such as (.?){999} could otherwise stall a node for seconds.
   static constexpr int kMaxSteps = 3000;
 
-  /// RE2's syntax: that of Perl without what needs backtracking (back references, looking around).
-  /// PRECONDITION_FAILED says what is wrong with it.
+  /// Compiles RE2 syntax, which has no backreferences or lookaround. Returns PRECONDITION_FAILED if
+  /// the expression is invalid or too large.
   static Result<Pattern> compile(std::string_view expression);
 
-  /// Of its compiled form: what matching may cost for each byte of a text.
+  /// Returns the size of the compiled program, a measure of the matching cost per byte.
   int steps() const;
 
-  /// Whether it is found anywhere in `text`; ^ and $ bind it to the ends.
+  /// Returns true if the pattern matches anywhere in `text`. Use ^ and $ to anchor it.
   bool matches(std::string_view text) const;
 
  private:

@@ -8,7 +8,7 @@
 namespace segue {
 namespace {
 
-// No name of ours is longer; longer words are not compared, which bounds the work.
+// Longer words are not compared, which bounds the quadratic cost.
 constexpr std::size_t kMaxWord = 64;
 
 std::string normal_form(std::string_view word) {
@@ -20,7 +20,7 @@ std::string normal_form(std::string_view word) {
   return form;
 }
 
-/// Edits that turn one into the other; a swap of neighbours is one edit.
+/// Returns the edit distance, counting a swap of adjacent letters as one edit.
 std::size_t edit_distance(const std::string& a, const std::string& b) {
   std::vector<std::vector<std::size_t>> cost(a.size() + 1, std::vector<std::size_t>(b.size() + 1));
   for (std::size_t i = 0; i <= a.size(); ++i) cost[i][0] = i;

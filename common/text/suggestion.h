@@ -6,9 +6,8 @@
 
 namespace segue {
 
-/// The candidate that `word` is most likely a misspelling of (letters left out, added, changed or
-/// swapped; case and `-` for `_` count for nothing), or nothing if none is near. The first of
-/// equals.
+/// Returns the candidate closest to `word` by edit distance, or nullopt if none is close. Ignores
+/// case and treats `-` as `_`. The first candidate wins a tie.
 std::optional<std::string_view> closest_match(std::string_view word,
                                               std::span<const std::string_view> candidates);
 

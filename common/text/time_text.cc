@@ -1,18 +1,10 @@
 #include "common/text/time_text.h"
 
+#include <fmt/core.h>
+
 #include <ctime>
 
 namespace segue {
-
-namespace {
-
-void append_padded(std::string& out, std::int64_t number, int width) {
-  const std::string digits = std::to_string(number);
-  for (int i = static_cast<int>(digits.size()); i < width; ++i) out += '0';
-  out += digits;
-}
-
-}  // namespace
 
 void append_time(std::string& out, std::int64_t wall_ms) {
   std::int64_t seconds = wall_ms / 1000;
@@ -24,23 +16,12 @@ void append_time(std::string& out, std::int64_t wall_ms) {
   const std::time_t time = seconds;
   std::tm parts{};
   if (gmtime_r(&time, &parts) == nullptr) {
-    out += std::to_string(wall_ms) + " ms since 1970";
+    out += fmt::format("{} ms since 1970", wall_ms);
     return;
   }
-  append_padded(out, std::int64_t{parts.tm_year} + 1900, 4);
-  out += '-';
-  append_padded(out, parts.tm_mon + 1, 2);
-  out += '-';
-  append_padded(out, parts.tm_mday, 2);
-  out += 'T';
-  append_padded(out, parts.tm_hour, 2);
-  out += ':';
-  append_padded(out, parts.tm_min, 2);
-  out += ':';
-  append_padded(out, parts.tm_sec, 2);
-  out += '.';
-  append_padded(out, ms, 3);
-  out += 'Z';
+  out +=
+      fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}Z", std::int64_t{parts.tm_year} + 1900,
+                  parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec, ms);
 }
 
 }  // namespace segue

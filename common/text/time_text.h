@@ -5,8 +5,8 @@
 
 namespace segue {
 
-/// Appends a time as ISO 8601 writes it, "2026-11-30T09:15:02.345Z", from milliseconds since
-/// 1970-01-01 UTC. A time that no calendar goes to is given as its milliseconds.
+/// Appends Unix milliseconds in ISO 8601 form, such as "2026-11-30T09:15:02.345Z". Falls back to
+/// the raw number if the date is out of range.
 void append_time(std::string& out, std::int64_t wall_ms);
 
 }  // namespace segue

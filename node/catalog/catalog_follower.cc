@@ -44,12 +44,12 @@ void CatalogFollower::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
 
 CatalogPosition CatalogFollower::position() const {
   const CatalogPosition copy = replica_.state().position();
-  return copy.is_nothing() ? CatalogPosition{messages_history_, {}} : copy;
+  return copy.is_empty() ? CatalogPosition{messages_history_, {}} : copy;
 }
 
 void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
   const CatalogPosition local = position();
-  if (!local.is_nothing() && local.history != feed.history()) {
+  if (!local.is_empty() && local.history != feed.history()) {
     refuse("the leader created a new catalog, but this node has messages from a different one");
     return;
   }

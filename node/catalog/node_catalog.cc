@@ -29,7 +29,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
   SEGUE_RETURN_IF_ERROR(
       check_same_history(state_, parts_.disk.catalog_history(), parts_.memory.highest_queue()));
   // Record the history id before storing any message that belongs to this catalog.
-  if (!state_.position().is_nothing() &&
+  if (!state_.position().is_empty() &&
       !parts_.disk.set_catalog_history(state_.position().history)) {
     file_->replace();
   }

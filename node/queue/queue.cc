@@ -97,7 +97,7 @@ void Queue::apply_enqueue(Sequence first, const MessageBatchPtr& batch,
     at += length;
   }
   own_expirations_ = own_expirations_ || batch->can_expire();
-  at_once_ = at_once_ || expiry_.ttl_ms == 0 || batch->least_expiration() == 0;
+  at_once_ = at_once_ || expiry_.ttl_ms == 0 || batch->min_expiration() == 0;
   const std::uint64_t added = count - known;
   set_ready(ready_ + added);
   enqueued_total_ += added;

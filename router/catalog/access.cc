@@ -33,7 +33,7 @@ class PermissionCheck {
       : users_(users), user_(user), vhost_(vhost) {}
 
   PermissionCheck& queue(Right right, const std::string& name) {
-    return check(right, "queue", name.empty() ? std::string(kMadeNamePrefix) : name);
+    return check(right, "queue", name.empty() ? std::string(kGeneratedNamePrefix) : name);
   }
   PermissionCheck& exchange(Right right, const std::string& name) {
     return check(right, "exchange", name.empty() ? kDefaultExchange : name);
@@ -82,8 +82,8 @@ std::optional<std::string> string_argument(const Arguments& arguments, std::stri
 /// Returns true if the message targets an exclusive queue with a server-generated name. Such a name
 /// cannot be guessed, so knowing it counts as permission to reply.
 bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
-                         const v1::MessageHeader& header) {
-  if (!header.exchange().empty() || !header.routing_key().starts_with(kMadeNamePrefix))
+                       const v1::MessageHeader& header) {
+  if (!header.exchange().empty() || !header.routing_key().starts_with(kGeneratedNamePrefix))
     return false;
   const v1::QueueDefinition* const queue = catalog.find_queue(vhost, header.routing_key());
   return queue != nullptr && queue->exclusive();
@@ -116,7 +116,7 @@ Result<std::string> log_in(const Users& users, const std::string& user,
                     in_quotes(user)));
   }
   const v1::UserDefinition* const known = users.find(user);
-  if (known != nullptr && is_password(password, known->password_hash())) return user;
+  if (known != nullptr && verify_password(password, known->password_hash())) return user;
   return refused(
       fmt::format("login failed for user {}: there is no such user, or the password is wrong",
                   in_quotes(user)));

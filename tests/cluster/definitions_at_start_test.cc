@@ -128,7 +128,7 @@ TEST_F(DefinitionsAtStart, AWrongDocumentRefusesTheStartOfTheLeaderAndTheCheck) 
     }
   };
   refused("segue_definitions: 1\nqueues: {\n", ":3:1: YAML syntax: ");
-  refused("segue_definitions: 1\nqueue: []\n", ": the document has a member 'queue'");
+  refused("segue_definitions: 1\nqueue: []\n", ": the document has an unknown member 'queue'");
   refused("segue_definitions: 1\nqueues:\n  - {name: a, durable: 1}\n",
           ": queues[0].durable is a number");
   refused("segue_definitions: 1\nqueues:\n  - {name: a, arguments: {x-odd: 1}}\n",

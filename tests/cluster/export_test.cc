@@ -146,8 +146,8 @@ TEST_F(Export, ImportsWhatComesBeforeDamageAndGoesOnBehindIt) {
 
   const Ran cut = segue({"import", "copy"}, made.out.substr(0, made.out.size() - 10));
   EXPECT_EQ(cut.code, 74) << cut.err;
-  EXPECT_NE(cut.err.find("is cut short"), std::string::npos) << cut.err;
-  EXPECT_EQ(segue({"import", "copy"}, "no stream").code, 74);
+  EXPECT_NE(cut.err.find("is truncated"), std::string::npos) << cut.err;
+  EXPECT_EQ(segue({"import", "copy"}, "not a `segue export` stream").code, 74);
 }
 
 TEST_F(Export, SaysWhichQueueIsNotThereAndPublishesNothing) {

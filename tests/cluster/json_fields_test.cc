@@ -4,6 +4,7 @@
 
 #include <fstream>
 #include <map>
+#include <nlohmann/json.hpp>
 #include <regex>
 #include <set>
 #include <string>
@@ -78,13 +79,13 @@ class JsonFields : public testing::Test {
       const auto parsed = parse_json(run(command, code));
       ASSERT_TRUE(parsed.is_ok()) << parsed.status().to_string();
       std::vector<const JsonValue*> objects;
-      if (parsed->array() == nullptr)
+      if (!parsed->is_array())
         objects.push_back(&*parsed);
       else
-        for (const JsonValue& item : *parsed->array()) objects.push_back(&item);
+        for (const JsonValue& item : *parsed) objects.push_back(&item);
       for (const JsonValue* object : objects) {
-        ASSERT_NE(object->object(), nullptr);
-        for (const auto& [name, value] : *object->object()) {
+        ASSERT_TRUE(object->is_object());
+        for (const auto& [name, value] : object->items()) {
           printed.insert(name);
           const auto row = fields.find(name);
           if (row == fields.end()) {
@@ -109,10 +110,10 @@ class JsonFields : public testing::Test {
  private:
   /// Objects in a list: their fields stand in the row of the list.
   static void expect_named(const Names& names, const std::string& field, const JsonValue& value) {
-    if (value.array() == nullptr) return;
-    for (const JsonValue& item : *value.array()) {
-      if (item.object() == nullptr) continue;
-      for (const auto& [name, inner] : *item.object()) {
+    if (!value.is_array()) return;
+    for (const JsonValue& item : value) {
+      if (!item.is_object()) continue;
+      for (const auto& [name, inner] : item.items()) {
         EXPECT_TRUE(names.contains(name))
             << "'" << name << "' of '" << field << "' is printed, and nothing tells of it";
       }

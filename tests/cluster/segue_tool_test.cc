@@ -271,7 +271,7 @@ TEST_F(SegueTool, RefusesWholeNumbersThatDoNotFitInNdjson) {
       "{\"body\": \"x\", \"properties\": {\"headers\": {\"n\": 9223372036854775808}}}\n";
   const Ran wrong = run({"publish", "--queue", "q", "--ndjson"}, good + bad);
   EXPECT_EQ(wrong.code, 64);
-  EXPECT_NE(wrong.err.find("segue: standard input:2: \"headers\": \"n\": the whole number "
+  EXPECT_NE(wrong.err.find("segue: standard input:2: \"headers\": \"n\": the integer "
                            "9223372036854775808 does not fit"),
             std::string::npos)
       << wrong.err;

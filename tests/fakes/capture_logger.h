@@ -21,7 +21,7 @@ class NullLogger final : public Logger {
   }
 };
 
-/// A logger that keeps its lines. Not limited in rate unless a rate is given; all levels.
+/// Captures log lines in memory. By default it logs all levels with no rate limit.
 class CaptureLogger {
  public:
   explicit CaptureLogger(std::uint32_t events_per_second = 0, LogFormat format = LogFormat::kText,
@@ -31,7 +31,7 @@ class CaptureLogger {
   Logger& logger() { return logger_; }
   ManualClock& clock() { return clock_; }
   const std::vector<std::string>& lines() const { return lines_; }
-  /// Whether a line has this text in it.
+  /// Returns true if any captured line contains `text`.
   bool contains(std::string_view text) const {
     for (const std::string& line : lines_) {
       if (line.find(text) != std::string::npos) return true;

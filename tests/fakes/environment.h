@@ -6,13 +6,13 @@
 
 namespace segue {
 
-/// A number that a person gives to a test.
+/// Returns the integer in the environment variable `name`, or `otherwise` if it is unset.
 inline std::uint64_t number_from_environment(const char* name, std::uint64_t otherwise) {
   const char* const text = std::getenv(name);
   return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
 }
 
-/// How many times more work than usual.
+/// Returns SEGUE_TEST_EFFORT, the multiplier for the iteration counts of long tests.
 inline std::uint64_t effort() {
   return std::max<std::uint64_t>(1, number_from_environment("SEGUE_TEST_EFFORT", 1));
 }

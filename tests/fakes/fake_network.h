@@ -11,11 +11,11 @@
 
 namespace segue::node {
 
-/// Connections between NodeLinks and one LinkServer, in memory: frames arrive when they are taken,
-/// unless a test loses them, breaks the connection or restarts the server. One thread.
+/// An in-memory network between NodeLinks and one LinkServer. Tests can drop frames, break
+/// connections and restart the server. Not thread-safe.
 class FakeNetwork final : public ServerTransport {
  public:
-  /// One connecting end.
+  /// The client side of one connection.
   class Client final : public LinkTransport {
    public:
     explicit Client(FakeNetwork& network) : network_(network) {}
@@ -23,7 +23,7 @@ class FakeNetwork final : public ServerTransport {
 
     Status open() override {
       close(false);
-      // As ZeroMQ's: each connection has a route of its own.
+      // As in ZeroMQ, each connection gets a new routing id.
       route_ = "route-" + std::to_string(++network_.last_route_);
       network_.clients_[route_] = this;
       return {};
@@ -52,17 +52,17 @@ class FakeNetwork final : public ServerTransport {
       return true;
     }
 
-    /// The connection breaks and is made again below the link, as ZeroMQ does by itself: the server
-    /// sees another route, and frames on the way are gone.
+    /// Simulates ZeroMQ's transparent reconnect: the routing id changes and incoming frames are
+    /// lost.
     void reconnect() {
       network_.clients_.erase(route_);
       incoming_.clear();
       route_ = "route-" + std::to_string(++network_.last_route_);
       network_.clients_[route_] = this;
     }
-    int lose_to_server = 0;  // so many of the next frames
+    int lose_to_server = 0;  // number of upcoming frames to drop
     int lose_to_client = 0;
-    bool full = false;  // the server's sends to it are refused
+    bool full = false;  // makes the server's sends to this client fail
 
    private:
     friend class FakeNetwork;
@@ -88,9 +88,9 @@ class FakeNetwork final : public ServerTransport {
     to_server_.pop_front();
     return true;
   }
-  /// Any bytes, from any route.
+  /// Delivers an arbitrary message to the server.
   void inject(WireMessage message) { to_server_.push_back(std::move(message)); }
-  /// What the server has not read is gone.
+  /// Discards the frames that the server has not yet read.
   void restart_server() { to_server_.clear(); }
 
  private:

@@ -4,7 +4,7 @@
 
 namespace segue {
 
-/// A clock that stands still until a test moves it. One thread.
+/// A clock that moves only when a test calls advance(). Not thread-safe.
 class ManualClock final : public Clock {
  public:
   TimePoint now() const override { return now_; }

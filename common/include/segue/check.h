@@ -5,7 +5,7 @@
 
 namespace segue {
 
-/// Says which invariant broke and stops the process with SIGABRT. Never returns.
+/// Prints the failed condition and aborts the process.
 [[noreturn]] inline void check_failed(const char* condition, const char* file, int line) {
   std::fprintf(stderr, "fatal: invariant broken: %s (%s:%d)\n", condition, file, line);
   std::fflush(stderr);
@@ -14,8 +14,8 @@ namespace segue {
 
 }  // namespace segue
 
-/// An invariant of our own code, checked in every build: better to stop than to write something
-/// wrong. Never for what comes from outside (frames, files, flags).
+/// Aborts if an internal invariant is violated, in release builds too, so that a bug cannot go on
+/// to corrupt data. Never use it to validate external input.
 #define SEGUE_CHECK(condition)                                               \
   do {                                                                       \
     if (!(condition)) ::segue::check_failed(#condition, __FILE__, __LINE__); \

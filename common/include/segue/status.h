@@ -10,8 +10,7 @@
 
 namespace segue {
 
-/// What went wrong. The numbers are those of the wire (`Error.code`): AMQP 0-9-1's where it has
-/// one, Segue's own from 600.
+/// Error codes, as sent in `Error.code`. Values below 600 are AMQP 0-9-1 reply codes.
 enum class Code : std::uint16_t {
   kOk = 0,
   kContentTooLarge = 311,
@@ -34,19 +33,19 @@ enum class Code : std::uint16_t {
   kCatalogUnavailable = 604,
   kTimeout = 605,
   kShardBlocked = 606,
-  // Inside a process only:
+  // Local errors, not part of the wire protocol:
   kIoError = 700,
   kNoSpace = 701,
   kCorruption = 702,
   kInvalidConfig = 703,
 };
 
-/// The code's name as the wire and the documentation spell it, e.g. "PRECONDITION_FAILED".
+/// Returns the code's protocol name, such as "PRECONDITION_FAILED".
 std::string_view code_name(Code code);
-/// The code with this wire number; kInternalError for a number this version does not know.
+/// Converts a wire value to a Code. Returns kInternalError for an unknown value.
 Code code_from_number(std::uint32_t number);
 
-/// Success, or a code with a sentence that names the object, the action and the numbers.
+/// The outcome of an operation: success, or an error code with a human-readable message.
 class [[nodiscard]] Status {
  public:
   Status() = default;
@@ -58,7 +57,7 @@ class [[nodiscard]] Status {
   explicit operator bool() const { return is_ok(); }
   Code code() const { return code_; }
   const std::string& message() const { return message_; }
-  /// "NOT_FOUND: no queue 'a'", or "OK".
+  /// Returns "OK", or the code and message, such as "NOT_FOUND: no queue 'a'".
   std::string to_string() const;
 
   bool operator==(const Status&) const = default;
@@ -68,7 +67,7 @@ class [[nodiscard]] Status {
   std::string message_;
 };
 
-/// A value, or the Status that says why there is none.
+/// Holds either a value or an error Status. Accessing the value of an error aborts the process.
 template <typename T>
 class [[nodiscard]] Result {
  public:
@@ -105,7 +104,7 @@ class [[nodiscard]] Result {
 
 }  // namespace segue
 
-/// Hands a failed Status on to the caller.
+/// Evaluates a Status expression and returns it from the enclosing function if it is an error.
 #define SEGUE_RETURN_IF_ERROR(expression)                                                        \
   do {                                                                                           \
     if (::segue::Status segue_status = (expression); !segue_status.is_ok()) return segue_status; \

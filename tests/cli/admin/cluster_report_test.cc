@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <nlohmann/json.hpp>
+
 #include "cli/load/cluster_cpu.h"
 #include "common/process/machine.h"
 #include "common/text/json_input.h"

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <nlohmann/json.hpp>
+
 #include "common/text/json_input.h"
 
 namespace segue::cli {
@@ -23,8 +25,8 @@ LoadReport some_report() {
 }
 
 double number_at(const JsonValue& json, const char* name) {
-  const JsonValue* value = json.find(name);
-  return value == nullptr ? -1 : value->number(-1);
+  const JsonValue* value = find_member(json, name);
+  return value != nullptr && value->is_number() ? value->get<double>() : -1;
 }
 
 TEST(LoadReport, IsJsonWithTheFieldsThatScriptsRelyOn) {
@@ -39,16 +41,16 @@ TEST(LoadReport, IsJsonWithTheFieldsThatScriptsRelyOn) {
   EXPECT_EQ(number_at(*json, "publish_per_s"), 495);
   EXPECT_EQ(number_at(*json, "consume_per_s"), 1000);
   EXPECT_EQ(number_at(*json, "cpu_seconds"), 0.25);
-  const JsonValue* latency = json->find("confirm_latency_us");
+  const JsonValue* latency = find_member(*json, "confirm_latency_us");
   ASSERT_NE(latency, nullptr);
   for (const char* quantile : {"p50", "p99", "p999", "max"}) {
     EXPECT_NEAR(number_at(*latency, quantile), 200, 2) << quantile;
   }
   // Nothing was measured.
-  ASSERT_NE(json->find("end_to_end_latency_us"), nullptr);
-  EXPECT_TRUE(json->find("end_to_end_latency_us")->is_null());
-  EXPECT_EQ(number_at(*json->find("cluster_cpu_seconds"), "r1"), 0.125);
-  EXPECT_EQ(number_at(*json->find("options"), "consumers"), 2);
+  ASSERT_NE(find_member(*json, "end_to_end_latency_us"), nullptr);
+  EXPECT_TRUE(find_member(*json, "end_to_end_latency_us")->is_null());
+  EXPECT_EQ(number_at(*find_member(*json, "cluster_cpu_seconds"), "r1"), 0.125);
+  EXPECT_EQ(number_at(*find_member(*json, "options"), "consumers"), 2);
 }
 
 TEST(LoadReport, TellsPeopleRatesLatenciesAndProblems) {

@@ -2,6 +2,7 @@
 
 #include <cmath>
 #include <limits>
+#include <nlohmann/json.hpp>
 
 #include "cli/terminal/table_output.h"
 #include "common/base/base64.h"
@@ -89,8 +90,8 @@ TEST(JsonWriter, WritesNumbersThatReadBackTheSame) {
     JsonWriter json;
     const Result<JsonValue> back = parse_json(json.exact(number).take());
     ASSERT_TRUE(back.is_ok());
-    ASSERT_NE(back->real(), nullptr);
-    EXPECT_EQ(*back->real(), number);
+    ASSERT_TRUE(back->is_number_float());
+    EXPECT_EQ(back->get<double>(), number);
   }
   JsonWriter json;
   EXPECT_EQ(json.exact(std::numeric_limits<double>::infinity()).take(), "null");
@@ -102,13 +103,13 @@ TEST(JsonInput, ReadsWhatTheWriterWrites) {
   json.key("list").begin_array().value(false).null().end_array().end_object();
   const Result<JsonValue> value = parse_json(json.take());
   ASSERT_TRUE(value.is_ok());
-  EXPECT_EQ(*value->find("text")->text(), "x\ty");
-  EXPECT_EQ(*value->find("n")->whole(), -5);
-  const auto* list = value->find("list")->array();
+  EXPECT_EQ(*as_string(value->at("text")), "x\ty");
+  EXPECT_EQ(*as_integer(value->at("n")), -5);
+  const auto* list = value->at("list").get_ptr<const JsonValue::array_t*>();
   ASSERT_NE(list, nullptr);
   EXPECT_EQ(list->size(), 2u);
   EXPECT_TRUE((*list)[1].is_null());
-  EXPECT_EQ(value->find("absent"), nullptr);
+  EXPECT_EQ(find_member(*value, "absent"), nullptr);
 }
 
 TEST(JsonInput, RefusesWhatIsNoJson) {
@@ -126,15 +127,12 @@ TEST(JsonInput, RefusesBottomlessNesting) {
 TEST(JsonInput, KeepsTheDigitsOfNumbersThatDoNotFit) {
   const Result<JsonValue> value = parse_json("18446744073709551615");
   ASSERT_TRUE(value.is_ok());
-  EXPECT_EQ(value->whole(), nullptr);
-  EXPECT_EQ(value->number(0), 18446744073709551615.0);
-  ASSERT_NE(value->huge_digits(), nullptr);
-  EXPECT_EQ(*value->huge_digits(), "18446744073709551615");
+  EXPECT_EQ(as_integer(*value), nullptr);
+  EXPECT_EQ(big_integer_digits(*value), "18446744073709551615");
   const Result<JsonValue> longer = parse_json("-123456789012345678901234567890");
   ASSERT_TRUE(longer.is_ok());
-  ASSERT_NE(longer->huge_digits(), nullptr);
-  EXPECT_EQ(*longer->huge_digits(), "-123456789012345678901234567890");
-  EXPECT_EQ(parse_json("1e30")->huge_digits(), nullptr);
+  EXPECT_EQ(big_integer_digits(*longer), "-123456789012345678901234567890");
+  EXPECT_EQ(big_integer_digits(parse_json("1e30").value()), std::nullopt);
 }
 
 TEST(Base64, EncodesAndDecodes) {

@@ -6,15 +6,15 @@
 
 namespace segue::testing_catalog {
 
-// Operations as routers send them, for tests of the catalog.
+// Builders for the catalog operations that routers send.
 
 inline v1::SessionOwner owner(const std::string& router, std::uint64_t incarnation,
                               std::uint64_t session) {
-  v1::SessionOwner made;
-  made.set_router_id(router);
-  made.set_router_incarnation(incarnation);
-  made.set_session_id(session);
-  return made;
+  v1::SessionOwner created;
+  created.set_router_id(router);
+  created.set_router_incarnation(incarnation);
+  created.set_session_id(session);
+  return created;
 }
 
 inline v1::CatalogOperation declare_queue(const std::string& name) {
@@ -52,12 +52,12 @@ inline v1::CatalogOperation delete_exchange(const std::string& name) {
 
 inline v1::BindingDefinition binding(const std::string& exchange, const std::string& queue,
                                      const std::string& key) {
-  v1::BindingDefinition made;
-  made.set_vhost("/");
-  made.set_exchange(exchange);
-  made.set_queue(queue);
-  made.set_routing_key(key);
-  return made;
+  v1::BindingDefinition created;
+  created.set_vhost("/");
+  created.set_exchange(exchange);
+  created.set_queue(queue);
+  created.set_routing_key(key);
+  return created;
 }
 
 inline v1::CatalogOperation bind_queue(const std::string& exchange, const std::string& queue,

@@ -6,63 +6,63 @@ namespace segue {
 namespace {
 
 v1::CatalogEntry entry(std::uint64_t index) {
-  v1::CatalogEntry made;
-  made.set_index(index);
-  return made;
+  v1::CatalogEntry result;
+  result.set_index(index);
+  return result;
 }
 
 v1::QueueDefinition queue(std::uint64_t id, const std::string& name, std::uint32_t shard = 0) {
-  v1::QueueDefinition made;
-  made.set_id(id);
-  made.set_vhost("/");
-  made.set_name(name);
-  made.set_shard(shard);
-  made.set_durable(true);
-  return made;
+  v1::QueueDefinition result;
+  result.set_id(id);
+  result.set_vhost("/");
+  result.set_name(name);
+  result.set_shard(shard);
+  result.set_durable(true);
+  return result;
 }
 
 v1::BindingDefinition binding(std::uint64_t number, const std::string& exchange,
                               const std::string& queue_name, const std::string& key) {
-  v1::BindingDefinition made;
-  made.set_number(number);
-  made.set_vhost("/");
-  made.set_exchange(exchange);
-  made.set_queue(queue_name);
-  made.set_routing_key(key);
-  return made;
+  v1::BindingDefinition result;
+  result.set_number(number);
+  result.set_vhost("/");
+  result.set_exchange(exchange);
+  result.set_queue(queue_name);
+  result.set_routing_key(key);
+  return result;
 }
 
 v1::CatalogEntry cluster_entry(std::uint64_t index, std::uint32_t shards) {
-  v1::CatalogEntry made = entry(index);
-  v1::ClusterCreated* created = made.add_changes()->mutable_cluster_created();
+  v1::CatalogEntry result = entry(index);
+  v1::ClusterCreated* created = result.add_changes()->mutable_cluster_created();
   created->set_cluster("c");
   created->set_shard_count(shards);
   for (std::uint32_t shard = 0; shard < shards; ++shard) {
-    v1::ShardAssigned* assigned = made.add_changes()->mutable_shard_assigned();
+    v1::ShardAssigned* assigned = result.add_changes()->mutable_shard_assigned();
     assigned->set_shard(shard);
     assigned->set_node(shard % 2 == 0 ? "n1" : "n2");
   }
-  return made;
+  return result;
 }
 
 /// A cluster of four shards, two queues, an exchange, two bindings.
 CatalogState filled() {
   CatalogState state;
   EXPECT_TRUE(state.apply(cluster_entry(1, 4)));
-  v1::CatalogEntry made = entry(2);
-  *made.add_changes()->mutable_queue_created() = queue(1, "b", 1);
-  *made.add_changes()->mutable_queue_created() = queue(2, "a", 2);
-  v1::ExchangeDefinition* exchange = made.add_changes()->mutable_exchange_created();
+  v1::CatalogEntry result = entry(2);
+  *result.add_changes()->mutable_queue_created() = queue(1, "b", 1);
+  *result.add_changes()->mutable_queue_created() = queue(2, "a", 2);
+  v1::ExchangeDefinition* exchange = result.add_changes()->mutable_exchange_created();
   exchange->set_vhost("/");
   exchange->set_name("e");
   exchange->set_type("topic");
-  *made.add_changes()->mutable_binding_created() = binding(1, "e", "a", "x.*");
-  *made.add_changes()->mutable_binding_created() = binding(2, "e", "b", "x.*");
-  EXPECT_TRUE(state.apply(made));
+  *result.add_changes()->mutable_binding_created() = binding(1, "e", "a", "x.*");
+  *result.add_changes()->mutable_binding_created() = binding(2, "e", "b", "x.*");
+  EXPECT_TRUE(state.apply(result));
   return state;
 }
 
-TEST(CatalogState, AnUpdatedQueueHasOtherArgumentsInThisStateAndNotInItsCopies) {
+TEST(CatalogState, UpdatingAQueueDoesNotAffectCopiesOfTheState) {
   CatalogState state = filled();
   const CatalogState before = state;
   v1::CatalogEntry update = entry(3);
@@ -79,7 +79,7 @@ TEST(CatalogState, AnUpdatedQueueHasOtherArgumentsInThisStateAndNotInItsCopies) 
   EXPECT_FALSE(after->has_owner());
   EXPECT_TRUE(before.find_queue("/", "b")->arguments().empty());
   update.set_index(4);
-  update.mutable_changes(0)->mutable_queue_updated()->set_id(99);  // of a queue that is not there
+  update.mutable_changes(0)->mutable_queue_updated()->set_id(99);  // unknown queue
   ASSERT_TRUE(state.apply(update));
   EXPECT_EQ(state.queue_count(), 2u);
 }
@@ -105,7 +105,7 @@ TEST(CatalogState, AppliesEachEntryOnce) {
   EXPECT_NE(state.find_queue(QueueId(1)), nullptr);
 }
 
-TEST(CatalogState, FindsWhatWasCreated) {
+TEST(CatalogState, FindsCreatedObjects) {
   const CatalogState state = filled();
   EXPECT_EQ(state.cluster(), "c");
   EXPECT_EQ(state.shard_count(), 4u);
@@ -131,7 +131,7 @@ TEST(CatalogState, ListsInOrderOfNameAndInPages) {
   EXPECT_EQ(state.list_bindings(1, 10)[0]->number(), 2u);
 }
 
-TEST(CatalogState, IdenticalBindingsAreFoundByWhatTheySay) {
+TEST(CatalogState, FindsBindingsByContent) {
   CatalogState state = filled();
   v1::BindingDefinition like = binding(0, "e", "a", "x.*");
   ASSERT_NE(state.find_binding(like), nullptr);
@@ -145,7 +145,7 @@ TEST(CatalogState, IdenticalBindingsAreFoundByWhatTheySay) {
   EXPECT_TRUE(state.bindings_to("/", "a").empty());
 }
 
-TEST(CatalogState, NumbersAreNeverGivenAgain) {
+TEST(CatalogState, NeverReusesIds) {
   CatalogState state = filled();
   v1::CatalogEntry gone = entry(3);
   gone.add_changes()->set_binding_deleted(2);
@@ -158,7 +158,7 @@ TEST(CatalogState, NumbersAreNeverGivenAgain) {
   EXPECT_EQ(copy.next_binding_number(), 3u);
 }
 
-TEST(CatalogState, ASnapshotInPiecesMakesTheSameState) {
+TEST(CatalogState, ChunkedSnapshotRestoresTheState) {
   const CatalogState state = filled();
   const std::vector<v1::CatalogEntry> pieces = state.snapshot(2);
   EXPECT_GT(pieces.size(), 3u);
@@ -177,14 +177,14 @@ TEST(CatalogState, ASnapshotInPiecesMakesTheSameState) {
   EXPECT_EQ(copy.list_bindings(0, 10).size(), 2u);
 }
 
-TEST(CatalogState, KnowsTheQueuesOfARoutersSessions) {
+TEST(CatalogState, ListsExclusiveQueuesByRouter) {
   CatalogState state = filled();
-  v1::CatalogEntry made = entry(3);
-  v1::QueueDefinition* mine = made.add_changes()->mutable_queue_created();
+  v1::CatalogEntry result = entry(3);
+  v1::QueueDefinition* mine = result.add_changes()->mutable_queue_created();
   *mine = queue(3, "mine");
   mine->set_exclusive(true);
   mine->mutable_owner()->set_router_id("r1");
-  state.apply(made);
+  state.apply(result);
   EXPECT_EQ(state.queues_owned_by("r1").size(), 1u);
   EXPECT_EQ(state.queues_owned_by("").size(), 1u);
   EXPECT_TRUE(state.queues_owned_by("r2").empty());
@@ -194,7 +194,7 @@ TEST(CatalogState, KnowsTheQueuesOfARoutersSessions) {
   EXPECT_TRUE(state.queues_owned_by("r1").empty());
 }
 
-TEST(CatalogState, TellsTheListenerOfChangesAndResets) {
+TEST(CatalogState, NotifiesTheListenerOfChangesAndResets) {
   struct Listener : CatalogState::Listener {
     int changes = 0;
     int resets = 0;
@@ -210,7 +210,7 @@ TEST(CatalogState, TellsTheListenerOfChangesAndResets) {
   EXPECT_EQ(listener.resets, 1);
 }
 
-TEST(CatalogState, NonsenseInAnEntryIsHarmless) {
+TEST(CatalogState, IgnoresInvalidChanges) {
   CatalogState state = filled();
   v1::CatalogEntry odd = entry(3);
   odd.add_changes();

@@ -9,35 +9,35 @@
 namespace segue {
 namespace {
 
-TEST(Password, IsTheOneThatWasHashed) {
+TEST(Password, VerifiesOnlyTheHashedPassword) {
   const std::string hash = hash_password("secret");
   EXPECT_TRUE(check_password_hash(hash).is_ok());
-  EXPECT_TRUE(is_password("secret", hash));
-  EXPECT_FALSE(is_password("secret ", hash));
-  EXPECT_FALSE(is_password("", hash));
+  EXPECT_TRUE(verify_password("secret", hash));
+  EXPECT_FALSE(verify_password("secret ", hash));
+  EXPECT_FALSE(verify_password("", hash));
   EXPECT_NE(hash, hash_password("secret"));
 }
 
-// The example of RabbitMQ's documentation of its passwords: salt 908DC60A, password test12.
-TEST(Password, HashesOfRabbitMqAreTaken) {
+// Test vector from RabbitMQ's documentation: salt 908DC60A, password test12.
+TEST(Password, AcceptsRabbitMqHashes) {
   const std::string hash = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
   EXPECT_TRUE(check_password_hash(hash).is_ok());
-  EXPECT_TRUE(is_password("test12", hash));
-  EXPECT_FALSE(is_password("test13", hash));
+  EXPECT_TRUE(verify_password("test12", hash));
+  EXPECT_FALSE(verify_password("test13", hash));
 }
 
-TEST(Password, WhatIsNoHashIsNobodysPassword) {
+TEST(Password, MalformedHashMatchesNoPassword) {
   const std::string digest(32, 'x');
   for (const std::string& hash :
        {std::string(), std::string("?"), base64_encode(digest), base64_encode(digest.substr(1)),
         base64_encode(digest + std::string(65, 's'))}) {
     EXPECT_FALSE(check_password_hash(hash).is_ok()) << hash;
-    EXPECT_FALSE(is_password("", hash)) << hash;
+    EXPECT_FALSE(verify_password("", hash)) << hash;
   }
   EXPECT_TRUE(check_password_hash(base64_encode(digest + "s")).is_ok());
 }
 
-TEST(Password, SomeNobodyCouldLogInWith) {
+TEST(Password, RejectsInvalidPasswords) {
   EXPECT_TRUE(check_password("p\u00e4ss").is_ok());
   EXPECT_TRUE(check_password(std::string(1024, 'p')).is_ok());
   EXPECT_EQ(check_password("").message(), "is empty");
@@ -45,7 +45,7 @@ TEST(Password, SomeNobodyCouldLogInWith) {
   EXPECT_EQ(check_password("\xff").message(), "is not UTF-8");
 }
 
-TEST(Password, NewOnesAreLongAndDifferent) {
+TEST(Password, GeneratedPasswordsAreLongAndDistinct) {
   std::set<std::string> passwords;
   for (int i = 0; i < 100; ++i) {
     const std::string password = new_password();

@@ -12,17 +12,17 @@ using Target = Policies::Target;
 v1::PolicyDefinition policy(const std::string& name, const std::string& pattern, int priority,
                             const std::string& key, int value,
                             std::string_view apply_to = kApplyToAll) {
-  v1::PolicyDefinition made;
-  made.set_vhost("/");
-  made.set_name(name);
-  made.set_pattern(pattern);
-  made.set_priority(priority);
-  made.set_apply_to(std::string(apply_to));
-  (*made.mutable_definition())[key].set_int_value(value);
-  return made;
+  v1::PolicyDefinition created;
+  created.set_vhost("/");
+  created.set_name(name);
+  created.set_pattern(pattern);
+  created.set_priority(priority);
+  created.set_apply_to(std::string(apply_to));
+  (*created.mutable_definition())[key].set_int_value(value);
+  return created;
 }
 
-TEST(Policies, TheHighestPriorityCountsKeyByKey) {
+TEST(Policies, HighestPriorityWinsPerKey) {
   Policies policies;
   policies.set(policy("low", ".", 1, "a", 1));
   policies.set(policy("high", "^q", 2, "a", 2));
@@ -36,7 +36,7 @@ TEST(Policies, TheHighestPriorityCountsKeyByKey) {
   EXPECT_EQ(policies.value_of(Target::kQueue, "/", "x", "b").value, nullptr);
 }
 
-TEST(Policies, OfEqualPrioritiesTheFirstNameCounts) {
+TEST(Policies, NameBreaksPriorityTies) {
   for (const bool forwards : {true, false}) {
     Policies policies;
     policies.set(policy(forwards ? "a" : "b", ".", 0, "k", 1));
@@ -45,7 +45,7 @@ TEST(Policies, OfEqualPrioritiesTheFirstNameCounts) {
   }
 }
 
-TEST(Policies, AreForQueuesOrExchangesOfTheirVirtualHost) {
+TEST(Policies, MatchOnlyTheirTargetTypeAndVirtualHost) {
   Policies policies;
   policies.set(policy("q", ".", 0, "k", 1, kApplyToQueues));
   policies.set(policy("e", ".", 0, "k", 2, kApplyToExchanges));
@@ -56,7 +56,7 @@ TEST(Policies, AreForQueuesOrExchangesOfTheirVirtualHost) {
   EXPECT_EQ(policies.count("other"), 0u);
 }
 
-TEST(Policies, ReplacesByNameAndForgets) {
+TEST(Policies, ReplacesAndErasesByName) {
   Policies policies;
   policies.set(policy("p", "^a", 5, "k", 1));
   const std::uint64_t before = policies.generation();

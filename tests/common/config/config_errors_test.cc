@@ -1,4 +1,4 @@
-// What a wrong configuration is told.
+// Tests the error messages for invalid configurations.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -10,7 +10,7 @@ namespace {
 using testing::HasSubstr;
 using std::string_literals::operator""s;
 
-/// The smallest configuration and more lines; these begin in line 8.
+/// Appends extra lines to the minimal configuration, starting at line 8.
 std::string with(std::string_view lines) {
   return std::string(kSmallest) + std::string(lines);
 }
@@ -39,7 +39,7 @@ TEST(ConfigErrors, SayWhereAMisplacedKeyBelongs) {
             "'storage.segment_bytes'?");
 }
 
-TEST(ConfigErrors, ListTheKeysWhenNoneIsNear) {
+TEST(ConfigErrors, ListValidKeysWhenNoneIsSimilar) {
   EXPECT_EQ(
       error_of(with("logging: {zzzzzzzz: 1}\n")),
       "cluster.yaml:8:11: key 'logging.zzzzzzzz': unknown key; expected one of level, format");
@@ -52,7 +52,7 @@ TEST(ConfigErrors, AKeyThatLooksLikeAPathIsUnknown) {
   EXPECT_THAT(error_of(with("\"\": 1\n")), HasSubstr("key '': unknown key"));
 }
 
-TEST(ConfigErrors, AllAreToldInOrder) {
+TEST(ConfigErrors, AreReportedInLineOrder) {
   EXPECT_EQ(
       error_of("cluster: a b\nshards: 0\nlogging: {level: loud}\nrouters: []\n"),
       "cluster.yaml:1:1: key 'nodes': expected a list, found nothing; the key is required\n"
@@ -65,7 +65,7 @@ TEST(ConfigErrors, AllAreToldInOrder) {
       "an empty one");
 }
 
-TEST(ConfigErrors, AnEndlessListOfThemIsCut) {
+TEST(ConfigErrors, LongErrorListIsTruncated) {
   std::string text(kSmallest);
   for (int i = 0; i < 5000; ++i) text += "unknown_" + std::to_string(i) + ": 1\n";
   const std::string error = error_of(text);
@@ -75,29 +75,27 @@ TEST(ConfigErrors, AnEndlessListOfThemIsCut) {
 }
 
 TEST(ConfigErrors, RepeatedKeysAreRefused) {
-  EXPECT_EQ(
-      error_of(with("cluster: again\n")),
-      "cluster.yaml:8:1: key 'cluster': expected once, found again; it stands in line 1 already");
+  EXPECT_EQ(error_of(with("cluster: again\n")),
+            "cluster.yaml:8:1: key 'cluster': duplicate key; first defined in line 1");
   EXPECT_THAT(error_of(with("limits: {max_sessions: 1, max_sessions: 2}\n")),
-              HasSubstr("key 'limits.max_sessions': expected once, found again"));
+              HasSubstr("key 'limits.max_sessions': duplicate key"));
 }
 
 TEST(ConfigErrors, RepeatedIdsAreRefusedAlsoBetweenRoutersAndNodes) {
-  EXPECT_EQ(
-      error_of(with("  - {id: n1, endpoint: \"tcp://127.0.0.1:7412\"}\n")),
-      "cluster.yaml:8:10: key 'nodes[1].id': expected one that nobody else has, found 'n1', which "
-      "is also nodes[0].id in line 6");
+  EXPECT_EQ(error_of(with("  - {id: n1, endpoint: \"tcp://127.0.0.1:7412\"}\n")),
+            "cluster.yaml:8:10: key 'nodes[1].id': expected a unique value, found 'n1', which "
+            "is also nodes[0].id in line 6");
   EXPECT_THAT(error_of(replaced(kSmallest, "id: n1", "id: r1")),
-              HasSubstr("key 'nodes[0].id': expected one that nobody else has, found 'r1'"));
+              HasSubstr("key 'nodes[0].id': expected a unique value, found 'r1'"));
 }
 
 TEST(ConfigErrors, RepeatedEndpointsAreRefused) {
   EXPECT_EQ(error_of(replaced(kSmallest, ":7411", ":7400")),
-            "cluster.yaml:7:15: key 'nodes[0].endpoint': expected one that nobody else has, found "
+            "cluster.yaml:7:15: key 'nodes[0].endpoint': expected a unique value, found "
             "'tcp://127.0.0.1:7400', which is also routers[0].endpoint in line 4");
 }
 
-TEST(ConfigErrors, TheSameListenOnDifferentMachinesIsFine) {
+TEST(ConfigErrors, DuplicateListenAddressesAreAllowed) {
   EXPECT_TRUE(parse_config("cluster: c\n"
                            "routers: [{id: r, endpoint: 'tcp://a:7400', listen: 'tcp://*:7400'}]\n"
                            "nodes: [{id: n, endpoint: 'tcp://b:7400', listen: 'tcp://*:7400'}]\n")
@@ -123,11 +121,11 @@ TEST_P(ConfigWrongValue, IsRefused) {
 INSTANTIATE_TEST_SUITE_P(
     All, ConfigWrongValue,
     testing::Values(
-        WrongValue{"shards: -1\n", "key 'shards': expected a whole number, found '-1'"},
+        WrongValue{"shards: -1\n", "key 'shards': expected an integer, found '-1'"},
         WrongValue{"shards: 4097\n", "key 'shards': expected 1 to 4096, found '4097'"},
-        WrongValue{"shards: 32.5\n", "expected a whole number, found '32.5'"},
-        WrongValue{"shards: 0x20\n", "expected a whole number, found '0x20'"},
-        WrongValue{"shards: ' 32'\n", "expected a whole number, found ' 32'"},
+        WrongValue{"shards: 32.5\n", "expected an integer, found '32.5'"},
+        WrongValue{"shards: 0x20\n", "expected an integer, found '0x20'"},
+        WrongValue{"shards: ' 32'\n", "expected an integer, found ' 32'"},
         WrongValue{"shards: 99999999999999999999\n", "found '99999999999999999999'"},
         WrongValue{"shards:\n",
                    "8:1: key 'shards': expected a value (Unit: count. From 1 to 4096. "
@@ -156,7 +154,7 @@ INSTANTIATE_TEST_SUITE_P(
         WrongValue{"durability: {interval_ms: 0}\n", "expected 1 to 60000, found '0'"},
         WrongValue{"durability: [sync]\n", "found a list"},
         WrongValue{"logging: {format: xml}\n", "expected text, json, found 'xml'"},
-        // combinations
+        // Constraints between keys.
         WrongValue{
             "limits: {max_message_bytes: 33MiB, publish_credit_bytes: 64MiB}\n",
             "key 'limits.max_message_bytes': expected at most limits.max_frame_bytes (32MiB), "
@@ -218,14 +216,14 @@ INSTANTIATE_TEST_SUITE_P(
                    "key 'nodes[0].memory_limit': expected at least "
                    "limits.node_publish_window_bytes (128MiB), found 64MiB"}));
 
-TEST(ConfigYaml, SyntaxErrorsHaveAPlace) {
+TEST(ConfigYaml, SyntaxErrorsIncludeThePosition) {
   EXPECT_THAT(error_of(with("logging: {level: info\n")),
               HasSubstr("cluster.yaml:9:1: YAML syntax: "));
   EXPECT_THAT(error_of("cluster: a\n\tshards: 3\n"), HasSubstr("cluster.yaml:2:"));
   EXPECT_THAT(error_of("cluster: a: b\n"), HasSubstr("YAML syntax: "));
 }
 
-TEST(ConfigYaml, OtherThingsThanAMapAreRefused) {
+TEST(ConfigYaml, RootMustBeAMap) {
   EXPECT_THAT(error_of(""), HasSubstr("found an empty file"));
   EXPECT_THAT(error_of("# nothing\n"), HasSubstr("found"));
   EXPECT_THAT(error_of("---\n"), HasSubstr("found nothing"));
@@ -254,7 +252,7 @@ TEST(ConfigYaml, AnchorsAliasesAndTagsAreRefused) {
   EXPECT_THAT(error_of("cluster: !!binary aGk=\n"), HasSubstr("tags are not supported"));
 }
 
-TEST(ConfigYaml, KeysThatAreNotTextAreRefused) {
+TEST(ConfigYaml, KeysMustBeScalars) {
   EXPECT_THAT(error_of("? [a]\n: b\n"), HasSubstr("expected a key, found a list"));
   EXPECT_THAT(error_of("{{a: b}: c}\n"), HasSubstr("cluster.yaml:1:"));
 }
@@ -274,7 +272,7 @@ TEST(ConfigYaml, TheNumberOfValuesIsBounded) {
   EXPECT_THAT(error_of(text + "a]"), HasSubstr("more than 100000 values"));
 }
 
-TEST(ConfigYaml, BinaryJunkIsRefusedWithItsPlace) {
+TEST(ConfigYaml, RejectsBinaryDataWithItsPosition) {
   EXPECT_EQ(error_of(with("shards: \x01\n")),
             "cluster.yaml:8:9: expected UTF-8 text, found the byte '\\x01'");
   EXPECT_EQ(error_of("cluster: \xFF\xFE"),
@@ -286,7 +284,7 @@ TEST(ConfigYaml, BinaryJunkIsRefusedWithItsPlace) {
               HasSubstr("expected UTF-8 text"));
 }
 
-TEST(ConfigYaml, ALongOrStrangeValueIsShownShortAndEscaped) {
+TEST(ConfigYaml, ErrorsTruncateAndEscapeValues) {
   const std::string error = error_of(with("shards: " + std::string(10'000, 'x') + "\n"));
   EXPECT_LT(error.size(), 300u);
   EXPECT_THAT(error, HasSubstr("xxx...'"));

@@ -31,7 +31,7 @@ bool same_value(const ConfigKey& key, ClusterConfig& a, ClusterConfig& b) {
       key.field(a, 0), key.field(b, 0));
 }
 
-TEST(ConfigKeys, DefaultsOfTheTableAreThoseOfTheStructs) {
+TEST(ConfigKeys, TableDefaultsMatchStructDefaults) {
   for (const ConfigKey& key : config_keys()) {
     if (key.default_text.empty()) continue;
     ClusterConfig from_structs = with_elements();
@@ -67,7 +67,7 @@ TEST(ConfigKeys, AreDescribedOnceAndFitTheirFields) {
   }
 }
 
-TEST(ConfigKeys, BothEndsOfARangeAreTakenAndWhatIsBeyondIsNot) {
+TEST(ConfigKeys, RangesAreInclusiveAndEnforced) {
   for (const ConfigKey& key : config_keys()) {
     if (key.max == 0) continue;
     const std::string unit = key.type == ConfigType::kDuration ? "ms" : "";
@@ -124,7 +124,7 @@ std::optional<KeyLine> parse_key_line(std::string_view line) {
   return key;
 }
 
-/// The keys of the example by path, each with the comment above it; the first of a path counts.
+/// Returns the example's keys and their comments by path, keeping the first occurrence of each.
 std::map<std::string, ExampleKey> read_example_keys(const std::string& text) {
   std::map<std::string, ExampleKey> keys;
   std::istringstream lines(text);
@@ -149,7 +149,7 @@ std::map<std::string, ExampleKey> read_example_keys(const std::string& text) {
   return keys;
 }
 
-TEST(ConfigExample, IsAConfiguration) {
+TEST(ConfigExample, IsValid) {
   const auto config = parse_config(read_example());
   ASSERT_TRUE(config.is_ok()) << config.status().message();
   EXPECT_EQ(config->nodes.size(), 3u);
@@ -171,7 +171,7 @@ TEST(ConfigExample, DocumentsEveryKeyWithUnitRangeAndDefault) {
   }
 }
 
-TEST(ConfigExample, HasNoKeyThatDoesNotExist) {
+TEST(ConfigExample, HasNoUnknownKeys) {
   std::set<std::string> paths;
   for (const ConfigKey& key : config_keys()) paths.emplace(key.path);
   for (const auto& [path, key] : read_example_keys(read_example())) {

@@ -87,12 +87,12 @@ logging: {level: debug, format: json}
   EXPECT_EQ(config->find_router("n1"), nullptr);
 }
 
-TEST(Config, ASectionWithoutKeysIsAsIfLeftOut) {
+TEST(Config, EmptySectionUsesDefaults) {
   const auto config = parse_config(std::string(kSmallest) + "storage:\nlimits: {}\n");
   EXPECT_TRUE(config.is_ok()) << config.status().message();
 }
 
-TEST(ConfigEnvironment, FillsInVariables) {
+TEST(ConfigEnvironment, ExpandsVariables) {
   const auto config = parse_config(R"(
 cluster: ${CLUSTER}
 shards: ${SHARDS:-64}
@@ -110,7 +110,7 @@ durability: ${DURABILITY:-sync}
   EXPECT_EQ(config->storage.data_dir, "/from/default");
 }
 
-TEST(ConfigEnvironment, AVariableThatIsNotSetIsNamedWithItsPlace) {
+TEST(ConfigEnvironment, ReportsUnsetVariableWithPosition) {
   const std::string error = error_of(replaced(kSmallest, "cluster: test", "cluster: ${CLUSTER}"));
   EXPECT_EQ(
       error,
@@ -118,15 +118,15 @@ TEST(ConfigEnvironment, AVariableThatIsNotSetIsNamedWithItsPlace) {
       "give a default with ${CLUSTER:-default}");
 }
 
-TEST(ConfigEnvironment, AWrongValueShowsWhereItCameFrom) {
+TEST(ConfigEnvironment, InvalidValueErrorNamesTheVariable) {
   const auto config =
       parse_config(std::string(kSmallest) + "shards: ${SHARDS}\n", {{"SHARDS", "many"}});
   ASSERT_FALSE(config.is_ok());
   EXPECT_THAT(config.status().message(),
-              HasSubstr("key 'shards': expected a whole number, found 'many' (from '${SHARDS}')"));
+              HasSubstr("key 'shards': expected an integer, found 'many' (from '${SHARDS}')"));
 }
 
-TEST(ConfigEnvironment, AVariableCannotBringKeys) {
+TEST(ConfigEnvironment, VariableCannotInjectKeys) {
   const auto config = parse_config(std::string(kSmallest) + "logging:\n  level: ${LEVEL}\n",
                                    {{"LEVEL", "info\n  format: json"}});
   ASSERT_FALSE(config.is_ok());
@@ -159,7 +159,7 @@ TEST_F(ConfigFile, ErrorsNameThePath) {
       << config.status().message();
 }
 
-TEST_F(ConfigFile, ThatIsMissingIsAnError) {
+TEST_F(ConfigFile, RejectsMissingFile) {
   const auto config = load_cluster_config(path_.string(), no_environment());
   ASSERT_FALSE(config.is_ok());
   EXPECT_EQ(config.status().code(), Code::kIoError);
@@ -167,36 +167,36 @@ TEST_F(ConfigFile, ThatIsMissingIsAnError) {
             "cannot read the configuration '" + path_.string() + "': No such file or directory");
 }
 
-TEST_F(ConfigFile, ThatIsADirectoryIsAnError) {
+TEST_F(ConfigFile, RejectsDirectory) {
   const auto config = load_cluster_config(testing::TempDir(), no_environment());
   ASSERT_FALSE(config.is_ok());
   EXPECT_THAT(config.status().message(), HasSubstr("Is a directory"));
 }
 
-TEST_F(ConfigFile, ThatIsTooLargeIsAnError) {
+TEST_F(ConfigFile, RejectsOversizedFile) {
   write(std::string(kSmallest) + "#" + std::string(kMaxConfigBytes, 'x'));
   const auto config = load_cluster_config(path_.string(), no_environment());
   ASSERT_FALSE(config.is_ok());
   EXPECT_THAT(config.status().message(),
               HasSubstr("has " + std::to_string(std::filesystem::file_size(path_)) +
-                        " bytes; at most 1048576 are read"));
+                        " bytes; the limit is 1048576"));
 }
 
-TEST_F(ConfigFile, ThatIsAPipeIsAnErrorAtOnce) {
+TEST_F(ConfigFile, RejectsPipeWithoutBlocking) {
   ASSERT_EQ(::mkfifo(path_.c_str(), 0600), 0);
   const auto config = load_cluster_config(path_.string(), no_environment());
   ASSERT_FALSE(config.is_ok());
   EXPECT_EQ(config.status().code(), Code::kInvalidConfig);
-  EXPECT_THAT(config.status().message(), HasSubstr("Is a pipe; what is read at the start must be"));
+  EXPECT_THAT(config.status().message(), HasSubstr("Is a pipe; the path must be"));
 }
 
-TEST_F(ConfigFile, WithoutEndIsAnError) {
+TEST_F(ConfigFile, RejectsEndlessDevice) {
   const auto config = load_cluster_config("/dev/zero", no_environment());
   ASSERT_FALSE(config.is_ok());
   EXPECT_EQ(config.status().code(), Code::kInvalidConfig);
 }
 
-TEST(ConfigDefinitions, ArePathsFromWhereTheFileIs) {
+TEST(ConfigDefinitions, PathsAreRelativeToTheConfigFile) {
   const auto of = [](const std::string& value) {
     return parse_cluster_config(std::string(kSmallest) + "definitions: " + value + "\n",
                                 "/etc/segue/cluster.yaml", environment_of({{"TEAM", "b"}}));
@@ -209,7 +209,7 @@ TEST(ConfigDefinitions, ArePathsFromWhereTheFileIs) {
   EXPECT_FALSE(of("{a: b}"));
 }
 
-TEST(ConfigProcessEnvironment, IsThatOfTheProcess) {
+TEST(ConfigProcessEnvironment, ReadsProcessVariables) {
   const EnvironmentLookup environment = process_environment();
   EXPECT_TRUE(environment("PATH").has_value());
   EXPECT_FALSE(environment("SEGUE_NO_SUCH_VARIABLE").has_value());

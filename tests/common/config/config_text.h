@@ -37,7 +37,7 @@ inline Result<ClusterConfig> parse_config(std::string_view text,
   return parse_cluster_config(text, "cluster.yaml", environment_of(std::move(variables)));
 }
 
-/// The message about a text that must be refused.
+/// Parses a configuration that is expected to be invalid and returns the error message.
 inline std::string error_of(std::string_view text) {
   const Result<ClusterConfig> config = parse_config(text);
   EXPECT_FALSE(config.is_ok()) << "accepted: " << text;

@@ -39,7 +39,7 @@ TEST(ConfigValues, Durations) {
   }
 }
 
-TEST(ConfigValues, WhatIsFormattedReadsBack) {
+TEST(ConfigValues, FormattedValuesRoundTrip) {
   for (const std::uint64_t bytes :
        {0ull, 1ull, 1000ull, 1024ull, 1536ull, 64ull << 20, 1'000'000'000ull, ~0ull}) {
     EXPECT_EQ(*parse_size(format_size(bytes)), bytes) << format_size(bytes);
@@ -135,7 +135,7 @@ TEST(ConfigValues, Environment) {
   EXPECT_TRUE(expanded("${LONG}${LONG}").starts_with("error: expected at most 65536 bytes"));
 }
 
-TEST(Suggestion, FindsTheNearestAndNothingFar) {
+TEST(Suggestion, SuggestsOnlyCloseMatches) {
   constexpr std::array<std::string_view, 4> kWords = {"shards", "storage", "max_sessions", "id"};
   EXPECT_EQ(closest_match("shard", kWords), "shards");
   EXPECT_EQ(closest_match("hsards", kWords), "shards");

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <nlohmann/json.hpp>
 #include <string>
 
 #include "common/definitions/definitions.h"
@@ -9,7 +10,7 @@
 namespace segue {
 namespace {
 
-/// Through YAML and back, as YAML again.
+/// Converts JSON to YAML and round-trips it through the YAML parser.
 std::string again(const std::string& json) {
   const auto value = parse_json(json);
   EXPECT_TRUE(value) << value.status().message();
@@ -22,20 +23,20 @@ std::string again(const std::string& json) {
   return yaml;
 }
 
-TEST(YamlText, SaysWhatTheJsonSays) {
+TEST(YamlText, ConvertsJson) {
   EXPECT_EQ(
       again(R"({"a": 1, "list": [{"x": true, "z": []}, 2, [3, 4]], "empty": {}, "nil": null})"),
       "a: 1\nlist:\n  - x: true\n    z: []\n  - 2\n  - - 3\n    - 4\nempty: {}\nnil: null\n");
 }
 
-TEST(YamlText, QuotesTextThatWouldReadAsSomethingElse) {
+TEST(YamlText, QuotesAmbiguousStrings) {
   EXPECT_EQ(again(R"({"a": "1", "b": "true", "c": "", "d": "a: b", "e": "x-y.z", "f": "no",
                       "g": "#", "h": "*.eu", "i": "\u0001\n", "true": 1.5, "k": -3, "l": 1e300})"),
             "a: \"1\"\nb: \"true\"\nc: \"\"\nd: \"a: b\"\ne: x-y.z\nf: \"no\"\ng: \"#\"\n"
             "h: \"*.eu\"\ni: \"\\u0001\\n\"\n\"true\": 1.5\nk: -3\nl: 1e+300\n");
 }
 
-TEST(YamlText, ReadsWhatPeopleWrite) {
+TEST(YamlText, ParsesHandWrittenYaml) {
   const auto value = parse_yaml(
       "# a comment\nqueues:\n- {name: orders, durable: true}\n"
       "- name: 'true'\n  ttl: 5\n  none:\n  text: |\n    1\n");
@@ -45,13 +46,13 @@ TEST(YamlText, ReadsWhatPeopleWrite) {
             "    none: null\n    text: \"1\\n\"\n");
 }
 
-TEST(YamlText, SaysWhereItIsWrong) {
-  EXPECT_EQ(parse_yaml("a: 1\na: 2\n").status().message().find("2:1: key 'a' is there twice"), 0u);
+TEST(YamlText, ReportsErrorPositions) {
+  EXPECT_EQ(parse_yaml("a: 1\na: 2\n").status().message().find("2:1: key 'a' appears twice"), 0u);
   EXPECT_NE(parse_yaml("a: [1\n").status().message().find(": YAML syntax: "), std::string::npos);
   EXPECT_NE(parse_yaml("a: &x 1\n").status().message().find("anchors"), std::string::npos);
 }
 
-TEST(YamlText, DefinitionsNameTheFileOnceInFrontOfThePlace) {
+TEST(YamlText, DefinitionsErrorsNameTheFileOnce) {
   const auto error = [](const char* text) {
     return read_definitions(text, {.name = "bad.yaml"}).status().message();
   };
@@ -62,16 +63,16 @@ TEST(YamlText, DefinitionsNameTheFileOnceInFrontOfThePlace) {
   EXPECT_EQ(error("{").find("bad.yaml: "), 0u);
 }
 
-TEST(YamlText, DefinitionsAreTheSameInBothForms) {
-  const auto made = read_definitions(
+TEST(YamlText, JsonAndYamlDefinitionsAreEquivalent) {
+  const auto created = read_definitions(
       R"({"segue_definitions": 1, "exchanges": [{"name": "events \"1\"", "type": "topic"}],
           "queues": [{"name": "5", "arguments": {"x-max-priority": 5, "x-overflow": "drop-head"}},
                      {"name": "\u00e4"}],
           "bindings": [{"exchange": "events \"1\"", "queue": "5", "routing_key": "*.#",
                         "arguments": {"x": null}}]})",
       {});
-  ASSERT_TRUE(made) << made.status().message();
-  const Definitions& definitions = made->definitions;
+  ASSERT_TRUE(created) << created.status().message();
+  const Definitions& definitions = created->definitions;
   const std::string yaml = definitions_yaml(definitions);
   const auto read = read_definitions(yaml, {});
   ASSERT_TRUE(read) << yaml << read.status().message();

@@ -63,7 +63,7 @@ constexpr char kSome[] = R"({"segue_definitions": 1,
     {"exchange": "events \"1\"", "queue": "q", "routing_key": "a.*", "arguments": {"x": null}},
     {"exchange": "amq.fanout", "to_exchange": "events \"1\""}]})";
 
-/// As `segue definitions import` reads it without options.
+/// Uses the default options of `segue definitions import`.
 Result<ReadDefinitions> read_one(std::string_view text, const std::string& from_vhost = "/") {
   return read_definitions(text, {"/", from_vhost});
 }
@@ -93,7 +93,7 @@ std::string error_of(const std::string& text) {
   return read ? "" : read.status().message();
 }
 
-TEST(Definitions, WhatIsWrittenIsReadBackEqual) {
+TEST(Definitions, RoundTrip) {
   const std::string text = definitions_json(some());
   const auto read = read_one(text);
   ASSERT_TRUE(read) << read.status().message();
@@ -106,7 +106,7 @@ TEST(Definitions, WhatIsWrittenIsReadBackEqual) {
   EXPECT_TRUE(compare_definitions(nothing->definitions, {}, "/").none());
 }
 
-TEST(Definitions, DifferencesNameWhatIsWantedAndWhatIs) {
+TEST(Definitions, DifferencesShowDesiredAndCurrentValues) {
   Definitions current = some();
   Definitions wanted = some();
   queue_of(wanted, "new");
@@ -133,7 +133,7 @@ TEST(Definitions, DifferencesNameWhatIsWantedAndWhatIs) {
             "x-expires is not set, wanted 10");
 }
 
-TEST(Definitions, WrongDocumentsAreRefusedWithTheirPlace) {
+TEST(Definitions, ErrorsLocateTheInvalidMember) {
   EXPECT_NE(error_of("").find("byte"), std::string::npos) << error_of("");
   EXPECT_NE(error_of("[]").find("an array"), std::string::npos) << error_of("[]");
   EXPECT_NE(error_of("{}").find("segue_definitions"), std::string::npos);
@@ -142,7 +142,7 @@ TEST(Definitions, WrongDocumentsAreRefusedWithTheirPlace) {
     return error_of(R"({"segue_definitions": 1, )" + rest + "}");
   };
   EXPECT_EQ(with(R"("queue": [])"),
-            "the document has a member 'queue' that is not known; there are segue_definitions, "
+            "the document has an unknown member 'queue'; valid members: segue_definitions, "
             "vhosts, exchanges, queues, bindings, policies, users, permissions");
   EXPECT_EQ(with(R"("queues": {})"), "queues is an object; it must be a list");
   EXPECT_EQ(with(R"("queues": [7])"), "queues[0] is a number; it must be an object");
@@ -156,7 +156,7 @@ TEST(Definitions, WrongDocumentsAreRefusedWithTheirPlace) {
             "bindings[0] must have either a queue or a to_exchange");
 }
 
-TEST(Definitions, HaveUsersAndWhatTheyMayDo) {
+TEST(Definitions, IncludeUsersAndPermissions) {
   Definitions definitions = some();
   definitions.vhosts["/"].set_name("/");
   definitions.users["zoe"].set_name("zoe");
@@ -173,7 +173,7 @@ TEST(Definitions, HaveUsersAndWhatTheyMayDo) {
     ASSERT_TRUE(read) << read.status().message();
     EXPECT_EQ(definitions_json(read->definitions), definitions_json(definitions));
   }
-  // The administrator first, or the others would be refused; what they may do last.
+  // The administrator must be created first, then the other users, then the permissions.
   const std::vector<DefinedObject> objects = objects_of(definitions, "/");
   const std::size_t count = objects.size();
   EXPECT_EQ(objects[count - 3].text, "user 'zoe'");
@@ -186,16 +186,16 @@ TEST(Definitions, HaveUsersAndWhatTheyMayDo) {
   current.permissions[{"/", "bob"}].set_read("");
   const DefinitionDifferences differences = compare_definitions(definitions, current, "/");
   EXPECT_EQ(differences.different,
-            (std::vector<std::string>{"user 'bob': password_hash is another one",
+            (std::vector<std::string>{"user 'bob': password_hash differs",
                                       "permission of user 'bob': read is '', wanted '^q$'"}));
   EXPECT_EQ(differences.surplus, (std::vector<std::string>{"user 'eve'"}));
-  // A document without users says nothing of them.
+  // A document without users does not make existing users surplus.
   Definitions silent = some();
   silent.vhosts = definitions.vhosts;
   EXPECT_TRUE(compare_definitions(silent, current, "/").none());
 }
 
-TEST(Definitions, OfRabbitMqUsersComeWithTheirPasswords) {
+TEST(Definitions, ImportRabbitMqUsersWithPasswords) {
   const auto read = read_definitions(R"({"rabbit_version": "3.12",
     "vhosts": [{"name": "/"}],
     "users": [
@@ -218,7 +218,7 @@ TEST(Definitions, OfRabbitMqUsersComeWithTheirPasswords) {
   ASSERT_EQ(taken.users.size(), 2u);
   EXPECT_TRUE(taken.users.at("ann").administrator());
   EXPECT_FALSE(taken.users.at("bob").administrator());
-  EXPECT_TRUE(is_password("test12", taken.users.at("bob").password_hash()));
+  EXPECT_TRUE(verify_password("test12", taken.users.at("bob").password_hash()));
   ASSERT_EQ(taken.permissions.size(), 1u);
   EXPECT_EQ(taken.permissions.at({"/", "bob"}).read(), "^q");
   std::map<std::string, bool> notes;
@@ -231,7 +231,7 @@ TEST(Definitions, OfRabbitMqUsersComeWithTheirPasswords) {
   EXPECT_EQ(notes, expected);
 }
 
-TEST(Definitions, OfRabbitMqsDocumentWhatFitsIsTakenAndTheRestIsTold) {
+TEST(Definitions, ImportSupportedRabbitMqObjectsAndReportTheRest) {
   const auto read = read_one(kRabbit);
   ASSERT_TRUE(read) << read.status().message();
   EXPECT_TRUE(read->from_rabbitmq);
@@ -273,7 +273,7 @@ TEST(Definitions, OfRabbitMqsDocumentWhatFitsIsTakenAndTheRestIsTold) {
   EXPECT_EQ(notes, expected);
 }
 
-TEST(Definitions, OfRabbitMqWhatWouldBeRefusedIsLeftOutAndTold) {
+TEST(Definitions, SkipAndReportInvalidRabbitMqSettings) {
   const auto read = read_one(R"({"rabbit_version": "3", "queues": [{"name": "q", "vhost": "/",
     "arguments": {"x-delivery-limit": -1, "x-of-a-plugin": 1, "x-max-length": 5}}]})");
   ASSERT_TRUE(read) << read.status().message();
@@ -281,7 +281,7 @@ TEST(Definitions, OfRabbitMqWhatWouldBeRefusedIsLeftOutAndTold) {
   EXPECT_EQ(read->notes.size(), 2u);
 }
 
-TEST(Definitions, OfRabbitMqPoliciesThatCountHereAndNotThereAreTold) {
+TEST(Definitions, ReportPoliciesThatApplyOnlyInSegue) {
   const auto read = read_one(R"({"rabbit_version": "3",
     "queues": [{"name": "orders", "vhost": "/"}, {"name": "mails", "vhost": "/"}],
     "policies": [
@@ -299,7 +299,7 @@ TEST(Definitions, OfRabbitMqPoliciesThatCountHereAndNotThereAreTold) {
       << read->notes[0].text;
 }
 
-TEST(Definitions, AnotherVirtualHostCanBeTaken) {
+TEST(Definitions, ImportASelectedVirtualHost) {
   const auto read = read_one(kRabbit, "shop");
   ASSERT_TRUE(read) << read.status().message();
   ASSERT_EQ(read->definitions.queues.size(), 1u);
@@ -307,7 +307,7 @@ TEST(Definitions, AnotherVirtualHostCanBeTaken) {
   EXPECT_TRUE(read->definitions.bindings.empty());
 }
 
-TEST(Definitions, AllVirtualHostsOfRabbitMqComeWithTheirLimits) {
+TEST(Definitions, ImportAllRabbitMqVirtualHostsWithLimits) {
   const auto read = read_definitions(
       R"({"rabbit_version": "3.12",
         "vhosts": [{"name": "/", "limits": []}, {"name": "shop", "limits": {"max-queues": 7}},
@@ -339,7 +339,7 @@ TEST(Definitions, AllVirtualHostsOfRabbitMqComeWithTheirLimits) {
   EXPECT_EQ(notes, expected);
 }
 
-TEST(Definitions, OfSeveralVirtualHostsAreReadBackEqualAndCompared) {
+TEST(Definitions, RoundTripAndCompareMultipleVirtualHosts) {
   const std::string text = R"({"segue_definitions": 1,
     "vhosts": [{"name": "shop", "max_queues": 7, "max_bytes": 100}, {"name": "/"}],
     "queues": [{"name": "q", "vhost": "shop"}, {"name": "q"}]})";
@@ -363,7 +363,7 @@ TEST(Definitions, OfSeveralVirtualHostsAreReadBackEqualAndCompared) {
   EXPECT_EQ(differences.surplus, std::vector<std::string>{"virtual host 'more'"});
 }
 
-TEST(Definitions, LimitsOfTheDefaultVirtualHostAreMissingWhileItHasNone) {
+TEST(Definitions, UnsetDefaultVirtualHostLimitsCountAsMissing) {
   Definitions wanted;
   wanted.vhosts["/"].set_name("/");
   wanted.vhosts["/"].set_max_queues(5);
@@ -374,14 +374,14 @@ TEST(Definitions, LimitsOfTheDefaultVirtualHostAreMissingWhileItHasNone) {
   EXPECT_EQ(compare_definitions(wanted, current, "/").different.size(), 1u);
 }
 
-TEST(Definitions, AVirtualHostThatIsNotThereIsRefusedWithThoseThatAre) {
+TEST(Definitions, UnknownVirtualHostErrorListsAvailableOnes) {
   const auto read = read_one(kRabbit, "none");
   ASSERT_FALSE(read);
   EXPECT_NE(read.status().message().find("'/', 'shop'"), std::string::npos)
       << read.status().message();
 }
 
-TEST(Definitions, ABindingOfWhatTheDocumentDoesNotHaveIsTaken) {
+TEST(Definitions, AcceptBindingsToObjectsOutsideTheDocument) {
   const auto read = read_one(
       R"({"rabbit_version": "3", "bindings": [{"source": "amq.direct", "destination": "here",
           "destination_type": "queue", "routing_key": "k", "arguments": {}}]})");
@@ -390,7 +390,7 @@ TEST(Definitions, ABindingOfWhatTheDocumentDoesNotHaveIsTaken) {
   EXPECT_EQ(read->definitions.bindings[0].queue(), "here");
 }
 
-TEST(Definitions, AFileIsNamedWithWhatIsWrongInIt) {
+TEST(Definitions, ErrorsIncludeTheFileName) {
   const auto none = load_definitions("/does/not/exist.json");
   ASSERT_FALSE(none);
   EXPECT_NE(none.status().message().find("/does/not/exist.json': No such file"), std::string::npos)
@@ -398,7 +398,7 @@ TEST(Definitions, AFileIsNamedWithWhatIsWrongInIt) {
   EXPECT_NE(error_of("{\n\"segue_definitions\": 1,\n]}").find("line 3"), std::string::npos);
 }
 
-TEST(Definitions, OfAStartAreInARegularFileOfABoundedSize) {
+TEST(Definitions, StartupFileMustBeRegularAndBounded) {
   const std::string path = testing::TempDir() + "/definitions." + std::to_string(::getpid());
   ASSERT_EQ(::mkfifo(path.c_str(), 0600), 0);
   EXPECT_NE(load_definitions(path).status().message().find(path + "': Is a pipe"),
@@ -406,14 +406,14 @@ TEST(Definitions, OfAStartAreInARegularFileOfABoundedSize) {
   ASSERT_EQ(::unlink(path.c_str()), 0);
   std::ofstream(path) << R"({"segue_definitions": 1})";
   EXPECT_TRUE(load_definitions(path));
-  ASSERT_EQ(::truncate(path.c_str(), kMostDefinitionsBytes + 1), 0);
+  ASSERT_EQ(::truncate(path.c_str(), kMaxDefinitionsBytes + 1), 0);
   EXPECT_NE(
-      load_definitions(path).status().message().find("has 16777217 bytes; at most 16777216 are"),
+      load_definitions(path).status().message().find("has 16777217 bytes; the limit is 16777216"),
       std::string::npos);
   ASSERT_EQ(::unlink(path.c_str()), 0);
 }
 
-TEST(Definitions, NotesComeInTheOrderOfTheDocument) {
+TEST(Definitions, NotesFollowDocumentOrder) {
   std::string arguments;
   std::vector<std::string> names;
   for (int i = 0; i < 20; ++i) {
@@ -430,7 +430,7 @@ TEST(Definitions, NotesComeInTheOrderOfTheDocument) {
   }
 }
 
-TEST(Definitions, NoBytesUpsetTheReader) {
+TEST(Definitions, ReaderSurvivesCorruptInput) {
   const std::string whole = kRabbit;
   for (std::size_t cut = 0; cut < whole.size(); cut += 7) {
     EXPECT_FALSE(read_one(whole.substr(0, cut))) << cut;

@@ -40,13 +40,13 @@ TEST(Logging, WritesJson) {
             R"("path":"a\"b","free":12,"ok":false})");
 }
 
-TEST(Logging, TakesStatusesAsTheirMessage) {
+TEST(Logging, LogsTheMessageOfAStatus) {
   CaptureLogger log;
   log.logger().warn("refused", {{"reason", Status(Code::kNotFound, "no queue 'a'")}});
   EXPECT_TRUE(log.contains("WARN event=refused reason=\"no queue 'a'\""));
 }
 
-TEST(Logging, LeavesOutLevelsBelowItsOwn) {
+TEST(Logging, FiltersByLevel) {
   CaptureLogger log(0, LogFormat::kText, LogLevel::kWarn);
   log.logger().debug("a");
   log.logger().info("b");
@@ -72,7 +72,7 @@ TEST(Logging, AValueCannotStartANewLineOrAField) {
             "name=\"x\\n2026 ERROR event=fake a=b\\r\\t\\x1b[31m\\x7f\\x00\"");
 }
 
-TEST(Logging, QuotesWhatCouldBeMisread) {
+TEST(Logging, QuotesAmbiguousValues) {
   CaptureLogger log;
   log.logger().info("e", {{"empty", ""},
                           {"space", "a b"},
@@ -109,7 +109,7 @@ TEST(Logging, WritesTimesBeforeTheEpochAndFarAhead) {
             "2100-01-01T00:00:00.123Z INFO event=e");
 }
 
-TEST(LogRateLimit, LeavesOutRepeatsAndTellsHowMany) {
+TEST(LogRateLimit, SuppressesRepeatsAndReportsTheCount) {
   CaptureLogger log(3);
   for (int i = 0; i < 10; ++i) log.logger().info("link_reset", {{"i", i}});
   EXPECT_EQ(log.lines().size(), 3u);
@@ -124,7 +124,7 @@ TEST(LogRateLimit, LeavesOutRepeatsAndTellsHowMany) {
   EXPECT_NE(log.lines()[4].find("event=link_reset i=11"), std::string::npos);
 }
 
-TEST(LogRateLimit, CountsEachNameByItself) {
+TEST(LogRateLimit, AppliesPerEventName) {
   CaptureLogger log(1);
   log.logger().info("a");
   log.logger().info("b");
@@ -132,7 +132,7 @@ TEST(LogRateLimit, CountsEachNameByItself) {
   EXPECT_EQ(log.lines().size(), 2u);
 }
 
-TEST(LogRateLimit, FlushTellsWhatWasLeftOut) {
+TEST(LogRateLimit, FlushReportsSuppressedEvents) {
   CaptureLogger log(1);
   log.logger().info("a");
   log.logger().info("a");
@@ -148,7 +148,7 @@ TEST(LogRateLimit, ZeroMeansNoLimit) {
   EXPECT_EQ(log.lines().size(), 1000u);
 }
 
-TEST(Logging, NamesOfLevelsGoBothWays) {
+TEST(Logging, LevelNamesRoundTrip) {
   for (const char* name : {"trace", "debug", "info", "warn", "error", "off"}) {
     ASSERT_TRUE(log_level_from_name(name).has_value());
     EXPECT_EQ(log_level_name(*log_level_from_name(name)), name);
@@ -156,7 +156,7 @@ TEST(Logging, NamesOfLevelsGoBothWays) {
   EXPECT_FALSE(log_level_from_name("INFO").has_value());
 }
 
-TEST(Logging, ThreadsWriteWholeLinesToAFile) {
+TEST(Logging, ConcurrentLinesDoNotInterleave) {
   const std::filesystem::path path =
       std::filesystem::path(testing::TempDir()) / ("segue_log_" + std::to_string(getpid()));
   const SystemClock clock;

@@ -10,7 +10,7 @@
 namespace segue {
 namespace {
 
-TEST(Expiration, IsAWholeNumberOfMillisecondsUpToTenYears) {
+TEST(Expiration, AcceptsIntegerMillisecondsUpToTenYears) {
   EXPECT_EQ(parse_expiration("0"), 0);
   EXPECT_EQ(parse_expiration("60000"), 60'000);
   EXPECT_EQ(parse_expiration("007"), 7);
@@ -42,7 +42,7 @@ TEST(Expiration, IsFoundInASerializedHeader) {
   EXPECT_EQ(find_expiration(header_with("").SerializeAsString()), kNoExpiration);
   EXPECT_EQ(find_expiration(header_with("soon").SerializeAsString()), kNoExpiration);
   EXPECT_EQ(find_expiration(""), kNoExpiration);
-  // Of two the last one counts, as protobuf reads it.
+  // As in protobuf, the last occurrence of a field wins.
   const std::string twice =
       header_with("1").SerializeAsString() + header_with("2").SerializeAsString();
   v1::MessageHeader read;
@@ -51,7 +51,7 @@ TEST(Expiration, IsFoundInASerializedHeader) {
   EXPECT_EQ(find_expiration(twice), 2);
 }
 
-TEST(Expiration, OfBytesThatAreCutAnywhereOrChangedIsNoTrouble) {
+TEST(Expiration, ScanSurvivesTruncatedAndCorruptHeaders) {
   const std::string whole = header_with("4711").SerializeAsString();
   for (std::size_t size = 0; size < whole.size(); ++size) {
     (void)find_expiration(std::string_view(whole).substr(0, size));
@@ -61,7 +61,7 @@ TEST(Expiration, OfBytesThatAreCutAnywhereOrChangedIsNoTrouble) {
     changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << (bit % 8)));
     const std::int64_t found = find_expiration(changed);
     v1::MessageHeader header;
-    // What protobuf reads has the expiration that protobuf finds.
+    // If protobuf can parse the header, the scan must agree with it.
     if (!header.ParseFromString(changed)) continue;
     EXPECT_EQ(found, parse_expiration(header.properties().expiration()).value_or(kNoExpiration))
         << bit;
@@ -69,7 +69,7 @@ TEST(Expiration, OfBytesThatAreCutAnywhereOrChangedIsNoTrouble) {
   EXPECT_EQ(find_expiration(std::string(1000, '\xFF')), kNoExpiration);
 }
 
-TEST(ExpiryRule, TakesTheLesserOfBothFromArrival) {
+TEST(ExpiryRule, UsesTheShorterOfQueueAndMessageTtl) {
   const ExpiryRule none;
   EXPECT_EQ(none.due(1000, kNoExpiration), kNever);
   EXPECT_EQ(none.due(1000, 5), 1005);
@@ -77,11 +77,11 @@ TEST(ExpiryRule, TakesTheLesserOfBothFromArrival) {
   EXPECT_EQ(queue.due(1000, kNoExpiration), 1100);
   EXPECT_EQ(queue.due(1000, 5), 1005);
   EXPECT_EQ(queue.due(1000, 500), 1100);
-  EXPECT_EQ(queue.due(0, kNoExpiration), 150);  // its arrival is not known
+  EXPECT_EQ(queue.due(0, kNoExpiration), 150);  // unknown arrival time
   EXPECT_EQ(queue.due(kNever - 1, kNoExpiration), kNever);
 }
 
-TEST(MessageBatch, KnowsTheExpirationsOfItsMessages) {
+TEST(MessageBatch, ReportsMessageTtls) {
   MessageBatchBuilder builder;
   const std::string timed = header_with("30").SerializeAsString();
   builder.add(header_with("").SerializeAsString(), SharedBytes::from(std::string("a")));
@@ -91,13 +91,13 @@ TEST(MessageBatch, KnowsTheExpirationsOfItsMessages) {
                                          SharedBytes::from(std::string("abc")));
   ASSERT_TRUE(batch.is_ok());
   EXPECT_TRUE((*batch)->can_expire());
-  EXPECT_EQ((*batch)->least_expiration(), 20);
+  EXPECT_EQ((*batch)->min_expiration(), 20);
   EXPECT_EQ((*batch)->expiration(0), kNoExpiration);
   EXPECT_EQ((*batch)->expiration(1), 30);
   EXPECT_EQ((*batch)->expiration(2), 20);
 }
 
-TEST(MessageTimes, AreFoundInAHeaderAndCountWhenTheyMakeSense) {
+TEST(MessageTimes, ExtractsValidTimesAndIgnoresInvalidOnes) {
   v1::MessageHeader header = header_with("4711");
   header.mutable_properties()->set_delay_ms(1500);
   header.mutable_properties()->set_deliver_at_ms(1'700'000'000'000);
@@ -115,7 +115,7 @@ TEST(MessageTimes, AreFoundInAHeaderAndCountWhenTheyMakeSense) {
   EXPECT_EQ(find_times("\x22\xFF").due(7), 7);
 }
 
-TEST(MessageTimes, ABatchTellsWhenEachOfItsMessagesIsDue) {
+TEST(MessageTimes, BatchReportsDueTimes) {
   v1::MessageBatch batch;
   batch.add_headers()->mutable_properties()->set_delay_ms(100);
   *batch.add_headers() = header_with("");
@@ -133,8 +133,8 @@ TEST(MessageTimes, ABatchTellsWhenEachOfItsMessagesIsDue) {
   EXPECT_EQ(run.own_expiration(0), kNoExpiration);
   run.delayed = true;
   EXPECT_EQ(run.own_expiration(0), 100);
-  EXPECT_EQ(run.least_own_expiration(0, 1), 100);
-  EXPECT_EQ(run.least_own_expiration(0, 2), 0);
+  EXPECT_EQ(run.min_own_expiration(0, 1), 100);
+  EXPECT_EQ(run.min_own_expiration(0, 2), 0);
 }
 
 }  // namespace

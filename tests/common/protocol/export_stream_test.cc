@@ -45,7 +45,7 @@ struct ReadStream {
   std::string queue;
 };
 
-/// Gives the parser `piece` bytes at a time.
+/// Feeds the parser `piece` bytes at a time.
 ReadStream read(std::string_view stream, std::size_t piece) {
   ExportParser parser;
   ReadStream got;
@@ -90,7 +90,7 @@ std::vector<Item> flat(const std::vector<std::vector<Item>>& blocks) {
   return all;
 }
 
-TEST(ExportStream, IsReadAsItWasWrittenHoweverItComes) {
+TEST(ExportStream, RoundTripsWithAnyChunkSize) {
   const std::string stream = stream_of(example());
   for (const std::size_t piece : {std::size_t{1}, std::size_t{7}, std::size_t{48}, stream.size()}) {
     const ReadStream got = read(stream, piece);
@@ -103,7 +103,7 @@ TEST(ExportStream, IsReadAsItWasWrittenHoweverItComes) {
   EXPECT_TRUE(read(stream_of({}), 5).ended);
 }
 
-TEST(ExportStream, GivesTheBlocksBeforeWhereItIsCutShortAndSaysSo) {
+TEST(ExportStream, ReturnsIntactBlocksBeforeReportingTruncation) {
   const std::string stream = stream_of(example());
   for (std::size_t size = 0; size < stream.size(); ++size) {
     const ReadStream got = read(std::string_view(stream).substr(0, size), 4096);
@@ -118,7 +118,7 @@ TEST(ExportStream, GivesTheBlocksBeforeWhereItIsCutShortAndSaysSo) {
   }
 }
 
-TEST(ExportStream, NoticesEveryFlippedBit) {
+TEST(ExportStream, DetectsEveryBitFlip) {
   const std::string stream = stream_of(example());
   const std::vector<Item> all = flat(example());
   for (std::size_t at = 0; at < stream.size(); ++at) {
@@ -133,32 +133,32 @@ TEST(ExportStream, NoticesEveryFlippedBit) {
   }
 }
 
-TEST(ExportStream, RefusesBlocksOfAnotherPlaceOrStreamAndBytesBehindTheEnd) {
+TEST(ExportStream, RejectsReorderedForeignAndTrailingData) {
   const std::string stream = stream_of(example());
   EXPECT_FALSE(read(stream + "x", 4096).status.is_ok());
   EXPECT_FALSE(read(stream + stream, 4096).status.is_ok());
   const std::string none = stream_of({});
   const std::string one = stream_of({example()[0]});
   const std::size_t head = none.size() - 48;
-  // The second block first; the end of a shorter one; a block with another salt.
+  // Cases: reordered blocks, the end record of a shorter stream, and a block with another salt.
   EXPECT_FALSE(read(stream.substr(0, head) + stream.substr(one.size() - 48), 4096).status.is_ok());
   EXPECT_FALSE(read(one.substr(0, one.size() - 48) + none.substr(head), 4096).status.is_ok());
   const std::string other = stream_of(example(), 8);
   EXPECT_FALSE(read(stream.substr(0, head) + other.substr(head), 4096).status.is_ok());
 }
 
-TEST(ExportStream, RefusesWhatIsNoneAndANewerOneByName) {
+TEST(ExportStream, RejectsUnknownFormatAndNewerVersion) {
   EXPECT_EQ(read("hello, this is no stream at all, but long enough for a header", 9).status.code(),
             Code::kInvalidConfig);
   EXPECT_EQ(read("", 9).status.code(), Code::kInvalidConfig);
   std::string newer = stream_of({});
   store_le(newer.data() + 8, std::uint32_t{2});
-  EXPECT_EQ(read(newer, 4096).status.code(), Code::kCorruption);  // a flipped bit is no version
+  EXPECT_EQ(read(newer, 4096).status.code(), Code::kCorruption);  // the checksum is verified first
   store_le(newer.data() + 40, xxh3_64(newer.substr(0, 40)));
   EXPECT_EQ(read(newer, 4096).status.code(), Code::kInvalidConfig);
 }
 
-/// A block with a right head, and whatever numbers.
+/// Builds a block with a valid header checksum and arbitrary sizes.
 std::string forged(std::uint32_t count, std::uint32_t batch, std::uint64_t bodies,
                    const std::string& content) {
   const std::string begin = stream_of({}).substr(0, stream_of({}).size() - 48);
@@ -173,7 +173,7 @@ std::string forged(std::uint32_t count, std::uint32_t batch, std::uint64_t bodie
   return begin + head + content;
 }
 
-TEST(ExportStream, RefusesHostileSizesThoughTheChecksumsAreRight) {
+TEST(ExportStream, RejectsInvalidSizesWithValidChecksums) {
   EXPECT_EQ(read(forged(1, 0xFFFFFFFF, 0, ""), 4096).status.code(), Code::kCorruption);
   EXPECT_EQ(read(forged(1, 1, ~0ull, ""), 4096).status.code(), Code::kCorruption);
   EXPECT_EQ(read(forged(1, 200 << 20, 1 << 30, "few"), 4096).status.code(), Code::kCorruption);

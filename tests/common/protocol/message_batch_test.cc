@@ -24,7 +24,7 @@ MessageBatchPtr batch_of(std::vector<std::pair<std::string, std::string>> messag
   return MessageBatch::parse(SharedBytes::from(built.batch), SharedBytes::from(bodies)).value();
 }
 
-TEST(MessageBatch, GivesBackHeadersAndBodies) {
+TEST(MessageBatch, ReturnsHeadersAndBodies) {
   const auto batch = batch_of({{"a", "one"}, {"a", ""}, {"b", "three"}});
   ASSERT_EQ(batch->count(), 3u);
   EXPECT_EQ(batch->distinct_headers().size(), 2u);
@@ -36,7 +36,7 @@ TEST(MessageBatch, GivesBackHeadersAndBodies) {
   EXPECT_EQ(batch->body_run(0, 3).view(), "onethree");
 }
 
-TEST(MessageBatch, ReadsAsTheTypedMessage) {
+TEST(MessageBatch, IsWireCompatibleWithTheProtobufMessage) {
   const auto batch = batch_of({{"k", "x"}, {"l", "y"}});
   v1::MessageBatch typed;
   ASSERT_TRUE(typed.ParseFromArray(batch->serialized().data(),
@@ -44,7 +44,7 @@ TEST(MessageBatch, ReadsAsTheTypedMessage) {
   EXPECT_EQ(typed.headers(1).routing_key(), "l");
 }
 
-TEST(MessageBatch, RefusesWhatDoesNotFitItsBodies) {
+TEST(MessageBatch, RejectsInconsistentBatches) {
   v1::RawMessageBatch raw;
   auto parse = [&](const std::string& bodies) {
     return MessageBatch::parse(SharedBytes::from(raw.SerializeAsString()),
@@ -65,7 +65,7 @@ TEST(MessageBatch, RefusesWhatDoesNotFitItsBodies) {
             Code::kFrameError);
 }
 
-TEST(MessageBatchBuilder, JoinsNeighboursAndSharesHeaders) {
+TEST(MessageBatchBuilder, MergesAdjacentBodiesAndSharesHeaders) {
   const auto one = batch_of({{"a", "1"}, {"b", "2"}, {"a", "3"}});
   MessageBatchBuilder builder;
   builder.add(one, 0, 1);
@@ -75,7 +75,7 @@ TEST(MessageBatchBuilder, JoinsNeighboursAndSharesHeaders) {
   EXPECT_EQ(built.body_bytes, 3u);
   v1::RawMessageBatch raw;
   ASSERT_TRUE(raw.ParseFromString(built.batch));
-  EXPECT_EQ(raw.headers_size(), 3);  // 'a' stood twice in the source, written as it stood
+  EXPECT_EQ(raw.headers_size(), 3);  // the source batch also stores 'a' twice
   EXPECT_TRUE(builder.empty());
 }
 

@@ -25,7 +25,7 @@ v1::MessageHeader header_of(const std::string& group, const std::string& id) {
   return header;
 }
 
-/// As protobuf reads it.
+/// Reference implementation that uses the fully parsed header.
 std::string id_of(const v1::MessageHeader& header) {
   const auto found = header.properties().headers().find(std::string(kDeduplicationHeader));
   if (found == header.properties().headers().end()) return "";
@@ -50,14 +50,14 @@ TEST(MessageIds, AreFoundInASerializedHeader) {
   EXPECT_EQ(find_deduplication_id(bytes.SerializeAsString()), "");
 }
 
-TEST(MessageIds, OfTwoTheLastOneCounts) {
+TEST(MessageIds, LastOccurrenceWins) {
   const std::string twice =
       header_of("a", "1").SerializeAsString() + header_of("b", "2").SerializeAsString();
   EXPECT_EQ(find_group_id(twice), "b");
   EXPECT_EQ(find_deduplication_id(twice), "2");
 }
 
-TEST(MessageIds, OfBytesThatAreCutAnywhereOrChangedAreNoTrouble) {
+TEST(MessageIds, ScanSurvivesTruncatedAndCorruptHeaders) {
   const std::string whole = header_of("order-7", "4711").SerializeAsString();
   for (std::size_t size = 0; size < whole.size(); ++size) {
     (void)find_group_id(std::string_view(whole).substr(0, size));
@@ -68,7 +68,7 @@ TEST(MessageIds, OfBytesThatAreCutAnywhereOrChangedAreNoTrouble) {
     changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << (bit % 8)));
     v1::MessageHeader header;
     if (!header.ParseFromString(changed)) continue;
-    // What protobuf reads, or nothing: wire types that no field of ours has are not followed.
+    // The scan either agrees with protobuf or finds nothing, since it stops at unused wire types.
     const std::string_view group = find_group_id(changed);
     const std::string_view id = find_deduplication_id(changed);
     EXPECT_TRUE(group.empty() || group == header.properties().group_id()) << bit;

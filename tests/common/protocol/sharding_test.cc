@@ -20,7 +20,7 @@ struct PinnedShard {
   std::uint16_t of_4096;
 };
 
-// Queues on disk lie where these numbers say. If this fails, the code is wrong, not the test.
+// Existing data depends on these values. If this test fails, fix the code, not the test.
 TEST(Sharding, HashOfKnownNamesNeverChanges) {
   const std::vector<PinnedShard> pinned = {
       {"/", "orders", 15, 1839},
@@ -39,12 +39,12 @@ TEST(Sharding, HashOfKnownNamesNeverChanges) {
   }
 }
 
-// The specification's own value, so that the pins above are those of the real XXH3-64.
+// Checks the xxHash reference value, to show that the values above come from standard XXH3-64.
 TEST(Sharding, HashIsXxh3) {
   EXPECT_EQ(xxh3_64(""), 0x2D06800538D394C2u);
 }
 
-TEST(Sharding, VhostAndNameDoNotRunTogether) {
+TEST(Sharding, HashSeparatesVhostFromName) {
   EXPECT_NE(shard_of("a", "bc", 4096), shard_of("ab", "c", 4096));
 }
 
@@ -59,7 +59,7 @@ TEST(Sharding, SpreadsQueuesEvenly) {
   }
 }
 
-TEST(Sharding, ASingleShardTakesAll) {
+TEST(Sharding, SingleShardHoldsAllQueues) {
   EXPECT_EQ(shard_of("/", "orders", 1), ShardId(0));
   EXPECT_EQ(place_shards(1, {"n1"}), std::vector<std::string>{"n1"});
 }
@@ -70,12 +70,12 @@ std::vector<std::string> nodes(int count) {
   return ids;
 }
 
-TEST(Placement, OfAKnownClusterNeverChanges) {
+TEST(Placement, IsStableAcrossVersions) {
   const std::vector<std::string> owners = place_shards(8, nodes(3));
   EXPECT_EQ(owners, (std::vector<std::string>{"n2", "n2", "n1", "n3", "n3", "n3", "n3", "n1"}));
 }
 
-TEST(Placement, GivesEveryNodeItsShare) {
+TEST(Placement, SpreadsShardsEvenly) {
   for (int count : {2, 3, 5, 8}) {
     std::map<std::string, int> shards;
     for (const std::string& owner : place_shards(4096, nodes(count))) ++shards[owner];
@@ -93,7 +93,7 @@ TEST(Placement, LeavesNoNodeOfASmallClusterWithoutAShard) {
   EXPECT_EQ(shards.size(), 3u);
 }
 
-TEST(Placement, ANewNodeOnlyTakesAndTakesItsShare) {
+TEST(Placement, AddingANodeMovesShardsOnlyToThatNode) {
   const std::vector<std::string> before = place_shards(1024, nodes(4));
   const std::vector<std::string> after = place_shards(1024, nodes(5));
   int moved = 0;

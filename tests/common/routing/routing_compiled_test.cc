@@ -1,4 +1,4 @@
-// Exchanges that lead on to exchanges, and alternate exchanges.
+// Tests exchange-to-exchange bindings and alternate exchanges.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
@@ -16,7 +16,7 @@ namespace {
 using testing::ElementsAre;
 using testing::IsEmpty;
 
-/// A catalog and what is compiled from it. Queues are q1, q2, ... with ids 1, 2, ...
+/// A catalog with its CompiledExchanges. Queues q1, q2, ... have ids 1, 2, ...
 class Topology : private CatalogState::Listener {
  public:
   Topology() { state_.set_listener(this); }
@@ -120,7 +120,7 @@ class Topology : private CatalogState::Listener {
   bool by_key_alone_ = true;
 };
 
-TEST(CompiledExchanges, LeadOnToOthersEachByItsOwnType) {
+TEST(CompiledExchanges, RouteThroughChainedExchanges) {
   Topology topology;
   for (std::uint64_t id = 1; id <= 3; ++id) topology.queue(id);
   topology.exchange("in", "topic");
@@ -131,7 +131,7 @@ TEST(CompiledExchanges, LeadOnToOthersEachByItsOwnType) {
   EXPECT_THAT(topology.match("in", "a.b"), ElementsAre(1, 2));
   EXPECT_THAT(topology.match("in", "a"), ElementsAre(1));
   EXPECT_THAT(topology.match("in", "c.b"), ElementsAre(2));
-  const std::uint64_t direct = topology.bind("in", 2, "c.b");  // by two ways: one copy
+  const std::uint64_t direct = topology.bind("in", 2, "c.b");  // two paths, but only one copy
   EXPECT_THAT(topology.match("in", "c.b"), ElementsAre(2));
   topology.unbind(direct);
   topology.bind("all", 3, "");
@@ -142,7 +142,7 @@ TEST(CompiledExchanges, LeadOnToOthersEachByItsOwnType) {
   EXPECT_THAT(topology.match("in", "c.b"), IsEmpty());
 }
 
-TEST(CompiledExchanges, AnAlternateByPolicyComesAndGoes) {
+TEST(CompiledExchanges, FollowPolicyChangesToTheAlternate) {
   Topology topology;
   for (std::uint64_t id = 1; id <= 3; ++id) topology.queue(id);
   topology.exchange("a", "direct");
@@ -154,7 +154,7 @@ TEST(CompiledExchanges, AnAlternateByPolicyComesAndGoes) {
   EXPECT_THAT(topology.match("a", "k"), IsEmpty());
   topology.policy("^(a|own)$", "first");
   EXPECT_THAT(topology.match("a", "k"), ElementsAre(1));
-  EXPECT_THAT(topology.match("own", "k"), ElementsAre(2));  // its argument goes before
+  EXPECT_THAT(topology.match("own", "k"), ElementsAre(2));  // the argument overrides the policy
   topology.policy("^a$", "second");
   EXPECT_THAT(topology.match("a", "k"), ElementsAre(2));
   topology.exchange("later", "direct");
@@ -165,7 +165,7 @@ TEST(CompiledExchanges, AnAlternateByPolicyComesAndGoes) {
   EXPECT_THAT(topology.match("a", "k"), IsEmpty());
 }
 
-TEST(CompiledExchanges, GoAroundACycleOnce) {
+TEST(CompiledExchanges, VisitEachExchangeOfACycleOnce) {
   Topology topology;
   topology.queue(1);
   topology.queue(2);
@@ -181,16 +181,16 @@ TEST(CompiledExchanges, GoAroundACycleOnce) {
   }
 }
 
-TEST(CompiledExchanges, HandWhatMatchesNothingToTheAlternate) {
+TEST(CompiledExchanges, SendUnmatchedMessagesToTheAlternate) {
   Topology topology;
   topology.queue(1);
   topology.queue(2);
   topology.exchange("in", "direct", "rest");
   topology.bind("in", 1, "k");
-  EXPECT_THAT(topology.match("in", "other"), IsEmpty());  // there is none yet
+  EXPECT_THAT(topology.match("in", "other"), IsEmpty());  // the alternate does not exist yet
   topology.exchange("rest", "fanout", "last");
   EXPECT_THAT(topology.match("in", "other"), IsEmpty());
-  topology.exchange("last", "fanout", "in");  // and around again
+  topology.exchange("last", "fanout", "in");  // closes a cycle of alternates
   EXPECT_THAT(topology.match("in", "other"), IsEmpty());
   topology.bind("last", 2, "");
   EXPECT_THAT(topology.match("in", "other"), ElementsAre(2));
@@ -199,7 +199,7 @@ TEST(CompiledExchanges, HandWhatMatchesNothingToTheAlternate) {
   EXPECT_THAT(topology.match("in", "other"), ElementsAre(1));
 }
 
-TEST(CompiledExchanges, AskTheAlternateToWhenOnlyExchangesMatched) {
+TEST(CompiledExchanges, UseTheAlternateWhenNoQueueIsReached) {
   Topology topology;
   topology.queue(1);
   topology.exchange("in", "fanout", "rest");
@@ -213,7 +213,7 @@ TEST(CompiledExchanges, AskTheAlternateToWhenOnlyExchangesMatched) {
   EXPECT_THAT(topology.match("in", ""), ElementsAre(2));
 }
 
-TEST(CompiledExchanges, KnowWhetherTheKeyAloneDecides) {
+TEST(CompiledExchanges, ReportWhetherRoutingDependsOnlyOnTheKey) {
   Topology topology;
   topology.queue(1);
   topology.exchange("in", "direct");
@@ -229,7 +229,7 @@ TEST(CompiledExchanges, KnowWhetherTheKeyAloneDecides) {
   EXPECT_FALSE(topology.by_key_alone());
 }
 
-// ---- against a walk that is too simple to be wrong
+// ---- comparison with a naive reference implementation
 
 std::set<std::uint64_t> naive_match(const CatalogState& state, const std::string& start,
                                     const std::string& key) {

@@ -49,10 +49,11 @@ TEST(ExchangeTypes, AnUnknownOneIsRefusedWithASuggestion) {
     EXPECT_TRUE(check_exchange_type(type, {}).is_ok());
 }
 
-TEST(ExchangeRouter, SaysWhatTakesTheDelayedMessagesOfAnotherBroker) {
+TEST(ExchangeRouter, ExplainsTheReplacementForDelayedExchanges) {
   const Status status = check_exchange_type("x-delayed-message", {});
-  EXPECT_NE(status.message().find("the type that is its x-delayed-type: any exchange takes"),
-            std::string::npos)
+  EXPECT_NE(
+      status.message().find("its x-delayed-type as the exchange type: every exchange supports"),
+      std::string::npos)
       << status.message();
   EXPECT_EQ(status.message().find("did you mean"), std::string::npos);
 }
@@ -84,7 +85,7 @@ TEST(FanoutExchange, MatchesEveryQueueOnce) {
   EXPECT_THAT(match(*router, ""), ElementsAre(5));
 }
 
-TEST(TopicExchange, SeesChangesAlthoughItRemembers) {
+TEST(TopicExchange, BindingChangesInvalidateTheCache) {
   const auto router = make("topic");
   bind(*router, 1, 10, "a.#");
   EXPECT_THAT(match(*router, "a.b"), ElementsAre(10));
@@ -109,7 +110,7 @@ TEST_P(AnyExchange, BindingANumberAgainChangesNothing) {
   EXPECT_THAT(match(*router, "k"), IsEmpty());
 }
 
-TEST_P(AnyExchange, TwoBindingsOfOneQueueByOneKeyAreTwo) {
+TEST_P(AnyExchange, CountsDuplicateBindingsSeparately) {
   const auto router = make(GetParam());
   bind(*router, 1, 10, "k");
   bind(*router, 2, 10, "k");
@@ -121,7 +122,7 @@ TEST_P(AnyExchange, TwoBindingsOfOneQueueByOneKeyAreTwo) {
   EXPECT_EQ(router->binding_count(), 0u);
 }
 
-TEST_P(AnyExchange, UnbindingWhatIsNotBoundChangesNothing) {
+TEST_P(AnyExchange, IgnoresUnknownUnbind) {
   const auto router = make(GetParam());
   bind(*router, 1, 10, "k");
   router->unbind(BindingNumber(2));
@@ -140,7 +141,7 @@ TEST(DirectTable, ForgetsKeysWithoutTargets) {
   EXPECT_EQ(table.key_count(), 1u);
 }
 
-TEST(MatchCache, KeepsWhatIsAskedForAndIsBounded) {
+TEST(MatchCache, KeepsRecentEntriesWithinItsLimit) {
   MatchCache cache({.entries = 4, .targets = 100, .entry_targets = 3, .key_bytes = 8});
   cache.put("hot", {QueueId(1)});
   for (int i = 0; i < 1000; ++i) {
@@ -162,14 +163,14 @@ TEST(MatchCache, BoundsTheTargetsItHolds) {
   }
 }
 
-TEST(MatchCache, LeavesOutWhatIsTooLarge) {
+TEST(MatchCache, SkipsOversizedEntries) {
   MatchCache cache({.entries = 4, .targets = 100, .entry_targets = 3, .key_bytes = 8});
   cache.put("many", std::vector<RouteTarget>(4, QueueId(1)));
   cache.put("123456789", {QueueId(1)});
   EXPECT_EQ(cache.size(), 0u);
 }
 
-TEST(MatchCache, RemembersThatNobodyWantsAKey) {
+TEST(MatchCache, CachesEmptyResults) {
   MatchCache cache;
   cache.put("nobody", {});
   ASSERT_NE(cache.find("nobody"), nullptr);

@@ -54,7 +54,7 @@ TEST_F(Hash, SpreadsKeysByWeight) {
   EXPECT_NEAR(counts[10], kKeys / 4.0, kKeys / 4.0 * 0.25);
 }
 
-TEST_F(Hash, SpreadsKeysOfAnyLengthThatAreAlike) {
+TEST_F(Hash, SpreadsSimilarKeysOfAnyLength) {
   for (std::uint64_t queue = 1; queue <= 4; ++queue) bind(queue, "100");
   for (const int length : {2, 3, 4, 5, 8, 9, 16, 17}) {
     const std::string prefix(static_cast<std::size_t>(length) - 2, 'k');
@@ -70,7 +70,7 @@ TEST_F(Hash, SpreadsKeysOfAnyLengthThatAreAlike) {
   }
 }
 
-TEST_F(Hash, WhenBindingsComeAndGoOnlyTheirKeysMove) {
+TEST_F(Hash, BindingChangesMoveOnlyAffectedKeys) {
   for (std::uint64_t queue = 1; queue <= 9; ++queue) bind(queue, "2");
   const auto before = queues_of_all_keys();
   bind(10, "2");
@@ -113,7 +113,7 @@ TEST_F(Hash, DoesNotDependOnNumbersOrTheOrderOfBindings) {
   }
 }
 
-TEST_F(Hash, AWeightIsAWholeNumberFromOneToAThousand) {
+TEST_F(Hash, WeightMustBeFrom1To1000) {
   for (const char* const weight :
        {"", "0", "01", "-1", "1001", "1.5", " 1", "1 ", "one", "99999999999999999999"}) {
     const Status refused = exchange_.bind({BindingNumber(1), QueueId(1), "q", weight, {}});
@@ -129,7 +129,7 @@ std::uint64_t target(HashExchange& exchange, const v1::Properties& properties) {
   return targets.at(0).queue().value;
 }
 
-TEST(HashOfProperties, AnArgumentSaysWhatIsHashed) {
+TEST(HashOfProperties, ArgumentSelectsTheHashedValue) {
   const auto make = [](const char* argument, const char* value) {
     FieldValues arguments;
     arguments[argument].set_string_value(value);
@@ -166,7 +166,7 @@ TEST(HashOfProperties, AnArgumentSaysWhatIsHashed) {
              [](v1::Properties& to, int i) { (*to.mutable_headers())["other"].set_int_value(i); }),
       1u);
   const auto by_id = make("hash-property", "message_id");
-  EXPECT_TRUE(by_id->looks_beyond_key());
+  EXPECT_TRUE(by_id->uses_properties());
   EXPECT_EQ(spread(*by_id, [](v1::Properties& to, int i) { to.set_message_id(std::to_string(i)); }),
             8u);
   EXPECT_EQ(spread(*make("hash-property", "correlation_id"),
@@ -175,10 +175,10 @@ TEST(HashOfProperties, AnArgumentSaysWhatIsHashed) {
   EXPECT_EQ(spread(*make("hash-property", "timestamp"),
                    [](v1::Properties& to, int i) { to.set_timestamp_ms(i); }),
             8u);
-  EXPECT_FALSE(HashExchange(FieldValues()).looks_beyond_key());
+  EXPECT_FALSE(HashExchange(FieldValues()).uses_properties());
 }
 
-TEST(HashOfProperties, ArgumentsThatMakeNoSenseAreRefused) {
+TEST(HashOfProperties, RejectsInvalidArguments) {
   FieldValues arguments;
   arguments["hash-property"].set_string_value("colour");
   EXPECT_THAT(HashExchange::check_arguments(arguments).message(), HasSubstr("correlation_id"));

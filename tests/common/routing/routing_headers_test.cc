@@ -53,7 +53,7 @@ class Headers : public testing::Test {
   HeadersExchange exchange_;
 };
 
-TEST_F(Headers, AllOfThemIsTheDefault) {
+TEST_F(Headers, DefaultsToMatchAll) {
   bind(1, 1, {{"format", text("pdf")}, {"pages", number(3)}});
   bind(2, 2, {{"x-match", text("all")}, {"format", text("pdf")}});
   EXPECT_THAT(match({{"format", text("pdf")}}), ElementsAre(2));
@@ -63,14 +63,14 @@ TEST_F(Headers, AllOfThemIsTheDefault) {
   EXPECT_THAT(match({}), IsEmpty());
 }
 
-TEST_F(Headers, AnyOfThem) {
+TEST_F(Headers, MatchAny) {
   bind(1, 1, {{"x-match", text("any")}, {"format", text("pdf")}, {"pages", number(3)}});
   EXPECT_THAT(match({{"format", text("zip")}, {"pages", number(3)}}), ElementsAre(1));
   EXPECT_THAT(match({{"format", text("pdf")}, {"pages", number(3)}}), ElementsAre(1));
   EXPECT_THAT(match({{"format", text("zip")}}), IsEmpty());
 }
 
-TEST_F(Headers, ValuesAreEqualWithTheirTypes) {
+TEST_F(Headers, ComparesTypeAndValue) {
   bind(1, 1, {{"pages", number(3)}});
   EXPECT_THAT(match({{"pages", text("3")}}), IsEmpty());
   v1::FieldValue real;
@@ -83,7 +83,7 @@ TEST_F(Headers, ValuesAreEqualWithTheirTypes) {
   EXPECT_THAT(match({{"deep", table}}), ElementsAre(2));
 }
 
-TEST_F(Headers, AVoidValueAsksForPresence) {
+TEST_F(Headers, VoidValueTestsPresence) {
   bind(1, 1, {{"traced", v1::FieldValue()}});
   EXPECT_THAT(match({{"traced", number(0)}}), ElementsAre(1));
   EXPECT_THAT(match({{"traced", v1::FieldValue()}}), ElementsAre(1));
@@ -92,7 +92,7 @@ TEST_F(Headers, AVoidValueAsksForPresence) {
   EXPECT_THAT(match({{"level", v1::FieldValue()}}), IsEmpty());
 }
 
-TEST_F(Headers, NamesThatBeginWithXCountWhenAskedFor) {
+TEST_F(Headers, XHeadersMatchOnlyInWithXModes) {
   bind(1, 1, {{"x-match", text("all")}, {"x-kind", text("a")}, {"b", number(1)}});
   bind(2, 2, {{"x-match", text("all-with-x")}, {"x-kind", text("a")}, {"b", number(1)}});
   bind(3, 3, {{"x-match", text("any")}, {"x-kind", text("a")}});
@@ -101,7 +101,7 @@ TEST_F(Headers, NamesThatBeginWithXCountWhenAskedFor) {
   EXPECT_THAT(match({{"b", number(1)}, {"x-kind", text("a")}}), ElementsAre(1, 2, 4));
 }
 
-TEST_F(Headers, WithoutConditionsAllHoldAndNoneDoes) {
+TEST_F(Headers, EmptyConditionsMatchInAllModeOnly) {
   bind(1, 1, {});
   bind(2, 2, {{"x-match", text("any")}});
   EXPECT_THAT(match({}), ElementsAre(1));
@@ -110,23 +110,23 @@ TEST_F(Headers, WithoutConditionsAllHoldAndNoneDoes) {
   EXPECT_THAT(match({}), IsEmpty());
 }
 
-TEST_F(Headers, AModeThatThereIsNotIsRefused) {
+TEST_F(Headers, RejectsUnknownMatchMode) {
   EXPECT_EQ(try_bind(1, 1, {{"x-match", text("some")}}).code(), Code::kPreconditionFailed);
   EXPECT_THAT(try_bind(1, 1, {{"x-match", number(1)}}).message(), HasSubstr("any-with-x"));
   EXPECT_EQ(exchange_.binding_count(), 0u);
 }
 
-TEST_F(Headers, ManyThatShareAConditionAreFoundByAnother) {
+TEST_F(Headers, IndexesBindingsByTheirRarestCondition) {
   for (std::uint64_t i = 1; i <= 20'000; ++i) {
     bind(i, i, {{"format", text("pdf")}, {"customer", number(static_cast<std::int64_t>(i))}});
   }
-  // Each of these would be a look at 20,000 bindings; the test's time limit would notice.
+  // Without the index, each match would scan 20,000 bindings and the test would time out.
   for (int i = 0; i < 20'000; ++i) {
     ASSERT_THAT(match({{"format", text("pdf")}, {"customer", number(77)}}), ElementsAre(77));
   }
 }
 
-// ---- against a matcher that is too simple to be wrong
+// ---- comparison with a naive reference implementation
 
 bool naive_match(const Table& arguments, const Table& headers) {
   const auto mode = arguments.find("x-match");

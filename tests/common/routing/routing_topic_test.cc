@@ -11,7 +11,7 @@ namespace segue {
 namespace {
 
 std::vector<RouteTarget> match(TopicTrie& trie, std::string_view key) {
-  std::vector<RouteTarget> queues{QueueId(999)};  // what was there before is replaced
+  std::vector<RouteTarget> queues{QueueId(999)};  // match() must overwrite this
   trie.match(key, queues);
   return queues;
 }
@@ -69,7 +69,7 @@ TEST(TopicTrie, EmptyWordsBetweenDotsAreWords) {
   EXPECT_TRUE(matches("a.*", "a."));
 }
 
-TEST(TopicTrie, WildcardsInsideAWordMeanThemselves) {
+TEST(TopicTrie, WildcardsInsideAWordAreLiteral) {
   EXPECT_TRUE(matches("a*", "a*"));
   EXPECT_FALSE(matches("a*", "ab"));
   EXPECT_TRUE(matches("x#y.*", "x#y.z"));
@@ -86,14 +86,14 @@ TEST(TopicTrie, WildcardsInAKeyAreOrdinaryWords) {
   EXPECT_TRUE(matches("#", "#.*"));
 }
 
-TEST(TopicTrie, TakesAnyBytes) {
+TEST(TopicTrie, AcceptsArbitraryBytes) {
   const std::string zero("a\0.b", 4);
   EXPECT_TRUE(matches(zero, zero));
   EXPECT_FALSE(matches("a.b", zero));
   EXPECT_TRUE(matches("\xFF.*", "\xFF.\xC3"));
 }
 
-TEST(TopicTrie, AQueueComesOnceHoweverManyPatternsMatch) {
+TEST(TopicTrie, DeduplicatesTargets) {
   TopicTrie trie;
   trie.add("a.#", QueueId(7));
   trie.add("#.b", QueueId(7));
@@ -112,7 +112,7 @@ TEST(TopicTrie, TheSamePatternTwiceNeedsTwoRemovals) {
   EXPECT_TRUE(match(trie, "a.b").empty());
 }
 
-TEST(TopicTrie, RemovalFreesWhatNobodyElseNeeds) {
+TEST(TopicTrie, RemovalFreesUnusedNodes) {
   TopicTrie trie;
   trie.add("a.b.c.#", QueueId(1));
   trie.add("a.b", QueueId(2));
@@ -127,7 +127,7 @@ TEST(TopicTrie, RemovalFreesWhatNobodyElseNeeds) {
   EXPECT_TRUE(match(trie, "a.b").empty());
 }
 
-TEST(TopicTrie, RemovalOfWhatIsNotThereChangesNothing) {
+TEST(TopicTrie, IgnoresRemovalOfUnknownPattern) {
   TopicTrie trie;
   trie.add("a.b", QueueId(1));
   trie.remove("a.c", QueueId(1));
@@ -136,7 +136,7 @@ TEST(TopicTrie, RemovalOfWhatIsNotThereChangesNothing) {
   EXPECT_EQ(match(trie, "a.b"), std::vector<RouteTarget>{QueueId(1)});
 }
 
-// With a recursive matcher this takes longer than the universe has.
+// A backtracking matcher would take exponential time on this pattern.
 TEST(TopicTrie, ManyHashesAreNotExponential) {
   TopicTrie trie;
   std::string pattern = "#";
@@ -148,7 +148,7 @@ TEST(TopicTrie, ManyHashesAreNotExponential) {
   EXPECT_EQ(match(trie, key + ".b").size(), 1u);
 }
 
-TEST(TopicTrie, AMillionWordsAreNoProblem) {
+TEST(TopicTrie, HandlesAMillionWords) {
   TopicTrie trie;
   const std::string dots(1'000'000, '.');
   trie.add(dots, QueueId(1));
@@ -157,7 +157,7 @@ TEST(TopicTrie, AMillionWordsAreNoProblem) {
   EXPECT_EQ(trie.node_count(), 1u);
 }
 
-// ---- against a matcher that is too simple to be wrong
+// ---- comparison with a naive reference implementation
 
 std::vector<std::string> split(const std::string& text) {
   std::vector<std::string> words;

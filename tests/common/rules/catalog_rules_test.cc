@@ -18,7 +18,7 @@ using testing_catalog::delete_queue;
 using testing_catalog::owner;
 using testing_catalog::unbind_queue;
 
-/// Decides and applies, as the leader does.
+/// Validates an operation and applies its changes, as the catalog leader does.
 class CatalogRulesTest : public testing::Test {
  protected:
   CatalogRulesTest() : random_(7), rules_(100, random_) {
@@ -56,7 +56,7 @@ TEST_F(CatalogRulesTest, DeclaresAQueueWithIdAndShard) {
   EXPECT_EQ(state_.find_queue("/", "q")->id(), 1u);
 }
 
-TEST_F(CatalogRulesTest, RedeclaringTheSameIsFine) {
+TEST_F(CatalogRulesTest, IdenticalRedeclareSucceeds) {
   run(declare_queue("q"));
   const CatalogDecision again = run(declare_queue("q"));
   EXPECT_TRUE(again.status.is_ok());
@@ -65,7 +65,7 @@ TEST_F(CatalogRulesTest, RedeclaringTheSameIsFine) {
   EXPECT_TRUE(again.changes.empty());
 }
 
-TEST_F(CatalogRulesTest, RedeclaringDifferentlyNamesArgumentWantedAndCurrent) {
+TEST_F(CatalogRulesTest, ConflictingRedeclareReportsBothValues) {
   run(declare_queue("q"));
   v1::CatalogOperation transient = declare_queue("q");
   transient.mutable_declare_queue()->mutable_queue()->set_durable(false);
@@ -83,7 +83,7 @@ TEST_F(CatalogRulesTest, RedeclaringDifferentlyNamesArgumentWantedAndCurrent) {
             std::string::npos);
 }
 
-TEST_F(CatalogRulesTest, AnUpdateChangesWhatCanBeChangedAndNothingElse) {
+TEST_F(CatalogRulesTest, UpdateAllowsOnlyChangeableArguments) {
   const auto declare = [](bool update, std::map<std::string, std::int64_t> arguments) {
     v1::CatalogOperation operation = declare_queue("q");
     for (const auto& [name, value] : arguments) {
@@ -108,7 +108,7 @@ TEST_F(CatalogRulesTest, AnUpdateChangesWhatCanBeChangedAndNothingElse) {
   EXPECT_EQ(state_.find_queue(QueueId{1}), &queue);
   EXPECT_EQ(queue.arguments().count("x-expires"), 0u);
   EXPECT_EQ(queue.arguments().at("x-consumer-timeout").int_value(), 5);
-  // Equal: nothing is logged.
+  // An update with identical arguments logs no change.
   const CatalogDecision same =
       run(declare(true, {{"x-max-priority", 3}, {"x-consumer-timeout", 5}}));
   EXPECT_FALSE(same.updated);
@@ -116,7 +116,8 @@ TEST_F(CatalogRulesTest, AnUpdateChangesWhatCanBeChangedAndNothingElse) {
   const std::string refused = message(declare(true, {{"x-max-priority", 4}}));
   EXPECT_NE(refused.find("'x-max-priority': wanted 4, current value is 3"), std::string::npos)
       << refused;
-  EXPECT_NE(refused.find("in place can be changed: x-consumer-timeout"), std::string::npos)
+  EXPECT_NE(refused.find("arguments that can be updated in place: x-consumer-timeout"),
+            std::string::npos)
       << refused;
   EXPECT_EQ(state_.find_queue("/", "q")->arguments().at("x-consumer-timeout").int_value(), 5);
   v1::CatalogOperation wrong = declare(true, {{"x-max-priority", 3}, {"x-expires", -1}});
@@ -136,7 +137,7 @@ TEST_F(CatalogRulesTest, PassiveDeclareFindsOrRefuses) {
   EXPECT_EQ(code(exchange), Code::kOk);
 }
 
-TEST_F(CatalogRulesTest, TheDefaultAndThePredeclaredExchangesAreTheBrokers) {
+TEST_F(CatalogRulesTest, DefaultAndPredeclaredExchangesAreReserved) {
   run(declare_queue("q"));
   EXPECT_EQ(code(declare_exchange("", "direct")), Code::kAccessRefused);
   EXPECT_EQ(code(delete_exchange("")), Code::kAccessRefused);
@@ -149,7 +150,7 @@ TEST_F(CatalogRulesTest, TheDefaultAndThePredeclaredExchangesAreTheBrokers) {
   EXPECT_EQ(code(bind_queue("amq.topic", "q", "k")), Code::kOk);
 }
 
-TEST_F(CatalogRulesTest, AnUnknownTypeIsRefusedWithThoseThatExist) {
+TEST_F(CatalogRulesTest, UnknownTypeErrorListsValidTypes) {
   EXPECT_EQ(code(declare_exchange("e", "telepathy")), Code::kPreconditionFailed);
   EXPECT_NE(message(declare_exchange("e", "telepathy")).find("direct, fanout, topic"),
             std::string::npos);
@@ -168,11 +169,11 @@ TEST_F(CatalogRulesTest, NamesMayBeAnyUtf8UpTo255Bytes) {
   EXPECT_EQ(code(bind_queue("e", "..", std::string(256, 'k'))), Code::kPreconditionFailed);
 }
 
-TEST_F(CatalogRulesTest, AnEmptyQueueNameGetsOne) {
-  const CatalogDecision made = run(declare_queue(""));
-  EXPECT_TRUE(made.queue.name().starts_with("amq.gen-"));
-  EXPECT_NE(run(declare_queue("")).queue.name(), made.queue.name());
-  EXPECT_EQ(code(declare_queue(made.queue.name())), Code::kOk);
+TEST_F(CatalogRulesTest, GeneratesANameForAnUnnamedQueue) {
+  const CatalogDecision created = run(declare_queue(""));
+  EXPECT_TRUE(created.queue.name().starts_with("amq.gen-"));
+  EXPECT_NE(run(declare_queue("")).queue.name(), created.queue.name());
+  EXPECT_EQ(code(declare_queue(created.queue.name())), Code::kOk);
 }
 
 TEST_F(CatalogRulesTest, UnknownAndWrongArgumentsAreNamed) {
@@ -187,7 +188,7 @@ TEST_F(CatalogRulesTest, UnknownAndWrongArgumentsAreNamed) {
   EXPECT_EQ(code(odd), Code::kPreconditionFailed);
   arguments.clear();
   arguments["x-gc-valid-percent"].set_int_value(67);
-  EXPECT_NE(message(odd).find("'x-gc-valid-percent' of queue 'q' is 67; it must be a whole number "
+  EXPECT_NE(message(odd).find("'x-gc-valid-percent' of queue 'q' is 67; it must be an integer "
                               "between 1 and 66"),
             std::string::npos);
   arguments["x-gc-valid-percent"].set_string_value("50");
@@ -242,7 +243,7 @@ TEST_F(CatalogRulesTest, BindsOnceForEachKeyAndArguments) {
   EXPECT_EQ(state_.bindings_to("/", "q").size(), 2u);
 }
 
-TEST_F(CatalogRulesTest, AnAutoDeleteExchangeGoesWithItsLastBinding) {
+TEST_F(CatalogRulesTest, AutoDeleteExchangeIsDeletedWithItsLastBinding) {
   v1::CatalogOperation declare = declare_exchange("e", "topic");
   declare.mutable_declare_exchange()->mutable_exchange()->set_auto_delete(true);
   run(declare);
@@ -257,12 +258,12 @@ TEST_F(CatalogRulesTest, AnAutoDeleteExchangeGoesWithItsLastBinding) {
   EXPECT_TRUE(state_.list_bindings(0, 10).empty());
 }
 
-TEST_F(CatalogRulesTest, DeletingIsFineWhenNothingIsThere) {
+TEST_F(CatalogRulesTest, DeletingAMissingObjectSucceeds) {
   EXPECT_EQ(code(delete_queue("q")), Code::kOk);
   EXPECT_EQ(code(delete_exchange("e")), Code::kOk);
 }
 
-TEST_F(CatalogRulesTest, AQueueIsDeletedUnderItsIdOnly) {
+TEST_F(CatalogRulesTest, DeleteByIdRequiresAMatchingId) {
   run(declare_queue("q"));
   v1::CatalogOperation remove = delete_queue("q");
   remove.mutable_delete_queue()->set_id(17);
@@ -273,7 +274,7 @@ TEST_F(CatalogRulesTest, AQueueIsDeletedUnderItsIdOnly) {
   EXPECT_EQ(state_.find_queue("/", "q"), nullptr);
 }
 
-TEST_F(CatalogRulesTest, AnExchangeInUseIsKeptIfAsked) {
+TEST_F(CatalogRulesTest, IfUnusedProtectsABoundExchange) {
   run(declare_exchange("e", "topic"));
   run(declare_queue("q"));
   run(bind_queue("e", "q", "k"));
@@ -327,11 +328,11 @@ TEST_F(CatalogRulesTest, AVirtualHostHasLimitsThatCanBeChanged) {
   EXPECT_EQ(code(always), Code::kAccessRefused);
 }
 
-TEST_F(CatalogRulesTest, AVirtualHostIsClosingBeforeItIsGone) {
+TEST_F(CatalogRulesTest, VirtualHostIsMarkedClosingBeforeDeletion) {
   v1::CatalogOperation vhost;
   vhost.mutable_declare_vhost()->mutable_vhost()->set_name("v");
   vhost.mutable_declare_vhost()->mutable_vhost()->set_max_queues(7);
-  vhost.mutable_declare_vhost()->mutable_vhost()->set_closing(true);  // not for who declares it
+  vhost.mutable_declare_vhost()->mutable_vhost()->set_closing(true);  // ignored in a declare
   EXPECT_TRUE(run(vhost).created);
   EXPECT_FALSE(state_.find_vhost("v")->closing());
   EXPECT_TRUE(run(vhost).changes.empty());
@@ -355,7 +356,7 @@ TEST_F(CatalogRulesTest, AVirtualHostIsClosingBeforeItIsGone) {
   EXPECT_EQ(code(unknown), Code::kOk);
 }
 
-TEST(CatalogChecks, NamesInMessagesAreHarmless) {
+TEST(CatalogChecks, EscapesNamesInErrorMessages) {
   EXPECT_EQ(quoted_name("a\nb\x1b"), "'a\\x0ab\\x1b'");
   EXPECT_EQ(quoted_name("\xff"), "'\\xff'");
   EXPECT_LT(quoted_name(std::string(10'000, 'x')).size(), 400u);

@@ -59,7 +59,7 @@ class UserRules : public testing::Test {
   CatalogState state_;
 };
 
-TEST_F(UserRules, ThereIsAnAdministratorAsLongAsThereIsAUser) {
+TEST_F(UserRules, RequiresAnAdministratorWhileUsersExist) {
   EXPECT_EQ(set_user("bob", "b"), Code::kPreconditionFailed);
   EXPECT_EQ(set_user("ann", "a", true), Code::kOk);
   EXPECT_EQ(set_user("bob", "b"), Code::kOk);
@@ -73,11 +73,11 @@ TEST_F(UserRules, ThereIsAnAdministratorAsLongAsThereIsAUser) {
   EXPECT_EQ(users().count(), 0u);
 }
 
-TEST_F(UserRules, AChangeLeavesWhatItDoesNotName) {
+TEST_F(UserRules, UpdatePreservesUnspecifiedFields) {
   set_user("ann", "first", true);
   EXPECT_EQ(set_user("ann", "second"), Code::kOk);
   EXPECT_TRUE(users().is_administrator("ann"));
-  EXPECT_TRUE(is_password("second", users().find("ann")->password_hash()));
+  EXPECT_TRUE(verify_password("second", users().find("ann")->password_hash()));
   const std::string hash = users().find("ann")->password_hash();
   EXPECT_EQ(set_user("ann", "", true), Code::kOk);
   EXPECT_EQ(users().find("ann")->password_hash(), hash);
@@ -89,7 +89,7 @@ TEST_F(UserRules, AChangeLeavesWhatItDoesNotName) {
   EXPECT_EQ(run(odd).status.code(), Code::kPreconditionFailed);
 }
 
-TEST_F(UserRules, PatternsSayWhatAUserMayDo) {
+TEST_F(UserRules, PatternsControlAccess) {
   set_user("ann", "a", true);
   set_user("bob", "b");
   EXPECT_FALSE(users().may_enter("bob", "/"));
@@ -118,7 +118,7 @@ TEST_F(UserRules, PermissionsNeedAUserAVirtualHostAndPatterns) {
   EXPECT_NE(wrong.message().find("the write pattern '('"), std::string::npos) << wrong.message();
 }
 
-TEST_F(UserRules, PermissionsGoWithTheirUserAndTheirVirtualHost) {
+TEST_F(UserRules, PermissionsAreDeletedWithTheirUserOrVirtualHost) {
   v1::CatalogOperation vhost;
   vhost.mutable_declare_vhost()->mutable_vhost()->set_name("shop");
   run(vhost);
@@ -143,7 +143,7 @@ TEST_F(UserRules, PermissionsGoWithTheirUserAndTheirVirtualHost) {
   EXPECT_FALSE(users().may_enter("bob", "/"));
 }
 
-TEST_F(UserRules, ASnapshotHasThem) {
+TEST_F(UserRules, SnapshotIncludesUsersAndPermissions) {
   set_user("ann", "a", true);
   set_permission("ann", "c", "w", "r");
   CatalogState copy;

@@ -7,7 +7,7 @@
 namespace segue {
 namespace {
 
-TEST(Pattern, IsFoundAnywhereUnlessItSaysWhere) {
+TEST(Pattern, MatchesAnywhereUnlessAnchored) {
   EXPECT_TRUE(Pattern::compile("b.")->matches("abc"));
   EXPECT_FALSE(Pattern::compile("^b")->matches("abc"));
   EXPECT_TRUE(Pattern::compile("^a.*c$")->matches("abc"));
@@ -15,7 +15,7 @@ TEST(Pattern, IsFoundAnywhereUnlessItSaysWhere) {
   EXPECT_TRUE(Pattern::compile("^.$")->matches("\xC3\xA4"));  // one character
 }
 
-TEST(Pattern, SaysWhatIsWrong) {
+TEST(Pattern, ReportsSyntaxErrors) {
   for (const char* expression : {"(", "a**", "[", "(?=x)", "(a)\\1", "\xff"}) {
     const auto pattern = Pattern::compile(expression);
     ASSERT_FALSE(pattern.is_ok()) << expression;
@@ -27,7 +27,7 @@ TEST(Pattern, SaysWhatIsWrong) {
 TEST(Pattern, IsBoundedInSize) {
   EXPECT_TRUE(Pattern::compile(std::string(Pattern::kMaxBytes, 'a')).is_ok());
   EXPECT_FALSE(Pattern::compile(std::string(Pattern::kMaxBytes + 1, 'a')).is_ok());
-  // Small as a text, large compiled.
+  // A short expression can compile to a large program.
   EXPECT_FALSE(Pattern::compile("((a{100}){100}){100}").is_ok());
   const auto costly = Pattern::compile("(.?){999}x{999}$");
   ASSERT_FALSE(costly.is_ok());
@@ -36,7 +36,7 @@ TEST(Pattern, IsBoundedInSize) {
   EXPECT_TRUE(Pattern::compile("^[\\pL\\pN_]+-\\pL+$").is_ok());
 }
 
-TEST(Pattern, WhatWouldBacktrackForeverDoesNot) {
+TEST(Pattern, AvoidsCatastrophicBacktracking) {
   const auto pattern = Pattern::compile("^(a+)+(a|aa)*$");
   ASSERT_TRUE(pattern.is_ok());
   EXPECT_FALSE(pattern->matches(std::string(254, 'a') + "b"));

@@ -85,9 +85,10 @@ TEST(QueuePolicies, AcceptsEveryMutableArgument) {
 TEST(QueuePolicies, ErrorNamesInvalidSetting) {
   EXPECT_TRUE(has(message(with(policy("p", "."), "max-lenght", 5)), "'max-lenght'"));
   EXPECT_TRUE(has(message(with(policy("p", "."), "x-max-length", 5)), "have no 'x-'"));
-  EXPECT_TRUE(has(message(with(policy("p", "."), "max-priority", 5)), "argument of a declare"));
+  EXPECT_TRUE(
+      has(message(with(policy("p", "."), "max-priority", 5)), "when the queue is declared"));
   EXPECT_TRUE(has(message(with(policy("p", "."), "max-length", -1)), "'max-length'"));
-  EXPECT_TRUE(has(message(with(policy("p", "."), "max-length", "many")), "whole number"));
+  EXPECT_TRUE(has(message(with(policy("p", "."), "max-length", "many")), "an integer"));
   EXPECT_TRUE(has(message(with(policy("p", "."), "overflow", "burst")), "drop-head"));
   EXPECT_TRUE(has(message(with(policy("p", "."), "alternate-exchange", "")), "alternate-exchange"));
   EXPECT_TRUE(has(message(with(policy("p", "("), "max-length", 5)), "pattern '('"));
