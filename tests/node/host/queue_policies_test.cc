@@ -98,10 +98,10 @@ TEST(QueuePolicies, ErrorNamesInvalidSetting) {
   odd.set_apply_to("streams");
   EXPECT_TRUE(has(message(odd), "'streams'"));
   odd.set_apply_to("exchanges");
-  EXPECT_TRUE(has(message(odd), "one of queues"));
+  EXPECT_TRUE(has(message(odd), "applies to queues"));
   odd = with(policy("p", "."), "alternate-exchange", "e");
   odd.set_apply_to("queues");
-  EXPECT_TRUE(has(message(odd), "one of exchanges"));
+  EXPECT_TRUE(has(message(odd), "applies to exchanges"));
 }
 
 TEST(QueuePolicies, LowerLimitWinsOtherwiseArgumentWins) {
