@@ -29,6 +29,7 @@
 #include "node/paging/read_ahead.h"
 #include "node/paging/spiller.h"
 #include "node/shard/shard_table.h"
+#include "storage/recovery/missing_messages.h"
 
 namespace segue::node {
 
@@ -41,9 +42,9 @@ constexpr std::uint64_t kMaxWalBacklogFactor = 3;
 /// Components that need the DiskDataCenter, and so are created in restore().
 struct DiskBackedParts {
   DiskBackedParts(const MemoryDataCenter::Options& options, storage::DiskDataCenter& disk_center,
-           PeerOutput& output, Logger& log, MemoryBudget& memory, AdmissionControl& gate,
-           QueueTable& queues, const LoopTime& clock, storage::MissingMessages& missing,
-           AutoDelete& auto_delete, UnusedQueues& unused)
+                  PeerOutput& output, Logger& log, MemoryBudget& memory, AdmissionControl& gate,
+                  QueueTable& queues, const LoopTime& clock, storage::MissingMessages& missing,
+                  AutoDelete& auto_delete, UnusedQueues& unused)
       : disk(disk_center),
         context{disk, queues, output, log, memory, gate, clock, missing, in_turn},
         read_ahead(disk, queues, shards, memory, log),

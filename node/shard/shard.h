@@ -23,6 +23,7 @@
 #include "segue/v1/peer.pb.h"
 #include "segue/v1/shard_state.pb.h"
 #include "storage/api/disk_data_center.h"
+#include "storage/recovery/missing_messages.h"
 
 namespace segue::node {
 
