@@ -294,7 +294,7 @@ TEST(Definitions, ReportPoliciesThatApplyOnlyInSegue) {
   ASSERT_TRUE(read) << read.status().message();
   ASSERT_EQ(read->notes.size(), 1u);
   EXPECT_EQ(read->notes[0].object, "policy 'all'");
-  EXPECT_NE(read->notes[0].text.find("says 'message-ttl' of queue 'orders' here"),
+  EXPECT_NE(read->notes[0].text.find("sets 'message-ttl' on queue 'orders' because"),
             std::string::npos)
       << read->notes[0].text;
 }
