@@ -28,7 +28,7 @@ class CheckpointJob {
   /// the snapshot counts on failed.
   const Status& status() const { return status_; }
   const ShardSnapshot& snapshot() const { return snapshot_; }
-  /// Indexes that were found damaged: what SegmentStore::index_made_anew() wants to know.
+  /// Indexes that were found damaged: what SegmentStore::on_index_rebuilt() wants to know.
   using MadeAnew = std::vector<std::pair<std::shared_ptr<QueueFiles>, SegmentName>>;
   const MadeAnew& indexes_made_anew() const { return made_anew_; }
 

@@ -281,7 +281,7 @@ void FileDiskDataCenter::end_checkpoint(ShardId shard, const CheckpointJob& job,
     if (job.status().code() == Code::kNoSpace && collector_) collector_->release_reserve();
   }
   for (const auto& [queue, segment] : job.indexes_made_anew()) {
-    segments_.index_made_anew(queue, segment);
+    segments_.on_index_rebuilt(queue, segment);
   }
   auto waiting = std::move(checkpoints_[shard]);
   checkpoints_.erase(shard);

@@ -43,7 +43,7 @@ class SegmentScrubber::Scan {
   bool done() const { return done_; }
   std::uint64_t bytes() const { return bytes_; }
   std::uint64_t found() const { return found_; }
-  bool index_made_anew() const { return index_rebuilt_; }
+  bool on_index_rebuilt() const { return index_rebuilt_; }
   const ScrubSegment& segment() const { return segment_; }
 
  private:
@@ -195,8 +195,8 @@ void SegmentScrubber::begin_slice() {
                          policy_.read(scan_->bytes());
                          policy_.found(scan_->found());
                          const ScrubSegment& segment = scan_->segment();
-                         if (scan_->index_made_anew()) {
-                           store_.index_made_anew(segment.queue, segment.name);
+                         if (scan_->on_index_rebuilt()) {
+                           store_.on_index_rebuilt(segment.queue, segment.name);
                          }
                          if (scan_->done()) scan_.reset();
                        }});

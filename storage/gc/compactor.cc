@@ -249,7 +249,7 @@ bool Compactor::begin_step(QueueId queue) {
     return true;
   }
   CopyPlan plan = store_.begin_collecting(queue, step->first, step->count);
-  if (step->kind == GcStep::Kind::kCut) plan.piece_bytes = own.segment_bytes;
+  if (step->kind == GcStep::Kind::kCut) plan.split_bytes = own.segment_bytes;
   copy_ = std::make_shared<Copy>(context_, store_.worker(), std::move(plan));
   copy_->planned_bytes = step->copied_bytes;
   for (std::size_t i = step->first; i < step->first + step->count; ++i) {
@@ -311,7 +311,7 @@ void Compactor::end_copy() {
     }
     store_.end_collecting(plan);
     for (const SegmentName segment : copier.indexes_made_anew()) {
-      store_.index_made_anew(plan.queue, segment);
+      store_.on_index_rebuilt(plan.queue, segment);
     }
     // A queue that was deleted meanwhile takes its files with it.
     if (copier.status().code() != Code::kNotFound) {

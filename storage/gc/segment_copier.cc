@@ -78,8 +78,8 @@ Status SegmentCopier::begin(Sequence first) {
 }
 
 bool SegmentCopier::fits(std::uint64_t bytes) const {
-  return plan_.piece_bytes == 0 ||
-         chunk_offset_ + chunk_.size() + bytes + SegmentFooter::kSize <= plan_.piece_bytes;
+  return plan_.split_bytes == 0 ||
+         chunk_offset_ + chunk_.size() + bytes + SegmentFooter::kSize <= plan_.split_bytes;
 }
 
 Status SegmentCopier::copy_some() {

@@ -14,18 +14,6 @@
 
 namespace segue::storage {
 
-/// What is to be copied into one new segment: sealed segments that stand side by side, with at
-/// least one valid message.
-struct CopyPlan {
-  std::shared_ptr<QueueFiles> queue;
-  std::vector<CopySource> sources;
-  std::string queue_name = {};
-  SegmentName to = {};  // the first one's sequence, a generation above all
-  /// 0: into one. Else a single source is cut: into segments of so many bytes of data at most, or
-  /// of one message.
-  std::uint64_t piece_bytes = 0;
-};
-
 /// Copies the valid messages of segments into a new one, or of one segment into several, which are
 /// then whole and durable under their names; the sources stay. Until the last step nothing has such
 /// a name, so that a copy that is broken off counts for nothing. Records are checked on the way; a

@@ -35,11 +35,8 @@ std::int64_t Segment::expires_ms(const ExpiryRule& rule) const {
   return std::min(expiry.due(rule), expiry_before.due(rule));
 }
 
-std::vector<std::unique_ptr<Segment>>::const_iterator SegmentTable::next_expired(
-    const ExpiryScan& scan) const {
-  auto at = std::upper_bound(segments_.begin(), segments_.end(), scan.from,
-                             [](Sequence s, const auto& segment) { return s < segment->first; });
-  if (at != segments_.begin()) --at;
+SegmentTable::Iterator SegmentTable::next_expired(const ExpiryScan& scan) const {
+auto at = seek(scan.from);
   for (; at != segments_.end(); ++at) {
     const Segment& segment = **at;
     if (segment.written == 0 || segment.validity.valid() == 0) continue;
@@ -79,7 +76,7 @@ void SegmentTable::finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& f
     return;
   }
   segment->expiry_before = {};
-  segment->expiry.add(findings.left);
+  segment->expiry.add(findings.remaining);
   // What was not looked at may be due at once.
   const bool all = findings.scanned_end == plan.end && plan.end == segment->messages();
   if (!all) segment->expiry.own = std::min(segment->expiry.own, scan.now_ms);
@@ -107,11 +104,8 @@ void SegmentTable::finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& f
   found.more = any_expired(rest);
 }
 
-std::vector<std::unique_ptr<Segment>>::const_iterator SegmentTable::next_due(
-    const DueScan& scan) const {
-  auto at = std::upper_bound(segments_.begin(), segments_.end(), scan.first,
-                             [](Sequence s, const auto& segment) { return s < segment->first; });
-  if (at != segments_.begin()) --at;
+SegmentTable::Iterator SegmentTable::next_due(const DueScan& scan) const {
+auto at = seek(scan.first);
   for (; at != segments_.end(); ++at) {
     const Segment& segment = **at;
     if (segment.written == 0 || segment.validity.valid() == 0) continue;
@@ -137,7 +131,7 @@ std::optional<ExpiryPlan> SegmentTable::plan_due(const DueScan& scan) {
   return plan;
 }
 
-void SegmentTable::finish_due(const ExpiryPlan& plan, const SegmentExpiry& left,
+void SegmentTable::finish_due(const ExpiryPlan& plan, const SegmentExpiry& remaining,
                               const DueScan& scan, FoundDue& found) {
   DueScan rest = scan;
   Segment* const segment = find_exact(plan.segment);
@@ -149,7 +143,7 @@ void SegmentTable::finish_due(const ExpiryPlan& plan, const SegmentExpiry& left,
   } else {
     // What was not written yet was not looked at, and nothing of what cannot be read.
     const bool all = plan.end == segment->messages() && found.damage.is_ok();
-    segment->expiry.add(all ? left : plan.before);
+    segment->expiry.add(all ? remaining : plan.before);
     found.scanned_through = segment->sequences.at(plan.end - 1);
     rest.first = found.scanned_through.next();
   }

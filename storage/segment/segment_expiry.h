@@ -38,9 +38,9 @@ struct ExpiryPlan {
 /// What a look found.
 struct ExpiryFindings {
   std::vector<std::pair<std::uint32_t, std::uint32_t>> expired;  // ordinals [first, end)
-  SegmentExpiry left;             // of those that were valid and have not expired
+  SegmentExpiry remaining;             // of those that were valid and have not expired
   std::uint32_t scanned_end = 0;  // all before were looked at
-  std::uint64_t looked_at = 0;
+  std::uint64_t examined = 0;
 };
 
 }  // namespace segue::storage

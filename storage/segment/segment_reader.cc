@@ -33,7 +33,7 @@ Result<ReadMessages> SegmentReader::read(QueueFiles& queue, const std::string& n
   if (!opened.is_ok()) return opened.status();
   OpenSegment& files = **opened;
   ReadMessages read;
-  auto wanted = look_up(queue, files, load, read.index_made_anew);
+  auto wanted = look_up(queue, files, load, read.index_rebuilt);
   if (!wanted.is_ok()) return wanted.status();
   const SegmentPrefetcher::Segment segment{queue.id, load.segment};
   const std::uint64_t piece_bytes = files.direct ? kReadPiece : kCachedPieceBytes;

@@ -25,7 +25,7 @@ struct ReadMessages {
   std::vector<MessageRun> runs;
   std::vector<Sequence> corrupt;
   std::vector<Sequence> not_set_aside;  // of `corrupt`
-  bool index_made_anew = false;         // its flags may be behind those in the table
+  bool index_rebuilt = false;         // its flags may be behind those in the table
 };
 
 /// Reads messages back. Background thread only.

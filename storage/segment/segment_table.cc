@@ -240,9 +240,7 @@ std::vector<SegmentName> SegmentTable::erase_if(Gone gone) {
 SegmentTable::Settled SegmentTable::settle(Sequence first, Sequence last) {
   Settled settled;
   if (last < first || segments_.empty()) return settled;
-  auto at = std::upper_bound(segments_.begin(), segments_.end(), first,
-                             [](Sequence s, const auto& segment) { return s < segment->first; });
-  if (at != segments_.begin()) --at;
+  auto at = seek(first);
   bool emptied = false;
   for (; at != segments_.end() && (*at)->first <= last; ++at) {
     Segment& segment = **at;
@@ -351,11 +349,14 @@ std::vector<IndexFlags> SegmentTable::install(std::vector<std::unique_ptr<Segmen
   return flags;
 }
 
+SegmentTable::Iterator SegmentTable::seek(Sequence sequence) const {
+const auto next = std::upper_bound(segments_.begin(), segments_.end(), sequence, [](Sequence s, const auto& segment) { return s < segment->first; });
+return next == segments_.begin() ? next : next - 1;
+}
+
 Segment* SegmentTable::find(Sequence sequence) const {
-  const auto next =
-      std::upper_bound(segments_.begin(), segments_.end(), sequence,
-                       [](Sequence s, const auto& segment) { return s < segment->first; });
-  return next == segments_.begin() ? nullptr : (next - 1)->get();
+  const auto at = seek(sequence);
+  return at != segments_.end() && (*at)->first <= sequence ? at->get() : nullptr;
 }
 
 Segment* SegmentTable::find_exact(SegmentName segment) const {
@@ -384,10 +385,7 @@ void SegmentTable::mark_changed(SegmentName name, std::uint32_t first_ordinal,
 
 std::optional<SegmentLoad> SegmentTable::plan_load(Sequence from, Sequence through,
                                                    std::size_t max_bytes) const {
-  auto at = std::upper_bound(segments_.begin(), segments_.end(), from,
-                             [](Sequence s, const auto& segment) { return s < segment->first; });
-  if (at != segments_.begin()) --at;
-  for (; at != segments_.end() && (*at)->first <= through; ++at) {
+  for (auto at = seek(from); at != segments_.end() && (*at)->first <= through; ++at) {
     const Segment& segment = **at;
     const std::uint32_t limit = std::min(segment.written, segment.end_ordinal(through));
     std::uint32_t ordinal = segment.validity.next_valid(segment.sequences.lower_bound(from));
@@ -426,10 +424,7 @@ bool SegmentTable::all_valid(const SegmentLoad& load) const {
 }
 
 std::optional<Sequence> SegmentTable::next_valid(Sequence from) const {
-  auto at = std::upper_bound(segments_.begin(), segments_.end(), from,
-                             [](Sequence s, const auto& segment) { return s < segment->first; });
-  if (at != segments_.begin()) --at;
-  for (; at != segments_.end(); ++at) {
+  for (auto at = seek(from); at != segments_.end(); ++at) {
     const Segment& segment = **at;
     const std::uint32_t ordinal = segment.validity.next_valid(segment.sequences.lower_bound(from));
     if (ordinal < segment.messages()) return segment.sequences.at(ordinal);
@@ -450,10 +445,7 @@ std::optional<NumberRange> SegmentTable::valid_run(Sequence from, Sequence throu
 
 std::uint64_t SegmentTable::body_bytes(Sequence first, Sequence last) const {
   std::uint64_t sum = 0;
-  auto at = std::upper_bound(segments_.begin(), segments_.end(), first,
-                             [](Sequence s, const auto& segment) { return s < segment->first; });
-  if (at != segments_.begin()) --at;
-  for (; at != segments_.end() && (*at)->first <= last; ++at) {
+  for (auto at = seek(first); at != segments_.end() && (*at)->first <= last; ++at) {
     const Segment& segment = **at;
     const std::uint32_t begin = segment.sequences.lower_bound(first);
     const std::uint32_t end = segment.end_ordinal(last);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <string>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -17,6 +18,7 @@
 #include "storage/segment/segment_sequences.h"
 #include "storage/segment/segment_sizes.h"
 #include "storage/segment/segment_validity.h"
+#include "storage/segment/segment_files.h"
 
 namespace segue::storage {
 
@@ -92,6 +94,17 @@ struct CopySource {
   std::uint64_t records_end = 0;
   std::vector<std::uint64_t> valid;  // bit i: message with ordinal i
   bool timed = false;
+};
+
+/// One garbage collection copy. The sources are adjacent sealed segments with at least one valid message.
+struct CopyPlan {
+std::shared_ptr<QueueFiles> queue;
+std::vector<CopySource> sources;
+std::string queue_name = {};
+/// The output's name: the first source's sequence, and a generation above that of every source.
+SegmentName to = {};
+/// If nonzero, the single source is split into data files of at most this size. A larger message gets a file of its own.
+std::uint64_t split_bytes = 0;
 };
 
 /// Where a queue's segments end; rollback() goes back there.
@@ -218,12 +231,16 @@ class SegmentTable {
   void add_recovered(std::unique_ptr<Segment> segment) { segments_.push_back(std::move(segment)); }
 
  private:
+  using Iterator = std::vector<std::unique_ptr<Segment>>::const_iterator;
+  
   /// The segment whose range `sequence` would fall in: the last that begins at or below it.
   Segment* find(Sequence sequence) const;
   Segment* find_exact(SegmentName segment) const;
+  /// Returns the position of the first segment that can hold sequences at or above `sequence`.
+  Iterator seek(Sequence sequence) const;
   Segment& begin_segment(Sequence first, bool timed);
-  std::vector<std::unique_ptr<Segment>>::const_iterator next_expired(const ExpiryScan& scan) const;
-  std::vector<std::unique_ptr<Segment>>::const_iterator next_due(const DueScan& scan) const;
+  Iterator next_expired(const ExpiryScan& scan) const;
+  Iterator next_due(const DueScan& scan) const;
   /// Takes as many of the run's messages as the segment has room for.
   static std::uint32_t take(Segment& segment, const MessageRun& run, std::uint64_t segment_bytes);
   template <typename Gone>

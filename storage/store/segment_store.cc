@@ -190,7 +190,7 @@ void SegmentStore::end_load(const std::shared_ptr<LoadCall>& call) {
   const Queue* const queue = find(call->files);
   LoadedMessages loaded;
   if (queue != nullptr && call->read->is_ok()) {
-    if ((*call->read)->index_made_anew) index_made_anew(call->files, call->plan.segment);
+    if ((*call->read)->index_rebuilt) on_index_rebuilt(call->files, call->plan.segment);
     keep_valid(queue->table, call->plan, **call->read, loaded);
   } else if (queue != nullptr && queue->table.has(call->plan.segment)) {
     return call->done(call->read->status());
@@ -217,11 +217,65 @@ void SegmentStore::answer(const std::shared_ptr<LoadCall>& call, LoadedMessages 
   call->done(std::move(loaded));
 }
 
-void SegmentStore::index_made_anew(const std::shared_ptr<QueueFiles>& files, SegmentName segment) {
+void SegmentStore::on_index_rebuilt(const std::shared_ptr<QueueFiles>& files, SegmentName segment) {
   Queue* const queue = find(files);
   if (queue != nullptr) {
     queue->table.mark_changed(segment, 0, std::numeric_limits<std::uint32_t>::max());
   }
+}
+
+// ---- index scans
+
+void SegmentStore::run_scan(const std::shared_ptr<IndexScan>& scan, std::function<void(Queue*)> done) {
+executor_.post({[this, scan] { return scan->step(worker_.files, worker_.reader); },
+[this, scan, done = std::move(done)] {
+if (scan->index_rebuilt) on_index_rebuilt(scan->files, scan->plan.segment);
+done(find(scan->files));
+}});
+}
+
+void SegmentStore::find_expired(QueueId id, const ExpiryScan& request, std::function<void(Result<ExpiredMessages>)> done) {
+const auto entry = queues_.find(id);
+auto plan = entry == queues_.end() ? std::nullopt : entry->second->table.plan_expiry(request);
+if (!plan) {
+ExpiredMessages nothing;
+nothing.scanned_through = request.from;
+return executor_.post_done([done = std::move(done), nothing] { done(nothing); });
+}
+auto scan = std::make_shared<ExpiredIndexScan>();
+scan->files = entry->second->files;
+scan->plan = std::move(*plan);
+scan->request = request;
+run_scan(scan, [scan, request, done = std::move(done)](Queue* queue) {
+ExpiredMessages found;
+found.scanned_through = Sequence{std::max<std::uint64_t>(request.from.value, 1) - 1};
+found.looked_at = scan->findings.examined;
+if (queue == nullptr) return done(found);
+scan->findings.scanned_end = scan->plan.first + scan->scanned;
+queue->table.finish_expiry(scan->plan, scan->findings, request, found);
+if (!scan->status.is_ok() && queue->table.has(scan->plan.segment)) return done(scan->status);
+done(std::move(found));
+});
+}
+
+void SegmentStore::find_due(QueueId id, const DueScan& request, std::function<void(FoundDue)> done) {
+const auto entry = queues_.find(id);
+auto plan = entry == queues_.end() ? std::nullopt : entry->second->table.plan_due(request);
+if (!plan) {
+FoundDue nothing;
+nothing.scanned_through = request.first;
+return executor_.post_done([done = std::move(done), nothing] { done(nothing); });
+}
+auto scan = std::make_shared<DueIndexScan>();
+scan->files = entry->second->files;
+scan->plan = std::move(*plan);
+scan->request = request;
+run_scan(scan, [scan, request, done = std::move(done)](Queue* queue) {
+if (queue == nullptr) return done({});
+scan->found.damage = scan->status;
+queue->table.finish_due(scan->plan, scan->remaining, request, scan->found);
+done(std::move(scan->found));
+});
 }
 
 // ---- settle and drop

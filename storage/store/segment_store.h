@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "storage/api/disk_data_center.h"
-#include "storage/gc/segment_copier.h"
 #include "storage/io/background_thread.h"
 #include "storage/segment/segment_context.h"
 #include "storage/segment/segment_files.h"
@@ -17,6 +16,7 @@
 #include "storage/segment/segment_snapshot.h"
 #include "storage/segment/segment_table.h"
 #include "storage/segment/segment_writer.h"
+#include "storage/store/index_scan.h"
 
 namespace segue::storage {
 
@@ -76,7 +76,7 @@ class SegmentStore {
 
   /// The index had to be made anew from the data: the next checkpoint writes all of its flags,
   /// since what is in it now may be older than the log reaches back.
-  void index_made_anew(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
+  void on_index_rebuilt(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
 
   /// A queue as recovery found it.
   void add_recovered(std::shared_ptr<QueueFiles> files, SegmentTable table);
@@ -124,8 +124,6 @@ class SegmentStore {
   };
   struct StoreCall;
   struct LoadCall;
-  struct ExpiryCall;
-  struct DueCall;
 
   /// For people.
   std::string name_of(const QueueFiles& queue) const;
@@ -136,8 +134,8 @@ class SegmentStore {
   void begin_load(std::shared_ptr<LoadCall> call);
   void end_load(const std::shared_ptr<LoadCall>& call);
   void answer(const std::shared_ptr<LoadCall>& call, LoadedMessages loaded);
-  void end_expiry(ExpiryCall& call);
-  void end_due(DueCall& call);
+  /// Runs `scan` in the background, then calls `done` with the queue, or null if it was deleted.
+  void run_scan(const std::shared_ptr<IndexScan>& scan, std::function<void(Queue*)> done);
   void touch(Queue& queue);
   void remove_segments(Queue& queue, std::vector<SegmentName> segments);
   /// Forgets a queue that has nothing stored, and removes its directory.

@@ -1,0 +1,62 @@
+#include "storage/store/index_scan.h"
+
+#include <algorithm>
+#include <vector>
+
+namespace segue::storage {
+
+bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
+  constexpr std::uint32_t kEntriesPerStep = 1u << 16;  // one or two milliseconds of work
+  const std::uint32_t first = plan.first + scanned;
+  const std::uint32_t count = std::min(plan.end - first, kEntriesPerStep);
+  const auto entries = [&]() -> Result<std::vector<IndexEntry>> {
+    if (!needs_index()) return std::vector<IndexEntry>(count);
+    auto opened = open_files.open(*files, plan.segment);
+    if (!opened.is_ok()) return opened.status();
+    return reader.entries(*files, **opened, {plan.segment, plan.end, plan.records_end}, first, count, index_rebuilt);
+  }();
+  status = entries.status();
+  if (!status.is_ok()) return true;
+  for (const IndexEntry& entry : *entries) {
+    const std::uint32_t ordinal = plan.first + scanned++;
+    if (plan.is_valid(ordinal) && !visit(ordinal, entry)) return true;
+  }
+  if (first + count < plan.end) return false;
+  finish();
+  return true;
+}
+
+bool ExpiredIndexScan::visit(std::uint32_t ordinal, const IndexEntry& entry) {
+  ++findings.examined;
+  if (request.rule.due(entry.arrived_ms, entry.expiration_ms) > request.now_ms) {
+    findings.remaining.add(entry.arrived_ms, entry.expiration_ms);
+    return true;
+  }
+  auto& expired = findings.expired;
+  if (!expired.empty() && expired.back().second == ordinal) {
+    ++expired.back().second;
+  } else {
+    expired.emplace_back(ordinal, ordinal + 1);
+  }
+  return expired.size() < request.max_ranges;
+}
+
+bool DueIndexScan::visit(std::uint32_t /*ordinal*/, const IndexEntry& entry) {
+  remaining.add(entry.arrived_ms, entry.expiration_ms);
+  const DueMessage message{ExpiryRule().due(entry.arrived_ms, entry.expiration_ms),
+                           plan.segment.first.next(entry.sequence_offset)};
+  if (message >= request.from && message < request.below) found.messages.push_back(message);
+  if (found.messages.size() >= 2 * request.most) finish();
+  return true;
+}
+
+void DueIndexScan::finish() {
+  std::vector<DueMessage>& messages = found.messages;
+  if (messages.size() <= request.most) return;
+  const auto end = messages.begin() + static_cast<std::ptrdiff_t>(request.most);
+  std::nth_element(messages.begin(), end, messages.end());
+  request.below = *end;
+  messages.erase(end, messages.end());
+}
+
+}  // namespace segue::storage
