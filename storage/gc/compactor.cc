@@ -12,6 +12,8 @@ namespace {
 
 constexpr Duration kBetweenLooks = std::chrono::milliseconds(20);
 constexpr Duration kTryAgain = std::chrono::seconds(1);
+/// A queue is quiet when none of its stored messages has been settled for this long.
+constexpr Duration kQuietPeriod = std::chrono::seconds(5);
 /// Less is not worth a job, more would take long to break off.
 constexpr double kLeastSlice = 1u << 20;
 constexpr double kMostSlice = 16u << 20;
@@ -80,6 +82,7 @@ void Compactor::poll(TimePoint now) {
   if (copy_ == nullptr) {
     if (stopped_ || filling_reserve_ || stats_.paused || now < next_look_) return;
     if (sweep_) sweep();
+    enqueue_waiting();
     if (!queues_.empty()) look(now);
   } else if (!slice_running_ && !stopped_ && allowance_ >= kLeastSlice) {
     begin_slice();
@@ -87,7 +90,29 @@ void Compactor::poll(TimePoint now) {
 }
 
 void Compactor::enqueue(QueueId queue) {
+  awaiting_quiet_.erase(queue);
   if (in_queues_.insert(queue).second) queues_.push_back(queue);
+}
+
+void Compactor::enqueue_waiting() {
+if (queues_.empty() && std::exchange(credit_changed_, false)) {
+for (const QueueId queue : std::exchange(awaiting_credit_, {})) enqueue(queue);
+}
+if (now_ < next_quiet_check_) return;
+next_quiet_check_ = now_ + kTryAgain;
+for (auto at = awaiting_quiet_.begin(); at != awaiting_quiet_.end();) {
+const QueueId queue = *at++;  // advance first, because enqueue() erases the entry
+if (now_ >= deferred_.at(queue).quiet_at) enqueue(queue);
+}
+}
+
+bool Compactor::is_quiet(QueueId queue, const SegmentTable& table) {
+const Deferred current{table.settled_count(), now_ + kQuietPeriod};
+Deferred& deferred = deferred_.try_emplace(queue, current).first->second;
+if (deferred.settled_count != current.settled_count) deferred = current;
+if (now_ >= deferred.quiet_at) return true;
+awaiting_quiet_.insert(queue);
+return false;
 }
 
 void Compactor::measure(TimePoint now) {
@@ -108,7 +133,7 @@ GcStats Compactor::stats() const {
     const auto debt = debts_.find(queue);
     if (debt != debts_.end()) stats.paused_debt_bytes += debt->second;
   }
-  stats.waiting_queues = queues_.size() + (copy_ != nullptr ? 1 : 0);
+  stats.waiting_queues = queues_.size() + awaiting_quiet_.size() + (copy_ != nullptr ? 1 : 0);
   return stats;
 }
 
@@ -160,6 +185,9 @@ void Compactor::forget(QueueId queue) {
   overrides_.erase(queue);
   paused_.erase(queue);
   forced_.erase(queue);
+  deferred_.erase(queue);
+  awaiting_quiet_.erase(queue);
+  awaiting_credit_.erase(queue);
   set_debt(queue, 0);
 }
 
@@ -185,7 +213,7 @@ void Compactor::sweep() {
 }
 
 bool Compactor::idle() const {
-  return copy_ == nullptr && queues_.empty() && !sweep_ && removals_.empty() && removing_ == 0;
+  return copy_ == nullptr && queues_.empty() && awaiting_quiet_.empty() && !(credit_changed_ && !awaiting_credit_.empty()) && !sweep_ && removals_.empty() && removing_ == 0;
 }
 
 std::vector<ShardId> Compactor::take_wanted_checkpoints() {
@@ -201,8 +229,7 @@ void Compactor::look(TimePoint now) {
     queues_.pop_front();
     in_queues_.erase(queue);
     if (!begin_step(queue)) continue;
-    // There may be more to do with it.
-    if (in_queues_.insert(queue).second) queues_.push_back(queue);
+    enqueue(queue);  // it may need further steps
     if (copy_ != nullptr) return;
   }
 }
@@ -211,6 +238,7 @@ bool Compactor::begin_step(QueueId queue) {
   const SegmentTable* const table = store_.table(queue);
   if (table == nullptr) {  // nothing stored any more
     forced_.erase(queue);
+    deferred_.erase(queue);
     set_debt(queue, 0);
     return false;
   }
@@ -225,24 +253,27 @@ bool Compactor::begin_step(QueueId queue) {
     figures.push_back(figures_of(*segment));
     garbage_ += figures.back().garbage();
   }
-  // Before that, what consumers are just working through would be copied for nothing.
   const GcThresholds own = thresholds_of(queue);
   const bool beyond = beyond_bound(figures, own);
   set_debt(queue, beyond ? garbage_ : 0);
-  const bool asked_for = forced_.contains(queue);
-  const bool wanted = beyond || asked_for || has_oversized(figures, own);
-  if (!wanted || paused_.contains(queue)) return false;
-  const GcThresholds thresholds = asked_for ? forced(own) : own;
-  const bool waits = waits_for_checkpoint(figures, thresholds);
-  if (waits) wanted_checkpoints_.insert(store_.shard_of(queue));
+  if (paused_.contains(queue)) return false;
+  const bool requested = forced_.contains(queue);
+  const GcThresholds thresholds = requested ? forced(own) : own;
+  const bool needs_checkpoint = waits_for_checkpoint(figures, thresholds);
   const std::uint64_t earned = 2 * stats_.reclaimed_bytes;
-  const auto step =
-      next_gc_step(figures, thresholds,
-                   earned > stats_.copied_bytes ? earned - stats_.copied_bytes : 0, most_copied_);
-  if (!step) {
-    if (!waits) forced_.erase(queue);
-    return false;
+  const std::uint64_t credit = earned - std::min(earned, stats_.copied_bytes);
+  const auto step = next_gc_step(figures, thresholds, credit, most_copied_);
+  if (!step && !needs_checkpoint) {
+  forced_.erase(queue);
+  deferred_.erase(queue);
+  if (next_gc_step(figures, own, kNoLimit)) awaiting_credit_.insert(queue);
+  return false;
   }
+  // Within the space bound, wait for consumers to stop: they may be about to settle the messages that the step would copy.
+  const bool urgent = beyond || requested || has_oversized(figures, own);
+  if (!urgent && !is_quiet(queue, *table)) return false;
+  if (needs_checkpoint) wanted_checkpoints_.insert(store_.shard_of(queue));
+  if (!step) return false;
   if (step->kind == GcStep::Kind::kSeal) {
     store_.end_active(queue);
     wanted_checkpoints_.insert(store_.shard_of(queue));
@@ -343,6 +374,7 @@ void Compactor::end_copy() {
   ++stats_.copies;
   stats_.copied_bytes += left;
   stats_.reclaimed_bytes += copy->source_bytes > left ? copy->source_bytes - left : 0;
+  credit_changed_ = true;
   removal->queue = plan.queue;
   removal->flags = std::move(*flags);
   for (const CopySource& source : plan.sources) removal->sources.push_back(source.name);

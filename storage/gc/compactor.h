@@ -58,6 +58,11 @@ class Compactor {
   static constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
   struct Copy;
   struct Removal;
+/// A queue that has work due but is within its space bound.
+struct Deferred {
+std::uint64_t settled_count = 0;  // SegmentTable::settled_count() at the last scan
+TimePoint quiet_at;  // when the work may start, unless more messages are settled
+};
 
   void enqueue(QueueId queue);
   void measure(TimePoint now);
@@ -66,6 +71,10 @@ class Compactor {
   static GcThresholds forced(GcThresholds thresholds);
   /// Puts some more queues in line when all are to be collected.
   void sweep();
+  /// Returns true if none of the queue's stored messages was settled for a while. Otherwise arranges to check again later.
+  bool is_quiet(QueueId queue, const SegmentTable& table);
+  /// Enqueues the queues that were waiting to become quiet or for copy credit.
+  void enqueue_waiting();
   void look(TimePoint now);
   /// Begins a step of the queue; false if it needs none.
   bool begin_step(QueueId queue);
@@ -95,6 +104,11 @@ class Compactor {
   bool stopped_ = false;
   std::deque<QueueId> queues_;  // that may have garbage worth a step
   std::set<QueueId> in_queues_;
+  std::unordered_map<QueueId, Deferred> deferred_;
+  std::set<QueueId> awaiting_quiet_;  // deferred queues whose quiet period has not ended
+  TimePoint next_quiet_check_{};
+  std::set<QueueId> awaiting_credit_;  // queues with a merge that the copy credit cannot pay for
+  bool credit_changed_ = false;
   std::set<ShardId> wanted_checkpoints_;
   /// A step copies no more while it can be helped: the disk had no space for twice as much.
   std::uint64_t most_copied_ = kNoLimit;

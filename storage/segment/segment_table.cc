@@ -246,6 +246,7 @@ SegmentTable::Settled SegmentTable::settle(Sequence first, Sequence last) {
     Segment& segment = **at;
     const std::uint32_t begin = segment.sequences.lower_bound(first);
     const std::uint32_t end = segment.end_ordinal(last);
+    const std::uint32_t valid_before = segment.validity.valid();
     if (begin == 0 && end == segment.messages() && segment.validity.valid() > 0) {
       // All at once: no need to add up sizes.
       segment.mark_dirty(0, end);
@@ -259,6 +260,7 @@ SegmentTable::Settled SegmentTable::settle(Sequence first, Sequence last) {
         settled.body_bytes += bytes;
       });
     }
+    settled_count_ += valid_before - segment.validity.valid();
     emptied = emptied || segment.validity.valid() == 0;
   }
   if (!emptied) return settled;

@@ -219,6 +219,8 @@ class SegmentTable {
 
   /// Of segments that are gone because they had no valid message, since the last call.
   std::uint64_t take_dropped_bytes() { return std::exchange(dropped_bytes_, 0); }
+  /// Returns the number of stored messages settled so far. It stops growing when the queue is quiet.
+  std::uint64_t settled_count() const { return settled_count_; }
   bool empty() const { return segments_.empty(); }
   bool has(SegmentName segment) const;
   std::uint64_t messages() const;
@@ -247,6 +249,7 @@ class SegmentTable {
   std::vector<SegmentName> erase_if(Gone gone);
 
   std::vector<std::unique_ptr<Segment>> segments_;  // by first sequence
+  std::uint64_t settled_count_ = 0;
   std::uint64_t dropped_bytes_ = 0;
 };
 

@@ -150,6 +150,8 @@ void SegmentStore::end_store(StoreCall& call) {
       ++queue->attempt;
       remove_segments(*queue, queue->table.rollback(call.before));
     }
+    // Growing or rolling back a segment that holds garbage can take it across a GC threshold.
+    if (queue->table.messages() < queue->table.total_messages()) touch(*queue);
     forget_if_empty(*queue);
   }
   call.done(call.status);

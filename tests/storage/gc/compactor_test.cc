@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdio>
+#include <map>
 #include <functional>
 #include <random>
 
@@ -57,6 +59,16 @@ class Collecting : public ::testing::Test {
     FAIL() << "it does not come to an end";
   }
   std::uint64_t disk_bytes() const { return store_.stored(kQueue).disk_bytes; }
+/// Expects that the policy has no step left for the queue, given the copy credit earned so far.
+void expect_no_work_left(QueueId queue, const GcThresholds& thresholds) {
+const SegmentTable* const table = store_.table(queue);
+if (table == nullptr) return;
+std::vector<SegmentFigures> figures;
+for (const auto& segment : table->segments()) figures.push_back(figures_of(*segment));
+const GcStats stats = collector_.stats();
+EXPECT_FALSE(next_gc_step(figures, thresholds, 2 * stats.reclaimed_bytes - stats.copied_bytes));
+EXPECT_FALSE(waits_for_checkpoint(figures, thresholds));
+}
 
   FaultyFileSystem files_;
   SegmentLife life_{files_, kSegment};
@@ -79,6 +91,61 @@ TEST_F(Collecting, KeepsAQueueWithinItsBoundAndCountsWhatItDid) {
   EXPECT_LE(stats.copied_bytes, 2 * stats.reclaimed_bytes);
   EXPECT_EQ(stats.debt_bytes, 0u);
   EXPECT_EQ(stats.waiting_queues, 0u);
+}
+
+TEST_F(Collecting, FinishesCompactingAndMergingOnceWithinTheSpaceBound) {
+GcOverrides overrides;
+overrides.min_bytes = kSegment;  // as with 4 MiB segments and the default gc.min_bytes
+collector_.set_overrides(kQueue, overrides);
+fill(kQueue, 790);
+ASSERT_GE(store_.table(kQueue)->segments().size(), 12u);
+for (std::uint64_t consumed = 10; consumed <= 790; consumed += 10) {
+settle_but(kQueue, consumed, 20);
+poll();
+}
+poll_until_idle();
+EXPECT_LE(store_.table(kQueue)->segments().size(), 3u);
+EXPECT_LT(disk_bytes(), 39u * 1100);
+EXPECT_EQ(life_.all(kQueue).size(), 39u);
+}
+
+TEST_F(Collecting, DoesNotCopyAheadOfAnActiveConsumer) {
+fill(kQueue, 1000);
+for (std::uint64_t s = 1; s <= 110; ++s) {
+life_.settle(kQueue, s, s);
+poll(seconds(1));
+}
+EXPECT_EQ(collector_.stats().copies, 0u);
+EXPECT_EQ(collector_.stats().waiting_queues, 1u);
+poll_until_idle();
+EXPECT_EQ(collector_.stats().copies, 1u);
+}
+
+TEST_F(Collecting, LeavesNoPolicyStepOnceQueuesAreQuietAndGcIsIdle) {
+for (std::uint64_t seed = 1; seed <= 20 && !HasFailure(); ++seed) {
+std::printf("seed %d\n", static_cast<int>(seed));
+SeededRandom random(seed);
+std::map<QueueId, std::uint64_t> last_sequences;
+for (int step = 0; step < 60; ++step) {
+const QueueId queue{3 * seed + random.below(3)};
+std::uint64_t& last = last_sequences[queue];
+if (random.below(3) == 0) {
+const std::uint64_t first = last + 1;
+last = first + random.below(random.below(2) == 0 ? 5 : 150);
+ASSERT_TRUE(life_.put(queue, {run_of(first, last, 1000)}).is_ok());
+} else {
+const std::uint64_t percent = random.below(101);
+const std::uint64_t first = random.below(last + 1);
+for (std::uint64_t s = first; s < first + 150; ++s) {
+if (random.below(100) < percent) life_.settle(queue, s, s);
+}
+}
+poll();
+if (random.below(4) != 0) continue;
+poll_until_idle();
+for (const auto& entry : last_sequences) expect_no_work_left(entry.first, options().thresholds);
+}
+}
 }
 
 /// Messages of 1,000 bytes, each with an expiration of its own, in batches of 50 that arrived 100
@@ -163,7 +230,8 @@ TEST_F(Collecting, KeepsTheBoundWithSegmentsBelowTheThresholdsThatNoCheckpointHa
     if (s % 50 != 0) life_.settle(kQueue, s, s);
   }
   bool wanted = true;
-  while (wanted || !collector.idle()) {
+  for (int i = 0; wanted || !collector.idle(); ++i) {
+  ASSERT_LT(i, 10'000) << "garbage collection does not finish";
     clock_.advance(milliseconds(50));
     collector.poll(clock_.now());
     life_.executor().poll();
@@ -335,12 +403,15 @@ TEST_F(Collecting, HoldsAQueueToItsOwnThresholds) {
   fill(other, 1000);
   settle_but(kQueue, 1000, 10);
   settle_but(other, 1000, 10);
-  poll_until_idle();
+  // The override widens the space bound, which applies until the queue is quiet.
+  for (int i = 0; i < 80; ++i) poll();
   EXPECT_GT(disk_bytes(), 900'000u);
   EXPECT_EQ(collector_.stats().debt_bytes, 0u);
   EXPECT_LT(store_.stored(other).disk_bytes, 2 * 100 * 1100 + (16u << 10));
   wide.shared_by = 256;  // 8 KiB are left of 2 MiB
   collector_.set_overrides(kQueue, wide);
+  poll();
+  EXPECT_GT(collector_.stats().debt_bytes, 0u);
   poll_until_idle();
   EXPECT_LT(disk_bytes(), 2 * 100 * 1100 + (16u << 10));
 }
