@@ -53,6 +53,7 @@ class SegmentStore {
                std::function<std::string(QueueId)> queue_name);
   ~SegmentStore();
 
+  /// A failed store also rolls back every later store of the queue that is still in flight. Their callbacks may run in a later poll, so a retry must resend everything from the first failure on.
   void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
              std::function<void(Status)> done);
   void load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,

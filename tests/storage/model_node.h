@@ -1,5 +1,6 @@
 #pragma once
 
+#include <limits>
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -9,7 +10,6 @@
 #include <set>
 #include <sstream>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -19,6 +19,7 @@
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/faulty_file_system.h"
 #include "tests/storage/store/segment_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::storage {
 
@@ -32,14 +33,18 @@ inline std::uint64_t count(const Model& model) {
   return messages;
 }
 
-/// Goes on a little whenever it is looked at: waiting takes no time. Safe from any thread.
+/// A clock that advances by a millisecond on every reading, so that timeouts cost no real time. Thread-safe.
 class RunningClock final : public Clock {
- public:
-  TimePoint now() const override { return TimePoint(std::chrono::milliseconds(++milliseconds_)); }
-  std::int64_t wall_ms() const override { return milliseconds_; }
+public:
+TimePoint now() const override { return TimePoint(std::chrono::milliseconds(milliseconds_ += paused_ ? 0 : 1)); }
+std::int64_t wall_ms() const override { return milliseconds_; }
+void advance(std::chrono::milliseconds time) { milliseconds_ += time.count(); }
+void set_paused(bool paused) { paused_ = paused; }
+bool paused() const { return paused_; }
 
- private:
-  mutable std::atomic<std::int64_t> milliseconds_{1'000'000};
+private:
+mutable std::atomic<std::int64_t> milliseconds_{1'000'000};
+std::atomic<bool> paused_ = false;
 };
 
 /// The smallest node that keeps the disk data center's rules: logs every command, applies it when
@@ -65,7 +70,10 @@ class ModelNode {
     options.clock = &clock_;
     options.fatal = [this](const Status&) { dead_ = true; };
     auto opened = FileDiskDataCenter::open(
-        files, options, std::make_unique<InlineExecutor>(std::move(steps)),
+        files, options, std::make_unique<InlineExecutor>([this, steps = std::move(steps)] {
+        if (clock_.paused()) return 0;
+        return steps ? steps() : std::numeric_limits<int>::max();
+        }),
         [this](DiskDataCenter& disk, const std::vector<RecoveredShard>& shards) {
           disk_ = &disk;
           for (const RecoveredShard& shard : shards) restore(shard);
@@ -100,6 +108,7 @@ class ModelNode {
   const Status& opened() const { return opened_; }
   bool dead() const { return dead_; }
   DiskDataCenter& disk() { return *own_; }
+  RunningClock& clock() { return clock_; }
   const CaptureLogger& log() const { return logger_; }
   /// What files that were removed had, and the log does not know to be settled.
   std::vector<MissingMessages::Loss> losses() const { return missing_.losses(); }
@@ -119,19 +128,13 @@ class ModelNode {
     }
     index_[shard] = index_[shard].next();
     own_->flush();
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
-    // Without power nothing is committed any more; a log that waits for a file would wait for ever.
-    while (!dead_ && !files_.halted() && std::chrono::steady_clock::now() < deadline) {
-      for (const Committed& committed : own_->poll()) {
-        if (committed.shard == shard && committed.up_to == index_[shard]) {
-          apply(shard, command);
-          return true;
-        }
-      }
-      std::this_thread::yield();  // to the WAL's thread
-    }
+    if (!wait_for_commit(shard)) {
     dead_ = true;
     return false;
+    }
+    own_->poll();
+    apply(shard, command);
+    return true;
   }
 
   /// Has the disk store the first `count` messages that the queue has in memory.
@@ -147,11 +150,18 @@ class ModelNode {
     if (runs.empty()) return;
     storing_[queue].insert(sequences.begin(), sequences.end());
     own_->store(shard_of(queue), QueueId{queue}, std::move(runs),
-                [this, queue, sequences](const Status& status) {
-                  for (const std::uint64_t sequence : sequences) {
-                    storing_[queue].erase(sequence);
-                    if (status.is_ok()) memory_[queue].erase(sequence);
-                  }
+                [this, queue, sequences, attempt = attempts_[queue]](const Status& status) {
+                if (attempt != attempts_[queue]) return;
+                if (!status.is_ok()) {
+                // Every later store in flight was rolled back too, although its callback has yet to run. The retry must include its messages.
+                ++attempts_[queue];
+                storing_[queue].clear();
+                return;
+                }
+                for (const std::uint64_t sequence : sequences) {
+                storing_[queue].erase(sequence);
+                memory_[queue].erase(sequence);
+                }
                 });
   }
 
@@ -201,6 +211,23 @@ class ModelNode {
   }
 
  private:
+  /// Waits until the shard's last record is committed. Time and background work are paused meanwhile, so that a test's course does not depend on the speed of the WAL thread.
+  bool wait_for_commit(ShardId shard) {
+  bool committed = false;
+  const bool ended = eventually([&] {
+  if (dead_ || files_.halted()) return true;
+  // A WAL that is out of space needs the background work to free some.
+  clock_.set_paused(true);
+  if (own_->stats().wal_out_of_space) clock_.set_paused(false);
+  for (const Committed& commit : own_->poll()) {
+  if (commit.shard == shard && commit.up_to == index_[shard]) committed = true;
+  }
+  return committed;
+  });
+  clock_.set_paused(false);
+  return ended && committed;
+  }
+  
   void restore(const RecoveredShard& shard) {
     std::istringstream state(shard.state);
     for (std::uint64_t queue = 0, next = 0; state >> queue >> next;) next_[queue] = next;
@@ -289,6 +316,7 @@ class ModelNode {
   std::map<std::uint64_t, std::uint64_t> recovered_;
   std::map<std::uint64_t, ModelQueue> memory_;
   std::map<std::uint64_t, std::set<std::uint64_t>> storing_;
+  std::map<std::uint64_t, std::uint64_t> attempts_;  // failed stores, by queue
   std::unique_ptr<DiskDataCenter> own_;
 };
 

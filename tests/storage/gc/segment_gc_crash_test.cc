@@ -32,6 +32,7 @@ FileDiskDataCenter& disk_of(ModelNode& node) {
 /// Lets it collect what it will.
 void collect_all(ModelNode& node) {
   for (int i = 0; i < 3000 && !node.dead(); ++i) {
+    node.clock().advance(std::chrono::milliseconds(100));
     node.poll();
     const auto wanted = node.disk().take_wanted_checkpoints();
     for (const ShardId shard : wanted) EXPECT_TRUE(node.checkpoint(shard));
@@ -402,6 +403,25 @@ TEST(SegmentGcCrash, SurvivesEverySingleLackOfSpace) {
       ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " call " << nth;
     }
   }
+}
+
+TEST(SegmentGcCrash, RetriesStoresInOrderWhenTheirFailuresArriveSeparately) {
+FaultyFileSystem files;
+int steps = 100;
+ModelNode node(files, kSegmentBytes, [&] { return steps; });
+ASSERT_TRUE(node.run(2, "E 2 1 30"));
+for (int i = 0; i < 5; ++i) node.poll();
+files.fail_path(".data", FaultyFileSystem::kWrite, Code::kNoSpace, 1);
+node.store(2, 10);
+node.store(2, 10);
+steps = 1;
+node.poll();  // reports the first failure only
+ASSERT_EQ(node.disk().stored(QueueId{2}).messages, 0u);
+node.store(2, 30);
+steps = 100;
+node.poll();
+ASSERT_TRUE(node.checkpoint(ModelNode::shard_of(2)));
+EXPECT_EQ(node.disk().stored(QueueId{2}).messages, 30u);
 }
 
 TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
