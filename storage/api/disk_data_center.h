@@ -17,6 +17,7 @@
 #include "storage/api/log_record.h"
 #include "storage/api/message_store.h"
 #include "storage/api/scrub_options.h"
+#include "common/base/random.h"
 
 namespace segue {
 class Logger;
@@ -105,6 +106,8 @@ struct DiskOptions {
   Logger* logger = nullptr;
   /// Defaults to the system clock. Must outlive the DiskDataCenter.
   const Clock* clock = nullptr;
+  /// Source of the WAL file salts. Null selects the system generator. Must outlive the data center.
+  Random* random = nullptr;
 };
 
 class FileSystem;

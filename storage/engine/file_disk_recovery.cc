@@ -101,6 +101,7 @@ WalOptions FileDiskDataCenter::wal_options() const {
                                             {"advice", "the disk has bad sectors: replace it"}});
   };
   wal.clock = options_.clock;
+  wal.random = options_.random;
   return wal;
 }
 

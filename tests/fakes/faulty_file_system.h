@@ -100,6 +100,11 @@ class FaultyFileSystem final : public FileSystem {
   /// Makes or replaces a file, durable at once, with its directories.
   void set_content(const std::string& path, std::string content);
   void flip_bit(const std::string& path, std::uint64_t bit);
+  /// Returns a hash of all current paths and file contents.
+  std::uint64_t fingerprint() const {
+  std::lock_guard lock(mutex_);
+  return disk_.fingerprint();
+  }
   /// Everything as it is now, as if all had been synced.
   MemoryDisk::Image image() const;
   /// Back to an image; handles and locks are gone, faults stay.

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/base/random.h"
+#include "common/base/checksum.h"
 
 namespace segue::storage {
 
@@ -178,6 +179,14 @@ class MemoryDisk {
     }
   }
 
+  std::uint64_t fingerprint() const {
+  std::uint64_t hash = 0;
+  for (const auto& [path, inode] : now_) {
+  hash = xxh3_64(path, hash);
+  if (inode != nullptr) hash = xxh3_64(inode->now, hash);
+  }
+  return hash;
+  }
   Image image() const {
     Image image;
     for (const auto& [path, inode] : now_) {

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <set>
 #include <cinttypes>
 #include <cstdint>
 #include <cstdio>
@@ -10,13 +11,22 @@
 
 namespace segue::storage {
 
-/// Says how many losses of power a test had the storage recover from, each at another call or with
-/// another outcome for what was not synced; fails if there were fewer than `least`. `./dev test`
-/// adds up what the tests print here.
-inline void tell_crash_points(std::uint64_t points, std::uint64_t least) {
-  std::printf("crash points: %" PRIu64 "\n", points);
-  // Sanitizers look for errors in the code, not for rare crash points.
-  EXPECT_TRUE(kSanitized || points >= least) << points << " crash points, not " << least;
+/// Measures the coverage of a crash test. A crash site is a point in a workload at which the power fails. One site can leave several disk images, depending on which unsynced writes survive, and several sites can leave the same image.
+class CrashCounter {
+public:
+void add_site() { ++sites_; }
+/// Records an image that the test recovers from, given its FaultyFileSystem::fingerprint().
+void add_image(std::uint64_t fingerprint) { images_.insert(fingerprint); }
+
+/// Prints the totals in the format that the test script adds up, and expects at least `min_sites` sites. Sanitizer builds run shorter sweeps and are exempt.
+void report(std::uint64_t min_sites) const {
+std::printf("crash sites: %" PRIu64 ", distinct disk images: %zu\n", sites_, images_.size());
+EXPECT_TRUE(kSanitized || sites_ >= min_sites) << "expected at least " << min_sites << " sites";
 }
+
+private:
+std::uint64_t sites_ = 0;
+std::set<std::uint64_t> images_;
+};
 
 }  // namespace segue::storage

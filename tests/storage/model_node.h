@@ -56,7 +56,7 @@ class ModelNode {
   /// `steps`: of the background's work, in the next poll of the disk; left out: all there is.
   ModelNode(FaultyFileSystem& files, std::uint64_t segment_bytes = 4096,
             std::function<int()> steps = {}, const std::string& directory = "/data")
-      : files_(files) {
+      : files_(files), random_(files.fingerprint()) {
     DiskOptions options;
     options.directory = directory;
     options.cluster = "c";
@@ -68,6 +68,7 @@ class ModelNode {
     options.gc = gc_options();
     options.logger = &logger_.logger();
     options.clock = &clock_;
+    options.random = &random_;  // reproducible WAL salts, so that equal histories give equal images
     options.fatal = [this](const Status&) { dead_ = true; };
     auto opened = FileDiskDataCenter::open(
         files, options, std::make_unique<InlineExecutor>([this, steps = std::move(steps)] {
@@ -305,6 +306,7 @@ class ModelNode {
   }
 
   FaultyFileSystem& files_;
+  SeededRandom random_;
   RunningClock clock_;
   CaptureLogger logger_;
   std::atomic<bool> dead_ = false;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <set>
 #include <algorithm>
 #include <cstdint>
 #include <memory>
@@ -11,6 +12,7 @@
 #include "tests/fakes/environment.h"
 #include "tests/fakes/sanitized.h"
 #include "tests/storage/model_node.h"
+#include "tests/storage/crash_points.h"
 
 namespace segue::storage {
 
@@ -233,15 +235,20 @@ inline std::uint64_t seeds(std::uint64_t usual) {
   return kSanitized ? (usual + 9) / 10 : usual * effort();
 }
 
-/// What a loss of power left of the disk is chance: looks at several outcomes of the same one, each
-/// of which `open` makes a node of. Their number; failures are told under `name`.
+/// Draws kOutcomes random results of one power loss. Recovers from each distinct disk image with `open` and compares the node with the model. `name` labels failures.
+///
+/// Repeats are skipped only within one crash site, because the model differs between sites.
 template <typename Open>
-std::uint64_t check_outcomes(FaultyFileSystem& files, const Workload& workload, Random& random,
-                             const std::string& name, Open open) {
-  const MemoryDisk lost = files.disk();
+void check_outcomes(CrashCounter& crashes, FaultyFileSystem& files, const Workload& workload, Random& random, const std::string& name, Open open) {
+crashes.add_site();
+std::set<std::uint64_t> seen;
+const MemoryDisk lost = files.disk();
   for (int i = 0; i < kOutcomes && !testing::Test::HasFailure(); ++i) {
     files.put_back(lost);
     files.crash(random);
+    const std::uint64_t fingerprint = files.fingerprint();
+    if (!seen.insert(fingerprint).second) continue;
+    crashes.add_image(fingerprint);
     Workload after = workload;
     const std::unique_ptr<ModelNode> node = open();
     EXPECT_TRUE(node->opened().is_ok()) << name << ": " << node->opened().to_string();
@@ -249,7 +256,6 @@ std::uint64_t check_outcomes(FaultyFileSystem& files, const Workload& workload, 
     EXPECT_EQ(after.difference(*node), "") << name << " outcome " << i;
   }
   files.put_back(lost);
-  return static_cast<std::uint64_t>(kOutcomes);
 }
 
 }  // namespace segue::storage

@@ -305,7 +305,7 @@ TEST_P(SegmentedQueueCrash, NothingDurableIsLostByAKill) {
 }
 
 TEST_P(SegmentedQueueCrash, NothingDurableIsLostByPowerLossAtAnyCall) {
-  std::uint64_t points = 0;
+  CrashCounter crashes;
   for (std::uint64_t seed = 1; seed <= 150 * effort(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     Driver driver(seed, GetParam());
@@ -314,7 +314,8 @@ TEST_P(SegmentedQueueCrash, NothingDurableIsLostByPowerLossAtAnyCall) {
       driver.files().halt_at(1 + driver.random().below(400));
       driver.run(400);
       driver.crash(/*power=*/true);
-      ++points;
+      crashes.add_site();
+      crashes.add_image(driver.files().fingerprint());
       // Now and then once more while it recovers.
       if (driver.random().below(3) == 0) {
         driver.files().halt_at(1 + driver.random().below(60));
@@ -332,7 +333,7 @@ TEST_P(SegmentedQueueCrash, NothingDurableIsLostByPowerLossAtAnyCall) {
     driver.check();
     if (HasFailure()) return;
   }
-  tell_crash_points(points, 450);
+  crashes.report(450);
 }
 
 INSTANTIATE_TEST_SUITE_P(Durabilities, SegmentedQueueCrash,

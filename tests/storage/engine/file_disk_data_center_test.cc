@@ -40,7 +40,7 @@ TEST(FileDiskDataCenter, PreservesMessagesWhenKilled) {
 
 /// Cuts the power at the nth file system call, recovers (sometimes through a second power failure),
 /// verifies the state and resumes the workload. Returns false if the workload made fewer calls.
-bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& states) {
+bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, CrashCounter& crashes) {
   FaultyFileSystem files;
   SeededRandom random(seed * 1'000'003 + nth);
   Workload workload(seed);
@@ -52,7 +52,7 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& s
     crashed = files.halted();
   }
   if (!crashed) return false;
-  states += check_outcomes(files, workload, random,
+  check_outcomes(crashes, files, workload, random,
                            "seed " + std::to_string(seed) + " call " + std::to_string(nth),
                            [&] { return std::make_unique<ModelNode>(files); });
   files.crash(random);
@@ -80,14 +80,14 @@ class FileDiskDataCenterCrash : public ::testing::TestWithParam<std::uint64_t> {
 
 TEST_P(FileDiskDataCenterCrash, LosesNothingConfirmedWhenThePowerGoesAtAnyCall) {
   std::uint64_t points = 0;
-  std::uint64_t states = 0;
+  CrashCounter crashes;
   for (std::uint64_t seed = GetParam(); seed <= kShares * effort(); seed += kShares) {
     std::uint64_t nth = 1;
-    while (crash_at(seed, nth, 40, states)) ++nth;
+    while (crash_at(seed, nth, 40, crashes)) ++nth;
     points += nth - 1;
     ASSERT_FALSE(HasFailure()) << "seed " << seed << " call " << nth;
   }
-  tell_crash_points(states, 8'000);
+  crashes.report(178);
   EXPECT_GT(points, 50u);
 }
 INSTANTIATE_TEST_SUITE_P(Share, FileDiskDataCenterCrash,

@@ -241,7 +241,7 @@ void leave_large_segments(FaultyFileSystem& files, Workload& workload, std::uint
 /// Runs until the power goes at the nth call, recovers (perhaps with another loss of power on the
 /// way), checks, and goes on. False when the run was over before. `before`: an earlier life.
 bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& copies,
-              std::uint64_t& states, const Left* before = nullptr) {
+              CrashCounter& crashes, const Left* before = nullptr) {
   FaultyFileSystem files;
   SeededRandom random(seed * 1'000'003 + nth);
   Workload workload =
@@ -256,7 +256,7 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& c
   }
   copies += workload.copies();
   if (!crashed) return false;
-  states += check_outcomes(
+  check_outcomes(crashes, 
       files, workload, random, "seed " + std::to_string(seed) + " call " + std::to_string(nth),
       [&] { return std::make_unique<ModelNode>(files, kSegmentBytes, some_steps(nth)); });
   files.crash(random);
@@ -304,16 +304,16 @@ class SegmentGcCrashAnywhere : public ::testing::TestWithParam<std::uint64_t> {}
 TEST_P(SegmentGcCrashAnywhere, LosesNothing) {
   std::uint64_t points = 0;
   std::uint64_t copies = 0;
-  std::uint64_t states = 0;
+  CrashCounter crashes;
   for (std::uint64_t share = GetParam(); share <= seeds(kCrashShares); share += kCrashShares) {
     const std::uint64_t seed = seed_with_copies(share, 60);
     std::uint64_t nth = 1;
-    while (crash_at(seed, nth, 60, copies, states)) ++nth;
+    while (crash_at(seed, nth, 60, copies, crashes)) ++nth;
     points += nth - 1;
     ASSERT_FALSE(HasFailure()) << "seed " << seed << " call " << nth;
   }
   if (GetParam() > seeds(kCrashShares)) GTEST_SKIP() << "fewer seeds under a sanitizer";
-  tell_crash_points(states, 15'000);
+  crashes.report(334);
   EXPECT_GT(points, 100u);
   EXPECT_TRUE(kSanitized || copies > points / 8) << copies;
 }
@@ -327,17 +327,17 @@ class SegmentGcCrashInACut : public ::testing::TestWithParam<std::uint64_t> {};
 TEST_P(SegmentGcCrashInACut, LosesNothing) {
   std::uint64_t points = 0;
   std::uint64_t copies = 0;
-  std::uint64_t states = 0;
+  CrashCounter crashes;
   for (std::uint64_t seed = 1; seed <= effort(); ++seed) {
     FaultyFileSystem files;
     Workload workload(seed, Workload::Kind::kGarbage);
     leave_large_segments(files, workload, seed);
     const Left left{files.image(), workload};
     std::uint64_t nth = GetParam();
-    for (; crash_at(seed, nth, 20, copies, states, &left); nth += kCutShares) ++points;
+    for (; crash_at(seed, nth, 20, copies, crashes, &left); nth += kCutShares) ++points;
     ASSERT_FALSE(HasFailure()) << "seed " << seed << " call " << nth;
   }
-  tell_crash_points(states, 3'000);
+  crashes.report(67);
   EXPECT_GT(points, 50u);
   EXPECT_TRUE(kSanitized || copies > points / 8) << copies << " of " << points;
 }
@@ -367,13 +367,13 @@ TEST(SegmentGcCrash, CutsLargeSegmentsAndLosesNothingByThat) {
 
 TEST(SegmentGcCrash, LosesNothingWhenThePowerGoesInALongRun) {
   std::uint64_t copies = 0;
-  std::uint64_t states = 0;
+  CrashCounter crashes;
   for (std::uint64_t seed = 1; seed <= seeds(40); ++seed) {
     SeededRandom random(seed);
-    crash_at(1000 + seed, 500 + random.below(4000), 600, copies, states);
+    crash_at(1000 + seed, 500 + random.below(4000), 600, copies, crashes);
     ASSERT_FALSE(HasFailure()) << "seed " << seed;
   }
-  tell_crash_points(states, 1'000);
+  crashes.report(23);
   EXPECT_TRUE(kSanitized || copies > seeds(40)) << copies;
 }
 

@@ -224,7 +224,7 @@ std::uint64_t seeds() {
 class WalCrash : public ::testing::TestWithParam<std::pair<Durability, std::size_t>> {};
 
 TEST_P(WalCrash, AtEveryCallOfAShortRunLosesNothingThatWasSynced) {
-  std::uint64_t points = 0;
+  CrashCounter crashes;
   for (std::uint64_t seed = 1; seed <= seeds(); ++seed) {
     bool halted = true;
     for (std::uint64_t call = 1; halted; ++call) {
@@ -234,14 +234,17 @@ TEST_P(WalCrash, AtEveryCallOfAShortRunLosesNothingThatWasSynced) {
       model.run(40);
       halted = model.files().halted();
       model.crash();
+      if (halted) {
+      crashes.add_site();
+      crashes.add_image(model.files().fingerprint());
+      }
       model.run(15);
       model.stop();
       model.crash();
-      points += halted ? 1 : 0;
       if (::testing::Test::HasFailure()) return;
     }
   }
-  tell_crash_points(points, 100);
+  crashes.report(100);
 }
 
 TEST_P(WalCrash, SurvivesRepeatedCrashes) {
