@@ -483,6 +483,7 @@ void SegmentStore::put_back(const ShardSnapshot& snapshot) {
     Queue* const queue = saved.changed ? find(saved.files) : nullptr;
     if (queue == nullptr) continue;
     for (const SegmentSnapshot& segment : saved.segments) {
+      if (segment.seal) touch(*queue);  // so that the compactor requests the checkpoint again
       if (segment.changed) {
         queue->table.mark_changed(segment.name, segment.flags.first, segment.flags.end);
       }

@@ -243,6 +243,20 @@ TEST_F(Collecting, KeepsTheBoundWithSegmentsBelowTheThresholdsThatNoCheckpointHa
   EXPECT_LT(disk_bytes(), 2 * 84 * 1100 + (16u << 10));
 }
 
+TEST_F(Collecting, RequestsACheckpointAgainAfterOneFails) {
+ASSERT_TRUE(life_.put(kQueue, {run_of(1, 200, 1000)}).is_ok());
+settle_but(kQueue, 200, 10);
+for (int i = 0; i < 5; ++i) {
+clock_.advance(milliseconds(50));
+collector_.poll(clock_.now());
+}
+ASSERT_FALSE(collector_.take_wanted_checkpoints().empty());
+files_.fail_path("checkpoint", FaultyFileSystem::kWrite, Code::kNoSpace, 1);
+ASSERT_FALSE(life_.checkpoint().is_ok());
+poll_until_idle();
+expect_no_work_left(kQueue, options().thresholds);
+}
+
 TEST_F(Collecting, CopiesOneByOneWhatTheDiskHasNoRoomToMerge) {
   fill(kQueue, 1000);
   settle_but(kQueue, 1000, 5);
