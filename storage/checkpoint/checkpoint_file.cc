@@ -1,5 +1,7 @@
 #include "storage/checkpoint/checkpoint_file.h"
 
+#include <fmt/core.h>
+
 #include <cstring>
 #include <span>
 
@@ -13,25 +15,25 @@ namespace {
 
 constexpr std::string_view kMagic = "SGCHECKP";
 constexpr std::uint32_t kVersion = 1;
-// magic 8, version 4, shard 4, applied 8, list bytes 8, state bytes 8, list checksum 8, state
-// checksum 8, header checksum 8.
+// Field sizes in bytes: magic 8, version 4, shard 4, applied 8, list bytes 8, state bytes 8, list
+// checksum 8, state checksum 8, header checksum 8.
 constexpr std::size_t kHeaderBytes = 64;
 constexpr std::size_t kQueueBytes = 16;  // id 8, name bytes 4, segments 4; the name follows
-constexpr std::size_t kSegmentBytes =
-    40;  // first 8, last 8, data bytes 8, messages 4, valid 4, flags 4, generation 4
+// first 8, last 8, data bytes 8, messages 4, valid 4, flags 4, generation 4
+constexpr std::size_t kSegmentBytes = 40;
 constexpr std::uint32_t kSealedFlag = 1;
 
-Status corrupt(std::size_t offset, const std::string& what) {
-  return Status(Code::kCorruption, "damaged at offset " + std::to_string(offset) + ": " + what);
+Status corrupt(std::size_t offset, const std::string& problem) {
+  return Status(Code::kCorruption, fmt::format("damaged at offset {}: {}", offset, problem));
 }
 
-/// Takes fixed-size pieces off the list, never beyond its end.
+/// A bounds-checked cursor over the encoded list of queues and segments.
 class ListReader {
  public:
   ListReader(std::string_view file, std::size_t begin, std::size_t end)
       : file_(file.substr(0, end)), at_(begin) {}
 
-  /// Null when fewer bytes are left.
+  /// Consumes `size` bytes. Returns null if fewer remain.
   const char* take(std::size_t size) {
     if (size > file_.size() - at_) return nullptr;
     at_ += size;
@@ -77,16 +79,17 @@ std::optional<CheckpointQueue> take_queue(ListReader& list) {
   return queue;
 }
 
-/// Whether what was read can have been written: recovery makes paths and sizes of it.
-bool is_sound(const CheckpointQueue& queue) {
+/// Validates a decoded entry, because recovery derives file paths and sizes from it.
+bool is_consistent(const CheckpointQueue& queue) {
   if (queue.directory.find('/') != std::string::npos) return false;
   if (queue_of_directory_name(queue.directory) != queue.id) return false;
-  std::optional<Sequence> before;
+  std::optional<Sequence> previous_last;
   for (const CheckpointSegment& segment : queue.segments) {
-    const std::uint64_t least = SegmentHeader::kSize + (segment.sealed ? SegmentFooter::kSize : 0);
-    if (segment.first > segment.last || segment.data_bytes < least) return false;
-    if (before && segment.first <= *before) return false;
-    before = segment.last;
+    const std::uint64_t min_bytes =
+        SegmentHeader::kSize + (segment.sealed ? SegmentFooter::kSize : 0);
+    if (segment.first > segment.last || segment.data_bytes < min_bytes) return false;
+    if (previous_last && segment.first <= *previous_last) return false;
+    previous_last = segment.last;
   }
   return true;
 }
@@ -129,23 +132,22 @@ std::string Checkpoint::encode_head() const {
 }
 
 Result<Checkpoint> Checkpoint::decode(std::string_view file) {
-  if (file.size() < kHeaderBytes) return corrupt(file.size(), "the header is cut short");
+  if (file.size() < kHeaderBytes) return corrupt(file.size(), "the header is truncated");
   if (file.substr(0, kMagic.size()) != kMagic) return corrupt(0, "wrong magic number");
   const char* const from = file.data();
   if (load_le<std::uint64_t>(from + 56) != xxh3_64({from, 56})) {
     return corrupt(56, "the header fails its checksum");
   }
   if (const auto version = load_le<std::uint32_t>(from + 8); version != kVersion) {
-    return Status(Code::kInvalidConfig, "format version " + std::to_string(version) +
-                                            ", this program reads version " +
-                                            std::to_string(kVersion));
+    return Status(Code::kInvalidConfig,
+                  fmt::format("unsupported format version {}; this program reads version {}",
+                              version, kVersion));
   }
   const auto list_bytes = load_le<std::uint64_t>(from + 24);
   const auto state_bytes = load_le<std::uint64_t>(from + 32);
-  const std::uint64_t rest = file.size() - kHeaderBytes;
-  if (list_bytes > rest || state_bytes != rest - list_bytes) {
-    return corrupt(file.size(), "the file is " + std::to_string(file.size()) +
-                                    " bytes long, its header says otherwise");
+  const std::uint64_t payload_bytes = file.size() - kHeaderBytes;
+  if (list_bytes > payload_bytes || state_bytes != payload_bytes - list_bytes) {
+    return corrupt(file.size(), "the file size does not match the size in the header");
   }
   const auto list_size = static_cast<std::size_t>(list_bytes);
   const std::string_view state = file.substr(kHeaderBytes + list_size);
@@ -162,10 +164,10 @@ Result<Checkpoint> Checkpoint::decode(std::string_view file) {
   ListReader list(file, kHeaderBytes, kHeaderBytes + list_size);
   while (!list.at_end()) {
     auto queue = take_queue(list);
-    if (!queue) return corrupt(list.offset(), "the list of segments is cut short");
-    if (!is_sound(*queue)) {
-      return corrupt(list.offset(), "the entry of queue " + std::to_string(queue->id.value) +
-                                        ", which ends there, contradicts itself");
+    if (!queue) return corrupt(list.offset(), "the list of segments is truncated");
+    if (!is_consistent(*queue)) {
+      return corrupt(list.offset(),
+                     fmt::format("the entry for queue {} is inconsistent", queue->id.value));
     }
     checkpoint.queues.push_back(std::move(*queue));
   }
@@ -177,15 +179,15 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
                         const std::function<void(const Status&)>& fatal) {
   const std::string path = directory + "/checkpoint";
   const std::string next = directory + "/checkpoint.new";
-  // A left-over of another size must not show through.
+  // Remove any leftover file, so that its tail cannot follow the new content.
   SEGUE_RETURN_IF_ERROR(files.remove(next));
   auto file = files.open(next, OpenMode::kReadWrite);
   if (!file.is_ok()) return file.status();
   const std::string head = checkpoint.encode_head();
-  const std::string_view pieces[] = {head, checkpoint.state};
-  if (Status written = (*file)->write(0, pieces); !written.is_ok()) {
+  const std::string_view parts[] = {head, checkpoint.state};
+  if (Status written = (*file)->write(0, parts); !written.is_ok()) {
     file->reset();
-    // Its space is needed elsewhere; if this fails too, the next checkpoint removes it.
+    // Free the space. If the removal fails too, the next checkpoint retries it.
     (void)files.remove(next);
     return written;
   }
@@ -202,10 +204,11 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
 }
 
 Status another_shards(const std::string& path, ShardId shard) {
-  return Status(Code::kCorruption,
-                path + ": is that of shard " + std::to_string(shard.value) +
-                    " at offset 12: folders of shards, or their checkpoints, changed places. Put "
-                    "them back, or let segue check --repair do it");
+  return Status(
+      Code::kCorruption,
+      fmt::format("{}: belongs to shard {} (see offset 12); shard directories or checkpoints were "
+                  "moved or swapped. Move the checkpoint and its queues back to shards/{}",
+                  path, shard.value, shard.value));
 }
 
 Result<std::optional<Checkpoint>> read_checkpoint(FileSystem& files, const std::string& directory) {

@@ -14,14 +14,14 @@
 
 namespace segue::storage {
 
-/// What a checkpoint says of a segment: recovery cuts its files back to this.
+/// A segment's extent at a checkpoint. Recovery truncates the segment's files to this extent.
 struct CheckpointSegment {
   Sequence first;
   std::uint32_t generation = 0;
   Sequence last;
   std::uint64_t data_bytes = 0;
   std::uint32_t messages = 0;  // entries in the index
-  std::uint32_t valid = 0;     // for people; the index decides
+  std::uint32_t valid = 0;     // unsettled messages at the checkpoint; the index records which ones
   bool sealed = false;
 
   SegmentName name() const { return {first, generation}; }
@@ -30,7 +30,7 @@ struct CheckpointSegment {
 
 struct CheckpointQueue {
   QueueId id;
-  std::string directory;  // its name
+  std::string directory;  // name only, without the parent path
   std::vector<CheckpointSegment> segments;
 
   bool operator==(const CheckpointQueue&) const = default;
@@ -40,28 +40,29 @@ struct CheckpointQueue {
 struct Checkpoint {
   ShardId shard;
   LogIndex applied;
-  std::string state;  // the node's, opaque here
+  std::string state;  // serialized by the node; opaque to the storage layer
   std::vector<CheckpointQueue> queues;
 
   bool operator==(const Checkpoint&) const = default;
 
-  /// All of the file but `state`, which follows it. Drawn in docs/storage-format.md.
+  /// Encodes the part of the file that precedes `state`. See docs/reference/storage-format.md.
   std::string encode_head() const;
-  /// Reads a whole file. CORRUPTION says what is wrong at which offset; INVALID_CONFIG for a newer
-  /// version.
+  /// Decodes a complete file. Returns CORRUPTION with the offset of the damage, or INVALID_CONFIG
+  /// for a newer format version.
   static Result<Checkpoint> decode(std::string_view file);
 };
 
-/// Puts the checkpoint in the place of the directory's former one, atomically and durably. A failed
-/// sync is told to `fatal`, too. On NO_SPACE and IO_ERROR the former one stays.
+/// Replaces the checkpoint in `directory` atomically and durably. On NO_SPACE or IO_ERROR the
+/// previous checkpoint remains. A failed sync is also reported to `fatal`.
 Status write_checkpoint(FileSystem& files, const std::string& directory,
                         const Checkpoint& checkpoint,
                         const std::function<void(const Status&)>& fatal);
 
-/// CORRUPTION: the checkpoint at `path` is that of `shard`, which is not where it stands.
+/// Returns the CORRUPTION error for a checkpoint of `shard` found in another shard's directory.
 Status another_shards(const std::string& path, ShardId shard);
 
-/// Nothing when the directory has no checkpoint. CORRUPTION names the file and the offset.
+/// Returns the checkpoint in `directory`, or nullopt if there is none. A CORRUPTION error names the
+/// file and offset.
 Result<std::optional<Checkpoint>> read_checkpoint(FileSystem& files, const std::string& directory);
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/checkpoint/checkpoint_job.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -9,7 +11,7 @@
 namespace segue::storage {
 
 namespace {
-// From so many changed queues on, one sync of the file system is faster than one of each file.
+// With this many changed queues, one file system sync is faster than syncing each file.
 constexpr std::ptrdiff_t kManyQueues = 64;
 }  // namespace
 
@@ -21,12 +23,11 @@ CheckpointJob::CheckpointJob(SegmentContext& context, SegmentWorker& worker, Sha
       applied_(applied),
       state_(std::move(state)) {
   const auto changed = [](const QueueSnapshot& queue) { return queue.changed; };
-  sync_at_once_ =
+  sync_file_system_ =
       std::count_if(snapshot_.queues.begin(), snapshot_.queues.end(), changed) >= kManyQueues;
 }
 
 bool CheckpointJob::step() {
-  // Queues that did not change are done with in one go.
   while (next_ < snapshot_.queues.size() && !snapshot_.queues[next_].changed) ++next_;
   if (next_ == snapshot_.queues.size()) {
     status_ = write_file();
@@ -55,7 +56,7 @@ Status CheckpointJob::save_segment(const QueueSnapshot& snapshot, const SegmentS
                                segment.body_bytes, segment.name.first, segment.last};
     SEGUE_RETURN_IF_ERROR(worker_.writer.seal(queue, segment.name, footer));
   }
-  return sync_at_once_ ? Status() : worker_.files.sync(queue, segment.name);
+  return sync_file_system_ ? Status() : worker_.files.sync(queue, segment.name);
 }
 
 Status CheckpointJob::save_flags(const QueueSnapshot& snapshot, const SegmentSnapshot& segment) {
@@ -73,16 +74,16 @@ Status CheckpointJob::save_flags(const QueueSnapshot& snapshot, const SegmentSna
                                segment.records_end());
   if (!rebuilt.is_ok()) return rebuilt.status();
   if (rebuilt->entries.size() != segment.messages) return status;
-  made_anew_.emplace_back(snapshot.files, segment.name);
+  rebuilt_indexes_.emplace_back(snapshot.files, segment.name);
   SEGUE_RETURN_IF_ERROR(write_index(*files.index, queue.id, segment.name.first, rebuilt->entries));
   return write_index_flags(*files.index, segment.name.first, segment.flags);
 }
 
 Status CheckpointJob::write_file() {
-  SEGUE_RETURN_IF_ERROR(sync_at_once_ ? worker_.files.sync_everything()
-                                      : worker_.files.sync_names());
+  SEGUE_RETURN_IF_ERROR(sync_file_system_ ? worker_.files.sync_everything()
+                                          : worker_.files.sync_names());
   const std::string shards = context_.root + "/shards";
-  const std::string directory = shards + "/" + std::to_string(snapshot_.shard.value);
+  const std::string directory = fmt::format("{}/{}", shards, snapshot_.shard.value);
   if (!context_.files.exists(directory)) {
     SEGUE_RETURN_IF_ERROR(context_.files.make_directories(directory));
     for (const std::string& parent : {shards, context_.root}) {

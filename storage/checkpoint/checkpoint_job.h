@@ -13,24 +13,24 @@
 
 namespace segue::storage {
 
-/// Makes a shard durable as a snapshot of it says: index flags and footers, then syncs, then the
-/// checkpoint file that names it all. Background thread; a queue per step, so that reads get in
-/// between.
+/// Makes a shard snapshot durable. Writes index flags and footers, syncs the segments, and finally
+/// writes the checkpoint file. Runs on the background thread, one queue per step, so that reads can
+/// run between steps.
 class CheckpointJob {
  public:
-  /// The context and the worker outlive the job.
+  /// `context` and `worker` must outlive the job.
   CheckpointJob(SegmentContext& context, SegmentWorker& worker, ShardSnapshot snapshot,
                 LogIndex applied, std::string state);
 
-  /// Does the next part; true when finished.
+  /// Runs the next step. Returns true when the job has finished or failed.
   bool step();
-  /// How it ended. NO_SPACE and IO_ERROR: the former checkpoint stays. Also fails when a store that
-  /// the snapshot counts on failed.
+  /// Returns the result. On NO_SPACE or IO_ERROR the previous checkpoint remains. The job also
+  /// fails if a store included in the snapshot failed.
   const Status& status() const { return status_; }
   const ShardSnapshot& snapshot() const { return snapshot_; }
-  /// Indexes that were found damaged: what SegmentStore::on_index_rebuilt() wants to know.
-  using MadeAnew = std::vector<std::pair<std::shared_ptr<QueueFiles>, SegmentName>>;
-  const MadeAnew& indexes_made_anew() const { return made_anew_; }
+  /// Damaged indexes that the job rebuilt. Pass each to SegmentStore::on_index_rebuilt().
+  using RebuiltIndexes = std::vector<std::pair<std::shared_ptr<QueueFiles>, SegmentName>>;
+  const RebuiltIndexes& rebuilt_indexes() const { return rebuilt_indexes_; }
 
  private:
   Status save_queue(const QueueSnapshot& queue);
@@ -44,8 +44,8 @@ class CheckpointJob {
   LogIndex applied_;
   std::string state_;
   std::size_t next_ = 0;
-  MadeAnew made_anew_;
-  bool sync_at_once_ = false;  // everything together, instead of each segment
+  RebuiltIndexes rebuilt_indexes_;
+  bool sync_file_system_ = false;  // sync the file system once instead of syncing each segment
   Status status_;
 };
 

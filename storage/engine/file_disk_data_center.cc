@@ -280,7 +280,7 @@ void FileDiskDataCenter::end_checkpoint(ShardId shard, const CheckpointJob& job,
     segments_.put_back(job.snapshot());
     if (job.status().code() == Code::kNoSpace && collector_) collector_->release_reserve();
   }
-  for (const auto& [queue, segment] : job.indexes_made_anew()) {
+  for (const auto& [queue, segment] : job.rebuilt_indexes()) {
     segments_.on_index_rebuilt(queue, segment);
   }
   auto waiting = std::move(checkpoints_[shard]);

@@ -10,42 +10,42 @@ namespace segue::storage {
 
 namespace {
 
-constexpr Duration kBetweenLooks = std::chrono::milliseconds(20);
-constexpr Duration kTryAgain = std::chrono::seconds(1);
+constexpr Duration kScanInterval = std::chrono::milliseconds(20);
+constexpr Duration kGcRetryDelay = std::chrono::seconds(1);
 /// A queue is quiet when none of its stored messages has been settled for this long.
 constexpr Duration kQuietPeriod = std::chrono::seconds(5);
-/// Less is not worth a job, more would take long to break off.
-constexpr double kLeastSlice = 1u << 20;
-constexpr double kMostSlice = 16u << 20;
-/// With so much garbage in a queue the copying goes twice as fast.
-constexpr std::uint64_t kMuchGarbage = 256ull << 20;
-/// A disk that was full takes some time to be less so.
-constexpr Duration kBetweenReserves = std::chrono::seconds(10);
-constexpr int kLooksAtOnce = 16;
-constexpr int kSweptAtOnce = 64;
-constexpr Duration kMeasured = std::chrono::seconds(1);
-/// A person who asks for it wants the space; yet a copy shall give back a tenth of what it reads.
+/// Bytes per background job. Smaller slices waste scheduling; larger ones delay shutdown.
+constexpr double kMinSliceBytes = 1u << 20;
+constexpr double kMaxSliceBytes = 16u << 20;
+/// Each multiple of this much garbage in a queue adds the base rate to the copy rate.
+constexpr std::uint64_t kRateDoublingBytes = 256ull << 20;
+/// Long, because a full disk rarely gains free space quickly.
+constexpr Duration kReserveRetryDelay = std::chrono::seconds(10);
+constexpr int kMaxScansPerPoll = 16;
+constexpr int kSweepBatchSize = 64;
+constexpr Duration kRateWindow = std::chrono::seconds(1);
+/// `segue gc run` collects aggressively, but a copy must still reclaim a tenth of its segment.
 constexpr std::uint32_t kForcedValidPercent = 90;
 
 }  // namespace
 
-/// A copy under way. The copier is the background thread's while a slice runs, else the reactor's.
+/// A copy in progress. The background thread owns `copier` during a slice, the reactor otherwise.
 struct Compactor::Copy {
   Copy(SegmentContext& context, SegmentWorker& worker, CopyPlan plan)
       : copier(context, worker.files, worker.reader, std::move(plan)) {}
 
   SegmentCopier copier;
-  std::uint64_t planned_bytes = 0;  // that it will have
-  std::uint64_t source_bytes = 0;   // of their files
-  std::uint64_t slice_end = 0;      // bytes of the copy
+  std::uint64_t planned_bytes = 0;  // expected size of the output
+  std::uint64_t source_bytes = 0;   // total size of the source files
+  std::uint64_t slice_end = 0;      // the slice ends when the output reaches this size
   bool finished = false;
 };
 
-/// The sources of copies that are in their place.
+/// The pending deletion of source segments whose copies have been installed.
 struct Compactor::Removal {
   std::shared_ptr<QueueFiles> queue;
   std::vector<SegmentName> copies;
-  std::vector<IndexFlags> flags;  // of each copy, to be written before the sources may go
+  std::vector<IndexFlags> flags;  // one per copy; written before the sources are deleted
   std::vector<SegmentName> sources;
   Status status;
 };
@@ -61,16 +61,17 @@ Compactor::Compactor(SegmentContext& context, BackgroundExecutor& executor, Segm
 Compactor::~Compactor() = default;
 
 std::uint64_t Compactor::rate() const {
-  const double times = 1 + static_cast<double>(garbage_) / static_cast<double>(kMuchGarbage);
-  return static_cast<std::uint64_t>(static_cast<double>(options_.bytes_per_second) * times);
+  const double factor = 1 + static_cast<double>(garbage_) / static_cast<double>(kRateDoublingBytes);
+  return static_cast<std::uint64_t>(static_cast<double>(options_.bytes_per_second) * factor);
 }
 
 void Compactor::poll(TimePoint now) {
   if (now > allowed_at_) {
     const double seconds = std::chrono::duration<double>(now - allowed_at_).count();
-    // What was not used is lost, but for a second's worth.
-    const double most = std::clamp(static_cast<double>(rate()), kLeastSlice, kMostSlice);
-    allowance_ = std::min(most, allowance_ + seconds * static_cast<double>(rate()));
+    // Token bucket: at most one second of unused allowance carries over.
+    const double max_allowance =
+        std::clamp(static_cast<double>(rate()), kMinSliceBytes, kMaxSliceBytes);
+    allowance_ = std::min(max_allowance, allowance_ + seconds * static_cast<double>(rate()));
     allowed_at_ = now;
   }
   now_ = now;
@@ -80,11 +81,11 @@ void Compactor::poll(TimePoint now) {
     for (auto& removal : std::exchange(removals_, {})) remove_sources(std::move(removal));
   }
   if (copy_ == nullptr) {
-    if (stopped_ || filling_reserve_ || stats_.paused || now < next_look_) return;
+    if (stopped_ || filling_reserve_ || stats_.paused || now < next_scan_) return;
     if (sweep_) sweep();
     enqueue_waiting();
-    if (!queues_.empty()) look(now);
-  } else if (!slice_running_ && !stopped_ && allowance_ >= kLeastSlice) {
+    if (!queues_.empty()) scan_queues(now);
+  } else if (!slice_running_ && !stopped_ && allowance_ >= kMinSliceBytes) {
     begin_slice();
   }
 }
@@ -95,28 +96,28 @@ void Compactor::enqueue(QueueId queue) {
 }
 
 void Compactor::enqueue_waiting() {
-if (queues_.empty() && std::exchange(credit_changed_, false)) {
-for (const QueueId queue : std::exchange(awaiting_credit_, {})) enqueue(queue);
-}
-if (now_ < next_quiet_check_) return;
-next_quiet_check_ = now_ + kTryAgain;
-for (auto at = awaiting_quiet_.begin(); at != awaiting_quiet_.end();) {
-const QueueId queue = *at++;  // advance first, because enqueue() erases the entry
-if (now_ >= deferred_.at(queue).quiet_at) enqueue(queue);
-}
+  if (queues_.empty() && std::exchange(credit_changed_, false)) {
+    for (const QueueId queue : std::exchange(awaiting_credit_, {})) enqueue(queue);
+  }
+  if (now_ < next_quiet_check_) return;
+  next_quiet_check_ = now_ + kGcRetryDelay;
+  for (auto at = awaiting_quiet_.begin(); at != awaiting_quiet_.end();) {
+    const QueueId queue = *at++;  // advance first, because enqueue() erases the entry
+    if (now_ >= deferred_.at(queue).quiet_at) enqueue(queue);
+  }
 }
 
 bool Compactor::is_quiet(QueueId queue, const SegmentTable& table) {
-const Deferred current{table.settled_count(), now_ + kQuietPeriod};
-Deferred& deferred = deferred_.try_emplace(queue, current).first->second;
-if (deferred.settled_count != current.settled_count) deferred = current;
-if (now_ >= deferred.quiet_at) return true;
-awaiting_quiet_.insert(queue);
-return false;
+  const Deferred current{table.settled_count(), now_ + kQuietPeriod};
+  Deferred& deferred = deferred_.try_emplace(queue, current).first->second;
+  if (deferred.settled_count != current.settled_count) deferred = current;
+  if (now_ >= deferred.quiet_at) return true;
+  awaiting_quiet_.insert(queue);
+  return false;
 }
 
 void Compactor::measure(TimePoint now) {
-  if (now < measured_at_ + kMeasured) return;
+  if (now < measured_at_ + kRateWindow) return;
   const double seconds = std::chrono::duration<double>(now - measured_at_).count();
   stats_.bytes_per_second =
       static_cast<std::uint64_t>(static_cast<double>(slice_bytes_ - measured_bytes_) / seconds);
@@ -141,7 +142,7 @@ Status Compactor::command(GcCommand command, std::optional<QueueId> queue) {
   switch (command) {
     case GcCommand::kRun:
       if (stats_.paused || (queue && paused_.contains(*queue))) {
-        return Status(Code::kPreconditionFailed, "collecting is paused; resume it first");
+        return Status(Code::kPreconditionFailed, "garbage collection is paused; resume it first");
       }
       if (!queue) {
         sweep_ = SegmentStore::Position{};
@@ -203,7 +204,7 @@ void Compactor::set_debt(QueueId queue, std::uint64_t bytes) {
 }
 
 void Compactor::sweep() {
-  for (int i = 0; i < kSweptAtOnce; ++i) {
+  for (int i = 0; i < kSweepBatchSize; ++i) {
     sweep_ = store_.next_queue(*sweep_);
     if (!sweep_) return;
     if (paused_.contains(sweep_->queue)) continue;
@@ -213,7 +214,9 @@ void Compactor::sweep() {
 }
 
 bool Compactor::idle() const {
-  return copy_ == nullptr && queues_.empty() && awaiting_quiet_.empty() && !(credit_changed_ && !awaiting_credit_.empty()) && !sweep_ && removals_.empty() && removing_ == 0;
+  return copy_ == nullptr && queues_.empty() && awaiting_quiet_.empty() &&
+         !(credit_changed_ && !awaiting_credit_.empty()) && !sweep_ && removals_.empty() &&
+         removing_ == 0;
 }
 
 std::vector<ShardId> Compactor::take_wanted_checkpoints() {
@@ -222,9 +225,9 @@ std::vector<ShardId> Compactor::take_wanted_checkpoints() {
   return shards;
 }
 
-void Compactor::look(TimePoint now) {
-  next_look_ = now + kBetweenLooks;
-  for (int i = 0; i < kLooksAtOnce && !queues_.empty(); ++i) {
+void Compactor::scan_queues(TimePoint now) {
+  next_scan_ = now + kScanInterval;
+  for (int i = 0; i < kMaxScansPerPoll && !queues_.empty(); ++i) {
     const QueueId queue = queues_.front();
     queues_.pop_front();
     in_queues_.erase(queue);
@@ -236,13 +239,13 @@ void Compactor::look(TimePoint now) {
 
 bool Compactor::begin_step(QueueId queue) {
   const SegmentTable* const table = store_.table(queue);
-  if (table == nullptr) {  // nothing stored any more
+  if (table == nullptr) {  // the queue has no segments left
     forced_.erase(queue);
     deferred_.erase(queue);
     set_debt(queue, 0);
     return false;
   }
-  // Not before there is something that could become garbage.
+  // Create the reserve lazily, once there are segments that could need it.
   if (reserve_ != nullptr && !has_reserve_ && !filling_reserve_ && now_ >= next_reserve_) {
     fill_reserve();
   }
@@ -253,24 +256,25 @@ bool Compactor::begin_step(QueueId queue) {
     figures.push_back(figures_of(*segment));
     garbage_ += figures.back().garbage();
   }
-  const GcThresholds own = thresholds_of(queue);
-  const bool beyond = beyond_bound(figures, own);
-  set_debt(queue, beyond ? garbage_ : 0);
+  const GcThresholds configured = thresholds_of(queue);
+  const bool over_bound = exceeds_space_bound(figures, configured);
+  set_debt(queue, over_bound ? garbage_ : 0);
   if (paused_.contains(queue)) return false;
   const bool requested = forced_.contains(queue);
-  const GcThresholds thresholds = requested ? forced(own) : own;
+  const GcThresholds thresholds = requested ? forced(configured) : configured;
   const bool needs_checkpoint = waits_for_checkpoint(figures, thresholds);
   const std::uint64_t earned = 2 * stats_.reclaimed_bytes;
   const std::uint64_t credit = earned - std::min(earned, stats_.copied_bytes);
-  const auto step = next_gc_step(figures, thresholds, credit, most_copied_);
+  const auto step = next_gc_step(figures, thresholds, credit, max_copy_bytes_);
   if (!step && !needs_checkpoint) {
-  forced_.erase(queue);
-  deferred_.erase(queue);
-  if (next_gc_step(figures, own, kNoLimit)) awaiting_credit_.insert(queue);
-  return false;
+    forced_.erase(queue);
+    deferred_.erase(queue);
+    if (next_gc_step(figures, configured, kNoLimit)) awaiting_credit_.insert(queue);
+    return false;
   }
-  // Within the space bound, wait for consumers to stop: they may be about to settle the messages that the step would copy.
-  const bool urgent = beyond || requested || has_oversized(figures, own);
+  // Within the space bound, wait for consumers to stop: they may be about to settle the messages
+  // that the step would copy.
+  const bool urgent = over_bound || requested || has_oversized(figures, configured);
   if (!urgent && !is_quiet(queue, *table)) return false;
   if (needs_checkpoint) wanted_checkpoints_.insert(store_.shard_of(queue));
   if (!step) return false;
@@ -280,21 +284,21 @@ bool Compactor::begin_step(QueueId queue) {
     return true;
   }
   CopyPlan plan = store_.begin_collecting(queue, step->first, step->count);
-  if (step->kind == GcStep::Kind::kCut) plan.split_bytes = own.segment_bytes;
+  if (step->kind == GcStep::Kind::kSplit) plan.split_bytes = configured.segment_bytes;
   copy_ = std::make_shared<Copy>(context_, store_.worker(), std::move(plan));
   copy_->planned_bytes = step->copied_bytes;
   for (std::size_t i = step->first; i < step->first + step->count; ++i) {
     copy_->source_bytes += figures[i].bytes;
   }
-  if (allowance_ >= kLeastSlice) begin_slice();
+  if (allowance_ >= kMinSliceBytes) begin_slice();
   return true;
 }
 
 GcThresholds Compactor::thresholds_of(QueueId queue) const {
   GcThresholds thresholds = options_.thresholds;
-  const auto own = overrides_.find(queue);
-  if (own == overrides_.end()) return thresholds;
-  const GcOverrides& overrides = own->second;
+  const auto configured = overrides_.find(queue);
+  if (configured == overrides_.end()) return thresholds;
+  const GcOverrides& overrides = configured->second;
   thresholds.slack_bytes = overrides.min_bytes.value_or(thresholds.slack_bytes);
   thresholds.min_bytes = overrides.min_bytes.value_or(thresholds.min_bytes);
   thresholds.slack_bytes /= std::max(1u, overrides.shared_by);
@@ -334,46 +338,47 @@ void Compactor::end_copy() {
   const CopyPlan& plan = copier.plan();
   if (!copier.status().is_ok()) {
     ++stats_.failed_copies;
-    next_look_ = now_ + kTryAgain;
+    next_scan_ = now_ + kGcRetryDelay;
     if (copier.status().code() == Code::kNoSpace) {
-      most_copied_ = copy->planned_bytes / 2;
-      if (has_reserve_) next_look_ = now_;  // before others take what it gives back
+      max_copy_bytes_ = copy->planned_bytes / 2;
+      if (has_reserve_) next_scan_ = now_;  // retry before other writers use the freed space
       release_reserve();
     }
     store_.end_collecting(plan);
-    for (const SegmentName segment : copier.indexes_made_anew()) {
+    for (const SegmentName segment : copier.rebuilt_indexes()) {
       store_.on_index_rebuilt(plan.queue, segment);
     }
-    // A queue that was deleted meanwhile takes its files with it.
+    // NOT_FOUND is expected if the queue was deleted during the copy.
     if (copier.status().code() != Code::kNotFound) {
       context_.log.warn("segments_not_collected",
                         {{"queue", plan.queue->id}, {"reason", copier.status()}});
     }
     return;
   }
-  next_look_ = now_;
-  if (!has_reserve_) next_reserve_ = now_;  // first of what it has made room for
-  // By and by: while the disk is full, each step that is too large is made in vain.
-  if (most_copied_ < options_.thresholds.segment_bytes) {
-    most_copied_ = std::max(most_copied_, copy->planned_bytes) * 2;
+  next_scan_ = now_;
+  if (!has_reserve_) next_reserve_ = now_;  // give the reclaimed space to the reserve first
+  // Raise the limit gradually: on a full disk, a copy that is too large is wasted work.
+  if (max_copy_bytes_ < options_.thresholds.segment_bytes) {
+    max_copy_bytes_ = std::max(max_copy_bytes_, copy->planned_bytes) * 2;
   } else {
-    most_copied_ = kNoLimit;
+    max_copy_bytes_ = kNoLimit;
   }
   std::vector<std::unique_ptr<Segment>> segments = copier.take_segments();
   auto removal = std::make_shared<Removal>();
-  std::uint64_t left = 0;
+  std::uint64_t output_bytes = 0;
   for (const auto& segment : segments) {
-    left += segment->disk_bytes();
+    output_bytes += segment->disk_bytes();
     removal->copies.push_back(segment->name());
   }
   const TimePoint began = clock_.now();
   auto flags = store_.install(plan, std::move(segments));
   stats_.last_pause = clock_.now() - began;
   stats_.longest_pause = std::max(stats_.longest_pause, stats_.last_pause);
-  if (!flags) return;  // the queue has gone
+  if (!flags) return;  // the queue was deleted
   ++stats_.copies;
-  stats_.copied_bytes += left;
-  stats_.reclaimed_bytes += copy->source_bytes > left ? copy->source_bytes - left : 0;
+  stats_.copied_bytes += output_bytes;
+  stats_.reclaimed_bytes +=
+      copy->source_bytes > output_bytes ? copy->source_bytes - output_bytes : 0;
   credit_changed_ = true;
   removal->queue = plan.queue;
   removal->flags = std::move(*flags);
@@ -384,18 +389,18 @@ void Compactor::end_copy() {
 
 void Compactor::fill_reserve() {
   filling_reserve_ = true;
-  next_reserve_ = now_ + kBetweenReserves;
+  next_reserve_ = now_ + kReserveRetryDelay;
   executor_.post_idle({[reserve = reserve_] { return reserve->fill(); },
                        [this] {
                          filling_reserve_ = false;
-                         has_reserve_ = reserve_->is_whole();
+                         has_reserve_ = reserve_->is_complete();
                        }});
 }
 
 void Compactor::release_reserve() {
   if (!has_reserve_) return;
   has_reserve_ = false;
-  next_reserve_ = now_ + kBetweenReserves;
+  next_reserve_ = now_ + kReserveRetryDelay;
   executor_.post({[reserve = reserve_] {
                     reserve->release();
                     return true;
@@ -403,9 +408,9 @@ void Compactor::release_reserve() {
                   {}});
 }
 
-// What was settled while the copies were made may be in the sources' indexes, as the last
-// checkpoint wants it, and in no log any more: it has to be in the copies' indexes, durably, before
-// a source goes.
+// A settlement made during the copy may be recorded only in a source's index, if a checkpoint has
+// since released its WAL record. It must be durable in the copy's index before the source is
+// deleted.
 void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
   ++removing_;
   executor_.post({[this, removal] {
@@ -421,12 +426,12 @@ void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
                     context_.log.warn("segments_not_removed",
                                       {{"queue", removal->queue->id}, {"reason", removal->status}});
                     removal->status = Status();
-                    // As they are then.
+                    // Retry with up-to-date flags.
                     for (std::size_t i = 0; i < removal->copies.size(); ++i) {
                       removal->flags[i] = store_.flags(removal->queue, removal->copies[i]);
                     }
                     removals_.push_back(removal);
-                    next_removal_ = now_ + kTryAgain;
+                    next_removal_ = now_ + kGcRetryDelay;
                   }});
 }
 
@@ -436,7 +441,7 @@ Status Compactor::write_flags(SegmentFiles& files, const Removal& removal) {
     if (flags.first >= flags.end) continue;
     const SegmentName copy = removal.copies[i];
     auto opened = files.open(*removal.queue, copy);
-    // A piece that had its last message settled is gone, and needs no flags.
+    // One output of a split may already have been fully settled and deleted.
     if (opened.status().code() == Code::kNotFound && removal.copies.size() > 1) continue;
     if (!opened.is_ok()) return opened.status();
     (*opened)->index_unsynced = true;

@@ -20,37 +20,37 @@
 
 namespace segue::storage {
 
-/// Collects the garbage of all queues' segments, one step of one queue after the other: chooses the
-/// step (next_gc_step()), has the background thread copy when it has nothing else to do and no
-/// faster than the budget allows, and puts the copy in place.
+/// Collects garbage in the segments of all queues, one step at a time. It chooses a step with
+/// next_gc_step(), runs the copy as a rate-limited, low-priority background job, and installs the
+/// result. See docs/design/garbage-collection.md.
 ///
-/// Lives on the reactor's thread.
+/// Reactor thread only.
 class Compactor {
  public:
-  /// The arguments outlive the collector; the executor is stopped before it ends.
+  /// The references must outlive the compactor. Stop the executor before destroying the compactor.
   Compactor(SegmentContext& context, BackgroundExecutor& executor, SegmentStore& store,
             GcOptions options, const Clock& clock);
   ~Compactor();
 
-  /// Goes on with what can be done now. Often.
+  /// Starts any work that is due. Call on every loop iteration.
   void poll(TimePoint now);
-  /// Begins nothing more; what is being copied is broken off at its next slice.
+  /// Stops starting new work. A copy in progress is abandoned after its current slice.
   void stop() { stopped_ = true; }
-  /// Nothing to do as the segments are now, but for what waits for a checkpoint.
+  /// Returns true if no work is running or scheduled, except work that needs a checkpoint first.
   bool idle() const;
 
-  /// Of one queue, or of all. PRECONDITION_FAILED for kRun while it is paused. kPause breaks off
-  /// nothing: a copy under way is finished.
+  /// Applies an operator's command to `queue`, or to all queues if it is nullopt. kRun returns
+  /// PRECONDITION_FAILED while paused. kPause lets a copy in progress finish.
   Status command(GcCommand command, std::optional<QueueId> queue);
   QueueGc queue(QueueId queue) const { return {paused_.contains(queue), forced_.contains(queue)}; }
-  /// From now on, for this queue.
+  /// Replaces the queue's threshold overrides.
   void set_overrides(QueueId queue, const GcOverrides& overrides);
-  /// The queue was deleted.
+  /// Discards the state of a deleted queue.
   void forget(QueueId queue);
 
-  /// A copy, or a checkpoint that lets one be made, found no space: gives it what is kept for that.
+  /// Frees the reserved disk space. Call when a copy or a checkpoint fails with NO_SPACE.
   void release_reserve();
-  /// Shards whose checkpoint would let a segment be collected. Asks once for each.
+  /// Returns and clears the list of shards that need a checkpoint before collection can continue.
   std::vector<ShardId> take_wanted_checkpoints();
   GcStats stats() const;
 
@@ -58,25 +58,26 @@ class Compactor {
   static constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
   struct Copy;
   struct Removal;
-/// A queue that has work due but is within its space bound.
-struct Deferred {
-std::uint64_t settled_count = 0;  // SegmentTable::settled_count() at the last scan
-TimePoint quiet_at;  // when the work may start, unless more messages are settled
-};
+  /// A queue that has work due but is within its space bound.
+  struct Deferred {
+    std::uint64_t settled_count = 0;  // SegmentTable::settled_count() at the last scan
+    TimePoint quiet_at;               // when the work may start, unless more messages are settled
+  };
 
   void enqueue(QueueId queue);
   void measure(TimePoint now);
   void set_debt(QueueId queue, std::uint64_t bytes);
   GcThresholds thresholds_of(QueueId queue) const;
   static GcThresholds forced(GcThresholds thresholds);
-  /// Puts some more queues in line when all are to be collected.
+  /// Enqueues the next batch of queues for a kRun command that covers all queues.
   void sweep();
-  /// Returns true if none of the queue's stored messages was settled for a while. Otherwise arranges to check again later.
+  /// Returns true if none of the queue's stored messages was settled for a while. Otherwise
+  /// arranges to check again later.
   bool is_quiet(QueueId queue, const SegmentTable& table);
   /// Enqueues the queues that were waiting to become quiet or for copy credit.
   void enqueue_waiting();
-  void look(TimePoint now);
-  /// Begins a step of the queue; false if it needs none.
+  void scan_queues(TimePoint now);
+  /// Starts the queue's next step. Returns false if there is none to start now.
   bool begin_step(QueueId queue);
   void begin_slice();
   void end_copy();
@@ -93,16 +94,16 @@ TimePoint quiet_at;  // when the work may start, unless more messages are settle
   GcStats stats_;
   TimePoint measured_at_{};
   std::uint64_t measured_bytes_ = 0;
-  std::uint64_t slice_bytes_ = 0;  // copied, whatever became of it
+  std::uint64_t slice_bytes_ = 0;  // total bytes copied, including by copies that failed
   std::unordered_map<QueueId, std::uint64_t> debts_;
   std::unordered_map<QueueId, GcOverrides> overrides_;
   std::set<QueueId> paused_;
-  std::set<QueueId> forced_;                     // to be collected beyond what the thresholds say
-  std::optional<SegmentStore::Position> sweep_;  // all up to here are in line
-  std::shared_ptr<Copy> copy_;                   // under way
+  std::set<QueueId> forced_;                     // queues with an unfinished kRun command
+  std::optional<SegmentStore::Position> sweep_;  // the last queue that sweep() enqueued
+  std::shared_ptr<Copy> copy_;                   // the copy in progress, if any
   bool slice_running_ = false;
   bool stopped_ = false;
-  std::deque<QueueId> queues_;  // that may have garbage worth a step
+  std::deque<QueueId> queues_;  // queues to scan for work
   std::set<QueueId> in_queues_;
   std::unordered_map<QueueId, Deferred> deferred_;
   std::set<QueueId> awaiting_quiet_;  // deferred queues whose quiet period has not ended
@@ -110,17 +111,17 @@ TimePoint quiet_at;  // when the work may start, unless more messages are settle
   std::set<QueueId> awaiting_credit_;  // queues with a merge that the copy credit cannot pay for
   bool credit_changed_ = false;
   std::set<ShardId> wanted_checkpoints_;
-  /// A step copies no more while it can be helped: the disk had no space for twice as much.
-  std::uint64_t most_copied_ = kNoLimit;
-  std::uint64_t garbage_ = 0;  // of the queue that was looked at last
+  /// Preferred maximum size of a copy. Set to half the size of a copy that failed with NO_SPACE.
+  std::uint64_t max_copy_bytes_ = kNoLimit;
+  std::uint64_t garbage_ = 0;  // garbage bytes in the most recently scanned queue
   double allowance_ = 0;       // bytes that may be copied now
   TimePoint now_{};
   TimePoint allowed_at_{};
-  TimePoint next_look_{};
-  std::deque<std::shared_ptr<Removal>> removals_;  // failed; tried again
+  TimePoint next_scan_{};
+  std::deque<std::shared_ptr<Removal>> removals_;  // failed removals awaiting a retry
   TimePoint next_removal_{};
   int removing_ = 0;
-  std::shared_ptr<GcReserve> reserve_;  // touched by jobs only; null if none is kept
+  std::shared_ptr<GcReserve> reserve_;  // used by background jobs; null if disabled
   bool has_reserve_ = false;
   bool filling_reserve_ = false;
   TimePoint next_reserve_{};

@@ -10,15 +10,15 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint64_t kReservePiece = 1u << 20;
+constexpr std::uint64_t kReserveChunkBytes = 1u << 20;
 
-/// With larger segments it is for those that have little left.
-constexpr std::uint64_t kMostBytes = 256u << 20;
+/// Caps the reserve. With very large segments it then suffices only for nearly empty ones.
+constexpr std::uint64_t kMaxReserveBytes = 256u << 20;
 
-/// A queue beyond its bound has a segment of which less than half is valid; the rest is for its
-/// index. The copy's two files end in blocks of their own.
+/// Returns the reserve size. A queue over its space bound has a segment that is less than half
+/// valid. Another quarter covers the index, and two blocks cover the padding of the two files.
 std::uint64_t reserved_for(std::uint64_t segment_bytes) {
-  return std::min(segment_bytes / 4 * 3, kMostBytes) + 2 * SegmentFiles::kBlock;
+  return std::min(segment_bytes / 4 * 3, kMaxReserveBytes) + 2 * SegmentFiles::kBlock;
 }
 
 }  // namespace
@@ -33,7 +33,7 @@ bool GcReserve::fill() {
   if (more.is_ok() && *more) return false;
   file_.reset();
   if (!more.is_ok()) {
-    context_.log.debug("gc_reserve_not_made", {{"reason", more.status()}});
+    context_.log.debug("gc_reserve_not_created", {{"reason", more.status()}});
     release();
   }
   return true;
@@ -41,12 +41,12 @@ bool GcReserve::fill() {
 
 Result<bool> GcReserve::fill_some() {
   if (file_ == nullptr) {
-    whole_ = is_there();
-    if (whole_) return false;
-    release();  // a part, of a life that was cut short
+    complete_ = exists();
+    if (complete_) return false;
+    release();  // delete a partial file left by a crash
     const auto free = context_.files.free_bytes(context_.root);
     if (!free.is_ok()) return free.status();
-    // The last space is for messages.
+    // Leave the last free space to messages.
     if (*free < bytes_ + bytes_ / 4) {
       return Status(Code::kNoSpace, context_.root + ": has too little free space");
     }
@@ -55,16 +55,16 @@ Result<bool> GcReserve::fill_some() {
     file_ = std::move(*file);
     written_ = 0;
   }
-  const std::string zeros(static_cast<std::size_t>(std::min(kReservePiece, bytes_ - written_)),
+  const std::string zeros(static_cast<std::size_t>(std::min(kReserveChunkBytes, bytes_ - written_)),
                           '\0');
-  const std::string_view piece = zeros;
-  SEGUE_RETURN_IF_ERROR(file_->write(written_, std::span(&piece, 1)));
-  written_ += piece.size();
-  whole_ = written_ == bytes_;
-  return !whole_;
+  const std::string_view chunk = zeros;
+  SEGUE_RETURN_IF_ERROR(file_->write(written_, std::span(&chunk, 1)));
+  written_ += chunk.size();
+  complete_ = written_ == bytes_;
+  return !complete_;
 }
 
-bool GcReserve::is_there() const {
+bool GcReserve::exists() const {
   if (!context_.files.exists(path_)) return false;
   const auto file = context_.files.open(path_, OpenMode::kRead);
   if (!file.is_ok()) return false;
@@ -73,9 +73,9 @@ bool GcReserve::is_there() const {
 }
 
 void GcReserve::release() {
-  whole_ = false;
+  complete_ = false;
   if (!context_.files.exists(path_)) return;
-  // Cut first: the space of a removed file comes back later.
+  // Truncate first, because the space of a deleted file is freed asynchronously.
   if (auto file = context_.files.open(path_, OpenMode::kReadWrite); file.is_ok()) {
     (void)(*file)->truncate(0);
   }

@@ -9,37 +9,37 @@
 
 namespace segue::storage {
 
-/// The name of the file below the data directory.
+/// The name of the reserve file in the data directory.
 inline constexpr const char* kGcReserveName = "gc.reserve";
 
-/// A file of zeros that keeps space for the copy of a segment, so that garbage is collected on a
-/// disk that others have filled to the last byte, too. Nothing depends on what is in it.
+/// A file of zeros that reserves disk space for one segment copy, so that garbage collection can
+/// run on a completely full disk. The file's content is never read.
 ///
 /// Background thread only.
 class GcReserve {
  public:
-  /// `segment_bytes`: no segment has more. The context outlives the reserve.
+  /// `segment_bytes` is the maximum segment size. `context` must outlive the reserve.
   GcReserve(SegmentContext& context, std::uint64_t segment_bytes);
 
-  /// Writes about 1 MiB; true when finished. On a disk that has no space to spare nothing is left
-  /// of it.
+  /// Writes about 1 MiB of the file. Returns true when finished. Gives up and deletes the file if
+  /// the disk has too little free space.
   bool fill();
-  bool is_whole() const { return whole_; }
-  /// Gives the space to whoever needs it.
+  bool is_complete() const { return complete_; }
+  /// Deletes the file to free its space.
   void release();
 
  private:
-  /// False: there is no more to do, or nothing can be done.
+  /// Returns true if more remains to be written.
   Result<bool> fill_some();
-  /// From an earlier life.
-  bool is_there() const;
+  /// Returns true if a full-size file already exists, for example from before a restart.
+  bool exists() const;
 
   SegmentContext& context_;
   const std::string path_;
   const std::uint64_t bytes_;
-  std::unique_ptr<File> file_;  // while it is written
+  std::unique_ptr<File> file_;  // open only while it is being filled
   std::uint64_t written_ = 0;
-  bool whole_ = false;
+  bool complete_ = false;
 };
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/gc/segment_copier.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <bit>
 #include <cstring>
@@ -13,11 +15,11 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint64_t kCopyPiece = 1u << 20;
-// Reading over a gap of this size is faster than another read.
+constexpr std::uint64_t kCopyChunkBytes = 1u << 20;
+// Reading through a gap of up to this many bytes is faster than issuing another read.
 constexpr std::uint64_t kCopyGap = 64u << 10;
-constexpr std::uint32_t kCopiedAtOnce = 4096;
-// Also part of the name until the copy is whole.
+constexpr std::uint32_t kMaxRecordsPerStep = 4096;
+// The extension of a data file until the copy is complete.
 constexpr const char* kUnfinished = ".data.new";
 
 }  // namespace
@@ -56,7 +58,7 @@ bool SegmentCopier::step() {
   }
   if (status_.is_ok()) return false;
   data_.reset();
-  if (!named_) remove_files();
+  if (!renamed_) remove_files();
   return true;
 }
 
@@ -96,21 +98,21 @@ Status SegmentCopier::copy_some() {
   const CopySource& source = plan_.sources[source_];
   auto opened = files_.open(*plan_.queue, source.name);
   if (!opened.is_ok()) return opened.status();
-  // One more than can be copied, if there is one: where it begins the record before it ends.
-  const std::uint32_t count = std::min(kCopiedAtOnce + 1, source.messages - ordinal_);
-  bool made_anew = false;
+  // Read one extra entry, if there is one: its offset marks the end of the previous record.
+  const std::uint32_t count = std::min(kMaxRecordsPerStep + 1, source.messages - ordinal_);
+  bool index_rebuilt = false;
   auto entries =
       reader_.entries(*plan_.queue, **opened, {source.name, source.messages, source.records_end},
-                      ordinal_, count, made_anew);
-  if (made_anew) made_anew_.push_back(source.name);
+                      ordinal_, count, index_rebuilt);
+  if (index_rebuilt) rebuilt_indexes_.push_back(source.name);
   if (!entries.is_ok()) return entries.status();
   if (segment_ == nullptr) {
-    // The first takes the place of all that is before it, too.
+    // The first output also covers the settled sequences before its first message.
     SEGUE_RETURN_IF_ERROR(begin(segments_.empty()
                                     ? plan_.to.first
                                     : source.name.first.next(entries->front().sequence_offset)));
   }
-  return copy_records(source, **opened, *entries, std::min(count, kCopiedAtOnce));
+  return copy_records(source, **opened, *entries, std::min(count, kMaxRecordsPerStep));
 }
 
 Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
@@ -129,7 +131,7 @@ Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
   ordinal_ = next_valid(source, base + 1);
   for (; ordinal_ - base < count; ordinal_ = next_valid(source, ordinal_ + 1)) {
     const std::size_t i = ordinal_ - base;
-    if (end_of(i) - begin > kCopyPiece || entries[i].data_offset - end > kCopyGap) break;
+    if (end_of(i) - begin > kCopyChunkBytes || entries[i].data_offset - end > kCopyGap) break;
     taken += bytes_of(i);
     full_ = !fits(taken);
     if (full_) break;
@@ -139,26 +141,27 @@ Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
   for (const std::size_t i : wanted) {
     if (entries[i].data_offset < begin || end_of(i) <= entries[i].data_offset ||
         end_of(i) > source.records_end) {
-      return Status(Code::kCorruption, from.index->path() + ": entry " + std::to_string(base + i) +
-                                           " names a place beyond the data's end");
+      return Status(Code::kCorruption,
+                    fmt::format("{}: entry {} points past the end of the data file",
+                                from.index->path(), base + i));
     }
   }
-  piece_.clear();
-  piece_.resize(static_cast<std::size_t>(end - begin));
-  piece_.pad();
-  auto read = from.data->read(begin, piece_.data(), piece_.size());
+  input_.clear();
+  input_.resize(static_cast<std::size_t>(end - begin));
+  input_.pad();
+  auto read = from.data->read(begin, input_.data(), input_.size());
   if (!read.is_ok()) return read.status();
-  // What a damaged file lacks is zeros in the copy: no record either.
-  if (*read < piece_.size()) std::memset(piece_.data() + *read, 0, piece_.size() - *read);
+  // Zero-fill the part that a truncated file lacks, so that it reads as damage in the copy too.
+  if (*read < input_.size()) std::memset(input_.data() + *read, 0, input_.size() - *read);
   for (const std::size_t i : wanted) {
     const std::uint64_t at = entries[i].data_offset - begin;
     add_record(source, entries[i],
-               piece_.view().substr(static_cast<std::size_t>(at),
+               input_.view().substr(static_cast<std::size_t>(at),
                                     static_cast<std::size_t>(end_of(i) - begin - at)));
   }
   if (!damaged_.empty()) reader_.quarantine().set_aside(damaged_);
   damaged_.clear();
-  return chunk_.size() >= kCopyPiece ? write_chunk(false) : Status();
+  return chunk_.size() >= kCopyChunkBytes ? write_chunk(false) : Status();
 }
 
 void SegmentCopier::add_record(const CopySource& source, const IndexEntry& entry,
@@ -166,11 +169,11 @@ void SegmentCopier::add_record(const CopySource& source, const IndexEntry& entry
   const QueueId queue = plan_.queue->id;
   const Sequence sequence = source.name.first.next(entry.sequence_offset);
   const auto record = MessageRecord::decode(bytes, queue);
-  const bool sound =
+  const bool intact =
       record && record->sequence == sequence && record->body_bytes == entry.body_bytes &&
       record->record_bytes() == bytes.size() &&
       MessageRecord::checksum_payload(record->payload(bytes), queue) == record->payload_checksum;
-  if (!sound) {
+  if (!intact) {
     damaged_.push_back({plan_.queue->shard, queue, plan_.queue_name, sequence,
                         reader_.quarantine().below_root(plan_.queue->data_path(source.name)),
                         entry.data_offset, std::string(bytes)});
@@ -187,16 +190,16 @@ void SegmentCopier::add_record(const CopySource& source, const IndexEntry& entry
 }
 
 Status SegmentCopier::write_chunk(bool last) {
-  const std::size_t whole = chunk_.size() / SegmentFiles::kBlock * SegmentFiles::kBlock;
-  const std::size_t left = last ? 0 : chunk_.size() - whole;
+  const std::size_t aligned_bytes = chunk_.size() / SegmentFiles::kBlock * SegmentFiles::kBlock;
+  const std::size_t tail_bytes = last ? 0 : chunk_.size() - aligned_bytes;
   if (last) chunk_.pad();
-  const std::string_view bytes = chunk_.view().substr(0, chunk_.size() - left);
+  const std::string_view bytes = chunk_.view().substr(0, chunk_.size() - tail_bytes);
   if (const Status written = data_->write(chunk_offset_, std::span(&bytes, 1)); !written.is_ok()) {
     return written;
   }
   chunk_offset_ += bytes.size();
-  std::memmove(chunk_.data(), chunk_.data() + bytes.size(), left);
-  chunk_.resize(left);
+  std::memmove(chunk_.data(), chunk_.data() + bytes.size(), tail_bytes);
+  chunk_.resize(tail_bytes);
   return {};
 }
 
@@ -236,37 +239,37 @@ Status SegmentCopier::finish_segment() {
   return {};
 }
 
-// Where a piece ends is known at its end only.
+// Rewrites the header, because the range of a split's output is known only when the output is full.
 Status SegmentCopier::write_header(Sequence replaced_last) {
-  piece_.clear();
-  piece_.resize(SegmentFiles::kBlock);
-  auto read = data_->read(0, piece_.data(), piece_.size());
+  input_.clear();
+  input_.resize(SegmentFiles::kBlock);
+  auto read = data_->read(0, input_.data(), input_.size());
   if (!read.is_ok()) return read.status();
-  SEGUE_CHECK(*read == piece_.size());
+  SEGUE_CHECK(*read == input_.size());
   SegmentHeader{plan_.queue->id, segment_->first, segment_->first, replaced_last, timed_}.encode(
-      piece_.data());
-  const std::string_view bytes = piece_.view();
+      input_.data());
+  const std::string_view bytes = input_.view();
   return data_->write(0, std::span(&bytes, 1));
 }
 
 Status SegmentCopier::finish() {
   SEGUE_CHECK(!segments_.empty());
-  // From here on they stand for the sources, once one of these is gone.
+  // Once the outputs are renamed, recovery uses them if any of their sources is missing.
   for (const auto& segment : segments_) {
     const Status renamed =
         context_.files.rename(path(segment->name(), kUnfinished), path(segment->name(), ".data"));
-    // Some would have their names, and some not.
-    if (!renamed.is_ok() && named_) context_.fatal(renamed);
+    // A failure after the first rename leaves a partial set that only recovery can clean up.
+    if (!renamed.is_ok() && renamed_) context_.fatal(renamed);
     SEGUE_RETURN_IF_ERROR(renamed);
-    named_ = true;
+    renamed_ = true;
   }
-  if (Status named = context_.files.sync_directory(plan_.queue->directory); !named.is_ok()) {
-    context_.fatal(named);
-    return named;
+  if (Status synced = context_.files.sync_directory(plan_.queue->directory); !synced.is_ok()) {
+    context_.fatal(synced);
+    return synced;
   }
-  // Given back here: megabytes, for which the reactor would have to wait.
+  // Free these large buffers here, so that the reactor does not have to.
   chunk_.shrink(0);
-  piece_.shrink(0);
+  input_.shrink(0);
   entries_ = {};
   return {};
 }

@@ -14,48 +14,50 @@
 
 namespace segue::storage {
 
-/// Copies the valid messages of segments into a new one, or of one segment into several, which are
-/// then whole and durable under their names; the sources stay. Until the last step nothing has such
-/// a name, so that a copy that is broken off counts for nothing. Records are checked on the way; a
-/// damaged one is set aside, and copied as it is, so that whoever reads the message finds out.
+/// Copies the valid messages of adjacent segments into one new segment, or splits one segment into
+/// several. The sources are not modified.
+///
+/// Outputs get their final names only once they are complete and durable, so recovery ignores an
+/// interrupted copy. Every record is verified. A damaged record is quarantined and also copied
+/// unchanged, so that a later read still reports the damage.
 ///
 /// Background thread only.
 class SegmentCopier {
  public:
-  /// The references outlive the copier.
+  /// The references must outlive the copier.
   SegmentCopier(SegmentContext& context, SegmentFiles& files, SegmentReader& reader, CopyPlan plan);
 
-  /// Copies about 1 MiB; true when finished.
+  /// Copies about 1 MiB. Returns true when the copy has finished or failed.
   bool step();
-  /// How it ended. After a failure nothing is left of the copy.
+  /// Returns the result. A failed copy deletes its partial output.
   const Status& status() const { return status_; }
-  /// What the table is to know of the copies, in order. Once, after success.
+  /// Returns the new segments' metadata in sequence order. Call once, after success.
   std::vector<std::unique_ptr<Segment>> take_segments() { return std::move(segments_); }
-  /// Bytes of the copies so far.
+  /// Returns the number of bytes produced so far.
   std::uint64_t progress_bytes() const { return done_bytes_ + chunk_offset_ + chunk_.size(); }
   const CopyPlan& plan() const { return plan_; }
-  /// An index had to be made anew: the flags in it may be behind those in the table.
-  const std::vector<SegmentName>& indexes_made_anew() const { return made_anew_; }
+  /// Returns the sources whose index was rebuilt. Their on-disk flags may be out of date.
+  const std::vector<SegmentName>& rebuilt_indexes() const { return rebuilt_indexes_; }
 
  private:
-  /// A new segment, from this message on.
+  /// Starts an output segment whose range begins at `first`.
   Status begin(Sequence first);
-  /// Copies the next records that lie near each other; sets `end_` after the last.
+  /// Copies the next group of nearby records. Sets `end_` when all sources are exhausted.
   Status copy_some();
   Status copy_records(const CopySource& source, OpenSegment& from,
                       const std::vector<IndexEntry>& entries, std::size_t count);
   void add_record(const CopySource& source, const IndexEntry& entry, std::string_view bytes);
   Status write_chunk(bool last);
-  /// Whether so many bytes of records more go into the segment.
+  /// Returns true if `bytes` more bytes of records fit in the current output segment.
   bool fits(std::uint64_t bytes) const;
-  /// Makes the segment whole, not yet under its name.
+  /// Writes the footer and index and syncs both files. The data file keeps its temporary name.
   Status finish_segment();
   Status write_header(Sequence replaced_last);
-  /// Gives all their names.
+  /// Renames all outputs to their final names.
   Status finish();
   Status sync(File& file);
   void remove_files();
-  /// The next valid ordinal of the source at or above `from`; its count of messages if none.
+  /// Returns the first valid ordinal at or above `from`, or the source's message count if none.
   static std::uint32_t next_valid(const CopySource& source, std::uint32_t from);
   std::string path(SegmentName name, const char* extension) const;
 
@@ -64,21 +66,21 @@ class SegmentCopier {
   SegmentReader& reader_;
   const CopyPlan plan_;
   std::unique_ptr<File> data_;
-  std::unique_ptr<Segment> segment_;                // being written
-  std::vector<std::unique_ptr<Segment>> segments_;  // whole
-  bool timed_ = false;                              // there may be records with arrivals
+  std::unique_ptr<Segment> segment_;                // the output being written
+  std::vector<std::unique_ptr<Segment>> segments_;  // completed outputs
+  bool timed_ = false;                              // records may carry arrival times
   std::vector<IndexEntry> entries_;
   std::size_t source_ = 0;
-  std::uint32_t ordinal_ = 0;  // of the source: all before are copied
-  bool full_ = false;          // the segment: the next message goes into another
+  std::uint32_t ordinal_ = 0;  // next message to copy from the current source
+  bool full_ = false;          // the next message needs a new output segment
   bool end_ = false;
-  bool named_ = false;
-  SegmentBuffer piece_;  // read
-  SegmentBuffer chunk_;  // to be written at chunk_offset_
+  bool renamed_ = false;
+  SegmentBuffer input_;
+  SegmentBuffer chunk_;  // output to be written at chunk_offset_
   std::uint64_t chunk_offset_ = 0;
-  std::uint64_t done_bytes_ = 0;           // of segments_
-  std::vector<QuarantineRecord> damaged_;  // of the piece that was read
-  std::vector<SegmentName> made_anew_;
+  std::uint64_t done_bytes_ = 0;           // total size of segments_
+  std::vector<QuarantineRecord> damaged_;  // damaged records found in input_
+  std::vector<SegmentName> rebuilt_indexes_;
   Status status_;
 };
 

@@ -9,25 +9,25 @@ namespace segue::storage {
 
 namespace {
 
-/// Longest run of segments that one merge looks at.
+/// Maximum number of segments in one merge.
 constexpr std::size_t kMaxMerged = 64;
-/// A merge that gives back little is for many small segments only.
-constexpr std::size_t kManySmall = 4;
-/// Bytes copied for one given back, at most.
+/// A merge that reclaims little space must combine at least this many segments.
+constexpr std::size_t kMinSmallMergeCount = 4;
+/// Maximum number of bytes copied per byte reclaimed.
 constexpr std::uint64_t kCopiedPerReclaimed = 2;
 
-bool worth_it(const GcStep& step) {
+bool is_worthwhile(const GcStep& step) {
   return step.copied_bytes <= kCopiedPerReclaimed * step.reclaimed_bytes;
 }
 
-/// Whether `one` gives back more for each byte copied.
+/// Returns true if `one` reclaims more per byte copied than `other`.
 bool better(const GcStep& one, const GcStep& other) {
   return static_cast<double>(one.reclaimed_bytes) * static_cast<double>(other.copied_bytes + 1) >
          static_cast<double>(other.reclaimed_bytes) * static_cast<double>(one.copied_bytes + 1);
 }
 
 bool is_oversized(const SegmentFigures& segment, const GcThresholds& thresholds) {
-  // One with a single message stays as large as that is.
+  // A segment with a single message cannot be split.
   return segment.state == SegmentState::kSealed && segment.valid > 1 &&
          segment.data_bytes > thresholds.segment_bytes + SegmentFooter::kSize;
 }
@@ -42,23 +42,23 @@ bool is_mostly_garbage(const SegmentFigures& segment) {
   return segment.valid_bytes < segment.garbage();
 }
 
-class Choice {
+class StepSelector {
  public:
-  Choice(std::span<const SegmentFigures> segments, const GcThresholds& thresholds,
-         std::uint64_t most_bytes)
-      : segments_(segments), thresholds_(thresholds), most_bytes_(most_bytes) {}
+  StepSelector(std::span<const SegmentFigures> segments, const GcThresholds& thresholds,
+               std::uint64_t max_bytes)
+      : segments_(segments), thresholds_(thresholds), max_bytes_(max_bytes) {}
 
   std::optional<GcStep> next(std::uint64_t credit) {
     for (std::size_t i = 0; i < segments_.size(); ++i) {
       if (!is_oversized(segments_[i], thresholds_)) continue;
-      offer({GcStep::Kind::kCut, i, 1, segments_[i].valid_bytes, segments_[i].garbage()});
+      offer({GcStep::Kind::kSplit, i, 1, segments_[i].valid_bytes, segments_[i].garbage()});
       if (best_) return best_;
     }
     for (std::size_t i = 0; i < segments_.size(); ++i) {
       if (is_garbage(segments_[i], thresholds_)) offer_one(i);
       offer_merges(i, credit);
     }
-    if (!best_ && beyond_bound(segments_, thresholds_)) {
+    if (!best_ && exceeds_space_bound(segments_, thresholds_)) {
       for (std::size_t i = 0; i < segments_.size(); ++i) {
         if (is_mostly_garbage(segments_[i])) offer_one(i);
       }
@@ -69,7 +69,7 @@ class Choice {
 
  private:
   void offer(const GcStep& step) {
-    if (step.kind != GcStep::Kind::kSeal && step.copied_bytes > most_bytes_) {
+    if (step.kind != GcStep::Kind::kSeal && step.copied_bytes > max_bytes_) {
       if (!smallest_ || step.copied_bytes < smallest_->copied_bytes) smallest_ = step;
     } else if (!best_ || better(step, *best_)) {
       best_ = step;
@@ -78,8 +78,8 @@ class Choice {
 
   void offer_one(std::size_t at) {
     const SegmentFigures& segment = segments_[at];
-    if (segment.state == SegmentState::kFull) return;  // until a checkpoint has sealed it
-    // A sealed one without a valid message is dropped, without a step.
+    if (segment.state == SegmentState::kFull) return;  // a checkpoint must seal it first
+    // A sealed segment with no valid message is deleted without a GC step.
     if (segment.state == SegmentState::kSealed && segment.valid == 0) return;
     const auto kind =
         segment.state == SegmentState::kActive ? GcStep::Kind::kSeal : GcStep::Kind::kCompact;
@@ -104,10 +104,10 @@ class Choice {
       step.reclaimed_bytes += segment.garbage();
       largest = std::max(largest, segment.valid_bytes);
       if (step.count < 2) continue;
-      if (worth_it(step)) {
+      if (is_worthwhile(step)) {
         offer(step);
-      } else if (step.count >= kManySmall && largest <= step.copied_bytes / 2 &&
-                 step.copied_bytes <= std::min(credit, most_bytes_) &&
+      } else if (step.count >= kMinSmallMergeCount && largest <= step.copied_bytes / 2 &&
+                 step.copied_bytes <= std::min(credit, max_bytes_) &&
                  (!small_merge_ || step.count > small_merge_->count)) {
         small_merge_ = step;
       }
@@ -116,9 +116,9 @@ class Choice {
 
   const std::span<const SegmentFigures> segments_;
   const GcThresholds& thresholds_;
-  const std::uint64_t most_bytes_;
+  const std::uint64_t max_bytes_;
   std::optional<GcStep> best_;
-  std::optional<GcStep> smallest_;  // of those that copy more than most_bytes_
+  std::optional<GcStep> smallest_;  // the smallest step that exceeds max_bytes_
   std::optional<GcStep> small_merge_;
 };
 
@@ -137,11 +137,11 @@ SegmentFigures figures_of(const Segment& segment) {
   if (figures.valid == 0) return figures;
   const std::uint64_t fixed =
       SegmentHeader::kSize + (segment.state == SegmentState::kSealed ? SegmentFooter::kSize : 0);
-  // In a segment with arrivals nearly all have one.
+  // Assume that every record of a timed segment has an arrival time; nearly all do.
   const std::uint64_t head = MessageRecord::size(segment.timed);
   const std::uint64_t records =
       std::min(head * figures.messages, segment.data_bytes - fixed - segment.body_bytes);
-  // Messages' headers are not counted one by one; those of a queue are much alike.
+  // Use the average message header size, because individual sizes are not tracked.
   const std::uint64_t headers = segment.data_bytes - fixed - records - segment.body_bytes;
   figures.valid_bytes = fixed + IndexEntry::place(figures.valid, segment.timed) +
                         records * figures.valid / figures.messages +
@@ -149,7 +149,7 @@ SegmentFigures figures_of(const Segment& segment) {
   return figures;
 }
 
-bool beyond_bound(std::span<const SegmentFigures> segments, const GcThresholds& thresholds) {
+bool exceeds_space_bound(std::span<const SegmentFigures> segments, const GcThresholds& thresholds) {
   std::uint64_t bytes = 0;
   std::uint64_t valid = 0;
   for (const SegmentFigures& segment : segments) {
@@ -167,13 +167,13 @@ bool has_oversized(std::span<const SegmentFigures> segments, const GcThresholds&
 
 std::optional<GcStep> next_gc_step(std::span<const SegmentFigures> segments,
                                    const GcThresholds& thresholds, std::uint64_t credit,
-                                   std::uint64_t most_bytes) {
-  return Choice(segments, thresholds, most_bytes).next(credit);
+                                   std::uint64_t max_bytes) {
+  return StepSelector(segments, thresholds, max_bytes).next(credit);
 }
 
 bool waits_for_checkpoint(std::span<const SegmentFigures> segments,
                           const GcThresholds& thresholds) {
-  const bool beyond = beyond_bound(segments, thresholds);
+  const bool beyond = exceeds_space_bound(segments, thresholds);
   return std::any_of(segments.begin(), segments.end(), [&](const SegmentFigures& segment) {
     return segment.state == SegmentState::kFull && segment.valid > 0 &&
            (is_garbage(segment, thresholds) || (beyond && is_mostly_garbage(segment)));

@@ -10,39 +10,39 @@
 
 namespace segue::storage {
 
-/// A segment as the policy sees it. Bytes with records' and index entries' overhead.
+/// The policy's view of a segment. Byte counts include record and index overhead.
 struct SegmentFigures {
   Sequence first;
   Sequence last;
   SegmentState state = SegmentState::kSealed;
   SegmentWork work = SegmentWork::kNone;
-  std::uint64_t bytes = 0;        // of the files
-  std::uint64_t valid_bytes = 0;  // that a copy of it would have
+  std::uint64_t bytes = 0;        // size of the data and index files
+  std::uint64_t valid_bytes = 0;  // size that a compacted copy would have
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
-  std::uint64_t data_bytes = 0;  // of the .data file alone
+  std::uint64_t data_bytes = 0;  // size of the data file alone
 
   std::uint64_t garbage() const { return bytes > valid_bytes ? bytes - valid_bytes : 0; }
 };
 
-/// The figures of a segment of a table.
+/// Computes the policy's view of `segment`.
 SegmentFigures figures_of(const Segment& segment);
 
-/// Whether a queue's files have more than twice their valid bytes and `slack_bytes`.
-bool beyond_bound(std::span<const SegmentFigures> segments, const GcThresholds& thresholds);
+/// Returns true if the segments exceed the space bound: twice their valid bytes plus `slack_bytes`.
+bool exceeds_space_bound(std::span<const SegmentFigures> segments, const GcThresholds& thresholds);
 
-/// Whether one of them is to be cut.
+/// Returns true if a sealed segment is larger than `segment_bytes` and can be split.
 bool has_oversized(std::span<const SegmentFigures> segments, const GcThresholds& thresholds);
 
 struct GcStep {
   enum class Kind {
-    kSeal,     // the active segment: complete it, so that it can be collected
-    kCompact,  // one sealed segment: copy what is valid
-    kMerge,    // several sealed ones, side by side: copy what is valid into one
-    kCut,      // a sealed one beyond `segment_bytes`: copy what is valid into several
+    kSeal,     // close the active segment, so that it can be collected
+    kCompact,  // copy the valid messages of one sealed segment
+    kMerge,    // copy the valid messages of adjacent sealed segments into one
+    kSplit,    // copy a sealed segment larger than `segment_bytes` into several
   };
   Kind kind = Kind::kCompact;
-  std::size_t first = 0;  // of the segments
+  std::size_t first = 0;  // index of the first source segment
   std::size_t count = 1;
   std::uint64_t copied_bytes = 0;
   std::uint64_t reclaimed_bytes = 0;
@@ -50,26 +50,23 @@ struct GcStep {
   bool operator==(const GcStep&) const = default;
 };
 
-/// What to do next with a queue's segments (in order; drops are done already), most bytes given
-/// back for each byte copied first; nothing when it is not worth it. `credit`: bytes that copying
-/// may cost beyond what it gives back, earned by former steps; merges of small segments that hold
-/// little garbage are paid from it, so that in all never more than two bytes are copied for one
-/// given back.
+/// Returns the step that reclaims the most bytes per byte copied, or nullopt if none is worthwhile.
+/// `segments` are one queue's segments in order. Splitting an oversized segment takes priority, so
+/// that later steps copy at most `segment_bytes`.
 ///
-/// A segment that is larger than `segment_bytes`, since that was lowered, is cut first of all, so
-/// that no later step copies more than that; copying it gives back what is garbage in it.
+/// `credit` is the number of bytes that may be spent on merging small segments with little garbage.
+/// Earlier steps earn it, which keeps the total at no more than two bytes copied per byte
+/// reclaimed.
 ///
-/// `most_bytes`: more than that was not found free on the disk. Steps that copy no more go first;
-/// if there is none, it is the one that copies least: it may fit, and gives back most likely.
+/// Steps that copy at most `max_bytes` are preferred. If there is none, returns the smallest step,
+/// which has the best chance of fitting on a full disk.
 ///
-/// When nothing is left to do, the files of the queue have no more than twice their valid bytes and
-/// `slack_bytes`.
+/// When no step is left and no checkpoint is needed, the queue is within its space bound.
 std::optional<GcStep> next_gc_step(
     std::span<const SegmentFigures> segments, const GcThresholds& thresholds, std::uint64_t credit,
-    std::uint64_t most_bytes = std::numeric_limits<std::uint64_t>::max());
+    std::uint64_t max_bytes = std::numeric_limits<std::uint64_t>::max());
 
-/// Whether a complete segment is worth collecting, by a threshold or since the queue is beyond its
-/// bound, and only has to be sealed, by a checkpoint.
+/// Returns true if a full segment is worth collecting but must first be sealed by a checkpoint.
 bool waits_for_checkpoint(std::span<const SegmentFigures> segments, const GcThresholds& thresholds);
 
 }  // namespace segue::storage

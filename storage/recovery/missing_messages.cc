@@ -28,7 +28,7 @@ void MissingMessages::join(std::vector<Range>& ranges) {
   std::sort(ranges.begin(), ranges.end());
   std::size_t end = 0;
   for (const Range& range : ranges) {
-    // A range's end may be the highest number there is.
+    // Avoid `second + 1`, which overflows for a range that ends at the maximum sequence.
     if (end > 0 &&
         (range.first <= ranges[end - 1].second || range.first - 1 == ranges[end - 1].second)) {
       ranges[end - 1].second = std::max(ranges[end - 1].second, range.second);

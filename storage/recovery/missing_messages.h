@@ -12,36 +12,36 @@
 
 namespace segue::storage {
 
-/// Tells lost segments from those that were removed: what the log says of their messages is taken
-/// off what they had. One thread.
+/// Distinguishes lost segment files from deliberately deleted ones. A missing segment's messages
+/// count as lost unless the WAL contains them or their settlement. Not thread-safe.
 class MissingMessages {
  public:
   struct Loss {
     QueueId queue;
-    std::uint64_t messages = 0;  // at least
+    std::uint64_t messages = 0;  // a lower bound
     std::uint64_t files = 0;
-    std::string path;  // of the first file
+    std::string path;  // the first lost file
 
     bool operator==(const Loss&) const = default;
   };
 
   void add(const MissingSegment& segment);
   bool empty() const { return queues_.empty(); }
-  /// The log, behind the checkpoint, has these messages or their settling.
+  /// Records that the WAL after the checkpoint contains these messages or their settlement.
   void found_in_log(QueueId queue, Sequence first, Sequence last);
-  /// The queue was deleted, or never outlives a restart.
+  /// Ignores a queue that was deleted or is not durable.
   void forget(QueueId queue) { queues_.erase(queue); }
-  /// By queue, those that have lost something.
+  /// Returns one entry for each queue that lost messages.
   std::vector<Loss> losses() const;
 
  private:
-  using Range = std::pair<std::uint64_t, std::uint64_t>;  // both included
+  using Range = std::pair<std::uint64_t, std::uint64_t>;  // inclusive
   struct Queue {
     std::vector<MissingSegment> segments;
     std::vector<Range> found;
-    std::size_t joined = 0;  // how many they were when they were last put together
+    std::size_t joined = 0;  // size of `found` after the last join()
   };
-  /// Sorts ranges and joins those that touch.
+  /// Sorts `ranges` and merges overlapping or adjacent ones.
   static void join(std::vector<Range>& ranges);
 
   std::map<QueueId, Queue> queues_;

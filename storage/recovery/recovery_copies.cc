@@ -1,5 +1,7 @@
 #include "storage/recovery/recovery_copies.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -10,8 +12,8 @@ namespace segue::storage {
 
 namespace {
 
-/// A segment that may have copies, and the parts of its range for which none stands so far: a
-/// segment that was cut has several, which may have been copied further, or have gone, one by one.
+/// A segment that may have been copied, and the parts of its range that no copy covers yet. A split
+/// produces several copies, each of which may since have been copied again or deleted.
 struct Source {
   NamedSegment named;
   std::vector<std::pair<Sequence, Sequence>> parts;
@@ -25,28 +27,28 @@ struct Source {
              return part.first <= copy.replaced_last && part.second >= copy.replaced_first;
            });
   }
-  /// The copy stands for its part of a segment that is gone.
-  void take_out(const FoundCopy& copy) {
-    std::vector<std::pair<Sequence, Sequence>> left;
+  /// Removes the range that `copy` covers from this deleted segment.
+  void subtract(const FoundCopy& copy) {
+    std::vector<std::pair<Sequence, Sequence>> uncovered;
     for (const auto& [first, last] : parts) {
       if (first < copy.replaced_first) {
-        left.emplace_back(first, std::min(last, Sequence{copy.replaced_first.value - 1}));
+        uncovered.emplace_back(first, std::min(last, Sequence{copy.replaced_first.value - 1}));
       }
       if (last > copy.replaced_last) {
-        left.emplace_back(std::max(first, copy.replaced_last.next()), last);
+        uncovered.emplace_back(std::max(first, copy.replaced_last.next()), last);
       }
     }
-    parts = std::move(left);
+    parts = std::move(uncovered);
     named.segment.valid -= std::min(named.segment.valid, copy.segment.valid);
   }
 };
 
-Status damaged(const std::string& path, const std::string& what) {
+Status damaged(const std::string& path, const std::string& problem) {
   return Status(Code::kCorruption,
-                path + ": " + what +
-                    "; it is a copy of segments that may be gone. Restore the file, or let segue "
-                    "check --repair "
-                    "go on with what is found in it, or without it if the segments are there");
+                fmt::format("{}: {}. The file is a compacted copy whose source segments may have "
+                            "been deleted. Restore it from a backup, or run segue check --repair "
+                            "to salvage its messages or fall back to the sources",
+                            path, problem));
 }
 
 /// Reads a copy's header and footer.
@@ -56,8 +58,8 @@ Result<FoundCopy> read_copy(SegmentContext& context, QueueId queue, const std::s
   if (!data.is_ok()) return data.status();
   auto size = (*data)->size();
   if (!size.is_ok()) return size.status();
-  constexpr std::uint64_t kLeast = SegmentHeader::kSize + SegmentFooter::kSize;
-  if (*size < kLeast) return damaged(path, "is cut off at offset " + std::to_string(*size));
+  constexpr std::uint64_t kMinFileBytes = SegmentHeader::kSize + SegmentFooter::kSize;
+  if (*size < kMinFileBytes) return damaged(path, fmt::format("is truncated at offset {}", *size));
   const auto at = [&](std::uint64_t offset, std::size_t bytes) -> Result<std::string> {
     std::string read(bytes, '\0');
     auto got = (*data)->read(offset, read.data(), bytes);
@@ -74,12 +76,12 @@ Result<FoundCopy> read_copy(SegmentContext& context, QueueId queue, const std::s
   if (!header.is_ok()) return damaged(path, header.status().message() + " at offset 0");
   const auto footer = SegmentFooter::decode(*foot);
   if (!footer.is_ok()) {
-    return damaged(path, footer.status().message() + " at offset " + std::to_string(end));
+    return damaged(path, fmt::format("{} at offset {}", footer.status().message(), end));
   }
   if (header->queue != queue || header->first != name.first || footer->queue != queue ||
       footer->records_end != end || footer->first != name.first || footer->last < name.first ||
       header->replaced_last < footer->last || header->replaced_first != name.first) {
-    return damaged(path, "does not fit its name at offset 0");
+    return damaged(path, "the header at offset 0 does not match the file name or the footer");
   }
   FoundCopy copy;
   copy.segment = {name.first,       name.generation,  footer->last, *size,
@@ -112,7 +114,7 @@ SegmentChoice choose_segments(std::vector<NamedSegment> named, std::vector<Found
         choice.replaced.push_back(source.named.segment.name());
         return true;
       }
-      source.take_out(copy);
+      source.subtract(copy);
       return source.parts.empty();
     });
     sources.emplace_back(NamedSegment{copy.segment, true});
@@ -185,11 +187,12 @@ Result<std::optional<HeaderName>> names_another_segment(FileSystem& files, const
 }
 
 Status hides_a_copy(const std::string& path) {
-  return Status(Code::kCorruption,
-                path +
-                    ": is another segment's, as its header at offset 0 says, and hides a copy of "
-                    "the one that should be here. Put the right file there, or none; or let "
-                    "segue check --repair move it away");
+  return Status(
+      Code::kCorruption,
+      fmt::format(
+          "{}: the header at offset 0 belongs to another segment, and the file hides a copy of the "
+          "expected segment. Restore the correct file, or move this one out of the directory",
+          path));
 }
 
 }  // namespace segue::storage

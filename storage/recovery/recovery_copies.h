@@ -10,59 +10,59 @@
 
 namespace segue::storage {
 
-/// A segment that the last checkpoint names.
+/// A segment listed in the last checkpoint.
 struct NamedSegment {
   CheckpointSegment segment;
-  bool there = true;  // its messages are on disk
+  bool there = true;  // its data file exists
 };
 
-/// A whole copy that the last checkpoint does not name.
+/// A complete garbage collection copy that the last checkpoint does not list.
 struct FoundCopy {
   CheckpointSegment segment;
   Sequence replaced_first;
   Sequence replaced_last;
 };
 
-/// Which files a queue goes on with.
+/// Recovery's decision on which of a queue's segments to keep.
 struct SegmentChoice {
-  std::vector<CheckpointSegment> segments;  // in order
-  std::vector<SegmentName> replaced;        // a copy stands for them
-  std::vector<SegmentName> discarded;       // copies whose sources are all there
-  std::vector<CheckpointSegment> missing;   // named, not there, and no copy stands for them
+  std::vector<CheckpointSegment> segments;  // segments to keep, in sequence order
+  std::vector<SegmentName> replaced;        // sources superseded by a copy
+  std::vector<SegmentName> discarded;       // copies whose sources all still exist
+  std::vector<CheckpointSegment> missing;   // listed, but neither on disk nor covered by a copy
 };
 
-/// Decides between copies and what they were copied from, after a crash at any moment. A copy is
-/// whole before it has its name, and its flags are at least those of the last checkpoint before the
-/// first of its sources is removed. So: when all sources of a copy are there, they are the truth
-/// (the copy may lack flags that a checkpoint has written to them since); when one is missing, the
-/// copy is. Copies of copies are decided in the order in which they were made.
+/// Chooses between garbage collection copies and their sources after a crash.
+///
+/// If all sources of a copy exist, the sources win, because the copy may lack flags that a later
+/// checkpoint wrote. Otherwise the copy wins, because its flags are made durable before any source
+/// is deleted. Copies of copies are resolved in the order they were created.
 SegmentChoice choose_segments(std::vector<NamedSegment> named, std::vector<FoundCopy> copies);
 
-/// The whole copies among `names`, the files of the directory, that are not in `named`. CORRUPTION
-/// names the file: one that has a copy's name is whole, or was damaged.
+/// Returns the copies in the directory listing `names` that are not in `named`. A copy is complete
+/// before it gets its name, so an incomplete one is reported as CORRUPTION.
 Result<std::vector<FoundCopy>> find_copies(SegmentContext& context, QueueId queue,
                                            const std::string& directory,
                                            const std::vector<std::string>& names,
                                            const std::vector<CheckpointSegment>& named);
 
-/// Named segments of which a copy may have to take the place, but that a file hides: it has their
-/// name, and says that it is another segment's. The paths.
+/// Returns the paths of files that have the name of a copy's source but the header of a different
+/// segment. Such a file would make recovery discard a copy that is still needed.
 Result<std::vector<std::string>> find_hiding_files(SegmentContext& context, QueueId queue,
                                                    const std::string& directory,
                                                    const std::vector<NamedSegment>& named,
                                                    const std::vector<FoundCopy>& copies);
 
-/// A segment, as a file's header names it.
+/// A segment's identity according to its file header.
 struct HeaderName {
   QueueId queue;
   Sequence first;
 };
-/// What the file's header says, if it is whole, and not that of a segment of this queue with this
-/// name.
+/// Returns the identity in the file's header if the header is intact and does not match `queue` and
+/// `name`. Otherwise returns nullopt.
 Result<std::optional<HeaderName>> names_another_segment(FileSystem& files, const std::string& path,
                                                         QueueId queue, SegmentName name);
 
-/// CORRUPTION for the first of these files.
+/// Returns the CORRUPTION error for a file reported by find_hiding_files().
 Status hides_a_copy(const std::string& path);
 
 }  // namespace segue::storage

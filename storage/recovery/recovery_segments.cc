@@ -1,5 +1,7 @@
 #include "storage/recovery/recovery_segments.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <charconv>
 #include <memory>
@@ -22,8 +24,8 @@ std::optional<ShardId> shard_of_directory_name(std::string_view name) {
   return ShardId{number};
 }
 
-std::uint64_t records_end(const CheckpointSegment& named) {
-  return named.data_bytes - (named.sealed ? SegmentFooter::kSize : 0);
+std::uint64_t records_end(const CheckpointSegment& listed) {
+  return listed.data_bytes - (listed.sealed ? SegmentFooter::kSize : 0);
 }
 
 bool contains(const std::vector<std::string>& names, const std::string& name) {
@@ -56,7 +58,7 @@ Status SegmentRecovery::recover_shard(ShardId shard, const std::string& director
   if (!read.is_ok()) return read.status();
   if (context_.files.exists(directory + "/checkpoint.new")) {
     changes_.emplace_back([this, path = directory + "/checkpoint.new"] {
-      remove_file(path, "a checkpoint that was not finished");
+      remove_file(path, "unfinished checkpoint");
       return Status();
     });
   }
@@ -68,44 +70,44 @@ Status SegmentRecovery::recover_shard(ShardId shard, const std::string& director
   const std::string queues = directory + "/queues";
   auto names = list_if_there(context_.files, queues);
   if (!names.is_ok()) return names.status();
-  std::set<std::string> named;
+  std::set<std::string> listed;
   for (const CheckpointQueue& queue : checkpoint.queues) {
-    named.insert(queue.directory);
+    listed.insert(queue.directory);
     SEGUE_RETURN_IF_ERROR(recover_queue(queues, queue, recovered));
     if (store_.table(queue.id) != nullptr) recovered.queues.push_back(store_.stored(queue.id));
   }
   for (const std::string& name : *names) {
-    if (!named.contains(name)) unnamed_directories_.push_back(queues + "/" + name);
+    if (!listed.contains(name)) unlisted_directories_.push_back(queues + "/" + name);
   }
   if (read->has_value()) shards.push_back(std::move(recovered));
   return {};
 }
 
-Status SegmentRecovery::recover_queue(const std::string& parent, const CheckpointQueue& named,
+Status SegmentRecovery::recover_queue(const std::string& parent, const CheckpointQueue& listed,
                                       RecoveredShard& recovered) {
   auto files =
-      std::make_shared<QueueFiles>(named.id, recovered.shard, parent + "/" + named.directory);
+      std::make_shared<QueueFiles>(listed.id, recovered.shard, parent + "/" + listed.directory);
   auto names = list_if_there(context_.files, files->directory);
   if (!names.is_ok()) return names.status();
-  files->made = !names->empty();
-  auto copies = find_copies(context_, named.id, files->directory, *names, named.segments);
+  files->created = !names->empty();
+  auto copies = find_copies(context_, listed.id, files->directory, *names, listed.segments);
   if (!copies.is_ok()) return copies.status();
   std::vector<NamedSegment> checkpointed;
-  for (const CheckpointSegment& segment : named.segments) {
+  for (const CheckpointSegment& segment : listed.segments) {
     const std::string data = segment_file_name(segment.name(), ".data");
     checkpointed.push_back({segment, contains(*names, data)});
     if (checkpointed.back().there) continue;
-    // Its messages were all settled after the checkpoint, or a copy has them, or it was lost.
+    // The segment was fully settled after the checkpoint, replaced by a copy, or lost.
     context_.log.info("segment_was_removed",
-                      {{"queue", named.id}, {"path", files->directory + "/" + data}});
+                      {{"queue", listed.id}, {"path", files->directory + "/" + data}});
   }
-  auto hiding = find_hiding_files(context_, named.id, files->directory, checkpointed, *copies);
+  auto hiding = find_hiding_files(context_, listed.id, files->directory, checkpointed, *copies);
   if (!hiding.is_ok()) return hiding.status();
   if (!hiding->empty()) return hides_a_copy(hiding->front());
   const SegmentChoice choice = choose_segments(std::move(checkpointed), std::move(*copies));
   for (const CheckpointSegment& segment : choice.missing) {
     recovered.missing.push_back(
-        {named.id, files->data_path(segment.name()), segment.first, segment.last, segment.valid});
+        {listed.id, files->data_path(segment.name()), segment.first, segment.last, segment.valid});
   }
   finish_copies(files, choice);
   std::set<std::string> known{"queue_stat"};
@@ -113,14 +115,14 @@ Status SegmentRecovery::recover_queue(const std::string& parent, const Checkpoin
   for (const CheckpointSegment& segment : choice.segments) {
     known.insert(segment_file_name(segment.name(), ".data"));
     known.insert(segment_file_name(segment.name(), ".index"));
-    const bool newest = segment.name() == named.segments.back().name();
+    const bool newest = segment.name() == listed.segments.back().name();
     SEGUE_RETURN_IF_ERROR(recover_segment(files, segment, newest, table));
   }
   for (const std::string& name : *names) {
     if (known.contains(name)) continue;
     auto segment = segment_of_file_name(name, ".data");
     if (!segment) segment = segment_of_file_name(name, ".index");
-    unnamed_files_.push_back({named.id, files->directory + "/" + name, segment});
+    unlisted_files_.push_back({listed.id, files->directory + "/" + name, segment});
   }
   store_.add_recovered(std::move(files), std::move(table));
   return {};
@@ -140,54 +142,57 @@ void SegmentRecovery::finish_copies(const Queue& queue, const SegmentChoice& cho
   if (choice.discarded.empty()) return;
   changes_.emplace_back([this, queue, discarded = choice.discarded] {
     for (const SegmentName segment : discarded) {
-      remove_file(queue->data_path(segment), "a copy that was not needed any more");
-      remove_file(queue->index_path(segment), "a copy that was not needed any more");
+      remove_file(queue->data_path(segment), "redundant compaction output");
+      remove_file(queue->index_path(segment), "redundant compaction output");
     }
-    // One that came back when its sources are gone would be taken for the truth.
+    // Make the deletion durable. A stale copy that reappeared after its sources were deleted would
+    // be trusted.
     return context_.files.sync_directory(queue->directory);
   });
 }
 
-Status SegmentRecovery::recover_segment(const Queue& queue, const CheckpointSegment& named,
+Status SegmentRecovery::recover_segment(const Queue& queue, const CheckpointSegment& listed,
                                         bool newest, SegmentTable& table) {
   auto segment = std::make_unique<Segment>();
-  segment->first = named.first;
-  segment->generation = named.generation;
-  segment->data_bytes = named.data_bytes;
+  segment->first = listed.first;
+  segment->generation = listed.generation;
+  segment->data_bytes = listed.data_bytes;
   segment->changed = false;
-  segment->state = named.sealed ? SegmentState::kSealed
-                   : newest     ? SegmentState::kActive
-                                : SegmentState::kFull;
-  const auto data_bytes = cut_data(*queue, named);
+  segment->state = listed.sealed ? SegmentState::kSealed
+                   : newest      ? SegmentState::kActive
+                                 : SegmentState::kFull;
+  const auto data_bytes = plan_data_truncation(*queue, listed);
   if (!data_bytes.is_ok()) return data_bytes.status();
-  SEGUE_RETURN_IF_ERROR(recover_index(queue, named, *segment));
-  if (*data_bytes < named.data_bytes) report_short_data(*queue, named, *data_bytes);
-  segment->written_end = records_end(named);
+  SEGUE_RETURN_IF_ERROR(recover_index(queue, listed, *segment));
+  if (*data_bytes < listed.data_bytes) report_short_data(*queue, listed, *data_bytes);
+  segment->written_end = records_end(listed);
   if (segment->messages() > 0) table.add_recovered(std::move(segment));
   return {};
 }
 
-Result<std::uint64_t> SegmentRecovery::cut_data(QueueFiles& queue, const CheckpointSegment& named) {
-  const std::string path = queue.data_path(named.name());
+Result<std::uint64_t> SegmentRecovery::plan_data_truncation(QueueFiles& queue,
+                                                            const CheckpointSegment& listed) {
+  const std::string path = queue.data_path(listed.name());
   auto data = context_.files.open(path, OpenMode::kRead);
   if (!data.is_ok()) return data.status();
-  SEGUE_RETURN_IF_ERROR(check_place(queue, named, **data));
+  SEGUE_RETURN_IF_ERROR(check_place(queue, listed, **data));
   auto size = (*data)->size();
-  if (size.is_ok() && *size > named.data_bytes && !named.sealed) cut(path, named.data_bytes);
+  if (size.is_ok() && *size > listed.data_bytes && !listed.sealed)
+    plan_truncation(path, listed.data_bytes);
   return size;
 }
 
-void SegmentRecovery::cut(const std::string& path, std::uint64_t size) {
+void SegmentRecovery::plan_truncation(const std::string& path, std::uint64_t size) {
   changes_.emplace_back([this, path, size] {
     auto file = context_.files.open(path, OpenMode::kReadWrite);
     return file.is_ok() ? (*file)->truncate(size) : file.status();
   });
 }
 
-void SegmentRecovery::report_short_data(QueueFiles& queue, const CheckpointSegment& named,
+void SegmentRecovery::report_short_data(QueueFiles& queue, const CheckpointSegment& listed,
                                         std::uint64_t bytes) {
   std::uint64_t lost = 0;
-  auto index = context_.files.open(queue.index_path(named.name()), OpenMode::kRead);
+  auto index = context_.files.open(queue.index_path(listed.name()), OpenMode::kRead);
   if (index.is_ok()) {
     const auto count = [&](std::span<const IndexEntry> entries) {
       for (const IndexEntry& entry : entries) {
@@ -196,120 +201,116 @@ void SegmentRecovery::report_short_data(QueueFiles& queue, const CheckpointSegme
         lost += entry.valid() && end > bytes;
       }
     };
-    (void)scan_index(**index, queue.id, named.first, named.messages, records_end(named), count);
+    (void)scan_index(**index, queue.id, listed.first, listed.messages, records_end(listed), count);
   }
   context_.log.error("segment_too_short", {{"queue", queue.name_in_directory()},
                                            {"queue_id", queue.id},
-                                           {"path", queue.data_path(named.name())},
+                                           {"path", queue.data_path(listed.name())},
                                            {"bytes", bytes},
-                                           {"expected", named.data_bytes},
+                                           {"expected", listed.data_bytes},
                                            {"messages_lost", lost}});
 }
 
-Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegment& named,
+Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegment& listed,
                                       Segment& segment) {
-  const std::string path = queue->index_path(named.name());
+  const std::string path = queue->index_path(listed.name());
   if (!context_.files.exists(path)) {
     context_.log.warn("index_damaged", {{"queue", queue->name_in_directory()},
                                         {"queue_id", queue->id},
                                         {"reason", path + ": is missing"}});
-    return rebuild(queue, named, nullptr, segment);
+    return rebuild(queue, listed, nullptr, segment);
   }
   auto opened = context_.files.open(path, OpenMode::kRead);
   if (!opened.is_ok()) return opened.status();
   File& index = **opened;
   auto size = index.size();
   if (!size.is_ok()) return size.status();
-  // With a damaged header the index is made again, and cut then.
+  // An index with a damaged header is truncated when it is rebuilt.
   const auto timed = index_is_timed(index);
   segment.timed = timed.is_ok() && *timed;
-  const std::uint64_t expected = IndexEntry::place(named.messages, segment.timed);
-  if (timed.is_ok() && *size > expected) cut(path, expected);
+  const std::uint64_t expected = IndexEntry::place(listed.messages, segment.timed);
+  if (timed.is_ok() && *size > expected) plan_truncation(path, expected);
   const Status scanned =
-      scan_index(index, queue->id, named.first, named.messages, records_end(named),
+      scan_index(index, queue->id, listed.first, listed.messages, records_end(listed),
                  [&](std::span<const IndexEntry> entries) { segment.append_recovered(entries); });
-  if (scanned.is_ok() && segment.validity.valid() > named.valid) {
-    context_.log.error("settled_messages_come_back",
+  if (scanned.is_ok() && segment.validity.valid() > listed.valid) {
+    context_.log.error("settled_messages_reappeared",
                        {{"queue", queue->name_in_directory()},
                         {"queue_id", queue->id},
                         {"path", index.path()},
-                        {"messages", segment.validity.valid() - named.valid},
+                        {"messages", segment.validity.valid() - listed.valid},
                         {"reason",
-                         "the index does not have the flags of the last checkpoint: it was "
-                         "replaced by an older copy, or was damaged and made anew just before the "
-                         "node ended"}});
+                         "the index lacks settlements from the last checkpoint; it was replaced by "
+                         "an older copy, or was rebuilt just before the node stopped"}});
   }
   if (scanned.code() != Code::kCorruption) return scanned;
   context_.log.warn(
       "index_damaged",
       {{"queue", queue->name_in_directory()}, {"queue_id", queue->id}, {"reason", scanned}});
   segment.forget_messages();
-  return rebuild(queue, named, &index, segment);
+  return rebuild(queue, listed, &index, segment);
 }
 
-Status SegmentRecovery::rebuild(const Queue& queue, const CheckpointSegment& named, File* index,
+Status SegmentRecovery::rebuild(const Queue& queue, const CheckpointSegment& listed, File* index,
                                 Segment& segment) {
-  auto data = context_.files.open(queue->data_path(named.name()), OpenMode::kRead);
+  auto data = context_.files.open(queue->data_path(listed.name()), OpenMode::kRead);
   if (!data.is_ok()) return data.status();
-  auto rebuilt = rebuild_index(**data, index, queue->id, named.first, records_end(named));
+  auto rebuilt = rebuild_index(**data, index, queue->id, listed.first, records_end(listed));
   if (!rebuilt.is_ok()) return rebuilt.status();
-  if (!rebuilt->decide(named.valid) && !settles_in_state_) {
+  if (!rebuilt->decide(listed.valid) && !settles_in_state_) {
     return Status(
         Code::kCorruption,
-        queue->index_path(named.name()) + ": is damaged or missing: of " +
-            counted(rebuilt->uncertain.size(), "message") + " of queue '" +
-            queue->name_in_directory() +
-            "' it does not tell which of them "
-            "are among the " +
-            std::to_string(rebuilt->valid() - named.valid) +
-            " that were settled before the last checkpoint, and nothing else does: these would "
-            "come back. Restore the file; or segue check --repair makes it anew, and takes them as "
-            "not settled");
+        fmt::format("{}: is damaged or missing: the acknowledgement state of {} in queue '{}' is "
+                    "unknown. Restore the index from a backup, or rebuild it with segue check "
+                    "--repair. Rebuilding redelivers up to {}",
+                    queue->index_path(listed.name()), counted(rebuilt->uncertain.size(), "message"),
+                    queue->name_in_directory(),
+                    counted(rebuilt->valid() - listed.valid, "acknowledged message")));
   }
   segment.timed = any_timed(rebuilt->entries);
   segment.append_recovered(rebuilt->entries);
-  changes_.emplace_back([this, queue, named, made = std::move(*rebuilt)] {
-    return write_rebuilt(*queue, named, made);
+  changes_.emplace_back([this, queue, listed, new_index = std::move(*rebuilt)] {
+    return write_rebuilt(*queue, listed, new_index);
   });
   return {};
 }
 
-Status SegmentRecovery::write_rebuilt(QueueFiles& queue, const CheckpointSegment& named,
+Status SegmentRecovery::write_rebuilt(QueueFiles& queue, const CheckpointSegment& listed,
                                       const RebuiltIndex& rebuilt) {
-  auto index = context_.files.open(queue.index_path(named.name()), OpenMode::kReadWrite);
+  auto index = context_.files.open(queue.index_path(listed.name()), OpenMode::kReadWrite);
   if (!index.is_ok()) return index.status();
-  SEGUE_RETURN_IF_ERROR(write_index(**index, queue.id, named.first, rebuilt.entries));
+  SEGUE_RETURN_IF_ERROR(write_index(**index, queue.id, listed.first, rebuilt.entries));
   const auto found = static_cast<std::uint32_t>(rebuilt.entries.size());
   SEGUE_RETURN_IF_ERROR((*index)->truncate(IndexEntry::place(found, any_timed(rebuilt.entries))));
   if (Status synced = (*index)->sync(); !synced.is_ok()) {
     context_.fatal(synced);
     return synced;
   }
-  context_.log.log(found == named.messages ? LogLevel::kWarn : LogLevel::kError, "index_rebuilt",
+  context_.log.log(found == listed.messages ? LogLevel::kWarn : LogLevel::kError, "index_rebuilt",
                    {{"queue", queue.name_in_directory()},
                     {"queue_id", queue.id},
                     {"path", (*index)->path()},
                     {"messages", found},
-                    {"expected", named.messages},
+                    {"expected", listed.messages},
                     {"damaged_records", rebuilt.damaged_records}});
   return {};
 }
 
 void SegmentRecovery::finish() {
-  for (const UnnamedFile& file : unnamed_files_) {
+  for (const UnlistedFile& file : unlisted_files_) {
     const SegmentTable* const table = store_.table(file.queue);
     if (file.segment && table != nullptr && table->has(*file.segment)) continue;
-    remove_file(file.path, "not named by the checkpoint");
+    remove_file(file.path, "not listed in the checkpoint");
   }
-  for (const std::string& path : unnamed_directories_) {
+  for (const std::string& path : unlisted_directories_) {
     const auto queue = queue_of_directory_name(path.substr(path.rfind('/') + 1));
     if (!queue || store_.table(*queue) == nullptr) remove_directory(path);
   }
 }
 
-void SegmentRecovery::remove_file(const std::string& path, const char* why) {
+void SegmentRecovery::remove_file(const std::string& path, const char* reason) {
   const Status status = context_.files.remove(path);
-  context_.log.info("file_removed", {{"path", path}, {"why", why}, {"status", status}});
+  context_.log.info("file_removed", {{"path", path}, {"reason", reason}, {"status", status}});
 }
 
 void SegmentRecovery::remove_directory(const std::string& path) {
@@ -318,8 +319,9 @@ void SegmentRecovery::remove_directory(const std::string& path) {
     for (const std::string& name : *names) (void)context_.files.remove(path + "/" + name);
   }
   const Status status = context_.files.remove_directory(path);
-  context_.log.info("directory_removed",
-                    {{"path", path}, {"why", "not named by the checkpoint"}, {"status", status}});
+  context_.log.info(
+      "directory_removed",
+      {{"path", path}, {"reason", "not listed in the checkpoint"}, {"status", status}});
 }
 
 }  // namespace segue::storage

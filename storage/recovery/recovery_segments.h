@@ -18,63 +18,62 @@
 
 namespace segue::storage {
 
-/// Brings the shards' directories back to their checkpoints: reads checkpoints and indexes (no
-/// message data, unless an index is damaged), cuts segments back to what the checkpoint names,
-/// removes what it does not name, finishes removals that were interrupted. What it changes is
-/// logged. May be interrupted and run again.
+/// Restores the shard directories to the state of their checkpoints. It truncates segments to their
+/// checkpointed size, deletes unlisted files and completes interrupted deletions. It reads message
+/// data only to rebuild a damaged index. Recovery can be interrupted and repeated safely.
 ///
-/// All is decided before anything is changed: run(), then apply() once nothing is left that can
-/// refuse the start, then the log is replayed, then finish().
+/// Call run() first, and apply() once all other startup checks have passed. Then replay the WAL and
+/// call finish(). In this order, a refused startup leaves the disk unchanged.
 class SegmentRecovery {
  public:
-  /// Recovered queues are added to `store`. `settles_in_state`: messages of which only the index
-  /// knew that they were settled may come back.
+  /// Adds recovered queues to `store`. Set `settles_in_state` if the caller records settlements in
+  /// its own checkpoint state; losing an index's flags is then not an error.
   SegmentRecovery(SegmentContext& context, SegmentStore& store, bool settles_in_state = false)
       : context_(context), store_(store), settles_in_state_(settles_in_state) {}
 
-  /// All shards that have a checkpoint. Changes nothing on disk. CORRUPTION, with file and offset,
-  /// for a damaged checkpoint, and for an index that is damaged so much that nothing tells any more
-  /// which messages were settled before the checkpoint; IO_ERROR.
+  /// Plans the recovery without modifying the disk, and returns the shards that have a checkpoint.
+  /// Returns CORRUPTION if a checkpoint is damaged, or if an index is too damaged to show which
+  /// messages were settled. May also return IO_ERROR.
   Result<std::vector<RecoveredShard>> run();
-  /// Makes the changes that run() has decided on. IO_ERROR, NO_SPACE: some were made, and the next
-  /// start goes on.
+  /// Makes the changes that run() planned. After IO_ERROR or NO_SPACE, the next startup completes
+  /// them.
   Status apply();
-  /// Removes what no checkpoint names. Once the log has been read and goes on where the checkpoints
-  /// end: a start that is refused leaves everything as it was. What was stored since run(), and so
-  /// may stand in files of the same names, stays.
+  /// Deletes files that no checkpoint lists, except segments that WAL replay has since recreated
+  /// under the same name. Requires a successful WAL replay.
   void finish();
 
  private:
   Status recover_shard(ShardId shard, const std::string& directory,
                        std::vector<RecoveredShard>& shards);
-  Status recover_queue(const std::string& parent, const CheckpointQueue& named,
+  Status recover_queue(const std::string& parent, const CheckpointQueue& listed,
                        RecoveredShard& recovered);
   using Queue = std::shared_ptr<QueueFiles>;
   void finish_copies(const Queue& queue, const SegmentChoice& choice);
-  Status recover_segment(const Queue& queue, const CheckpointSegment& named, bool newest,
+  Status recover_segment(const Queue& queue, const CheckpointSegment& listed, bool newest,
                          SegmentTable& table);
-  Status recover_index(const Queue& queue, const CheckpointSegment& named, Segment& segment);
-  void report_short_data(QueueFiles& queue, const CheckpointSegment& named, std::uint64_t bytes);
-  Status rebuild(const Queue& queue, const CheckpointSegment& named, File* index, Segment& segment);
-  Status write_rebuilt(QueueFiles& queue, const CheckpointSegment& named,
+  Status recover_index(const Queue& queue, const CheckpointSegment& listed, Segment& segment);
+  void report_short_data(QueueFiles& queue, const CheckpointSegment& listed, std::uint64_t bytes);
+  Status rebuild(const Queue& queue, const CheckpointSegment& listed, File* index,
+                 Segment& segment);
+  Status write_rebuilt(QueueFiles& queue, const CheckpointSegment& listed,
                        const RebuiltIndex& rebuilt);
-  /// The size that was found; what the checkpoint does not name is to be cut off.
-  Result<std::uint64_t> cut_data(QueueFiles& queue, const CheckpointSegment& named);
-  void cut(const std::string& path, std::uint64_t size);
-  void remove_file(const std::string& path, const char* why);
+  /// Plans to truncate the data file to its checkpointed size. Returns its current size.
+  Result<std::uint64_t> plan_data_truncation(QueueFiles& queue, const CheckpointSegment& listed);
+  void plan_truncation(const std::string& path, std::uint64_t size);
+  void remove_file(const std::string& path, const char* reason);
   void remove_directory(const std::string& path);
 
   SegmentContext& context_;
   SegmentStore& store_;
   const bool settles_in_state_;
-  std::vector<std::function<Status()>> changes_;  // in order
-  struct UnnamedFile {
+  std::vector<std::function<Status()>> changes_;  // planned by run(), executed in order by apply()
+  struct UnlistedFile {
     QueueId queue;
     std::string path;
     std::optional<SegmentName> segment;
   };
-  std::vector<UnnamedFile> unnamed_files_;
-  std::vector<std::string> unnamed_directories_;
+  std::vector<UnlistedFile> unlisted_files_;
+  std::vector<std::string> unlisted_directories_;
 };
 
 }  // namespace segue::storage

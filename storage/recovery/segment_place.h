@@ -7,10 +7,9 @@
 
 namespace segue::storage {
 
-/// CORRUPTION if the file of messages is whole, but another segment's: of another queue, or
-/// of the same one with messages that do not belong there. Read from it, every message would
-/// pass for damaged. OK for a file whose header is damaged or cannot be read: who reads its
-/// messages finds out.
+/// Returns CORRUPTION if `data` is an intact file that belongs to another queue or segment. Without
+/// this check, all its messages would be quarantined as damaged. Returns OK for a damaged or
+/// unreadable header; any damage to the messages is detected when they are read.
 Status check_place(const QueueFiles& queue, const CheckpointSegment& named, File& data);
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/recovery/wal_high_water_marks.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <charconv>
 #include <optional>
@@ -13,50 +15,49 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint64_t kNoteVersion = 1;
-constexpr std::size_t kMaxNoteBytes = 1u << 20;
-constexpr std::string_view kNoteTitle = "segue-log-ends ";
+constexpr std::uint64_t kMarksVersion = 1;
+constexpr std::size_t kMaxMarksBytes = 1u << 20;
+constexpr std::string_view kMarksTitle = "segue-log-ends ";
 constexpr std::string_view kLastFile = "last file: ";
 constexpr std::string_view kShardLine = "shard ";
-constexpr const char* kWhatToDo =
-    ". Files were removed, cut short or replaced by older copies. Nothing was removed now: restore "
-    "them. To go on without what is lost: segue check --repair moves away what tells of it, ";
+constexpr const char* kLostWalHint =
+    "Files were removed, truncated or replaced by older copies. Nothing has been deleted; restore "
+    "them from a backup. To accept the loss instead, run segue check --repair, which resets";
 
 std::string format(const LogNote& note) {
-  std::string lines = std::string(kNoteTitle) + std::to_string(kNoteVersion) + "\n" +
-                      std::string(kLastFile) + std::to_string(note.last_file) + "\n";
+  std::string lines =
+      fmt::format("{}{}\n{}{}\n", kMarksTitle, kMarksVersion, kLastFile, note.last_file);
   for (const auto& [shard, index] : note.ends) {
-    lines += std::string(kShardLine) + std::to_string(shard.value) + ": " +
-             std::to_string(index.value) + "\n";
+    lines += fmt::format("{}{}: {}\n", kShardLine, shard.value, index.value);
   }
   return with_checksum(std::move(lines));
 }
 
-/// Takes a number off the front of `text`, and `behind` after it.
+/// Consumes a number and the following `terminator` from the front of `text`.
 template <typename Number>
-std::optional<Number> take_number(std::string_view& text, std::string_view behind) {
+std::optional<Number> take_number(std::string_view& text, std::string_view terminator) {
   Number number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error != std::errc()) return std::nullopt;
   text.remove_prefix(static_cast<std::size_t>(end - text.data()));
-  if (!text.starts_with(behind)) return std::nullopt;
-  text.remove_prefix(behind.size());
+  if (!text.starts_with(terminator)) return std::nullopt;
+  text.remove_prefix(terminator.size());
   return number;
 }
 
 Result<LogNote> parse(const std::string& path, std::string_view text) {
   const Status damaged(Code::kCorruption, path + ": is damaged");
   const auto lines = checked_lines(text);
-  if (!lines || !lines->starts_with(kNoteTitle)) return damaged;
+  if (!lines || !lines->starts_with(kMarksTitle)) return damaged;
   std::string_view rest = *lines;
-  rest.remove_prefix(kNoteTitle.size());
+  rest.remove_prefix(kMarksTitle.size());
   const auto version = take_number<std::uint64_t>(rest, "\n");
   if (!version) return damaged;
-  if (*version > kNoteVersion) {
-    return Status(Code::kInvalidConfig, path + ": has format version " + std::to_string(*version) +
-                                            ", this program knows up to version " +
-                                            std::to_string(kNoteVersion) +
-                                            ": start it with the newer Segue that wrote it");
+  if (*version > kMarksVersion) {
+    return Status(Code::kInvalidConfig,
+                  fmt::format("{}: has format version {}, but this program supports up to version "
+                              "{}; use the newer Segue that wrote it",
+                              path, *version, kMarksVersion));
   }
   if (!rest.starts_with(kLastFile)) return damaged;
   rest.remove_prefix(kLastFile.size());
@@ -81,7 +82,7 @@ Status WalHighWaterMarks::load() {
   if (!files_.exists(path())) return {};
   auto file = files_.open(path(), OpenMode::kRead);
   if (!file) return file.status();
-  std::string text(kMaxNoteBytes, '\0');
+  std::string text(kMaxMarksBytes, '\0');
   auto size = (*file)->read(0, text.data(), text.size());
   if (!size) return size.status();
   auto note = parse(path(), std::string_view(text).substr(0, *size));
@@ -94,27 +95,25 @@ Status WalHighWaterMarks::check(std::uint32_t shard_count,
                                 const std::vector<RecoveredShard>& checkpoints,
                                 const RecoveredWal& log) const {
   SEGUE_RETURN_IF_ERROR(check_ends(shard_count, checkpoints, log.ends));
-  // A later file that only was prepared does not stand for it.
-  const bool there = noted_.last_file == 0 || log.last_written > noted_.last_file ||
-                     std::binary_search(log.numbers.begin(), log.numbers.end(), noted_.last_file);
-  if (there) return {};
+  // A later file counts only if it has records, not if it was merely preallocated.
+  const bool present = noted_.last_file == 0 || log.last_written > noted_.last_file ||
+                       std::binary_search(log.numbers.begin(), log.numbers.end(), noted_.last_file);
+  if (present) return {};
   return Status(Code::kCorruption,
-                directory_ + "/wal: the log was written in file " +
-                    wal_file_name(noted_.last_file) + ", which is missing; " +
-                    (log.last_written == 0 ? "no other file has anything of the log"
-                                           : "the last one that has something of the log is " +
-                                                 wal_file_name(log.last_written)) +
-                    kWhatToDo + path());
+                fmt::format("{}/wal: WAL file {} is missing (last file with records: {}). {} {}",
+                            directory_, wal_file_name(noted_.last_file),
+                            log.last_written == 0 ? "none" : wal_file_name(log.last_written),
+                            kLostWalHint, path()));
 }
 
 Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
                                      const std::vector<RecoveredShard>& checkpoints,
                                      const std::vector<Committed>& log) const {
-  std::string first;
+  std::string problem;
   std::uint32_t others = 0;
   for (const auto& [noted_shard, index] : noted_.ends) {
     const ShardId shard = noted_shard;
-    if (shard.value >= shard_count) continue;  // its state is elsewhere
+    if (shard.value >= shard_count) continue;  // the catalog keeps its state in catalog.db
     const auto checkpoint =
         std::find_if(checkpoints.begin(), checkpoints.end(),
                      [&](const RecoveredShard& found) { return found.shard == shard; });
@@ -124,22 +123,20 @@ Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
     const LogIndex applied = has_checkpoint ? checkpoint->applied : LogIndex{0};
     const LogIndex found = end == log.end() ? applied : std::max(applied, end->up_to);
     if (found >= index) continue;
-    if (!first.empty()) {
+    if (!problem.empty()) {
       ++others;
       continue;
     }
-    const std::string number = std::to_string(shard.value);
-    first = "shard " + number + " had " + std::to_string(index.value) +
-            " durable records, but of those behind " + std::to_string(found.value) +
-            " nothing is left: " + directory_ + "/shards/" + number + "/checkpoint " +
-            (has_checkpoint ? "ends at " + std::to_string(applied.value) : "is missing") +
-            ", the log in " + directory_ + "/wal " +
-            (end == log.end() ? "has none of them" : "ends at " + std::to_string(end->up_to.value));
+    problem = fmt::format(
+        "shard {0} had {1} durable records, but the records after {2} are lost: "
+        "{3}/shards/{0}/checkpoint {4}, and the log in {3}/wal {5}",
+        shard.value, index.value, found.value, directory_,
+        has_checkpoint ? fmt::format("ends at {}", applied.value) : "is missing",
+        end == log.end() ? "has none of them" : fmt::format("ends at {}", end->up_to.value));
   }
-  if (first.empty()) return {};
-  return Status(Code::kCorruption,
-                first + (others > 0 ? " (" + std::to_string(others) + " other shards alike)" : "") +
-                    kWhatToDo + path());
+  if (problem.empty()) return {};
+  if (others > 0) problem += fmt::format(" ({} other shards are also affected)", others);
+  return Status(Code::kCorruption, fmt::format("{}. {} {}", problem, kLostWalHint, path()));
 }
 
 Status WalHighWaterMarks::expect_no_file_behind(const RecoveredWal& log) {
@@ -171,8 +168,8 @@ Status WalHighWaterMarks::write(const LogNote& noted) const {
   auto file = files_.open(temporary, OpenMode::kReadWrite);
   if (!file) return file.status();
   const std::string text = format(noted);
-  const std::string_view piece = text;
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&piece, 1)));
+  const std::string_view bytes = text;
+  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&bytes, 1)));
   SEGUE_RETURN_IF_ERROR((*file)->sync());
   SEGUE_RETURN_IF_ERROR(files_.rename(temporary, path()));
   return files_.sync_directory(directory_);

@@ -15,43 +15,43 @@
 
 namespace segue::storage {
 
-/// What the next start must find, at least.
+/// The minimum amount of WAL history that the next startup must find.
 struct LogNote {
-  /// The log has this file, or has gone on in a later one, and it may be needed; 0: none is.
+  /// The WAL must reach at least this file number. Zero means that no WAL file is required.
   std::uint64_t last_file = 0;
-  /// Of each shard, up to which index its records are durable: in a synced part of the log, or in
-  /// what makes the log needless (a checkpoint, catalog.db).
+  /// Each shard's highest durable log index, whether in the synced WAL, a checkpoint or catalog.db.
   std::map<ShardId, LogIndex> ends;
 
   bool operator==(const LogNote&) const = default;
 };
 
-/// Keeps it in the file `log_ends` of the data directory, apart from what it tells of: a start that
-/// finds less has lost a checkpoint or a part of the log. No crash takes back what was durable, so
-/// that is damage. The file may be behind, also for ever: then less is noticed.
+/// Detects lost WAL files and checkpoints by recording the WAL's progress in a separate file,
+/// `log_ends`. A crash never undoes durable data, so finding less at startup means damage. The
+/// marks may lag behind the WAL, in which case the loss of the newest records goes undetected.
 class WalHighWaterMarks {
  public:
   WalHighWaterMarks(FileSystem& files, std::string directory)
       : files_(files), directory_(std::move(directory)) {}
 
-  /// Reads what was noted; nothing if the file is missing. CORRUPTION if it is damaged (then
-  /// nothing is noted), INVALID_CONFIG for a newer version, IO_ERROR.
+  /// Loads the marks. They stay empty if the file is missing or on an error: CORRUPTION, IO_ERROR,
+  /// or INVALID_CONFIG for a newer format version.
   Status load();
   const LogNote& noted() const { return noted_; }
-  /// CORRUPTION, naming shard, indexes and files, if checkpoints and log do not reach what was
-  /// noted of one of the first `shard_count` shards, or the log's last file is missing.
+  /// Returns CORRUPTION if the required WAL file is missing, or if the checkpoint and WAL of one of
+  /// the first `shard_count` shards end before its mark.
   Status check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
                const RecoveredWal& log) const;
-  /// To be called before the log's files without records lose their names: a crash may come before
-  /// there is another. Does not fail for lack of space.
+  /// Lowers the file mark to the last WAL file that has records. Call before empty WAL files are
+  /// recycled, because a crash could precede their replacement. Succeeds on a full disk.
   Status expect_no_file_behind(const RecoveredWal& log);
 
-  /// Notes it, in memory; no shard's end goes back. True if that changes what was noted.
+  /// Updates the marks in memory; a shard's mark never decreases. Returns true if anything changed.
   bool note(const LogNote& now);
-  /// Puts `noted` in the place of the file, whole or not at all. On a failure the old one stays.
-  /// Any thread, one at a time.
+  /// Replaces the file atomically. On failure the old file remains. May be called from any thread,
+  /// but not concurrently.
   Status write(const LogNote& noted) const;
-  /// Removes the file: nothing is expected then, and that takes no space. As write().
+  /// Deletes the file, which disables the check and needs no disk space. Threading is as for
+  /// write().
   Status remove() const;
 
  private:

@@ -6,14 +6,14 @@
 
 namespace segue::storage {
 
-/// The bits of `value` where `mask` has ones, moved together to the low end: six rounds, each of
-/// which moves every bit by one power of two as far as zeros of the mask below it ask for it
-/// ("compress" in Henry S. Warren, Hacker's Delight, 2nd edition, section 7-4).
-inline std::uint64_t squeeze(std::uint64_t value, std::uint64_t mask) {
+/// Returns the bits of `value` selected by `mask`, packed into the low end, like the x86 PEXT
+/// instruction. This is "compress" from Henry S. Warren, Hacker's Delight, 2nd edition, section
+/// 7-4.
+inline std::uint64_t extract_bits(std::uint64_t value, std::uint64_t mask) {
   value &= mask;
   std::uint64_t zeros_below = ~mask << 1;
   for (int round = 0; round < 6; ++round) {
-    // Bit i of `odd`: whether an odd number of zeros (of those left) is below bit i.
+    // Bit i of `odd` is set if an odd number of the remaining zeros lie below bit i.
     std::uint64_t odd = zeros_below;
     for (int shift = 1; shift < 64; shift *= 2) odd ^= odd << shift;
     const std::uint64_t move = odd & mask;
@@ -26,10 +26,10 @@ inline std::uint64_t squeeze(std::uint64_t value, std::uint64_t mask) {
   return value;
 }
 
-/// Bits one behind the other, in words.
+/// Builds a packed bit string in 64-bit words.
 class BitWriter {
  public:
-  /// Appends the low `count` bits, 64 at most.
+  /// Appends the low `count` bits of `bits`. Requires count <= 64.
   void append(std::uint64_t bits, std::uint32_t count) {
     if (count == 0) return;
     if (count < 64) bits &= (1ull << count) - 1;

@@ -20,7 +20,7 @@ struct Sizes {
   std::uint64_t payload() const { return std::uint64_t{name} + file + bytes; }
 };
 
-/// The record's fixed part; nothing if these bytes are none.
+/// Decodes the fixed-size header into `record`. Returns nullopt if the header is invalid.
 std::optional<Sizes> decode_header(std::string_view header, QuarantineRecord& record) {
   if (header.size() < QuarantineRecord::kHeaderBytes || !header.starts_with(kQuarantineMagic))
     return {};
@@ -35,7 +35,7 @@ std::optional<Sizes> decode_header(std::string_view header, QuarantineRecord& re
                load_le<std::uint32_t>(at + 44)};
 }
 
-/// The record at `offset`; nothing if there is no whole one.
+/// Returns the record at `offset`, or nullopt if there is no intact one.
 Result<std::optional<QuarantineRecord>> record_at(SegmentScanner& scanner, std::uint64_t offset) {
   auto header = scanner.bytes(offset, QuarantineRecord::kHeaderBytes);
   if (!header.is_ok()) return header.status();
@@ -56,7 +56,7 @@ Result<std::optional<QuarantineRecord>> record_at(SegmentScanner& scanner, std::
   return std::optional<QuarantineRecord>(std::move(record));
 }
 
-/// The next place at or behind `offset` that may be a record; the scanner's end if there is none.
+/// Returns the position of the next magic number at or after `offset`, or the end of the file.
 Result<std::uint64_t> next_magic(SegmentScanner& scanner, std::uint64_t offset) {
   constexpr std::size_t kStep = 64u << 10;
   while (offset < scanner.end()) {
@@ -85,8 +85,8 @@ void QuarantineRecord::append_to(std::string& to) const {
   append_le<std::uint32_t>(to, static_cast<std::uint32_t>(file.size()));
   append_le<std::uint32_t>(to, static_cast<std::uint32_t>(bytes.size()));
   append_le<std::uint64_t>(to, 0);
-  append_le<std::uint64_t>(to, 0);  // the payload's checksum, below
-  append_le<std::uint64_t>(to, 0);  // the header's
+  append_le<std::uint64_t>(to, 0);  // payload checksum, filled in below
+  append_le<std::uint64_t>(to, 0);  // header checksum, filled in below
   to += queue_name;
   to += file;
   to += bytes;

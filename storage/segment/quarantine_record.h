@@ -11,9 +11,8 @@
 
 namespace segue::storage {
 
-/// A message whose record on disk is damaged, as a quarantine file keeps it. Records of the file
-/// stand back to back, each with a checksum of its own, so that one can be found without those
-/// before it. Drawn in docs/storage-format.md.
+/// A damaged message as stored in the quarantine file. Each record has its own checksum, so it
+/// stays readable if earlier records are damaged. See docs/reference/storage-format.md.
 struct QuarantineRecord {
   static constexpr std::size_t kHeaderBytes = 72;
 
@@ -21,9 +20,9 @@ struct QuarantineRecord {
   QueueId queue;
   std::string queue_name;
   Sequence sequence;
-  std::string file;          // where it was found, below the data directory
-  std::uint64_t offset = 0;  // and at which place
-  std::string bytes;  // what is there: record, message header, body; fewer if they end before
+  std::string file;          // the segment file, relative to the data directory
+  std::uint64_t offset = 0;  // position of the record in that file
+  std::string bytes;         // the raw record, header and body; may be truncated
 
   bool operator==(const QuarantineRecord&) const = default;
   std::uint64_t record_bytes() const {
@@ -32,16 +31,16 @@ struct QuarantineRecord {
   void append_to(std::string& to) const;
 };
 
-/// What a scan of a quarantine file has seen.
+/// A summary of a quarantine file.
 struct QuarantineScan {
   std::uint64_t records = 0;
   std::uint64_t file_bytes = 0;
-  /// Bytes that belong to no whole record: what a crash left half-written, or damage.
+  /// Bytes outside any intact record, caused by an interrupted write or by damage.
   std::uint64_t lost_bytes = 0;
-  std::uint64_t lost_at = 0;  // the first of them
+  std::uint64_t lost_at = 0;  // offset of the first such byte
 };
 
-/// Calls `found` for every whole record. A file that is missing has none. IO_ERROR.
+/// Calls `found` for every intact record. Treats a missing file as empty. May return IO_ERROR.
 Result<QuarantineScan> scan_quarantine(FileSystem& files, const std::string& path,
                                        const std::function<void(const QuarantineRecord&)>& found);
 

@@ -1,5 +1,7 @@
 #include "storage/segment/queue_stat.h"
 
+#include <fmt/core.h>
+
 #include <span>
 #include <string_view>
 
@@ -7,11 +9,11 @@ namespace segue::storage {
 
 Status write_queue_stat(FileSystem& files, const std::string& directory, std::uint64_t total,
                         std::uint64_t valid) {
-  const std::string text = std::to_string(total) + "\t" + std::to_string(valid) + "\n";
+  const std::string text = fmt::format("{}\t{}\n", total, valid);
   auto file = files.open(directory + "/queue_stat", OpenMode::kReadWrite);
   if (!file.is_ok()) return file.status();
-  const std::string_view piece = text;
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&piece, 1)));
+  const std::string_view bytes = text;
+  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&bytes, 1)));
   return (*file)->truncate(text.size());
 }
 

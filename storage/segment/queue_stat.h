@@ -8,8 +8,8 @@
 
 namespace segue::storage {
 
-/// Writes "<total>\t<valid>\n" into the queue directory's file `queue_stat`: for people who look at
-/// the disk. Not synced and never read back.
+/// Writes the message counts as "<total>\t<valid>\n" to `queue_stat` in the queue's directory. The
+/// file is for operators only; it is never synced or read back.
 Status write_queue_stat(FileSystem& files, const std::string& directory, std::uint64_t total,
                         std::uint64_t valid);
 

@@ -9,20 +9,20 @@
 
 namespace segue::storage {
 
-/// Memory for the bodies that are read back, used again and again: fresh memory of this size costs
-/// more in page faults than everything else about a read. Buffers come back from whichever thread
-/// lets go of the last message in them; they may outlive the pool.
+/// Recycles buffers for message bodies read from disk, because page faults on fresh memory would
+/// dominate the cost of a read. A buffer may be released on any thread and may outlive the pool.
 ///
-/// Safe from any thread. Lock: `mutex` guards the list of free buffers, for a push or a pop.
+/// Thread-safe. The mutex guards the free list and is held only for a push or a pop.
 class SegmentBodyPool {
  public:
-  /// Keeps at most `keep_bytes` that nobody uses.
+  /// Keeps at most `keep_bytes` of unused buffers.
   explicit SegmentBodyPool(std::size_t keep_bytes = 8u << 20)
-      : free_(std::make_shared<Free>(keep_bytes)) {}
+      : free_(std::make_shared<FreeList>(keep_bytes)) {}
 
-  /// At least `size` bytes, undefined.
+  /// Returns an uninitialized buffer of at least `size` bytes.
   std::shared_ptr<char[]> take(std::size_t size) {
-    if (size < kLeast || size > kMost) return std::make_shared_for_overwrite<char[]>(size);
+    if (size < kMinPooledBytes || size > kMaxPooledBytes)
+      return std::make_shared_for_overwrite<char[]>(size);
     const std::size_t capacity = (size + kStep - 1) / kStep * kStep;
     std::unique_ptr<char[]> buffer = free_->pop(capacity);
     if (buffer == nullptr) buffer = std::make_unique_for_overwrite<char[]>(capacity);
@@ -37,13 +37,14 @@ class SegmentBodyPool {
   }
 
  private:
-  // Small buffers the allocator gives back by itself; huge ones are rare.
-  static constexpr std::size_t kLeast = 64u << 10;
-  static constexpr std::size_t kMost = 4u << 20;
+  // Only these sizes are pooled: the allocator reuses smaller buffers well, and larger ones are
+  // rare.
+  static constexpr std::size_t kMinPooledBytes = 64u << 10;
+  static constexpr std::size_t kMaxPooledBytes = 4u << 20;
   static constexpr std::size_t kStep = 64u << 10;
 
-  struct Free {
-    explicit Free(std::size_t most) : keep(most) {}
+  struct FreeList {
+    explicit FreeList(std::size_t max_bytes) : keep(max_bytes) {}
 
     std::unique_ptr<char[]> pop(std::size_t capacity) {
       const std::lock_guard lock(mutex);
@@ -57,7 +58,7 @@ class SegmentBodyPool {
     void push(std::unique_ptr<char[]> buffer, std::size_t capacity) {
       const std::lock_guard lock(mutex);
       if (bytes + capacity > keep) {
-        // Sizes change with the messages: those of former ones make room.
+        // Message sizes change over time, so evict buffers of other sizes first.
         for (auto& [other, list] : buffers) {
           if (other == capacity) continue;
           bytes -= other * list.size();
@@ -75,7 +76,7 @@ class SegmentBodyPool {
     std::map<std::size_t, std::vector<std::unique_ptr<char[]>>> buffers;  // by capacity
   };
 
-  std::shared_ptr<Free> free_;
+  std::shared_ptr<FreeList> free_;
 };
 
 }  // namespace segue::storage

@@ -10,20 +10,19 @@
 
 namespace segue::storage {
 
-/// What everything that touches segments and checkpoints is given. Lives as long as they do.
+/// Dependencies and settings shared by all segment and checkpoint code. Must outlive its users.
 struct SegmentContext {
   FileSystem& files;
   Logger& log;
   std::string root;  // the data directory
   std::uint64_t segment_bytes = 64ull << 20;
-  /// Called when a sync failed: what is on disk is unknown then. Ends the process; in tests it may
-  /// return, and then everything that follows fails.
+  /// Called after a failed sync, which leaves the disk state unknown. Terminates the process,
+  /// except in tests.
   std::function<void(const Status&)> fatal;
-  bool past_page_cache = true;  // data of segments, if much is read or written at once
-  /// Of what is read past the page cache the next piece is read meanwhile, by another thread: files
-  /// are used by two at once.
+  bool past_page_cache = true;  // use direct I/O for large transfers of segment data
+  /// Prefetch the next chunk on another thread during direct reads. Requires thread-safe files.
   bool reads_ahead = false;
-  std::size_t kept_read_bytes = 8u << 20;  // of memory to read into: kept to be used again
+  std::size_t kept_read_bytes = 8u << 20;  // maximum size of the pool of read buffers
 };
 
 }  // namespace segue::storage

@@ -1,4 +1,4 @@
-// What of a segment, and of a queue's table of them, has expired.
+// Tracks expiry and delay deadlines per segment, and plans the scans for them.
 #include "storage/segment/segment_expiry.h"
 
 #include <algorithm>
@@ -36,7 +36,7 @@ std::int64_t Segment::expires_ms(const ExpiryRule& rule) const {
 }
 
 SegmentTable::Iterator SegmentTable::next_expired(const ExpiryScan& scan) const {
-auto at = seek(scan.from);
+  auto at = seek(scan.from);
   for (; at != segments_.end(); ++at) {
     const Segment& segment = **at;
     if (segment.written == 0 || segment.validity.valid() == 0) continue;
@@ -62,7 +62,7 @@ std::optional<ExpiryPlan> SegmentTable::plan_expiry(const ExpiryScan& scan) {
   plan.end = segment.written;
   plan.records_end = segment.written_end;
   plan.valid = segment.validity.bits(0, plan.end);
-  // What is added meanwhile is gathered anew; what is found to be left is added to it.
+  // Reset the bound. It is recomputed from the scan's result and from concurrent appends.
   if (plan.first == 0) segment.expiry_before = std::exchange(segment.expiry, {});
   return plan;
 }
@@ -71,13 +71,13 @@ void SegmentTable::finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& f
                                  const ExpiryScan& scan, ExpiredMessages& found) {
   Segment* const segment = find_exact(plan.segment);
   if (segment == nullptr) {
-    // A copy stands for it now, or nothing.
+    // The segment was compacted or deleted during the scan.
     found.more = any_expired(scan);
     return;
   }
   segment->expiry_before = {};
   segment->expiry.add(findings.remaining);
-  // What was not looked at may be due at once.
+  // Unscanned messages may already have expired.
   const bool all = findings.scanned_end == plan.end && plan.end == segment->messages();
   if (!all) segment->expiry.own = std::min(segment->expiry.own, scan.now_ms);
   for (const auto& [first, end] : findings.expired) {
@@ -105,7 +105,7 @@ void SegmentTable::finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& f
 }
 
 SegmentTable::Iterator SegmentTable::next_due(const DueScan& scan) const {
-auto at = seek(scan.first);
+  auto at = seek(scan.first);
   for (; at != segments_.end(); ++at) {
     const Segment& segment = **at;
     if (segment.written == 0 || segment.validity.valid() == 0) continue;
@@ -136,12 +136,12 @@ void SegmentTable::finish_due(const ExpiryPlan& plan, const SegmentExpiry& remai
   DueScan rest = scan;
   Segment* const segment = find_exact(plan.segment);
   if (segment == nullptr) {
-    // A copy stands for it now, or nothing.
+    // The segment was compacted or deleted during the scan.
     found.messages.clear();
     found.damage = {};
     found.scanned_through = Sequence{scan.first.value - 1};
   } else {
-    // What was not written yet was not looked at, and nothing of what cannot be read.
+    // Keep the old bound if the scan missed messages that were unwritten or unreadable.
     const bool all = plan.end == segment->messages() && found.damage.is_ok();
     segment->expiry.add(all ? remaining : plan.before);
     found.scanned_through = segment->sequences.at(plan.end - 1);

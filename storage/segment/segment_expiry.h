@@ -8,38 +8,38 @@
 
 namespace segue::storage {
 
-/// When the first of a segment's valid messages expires, at the earliest: a look at all of them
-/// makes it exact, and settles leave it too early.
+/// A lower bound on the earliest expiry time of a segment's valid messages. A full scan makes the
+/// bound exact; settling messages does not raise it.
 struct SegmentExpiry {
-  std::int64_t arrival = kNever;  // the least one that is known
-  std::int64_t own = kNever;      // the least sum of an arrival and the message's own expiration
-  bool unknown = false;           // there are messages whose arrival is not known
+  std::int64_t arrival = kNever;  // earliest known arrival time
+  std::int64_t own = kNever;      // earliest deadline from a per-message TTL
+  bool unknown = false;           // some messages have no arrival time
 
   void add(std::int64_t arrived_ms, std::int64_t expiration_ms);
   void add(const SegmentExpiry& other);
   std::int64_t due(const ExpiryRule& rule) const;
 };
 
-/// Messages of one segment that are to be looked at for expired ones.
+/// The part of one segment to scan for expired or due messages.
 struct ExpiryPlan {
   SegmentName segment;
-  bool timed = false;       // its index has arrivals
-  std::uint32_t first = 0;  // ordinals [first, end): all that are in the files from `first` on
+  bool timed = false;       // the index has arrival times
+  std::uint32_t first = 0;  // scan the ordinals [first, end)
   std::uint32_t end = 0;
   std::uint64_t records_end = 0;
   std::vector<std::uint64_t> valid;  // bit i: message with ordinal i
-  SegmentExpiry before;              // as it was, for plan_due()
+  SegmentExpiry before;              // the segment's bound before the scan; set by plan_due()
 
   bool is_valid(std::uint32_t ordinal) const {
     return (valid[ordinal / 64] >> (ordinal % 64) & 1) != 0;
   }
 };
 
-/// What a look found.
+/// The result of an expiry scan of one segment.
 struct ExpiryFindings {
   std::vector<std::pair<std::uint32_t, std::uint32_t>> expired;  // ordinals [first, end)
-  SegmentExpiry remaining;             // of those that were valid and have not expired
-  std::uint32_t scanned_end = 0;  // all before were looked at
+  SegmentExpiry remaining;        // bound for the valid messages that have not expired
+  std::uint32_t scanned_end = 0;  // the first ordinal that was not scanned
   std::uint64_t examined = 0;
 };
 

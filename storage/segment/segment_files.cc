@@ -21,7 +21,7 @@ Status SegmentFiles::open_data(const std::string& path, bool direct, OpenSegment
     }
     if (file.status().code() != Code::kNotImplemented) return file.status();
     direct_ = false;
-    context_.log.info("segments_through_page_cache", {{"reason", file.status()}});
+    context_.log.info("segment_direct_io_unavailable", {{"reason", file.status()}});
   }
   auto file = context_.files.open(path, OpenMode::kReadWrite);
   if (!file.is_ok()) return file.status();
@@ -31,10 +31,10 @@ Status SegmentFiles::open_data(const std::string& path, bool direct, OpenSegment
 }
 
 Status SegmentFiles::make_directory(QueueFiles& queue) {
-  if (queue.made) return {};
+  if (queue.created) return {};
   SEGUE_RETURN_IF_ERROR(context_.files.make_directories(queue.directory));
-  queue.made = true;
-  // Its name, and those of the directories above, which may be new as well.
+  queue.created = true;
+  // The parent directories may be new too, so all of them need a sync.
   for (std::string path = queue.directory; path.size() > context_.root.size();) {
     path = parent_of(path);
     unsynced_directories_.insert(path);
@@ -45,9 +45,9 @@ Status SegmentFiles::make_directory(QueueFiles& queue) {
 Result<OpenSegment*> SegmentFiles::create(QueueFiles& queue, SegmentName segment, Access access) {
   SEGUE_RETURN_IF_ERROR(make_directory(queue));
   unsynced_directories_.insert(queue.directory);
-  auto files = open_or_make(queue, segment, access);
+  auto files = open_or_create(queue, segment, access);
   if (!files.is_ok()) return files;
-  // What an earlier, failed attempt may have left.
+  // Discard anything that an earlier failed store wrote.
   SEGUE_RETURN_IF_ERROR((*files)->data->truncate(0));
   SEGUE_RETURN_IF_ERROR((*files)->index->truncate(0));
   (*files)->tail.clear();
@@ -59,30 +59,30 @@ Result<OpenSegment*> SegmentFiles::open(QueueFiles& queue, SegmentName segment, 
   if (!open_.contains({queue.id, segment}) && !context_.files.exists(queue.data_path(segment))) {
     return Status(Code::kNotFound, queue.data_path(segment) + ": there is no such segment");
   }
-  return open_or_make(queue, segment, access);
+  return open_or_create(queue, segment, access);
 }
 
-Result<OpenSegment*> SegmentFiles::open_or_make(QueueFiles& queue, SegmentName segment,
-                                                Access access) {
+Result<OpenSegment*> SegmentFiles::open_or_create(QueueFiles& queue, SegmentName segment,
+                                                  Access access) {
   const Key key{queue.id, segment};
   if (const auto found = open_.find(key); found != open_.end()) {
-    recent_.splice(recent_.begin(), recent_, found->second.place);
+    recent_.splice(recent_.begin(), recent_, found->second.lru_position);
     OpenSegment& files = found->second.files;
-    if (access == Access::kMuch && direct_ && !files.direct) {
+    if (access == Access::kLarge && direct_ && !files.direct) {
       SEGUE_RETURN_IF_ERROR(open_data(queue.data_path(segment), true, files));
     }
     return &files;
   }
   while (open_.size() >= max_open_) close_oldest();
   OpenSegment files;
-  SEGUE_RETURN_IF_ERROR(open_data(queue.data_path(segment), access != Access::kLittle, files));
+  SEGUE_RETURN_IF_ERROR(open_data(queue.data_path(segment), access != Access::kSmall, files));
   auto index = context_.files.open(queue.index_path(segment), OpenMode::kReadWrite);
   if (!index.is_ok()) return index.status();
   files.index = std::move(*index);
   recent_.push_front(key);
   Slot& slot = open_[key];
   slot.files = std::move(files);
-  slot.place = recent_.begin();
+  slot.lru_position = recent_.begin();
   if (const auto unsynced = closed_unsynced_.find(key); unsynced != closed_unsynced_.end()) {
     slot.files.data_unsynced = unsynced->second.data;
     slot.files.index_unsynced = unsynced->second.index;
@@ -94,9 +94,8 @@ Result<OpenSegment*> SegmentFiles::open_or_make(QueueFiles& queue, SegmentName s
 void SegmentFiles::close_oldest() {
   const Key key = recent_.back();
   const OpenSegment& files = open_[key].files;
-  // Synced later, through another descriptor. Should the system forget an error of the page cache
-  // until then, it is the index that is damaged (data is written past the cache), and that is
-  // noticed.
+  // Sync later through a new descriptor. If the kernel drops a writeback error in the meantime,
+  // checksums detect the damage. Data written with direct I/O is not affected.
   if (files.data_unsynced || files.index_unsynced) {
     closed_unsynced_[key] = {files.data_unsynced, files.index_unsynced};
   }
@@ -137,7 +136,7 @@ Status SegmentFiles::sync_everything() {
 Status SegmentFiles::sync_names() {
   while (!unsynced_directories_.empty()) {
     const std::string path = *unsynced_directories_.begin();
-    // A queue may be gone since.
+    // The queue may have been deleted in the meantime.
     if (context_.files.exists(path)) {
       if (Status status = context_.files.sync_directory(path); !status.is_ok()) {
         context_.fatal(status);
@@ -152,7 +151,7 @@ Status SegmentFiles::sync_names() {
 void SegmentFiles::close(const Key& key) {
   const auto found = open_.find(key);
   if (found == open_.end()) return;
-  recent_.erase(found->second.place);
+  recent_.erase(found->second.lru_position);
   open_.erase(found);
 }
 
@@ -165,8 +164,8 @@ bool SegmentFiles::remove_file(const std::string& path) {
 }
 
 void SegmentFiles::remove(QueueFiles& queue, std::span<const SegmentName> segments) {
-  // The messages first, and durably: an index without messages is what is left of a removal, but
-  // messages without an index would all be valid again.
+  // Delete the data files first, and durably. Recovery treats an index without data as an
+  // interrupted deletion, but data without an index could bring settled messages back.
   std::vector<SegmentName> removed;
   for (const SegmentName& segment : segments) {
     close({queue.id, segment});
@@ -182,7 +181,7 @@ void SegmentFiles::remove(QueueFiles& queue, std::span<const SegmentName> segmen
 
 void SegmentFiles::remove_queue(QueueFiles& queue) {
   const auto names = context_.files.list(queue.directory);
-  queue.made = false;
+  queue.created = false;
   if (!names.is_ok()) return;
   std::vector<SegmentName> segments;
   for (const std::string& name : *names) {

@@ -19,13 +19,13 @@
 
 namespace segue::storage {
 
-/// A queue on disk, as the background thread sees it. Made by the reactor, which does not look at
-/// the part that changes.
+/// A queue's directory and write state, shared by the reactor and the background thread. Each
+/// mutable field belongs to one of the two threads.
 struct QueueFiles {
-  QueueFiles(QueueId queue, ShardId its_shard, std::string path)
-      : id(queue), shard(its_shard), directory(std::move(path)) {}
+  QueueFiles(QueueId queue, ShardId shard_id, std::string path)
+      : id(queue), shard(shard_id), directory(std::move(path)) {}
 
-  /// Its name, for messages to people, as far as the directory has it.
+  /// Returns the queue name encoded in the directory name, for diagnostics. It may be truncated.
   std::string name_in_directory() const {
     return queue_name_of_directory(std::string_view(directory).substr(directory.rfind('/') + 1));
   }
@@ -38,9 +38,9 @@ struct QueueFiles {
   bool dropped = false;  // the queue was deleted
 
   // On the background thread only:
-  bool made = false;  // the directory exists
-  /// Stores of this attempt fail with `failure`: one before them did. The reactor takes them back
-  /// and goes on with the next attempt.
+  bool created = false;  // the directory exists
+  /// After a store fails, all later stores with the same attempt number fail with `failure`. The
+  /// reactor rolls them back and increments the attempt number.
   std::uint64_t failed_attempt = std::numeric_limits<std::uint64_t>::max();
   Status failure;
 
@@ -50,51 +50,50 @@ struct QueueFiles {
 
 /// A segment's two files.
 struct OpenSegment {
-  std::shared_ptr<File> data;  // shared while a piece of it is read ahead
-  bool direct = false;         // data goes past the page cache
+  std::shared_ptr<File> data;  // shared with the prefetcher
+  bool direct = false;         // `data` uses direct I/O
   std::unique_ptr<File> index;
   bool data_unsynced = false;
   bool index_unsynced = false;
-  // The bytes from the last multiple of kBlock up to `tail_end`, where the next write goes on.
+  // Caches the partial block that ends at `tail_end`, so that the next append need not read it.
   std::string tail;
   std::uint64_t tail_end = std::numeric_limits<std::uint64_t>::max();
 };
 
-/// The segments' open files: at most `max_open` segments, the least recently used is closed first,
-/// so that queues that do nothing cost no file descriptors. Knows what is not synced yet.
+/// An LRU cache of at most `max_open` open segments, so that idle queues use no file descriptors.
+/// Also tracks the files and directories that need a sync.
 ///
 /// Background thread only.
 class SegmentFiles {
  public:
-  /// How data is going to be read or written. Much at once goes past the page cache, if the context
-  /// says so and the file system allows: the cache is left to others. A little goes through it: a
-  /// write of its own for each of many queues would take long.
-  enum class Access { kAny, kMuch, kLittle };
+  /// The expected transfer size. Large transfers use direct I/O where it is enabled and supported.
+  /// Small ones use the page cache, because a direct write for each of many queues would be slow.
+  enum class Access { kAny, kLarge, kSmall };
 
-  /// Offsets, sizes and memory of all reads and writes of data files are multiples of this.
+  /// The alignment of offsets, sizes and buffers in all data file I/O.
   static constexpr std::size_t kBlock = 4096;
-  /// Where the block that has this byte begins.
+  /// Rounds `offset` down to a block boundary.
   static constexpr std::uint64_t block_of(std::uint64_t offset) { return offset / kBlock * kBlock; }
 
   explicit SegmentFiles(SegmentContext& context, std::size_t max_open = 128)
       : context_(context), max_open_(max_open), direct_(context.past_page_cache) {}
   ~SegmentFiles() = default;
 
-  /// The segment's files, empty, in a directory made if missing. Valid until the next call.
-  Result<OpenSegment*> create(QueueFiles& queue, SegmentName segment, Access access);
-  /// The segment's files as they are; NOT_FOUND if they have been removed. Valid until the next
+  /// Creates empty segment files, and their directory if needed. The result is valid until the next
   /// call.
+  Result<OpenSegment*> create(QueueFiles& queue, SegmentName segment, Access access);
+  /// Opens an existing segment, or returns NOT_FOUND. The result is valid until the next call.
   Result<OpenSegment*> open(QueueFiles& queue, SegmentName segment, Access access = Access::kAny);
 
-  /// Makes what was written to the segment durable, but for the names (sync_names()). A failure was
-  /// told to `fatal` already.
+  /// Syncs the segment's contents; sync_names() syncs its directory entries. A failed sync is also
+  /// reported to SegmentContext::fatal.
   Status sync(QueueFiles& queue, SegmentName segment);
-  /// Makes files and directories that were created durable.
+  /// Makes the directory entries of new files and directories durable.
   Status sync_names();
-  /// All of that for everything that was written, in one call: faster than many.
+  /// Syncs the entire file system, which is faster than syncing many files individually.
   Status sync_everything();
-  /// Removes files, in an order that recovery can tell from damage. Failures are logged: recovery
-  /// tries again.
+  /// Deletes segments in an order that recovery can distinguish from damage. Failures are only
+  /// logged, because recovery retries them.
   void remove(QueueFiles& queue, std::span<const SegmentName> segments);
   /// Removes the queue's directory with everything in it.
   void remove_queue(QueueFiles& queue);
@@ -108,11 +107,11 @@ class SegmentFiles {
   using Key = std::pair<QueueId, SegmentName>;
   struct Slot {
     OpenSegment files;
-    std::list<Key>::iterator place;
+    std::list<Key>::iterator lru_position;
   };
 
   Status open_data(const std::string& path, bool direct, OpenSegment& files);
-  Result<OpenSegment*> open_or_make(QueueFiles& queue, SegmentName segment, Access access);
+  Result<OpenSegment*> open_or_create(QueueFiles& queue, SegmentName segment, Access access);
   Status make_directory(QueueFiles& queue);
   Status sync_file(File& file, bool& unsynced);
   void close_oldest();
@@ -129,7 +128,7 @@ class SegmentFiles {
   };
   std::map<Key, Unsynced> closed_unsynced_;
   std::set<std::string> unsynced_directories_;
-  bool direct_;  // wanted, and the file system allows it
+  bool direct_;  // direct I/O is enabled and supported
 };
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/segment/segment_format.h"
 
+#include <fmt/core.h>
+
 #include <charconv>
 #include <cstring>
 
@@ -31,21 +33,21 @@ void put_checksum(char* structure, std::size_t at) {
 }
 
 /// Checks magic, version and the checksum at the structure's end.
-Status check(std::string_view bytes, std::size_t size, std::string_view magic, const char* what,
+Status check(std::string_view bytes, std::size_t size, std::string_view magic, const char* label,
              std::uint32_t newest) {
-  if (bytes.size() < size) return Status(Code::kCorruption, std::string(what) + " is cut short");
+  if (bytes.size() < size) return Status(Code::kCorruption, fmt::format("{} is truncated", label));
   if (bytes.substr(0, magic.size()) != magic) {
-    return Status(Code::kCorruption, std::string(what) + " has a wrong magic number");
+    return Status(Code::kCorruption, fmt::format("{} has a wrong magic number", label));
   }
   const std::size_t at = size - sizeof(std::uint64_t);
   if (load_le<std::uint64_t>(bytes.data() + at) != xxh3_64(bytes.substr(0, at))) {
-    return Status(Code::kCorruption, std::string(what) + " fails its checksum");
+    return Status(Code::kCorruption, fmt::format("{} fails its checksum", label));
   }
   const auto version = load_le<std::uint32_t>(bytes.data() + 8);
   if (version >= kSegmentVersion && version <= newest) return {};
-  return Status(Code::kInvalidConfig, std::string(what) + " has format version " +
-                                          std::to_string(version) +
-                                          ", this program reads version " + std::to_string(newest));
+  return Status(Code::kInvalidConfig,
+                fmt::format("{} has format version {}, but this program reads version {}", label,
+                            version, newest));
 }
 
 template <typename Number>
@@ -115,7 +117,7 @@ std::optional<MessageRecord> MessageRecord::decode(std::string_view bytes, Queue
   if (timed) {
     record.arrived_ms = static_cast<std::int64_t>(load_le<std::uint64_t>(bytes.data() + 40));
     record.expiration_ms = static_cast<std::int64_t>(load_le<std::uint64_t>(bytes.data() + 48));
-    if (record.arrived_ms == 0) return {};  // it would not be a record with an arrival
+    if (record.arrived_ms == 0) return {};  // a timed record must have an arrival time
   }
   record.header_bytes = load_le<std::uint32_t>(bytes.data() + 4);
   record.body_bytes = load_le<std::uint32_t>(bytes.data() + 8);
@@ -194,7 +196,7 @@ std::optional<IndexEntry> IndexEntry::decode(const char* bytes, Sequence first,
                    load_le<std::uint32_t>(bytes + 8), load_le<std::uint32_t>(bytes + 12)};
   if (in_timed_index) {
     entry.arrived_ms = static_cast<std::int64_t>(load_le<std::uint64_t>(bytes + 16));
-    // Without an arrival it says nothing.
+    // A TTL is meaningless without an arrival time.
     if (entry.timed()) {
       entry.expiration_ms = static_cast<std::int64_t>(load_le<std::uint64_t>(bytes + 24));
     }
@@ -203,10 +205,8 @@ std::optional<IndexEntry> IndexEntry::decode(const char* bytes, Sequence first,
 }
 
 std::string segment_file_name(SegmentName segment, std::string_view extension) {
-  std::string digits = std::to_string(segment.first.value);
-  std::string name = std::string(kNameDigits - digits.size(), '0') + digits;
-  if (segment.generation > 0) name += "-" + std::to_string(segment.generation);
-  return name + std::string(extension);
+  if (segment.generation == 0) return fmt::format("{:020}{}", segment.first.value, extension);
+  return fmt::format("{:020}-{}{}", segment.first.value, segment.generation, extension);
 }
 
 std::optional<SegmentName> segment_of_file_name(std::string_view name, std::string_view extension) {
@@ -220,13 +220,12 @@ std::optional<SegmentName> segment_of_file_name(std::string_view name, std::stri
     if (name[kNameDigits] != '-' || !generation) return {};
     segment.generation = *generation;
   }
-  // One name for each segment: no zeros in front, no "-0".
+  // Accept only the canonical spelling: no "-0", and no leading zeros in the generation.
   if (segment_file_name(segment, {}) != name) return {};
   return segment;
 }
 
 std::string queue_directory_name(std::string_view queue_name, QueueId id) {
-  constexpr std::string_view kHex = "0123456789ABCDEF";
   std::string name;
   for (const char c : queue_name) {
     const bool plain =
@@ -235,16 +234,13 @@ std::string queue_directory_name(std::string_view queue_name, QueueId id) {
     if (plain) {
       name += c;
     } else {
-      const auto byte = static_cast<unsigned char>(c);
-      name += '%';
-      name += kHex[byte >> 4];
-      name += kHex[byte & 15];
+      name += fmt::format("%{:02X}", static_cast<unsigned char>(c));
     }
   }
-  name += "-" + std::to_string(queue_of_lane(id).value);
+  name += fmt::format("-{}", queue_of_lane(id).value);
   const std::uint64_t priority = priority_of_lane(id);
   if (is_delay_lane(id)) return name + ".delayed";
-  return priority == 0 ? name : name + "." + std::to_string(priority);
+  return priority == 0 ? name : fmt::format("{}.{}", name, priority);
 }
 
 std::optional<QueueId> queue_of_directory_name(std::string_view name) {
@@ -284,7 +280,7 @@ std::string queue_name_of_directory(std::string_view directory) {
       name += encoded[i];
     }
   }
-  // Made before the node knew the queue's name.
+  // The name is empty if the directory was created before the node knew the queue's name.
   return name.empty() ? "id " + std::string(directory.substr(directory.rfind('-') + 1)) : name;
 }
 

@@ -10,23 +10,23 @@
 #include "common/base/status.h"
 #include "common/protocol/expiry.h"
 
-/// The bytes of a queue's segment: a .data file with message records, and an .index file with one
-/// entry per message. Drawn in docs/storage-format.md. All numbers are little-endian; every
-/// checksum is XXH3-64 (or its low half) and covers everything before it in its structure.
+/// The on-disk format of a segment: a .data file of message records and an .index file with one
+/// entry per message. See docs/reference/storage-format.md. Numbers are little-endian. Each
+/// checksum is XXH3-64, or its low half, of the preceding bytes of its structure.
 namespace segue::storage {
 
 inline constexpr std::uint32_t kSegmentVersion = 1;
-/// Of the two files of a segment that has records with arrivals.
+/// The format version of a timed segment, whose records may carry arrival times.
 inline constexpr std::uint32_t kTimedSegmentVersion = 2;
 
-/// Names a segment of a queue, and its files. What collects garbage gives its copies a generation
-/// above those of the segments that they replace; what stores made are of generation 0.
+/// Identifies a segment within a queue and determines its file names. New segments have generation
+/// 0. A garbage collection copy has a higher generation than all its sources.
 struct SegmentName {
   SegmentName() = default;
-  // A plain sequence names a segment that is not a copy.
-  SegmentName(Sequence its_first,
-              std::uint32_t its_generation = 0)  // NOLINT(google-explicit-constructor)
-      : first(its_first), generation(its_generation) {}
+  // Implicit, so that a plain sequence identifies a segment of generation 0.
+  SegmentName(Sequence first_sequence,
+              std::uint32_t copy_generation = 0)  // NOLINT(google-explicit-constructor)
+      : first(first_sequence), generation(copy_generation) {}
 
   Sequence first;
   std::uint32_t generation = 0;
@@ -34,7 +34,7 @@ struct SegmentName {
   auto operator<=>(const SegmentName&) const = default;
 };
 
-/// First in a .data file.
+/// The start of a .data file. Byte offsets:
 ///
 ///     0 magic "SGSEGMNT"  8 version  12 zero  16 queue id  24 first sequence
 ///     32 replaced first sequence  40 replaced last sequence  48 zero  56 checksum
@@ -42,32 +42,29 @@ struct SegmentHeader {
   static constexpr std::size_t kSize = 64;
 
   QueueId queue;
-  Sequence first;  // names the file
-  /// The range of sequences whose older segments this one, a copy of their valid messages, stands
-  /// for. Both 0: it is not a copy.
+  Sequence first;  // also part of the file name
+  /// For a garbage collection copy, the sequence range of the segments it replaces. Otherwise zero.
   Sequence replaced_first;
   Sequence replaced_last;
-  bool timed = false;  // there may be records with arrivals
+  bool timed = false;  // records may carry arrival times
 
   bool operator==(const SegmentHeader&) const = default;
   void encode(char* to) const;
-  /// CORRUPTION, or INVALID_CONFIG for a newer version; without the file's name.
+  /// Returns CORRUPTION, or INVALID_CONFIG for a newer version. The caller adds the file name.
   static Result<SegmentHeader> decode(std::string_view bytes);
 };
 
-/// In a .data file in front of a message: its header and its body follow.
+/// Precedes each message's header and body in a .data file. Byte offsets:
 ///
 ///     0 magic "SGMR"  4 header length  8 body length  12 attributes  16 sequence
 ///     24 payload checksum  32 record checksum
-///     with attribute bit 0:  40 arrival (ms since 1970)  48 the message's expiration (ms; -1:
-///     none)
+///     with attribute bit 0:  40 arrival (Unix time in ms)  48 message TTL (ms; -1 for none)
 ///
-/// The record checksum covers what stands before it and what stands behind it. Both checksums are
-/// seeded with the queue's id: no bytes of a message, and no record of another queue, can pass for
-/// a record.
+/// The record checksum covers all the other fields. Both checksums are seeded with the queue id, so
+/// that message content or another queue's record is not mistaken for a record.
 struct MessageRecord {
   static constexpr std::size_t kSize = 40;
-  /// Of a record with an arrival.
+  /// The size of a record that has an arrival time.
   static constexpr std::size_t kTimedSize = 56;
   static constexpr std::uint32_t kTimed = 1;
 
@@ -75,27 +72,28 @@ struct MessageRecord {
   std::uint32_t body_bytes = 0;
   Sequence sequence;
   std::uint64_t payload_checksum = 0;
-  std::int64_t arrived_ms = 0;  // 0: not kept
+  std::int64_t arrived_ms = 0;  // 0 if not recorded
   std::int64_t expiration_ms = kNoExpiration;
 
   static std::size_t size(bool timed) { return timed ? kTimedSize : kSize; }
   bool timed() const { return arrived_ms != 0; }
-  /// Of what stands before the message's header.
+  /// Returns the number of bytes before the message header.
   std::size_t head_bytes() const { return size(timed()); }
   std::uint64_t record_bytes() const {
     return head_bytes() + std::uint64_t{header_bytes} + body_bytes;
   }
-  /// Of a record's bytes: message header and body.
+  /// Returns the message header and body within the encoded `record`.
   std::string_view payload(std::string_view record) const {
     return record.substr(head_bytes(), std::size_t{header_bytes} + body_bytes);
   }
   void encode(char* to, QueueId queue) const;
-  /// Nothing if the bytes are not a record of this queue. kTimedSize bytes are enough.
+  /// Returns nullopt unless `bytes` starts with a record of `queue`. Reads at most kTimedSize
+  /// bytes.
   static std::optional<MessageRecord> decode(std::string_view bytes, QueueId queue);
   static std::uint64_t checksum_payload(std::string_view header_and_body, QueueId queue);
 };
 
-/// Last in the .data file of a sealed segment: its records are complete.
+/// The end of a sealed segment's .data file. Byte offsets:
 ///
 ///     0 magic "SGSEALED"  8 version  12 messages  16 end of records  24 body bytes
 ///     32 first sequence  40 last sequence  48 queue id  56 checksum
@@ -114,7 +112,7 @@ struct SegmentFooter {
   static Result<SegmentFooter> decode(std::string_view bytes);
 };
 
-/// First in an .index file.
+/// The start of an .index file. Byte offsets:
 ///
 ///     0 magic "SGSINDEX"  8 version  12 entry size  16 queue id  24 first sequence  32 checksum
 struct IndexHeader {
@@ -122,22 +120,22 @@ struct IndexHeader {
 
   QueueId queue;
   Sequence first;
-  bool timed = false;  // entries have arrivals
+  bool timed = false;  // entries carry arrival times
 
   bool operator==(const IndexHeader&) const = default;
   void encode(char* to) const;
   static Result<IndexHeader> decode(std::string_view bytes);
 };
 
-/// In an .index file: one message.
+/// One message's entry in an .index file. Byte offsets:
 ///
-///     0 sequence - first sequence of the segment  4 place of its record in .data  8 body length
+///     0 sequence - first sequence of the segment  4 record offset in .data  8 body length
 ///     12 flags (bit 0: valid)  16 checksum (low half)
 ///
-/// In an index whose entries have arrivals:
+/// In an index with arrival times:
 ///
-///     0 to 15 as above  16 arrival (ms since 1970; 0: not kept)
-///     24 the message's expiration (ms; -1: none)  32 checksum (low half)
+///     0 to 15 as above  16 arrival (Unix time in ms; 0 if not recorded)
+///     24 message TTL (ms; -1 for none)  32 checksum (low half)
 struct IndexEntry {
   static constexpr std::size_t kSize = 20;
   static constexpr std::size_t kTimedSize = 36;
@@ -154,33 +152,34 @@ struct IndexEntry {
   bool timed() const { return arrived_ms != 0; }
   bool valid() const { return (flags & kValid) != 0; }
   bool operator==(const IndexEntry&) const = default;
-  /// `first` is the segment's; it seeds the checksum.
+  /// Encodes the entry. `first` is the segment's first sequence, which seeds the checksum.
   void encode(char* to, Sequence first, bool in_timed_index = false) const;
   static std::optional<IndexEntry> decode(const char* bytes, Sequence first,
                                           bool in_timed_index = false);
-  /// Where entry number `ordinal` stands in the file.
+  /// Returns the file offset of entry number `ordinal`.
   static std::uint64_t place(std::uint32_t ordinal, bool in_timed_index = false) {
     return IndexHeader::kSize + std::uint64_t{ordinal} * size(in_timed_index);
   }
 };
 
-/// Largest .data file: offsets in the index have 32 bits.
+/// The maximum size of a .data file, limited by the index's 32-bit offsets.
 inline constexpr std::uint64_t kMaxSegmentBytes = (1ull << 32) - (1u << 20);
 
-/// "00000000000000000042.data", or, of generation 3, "00000000000000000042-3.data".
+/// Returns a name like "00000000000000000042.data", or "00000000000000000042-3.data" for
+/// generation 3.
 std::string segment_file_name(SegmentName segment, std::string_view extension);
-/// What such a name names; nothing for any other name.
+/// Parses a name produced by segment_file_name(). Returns nullopt for any other name.
 std::optional<SegmentName> segment_of_file_name(std::string_view name, std::string_view extension);
 
-/// The name of a queue's directory: its name percent-encoded (all but letters, digits, `_` and `.`
-/// after the first place; capitals too, for file systems that do not tell them from small letters),
-/// cut to 100 bytes, and its id, which makes it unique: "orders-7", the lane of priority 3
-/// "orders-7.3", that of delayed messages "orders-7.delayed".
+/// Returns a queue's directory name: "orders-7" for queue 7, "orders-7.3" for its priority 3 lane,
+/// and "orders-7.delayed" for its delay lane. The queue name is percent-encoded and truncated to
+/// 100 bytes. Only lowercase letters, digits, `_` and a non-leading `.` stay unencoded, which is
+/// safe on case-insensitive file systems.
 std::string queue_directory_name(std::string_view queue_name, QueueId id);
-/// The id in such a name; nothing for any other name.
+/// Returns the id in a name produced by queue_directory_name(), or nullopt for any other name.
 std::optional<QueueId> queue_of_directory_name(std::string_view name);
-/// The queue's name in the name of its directory: as a person wrote it, but for the end of a long
-/// one; "id 7" if there is none.
+/// Decodes the possibly truncated queue name from a directory name. Returns a placeholder like "id
+/// 7" if the queue name is empty.
 std::string queue_name_of_directory(std::string_view directory);
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/segment/segment_index.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <bit>
 #include <iterator>
@@ -17,18 +19,18 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint32_t kEntriesAtOnce = 1u << 16;
-/// Of an index that is read through: as many as stay in the processor's cache until they are used.
+constexpr std::uint32_t kEntriesPerFlagWrite = 1u << 16;
+/// The batch size of scan_index(), small enough to stay in the CPU cache.
 constexpr std::uint32_t kEntriesScanned = 1u << 12;
-/// Damage that can be told from another entry with certainty.
-constexpr int kFewBits = 8;
+/// An entry with up to this many flipped bits can still be identified reliably.
+constexpr int kMaxFlippedBits = 8;
 
-Status damaged(const File& index, std::uint64_t offset, const char* what) {
+Status damaged(const File& index, std::uint64_t offset, const char* problem) {
   return Status(Code::kCorruption,
-                index.path() + ": " + what + " at offset " + std::to_string(offset));
+                fmt::format("{}: {} at offset {}", index.path(), problem, offset));
 }
 
-/// Where a record ends at the earliest: its header's length is not in the index.
+/// Returns a lower bound on the record's end offset. The index omits the message header's length.
 std::uint64_t end_of(const IndexEntry& entry) {
   return std::uint64_t{entry.data_offset} + MessageRecord::kSize + entry.body_bytes;
 }
@@ -37,22 +39,22 @@ Status write_bytes(File& file, std::uint64_t offset, std::string_view bytes) {
   return file.write(offset, std::span(&bytes, 1));
 }
 
-/// Decodes the entries in `bytes`, which stand in the file from ordinal `first` on.
+/// Decodes `count` entries from `bytes`, which were read starting at ordinal `first`.
 Status decode_entries(const File& index, Sequence segment, bool timed, std::uint32_t first,
                       std::uint32_t count, std::string_view bytes,
                       std::vector<IndexEntry>& entries) {
   const std::size_t size = IndexEntry::size(timed);
-  const std::size_t whole = std::min<std::size_t>(count, bytes.size() / size);
-  entries.resize(whole);
-  for (std::uint32_t i = 0; i < whole; ++i) {
+  const std::size_t available = std::min<std::size_t>(count, bytes.size() / size);
+  entries.resize(available);
+  for (std::uint32_t i = 0; i < available; ++i) {
     const auto entry = IndexEntry::decode(bytes.data() + i * size, segment, timed);
     if (!entry) {
       return damaged(index, IndexEntry::place(first + i, timed), "an entry fails its checksum");
     }
     entries[i] = *entry;
   }
-  if (whole == count) return {};
-  return damaged(index, IndexEntry::place(first + static_cast<std::uint32_t>(whole), timed),
+  if (available == count) return {};
+  return damaged(index, IndexEntry::place(first + static_cast<std::uint32_t>(available), timed),
                  "an entry is missing");
 }
 
@@ -80,7 +82,7 @@ Result<std::vector<IndexEntry>> read_index(File& index, Sequence segment, std::u
 
 Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t count,
                   std::uint64_t records_end,
-                  const std::function<void(std::span<const IndexEntry>)>& see) {
+                  const std::function<void(std::span<const IndexEntry>)>& visit) {
   auto head = read_bytes(index, 0, IndexHeader::kSize);
   if (!head.is_ok()) return head.status();
   const auto header = IndexHeader::decode(*head);
@@ -89,30 +91,30 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
   }
   const bool timed = header->timed;
   if (*header != IndexHeader{queue, segment, timed}) {
-    return damaged(index, 16, "the index of another segment or queue is named");
+    return damaged(index, 16, "the header names another segment or queue");
   }
   std::uint64_t next_sequence = 0;
-  std::uint64_t next_place = SegmentHeader::kSize;
+  std::uint64_t next_offset = SegmentHeader::kSize;
   std::string bytes(std::min(count, kEntriesScanned) * IndexEntry::size(timed), '\0');
   std::vector<IndexEntry> entries;
   for (std::uint32_t first = 0; first < count; first += kEntriesScanned) {
-    const std::uint32_t here = std::min(count - first, kEntriesScanned);
-    const auto read =
-        index.read(IndexEntry::place(first, timed), bytes.data(), here * IndexEntry::size(timed));
+    const std::uint32_t batch_size = std::min(count - first, kEntriesScanned);
+    const auto read = index.read(IndexEntry::place(first, timed), bytes.data(),
+                                 batch_size * IndexEntry::size(timed));
     if (!read.is_ok()) return read.status();
-    SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, timed, first, here,
+    SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, timed, first, batch_size,
                                          std::string_view(bytes.data(), *read), entries));
-    for (std::uint32_t i = 0; i < here; ++i) {
+    for (std::uint32_t i = 0; i < batch_size; ++i) {
       const IndexEntry& entry = entries[i];
       const std::uint64_t end = end_of(entry);
-      if (entry.sequence_offset < next_sequence || entry.data_offset < next_place ||
+      if (entry.sequence_offset < next_sequence || entry.data_offset < next_offset ||
           end > records_end) {
         return damaged(index, IndexEntry::place(first + i, timed), "an entry is out of order");
       }
       next_sequence = std::uint64_t{entry.sequence_offset} + 1;
-      next_place = end;
+      next_offset = end;
     }
-    see(entries);
+    visit(entries);
   }
   return {};
 }
@@ -123,8 +125,8 @@ Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags)
   if (!is_timed.is_ok()) return is_timed.status();
   const bool timed = *is_timed;
   const std::size_t size = IndexEntry::size(timed);
-  for (std::uint32_t first = flags.first; first < flags.end; first += kEntriesAtOnce) {
-    const std::uint32_t count = std::min(flags.end - first, kEntriesAtOnce);
+  for (std::uint32_t first = flags.first; first < flags.end; first += kEntriesPerFlagWrite) {
+    const std::uint32_t count = std::min(flags.end - first, kEntriesPerFlagWrite);
     auto bytes = read_bytes(index, IndexEntry::place(first, timed), count * size);
     if (!bytes.is_ok()) return bytes.status();
     std::vector<IndexEntry> entries;
@@ -151,11 +153,11 @@ Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags)
 
 namespace {
 
-/// What is left of an index, whatever its state.
+/// The salvageable contents of a damaged index.
 class OldIndex {
  public:
-  /// `index`: null if there is none. `timed`: its entries have arrivals, as far as the data tells;
-  /// what the index itself says counts more.
+  /// Reads `index`, which may be null. `timed` is the format inferred from the data file, used only
+  /// if the entry size in the index header is damaged.
   static Result<OldIndex> read(File* index, Sequence segment, bool timed) {
     if (index == nullptr) return OldIndex(segment, {}, timed);
     auto size = index->size();
@@ -173,17 +175,17 @@ class OldIndex {
 
   const std::map<std::uint32_t, IndexEntry>& good() const { return good_; }
 
-  /// The flags of a message that was found in the data; nothing if they cannot be told any more.
+  /// Returns the flags of a message found in the data file, or nullopt if they are unrecoverable.
   std::optional<std::uint32_t> flags_of(const IndexEntry& entry, std::uint32_t ordinal) const {
     if (const auto found = good_.find(entry.sequence_offset); found != good_.end()) {
       return found->second.flags;
     }
     if (slot(ordinal) == nullptr) return {};
-    // The entry was one of two. A few flipped bits leave it near to what it was. A half-written one
-    // may be taken for either: the log still has its settle.
+    // The entry was either valid or settled, so pick the encoding that differs in fewer bits.
+    // Either choice is safe for a torn write, because the WAL still has that settlement.
     const int settled = distance(entry, 0, ordinal);
     const int valid = distance(entry, IndexEntry::kValid, ordinal);
-    if (std::min(settled, valid) > kFewBits || settled == valid) return {};
+    if (std::min(settled, valid) > kMaxFlippedBits || settled == valid) return {};
     return settled < valid ? 0 : IndexEntry::kValid;
   }
 
@@ -191,7 +193,7 @@ class OldIndex {
   OldIndex(Sequence segment, std::string bytes, bool timed)
       : segment_(segment), bytes_(std::move(bytes)), timed_(timed) {
     if (bytes_.size() < IndexHeader::kSize) return;
-    // No single damaged bit makes one of the two sizes of the other.
+    // A single flipped bit cannot turn one valid entry size into the other.
     const auto size = load_le<std::uint32_t>(bytes_.data() + 12);
     if (size == IndexEntry::kSize || size == IndexEntry::kTimedSize) {
       timed_ = size == IndexEntry::kTimedSize;
@@ -219,8 +221,7 @@ class OldIndex {
   std::map<std::uint32_t, IndexEntry> good_;  // by sequence offset
 };
 
-/// The next place at or after `offset` that begins like a record; the scanner's end if there is
-/// none.
+/// Returns the position of the next decodable record at or after `offset`, or the scanner's end.
 Result<std::uint64_t> next_record(SegmentScanner& scanner, QueueId queue, std::uint64_t offset) {
   for (; offset < scanner.end(); ++offset) {
     auto bytes = scanner.bytes(offset, MessageRecord::kTimedSize);
@@ -230,8 +231,8 @@ Result<std::uint64_t> next_record(SegmentScanner& scanner, QueueId queue, std::u
   return scanner.end();
 }
 
-/// Entries of damaged records that the old index still knows: they keep their place, and are
-/// reported when they are read. Only those that fit in between.
+/// Adds the old index's entries for damaged records, so that a read reports the damage. Skips
+/// entries that would overlap an intact record.
 void add_damaged(std::map<std::uint32_t, IndexEntry>& found, const OldIndex& old,
                  std::uint64_t records_end) {
   for (const auto& [sequence, entry] : old.good()) {
@@ -245,20 +246,20 @@ void add_damaged(std::map<std::uint32_t, IndexEntry>& found, const OldIndex& old
   }
 }
 
-/// The records that can be found in the data, in order, by sequence offset.
+/// Returns an entry for each decodable record in the data file, keyed by sequence offset.
 Result<std::map<std::uint32_t, IndexEntry>> find_records(File& data, QueueId queue,
                                                          Sequence segment,
                                                          std::uint64_t records_end,
                                                          std::uint32_t& damaged_records) {
   std::map<std::uint32_t, IndexEntry> found;
   SegmentScanner scanner(data, records_end);
-  std::uint64_t least = segment.value;
+  std::uint64_t min_sequence = segment.value;
   for (std::uint64_t offset = SegmentHeader::kSize; offset < records_end;) {
     auto bytes = scanner.bytes(offset, MessageRecord::kTimedSize);
     if (!bytes.is_ok()) return bytes.status();
     const auto record = MessageRecord::decode(*bytes, queue);
     const bool fits =
-        record && record->sequence.value >= least &&
+        record && record->sequence.value >= min_sequence &&
         record->sequence.value - segment.value <= std::numeric_limits<std::uint32_t>::max() &&
         offset + record->record_bytes() <= records_end;
     if (!fits) {
@@ -276,7 +277,7 @@ Result<std::map<std::uint32_t, IndexEntry>> find_records(File& data, QueueId que
     entry.expiration_ms = record->expiration_ms;
     found.emplace(entry.sequence_offset, entry);
     offset += record->record_bytes();
-    least = record->sequence.value + 1;
+    min_sequence = record->sequence.value + 1;
   }
   return found;
 }
@@ -310,9 +311,9 @@ std::uint32_t RebuiltIndex::valid() const {
 }
 
 bool RebuiltIndex::decide(std::uint32_t valid_at_checkpoint) {
-  const std::uint32_t most = valid();
-  if (uncertain.empty() || most <= valid_at_checkpoint) return true;
-  if (most - uncertain.size() < valid_at_checkpoint) return false;
+  const std::uint32_t max_valid = valid();
+  if (uncertain.empty() || max_valid <= valid_at_checkpoint) return true;
+  if (max_valid - uncertain.size() < valid_at_checkpoint) return false;
   for (const std::uint32_t ordinal : uncertain) entries[ordinal].flags = 0;
   return true;
 }

@@ -12,58 +12,54 @@
 
 namespace segue::storage {
 
-/// Whether the entries of the index have arrivals. CORRUPTION, with the file, if its header is
-/// damaged.
+/// Returns whether the index's entries carry arrival times, or CORRUPTION if its header is damaged.
 Result<bool> index_is_timed(File& index);
 
-/// Reads entries [first, first + count) of a segment's index. CORRUPTION, with the file and the
-/// offset, when one is missing or fails its checksum.
+/// Reads entries [first, first + count) of a segment's index. Returns CORRUPTION, naming the file
+/// and offset, if an entry is missing or fails its checksum.
 Result<std::vector<IndexEntry>> read_index(File& index, Sequence segment, std::uint32_t first,
                                            std::uint32_t count);
 
-/// Reads the header and the first `count` entries, and checks that they are `queue`'s and in order.
-/// Gives all of them to `see`, some thousands at a time.
+/// Verifies that the index belongs to `queue` and `segment` and that its first `count` entries are
+/// in order. Passes the entries to `visit` in batches.
 Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t count,
                   std::uint64_t records_end,
-                  const std::function<void(std::span<const IndexEntry>)>& see);
+                  const std::function<void(std::span<const IndexEntry>)>& visit);
 
-/// Flags of a segment to be written.
+/// Validity flags to write for the ordinals [first, end) of a segment.
 struct IndexFlags {
-  std::uint32_t first = 0;  // ordinals; a multiple of 64
+  std::uint32_t first = 0;  // a multiple of 64
   std::uint32_t end = 0;
   std::vector<std::uint64_t> valid;  // bit i: message first + i
 };
 
-/// Brings the flags of entries up to date; writes only what changes. CORRUPTION as read_index().
+/// Updates the entries' flags, rewriting only the range that changed. Fails like read_index().
 Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags);
 
-/// An index made from the message records.
+/// An index rebuilt from the data file.
 struct RebuiltIndex {
   std::vector<IndexEntry> entries;
-  std::uint32_t damaged_records = 0;  // places in the data that are no records
-  /// Ordinals of entries of which the old index does not tell whether they were settled: they count
-  /// as valid.
+  std::uint32_t damaged_records = 0;  // regions of the data file that could not be decoded
+  /// Ordinals whose flags could not be recovered from the old index. They are marked valid.
   std::vector<std::uint32_t> uncertain;
 
   std::uint32_t valid() const;
-  /// At a checkpoint so many messages were not settled, and none has become valid since. Marks the
-  /// uncertain ones as that decides; false if some uncertain ones must have been settled, and
-  /// nothing tells which.
+  /// Resolves the uncertain entries using the checkpoint's count of valid messages. Returns false
+  /// if some of them must have been settled but the count does not determine which.
   bool decide(std::uint32_t valid_at_checkpoint);
 };
 
-/// Finds the records of a data file again, up to `records_end`, and takes from the old index what
-/// it can: flags, and the entries of records that are damaged themselves. Entries that fail their
-/// checksum are compared with what they can have been, so that no single damaged bit brings a
-/// settled message back. Does not write. `index` is
-/// null if there is none.
+/// Rebuilds an index in memory by scanning `data` up to `records_end`. Takes the flags, and the
+/// entries of damaged records, from the old `index`, which may be null. An entry that fails its
+/// checksum is matched against its two possible encodings, so a single flipped bit cannot bring a
+/// settled message back.
 Result<RebuiltIndex> rebuild_index(File& data, File* index, QueueId queue, Sequence segment,
                                    std::uint64_t records_end);
 
-/// Whether an index of these entries is to keep arrivals: whether any has one.
+/// Returns true if any entry has an arrival time, which requires the timed index format.
 bool any_timed(const std::vector<IndexEntry>& entries);
 
-/// Writes the header and the entries; what stands behind them stays.
+/// Writes the header and the entries. Does not truncate the file.
 Status write_index(File& index, QueueId queue, Sequence segment,
                    const std::vector<IndexEntry>& entries);
 

@@ -16,11 +16,11 @@
 
 namespace segue::storage {
 
-/// Reads one piece of a file ahead, on a thread of its own, while the owner works on the piece
-/// before: so the disk and the processor are busy at once, past the page cache too.
+/// Reads the next chunk of a file on a helper thread while the caller processes the current one.
+/// Direct I/O gets no read-ahead from the kernel, so this keeps the disk and the CPU busy together.
 ///
-/// One thread, the owner's; it may go on using the file meanwhile, whose reads and writes must be
-/// safe from two threads then (PosixFile's are). The thread is started by the first begin().
+/// Not thread-safe. The file must support concurrent use, as PosixFile does. The first begin()
+/// starts the helper thread.
 class SegmentPrefetcher {
  public:
   SegmentPrefetcher() = default;
@@ -34,28 +34,28 @@ class SegmentPrefetcher {
     bool operator==(const Segment&) const = default;
   };
 
-  /// Begins to read [offset, offset + size) of the segment's file, aligned as the file wants it.
-  /// What was begun before is forgotten. The file is let go when it is read.
+  /// Starts reading [offset, offset + size), which must be aligned for the file. Discards any
+  /// previous chunk. Holds a reference to `file` until the read completes.
   void begin(const Segment& segment, std::shared_ptr<File> file, std::uint64_t offset,
              std::size_t size);
-  /// Where the piece ends that was begun, if it is of this segment and has the byte at `offset`;
-  /// else 0.
+  /// Returns the end offset of the prefetched chunk if it covers `offset` in `segment`, otherwise
+  /// 0.
   std::uint64_t end_of(const Segment& segment, std::uint64_t offset) const;
-  /// Waits for the piece, changes its memory for that in `to`, which has what was read, and forgets
-  /// it. Where it begins in the file; none if it could not be read.
+  /// Waits for the chunk and swaps it into `to`. Returns its file offset, or nullopt if the read
+  /// failed.
   std::optional<std::uint64_t> take(SegmentBuffer& to);
 
  private:
-  enum class State { kIdle, kWanted, kEnding };
+  enum class State { kIdle, kReading, kStopping };
 
   void run();
-  /// Returns when the thread does not use what is below.
-  void settle(std::unique_lock<std::mutex>& lock);
+  /// Blocks until no read is in progress.
+  void wait_until_idle(std::unique_lock<std::mutex>& lock);
 
   Segment segment_;
   std::uint64_t offset_ = 0;
-  std::uint64_t end_ = 0;  // 0: none was begun
-  // The thread uses these while one is wanted.
+  std::uint64_t end_ = 0;  // 0 if there is no chunk
+  // The helper thread owns these three members in state kReading.
   std::shared_ptr<File> file_;
   SegmentBuffer bytes_;
   bool failed_ = false;

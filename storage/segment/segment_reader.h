@@ -20,84 +20,86 @@
 
 namespace segue::storage {
 
-/// Messages as they were read: in order, those that were asked for.
+/// The result of reading messages from a segment, in sequence order.
 struct ReadMessages {
   std::vector<MessageRun> runs;
   std::vector<Sequence> corrupt;
-  std::vector<Sequence> not_set_aside;  // of `corrupt`
-  bool index_rebuilt = false;         // its flags may be behind those in the table
+  std::vector<Sequence> not_set_aside;  // the corrupt messages that could not be quarantined
+  bool index_rebuilt = false;           // if set, the on-disk flags may be out of date
 };
 
-/// Reads messages back. Background thread only.
+/// Reads and verifies messages from segment files. Background thread only.
 class SegmentReader {
  public:
   SegmentReader(SegmentContext& context, SegmentFiles& files, Quarantine& quarantine)
       : context_(context), files_(files), quarantine_(quarantine) {}
 
-  /// Reads what `load` names, about 1 MiB at a time, one MessageBatch each. A record that fails a
-  /// check is left out, set aside under the queue's `name`, and reported. NOT_FOUND if the segment
-  /// has been removed.
+  /// Reads the messages in `load`, producing one MessageBatch per chunk of about 1 MiB. Damaged
+  /// records are skipped, quarantined under the queue's `name`, and listed in the result. Returns
+  /// NOT_FOUND if the segment has been deleted.
   Result<ReadMessages> read(QueueFiles& queue, const std::string& name, const SegmentLoad& load);
 
-  /// What the files of a segment hold.
+  /// The part of a segment that has been written to its files.
   struct Extent {
     SegmentName segment;
     std::uint32_t messages = 0;
     std::uint64_t records_end = 0;
   };
-  /// Entries [first, first + count) of the segment's index, which is made anew from the data if it
-  /// is damaged; `made_anew` is set then.
+  /// Returns index entries [first, first + count). If the index is damaged, rebuilds it from the
+  /// data file and sets `index_rebuilt`.
   Result<std::vector<IndexEntry>> entries(QueueFiles& queue, OpenSegment& files,
                                           const Extent& extent, std::uint32_t first,
-                                          std::uint32_t count, bool& made_anew);
+                                          std::uint32_t count, bool& index_rebuilt);
   Quarantine& quarantine() { return quarantine_; }
 
  private:
-  struct Wanted {
+  struct RecordLocation {
     Sequence sequence;
-    std::uint64_t offset = 0;  // of its record
-    std::uint64_t end = 0;     // where the record ends at the latest
+    std::uint64_t offset = 0;  // start of the record
+    std::uint64_t end = 0;     // upper bound on the end of the record
     std::uint32_t body_bytes = 0;
   };
-  struct Found {
+  struct DecodedMessage {
     Sequence sequence;
     std::string_view header;
     std::string_view body;
     std::int64_t arrived_ms = 0;
   };
 
-  Result<std::vector<Wanted>> look_up(QueueFiles& queue, OpenSegment& files,
-                                      const SegmentLoad& load, bool& made_anew);
-  /// Where messages lie that were read, and the bytes.
-  struct Piece {
-    std::string_view place_of(const Wanted& message) const;
+  Result<std::vector<RecordLocation>> look_up(QueueFiles& queue, OpenSegment& files,
+                                              const SegmentLoad& load, bool& index_rebuilt);
+  /// A contiguous range read from a data file.
+  struct Chunk {
+    std::string_view record_of(const RecordLocation& message) const;
 
-    std::uint64_t begin = 0;  // in the file
+    std::uint64_t begin = 0;  // file offset
     SegmentBuffer bytes;
-    bool ahead = false;  // read some time ago
+    bool ahead = false;  // came from the prefetcher and may be stale
   };
 
-  /// The first of `wanted` that lie near each other: to be read at once.
-  std::span<const Wanted> cut_piece(const SegmentPrefetcher::Segment& segment,
-                                    std::span<const Wanted> wanted, std::uint64_t most_bytes) const;
-  Status read_piece(const SegmentPrefetcher::Segment& segment, File& data,
-                    std::span<const Wanted> wanted);
-  Status read_now(File& data, std::span<const Wanted> wanted);
-  /// Has the bytes [from, end) read meanwhile.
-  void begin_ahead(const SegmentPrefetcher::Segment& segment, const OpenSegment& files,
-                   std::uint64_t from, std::uint64_t end);
-  /// Takes the messages out of what was read.
-  Status take_piece(QueueFiles& queue, File& data, std::span<const Wanted> wanted, ReadMessages& to,
-                    std::vector<QuarantineRecord>& damaged);
-  std::optional<Found> check(QueueId queue, const Wanted& wanted, std::string_view bytes) const;
-  void add_batch(const std::vector<Found>& found, ReadMessages& to);
+  /// Returns the longest prefix of `wanted` that can be fetched with one read.
+  std::span<const RecordLocation> next_chunk(const SegmentPrefetcher::Segment& segment,
+                                             std::span<const RecordLocation> wanted,
+                                             std::uint64_t max_bytes) const;
+  Status read_chunk(const SegmentPrefetcher::Segment& segment, File& data,
+                    std::span<const RecordLocation> wanted);
+  Status read_now(File& data, std::span<const RecordLocation> wanted);
+  /// Starts prefetching the bytes [from, end).
+  void begin_prefetch(const SegmentPrefetcher::Segment& segment, const OpenSegment& files,
+                      std::uint64_t from, std::uint64_t end);
+  /// Verifies the records in the current chunk and appends them to `to` or `damaged`.
+  Status decode_chunk(QueueFiles& queue, File& data, std::span<const RecordLocation> wanted,
+                      ReadMessages& to, std::vector<QuarantineRecord>& damaged);
+  std::optional<DecodedMessage> check(QueueId queue, const RecordLocation& wanted,
+                                      std::string_view bytes) const;
+  void add_batch(const std::vector<DecodedMessage>& found, ReadMessages& to);
 
   SegmentContext& context_;
   SegmentFiles& files_;
   Quarantine& quarantine_;
-  Piece piece_;
-  SegmentPrefetcher ahead_;
-  // Where the last load ended: one that begins there is likely to be followed by another.
+  Chunk chunk_;
+  SegmentPrefetcher prefetcher_;
+  // The end of the previous load. A load that starts there indicates sequential access.
   SegmentPrefetcher::Segment last_segment_;
   std::uint64_t last_end_ = 0;
   SegmentBodyPool bodies_{context_.kept_read_bytes};

@@ -26,9 +26,9 @@ Result<std::string_view> SegmentScanner::bytes(std::uint64_t offset, std::size_t
   }
   const auto at = static_cast<std::size_t>(offset - window_offset_);
   if (at >= window_.size()) return std::string_view();
-  const std::size_t there =
+  const std::size_t available =
       static_cast<std::size_t>(std::min<std::uint64_t>(window_.size() - at, end_ - offset));
-  return window_.view().substr(at, std::min(size, there));
+  return window_.view().substr(at, std::min(size, available));
 }
 
 }  // namespace segue::storage

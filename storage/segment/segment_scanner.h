@@ -9,14 +9,14 @@
 
 namespace segue::storage {
 
-/// Reads a data file from front to back through a window, without regard to how it was opened. One
-/// thread.
+/// Reads a file sequentially through an aligned buffer, with or without direct I/O. Not
+/// thread-safe.
 class SegmentScanner {
  public:
-  /// `file` outlives the scanner; nothing at or beyond `end` is looked at.
+  /// `file` must outlive the scanner. Bytes at or after `end` are ignored.
   SegmentScanner(File& file, std::uint64_t end) : file_(file), end_(end) {}
 
-  /// Bytes [offset, offset + size), fewer at the end. Valid until the next call.
+  /// Returns the bytes [offset, offset + size), or fewer at the end. Valid until the next call.
   Result<std::string_view> bytes(std::uint64_t offset, std::size_t size);
   std::uint64_t end() const { return end_; }
 

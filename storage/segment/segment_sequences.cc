@@ -10,7 +10,7 @@ namespace segue::storage {
 namespace {
 
 constexpr std::uint32_t kBlockSize = 1u << 16;
-// Where runs (4 bytes each) outgrow the bitmap (8.25 KiB).
+// Above this count, runs (4 bytes each) take more memory than the bitmap (8.25 KiB).
 constexpr std::size_t kMaxRuns = 2048;
 constexpr std::uint32_t kWordsPerGroup = 8;
 constexpr std::uint32_t kBitsPerGroup = kWordsPerGroup * 64;
@@ -125,7 +125,7 @@ void SegmentSequences::truncate(std::uint32_t count) {
     return;
   }
   while (blocks_.back().base >= count) blocks_.pop_back();
-  // What is left of the last block is put together again: this happens after a failed write only.
+  // Rebuilding the last block is slow, but happens only after a failed write.
   Block cut = std::move(blocks_.back());
   Block& kept = blocks_.back();
   kept = Block();
@@ -171,7 +171,7 @@ std::uint32_t SegmentSequences::run_end(std::uint32_t ordinal, std::uint32_t lim
   if (consecutive(limit)) return limit;
   std::uint32_t good = ordinal + 1;
   std::uint32_t bad = limit;
-  // Short runs are found near their beginning.
+  // Search exponentially first, so that short runs are cheap.
   for (std::uint32_t step = 1; good + step < bad; step *= 2) {
     if (!consecutive(good + step)) {
       bad = good + step;

@@ -9,38 +9,37 @@
 
 namespace segue::storage {
 
-/// Which sequences a segment holds, and the place of each among them (its ordinal: 0, 1, 2...).
-/// Grows at the end only. Consecutive sequences cost next to nothing (about 70 bytes per 65,536);
-/// with holes, each run takes 4 bytes, and 65,536 sequences never more than 8.3 KiB (2 bits per
-/// message when every second one is missing).
+/// Maps between the sequences in a segment and their ordinals (positions 0, 1, 2, ...). A block of
+/// 65,536 sequences takes about 70 bytes without gaps. With gaps it takes 4 bytes per run, up
+/// to 8.3 KiB.
 ///
-/// One thread. All searches take logarithmic time.
+/// Not thread-safe. Lookups take logarithmic time.
 class SegmentSequences {
  public:
   /// Appends `count` consecutive sequences, all above last().
   void append(Sequence first, std::uint32_t count);
-  /// Forgets all but the first `count`.
+  /// Keeps only the first `count` sequences.
   void truncate(std::uint32_t count);
 
   std::uint32_t count() const { return count_; }
-  /// Lowest and highest sequence; there must be one.
+  /// Return the lowest and the highest sequence. Require count() > 0.
   Sequence first() const { return at(0); }
   Sequence last() const { return last_; }
-  /// How many are below `sequence`: the ordinal of the first at or above it.
+  /// Returns the ordinal of the first sequence at or above `sequence`, or count() if there is none.
   std::uint32_t lower_bound(Sequence sequence) const;
-  /// The sequence with this ordinal, below count().
+  /// Returns the sequence at `ordinal`. Requires ordinal < count().
   Sequence at(std::uint32_t ordinal) const;
-  /// The end of the run of consecutive sequences that begins at `ordinal`: an ordinal above it, at
-  /// most `limit`.
+  /// Returns the ordinal just past the run of consecutive sequences starting at `ordinal`, at most
+  /// `limit`.
   std::uint32_t run_end(std::uint32_t ordinal, std::uint32_t limit) const;
   std::size_t memory_bytes() const;
 
  private:
-  // Sequences that agree in all but the low 16 bits. Either runs, or, where these would take more
-  // room, a bitmap.
+  // A Block holds sequences that differ only in their low 16 bits. It uses runs or a bitmap,
+  // whichever is smaller.
   struct Run {
     std::uint16_t start;  // low bits of the run's first sequence
-    std::uint16_t base;   // how many of the block are before the run
+    std::uint16_t base;   // number of sequences in the block before this run
   };
   struct Bitmap {
     std::uint64_t words[1024] = {};
@@ -53,7 +52,7 @@ class SegmentSequences {
   };
   struct Block {
     std::uint64_t key = 0;   // sequence >> 16
-    std::uint32_t base = 0;  // ordinal of its first
+    std::uint32_t base = 0;  // ordinal of the block's first sequence
     std::uint32_t count = 0;
     std::vector<Run> runs;
     std::unique_ptr<Bitmap> bitmap;

@@ -41,13 +41,13 @@ std::uint32_t SegmentSizes::unpack(const Block& block, std::uint32_t i) const {
 }
 
 void SegmentSizes::truncate(std::uint32_t count) {
-  const std::size_t whole = count / kBlockSize;
-  if (whole < blocks_.size()) {
+  const std::size_t full_blocks = count / kBlockSize;
+  if (full_blocks < blocks_.size()) {
     std::vector<std::uint32_t> rest;
     for (std::uint32_t i = 0; i < count % kBlockSize; ++i)
-      rest.push_back(unpack(blocks_[whole], i));
-    words_.resize(blocks_[whole].first_word());
-    blocks_.resize(whole);
+      rest.push_back(unpack(blocks_[full_blocks], i));
+    words_.resize(blocks_[full_blocks].first_word());
+    blocks_.resize(full_blocks);
     open_ = std::move(rest);
   } else if (count < this->count()) {
     open_.resize(count % kBlockSize);

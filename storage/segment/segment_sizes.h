@@ -6,20 +6,20 @@
 
 namespace segue::storage {
 
-/// The body sizes of a segment's messages, by ordinal, so that valid bytes stay exact when any of
-/// them is settled. Packed in blocks of 128: each stores its smallest size and the differences to
-/// it in as few bits as they need, so that equal sizes take half a bit each. One thread.
+/// Stores each message's body size by ordinal, so that the count of valid bytes stays exact. Each
+/// block of 128 sizes holds its minimum and bit-packed differences, so equal sizes take half a bit
+/// each. Not thread-safe.
 class SegmentSizes {
  public:
   void append(std::uint32_t size);
-  /// Forgets all but the first `count`.
+  /// Keeps only the first `count` sizes.
   void truncate(std::uint32_t count);
 
   std::uint32_t count() const {
     return static_cast<std::uint32_t>(blocks_.size() * kBlockSize + open_.size());
   }
   std::uint32_t at(std::uint32_t ordinal) const;
-  /// The sum of the sizes of [first, end).
+  /// Returns the total size of the ordinals [first, end).
   std::uint64_t sum(std::uint32_t first, std::uint32_t end) const;
   std::size_t memory_bytes() const;
 
@@ -27,10 +27,10 @@ class SegmentSizes {
   static constexpr std::uint32_t kBlockSize = 128;
   struct Block {
     std::uint32_t smallest;
-    std::uint32_t place;  // of its first word; the low 6 bits are the width, 0..32
+    std::uint32_t layout;  // (index of the first word << 6) | bit width
 
-    std::uint32_t width() const { return place & 63; }
-    std::uint32_t first_word() const { return place >> 6; }
+    std::uint32_t width() const { return layout & 63; }
+    std::uint32_t first_word() const { return layout >> 6; }
   };
 
   void pack();

@@ -11,7 +11,7 @@
 
 namespace segue::storage {
 
-/// A segment as it is to be when a checkpoint is done.
+/// The state of a segment that a checkpoint will make durable.
 struct SegmentSnapshot {
   SegmentName name;
   Sequence last;
@@ -20,23 +20,23 @@ struct SegmentSnapshot {
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
   bool sealed = false;
-  bool seal = false;     // its footer is to be written
-  bool changed = false;  // since the last checkpoint: to be synced
-  IndexFlags flags;      // to be written
+  bool seal = false;     // this checkpoint writes the footer
+  bool changed = false;  // modified since the last checkpoint, so it needs a sync
+  IndexFlags flags;      // flags that this checkpoint writes
 
   std::uint64_t records_end() const { return data_bytes - (sealed ? SegmentFooter::kSize : 0); }
 };
 
 struct QueueSnapshot {
   std::shared_ptr<QueueFiles> files;
-  std::uint64_t attempt = 0;  // of the stores that the snapshot counts on
+  std::uint64_t attempt = 0;  // the checkpoint fails if a store with this attempt number fails
   std::uint64_t total = 0;    // messages in the segments
   std::uint64_t valid = 0;
   bool changed = false;
   std::vector<SegmentSnapshot> segments;
 };
 
-/// All segments of a shard, as a checkpoint is to make them durable.
+/// The state of all a shard's segments at the start of a checkpoint.
 struct ShardSnapshot {
   ShardId shard;
   std::vector<QueueSnapshot> queues;

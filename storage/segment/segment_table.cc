@@ -11,10 +11,10 @@ namespace segue::storage {
 
 namespace {
 
-// An emptied active segment below this size is kept until the next checkpoint: making files costs
-// more than the space.
+// A fully settled active segment below this size is kept until the next checkpoint, because
+// recreating its files would cost more than the space is worth.
 constexpr std::uint64_t kKeepActiveBytes = 1u << 20;
-// Bounds on what one load spans, and with it the part of the index that it reads.
+// Limits on one load, which also bound the amount of index it reads.
 constexpr std::size_t kMaxLoadRanges = 1024;
 constexpr std::uint32_t kMaxLoadSpan = 1u << 16;
 
@@ -22,7 +22,7 @@ Sequence after(Sequence sequence) {
   return sequence.value == std::numeric_limits<std::uint64_t>::max() ? sequence : sequence.next();
 }
 
-/// Of messages.
+/// The message ordinals [first, end).
 struct OrdinalRange {
   std::uint32_t first = 0;
   std::uint32_t end = 0;
@@ -34,16 +34,16 @@ struct OrdinalRange {
   }
 };
 
-/// The flags of `copies` are one behind the other in the words; those outside `gone_in` are all
-/// set.
-void share_out(std::vector<std::unique_ptr<Segment>>& copies, std::uint32_t messages,
-               const std::vector<std::uint64_t>& words, const OrdinalRange& gone_in) {
-  std::uint32_t begin = 0;  // of the copy's flags
+/// Applies the concatenated validity flags in `words` to the outputs of a split. All flags outside
+/// `settled_range` are known to be set.
+void distribute_flags(std::vector<std::unique_ptr<Segment>>& copies, std::uint32_t messages,
+                      const std::vector<std::uint64_t>& words, const OrdinalRange& settled_range) {
+  std::uint32_t begin = 0;  // position of this copy's first flag in `words`
   for (const auto& copy : copies) {
     const std::uint32_t end = begin + copy->messages();
     SEGUE_CHECK(end <= messages);
-    const std::uint32_t from = std::max(begin, gone_in.first);
-    const std::uint32_t to = std::min(end, gone_in.end);
+    const std::uint32_t from = std::max(begin, settled_range.first);
+    const std::uint32_t to = std::min(end, settled_range.end);
     for (std::uint32_t at = from; at < to; ++at) {
       if ((words[at / 64] >> (at % 64) & 1) != 0) continue;
       const std::uint32_t ordinal = at - begin;
@@ -196,7 +196,7 @@ SegmentPosition SegmentTable::end() const {
 std::vector<SegmentName> SegmentTable::rollback(const SegmentPosition& position) {
   const std::uint64_t dropped = dropped_bytes_;
   auto gone = erase_if([&](const Segment& segment) { return segment.first > position.last; });
-  dropped_bytes_ = dropped;  // these never came to be
+  dropped_bytes_ = dropped;  // rolled-back segments do not count as reclaimed space
   if (segments_.empty() || segments_.back()->first != position.segment) return gone;
   Segment& segment = *segments_.back();
   if (segment.state == SegmentState::kSealed) return gone;  // nothing was appended to it
@@ -225,8 +225,8 @@ void SegmentTable::set_written(Sequence first, std::uint32_t messages, std::uint
   segment->written_end = records_end;
 }
 
-template <typename Gone>
-std::vector<SegmentName> SegmentTable::erase_if(Gone gone) {
+template <typename Predicate>
+std::vector<SegmentName> SegmentTable::erase_if(Predicate gone) {
   std::vector<SegmentName> erased;
   std::erase_if(segments_, [&](const std::unique_ptr<Segment>& segment) {
     if (segment->collecting() || !gone(*segment)) return false;
@@ -248,7 +248,7 @@ SegmentTable::Settled SegmentTable::settle(Sequence first, Sequence last) {
     const std::uint32_t end = segment.end_ordinal(last);
     const std::uint32_t valid_before = segment.validity.valid();
     if (begin == 0 && end == segment.messages() && segment.validity.valid() > 0) {
-      // All at once: no need to add up sizes.
+      // Fast path: the entire segment is settled, so there is no need to add up sizes.
       segment.mark_dirty(0, end);
       segment.validity.clear(0, end, [](std::uint32_t, std::uint32_t) {});
       settled.body_bytes += std::exchange(segment.valid_body_bytes, 0);
@@ -314,46 +314,48 @@ std::vector<IndexFlags> SegmentTable::install(std::vector<std::unique_ptr<Segmen
     return segment->name() == sources.front().name;
   });
   SEGUE_CHECK(segments_.end() - at >= static_cast<std::ptrdiff_t>(sources.size()));
-  // Word by word: a segment has up to a million messages, and nothing else is done meanwhile.
-  BitWriter left;
-  OrdinalRange gone_in;  // of all copies' messages together
+  // Work on 64 flags at a time: this blocks the reactor, and a segment can hold a million messages.
+  BitWriter still_valid;
+  OrdinalRange settled_range;  // ordinals counted across all copies
   std::uint64_t valid_body_bytes = 0;
   for (std::size_t i = 0; i < sources.size(); ++i) {
     const CopySource& source = sources[i];
     const Segment& segment = *at[static_cast<std::ptrdiff_t>(i)];
     SEGUE_CHECK(segment.name() == source.name && segment.messages() == source.messages);
-    const auto now = segment.validity.bits(0, segment.messages());
-    for (std::size_t word = 0; word < now.size(); ++word) {
-      const std::uint64_t then = source.valid[word];
-      const auto copied = static_cast<std::uint32_t>(std::popcount(then));
-      const std::uint64_t gone = then & ~now[word];
-      if (gone != 0) gone_in.widen(left.size(), left.size() + copied);
-      left.append(gone == 0 ? ~0ull : squeeze(now[word], then), copied);
+    const auto current_bits = segment.validity.bits(0, segment.messages());
+    for (std::size_t word = 0; word < current_bits.size(); ++word) {
+      const std::uint64_t copied_bits = source.valid[word];
+      const auto copied = static_cast<std::uint32_t>(std::popcount(copied_bits));
+      const std::uint64_t gone = copied_bits & ~current_bits[word];
+      if (gone != 0) settled_range.widen(still_valid.size(), still_valid.size() + copied);
+      still_valid.append(gone == 0 ? ~0ull : extract_bits(current_bits[word], copied_bits), copied);
     }
     valid_body_bytes += segment.valid_body_bytes;
   }
   if (copies.size() == 1) {
-    SEGUE_CHECK(left.size() == copies[0]->messages());
-    copies[0]->mark_dirty(gone_in.first, gone_in.end);
-    if (!gone_in.empty()) copies[0]->validity.assign(left.take());
+    SEGUE_CHECK(still_valid.size() == copies[0]->messages());
+    copies[0]->mark_dirty(settled_range.first, settled_range.end);
+    if (!settled_range.empty()) copies[0]->validity.assign(still_valid.take());
     copies[0]->valid_body_bytes = valid_body_bytes;
   } else {
-    share_out(copies, left.size(), left.take(), gone_in);
+    distribute_flags(copies, still_valid.size(), still_valid.take(), settled_range);
   }
   std::vector<IndexFlags> flags;
   for (const auto& copy : copies) {
     flags.push_back(copy->dirty_flags());
     copy->changed = true;
   }
-  const auto place = segments_.erase(at, at + static_cast<std::ptrdiff_t>(sources.size()));
-  segments_.insert(place, std::make_move_iterator(copies.begin()),
+  const auto position = segments_.erase(at, at + static_cast<std::ptrdiff_t>(sources.size()));
+  segments_.insert(position, std::make_move_iterator(copies.begin()),
                    std::make_move_iterator(copies.end()));
   return flags;
 }
 
 SegmentTable::Iterator SegmentTable::seek(Sequence sequence) const {
-const auto next = std::upper_bound(segments_.begin(), segments_.end(), sequence, [](Sequence s, const auto& segment) { return s < segment->first; });
-return next == segments_.begin() ? next : next - 1;
+  const auto next =
+      std::upper_bound(segments_.begin(), segments_.end(), sequence,
+                       [](Sequence s, const auto& segment) { return s < segment->first; });
+  return next == segments_.begin() ? next : next - 1;
 }
 
 Segment* SegmentTable::find(Sequence sequence) const {

@@ -1,10 +1,10 @@
 #pragma once
 
-#include <string>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -13,80 +13,81 @@
 #include "common/protocol/message_batch.h"
 #include "storage/api/disk_data_center.h"
 #include "storage/segment/segment_expiry.h"
+#include "storage/segment/segment_files.h"
 #include "storage/segment/segment_format.h"
 #include "storage/segment/segment_index.h"
 #include "storage/segment/segment_sequences.h"
 #include "storage/segment/segment_sizes.h"
 #include "storage/segment/segment_validity.h"
-#include "storage/segment/segment_files.h"
 
 namespace segue::storage {
 
 enum class SegmentState {
-  kActive,  // the queue's newest; takes messages
-  kFull,    // complete, its footer not written yet
-  kSealed,  // complete, with its footer
+  kActive,  // the queue's newest segment, which accepts appends
+  kFull,    // closed to appends; the next checkpoint writes its footer
+  kSealed,  // has a footer, and can be compacted
 };
 
-/// What is being done with a segment besides.
+/// The garbage collection step in progress on a segment.
 enum class SegmentWork { kNone, kCompacting, kMerging };
 
-/// What the table knows of one segment. Messages are named by their ordinal in it.
+/// A segment's in-memory metadata. A message's ordinal is its position in the segment. A message is
+/// valid until it is settled.
 struct Segment {
-  Sequence first;  // no message is below; nor is one of the segment before at or above
+  Sequence first;                // start of the segment's sequence range; ranges never overlap
   std::uint32_t generation = 0;  // see SegmentName
   SegmentState state = SegmentState::kActive;
-  std::uint64_t data_bytes = SegmentHeader::kSize;  // of .data, its header and footer included
+  std::uint64_t data_bytes = SegmentHeader::kSize;  // data file size, including header and footer
   std::uint64_t body_bytes = 0;
   std::uint64_t valid_body_bytes = 0;
   SegmentSequences sequences;
   SegmentValidity validity;
   SegmentSizes sizes;
-  bool timed = false;  // its files have arrivals
+  bool timed = false;  // the files carry arrival times
   SegmentExpiry expiry;
-  SegmentExpiry expiry_before;  // while a look at all messages makes `expiry` exact
-  // What is in the files, from the first message on: the rest is still on its way.
+  SegmentExpiry expiry_before;  // the previous bound, while a scan recomputes `expiry`
+  // The count and end offset of the messages already written. Later ones are still in flight.
   std::uint32_t written = 0;
   std::uint64_t written_end = SegmentHeader::kSize;
-  // Since the last checkpoint: whether anything changed, and which flags.
+  // `changed` and the dirty range of ordinals track changes since the last checkpoint.
   bool changed = true;
-  SegmentWork work = SegmentWork::kNone;  // being copied: stays until the copy stands for it
+  SegmentWork work = SegmentWork::kNone;  // a segment is never dropped while being copied
   std::uint32_t dirty_first = 0;
   std::uint32_t dirty_end = 0;
 
   std::uint32_t messages() const { return sequences.count(); }
   Sequence last() const { return sequences.last(); }
   SegmentName name() const { return {first, generation}; }
-  /// One above the ordinal of the last message at or below `sequence`.
+  /// Returns the number of messages at or below `sequence`.
   std::uint32_t end_ordinal(Sequence sequence) const {
     return sequence >= last() ? messages() : sequences.lower_bound(sequence.next());
   }
   bool collecting() const { return work != SegmentWork::kNone; }
   std::uint64_t disk_bytes() const { return data_bytes + IndexEntry::place(messages(), timed); }
-  /// No valid message expires before; it may be later. kNever: none does.
+  /// Returns a lower bound on the next expiry time of a valid message, or kNever.
   std::int64_t expires_ms(const ExpiryRule& rule) const;
-  /// Adds messages that were just found in the index, or written to it.
+  /// Appends messages that are already on disk, given their index entries.
   void append_recovered(std::span<const IndexEntry> entries);
-  /// As before the first append_recovered().
+  /// Undoes all append_recovered() calls.
   void forget_messages();
   void mark_dirty(std::uint32_t first_ordinal, std::uint32_t end_ordinal);
-  /// The flags that changed since the last checkpoint.
+  /// Returns the flags that changed since the last checkpoint.
   IndexFlags dirty_flags() const;
   std::size_t memory_bytes() const;
 };
 
-/// A part of a store: messages for one segment.
+/// The part of a store that goes to one segment.
 struct SegmentWrite {
   Sequence segment;
-  std::uint32_t first_ordinal = 0;  // 0: the segment's files are to be made
-  std::uint64_t data_offset = 0;    // of the first record
-  std::uint64_t records_end = 0;    // of the last one
+  std::uint32_t first_ordinal = 0;  // 0 means that the segment's files must be created
+  std::uint64_t data_offset = 0;    // start of the first record
+  std::uint64_t records_end = 0;    // end of the last record
   std::uint32_t messages = 0;
   std::vector<MessageRun> runs;
-  bool timed = false;  // the segment's files have arrivals
+  bool timed = false;  // the segment's files carry arrival times
 };
 
-/// A sealed segment to be copied, as it was when the copy was begun.
+/// A snapshot of a sealed segment at the start of a copy.
 struct CopySource {
   SegmentName name;
   Sequence last;
@@ -96,20 +97,22 @@ struct CopySource {
   bool timed = false;
 };
 
-/// One garbage collection copy. The sources are adjacent sealed segments with at least one valid message.
+/// One garbage collection copy. The sources are adjacent sealed segments with at least one valid
+/// message.
 struct CopyPlan {
-std::shared_ptr<QueueFiles> queue;
-std::vector<CopySource> sources;
-std::string queue_name = {};
-/// The output's name: the first source's sequence, and a generation above that of every source.
-SegmentName to = {};
-/// If nonzero, the single source is split into data files of at most this size. A larger message gets a file of its own.
-std::uint64_t split_bytes = 0;
+  std::shared_ptr<QueueFiles> queue;
+  std::vector<CopySource> sources;
+  std::string queue_name = {};
+  /// The output's name: the first source's sequence, and a generation above that of every source.
+  SegmentName to = {};
+  /// If nonzero, the single source is split into data files of at most this size. A larger message
+  /// gets a file of its own.
+  std::uint64_t split_bytes = 0;
 };
 
-/// Where a queue's segments end; rollback() goes back there.
+/// The end of a queue's stored messages, used as the target of rollback().
 struct SegmentPosition {
-  Sequence last;  // highest sequence stored; 0: none
+  Sequence last;  // highest stored sequence, or 0 if there is none
   std::optional<Sequence> segment;
   SegmentState state = SegmentState::kActive;
   std::uint64_t data_bytes = 0;
@@ -120,85 +123,82 @@ struct SegmentLoad {
   SegmentName segment;
   std::vector<std::pair<std::uint32_t, std::uint32_t>> ranges;  // ordinals [first, end)
   std::uint64_t body_bytes = 0;
-  std::uint32_t messages = 0;     // that the segment has in its files
-  std::uint64_t records_end = 0;  // where they end
+  std::uint32_t messages = 0;     // number of messages written to the segment's files
+  std::uint64_t records_end = 0;  // end offset of the written messages
   Sequence last;                  // the highest sequence in `ranges`
 };
 
-/// The segments of one queue in order, and which of their messages are valid: the truth while the
-/// node runs; the files follow it. Pure state: no I/O. Lives on the reactor's thread.
+/// One queue's segments, in order, and the validity of their messages. The table is authoritative
+/// while the node runs; the files are updated later. Performs no I/O. Reactor thread only.
 class SegmentTable {
  public:
-  /// Takes messages in; sequences above all stored. Says what is to be written where. Begins a
-  /// segment when the active one would grow beyond `segment_bytes`.
+  /// Appends messages and returns the writes to perform. Requires sequences above all stored ones.
+  /// Starts a new segment when the active one would exceed `segment_bytes`.
   std::vector<SegmentWrite> append(const std::vector<MessageRun>& runs,
                                    std::uint64_t segment_bytes);
   SegmentPosition end() const;
-  /// Forgets what was appended after `position`. Returns the segments that are gone.
+  /// Undoes all appends after `position`. Returns the segments to delete.
   std::vector<SegmentName> rollback(const SegmentPosition& position);
-  /// A write of append() is in the files now.
+  /// Records that a write returned by append() has completed.
   void set_written(Sequence segment, std::uint32_t messages, std::uint64_t records_end);
 
-  /// A checkpoint gave the full segment its footer.
+  /// Records that a checkpoint wrote the footer of a full segment.
   void set_sealed(SegmentName segment);
-  /// A checkpoint did not come to write these flags of a segment.
+  /// Makes the next checkpoint sync the segment and write the given range of flags.
   void mark_changed(SegmentName segment, std::uint32_t first_ordinal, std::uint32_t end_ordinal);
 
   struct Settled {
-    std::vector<SegmentName> gone;  // segments without a valid message
-    std::uint64_t body_bytes = 0;   // of the messages that were valid until now
+    std::vector<SegmentName> gone;  // segments to delete, because they have no valid message
+    std::uint64_t body_bytes = 0;   // total body size of the newly settled messages
   };
-  /// Marks messages as gone, and takes away segments that have no valid message left.
+  /// Marks [first, last] as settled and drops segments that have no valid message left.
   Settled settle(Sequence first, Sequence last);
-  /// Also the active segment goes if it has no valid message.
+  /// Drops and returns the segments with no valid message, including the active one.
   std::vector<SegmentName> drop_empty();
 
-  /// Completes the active segment, so that a checkpoint can seal it; true if there was one.
+  /// Closes the active segment, so that a checkpoint can seal it. Returns false if there is none.
   bool end_active();
-  /// The sealed segments [first, first + count), from now on kept until install() or
-  /// end_collecting().
+  /// Pins the sealed segments [first, first + count) until install() or end_collecting(), and
+  /// returns their snapshots.
   std::vector<CopySource> begin_collecting(std::size_t first, std::size_t count);
-  /// `copies`, in order, of the sources' valid messages, stand for them from now on; what was
-  /// settled since is settled in them. Of each, its flags that are not in its index yet.
+  /// Replaces `sources` with `copies` and carries over the settlements made during the copy.
+  /// Returns, for each copy, the flags that must still be written to its index.
   std::vector<IndexFlags> install(std::vector<std::unique_ptr<Segment>> copies,
                                   const std::vector<CopySource>& sources);
-  /// All flags of a segment; none if there is none of the name.
+  /// Returns all flags of a segment, or an empty range if the segment does not exist.
   IndexFlags all_flags(SegmentName name) const;
   void end_collecting(const std::vector<CopySource>& sources);
-  /// Segments that are complete and have no valid message.
+  /// Drops and returns the segments with no valid message, except the active one.
   std::vector<SegmentName> drop_consumed();
 
-  /// What to read for valid, written messages of [from, through]: of one segment, about
-  /// `max_bytes`.
+  /// Plans a read of about `max_bytes` of valid, written messages in [from, through], all from one
+  /// segment. Returns nullopt if there are none.
   std::optional<SegmentLoad> plan_load(Sequence from, Sequence through,
                                        std::size_t max_bytes) const;
-  // ---- what has expired (segment_expiry.cc)
+  // ---- expiry and delay scans (segment_expiry.cc)
 
-  /// Whether a look would find something, as far as the segments know.
+  /// Returns true if any segment may hold expired messages.
   bool any_expired(const ExpiryScan& scan) const;
-  /// What is to be looked at in the first segment with something to be found at or above scan.from.
-  /// A look from the segment's first message on makes its SegmentExpiry exact: finish_expiry() must
-  /// follow.
+  /// Plans a scan of the first segment that may hold expired messages at or above scan.from. The
+  /// caller must pass the plan to finish_expiry(), which restores the segment's expiry bound.
   std::optional<ExpiryPlan> plan_expiry(const ExpiryScan& scan);
-  /// Appends the expired ones that are still valid to `found`; its scanned_through goes on.
+  /// Appends the expired messages that are still valid to `found` and advances its scanned_through.
   void finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& findings, const ExpiryScan& scan,
                      ExpiredMessages& found);
 
-  /// The same for messages of a delay lane that are due before scan.below, of which finish_due()
-  /// then tells how far they were looked at.
+  /// Like plan_expiry() and finish_expiry(), but for delayed messages due before scan.below.
   std::optional<ExpiryPlan> plan_due(const DueScan& scan);
   void finish_due(const ExpiryPlan& plan, const SegmentExpiry& left, const DueScan& scan,
                   FoundDue& found);
 
-  /// The first valid message at or above `from`.
+  /// Returns the first valid sequence at or above `from`.
   std::optional<Sequence> next_valid(Sequence from) const;
-  /// The first valid messages of [from, through] that have sequences without a hole, of one
-  /// segment.
+  /// Returns the first run of consecutive valid sequences in [from, through], within one segment.
   std::optional<NumberRange> valid_run(Sequence from, Sequence through) const;
-  /// Of the bodies of valid messages in [first, last].
+  /// Returns the total body size of the valid messages in [first, last].
   std::uint64_t body_bytes(Sequence first, Sequence last) const;
-  /// Calls `body(first, count)` for the runs of [first, first + count), all of one segment, that
-  /// are valid.
+  /// Calls `body(first, count)` for each valid run in [first, first + count). The range must lie
+  /// within one segment.
   template <typename Body>
   void for_valid(Sequence first, std::uint32_t count, Body body) const {
     const Segment* segment = find(first);
@@ -214,12 +214,13 @@ class SegmentTable {
     }
   }
 
-  /// Whether nothing of what the load was planned for has been settled or moved since.
+  /// Returns true if no message in `load` has been settled or moved since it was planned.
   bool all_valid(const SegmentLoad& load) const;
 
-  /// Of segments that are gone because they had no valid message, since the last call.
+  /// Returns the size of the fully settled segments dropped since the previous call.
   std::uint64_t take_dropped_bytes() { return std::exchange(dropped_bytes_, 0); }
-  /// Returns the number of stored messages settled so far. It stops growing when the queue is quiet.
+  /// Returns the number of stored messages settled so far. It stops growing when the queue is
+  /// quiet.
   std::uint64_t settled_count() const { return settled_count_; }
   bool empty() const { return segments_.empty(); }
   bool has(SegmentName segment) const;
@@ -229,13 +230,13 @@ class SegmentTable {
   std::uint64_t total_messages() const;
   std::size_t memory_bytes() const;
   const std::vector<std::unique_ptr<Segment>>& segments() const { return segments_; }
-  /// Adds a segment found by recovery; in order.
+  /// Adds a segment found by recovery. Call in sequence order.
   void add_recovered(std::unique_ptr<Segment> segment) { segments_.push_back(std::move(segment)); }
 
  private:
   using Iterator = std::vector<std::unique_ptr<Segment>>::const_iterator;
-  
-  /// The segment whose range `sequence` would fall in: the last that begins at or below it.
+
+  /// Returns the last segment that starts at or below `sequence`, or null.
   Segment* find(Sequence sequence) const;
   Segment* find_exact(SegmentName segment) const;
   /// Returns the position of the first segment that can hold sequences at or above `sequence`.
@@ -243,10 +244,10 @@ class SegmentTable {
   Segment& begin_segment(Sequence first, bool timed);
   Iterator next_expired(const ExpiryScan& scan) const;
   Iterator next_due(const DueScan& scan) const;
-  /// Takes as many of the run's messages as the segment has room for.
+  /// Appends as many of the run's messages as fit in the segment, and returns their count.
   static std::uint32_t take(Segment& segment, const MessageRun& run, std::uint64_t segment_bytes);
-  template <typename Gone>
-  std::vector<SegmentName> erase_if(Gone gone);
+  template <typename Predicate>
+  std::vector<SegmentName> erase_if(Predicate gone);
 
   std::vector<std::unique_ptr<Segment>> segments_;  // by first sequence
   std::uint64_t settled_count_ = 0;

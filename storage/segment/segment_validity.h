@@ -9,8 +9,8 @@
 
 namespace segue::storage {
 
-/// Which messages of a segment are still valid, by ordinal. Takes no memory while all are, and a
-/// bit each afterwards. One thread.
+/// Tracks which messages of a segment are unsettled, by ordinal. Allocates its bitmap only when the
+/// first message is settled. Not thread-safe.
 class SegmentValidity {
  public:
   std::uint32_t size() const { return size_; }
@@ -27,7 +27,7 @@ class SegmentValidity {
     valid_ += count;
   }
 
-  /// Forgets all but the first `count`.
+  /// Keeps only the first `count` messages.
   void truncate(std::uint32_t count) {
     if (count >= size_) return;
     valid_ = count_valid(0, count);
@@ -41,12 +41,11 @@ class SegmentValidity {
     return ordinal < size_ && (words_.empty() || (words_[ordinal / 64] >> (ordinal % 64) & 1) != 0);
   }
 
-  /// Makes [first, end) invalid. `on_run(first, end)` is called for each run that was valid till
-  /// now.
+  /// Marks [first, end) invalid. Calls `on_run(first, end)` for each run that was previously valid.
   template <typename OnRun>
   void clear(std::uint32_t first, std::uint32_t end, OnRun on_run) {
     end = std::min(end, size_);
-    // Never looks beyond `end`: a segment has a million messages, and most are settled one by one.
+    // Never search past `end`: segments are large, and most messages are settled individually.
     for (std::uint32_t at = next_valid(first, end); at < end; at = next_valid(at, end)) {
       const std::uint32_t run_end = valid_end(at, end);
       if (words_.empty()) make_words();
@@ -57,7 +56,7 @@ class SegmentValidity {
     }
   }
 
-  /// Takes over flags, a bit each; as many as there are.
+  /// Replaces all flags with the first size() bits of `words`.
   void assign(std::vector<std::uint64_t> words) {
     words_ = std::move(words);
     words_.resize(words_for(size_), 0);
@@ -65,13 +64,13 @@ class SegmentValidity {
     valid_ = count_valid(0, size_);
   }
 
-  /// The first valid ordinal at or above `from`; size() if there is none.
+  /// Returns the first valid ordinal at or above `from`, or size() if there is none.
   std::uint32_t next_valid(std::uint32_t from) const { return next_valid(from, size_); }
-  /// The first of them below `limit`, which is at most size(); `limit` if there is none.
+  /// Returns the first valid ordinal in [from, limit), or `limit`. Requires limit <= size().
   std::uint32_t next_valid(std::uint32_t from, std::uint32_t limit) const {
     return words_.empty() ? std::min(from, limit) : find(from, limit, 0);
   }
-  /// The first ordinal at or above `from` that is not valid; size() if there is none.
+  /// Returns the first invalid ordinal at or above `from`, or size() if there is none.
   std::uint32_t valid_end(std::uint32_t from) const { return valid_end(from, size_); }
   std::uint32_t valid_end(std::uint32_t from, std::uint32_t limit) const {
     return words_.empty() ? limit : find(from, limit, ~0ull);
@@ -87,7 +86,7 @@ class SegmentValidity {
     return count;
   }
 
-  /// The flags of [first, end), below size(), as bits; `first` is a multiple of 64.
+  /// Returns the flags of [first, end) as a bitmap. Requires first % 64 == 0 and end <= size().
   std::vector<std::uint64_t> bits(std::uint32_t first, std::uint32_t end) const {
     std::vector<std::uint64_t> copy(words_for(end - first), words_.empty() ? ~0ull : 0);
     for (std::size_t i = 0; i < copy.size() && !words_.empty(); ++i)
@@ -112,8 +111,8 @@ class SegmentValidity {
     }
   }
 
-  /// The first ordinal at or above `from` whose bit is 1, or, with `flip` all ones, 0; `limit`, at
-  /// most size(), if there is none below.
+  /// Returns the first set bit in [from, limit), or `limit` if there is none. Searches for a clear
+  /// bit instead if `flip` is all ones.
   std::uint32_t find(std::uint32_t from, std::uint32_t limit, std::uint64_t flip) const {
     if (from >= limit) return limit;
     std::size_t word = from / 64;
@@ -135,7 +134,7 @@ class SegmentValidity {
 
   std::uint32_t size_ = 0;
   std::uint32_t valid_ = 0;
-  std::vector<std::uint64_t> words_;  // empty while all are valid
+  std::vector<std::uint64_t> words_;  // empty while all messages are valid
 };
 
 }  // namespace segue::storage

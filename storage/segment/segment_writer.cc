@@ -7,7 +7,7 @@ namespace segue::storage {
 namespace {
 
 constexpr std::size_t kChunkBytes = 1u << 20;
-constexpr std::uint64_t kMuchBytes = 128u << 10;
+constexpr std::uint64_t kLargeWriteBytes = 128u << 10;
 constexpr std::size_t kKeepBytes = 4 * kChunkBytes;
 
 Status write_one(File& file, std::uint64_t offset, std::string_view bytes) {
@@ -41,8 +41,8 @@ Status SegmentWriter::end_chunk(OpenSegment& files) {
   files.data_unsynced = true;
   chunk_.pad();
   SEGUE_RETURN_IF_ERROR(write_one(*files.data, chunk_offset_, chunk_.view()));
-  // The checkpoint that syncs all of it shall not wait for much.
-  if (!files.direct && chunk_.size() >= kMuchBytes) {
+  // Start writeback now, so that the next checkpoint's sync is short.
+  if (!files.direct && chunk_.size() >= kLargeWriteBytes) {
     files.data->begin_sync(chunk_offset_, chunk_.size());
   }
   files.tail_end = end;
@@ -63,7 +63,7 @@ void SegmentWriter::add_message(QueueId queue, const SegmentWrite& write, const 
     record.arrived_ms = run.arrived_ms;
     record.expiration_ms = run.own_expiration(message);
   }
-  const std::uint64_t place = chunk_offset_ + chunk_.size();
+  const std::uint64_t record_offset = chunk_offset_ + chunk_.size();
   char* const at = chunk_.extend(record.record_bytes());
   char* const payload = at + record.head_bytes();
   if (!header.empty()) std::memcpy(payload, header.data(), header.size());
@@ -74,7 +74,7 @@ void SegmentWriter::add_message(QueueId queue, const SegmentWrite& write, const 
 
   IndexEntry entry;
   entry.sequence_offset = static_cast<std::uint32_t>(sequence.value - write.segment.value);
-  entry.data_offset = static_cast<std::uint32_t>(place);
+  entry.data_offset = static_cast<std::uint32_t>(record_offset);
   entry.body_bytes = record.body_bytes;
   entry.arrived_ms = record.arrived_ms;
   entry.expiration_ms = record.expiration_ms;
@@ -86,9 +86,9 @@ void SegmentWriter::add_message(QueueId queue, const SegmentWrite& write, const 
 Status SegmentWriter::write_some(QueueFiles& queue, const SegmentWrite& write,
                                  WriteProgress& progress) {
   const bool first = write.first_ordinal == 0 && progress.messages == 0;
-  const auto access = write.records_end - write.data_offset >= kMuchBytes
-                          ? SegmentFiles::Access::kMuch
-                          : SegmentFiles::Access::kLittle;
+  const auto access = write.records_end - write.data_offset >= kLargeWriteBytes
+                          ? SegmentFiles::Access::kLarge
+                          : SegmentFiles::Access::kSmall;
   auto opened = first ? files_.create(queue, write.segment, access)
                       : files_.open(queue, write.segment, access);
   if (!opened.is_ok()) return opened.status();

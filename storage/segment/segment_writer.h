@@ -10,41 +10,40 @@
 
 namespace segue::storage {
 
-/// How far a SegmentWrite has come.
+/// The progress of a SegmentWrite.
 struct WriteProgress {
   std::size_t run = 0;
-  std::uint32_t message = 0;   // of the run
-  std::uint32_t messages = 0;  // in all
-  std::uint64_t bytes = 0;     // of records
+  std::uint32_t message = 0;   // position within the current run
+  std::uint32_t messages = 0;  // total messages written
+  std::uint64_t bytes = 0;     // total record bytes written
 };
 
 /// Writes message records, index entries and footers. Background thread only.
 ///
-/// Data goes out in blocks of 4096 bytes: the last one, incomplete, is filled up with zeros and
-/// written again with the next messages behind it. Nothing is synced here.
+/// Data is written in 4096-byte blocks. A partial last block is padded with zeros and rewritten by
+/// the next append. The writer never syncs.
 class SegmentWriter {
  public:
   explicit SegmentWriter(SegmentFiles& files) : files_(files) {}
 
-  /// Writes the next chunk (about 1 MiB) of `write`, and moves `progress`. It is complete when
-  /// progress.messages is write.messages.
+  /// Writes about 1 MiB of `write` and advances `progress`. The write is complete when
+  /// progress.messages equals write.messages.
   Status write_some(QueueFiles& queue, const SegmentWrite& write, WriteProgress& progress);
-  /// Completes a segment whose records end at `records_end`, and cuts the file to its size.
-  /// Repeatable.
+  /// Writes the footer and truncates the file after it. Idempotent.
   Status seal(QueueFiles& queue, SegmentName segment, const SegmentFooter& footer);
 
  private:
-  /// Begins a chunk that is to be written at `offset`: with what stands before it in its block.
+  /// Starts a chunk for an append at `offset`, preloaded with the earlier bytes of that block.
   Status begin_chunk(OpenSegment& files, std::uint64_t offset);
-  /// Writes the chunk.
+  /// Pads the chunk and writes it to the data file.
   Status end_chunk(OpenSegment& files);
-  /// The message that stands `skip` messages behind the run's first.
+  /// Encodes message number `skip` of `run`, counted from 0, and its index entry.
   void add_message(QueueId queue, const SegmentWrite& write, const MessageRun& run,
                    std::uint32_t skip);
 
   SegmentFiles& files_;
   SegmentBuffer chunk_;
-  std::uint64_t chunk_offset_ = 0;  // where chunk_ goes; a multiple of kBlock
+  std::uint64_t chunk_offset_ = 0;  // file offset of chunk_; a multiple of kBlock
   std::string entries_;
 };
 

@@ -1,5 +1,7 @@
 #include "storage/store/segment_store.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -34,14 +36,14 @@ struct SegmentStore::LoadCall {
 namespace {
 
 Status not_found(QueueId id) {
-  return Status(Code::kNotFound, "queue " + std::to_string(id.value) + " was deleted");
+  return Status(Code::kNotFound, fmt::format("queue {} was deleted", id.value));
 }
 
-/// Of what was read, what is still there.
+/// Moves the messages in `read` to `to`, except any that were settled during the read.
 void keep_valid(const SegmentTable& table, const SegmentLoad& plan, ReadMessages& read,
                 LoadedMessages& to) {
   to.not_set_aside = std::move(read.not_set_aside);
-  if (table.all_valid(plan)) {  // as mostly
+  if (table.all_valid(plan)) {  // the common case
     to.runs = std::move(read.runs);
     to.corrupt = std::move(read.corrupt);
     return;
@@ -80,8 +82,8 @@ SegmentStore::Queue& SegmentStore::queue_for(ShardId shard, QueueId id) {
     queue = std::make_unique<Queue>();
     queue->files =
         std::make_shared<QueueFiles>(id, shard,
-                                     context_.root + "/shards/" + std::to_string(shard.value) +
-                                         "/queues/" + queue_directory_name(name, id));
+                                     fmt::format("{}/shards/{}/queues/{}", context_.root,
+                                                 shard.value, queue_directory_name(name, id)));
     by_shard_[shard].insert(id);
   }
   SEGUE_CHECK(queue->files->shard == shard);
@@ -146,7 +148,7 @@ void SegmentStore::end_store(StoreCall& call) {
                                  write.records_end);
       }
     } else if (call.attempt == queue->attempt) {
-      // This call, and all that were made since, which fail by themselves.
+      // Roll back this store and all later ones, which fail because they share its attempt number.
       ++queue->attempt;
       remove_segments(*queue, queue->table.rollback(call.before));
     }
@@ -177,7 +179,7 @@ void SegmentStore::begin_load(std::shared_ptr<LoadCall> call) {
   std::optional<SegmentLoad> plan;
   if (queue != nullptr) plan = queue->table.plan_load(call->from, call->through, call->max_bytes);
   if (!plan) {
-    return executor_.post_done([this, call] { answer(call, {}); });
+    return executor_.post_done([this, call] { complete_load(call, {}); });
   }
   call->plan = std::move(*plan);
   if (call->name.empty()) call->name = name_of(*call->files);
@@ -197,22 +199,22 @@ void SegmentStore::end_load(const std::shared_ptr<LoadCall>& call) {
   } else if (queue != nullptr && queue->table.has(call->plan.segment)) {
     return call->done(call->read->status());
   } else if (queue != nullptr) {
-    return begin_load(call);  // the segment has gone since: another stands for it, or none
+    return begin_load(call);  // the segment was compacted or deleted during the read
   }
   call->from = call->plan.last.next();
   if (loaded.runs.empty() && loaded.corrupt.empty() && queue != nullptr &&
       call->from <= call->through) {
-    return begin_load(call);  // all of it was settled meanwhile
+    return begin_load(call);  // every message was settled during the read
   }
-  answer(call, std::move(loaded));
+  complete_load(call, std::move(loaded));
 }
 
-void SegmentStore::answer(const std::shared_ptr<LoadCall>& call, LoadedMessages loaded) {
+void SegmentStore::complete_load(const std::shared_ptr<LoadCall>& call, LoadedMessages loaded) {
   if (call->files != nullptr && call->files->dropped) {
     return call->done(not_found(call->queue));
   }
   loaded.scanned_through = call->through;
-  // What is valid beyond, or not written yet, was not looked at.
+  // Stop before the next valid message, which this load did not read.
   const SegmentTable* const now = table(call->queue);
   const auto next = now == nullptr ? std::nullopt : now->next_valid(call->from);
   if (next && *next <= call->through) loaded.scanned_through = Sequence{next->value - 1};
@@ -228,56 +230,59 @@ void SegmentStore::on_index_rebuilt(const std::shared_ptr<QueueFiles>& files, Se
 
 // ---- index scans
 
-void SegmentStore::run_scan(const std::shared_ptr<IndexScan>& scan, std::function<void(Queue*)> done) {
-executor_.post({[this, scan] { return scan->step(worker_.files, worker_.reader); },
-[this, scan, done = std::move(done)] {
-if (scan->index_rebuilt) on_index_rebuilt(scan->files, scan->plan.segment);
-done(find(scan->files));
-}});
+void SegmentStore::run_scan(const std::shared_ptr<IndexScan>& scan,
+                            std::function<void(Queue*)> done) {
+  executor_.post({[this, scan] { return scan->step(worker_.files, worker_.reader); },
+                  [this, scan, done = std::move(done)] {
+                    if (scan->index_rebuilt) on_index_rebuilt(scan->files, scan->plan.segment);
+                    done(find(scan->files));
+                  }});
 }
 
-void SegmentStore::find_expired(QueueId id, const ExpiryScan& request, std::function<void(Result<ExpiredMessages>)> done) {
-const auto entry = queues_.find(id);
-auto plan = entry == queues_.end() ? std::nullopt : entry->second->table.plan_expiry(request);
-if (!plan) {
-ExpiredMessages nothing;
-nothing.scanned_through = request.from;
-return executor_.post_done([done = std::move(done), nothing] { done(nothing); });
-}
-auto scan = std::make_shared<ExpiredIndexScan>();
-scan->files = entry->second->files;
-scan->plan = std::move(*plan);
-scan->request = request;
-run_scan(scan, [scan, request, done = std::move(done)](Queue* queue) {
-ExpiredMessages found;
-found.scanned_through = Sequence{std::max<std::uint64_t>(request.from.value, 1) - 1};
-found.looked_at = scan->findings.examined;
-if (queue == nullptr) return done(found);
-scan->findings.scanned_end = scan->plan.first + scan->scanned;
-queue->table.finish_expiry(scan->plan, scan->findings, request, found);
-if (!scan->status.is_ok() && queue->table.has(scan->plan.segment)) return done(scan->status);
-done(std::move(found));
-});
+void SegmentStore::find_expired(QueueId id, const ExpiryScan& request,
+                                std::function<void(Result<ExpiredMessages>)> done) {
+  const auto entry = queues_.find(id);
+  auto plan = entry == queues_.end() ? std::nullopt : entry->second->table.plan_expiry(request);
+  if (!plan) {
+    ExpiredMessages nothing;
+    nothing.scanned_through = request.from;
+    return executor_.post_done([done = std::move(done), nothing] { done(nothing); });
+  }
+  auto scan = std::make_shared<ExpiredIndexScan>();
+  scan->files = entry->second->files;
+  scan->plan = std::move(*plan);
+  scan->request = request;
+  run_scan(scan, [scan, request, done = std::move(done)](Queue* queue) {
+    ExpiredMessages found;
+    found.scanned_through = Sequence{std::max<std::uint64_t>(request.from.value, 1) - 1};
+    found.looked_at = scan->findings.examined;
+    if (queue == nullptr) return done(found);
+    scan->findings.scanned_end = scan->plan.first + scan->scanned;
+    queue->table.finish_expiry(scan->plan, scan->findings, request, found);
+    if (!scan->status.is_ok() && queue->table.has(scan->plan.segment)) return done(scan->status);
+    done(std::move(found));
+  });
 }
 
-void SegmentStore::find_due(QueueId id, const DueScan& request, std::function<void(FoundDue)> done) {
-const auto entry = queues_.find(id);
-auto plan = entry == queues_.end() ? std::nullopt : entry->second->table.plan_due(request);
-if (!plan) {
-FoundDue nothing;
-nothing.scanned_through = request.first;
-return executor_.post_done([done = std::move(done), nothing] { done(nothing); });
-}
-auto scan = std::make_shared<DueIndexScan>();
-scan->files = entry->second->files;
-scan->plan = std::move(*plan);
-scan->request = request;
-run_scan(scan, [scan, request, done = std::move(done)](Queue* queue) {
-if (queue == nullptr) return done({});
-scan->found.damage = scan->status;
-queue->table.finish_due(scan->plan, scan->remaining, request, scan->found);
-done(std::move(scan->found));
-});
+void SegmentStore::find_due(QueueId id, const DueScan& request,
+                            std::function<void(FoundDue)> done) {
+  const auto entry = queues_.find(id);
+  auto plan = entry == queues_.end() ? std::nullopt : entry->second->table.plan_due(request);
+  if (!plan) {
+    FoundDue nothing;
+    nothing.scanned_through = request.first;
+    return executor_.post_done([done = std::move(done), nothing] { done(nothing); });
+  }
+  auto scan = std::make_shared<DueIndexScan>();
+  scan->files = entry->second->files;
+  scan->plan = std::move(*plan);
+  scan->request = request;
+  run_scan(scan, [scan, request, done = std::move(done)](Queue* queue) {
+    if (queue == nullptr) return done({});
+    scan->found.damage = scan->status;
+    queue->table.finish_due(scan->plan, scan->remaining, request, scan->found);
+    done(std::move(scan->found));
+  });
 }
 
 // ---- settle and drop
@@ -305,7 +310,7 @@ void SegmentStore::remove_segments(Queue& queue, std::vector<SegmentName> segmen
 
 void SegmentStore::forget_if_empty(Queue& queue) {
   if (!queue.table.empty() || queue.pending_stores > 0) return;
-  touch(queue);  // it has no garbage any more
+  touch(queue);  // so that the compactor clears the queue's debt
   const auto files = queue.files;
   by_shard_[files->shard].erase(files->id);
   queues_.erase(files->id);
@@ -323,7 +328,7 @@ void SegmentStore::drop_queue(QueueId id) {
   by_shard_[files->shard].erase(id);
   queues_.erase(found);
   files->dropped = true;
-  // Behind every store of the queue; loads that are under way end before it, too.
+  // This job runs after all the queue's pending stores and loads.
   executor_.post({[this, files] {
                     worker_.files.remove_queue(*files);
                     return true;
@@ -344,7 +349,7 @@ StoredQueue SegmentStore::stored(QueueId id) const {
   return counts;
 }
 
-// ---- collecting garbage
+// ---- garbage collection
 
 void SegmentStore::touch(Queue& queue) {
   if (queue.touched) return;
@@ -446,7 +451,7 @@ SegmentSnapshot SegmentStore::snapshot(Segment& segment) {
 ShardSnapshot SegmentStore::snapshot(ShardId shard) {
   ShardSnapshot copy;
   copy.shard = shard;
-  const std::set<QueueId> ids = by_shard_[shard];  // a copy: queues may be forgotten
+  const std::set<QueueId> ids = by_shard_[shard];  // copied, because the loop may erase queues
   for (const QueueId id : ids) {
     Queue& queue = *queues_.at(id);
     remove_segments(queue, queue.table.drop_empty());

@@ -20,7 +20,7 @@
 
 namespace segue::storage {
 
-/// What the background thread works with. Made and destroyed by SegmentStore, touched in jobs only.
+/// The I/O objects that background jobs use. Owned by SegmentStore.
 struct SegmentWorker {
   explicit SegmentWorker(SegmentContext& context)
       : files(context), writer(files), quarantine(context), reader(context, files, quarantine) {}
@@ -31,7 +31,7 @@ struct SegmentWorker {
   SegmentReader reader;
 };
 
-/// A sealed segment that is to be verified, as it was when that was begun.
+/// A snapshot of a sealed segment for the scrubber to verify.
 struct ScrubSegment {
   std::shared_ptr<QueueFiles> queue;
   std::string queue_name;
@@ -41,19 +41,21 @@ struct ScrubSegment {
   std::vector<std::uint64_t> valid;  // bit i: message with ordinal i
 };
 
-/// The queues' segments: keeps the tables, and has the background thread follow them. The part of
-/// DiskDataCenter that has to do with messages of queues; see there for what the calls promise.
+/// Owns the segment table of every queue and schedules the background I/O that keeps the files in
+/// step. Implements the message operations of DiskDataCenter, where their contracts are documented.
 ///
-/// Lives on the reactor's thread.
+/// Reactor thread only.
 class SegmentStore {
  public:
-  /// `queue_name` may be empty. The arguments outlive the store; the executor is stopped before it
-  /// ends.
+  /// `queue_name` may be empty. The references must outlive the store. Stop the executor before
+  /// destroying the store.
   SegmentStore(SegmentContext& context, BackgroundExecutor& executor,
                std::function<std::string(QueueId)> queue_name);
   ~SegmentStore();
 
-  /// A failed store also rolls back every later store of the queue that is still in flight. Their callbacks may run in a later poll, so a retry must resend everything from the first failure on.
+  /// A failed store also rolls back every later store of the queue that is still in flight. Their
+  /// callbacks may run in a later poll, so a retry must resend everything from the first failure
+  /// on.
   void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
              std::function<void(Status)> done);
   void load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,
@@ -64,49 +66,48 @@ class SegmentStore {
   void find_due(QueueId queue, const DueScan& scan, std::function<void(FoundDue)> done);
   void drop_queue(QueueId queue);
   StoredQueue stored(QueueId queue) const;
-  /// Null when nothing is stored. Valid until the next call.
+  /// Returns the queue's table, or null if nothing is stored. Valid until the next non-const call.
   const SegmentTable* table(QueueId queue) const;
 
-  /// The shard's segments as they are now. What changed since the last one counts as taken care of,
-  /// until put_back(). One at a time for a shard.
+  /// Snapshots the shard's segments for a checkpoint and marks them clean. Call checkpointed() or
+  /// put_back() before taking another snapshot of the shard.
   ShardSnapshot snapshot(ShardId shard);
-  /// The checkpoint was written: its segments are sealed as it says.
+  /// Marks the snapshot's full segments as sealed after a successful checkpoint.
   void checkpointed(const ShardSnapshot& snapshot);
-  /// The checkpoint failed: what it was to write is still to be written.
+  /// Marks the snapshot's changes as dirty again after a failed checkpoint.
   void put_back(const ShardSnapshot& snapshot);
 
-  /// The index had to be made anew from the data: the next checkpoint writes all of its flags,
-  /// since what is in it now may be older than the log reaches back.
+  /// Makes the next checkpoint write all flags of a rebuilt index. The index may lack settlements
+  /// that are no longer in the WAL.
   void on_index_rebuilt(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
 
-  /// A queue as recovery found it.
+  /// Adds a queue found by recovery.
   void add_recovered(std::shared_ptr<QueueFiles> files, SegmentTable table);
 
-  // ---- for the collector of garbage
+  // ---- garbage collection
 
-  /// Queues whose segments have changed in a way that garbage may be worth collecting, since the
-  /// last call.
+  /// Returns the queues that may have gained garbage collection work since the previous call.
   std::vector<QueueId> take_touched();
-  /// A queue that has segments, after the given one in some order; none after the last.
   struct Position {
     ShardId shard;
     QueueId queue;
   };
+  /// Returns the next queue that has segments, ordered by shard and id, or nullopt at the end.
   std::optional<Position> next_queue(Position after) const;
-  /// Of segments that were dropped because they had no valid message.
+  /// Returns the total size of the segments dropped because they were fully settled.
   std::uint64_t dropped_bytes() const { return dropped_bytes_; }
-  /// Of a queue that has segments.
+  /// Requires that the queue has segments.
   ShardId shard_of(QueueId queue) const { return queues_.at(queue)->files->shard; }
-  /// SegmentTable's, by queue.
+  // The next four methods forward to the queue's SegmentTable.
   void end_active(QueueId queue) { queues_.at(queue)->table.end_active(); }
   CopyPlan begin_collecting(QueueId queue, std::size_t first, std::size_t count);
   void end_collecting(const CopyPlan& plan);
-  /// Nothing if the queue has been dropped meanwhile.
+  /// Returns nullopt if the queue was deleted during the copy.
   std::optional<std::vector<IndexFlags>> install(const CopyPlan& plan,
                                                  std::vector<std::unique_ptr<Segment>> copies);
-  /// The queue's first sealed segment with a valid message that begins above `after`.
+  /// Returns the first sealed segment that starts above `after` and has a valid message.
   std::optional<ScrubSegment> next_sealed(QueueId queue, Sequence after) const;
-  /// All flags of a segment; none if it is gone.
+  /// Returns all flags of a segment, or an empty range if the segment no longer exists.
   IndexFlags flags(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
   /// Removes segments that have no valid message left.
   void drop_consumed(const std::shared_ptr<QueueFiles>& queue);
@@ -126,7 +127,7 @@ class SegmentStore {
   struct StoreCall;
   struct LoadCall;
 
-  /// For people.
+  /// Returns the queue's name for diagnostics.
   std::string name_of(const QueueFiles& queue) const;
   Queue& queue_for(ShardId shard, QueueId id);
   Queue* find(const std::shared_ptr<QueueFiles>& files);
@@ -134,7 +135,7 @@ class SegmentStore {
   bool step_store(StoreCall& call);
   void begin_load(std::shared_ptr<LoadCall> call);
   void end_load(const std::shared_ptr<LoadCall>& call);
-  void answer(const std::shared_ptr<LoadCall>& call, LoadedMessages loaded);
+  void complete_load(const std::shared_ptr<LoadCall>& call, LoadedMessages loaded);
   /// Runs `scan` in the background, then calls `done` with the queue, or null if it was deleted.
   void run_scan(const std::shared_ptr<IndexScan>& scan, std::function<void(Queue*)> done);
   void touch(Queue& queue);

@@ -327,7 +327,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
   }
   Status collect(GcCommand command, std::optional<QueueId> id) override {
     if (command == GcCommand::kRun && gc_stats.paused) {
-      return Status(Code::kPreconditionFailed, "collecting is paused; resume it first");
+      return Status(Code::kPreconditionFailed, "garbage collection is paused; resume it first");
     }
     gc_commands.emplace_back(command, id);
     if (!id) gc_stats.paused = command == GcCommand::kPause;

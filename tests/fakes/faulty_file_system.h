@@ -18,10 +18,9 @@
 
 namespace segue::storage {
 
-/// A file system in memory that breaks on command and forgets what was not synced. Strict: a name
-/// is durable only after sync_directory() of its parent (a made directory too, in its own parent),
-/// content only after sync() of the file. Safe from several threads; handles die with crash() and
-/// kill_process().
+/// An in-memory file system that injects faults and loses unsynced data in a crash. File content is
+/// durable only after sync(), and a directory entry only after sync_directory() of its parent.
+/// Thread-safe. crash() and kill_process() invalidate all open handles.
 class FaultyFileSystem final : public FileSystem {
  public:
   /// Kinds of calls; combine with | for fail_path().
@@ -54,60 +53,58 @@ class FaultyFileSystem final : public FileSystem {
   Result<std::uint64_t> free_bytes(const std::string& path) override;
   Result<std::unique_ptr<FileLock>> lock(const std::string& path) override;
 
-  // ---- ends of the world
+  // ---- crashes
 
-  /// The power goes at the nth call from now (1: the next one): it and every later call fail until
-  /// crash(). A write, rename... at which the power goes may still have happened, wholly or in
-  /// part.
+  /// Cuts the power at the nth call from now, counted from 1. That call and all later ones fail
+  /// until crash(). The interrupted call may still take effect, fully or partly.
   void halt_at(std::uint64_t nth);
   bool halted() const;
-  /// Power loss and restart: of what was not synced any subset is kept (sectors of 512 bytes,
-  /// single renames), chosen by `random`. Handles and locks are gone, faults are cleared.
+  /// Simulates a power loss and reboot. A random subset of the unsynced 512-byte sectors and
+  /// directory changes survives. Clears handles, locks and injected faults.
   void crash(Random& random);
-  /// What the disk is at a loss of power, so that several of its outcomes can be looked at.
+  /// Returns a copy of the disk, including unsynced state, so that a test can crash it repeatedly.
   MemoryDisk disk() const;
   void put_back(const MemoryDisk& disk);
-  /// The process is killed: everything written stays, and stays unsynced. Handles and locks are
-  /// gone.
+  /// Simulates SIGKILL: clears handles and locks, and keeps all written data without syncing it.
   void kill_process();
 
   // ---- single faults
 
-  /// The nth call from now fails once with IO_ERROR or NO_SPACE, and does nothing.
+  /// Makes the nth call from now fail with `code` and have no effect.
   void fail_call(std::uint64_t nth, Code code);
-  /// Calls of these kinds on paths that contain `part` fail, `times` times.
+  /// Fails the next `times` calls of the given kinds on paths that contain `part`.
   void fail_path(std::string part, unsigned calls, Code code, std::uint64_t times = ~0ull);
   void clear_faults();
-  /// The block of 4096 bytes at this offset of the file is a bad sector: a read that touches it
-  /// fails with CORRUPTION, `times` times, and a write of a part of it with IO_ERROR. To write all
-  /// of it mends it. It stays the file's under any name, and through crashes.
+  /// Marks the 4096-byte block at `offset` as bad for `times` accesses. Reads fail with CORRUPTION
+  /// and partial writes with IO_ERROR. Overwriting the entire block repairs it. The fault survives
+  /// renames and crashes.
   void spoil_block(const std::string& path, std::uint64_t offset, std::uint64_t times = ~0ull);
-  /// Most bytes that all files together may have; a write beyond gives NO_SPACE after filling up
-  /// what fits.
+  /// Limits the total size of all files. A write over the limit stores as much as fits and returns
+  /// NO_SPACE.
   void set_capacity(std::uint64_t bytes);
-  /// open() answers NOT_IMPLEMENTED for the direct modes.
+  /// Makes open() return NOT_IMPLEMENTED for the direct I/O modes.
   void refuse_direct_io(bool refuse);
 
-  // ---- looking in, and damage
+  // ---- inspection and corruption
 
   std::uint64_t calls() const;
-  /// Calls of this kind so far, failed ones included.
+  /// Returns the number of calls of this kind so far, including failed ones.
   std::uint64_t calls(Call kind) const;
   std::uint64_t used_bytes() const;
-  /// Every file's path, sorted.
+  /// Returns the paths of all files, sorted.
   std::vector<std::string> paths() const;
   std::string content(const std::string& path) const;
-  /// Makes or replaces a file, durable at once, with its directories.
+  /// Creates or replaces a file and its parent directories, durably.
   void set_content(const std::string& path, std::string content);
   void flip_bit(const std::string& path, std::uint64_t bit);
   /// Returns a hash of all current paths and file contents.
   std::uint64_t fingerprint() const {
-  std::lock_guard lock(mutex_);
-  return disk_.fingerprint();
+    std::lock_guard lock(mutex_);
+    return disk_.fingerprint();
   }
-  /// Everything as it is now, as if all had been synced.
+  /// Returns all current files and directories, as if everything had been synced.
   MemoryDisk::Image image() const;
-  /// Back to an image; handles and locks are gone, faults stay.
+  /// Replaces the disk's contents with `image`. Clears handles and locks but keeps injected faults.
   void restore(const MemoryDisk::Image& image);
 
  private:
@@ -120,11 +117,11 @@ class FaultyFileSystem final : public FileSystem {
     std::uint64_t times;
   };
 
-  /// Counts a call and decides its fate. `doomed` is set for the call at which the power goes: it
-  /// may take effect, unsynced, but reports failure.
-  Status enter(Call kind, const std::string& path, bool* doomed = nullptr);
-  Status write_pieces(MemoryDisk::Inode& inode, const std::string& path, std::uint64_t offset,
-                      std::span<const std::string_view> pieces);
+  /// Counts a call and returns its injected fault, if any. Sets `interrupted` if the power fails
+  /// during this call, which then takes effect unsynced but must report failure.
+  Status enter(Call kind, const std::string& path, bool* interrupted = nullptr);
+  Status write_chunks(MemoryDisk::Inode& inode, const std::string& path, std::uint64_t offset,
+                      std::span<const std::string_view> chunks);
   static Status error(Code code, const std::string& path, const std::string& action) {
     return Status(code, path + ": " + action);
   }
@@ -132,9 +129,9 @@ class FaultyFileSystem final : public FileSystem {
     return error(Code::kIoError, path, "the power is off (simulated)");
   }
 
-  mutable std::mutex mutex_;  // a fake: tests call it from several threads
+  mutable std::mutex mutex_;  // tests use the file system from several threads
   MemoryDisk disk_;
-  std::uint64_t life_ = 1;  // of handles; goes up with crash() and the like
+  std::uint64_t incarnation_ = 1;  // incremented to invalidate all handles
   std::set<std::string> locked_;
   std::uint64_t calls_ = 0;
   std::map<Call, std::uint64_t> calls_by_kind_;

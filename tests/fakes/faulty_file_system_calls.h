@@ -1,6 +1,8 @@
 #pragma once
 
-// The bodies of FaultyFileSystem's calls; included by its header only.
+// The implementation of FaultyFileSystem. Include faulty_file_system.h instead of this file.
+
+#include <fmt/core.h>
 
 #include "tests/fakes/faulty_file_system.h"
 
@@ -13,7 +15,7 @@ class FaultyFileSystem::OpenFile final : public File {
         owner_(owner),
         inode_(std::move(inode)),
         mode_(mode),
-        life_(owner.life_) {}
+        incarnation_(owner.incarnation_) {}
 
   Result<std::size_t> read(std::uint64_t offset, char* to, std::size_t size) override {
     std::lock_guard lock(owner_.mutex_);
@@ -26,39 +28,39 @@ class FaultyFileSystem::OpenFile final : public File {
     std::memcpy(to, inode_->now.data() + offset, length);
     return length;
   }
-  Status write(std::uint64_t offset, std::span<const std::string_view> pieces) override {
+  Status write(std::uint64_t offset, std::span<const std::string_view> chunks) override {
     std::lock_guard lock(owner_.mutex_);
     SEGUE_RETURN_IF_ERROR(writable());
-    for (const std::string_view piece : pieces) {
-      SEGUE_RETURN_IF_ERROR(aligned(offset, piece.data(), piece.size()));
+    for (const std::string_view chunk : chunks) {
+      SEGUE_RETURN_IF_ERROR(aligned(offset, chunk.data(), chunk.size()));
     }
-    bool doomed = false;
-    SEGUE_RETURN_IF_ERROR(owner_.enter(kWrite, path(), &doomed));
+    bool interrupted = false;
+    SEGUE_RETURN_IF_ERROR(owner_.enter(kWrite, path(), &interrupted));
     std::uint64_t end = offset;
-    for (const std::string_view piece : pieces) end += piece.size();
-    // The system reads what it is to keep of the first block and of the last one.
+    for (const std::string_view chunk : chunks) end += chunk.size();
+    // The kernel must read a block before it can overwrite part of it.
     if (offset % MemoryDisk::kBlock != 0)
       SEGUE_RETURN_IF_ERROR(readable(offset, 1, Code::kIoError));
     if (end % MemoryDisk::kBlock != 0) SEGUE_RETURN_IF_ERROR(readable(end, 1, Code::kIoError));
-    SEGUE_RETURN_IF_ERROR(owner_.write_pieces(*inode_, path(), offset, pieces));
-    return doomed ? owner_.power_off(path()) : Status::ok();
+    SEGUE_RETURN_IF_ERROR(owner_.write_chunks(*inode_, path(), offset, chunks));
+    return interrupted ? owner_.power_off(path()) : Status::ok();
   }
   Status sync() override {
     std::lock_guard lock(owner_.mutex_);
     SEGUE_RETURN_IF_ERROR(usable());
-    bool doomed = false;
-    SEGUE_RETURN_IF_ERROR(owner_.enter(kSync, path(), &doomed));
-    if (doomed) return owner_.power_off(path());
+    bool interrupted = false;
+    SEGUE_RETURN_IF_ERROR(owner_.enter(kSync, path(), &interrupted));
+    if (interrupted) return owner_.power_off(path());
     MemoryDisk::sync(*inode_);
     return Status::ok();
   }
   Status truncate(std::uint64_t size) override {
     std::lock_guard lock(owner_.mutex_);
     SEGUE_RETURN_IF_ERROR(writable());
-    bool doomed = false;
-    SEGUE_RETURN_IF_ERROR(owner_.enter(kTruncate, path(), &doomed));
+    bool interrupted = false;
+    SEGUE_RETURN_IF_ERROR(owner_.enter(kTruncate, path(), &interrupted));
     MemoryDisk::truncate(*inode_, size);
-    return doomed ? owner_.power_off(path()) : Status::ok();
+    return interrupted ? owner_.power_off(path()) : Status::ok();
   }
   Result<std::uint64_t> size() override {
     std::lock_guard lock(owner_.mutex_);
@@ -72,12 +74,12 @@ class FaultyFileSystem::OpenFile final : public File {
     if (!block) return Status::ok();
     std::uint64_t& times = inode_->bad_blocks[*block];
     if (times != ~0ull && --times == 0) inode_->bad_blocks.erase(*block);
-    return error(otherwise, path(),
-                 "read " + std::to_string(size) + " bytes at offset " + std::to_string(offset) +
-                     ": Input/output error (simulated)");
+    return error(
+        otherwise, path(),
+        fmt::format("read {} bytes at offset {}: Input/output error (simulated)", size, offset));
   }
   Status usable() const {
-    if (life_ == owner_.life_) return Status::ok();
+    if (incarnation_ == owner_.incarnation_) return Status::ok();
     return error(Code::kIoError, path(), "handle from before a simulated crash");
   }
   Status writable() const {
@@ -95,38 +97,38 @@ class FaultyFileSystem::OpenFile final : public File {
   FaultyFileSystem& owner_;
   MemoryDisk::InodePtr inode_;
   OpenMode mode_;
-  std::uint64_t life_;
+  std::uint64_t incarnation_;
 };
 
 class FaultyFileSystem::Lock final : public FileLock {
  public:
   Lock(FaultyFileSystem& owner, std::string path)
-      : owner_(owner), path_(std::move(path)), life_(owner.life_) {}
+      : owner_(owner), path_(std::move(path)), incarnation_(owner.incarnation_) {}
   ~Lock() override {
     std::lock_guard lock(owner_.mutex_);
-    if (life_ == owner_.life_) owner_.locked_.erase(path_);
+    if (incarnation_ == owner_.incarnation_) owner_.locked_.erase(path_);
   }
 
  private:
   FaultyFileSystem& owner_;
   std::string path_;
-  std::uint64_t life_;
+  std::uint64_t incarnation_;
 };
 
-inline Status FaultyFileSystem::enter(Call kind, const std::string& path, bool* doomed) {
+inline Status FaultyFileSystem::enter(Call kind, const std::string& path, bool* interrupted) {
   ++calls_;
   ++calls_by_kind_[kind];
   if (halted_) return power_off(path);
   if (halt_at_ != 0 && calls_ >= halt_at_) {
     halted_ = true;
-    if (doomed == nullptr) return power_off(path);
-    *doomed = true;
+    if (interrupted == nullptr) return power_off(path);
+    *interrupted = true;
     return Status::ok();
   }
   if (const auto fault = call_faults_.find(calls_); fault != call_faults_.end()) {
     const Code code = fault->second;
     call_faults_.erase(fault);
-    return error(code, path, "call " + std::to_string(calls_) + " fails (simulated)");
+    return error(code, path, fmt::format("call {} fails (simulated)", calls_));
   }
   for (PathFault& fault : path_faults_) {
     if (fault.times == 0 || (fault.calls & kind) == 0) continue;
@@ -137,11 +139,11 @@ inline Status FaultyFileSystem::enter(Call kind, const std::string& path, bool* 
   return Status::ok();
 }
 
-inline Status FaultyFileSystem::write_pieces(MemoryDisk::Inode& inode, const std::string& path,
+inline Status FaultyFileSystem::write_chunks(MemoryDisk::Inode& inode, const std::string& path,
                                              std::uint64_t offset,
-                                             std::span<const std::string_view> pieces) {
+                                             std::span<const std::string_view> chunks) {
   std::string data;
-  for (const std::string_view piece : pieces) data.append(piece);
+  for (const std::string_view chunk : chunks) data.append(chunk);
   const std::uint64_t end = offset + data.size();
   if (capacity_ != ~0ull && end > inode.now.size()) {
     const std::uint64_t used = disk_.used_bytes();
@@ -149,9 +151,10 @@ inline Status FaultyFileSystem::write_pieces(MemoryDisk::Inode& inode, const std
     if (end - inode.now.size() > room) {
       const std::uint64_t fits = inode.now.size() + room;
       if (fits > offset) MemoryDisk::write(inode, offset, data.substr(0, fits - offset));
-      return error(Code::kNoSpace, path,
-                   "write of " + std::to_string(data.size()) + " bytes at offset " +
-                       std::to_string(offset) + ": no space left on device (simulated)");
+      return error(
+          Code::kNoSpace, path,
+          fmt::format("write of {} bytes at offset {}: no space left on device (simulated)",
+                      data.size(), offset));
     }
   }
   MemoryDisk::write(inode, offset, data);
@@ -161,8 +164,8 @@ inline Status FaultyFileSystem::write_pieces(MemoryDisk::Inode& inode, const std
 inline Result<std::unique_ptr<File>> FaultyFileSystem::open(const std::string& path,
                                                             OpenMode mode) {
   std::lock_guard lock(mutex_);
-  bool doomed = false;
-  SEGUE_RETURN_IF_ERROR(enter(kOpen, path, &doomed));
+  bool interrupted = false;
+  SEGUE_RETURN_IF_ERROR(enter(kOpen, path, &interrupted));
   if (refuse_direct_ && (mode == OpenMode::kReadDirect || mode == OpenMode::kReadWriteDirect)) {
     return error(Code::kNotImplemented, path, "open: direct transfers are refused (simulated)");
   }
@@ -177,14 +180,14 @@ inline Result<std::unique_ptr<File>> FaultyFileSystem::open(const std::string& p
     }
     inode = disk_.create(path);
   }
-  if (doomed) return power_off(path);
+  if (interrupted) return power_off(path);
   return std::unique_ptr<File>(std::make_unique<OpenFile>(*this, path, std::move(inode), mode));
 }
 
 inline Status FaultyFileSystem::rename(const std::string& from, const std::string& to) {
   std::lock_guard lock(mutex_);
-  bool doomed = false;
-  SEGUE_RETURN_IF_ERROR(enter(kRename, from, &doomed));
+  bool interrupted = false;
+  SEGUE_RETURN_IF_ERROR(enter(kRename, from, &interrupted));
   if (!disk_.exists(from)) return error(Code::kNotFound, from, "rename: no such file");
   if (disk_.is_directory(from) && disk_.exists(to)) {
     return error(Code::kIoError, from, "rename of a directory: the name is taken");
@@ -193,68 +196,68 @@ inline Status FaultyFileSystem::rename(const std::string& from, const std::strin
     return error(Code::kNotFound, to, "rename: no such directory");
   }
   disk_.rename(from, to);
-  return doomed ? power_off(from) : Status::ok();
+  return interrupted ? power_off(from) : Status::ok();
 }
 
 inline Status FaultyFileSystem::link(const std::string& from, const std::string& to) {
   std::lock_guard lock(mutex_);
-  bool doomed = false;
-  SEGUE_RETURN_IF_ERROR(enter(kRename, from, &doomed));
+  bool interrupted = false;
+  SEGUE_RETURN_IF_ERROR(enter(kRename, from, &interrupted));
   if (disk_.find(from) == nullptr) return error(Code::kNotFound, from, "link: no such file");
   if (disk_.exists(to)) return error(Code::kIoError, to, "link: the name is taken");
   if (!disk_.is_directory(MemoryDisk::parent(to))) {
     return error(Code::kNotFound, to, "link: no such directory");
   }
   disk_.link(from, to);
-  return doomed ? power_off(from) : Status::ok();
+  return interrupted ? power_off(from) : Status::ok();
 }
 
 inline Status FaultyFileSystem::remove(const std::string& path) {
   std::lock_guard lock(mutex_);
-  bool doomed = false;
-  SEGUE_RETURN_IF_ERROR(enter(kRemove, path, &doomed));
+  bool interrupted = false;
+  SEGUE_RETURN_IF_ERROR(enter(kRemove, path, &interrupted));
   if (disk_.is_directory(path)) return error(Code::kIoError, path, "remove: is a directory");
   if (disk_.find(path) != nullptr) disk_.remove(path);
-  return doomed ? power_off(path) : Status::ok();
+  return interrupted ? power_off(path) : Status::ok();
 }
 
 inline Status FaultyFileSystem::remove_directory(const std::string& path) {
   std::lock_guard lock(mutex_);
-  bool doomed = false;
-  SEGUE_RETURN_IF_ERROR(enter(kRemove, path, &doomed));
+  bool interrupted = false;
+  SEGUE_RETURN_IF_ERROR(enter(kRemove, path, &interrupted));
   if (!disk_.list(path).empty()) return error(Code::kIoError, path, "remove: directory not empty");
   if (disk_.is_directory(path)) disk_.remove(path);
-  return doomed ? power_off(path) : Status::ok();
+  return interrupted ? power_off(path) : Status::ok();
 }
 
 inline Status FaultyFileSystem::make_directories(const std::string& path) {
   std::lock_guard lock(mutex_);
-  bool doomed = false;
-  SEGUE_RETURN_IF_ERROR(enter(kMakeDirectory, path, &doomed));
+  bool interrupted = false;
+  SEGUE_RETURN_IF_ERROR(enter(kMakeDirectory, path, &interrupted));
   std::vector<std::string> missing;
   for (std::string at = path; !disk_.is_directory(at); at = MemoryDisk::parent(at)) {
     if (disk_.exists(at)) return error(Code::kIoError, at, "make directory: is a file");
     missing.push_back(at);
   }
   for (auto at = missing.rbegin(); at != missing.rend(); ++at) disk_.make_directory(*at);
-  return doomed ? power_off(path) : Status::ok();
+  return interrupted ? power_off(path) : Status::ok();
 }
 
 inline Status FaultyFileSystem::sync_directory(const std::string& path) {
   std::lock_guard lock(mutex_);
-  bool doomed = false;
-  SEGUE_RETURN_IF_ERROR(enter(kSyncDirectory, path, &doomed));
+  bool interrupted = false;
+  SEGUE_RETURN_IF_ERROR(enter(kSyncDirectory, path, &interrupted));
   if (!disk_.is_directory(path)) return error(Code::kNotFound, path, "sync: no such directory");
-  if (doomed) return power_off(path);
+  if (interrupted) return power_off(path);
   disk_.sync_directory(path);
   return Status::ok();
 }
 
 inline Status FaultyFileSystem::sync_all(const std::string& path) {
   std::lock_guard lock(mutex_);
-  bool doomed = false;
-  SEGUE_RETURN_IF_ERROR(enter(kSync, path, &doomed));
-  if (doomed) return power_off(path);
+  bool interrupted = false;
+  SEGUE_RETURN_IF_ERROR(enter(kSync, path, &interrupted));
+  if (interrupted) return power_off(path);
   disk_.sync_all();
   return Status::ok();
 }
@@ -305,7 +308,7 @@ inline bool FaultyFileSystem::halted() const {
 inline void FaultyFileSystem::crash(Random& random) {
   std::lock_guard lock(mutex_);
   disk_.crash(random);
-  ++life_;
+  ++incarnation_;
   locked_.clear();
   halted_ = false;
   halt_at_ = 0;
@@ -321,13 +324,13 @@ inline MemoryDisk FaultyFileSystem::disk() const {
 inline void FaultyFileSystem::put_back(const MemoryDisk& disk) {
   std::lock_guard lock(mutex_);
   disk_ = disk.copy();
-  ++life_;
+  ++incarnation_;
   locked_.clear();
 }
 
 inline void FaultyFileSystem::kill_process() {
   std::lock_guard lock(mutex_);
-  ++life_;
+  ++incarnation_;
   locked_.clear();
   halted_ = false;
   halt_at_ = 0;
@@ -420,7 +423,7 @@ inline MemoryDisk::Image FaultyFileSystem::image() const {
 inline void FaultyFileSystem::restore(const MemoryDisk::Image& image) {
   std::lock_guard lock(mutex_);
   disk_.restore(image);
-  ++life_;
+  ++incarnation_;
   locked_.clear();
 }
 

@@ -11,25 +11,25 @@
 #include <utility>
 #include <vector>
 
-#include "common/base/random.h"
 #include "common/base/checksum.h"
+#include "common/base/random.h"
 
 namespace segue::storage {
 
-/// The disk under FaultyFileSystem: names and contents as programs see them now, beside what a
-/// power loss could leave of them. No locking, no checking of paths: its owner does that.
+/// The storage behind FaultyFileSystem. Tracks both the visible and the durable state of files and
+/// directories. The owner handles locking and path validation.
 class MemoryDisk {
  public:
-  struct Change {  // of a content
+  struct Change {  // an unsynced write or truncation
     std::uint64_t offset = 0;
     std::string data;
-    std::optional<std::uint64_t> size;  // set: a truncation
+    std::optional<std::uint64_t> size;  // set for a truncation
   };
   struct Inode {
     std::string now;
     std::string synced;
     std::vector<Change> unsynced;
-    std::map<std::uint64_t, std::uint64_t> bad_blocks = {};  // their offsets; reads that fail yet
+    std::map<std::uint64_t, std::uint64_t> bad_blocks = {};  // offset -> remaining failures
   };
   static constexpr std::uint64_t kBlock = 4096;
   using InodePtr = std::shared_ptr<Inode>;
@@ -50,7 +50,7 @@ class MemoryDisk {
     return found != now_.end() && found->second == nullptr;
   }
   bool exists(const std::string& path) const { return is_directory(path) || now_.contains(path); }
-  /// Null if there is no such file.
+  /// Returns null if there is no such file.
   InodePtr find(const std::string& path) const {
     const auto found = now_.find(path);
     return found == now_.end() ? nullptr : found->second;
@@ -65,7 +65,7 @@ class MemoryDisk {
   void remove(const std::string& path) { change_names({{path, std::nullopt}}); }
   void rename(const std::string& from, const std::string& to) {
     NameChange change{{from, std::nullopt}, {to, Name{now_.at(from)}}};
-    const std::string below = from + "/";  // of a directory: everything in it
+    const std::string below = from + "/";  // renaming a directory also moves its contents
     for (auto at = now_.lower_bound(below); at != now_.end() && at->first.starts_with(below);
          ++at) {
       change.emplace_back(at->first, std::nullopt);
@@ -78,7 +78,7 @@ class MemoryDisk {
   }
   void sync_directory(const std::string& path) {
     std::erase_if(unsynced_names_, [&](const NameChange& change) {
-      // What is in a directory that got another name, behind the second, is not named here.
+      // Only the first two entries are the renamed path; the rest are a directory's contents.
       const auto end = change.begin() + std::min<std::ptrdiff_t>(2, std::ssize(change));
       const bool here = std::any_of(change.begin(), end,
                                     [&](const auto& step) { return parent(step.first) == path; });
@@ -95,7 +95,7 @@ class MemoryDisk {
     synced_ = now_;
   }
 
-  /// The first bad block that a transfer of these bytes would have to read.
+  /// Returns the offset of the first bad block in the given byte range.
   static std::optional<std::uint64_t> bad_block(const Inode& inode, std::uint64_t offset,
                                                 std::uint64_t size) {
     const auto found = inode.bad_blocks.lower_bound(offset / kBlock * kBlock);
@@ -103,7 +103,7 @@ class MemoryDisk {
     return found->first;
   }
   static void write(Inode& inode, std::uint64_t offset, std::string_view data) {
-    // A disk gives a bad sector another place when it is written.
+    // A disk remaps a bad sector when it is overwritten.
     std::erase_if(inode.bad_blocks, [&](const auto& bad) {
       return bad.first >= offset && bad.first + kBlock <= offset + data.size();
     });
@@ -144,14 +144,14 @@ class MemoryDisk {
     return used;
   }
 
-  /// As it is, with what a power loss could do to it; of its own contents.
+  /// Returns a deep copy, including the unsynced state.
   MemoryDisk copy() const {
     std::map<const Inode*, InodePtr> copies;
     const auto copied = [&copies](const InodePtr& inode) -> InodePtr {
       if (inode == nullptr) return nullptr;
-      InodePtr& made = copies[inode.get()];
-      if (made == nullptr) made = std::make_shared<Inode>(*inode);
-      return made;
+      InodePtr& clone = copies[inode.get()];
+      if (clone == nullptr) clone = std::make_shared<Inode>(*inode);
+      return clone;
     };
     MemoryDisk disk;
     for (const auto& [path, inode] : now_) disk.now_[path] = copied(inode);
@@ -165,9 +165,9 @@ class MemoryDisk {
     return disk;
   }
 
-  /// Power loss: what is synced stays, of the rest any subset does.
+  /// Simulates a power loss: keeps all synced changes and a random subset of the others.
   void crash(Random& random) {
-    const Fate names(random);
+    const Survival names(random);
     for (const NameChange& change : unsynced_names_) {
       if (names.survives()) apply(synced_, change);
     }
@@ -175,17 +175,17 @@ class MemoryDisk {
     std::erase_if(synced_, [this](const auto& entry) { return !ancestors_synced(entry.first); });
     now_ = synced_;
     for (const auto& [path, inode] : now_) {
-      if (inode != nullptr) crash_content(*inode, Fate(random));
+      if (inode != nullptr) crash_content(*inode, Survival(random));
     }
   }
 
   std::uint64_t fingerprint() const {
-  std::uint64_t hash = 0;
-  for (const auto& [path, inode] : now_) {
-  hash = xxh3_64(path, hash);
-  if (inode != nullptr) hash = xxh3_64(inode->now, hash);
-  }
-  return hash;
+    std::uint64_t hash = 0;
+    for (const auto& [path, inode] : now_) {
+      hash = xxh3_64(path, hash);
+      if (inode != nullptr) hash = xxh3_64(inode->now, hash);
+    }
+    return hash;
   }
   Image image() const {
     Image image;
@@ -207,7 +207,7 @@ class MemoryDisk {
     }
     synced_ = now_;
   }
-  /// A file that is durable at once, with the directories above it.
+  /// Creates a file and its parent directories, durably.
   void place(const std::string& path, std::string content) {
     for (std::string up = parent(path); !is_directory(up); up = parent(up)) {
       now_[up] = synced_[up] = nullptr;
@@ -218,14 +218,14 @@ class MemoryDisk {
   }
 
  private:
-  using Name = InodePtr;  // null: a directory
+  using Name = InodePtr;  // null for a directory
   using Names = std::map<std::string, Name>;
-  using NameChange = std::vector<std::pair<std::string, std::optional<Name>>>;  // all or nothing
+  using NameChange = std::vector<std::pair<std::string, std::optional<Name>>>;  // atomic
 
-  /// How much of what was not synced survives: all, nothing, or a random part.
-  class Fate {
+  /// Decides which unsynced changes survive a crash: all, none, or a random share.
+  class Survival {
    public:
-    explicit Fate(Random& random) : random_(random), percent_(odds(random)) {}
+    explicit Survival(Random& random) : random_(random), percent_(odds(random)) {}
     bool survives() const { return random_.below(100) < percent_; }
 
    private:
@@ -250,16 +250,16 @@ class MemoryDisk {
         names.erase(path);
         continue;
       }
-      // A rename takes the other name away: that it got a later one implies that the earlier
-      // renames happened. A link, which is a change of one name, does not.
-      const auto& file = *name;  // a lambda of Clang 14 cannot take a binding
+      // A surviving rename implies the file's earlier renames, so remove its old names. A hard
+      // link, which has a single entry, keeps them.
+      const auto& file = *name;  // Clang 14 cannot capture a structured binding
       if (file != nullptr && change.size() > 1) {
         std::erase_if(names, [&](const auto& entry) { return entry.second == file; });
       }
       names[path] = file;
     }
   }
-  /// What the directory has in `names` goes with it.
+  /// Applies a directory rename to the directory and to its contents in `names`.
   static void apply_to_directory(Names& names, const NameChange& change) {
     for (std::size_t i = 0; i + 1 < change.size(); i += 2) {
       auto moved = names.extract(change[i].first);
@@ -285,12 +285,12 @@ class MemoryDisk {
     if (content.size() < offset + data.size()) content.resize(offset + data.size());
     std::copy(data.begin(), data.end(), content.begin() + static_cast<std::ptrdiff_t>(offset));
   }
-  static void crash_content(Inode& inode, const Fate& fate) {
+  static void crash_content(Inode& inode, const Survival& survival) {
     constexpr std::uint64_t kSector = 512;
     std::string content = inode.synced;
     for (const Change& change : inode.unsynced) {
       if (change.size) {
-        if (fate.survives()) content.resize(*change.size);
+        if (survival.survives()) content.resize(*change.size);
         continue;
       }
       std::uint64_t done = 0;
@@ -298,7 +298,8 @@ class MemoryDisk {
         const std::uint64_t at = change.offset + done;
         const std::uint64_t length =
             std::min<std::uint64_t>(kSector - at % kSector, change.data.size() - done);
-        if (fate.survives()) put(content, at, std::string_view(change.data).substr(done, length));
+        if (survival.survives())
+          put(content, at, std::string_view(change.data).substr(done, length));
         done += length;
       }
     }

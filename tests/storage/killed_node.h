@@ -16,7 +16,7 @@
 
 namespace segue::storage {
 
-/// A node that was killed, and what its queues held.
+/// The disk of a node killed after a random workload, its expected messages, and ways to damage it.
 struct KilledNode {
   explicit KilledNode(std::uint64_t seed) : random(seed) {
     Workload workload(seed, Workload::Kind::kLikely);
@@ -46,7 +46,7 @@ struct KilledNode {
       remove(first ? log[i] : log[log.size() - 1 - i]);
     }
   }
-  /// The .data files that the checkpoints name, there or not.
+  /// Returns the .data paths listed in the checkpoints, whether or not the files exist.
   std::vector<std::string> named() {
     std::vector<std::string> names;
     for (const std::string& path : paths("/data/shards/", "/checkpoint")) {
@@ -100,7 +100,7 @@ struct KilledNode {
     files.flip_bit(path, (block * kWalBlock + 41) * 8);
   }
 
-  /// Messages that must be there, and stand in a segment's file.
+  /// Returns the expected messages that are still intact in a segment file.
   Model in_files() {
     Model found;
     for (const std::string& path : paths("/data/shards/", ".data")) {
@@ -123,16 +123,16 @@ struct KilledNode {
 
   SeededRandom random;
   FaultyFileSystem files;
-  std::map<std::string, std::string> older;  // files, at some time
+  std::map<std::string, std::string> older;  // file contents from earlier in the workload
   Model held;
 };
 
-/// Repairs the node again and again from where it is, and takes the power away at each call of the
-/// file system, from shortly before the repair changes anything to its end; `test(nth)` looks at
-/// what that left. How many times.
+/// Repeats a repair from the same disk image, cutting the power at each file system call from just
+/// before the first write onwards. Calls `test(nth)` after each crash. Returns the number of
+/// crashes.
 template <typename Test>
 std::size_t interrupt_repairs(KilledNode& killed, Test test) {
-  constexpr std::uint64_t kStride = 50;  // while it only reads
+  constexpr std::uint64_t kStride = 50;  // calls to skip while the repair is only reading
   const MemoryDisk::Image image = killed.files.image();
   const auto before = contents(killed.files);
   std::size_t interrupted = 0;
@@ -155,7 +155,7 @@ std::size_t interrupt_repairs(KilledNode& killed, Test test) {
   return interrupted;
 }
 
-/// What `held` lacks of `wanted`.
+/// Lists the messages of `wanted` that are missing from `held` or have a different body.
 inline std::string lacks(const Model& held, const Model& wanted) {
   std::ostringstream text;
   for (const auto& [queue, messages] : wanted) {
@@ -164,14 +164,14 @@ inline std::string lacks(const Model& held, const Model& wanted) {
       if (found == held.end() || !found->second.contains(sequence)) {
         text << " " << queue << "/" << sequence;
       } else if (found->second.at(sequence) != body) {
-        text << " " << queue << "/" << sequence << " (another body)";
+        text << " " << queue << "/" << sequence << " (different body)";
       }
     }
   }
   return text.str();
 }
 
-/// Segment files that are gone must be in the repair's folder, as they were.
+/// Lists the data files that a repair removed without saving an exact copy in its directory.
 inline std::string not_kept(const std::map<std::string, std::string>& before,
                             FaultyFileSystem& files) {
   std::string text;

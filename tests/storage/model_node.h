@@ -1,9 +1,9 @@
 #pragma once
 
-#include <limits>
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <limits>
 #include <map>
 #include <memory>
 #include <optional>
@@ -17,13 +17,13 @@
 #include "storage/engine/file_disk_data_center.h"
 #include "storage/recovery/missing_messages.h"
 #include "tests/fakes/capture_logger.h"
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/faulty_file_system.h"
 #include "tests/storage/store/segment_fixture.h"
-#include "tests/fakes/eventually.h"
 
 namespace segue::storage {
 
-/// What a queue must hold: unsettled messages by sequence.
+/// A queue's unsettled message bodies, by sequence.
 using ModelQueue = std::map<std::uint64_t, std::string>;
 using Model = std::map<std::uint64_t, ModelQueue>;
 
@@ -33,27 +33,28 @@ inline std::uint64_t count(const Model& model) {
   return messages;
 }
 
-/// A clock that advances by a millisecond on every reading, so that timeouts cost no real time. Thread-safe.
+/// A clock that advances by a millisecond on every reading, so that timeouts cost no real time.
+/// Thread-safe.
 class RunningClock final : public Clock {
-public:
-TimePoint now() const override { return TimePoint(std::chrono::milliseconds(milliseconds_ += paused_ ? 0 : 1)); }
-std::int64_t wall_ms() const override { return milliseconds_; }
-void advance(std::chrono::milliseconds time) { milliseconds_ += time.count(); }
-void set_paused(bool paused) { paused_ = paused; }
-bool paused() const { return paused_; }
+ public:
+  TimePoint now() const override {
+    return TimePoint(std::chrono::milliseconds(milliseconds_ += paused_ ? 0 : 1));
+  }
+  std::int64_t wall_ms() const override { return milliseconds_; }
+  void advance(std::chrono::milliseconds time) { milliseconds_ += time.count(); }
+  void set_paused(bool paused) { paused_ = paused; }
+  bool paused() const { return paused_; }
 
-private:
-mutable std::atomic<std::int64_t> milliseconds_{1'000'000};
-std::atomic<bool> paused_ = false;
+ private:
+  mutable std::atomic<std::int64_t> milliseconds_{1'000'000};
+  std::atomic<bool> paused_ = false;
 };
 
-/// The smallest node that keeps the disk data center's rules: logs every command, applies it when
-/// it is committed, stores what it does not want in memory, checkpoints, and comes back. Shows in
-/// held() what its queues hold, in memory and on disk together. Any failure that a node does not
-/// survive makes it dead().
+/// A minimal node for testing DiskDataCenter. It logs commands, applies them once committed, stores
+/// messages, checkpoints and recovers. A failure that would terminate a real node sets dead().
 class ModelNode {
  public:
-  /// `steps`: of the background's work, in the next poll of the disk; left out: all there is.
+  /// `steps` returns the number of background steps to run per poll. By default all of them run.
   ModelNode(FaultyFileSystem& files, std::uint64_t segment_bytes = 4096,
             std::function<int()> steps = {}, const std::string& directory = "/data")
       : files_(files), random_(files.fingerprint()) {
@@ -72,8 +73,8 @@ class ModelNode {
     options.fatal = [this](const Status&) { dead_ = true; };
     auto opened = FileDiskDataCenter::open(
         files, options, std::make_unique<InlineExecutor>([this, steps = std::move(steps)] {
-        if (clock_.paused()) return 0;
-        return steps ? steps() : std::numeric_limits<int>::max();
+          if (clock_.paused()) return 0;
+          return steps ? steps() : std::numeric_limits<int>::max();
         }),
         [this](DiskDataCenter& disk, const std::vector<RecoveredShard>& shards) {
           disk_ = &disk;
@@ -92,10 +93,10 @@ class ModelNode {
     }
     for (const Committed& end : opened->log_ends) index_[end.shard] = end.up_to;
     own_ = std::move(opened->disk);
-    recovered_.clear();  // what is stored from now on is known
+    recovered_.clear();  // needed only during replay
   }
 
-  /// Collects the least of garbage, at once.
+  /// Returns options that collect even tiny amounts of garbage, with no effective rate limit.
   static GcOptions gc_options() {
     GcOptions gc;
     gc.thresholds.min_bytes = 500;
@@ -111,11 +112,12 @@ class ModelNode {
   DiskDataCenter& disk() { return *own_; }
   RunningClock& clock() { return clock_; }
   const CaptureLogger& log() const { return logger_; }
-  /// What files that were removed had, and the log does not know to be settled.
+  /// Returns the messages that recovery reported as lost with missing segment files.
   std::vector<MissingMessages::Loss> losses() const { return missing_.losses(); }
 
-  /// Logs a command ("E queue first last", "S queue first last", "D queue"), and applies it once it
-  /// is committed. False: it may or may not be in the log.
+  /// Logs a command and applies it once committed: "E queue first last" enqueues, "S queue first
+  /// last" settles, and "D queue" deletes. After a false result, the command may or may not be in
+  /// the WAL.
   bool run(std::uint64_t queue, const std::string& command) {
     const ShardId shard = shard_of(queue);
     LogRecord record;
@@ -130,15 +132,15 @@ class ModelNode {
     index_[shard] = index_[shard].next();
     own_->flush();
     if (!wait_for_commit(shard)) {
-    dead_ = true;
-    return false;
+      dead_ = true;
+      return false;
     }
     own_->poll();
     apply(shard, command);
     return true;
   }
 
-  /// Has the disk store the first `count` messages that the queue has in memory.
+  /// Starts writing the queue's first `count` in-memory messages to segments.
   void store(std::uint64_t queue, std::size_t count) {
     std::vector<MessageRun> runs;
     std::vector<std::uint64_t> sequences;
@@ -152,21 +154,22 @@ class ModelNode {
     storing_[queue].insert(sequences.begin(), sequences.end());
     own_->store(shard_of(queue), QueueId{queue}, std::move(runs),
                 [this, queue, sequences, attempt = attempts_[queue]](const Status& status) {
-                if (attempt != attempts_[queue]) return;
-                if (!status.is_ok()) {
-                // Every later store in flight was rolled back too, although its callback has yet to run. The retry must include its messages.
-                ++attempts_[queue];
-                storing_[queue].clear();
-                return;
-                }
-                for (const std::uint64_t sequence : sequences) {
-                storing_[queue].erase(sequence);
-                memory_[queue].erase(sequence);
-                }
+                  if (attempt != attempts_[queue]) return;
+                  if (!status.is_ok()) {
+                    // Every later store in flight was rolled back too, although its callback has
+                    // yet to run. The retry must include its messages.
+                    ++attempts_[queue];
+                    storing_[queue].clear();
+                    return;
+                  }
+                  for (const std::uint64_t sequence : sequences) {
+                    storing_[queue].erase(sequence);
+                    memory_[queue].erase(sequence);
+                  }
                 });
   }
 
-  /// Checkpoints the shard; true if it was written.
+  /// Checkpoints the shard. Returns true on success.
   bool checkpoint(ShardId shard) {
     for (const auto& [queue, messages] : memory_) {
       if (shard_of(queue) == shard) store(queue, ~std::size_t{0});
@@ -186,7 +189,7 @@ class ModelNode {
     return next == next_.end() ? 1 : next->second;
   }
 
-  /// Everything that the queues hold. Nothing if the disk cannot be read.
+  /// Returns all messages in memory and on disk, or nullopt if the disk cannot be read.
   std::optional<Model> held() {
     Model all;
     std::set<std::uint64_t> queues;
@@ -212,23 +215,24 @@ class ModelNode {
   }
 
  private:
-  /// Waits until the shard's last record is committed. Time and background work are paused meanwhile, so that a test's course does not depend on the speed of the WAL thread.
+  /// Waits until the shard's last record is committed. Time and background work are paused
+  /// meanwhile, so that a test's course does not depend on the speed of the WAL thread.
   bool wait_for_commit(ShardId shard) {
-  bool committed = false;
-  const bool ended = eventually([&] {
-  if (dead_ || files_.halted()) return true;
-  // A WAL that is out of space needs the background work to free some.
-  clock_.set_paused(true);
-  if (own_->stats().wal_out_of_space) clock_.set_paused(false);
-  for (const Committed& commit : own_->poll()) {
-  if (commit.shard == shard && commit.up_to == index_[shard]) committed = true;
+    bool committed = false;
+    const bool ended = eventually([&] {
+      if (dead_ || files_.halted()) return true;
+      // A WAL that is out of space needs the background work to free some.
+      clock_.set_paused(true);
+      if (own_->stats().wal_out_of_space) clock_.set_paused(false);
+      for (const Committed& commit : own_->poll()) {
+        if (commit.shard == shard && commit.up_to == index_[shard]) committed = true;
+      }
+      return committed;
+    });
+    clock_.set_paused(false);
+    return ended && committed;
   }
-  return committed;
-  });
-  clock_.set_paused(false);
-  return ended && committed;
-  }
-  
+
   void restore(const RecoveredShard& shard) {
     std::istringstream state(shard.state);
     for (std::uint64_t queue = 0, next = 0; state >> queue >> next;) next_[queue] = next;
@@ -238,12 +242,12 @@ class ModelNode {
     }
   }
 
-  /// Of every other queue messages have arrivals and expirations.
+  /// Builds a single-message run. Messages in odd-numbered queues get an arrival time and a TTL.
   static MessageRun as_stored(std::uint64_t queue, std::uint64_t sequence,
                               const std::string& body) {
     if (queue % 2 == 0) return {Sequence{sequence}, batch_of({body}), 0, 1};
     v1::MessageHeader header;
-    // In any order, and of one length.
+    // The TTLs are unordered but all have four digits, so that headers have equal sizes.
     header.mutable_properties()->set_expiration(std::to_string(1000 + sequence * 7919 % 9000));
     MessageBatchBuilder builder;
     builder.add(header.SerializeAsString(), SharedBytes::from(body));
@@ -272,7 +276,8 @@ class ModelNode {
     in >> kind >> queue >> first >> last;
     if (kind == 'E') {
       for (std::uint64_t s = first; s <= last; ++s) {
-        // At or below what recovery found stored: there, or settled later in the log.
+        // Sequences up to the last recovered one are already on disk or are settled later in the
+        // WAL.
         if (s > recovered_[queue]) memory_[queue][s] = body(queue, s);
       }
       next_[queue] = std::max(next_sequence(queue), last + 1);

@@ -1,9 +1,11 @@
 #pragma once
 
-#include <set>
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <sstream>
 #include <string>
 #include <utility>
@@ -11,62 +13,62 @@
 
 #include "tests/fakes/environment.h"
 #include "tests/fakes/sanitized.h"
-#include "tests/storage/model_node.h"
 #include "tests/storage/crash_points.h"
+#include "tests/storage/model_node.h"
 
 namespace segue::storage {
 
-/// A random workload on a node, and what the node must hold at any time.
+/// Drives a node with random operations and keeps a model of the messages it must hold.
 class Workload {
  public:
   enum class Kind {
     kMixed,
-    kGarbage,  // a lot is stored, and settled here and there
-    kLikely,   // the same, but only what was there is settled, as by a real node
+    kGarbage,  // stores many messages and settles scattered ranges
+    kLikely,   // like kGarbage, but settles only existing messages, as a real node does
   };
   explicit Workload(std::uint64_t seed, Kind kind = Kind::kMixed) : random_(seed), kind_(kind) {}
 
-  /// Does `steps` random things; stops when the node is dead.
+  /// Runs `steps` random operations, or fewer if the node dies.
   void run(ModelNode& node, int steps) {
     for (int i = 0; i < steps && !node.dead(); ++i) step(node);
     copies_ += node.disk().stats().gc.copies;
   }
-  /// Settles all but each nth message of what is held.
-  void consume_but(ModelNode& node, std::uint64_t nth) {
+  /// Settles every message whose sequence is not a multiple of `nth`.
+  void settle_except(ModelNode& node, std::uint64_t nth) {
     const Model held = model_;
     for (const auto& [queue, messages] : held) {
       for (const auto& [sequence, body] : messages) {
-        if (sequence % nth != 0) command_as_is(node, queue, "S", sequence, sequence);
+        if (sequence % nth != 0) run_command(node, queue, "S", sequence, sequence);
       }
     }
   }
-  /// Lets the disk go on, and makes the checkpoints that it wants, if there is space.
+  /// Polls the node and attempts the checkpoints that garbage collection requests.
   static void poll(ModelNode& node) {
     node.poll();
     for (const ShardId shard : node.disk().take_wanted_checkpoints()) {
       (void)node.checkpoint(shard);
     }
   }
-  /// Copies of segments, of all nodes that it ran on.
+  /// Returns the total number of GC copies reported at the end of each run().
   std::uint64_t copies() const { return copies_; }
-  /// What the node must hold, but for the command whose commit was not heard of.
+  /// Returns the expected messages, ignoring a command that was in flight during a crash.
   const Model& model() const { return model_; }
 
-  /// Empty if the node holds what it must; the command whose commit was not heard of may have
-  /// happened.
+  /// Describes how the node differs from the model, or returns an empty string. A command that was
+  /// in flight during a crash may or may not have taken effect.
   std::string difference(ModelNode& node) {
     const auto held = node.held();
-    if (!node.losses().empty()) return "says that " + node.losses()[0].path + " was lost";
+    if (!node.losses().empty()) return "recovery reported a lost file: " + node.losses()[0].path;
     if (!held) return "the disk could not be read: " + node.opened().to_string();
     if (*held == model_) {
       pending_.clear();
       return {};
     }
     if (!pending_.empty()) {
-      Model with = model_;
-      apply(with, pending_);
-      if (*held == with) {
-        model_ = std::move(with);
+      Model with_pending = model_;
+      apply(with_pending, pending_);
+      if (*held == with_pending) {
+        model_ = std::move(with_pending);
         pending_.clear();
         return {};
       }
@@ -105,7 +107,7 @@ class Workload {
       case 10:
         if (random_.below(4) == 0) {
           command(node, queue, "D", 0, 0);
-          ++generation_;  // ids are never used again
+          ++generation_;  // queue ids are never reused
         }
         break;
       default:
@@ -142,7 +144,7 @@ class Workload {
       case 8:
       case 9:
       case 10: {
-        // All but one of some.
+        // Settle a short range, which leaves gaps in a segment.
         const std::uint64_t first = 1 + random_.below(next);
         command(node, queue, "S", first, first + 5 + random_.below(40));
         break;
@@ -155,31 +157,30 @@ class Workload {
   void command(ModelNode& node, std::uint64_t queue, const char* kind, std::uint64_t first,
                std::uint64_t last) {
     if (kind_ == Kind::kLikely && *kind == 'S') return settle_held(node, queue, first, last);
-    command_as_is(node, queue, kind, first, last);
+    run_command(node, queue, kind, first, last);
   }
 
-  /// Settles what is held between `first` and `last`, a command for each stretch of it.
+  /// Settles the existing messages in [first, last], with one command per contiguous range.
   void settle_held(ModelNode& node, std::uint64_t queue, std::uint64_t first, std::uint64_t last) {
-    std::vector<std::pair<std::uint64_t, std::uint64_t>> stretches;
+    std::vector<std::pair<std::uint64_t, std::uint64_t>> ranges;
     if (const auto held = model_.find(queue); held != model_.end()) {
       const ModelQueue& messages = held->second;
       for (auto at = messages.lower_bound(first); at != messages.end() && at->first <= last; ++at) {
-        if (stretches.empty() || stretches.back().second + 1 != at->first) {
-          stretches.emplace_back(at->first, at->first);
+        if (ranges.empty() || ranges.back().second + 1 != at->first) {
+          ranges.emplace_back(at->first, at->first);
         } else {
-          stretches.back().second = at->first;
+          ranges.back().second = at->first;
         }
       }
     }
-    for (const auto& [begin, end] : stretches) {
-      if (!node.dead()) command_as_is(node, queue, "S", begin, end);
+    for (const auto& [begin, end] : ranges) {
+      if (!node.dead()) run_command(node, queue, "S", begin, end);
     }
   }
 
-  void command_as_is(ModelNode& node, std::uint64_t queue, const char* kind, std::uint64_t first,
-                     std::uint64_t last) {
-    const std::string text = std::string(kind) + " " + std::to_string(queue) + " " +
-                             std::to_string(first) + " " + std::to_string(last);
+  void run_command(ModelNode& node, std::uint64_t queue, const char* kind, std::uint64_t first,
+                   std::uint64_t last) {
+    const std::string text = fmt::format("{} {} {} {}", kind, queue, first, last);
     if (node.run(queue, text)) {
       apply(model_, text);
     } else if (node.dead()) {
@@ -207,15 +208,15 @@ class Workload {
 
   std::string describe(const Model& held) const {
     std::ostringstream text;
-    const auto list = [&](const char* what, const Model& model) {
+    const auto list = [&](const char* label, const Model& model) {
       for (const auto& [queue, messages] : model) {
-        text << what << " queue " << queue << ":";
+        text << label << " queue " << queue << ":";
         for (const auto& [sequence, body] : messages) text << " " << sequence;
         text << "\n";
       }
     };
-    list("must hold", model_);
-    list("holds", held);
+    list("expected", model_);
+    list("actual", held);
     text << "pending: " << pending_ << "\n";
     return text.str();
   }
@@ -230,19 +231,21 @@ class Workload {
 
 inline constexpr int kOutcomes = kSanitized ? 1 : 45;
 
-/// Sanitizers look for errors in the code, not for rare crash points.
+/// Returns the number of seeds to run. Sanitizer builds are slow, so they run a tenth.
 inline std::uint64_t seeds(std::uint64_t usual) {
   return kSanitized ? (usual + 9) / 10 : usual * effort();
 }
 
-/// Draws kOutcomes random results of one power loss. Recovers from each distinct disk image with `open` and compares the node with the model. `name` labels failures.
+/// Draws kOutcomes random results of one power loss. Recovers from each distinct disk image with
+/// `open` and compares the node with the model. `name` labels failures.
 ///
 /// Repeats are skipped only within one crash site, because the model differs between sites.
 template <typename Open>
-void check_outcomes(CrashCounter& crashes, FaultyFileSystem& files, const Workload& workload, Random& random, const std::string& name, Open open) {
-crashes.add_site();
-std::set<std::uint64_t> seen;
-const MemoryDisk lost = files.disk();
+void check_outcomes(CrashCounter& crashes, FaultyFileSystem& files, const Workload& workload,
+                    Random& random, const std::string& name, Open open) {
+  crashes.add_site();
+  std::set<std::uint64_t> seen;
+  const MemoryDisk lost = files.disk();
   for (int i = 0; i < kOutcomes && !testing::Test::HasFailure(); ++i) {
     files.put_back(lost);
     files.crash(random);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <fmt/core.h>
 #include <gtest/gtest.h>
 
 #include <map>
@@ -11,8 +12,8 @@
 
 namespace segue::storage {
 
-/// A disk whose log has let go of its beginning: 400 messages each in queues 1 and 2, in shards 1
-/// and 0; the last 20 of each are in the log alone if the node is killed.
+/// A disk whose oldest WAL files have been recycled. Queues 1 and 2, in shards 1 and 0, hold 400
+/// messages each. Without `checkpoint_at_end`, the last 20 of each are only in the WAL.
 struct WorkedDisk {
   enum class End { kStopped, kKilled };
 
@@ -21,9 +22,8 @@ struct WorkedDisk {
     for (std::uint64_t round = 0; round < 20; ++round) {
       for (const std::uint64_t queue : {1, 2}) {
         const std::uint64_t first = node.next_sequence(queue);
-        EXPECT_TRUE(node.run(queue, "E " + std::to_string(queue) + " " + std::to_string(first) +
-                                        " " + std::to_string(first + 19) + " " +
-                                        std::string(3000, 'x')));
+        EXPECT_TRUE(node.run(
+            queue, fmt::format("E {} {} {} {}", queue, first, first + 19, std::string(3000, 'x'))));
       }
       if (round == 19 && !checkpoint_at_end) break;
       for (const std::uint64_t queue : {1, 2}) {
@@ -54,14 +54,14 @@ struct WorkedDisk {
     for (const std::string& path : paths_in(directory)) EXPECT_TRUE(files.remove(path).is_ok());
   }
   Status start() { return ModelNode(files).opened(); }
-  /// As after a start; nothing if it is refused.
+  /// Starts a node and returns its messages, or nullopt if startup is refused.
   std::optional<Model> held() {
     ModelNode node(files);
     return node.opened().is_ok() ? node.held() : std::nullopt;
   }
 
   FaultyFileSystem files;
-  std::map<std::uint64_t, std::string> older;  // checkpoints, by queue
+  std::map<std::uint64_t, std::string> older;  // contents of an earlier checkpoint, by queue
   Model whole;
 };
 

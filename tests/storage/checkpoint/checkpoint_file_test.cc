@@ -28,7 +28,7 @@ std::string file_of(const Checkpoint& checkpoint) {
   return checkpoint.encode_head() + checkpoint.state;
 }
 
-TEST(CheckpointFile, GoesRound) {
+TEST(CheckpointFile, RoundTrips) {
   const auto decoded = Checkpoint::decode(file_of(example()));
   ASSERT_TRUE(decoded.is_ok()) << decoded.status().to_string();
   EXPECT_EQ(*decoded, example());
@@ -44,7 +44,7 @@ TEST(CheckpointFile, DetectsEveryFlippedBit) {
   }
 }
 
-TEST(CheckpointFile, DetectsEveryCut) {
+TEST(CheckpointFile, DetectsEveryTruncation) {
   const std::string file = file_of(example());
   for (std::size_t size = 0; size < file.size(); ++size) {
     EXPECT_EQ(Checkpoint::decode(file.substr(0, size)).status().code(), Code::kCorruption) << size;
@@ -52,7 +52,7 @@ TEST(CheckpointFile, DetectsEveryCut) {
   EXPECT_EQ(Checkpoint::decode(file + "x").status().code(), Code::kCorruption);
 }
 
-TEST(CheckpointFile, RefusesWhatItWouldNotWrite) {
+TEST(CheckpointFile, RejectsInconsistentEntries) {
   const auto refused = [](const std::function<void(CheckpointQueue&)>& change) {
     Checkpoint checkpoint = example();
     change(checkpoint.queues[0]);
@@ -66,7 +66,7 @@ TEST(CheckpointFile, RefusesWhatItWouldNotWrite) {
   EXPECT_TRUE(refused([](CheckpointQueue& queue) { queue.segments[1].last = Sequence{24}; }));
 }
 
-TEST(CheckpointFile, IsReplacedWholly) {
+TEST(CheckpointFile, IsReplacedCompletely) {
   FaultyFileSystem files;
   ASSERT_TRUE(files.make_directories("/s").is_ok());
   const auto no_fatal = [](const Status& status) { ADD_FAILURE() << status.to_string(); };
@@ -79,7 +79,7 @@ TEST(CheckpointFile, IsReplacedWholly) {
   EXPECT_EQ(**read_checkpoint(files, "/s"), shorter);
 }
 
-TEST(CheckpointFile, StaysWhenThereIsNoSpaceForTheNext) {
+TEST(CheckpointFile, KeepsThePreviousCheckpointOnAFullDisk) {
   FaultyFileSystem files;
   ASSERT_TRUE(files.make_directories("/s").is_ok());
   const auto no_fatal = [](const Status& status) { ADD_FAILURE() << status.to_string(); };

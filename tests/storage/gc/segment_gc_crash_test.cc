@@ -1,8 +1,10 @@
-// Garbage is collected while a node works, checkpoints, loses its power at any call, finds no
-// space, and comes back: against a model of what it must hold.
+// Runs garbage collection under a random workload with power losses and full disks, and compares
+// the recovered messages with a model.
+#include <fmt/core.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <memory>
 #include <set>
 #include <sstream>
@@ -19,8 +21,8 @@ namespace {
 constexpr std::uint64_t kSegmentBytes = 4096;
 constexpr std::uint64_t kLargeBytes = 16 << 10;
 
-/// So that work in the background is at any point when the node does something.
-std::function<int()> some_steps(std::uint64_t seed) {
+/// Returns a random number of background steps per poll, to vary the interleaving with the node.
+std::function<int()> random_steps(std::uint64_t seed) {
   auto random = std::make_shared<SeededRandom>(seed);
   return [random] { return static_cast<int>(random->below(5)); };
 }
@@ -29,7 +31,7 @@ FileDiskDataCenter& disk_of(ModelNode& node) {
   return static_cast<FileDiskDataCenter&>(node.disk());
 }
 
-/// Lets it collect what it will.
+/// Polls and checkpoints until garbage collection is idle.
 void collect_all(ModelNode& node) {
   for (int i = 0; i < 3000 && !node.dead(); ++i) {
     node.clock().advance(std::chrono::milliseconds(100));
@@ -38,16 +40,16 @@ void collect_all(ModelNode& node) {
     for (const ShardId shard : wanted) EXPECT_TRUE(node.checkpoint(shard));
     if (wanted.empty() && disk_of(node).gc_is_idle()) return;
   }
-  ADD_FAILURE() << "collects for ever";
+  ADD_FAILURE() << "garbage collection does not finish";
 }
 
-/// Compares what is with what the table says of a segment.
+/// Collects mismatches between a segment's actual state and its entry in the segment table.
 class Differences {
  public:
   template <typename Value>
-  void compare(const char* what, const Value& is, const Value& table_has) {
-    if (is != table_has)
-      text_ << " " << what << " " << is << ", the table has " << table_has << ";";
+  void compare(const char* field, const Value& actual, const Value& table_has) {
+    if (actual != table_has)
+      text_ << " " << field << " " << actual << ", the table has " << table_has << ";";
   }
   std::string of(const std::string& path) const {
     return text_.str().empty() ? std::string() : path + ":" + text_.str();
@@ -57,15 +59,15 @@ class Differences {
   std::ostringstream text_;
 };
 
-/// Settles leave a table's first expiry too early; a start makes it exact, and cuts what was
-/// written to whole blocks.
-enum class Table { kLived, kRebuilt };
+/// The origin of a segment table. A live table may have a stale expiry bound and padded files. A
+/// table rebuilt by recovery must be exact.
+enum class Table { kLive, kRebuilt };
 
-/// What the table says of a segment that is not so by the model and the segment's files; empty if
-/// all is. `valid_bytes` grows by what a copy of it would have.
-std::string wrong_with_segment(const Segment& segment, const std::string& directory,
-                               const ModelQueue& messages, FaultyFileSystem& files, Table table,
-                               std::uint64_t& valid_bytes) {
+/// Compares a segment's metadata with the model and the files. Returns the mismatches, or an empty
+/// string. Adds the segment's compacted size to `valid_bytes`.
+std::string verify_segment(const Segment& segment, const std::string& directory,
+                           const ModelQueue& messages, FaultyFileSystem& files, Table table,
+                           std::uint64_t& valid_bytes) {
   const std::string path = directory + segment_file_name(segment.name(), "");
   const auto index =
       files.open(directory + segment_file_name(segment.name(), ".index"), OpenMode::kRead);
@@ -76,11 +78,11 @@ std::string wrong_with_segment(const Segment& segment, const std::string& direct
       read_index(**index, segment.first, 0,
                  static_cast<std::uint32_t>((index_bytes - IndexHeader::kSize) / entry_bytes));
   if (!entries.is_ok()) return entries.status().to_string();
-  Differences wrong;
-  wrong.compare("messages", entries->size(), std::size_t{segment.messages()});
-  wrong.compare("bytes of the index", index_bytes,
-                IndexEntry::place(segment.messages(), segment.timed));
-  if (entries->size() != segment.messages()) return wrong.of(path);
+  Differences problems;
+  problems.compare("messages", entries->size(), std::size_t{segment.messages()});
+  problems.compare("bytes of the index", index_bytes,
+                   IndexEntry::place(segment.messages(), segment.timed));
+  if (entries->size() != segment.messages()) return problems.of(path);
 
   const bool sealed = segment.state == SegmentState::kSealed;
   const std::uint64_t fixed = SegmentHeader::kSize + (sealed ? SegmentFooter::kSize : 0);
@@ -92,9 +94,9 @@ std::string wrong_with_segment(const Segment& segment, const std::string& direct
   for (std::uint32_t i = 0; i < segment.messages(); ++i) {
     const IndexEntry& entry = (*entries)[i];
     const Sequence sequence = segment.first.next(entry.sequence_offset);
-    wrong.compare("sequence", sequence.value, segment.sequences.at(i).value);
+    problems.compare("sequence", sequence.value, segment.sequences.at(i).value);
     const auto held = messages.find(sequence.value);
-    wrong.compare("valid", held != messages.end(), segment.validity.next_valid(i, i + 1) == i);
+    problems.compare("valid", held != messages.end(), segment.validity.next_valid(i, i + 1) == i);
     if (held == messages.end()) continue;
     ++valid;
     body_bytes += held->second.size();
@@ -102,109 +104,109 @@ std::string wrong_with_segment(const Segment& segment, const std::string& direct
         (i + 1 < entries->size() ? (*entries)[i + 1].data_offset : records_end) - entry.data_offset;
     first.add(entry.arrived_ms, entry.expiration_ms);
   }
-  wrong.compare("last sequence", segment.first.next(entries->back().sequence_offset).value,
-                segment.last().value);
-  wrong.compare("valid messages", valid, segment.validity.valid());
-  wrong.compare("valid bytes of bodies", body_bytes, segment.valid_body_bytes);
+  problems.compare("last sequence", segment.first.next(entries->back().sequence_offset).value,
+                   segment.last().value);
+  problems.compare("valid messages", valid, segment.validity.valid());
+  problems.compare("valid bytes of bodies", body_bytes, segment.valid_body_bytes);
   const std::uint64_t copied =
       valid == 0 ? 0 : fixed + record_bytes + IndexEntry::place(valid, segment.timed);
-  wrong.compare("valid bytes", copied, figures_of(segment).valid_bytes);
+  problems.compare("valid bytes", copied, figures_of(segment).valid_bytes);
   valid_bytes += copied;
   const ExpiryRule rule;
   const bool rebuilt = table == Table::kRebuilt;
-  wrong.compare("first expires at",
-                rebuilt ? first.due(rule) : std::min(first.due(rule), segment.expiry.due(rule)),
-                segment.expiry.due(rule));
-  wrong.compare("first came at",
-                rebuilt ? first.arrival : std::min(first.arrival, segment.expiry.arrival),
-                segment.expiry.arrival);
+  problems.compare("earliest expiry",
+                   rebuilt ? first.due(rule) : std::min(first.due(rule), segment.expiry.due(rule)),
+                   segment.expiry.due(rule));
+  problems.compare("earliest arrival",
+                   rebuilt ? first.arrival : std::min(first.arrival, segment.expiry.arrival),
+                   segment.expiry.arrival);
   const std::uint64_t data_bytes =
       files.content(directory + segment_file_name(segment.name(), ".data")).size();
-  // What this life has written to one that takes messages ends with a whole block.
+  // An unsealed segment written since startup is padded to a block boundary.
   const std::uint64_t blocks =
       (segment.data_bytes + SegmentFiles::kBlock - 1) / SegmentFiles::kBlock * SegmentFiles::kBlock;
   const bool as_written = !sealed && !rebuilt && data_bytes == blocks;
-  wrong.compare("bytes of data", data_bytes, as_written ? blocks : segment.data_bytes);
+  problems.compare("bytes of data", data_bytes, as_written ? blocks : segment.data_bytes);
   if (sealed && valid > 1) {
-    wrong.compare("bytes beyond the limit",
-                  std::max(data_bytes, kSegmentBytes + SegmentFooter::kSize) - kSegmentBytes,
-                  std::uint64_t{SegmentFooter::kSize});
+    problems.compare("bytes beyond the limit",
+                     std::max(data_bytes, kSegmentBytes + SegmentFooter::kSize) - kSegmentBytes,
+                     std::uint64_t{SegmentFooter::kSize});
   }
-  return wrong.of(path);
+  return problems.of(path);
 }
 
-/// What is wrong with the files of the queues; empty if they are as the tables say, the tables as
-/// the model does, and all are within the bound.
-std::string wrong_with_files(ModelNode& node, const Workload& workload, FaultyFileSystem& files,
-                             Table table_is) {
+/// Checks that files, tables and model agree and that every queue is within its space bound.
+/// Returns the first problem, or an empty string.
+std::string verify_files(ModelNode& node, const Workload& workload, FaultyFileSystem& files,
+                         Table origin) {
   for (std::uint64_t queue = 1; queue < 400; ++queue) {
     const SegmentTable* const table = disk_of(node).segment_store().table(QueueId{queue});
     const std::string directory = "/data/shards/" + std::to_string(queue % ModelNode::kShards) +
                                   "/queues/-" + std::to_string(queue);
     const auto names = files.list(directory);
-    std::set<std::string> there;
-    if (names.is_ok()) there.insert(names->begin(), names->end());
-    there.erase("queue_stat");
+    std::set<std::string> present;
+    if (names.is_ok()) present.insert(names->begin(), names->end());
+    present.erase("queue_stat");
     std::set<std::string> wanted;
-    std::uint64_t bytes = 0;  // without what fills up a last block
+    std::uint64_t bytes = 0;  // excluding block padding
     std::uint64_t valid = 0;
     if (table != nullptr) {
       const auto held = workload.model().find(queue);
       for (const auto& segment : table->segments()) {
         wanted.insert(segment_file_name(segment->name(), ".data"));
         wanted.insert(segment_file_name(segment->name(), ".index"));
-        std::string wrong = wrong_with_segment(
+        std::string problems = verify_segment(
             *segment, directory + "/", held == workload.model().end() ? ModelQueue() : held->second,
-            files, table_is, valid);
-        if (!wrong.empty()) return wrong;
+            files, origin, valid);
+        if (!problems.empty()) return problems;
         bytes += segment->disk_bytes();
       }
     }
-    if (there != wanted) {
+    if (present != wanted) {
       std::string text = directory + " has";
-      for (const std::string& name : there) text += " " + name;
+      for (const std::string& name : present) text += " " + name;
       text += " and should have";
       for (const std::string& name : wanted) text += " " + name;
       return text;
     }
     const std::uint64_t bound = 2 * valid + ModelNode::gc_options().thresholds.slack_bytes;
     if (bytes > bound) {
-      return directory + " has " + std::to_string(bytes) + " bytes, " + std::to_string(valid) +
-             " of them valid";
+      return fmt::format("{} has {} bytes, of which {} are valid", directory, bytes, valid);
     }
   }
   return {};
 }
 
-/// The same of the next node's tables, which it makes of the files alone.
-std::string wrong_after_restart(const Workload& workload, FaultyFileSystem& files) {
-  files.kill_process();  // the node that was stopped has the directory's lock
+/// Restarts the node and runs verify_files() on the recovered tables.
+std::string verify_after_restart(const Workload& workload, FaultyFileSystem& files) {
+  files.kill_process();  // releases the stopped node's directory lock
   ModelNode next(files, kSegmentBytes);
   if (!next.opened().is_ok()) return next.opened().to_string();
-  const std::string wrong = wrong_with_files(next, workload, files, Table::kRebuilt);
+  const std::string problems = verify_files(next, workload, files, Table::kRebuilt);
   next.stop();
-  return wrong.empty() ? wrong : "after a restart: " + wrong;
+  return problems.empty() ? problems : "after a restart: " + problems;
 }
 
-/// Stops the node; what is wrong then, or after a restart.
-std::string wrong_at_end(ModelNode& node, const Workload& workload, FaultyFileSystem& files) {
+/// Stops the node and verifies its files, both before and after a restart.
+std::string stop_and_verify(ModelNode& node, const Workload& workload, FaultyFileSystem& files) {
   node.stop();
-  const std::string wrong = wrong_with_files(node, workload, files, Table::kLived);
-  return wrong.empty() ? wrong_after_restart(workload, files) : wrong;
+  const std::string problems = verify_files(node, workload, files, Table::kLive);
+  return problems.empty() ? verify_after_restart(workload, files) : problems;
 }
 
 TEST(SegmentGcCrash, KeepsTheBoundAndTheMessagesThroughRestarts) {
   std::uint64_t copies = 0;
   for (std::uint64_t seed = 1; seed <= seeds(20); ++seed) {
+    std::printf("seed %d\n", static_cast<int>(seed));
     FaultyFileSystem files;
     Workload workload(seed, Workload::Kind::kGarbage);
-    for (int life = 0; life < 3; ++life) {
-      ModelNode node(files, kSegmentBytes, some_steps(seed));
+    for (int incarnation = 0; incarnation < 3; ++incarnation) {
+      ModelNode node(files, kSegmentBytes, random_steps(seed));
       ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
-      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " life " << life;
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " incarnation " << incarnation;
       workload.run(node, 150);
       ASSERT_FALSE(node.dead());
-      if (life == 1) {
+      if (incarnation == 1) {
         files.kill_process();  // all that was written is there, nothing is finished
         continue;
       }
@@ -212,25 +214,26 @@ TEST(SegmentGcCrash, KeepsTheBoundAndTheMessagesThroughRestarts) {
         ASSERT_TRUE(node.checkpoint(ShardId{shard}));
       }
       collect_all(node);
-      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " life " << life;
+      ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " incarnation " << incarnation;
       copies += node.disk().stats().gc.copies;
       const GcStats gc = node.disk().stats().gc;
       ASSERT_LE(gc.copied_bytes, 2 * gc.reclaimed_bytes) << "seed " << seed;
-      ASSERT_EQ(wrong_at_end(node, workload, files), "") << "seed " << seed << " life " << life;
+      ASSERT_EQ(stop_and_verify(node, workload, files), "")
+          << "seed " << seed << " incarnation " << incarnation;
     }
   }
   EXPECT_TRUE(kSanitized || copies > seeds(20)) << copies;
 }
 
-/// What a life leaves that ended well.
-struct Left {
+/// The disk and the model after a clean shutdown.
+struct SavedState {
   MemoryDisk::Image disk;
   Workload workload;
 };
 
-/// A life whose segments are larger than those of the next ones, which have to cut them.
+/// Runs a node with a larger segment size, so that the next incarnation has segments to split.
 void leave_large_segments(FaultyFileSystem& files, Workload& workload, std::uint64_t seed) {
-  ModelNode node(files, kLargeBytes, some_steps(seed));
+  ModelNode node(files, kLargeBytes, random_steps(seed));
   workload.run(node, 120);
   for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
     EXPECT_TRUE(node.checkpoint(ShardId{shard}));
@@ -238,10 +241,11 @@ void leave_large_segments(FaultyFileSystem& files, Workload& workload, std::uint
   node.stop();
 }
 
-/// Runs until the power goes at the nth call, recovers (perhaps with another loss of power on the
-/// way), checks, and goes on. False when the run was over before. `before`: an earlier life.
+/// Cuts the power at the nth file system call, recovers (sometimes crashing again during recovery),
+/// verifies the node, and continues the workload. Starts from `before` if given. Returns false on
+/// failure or if the workload ended before that call.
 bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& copies,
-              CrashCounter& crashes, const Left* before = nullptr) {
+              CrashCounter& crashes, const SavedState* before = nullptr) {
   FaultyFileSystem files;
   SeededRandom random(seed * 1'000'003 + nth);
   Workload workload =
@@ -250,22 +254,23 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& c
   bool crashed = false;
   {
     files.halt_at(nth);
-    ModelNode node(files, kSegmentBytes, some_steps(seed));
+    ModelNode node(files, kSegmentBytes, random_steps(seed));
     if (node.opened().is_ok()) workload.run(node, steps);
     crashed = files.halted();
   }
   copies += workload.copies();
   if (!crashed) return false;
-  check_outcomes(crashes, 
-      files, workload, random, "seed " + std::to_string(seed) + " call " + std::to_string(nth),
-      [&] { return std::make_unique<ModelNode>(files, kSegmentBytes, some_steps(nth)); });
+  check_outcomes(crashes, files, workload, random,
+                 "seed " + std::to_string(seed) + " call " + std::to_string(nth), [&] {
+                   return std::make_unique<ModelNode>(files, kSegmentBytes, random_steps(nth));
+                 });
   files.crash(random);
   for (std::uint64_t again = random.below(3); again > 0; --again) {
     files.halt_at(1 + random.below(60));
-    { const ModelNode node(files, kSegmentBytes, some_steps(nth)); }
+    { const ModelNode node(files, kSegmentBytes, random_steps(nth)); }
     files.crash(random);
   }
-  ModelNode node(files, kSegmentBytes, some_steps(nth));
+  ModelNode node(files, kSegmentBytes, random_steps(nth));
   EXPECT_TRUE(node.opened().is_ok())
       << "seed " << seed << " call " << nth << ": " << node.opened().to_string();
   if (!node.opened().is_ok()) return false;
@@ -278,18 +283,18 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& c
   }
   collect_all(node);
   difference = workload.difference(node);
-  difference += wrong_at_end(node, workload, files);
+  difference += stop_and_verify(node, workload, files);
   EXPECT_EQ(difference, "") << "seed " << seed << " call " << nth << " later";
   return difference.empty();
 }
 
-/// The nth seed whose first steps make copies, so that the power goes in the middle of them.
+/// Returns the nth seed whose workload triggers at least three GC copies within `steps` steps.
 std::uint64_t seed_with_copies(std::uint64_t nth, int steps) {
   std::uint64_t seed = 0;
   while (nth > 0) {
     ++seed;
     FaultyFileSystem files;
-    ModelNode node(files, kSegmentBytes, some_steps(seed));
+    ModelNode node(files, kSegmentBytes, random_steps(seed));
     Workload workload(seed, Workload::Kind::kGarbage);
     workload.run(node, steps);
     if (workload.copies() >= 3) --nth;
@@ -297,7 +302,7 @@ std::uint64_t seed_with_copies(std::uint64_t nth, int steps) {
   return seed;
 }
 
-/// Seeds are shared out, so that they can be run side by side.
+/// The seeds are divided among this many tests, which can run in parallel.
 constexpr std::uint64_t kCrashShares = 3;
 class SegmentGcCrashAnywhere : public ::testing::TestWithParam<std::uint64_t> {};
 
@@ -307,6 +312,7 @@ TEST_P(SegmentGcCrashAnywhere, LosesNothing) {
   CrashCounter crashes;
   for (std::uint64_t share = GetParam(); share <= seeds(kCrashShares); share += kCrashShares) {
     const std::uint64_t seed = seed_with_copies(share, 60);
+    std::printf("seed %d\n", static_cast<int>(seed));
     std::uint64_t nth = 1;
     while (crash_at(seed, nth, 60, copies, crashes)) ++nth;
     points += nth - 1;
@@ -320,37 +326,39 @@ TEST_P(SegmentGcCrashAnywhere, LosesNothing) {
 INSTANTIATE_TEST_SUITE_P(Share, SegmentGcCrashAnywhere,
                          ::testing::Range<std::uint64_t>(1, kCrashShares + 1));
 
-/// Calls are shared out: each share has every fourth one, together all.
-constexpr std::uint64_t kCutShares = 4;
-class SegmentGcCrashInACut : public ::testing::TestWithParam<std::uint64_t> {};
+/// The crash sites are divided among this many tests, which can run in parallel.
+constexpr std::uint64_t kSplitShares = 4;
+class SegmentGcCrashDuringSplit : public ::testing::TestWithParam<std::uint64_t> {};
 
-TEST_P(SegmentGcCrashInACut, LosesNothing) {
+TEST_P(SegmentGcCrashDuringSplit, LosesNothing) {
   std::uint64_t points = 0;
   std::uint64_t copies = 0;
   CrashCounter crashes;
   for (std::uint64_t seed = 1; seed <= effort(); ++seed) {
+    std::printf("seed %d\n", static_cast<int>(seed));
     FaultyFileSystem files;
     Workload workload(seed, Workload::Kind::kGarbage);
     leave_large_segments(files, workload, seed);
-    const Left left{files.image(), workload};
+    const SavedState saved{files.image(), workload};
     std::uint64_t nth = GetParam();
-    for (; crash_at(seed, nth, 20, copies, crashes, &left); nth += kCutShares) ++points;
+    for (; crash_at(seed, nth, 20, copies, crashes, &saved); nth += kSplitShares) ++points;
     ASSERT_FALSE(HasFailure()) << "seed " << seed << " call " << nth;
   }
   crashes.report(67);
   EXPECT_GT(points, 50u);
   EXPECT_TRUE(kSanitized || copies > points / 8) << copies << " of " << points;
 }
-INSTANTIATE_TEST_SUITE_P(Share, SegmentGcCrashInACut,
-                         ::testing::Range<std::uint64_t>(1, kCutShares + 1));
+INSTANTIATE_TEST_SUITE_P(Share, SegmentGcCrashDuringSplit,
+                         ::testing::Range<std::uint64_t>(1, kSplitShares + 1));
 
-TEST(SegmentGcCrash, CutsLargeSegmentsAndLosesNothingByThat) {
+TEST(SegmentGcCrash, SplitsOversizedSegmentsWithoutLosingMessages) {
   for (std::uint64_t seed = 1; seed <= seeds(20); ++seed) {
+    std::printf("seed %d\n", static_cast<int>(seed));
     FaultyFileSystem files;
     Workload workload(seed, Workload::Kind::kGarbage);
     leave_large_segments(files, workload, seed);
     {
-      ModelNode node(files, kSegmentBytes, some_steps(seed));
+      ModelNode node(files, kSegmentBytes, random_steps(seed));
       ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
       workload.run(node, 20);
       for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
@@ -358,17 +366,18 @@ TEST(SegmentGcCrash, CutsLargeSegmentsAndLosesNothingByThat) {
       }
       collect_all(node);
       ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
-      ASSERT_EQ(wrong_at_end(node, workload, files), "") << "seed " << seed;
+      ASSERT_EQ(stop_and_verify(node, workload, files), "") << "seed " << seed;
     }
-    ModelNode again(files, kSegmentBytes, some_steps(seed));
+    ModelNode again(files, kSegmentBytes, random_steps(seed));
     ASSERT_EQ(workload.difference(again), "") << "seed " << seed;
   }
 }
 
-TEST(SegmentGcCrash, LosesNothingWhenThePowerGoesInALongRun) {
+TEST(SegmentGcCrash, LosesNothingOnPowerLossInALongRun) {
   std::uint64_t copies = 0;
   CrashCounter crashes;
   for (std::uint64_t seed = 1; seed <= seeds(40); ++seed) {
+    std::printf("seed %d\n", static_cast<int>(seed));
     SeededRandom random(seed);
     crash_at(1000 + seed, 500 + random.below(4000), 600, copies, crashes);
     ASSERT_FALSE(HasFailure()) << "seed " << seed;
@@ -377,19 +386,20 @@ TEST(SegmentGcCrash, LosesNothingWhenThePowerGoesInALongRun) {
   EXPECT_TRUE(kSanitized || copies > seeds(40)) << copies;
 }
 
-TEST(SegmentGcCrash, SurvivesEverySingleLackOfSpace) {
+TEST(SegmentGcCrash, SurvivesNoSpaceAtEveryCall) {
   for (std::uint64_t seed = 1; seed <= effort(); ++seed) {
+    std::printf("seed %d\n", static_cast<int>(seed));
     for (std::uint64_t nth = 1;; ++nth) {
       FaultyFileSystem files;
       Workload workload(seed, Workload::Kind::kGarbage);
       {
-        ModelNode node(files, kSegmentBytes, some_steps(seed));
+        ModelNode node(files, kSegmentBytes, random_steps(seed));
         ASSERT_TRUE(node.opened().is_ok());
         const std::uint64_t before = files.calls();
         files.fail_call(nth, Code::kNoSpace);
         workload.run(node, 60);
         if (files.calls() - before < nth) break;
-        // A sync that fails for lack of space is a failed sync.
+        // NO_SPACE from a sync is fatal, like any failed sync.
         if (!node.dead()) {
           ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " call " << nth;
           node.stop();
@@ -397,7 +407,7 @@ TEST(SegmentGcCrash, SurvivesEverySingleLackOfSpace) {
       }
       files.kill_process();
       files.clear_faults();
-      ModelNode node(files, kSegmentBytes, some_steps(seed));
+      ModelNode node(files, kSegmentBytes, random_steps(seed));
       ASSERT_TRUE(node.opened().is_ok())
           << "seed " << seed << " call " << nth << ": " << node.opened().to_string();
       ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " call " << nth;
@@ -406,29 +416,30 @@ TEST(SegmentGcCrash, SurvivesEverySingleLackOfSpace) {
 }
 
 TEST(SegmentGcCrash, RetriesStoresInOrderWhenTheirFailuresArriveSeparately) {
-FaultyFileSystem files;
-int steps = 100;
-ModelNode node(files, kSegmentBytes, [&] { return steps; });
-ASSERT_TRUE(node.run(2, "E 2 1 30"));
-for (int i = 0; i < 5; ++i) node.poll();
-files.fail_path(".data", FaultyFileSystem::kWrite, Code::kNoSpace, 1);
-node.store(2, 10);
-node.store(2, 10);
-steps = 1;
-node.poll();  // reports the first failure only
-ASSERT_EQ(node.disk().stored(QueueId{2}).messages, 0u);
-node.store(2, 30);
-steps = 100;
-node.poll();
-ASSERT_TRUE(node.checkpoint(ModelNode::shard_of(2)));
-EXPECT_EQ(node.disk().stored(QueueId{2}).messages, 30u);
+  FaultyFileSystem files;
+  int steps = 100;
+  ModelNode node(files, kSegmentBytes, [&] { return steps; });
+  ASSERT_TRUE(node.run(2, "E 2 1 30"));
+  for (int i = 0; i < 5; ++i) node.poll();
+  files.fail_path(".data", FaultyFileSystem::kWrite, Code::kNoSpace, 1);
+  node.store(2, 10);
+  node.store(2, 10);
+  steps = 1;
+  node.poll();  // reports the first failure only
+  ASSERT_EQ(node.disk().stored(QueueId{2}).messages, 0u);
+  node.store(2, 30);
+  steps = 100;
+  node.poll();
+  ASSERT_TRUE(node.checkpoint(ModelNode::shard_of(2)));
+  EXPECT_EQ(node.disk().stored(QueueId{2}).messages, 30u);
 }
 
 TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
   for (std::uint64_t seed = 1; seed <= seeds(10); ++seed) {
+    std::printf("seed %d\n", static_cast<int>(seed));
     FaultyFileSystem files;
     Workload workload(seed, Workload::Kind::kGarbage);
-    ModelNode node(files, kSegmentBytes, some_steps(seed));
+    ModelNode node(files, kSegmentBytes, random_steps(seed));
     ASSERT_TRUE(node.opened().is_ok());
     workload.run(node, 100);
     const auto checkpoint = [&] {
@@ -437,16 +448,16 @@ TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
       }
     };
     checkpoint();
-    // It stays full, with less space than a copy needs.
+    // Leave less free space than a copy needs.
     files.set_capacity(files.used_bytes() + 1000);
-    workload.consume_but(node, 20);
+    workload.settle_except(node, 20);
     for (int i = 0; i < 2000; ++i) Workload::poll(node);
     checkpoint();
     collect_all(node);
     ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
-    ASSERT_EQ(wrong_with_files(node, workload, files, Table::kLived), "") << "seed " << seed;
+    ASSERT_EQ(verify_files(node, workload, files, Table::kLive), "") << "seed " << seed;
 
-    // Filled by publishes, too.
+    // Fill the disk again, this time while publishing.
     files.set_capacity(files.used_bytes() + 1000);
     workload.run(node, 200);
     ASSERT_FALSE(node.dead());
@@ -455,9 +466,9 @@ TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
     checkpoint();
     collect_all(node);
     ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
-    // The next start cuts off what stores have written that found no space for all of it.
+    // Failed stores leave partial data that only recovery truncates, so verify after a restart.
     node.stop();
-    ASSERT_EQ(wrong_after_restart(workload, files), "") << "seed " << seed;
+    ASSERT_EQ(verify_after_restart(workload, files), "") << "seed " << seed;
   }
 }
 

@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::uint64_t kMiB = 1u << 20;
 
-/// Segments of 1,000 messages, made one after the other.
+/// Builds a list of adjacent segments with 1,000 messages each.
 class Segments {
  public:
   Segments& add(std::uint64_t bytes, std::uint64_t valid_bytes,
@@ -28,8 +28,8 @@ class Segments {
   std::optional<GcStep> next(std::uint64_t credit = 0) {
     return next_gc_step(list_, thresholds, credit);
   }
-  std::optional<GcStep> next_within(std::uint64_t most_bytes) {
-    return next_gc_step(list_, thresholds, 0, most_bytes);
+  std::optional<GcStep> next_within(std::uint64_t max_bytes) {
+    return next_gc_step(list_, thresholds, 0, max_bytes);
   }
 
   GcThresholds thresholds;
@@ -44,7 +44,7 @@ using Kind = GcStep::Kind;
 TEST(SegmentGcPolicy, LeavesAQueueAloneThatHoldsLittleGarbage) {
   EXPECT_FALSE(Segments().next());
   EXPECT_FALSE(Segments().add(64 * kMiB, 64 * kMiB).add(64 * kMiB, 40 * kMiB).next());
-  EXPECT_FALSE(Segments().add(3 * kMiB, 100).next()) << "small";
+  EXPECT_FALSE(Segments().add(3 * kMiB, 100).next()) << "the segment is below both size thresholds";
 }
 
 TEST(SegmentGcPolicy, CompactsASegmentThatIsMostlyGarbage) {
@@ -53,13 +53,13 @@ TEST(SegmentGcPolicy, CompactsASegmentThatIsMostlyGarbage) {
   EXPECT_EQ(*step, (GcStep{Kind::kCompact, 1, 1, 10 * kMiB, 54 * kMiB}));
 }
 
-TEST(SegmentGcPolicy, CutsWhatIsBeyondTheLimitFirst) {
+TEST(SegmentGcPolicy, SplitsOversizedSegmentsFirst) {
   Segments segments;
   segments.thresholds.segment_bytes = 8 * kMiB;
   segments.add(8 * kMiB, kMiB).add(40 * kMiB, 38 * kMiB);
-  EXPECT_EQ(segments.next(), (GcStep{Kind::kCut, 1, 1, 38 * kMiB, 2 * kMiB}));
+  EXPECT_EQ(segments.next(), (GcStep{Kind::kSplit, 1, 1, 38 * kMiB, 2 * kMiB}));
   EXPECT_TRUE(has_oversized(segments.list(), segments.thresholds));
-  // One message stays as large as it is, and an unsealed segment has its time to come.
+  // Neither a single-message segment nor an unsealed one is split.
   segments.list()[1].valid = 1;
   EXPECT_EQ(segments.next()->kind, Kind::kCompact);
   segments.list()[1].valid = 900;
@@ -75,7 +75,7 @@ TEST(SegmentGcPolicy, CompactsASmallSegmentOfManyMessages) {
   EXPECT_EQ(segments.next()->kind, Kind::kCompact);
 }
 
-TEST(SegmentGcPolicy, GivesBackMostForEachByteCopiedFirst) {
+TEST(SegmentGcPolicy, PrefersTheStepThatReclaimsMostPerByteCopied) {
   const auto step = Segments()
                         .add(64 * kMiB, 30 * kMiB)
                         .add(64 * kMiB, 60 * kMiB)
@@ -90,7 +90,7 @@ TEST(SegmentGcPolicy, SealsAnActiveSegmentOfGarbageAndWaitsForTheCheckpoint) {
   EXPECT_FALSE(Segments().add(60 * kMiB, kMiB, SegmentState::kFull).next());
 }
 
-TEST(SegmentGcPolicy, CopiesNoMoreThanTheDiskHasRoomForOrElseTheLeast) {
+TEST(SegmentGcPolicy, PrefersStepsThatFitAndFallsBackToTheSmallest) {
   Segments segments;
   for (int i = 0; i < 3; ++i) segments.add(64 * kMiB, 14 * kMiB);
   EXPECT_EQ(segments.next(), (GcStep{Kind::kMerge, 0, 3, 42 * kMiB, 150 * kMiB}));
@@ -98,7 +98,7 @@ TEST(SegmentGcPolicy, CopiesNoMoreThanTheDiskHasRoomForOrElseTheLeast) {
   EXPECT_EQ(segments.next_within(20 * kMiB), (GcStep{Kind::kCompact, 0, 1, 14 * kMiB, 50 * kMiB}));
   segments.list()[1].valid_bytes = 13 * kMiB;
   EXPECT_EQ(segments.next_within(kMiB), (GcStep{Kind::kCompact, 1, 1, 13 * kMiB, 51 * kMiB}));
-  // What has to be cut waits until it fits, and keeps nothing else from being done.
+  // A split that does not fit on the disk must not block other steps.
   segments.thresholds.segment_bytes = 32 * kMiB;
   segments.list().clear();
   segments.add(80 * kMiB, 70 * kMiB).add(30 * kMiB, kMiB);
@@ -106,7 +106,7 @@ TEST(SegmentGcPolicy, CopiesNoMoreThanTheDiskHasRoomForOrElseTheLeast) {
   EXPECT_EQ(segments.next_within(100)->first, 1u);
 }
 
-TEST(SegmentGcPolicy, WaitsForACheckpointWhereOnlyThatLeadsToTheBound) {
+TEST(SegmentGcPolicy, RequestsACheckpointWhenTheSpaceBoundNeedsOne) {
   Segments segments;
   segments.thresholds.segment_bytes = 4 * kMiB;
   for (int i = 0; i < 2; ++i) segments.add(3 * kMiB, 1000, SegmentState::kFull);
@@ -114,7 +114,7 @@ TEST(SegmentGcPolicy, WaitsForACheckpointWhereOnlyThatLeadsToTheBound) {
   EXPECT_FALSE(segments.next());
   segments.thresholds.slack_bytes = 8 * kMiB;
   EXPECT_FALSE(waits_for_checkpoint(segments.list(), segments.thresholds)) << "within the bound";
-  // A queue's own share of valid bytes may be small.
+  // The space bound applies even if the queue sets a very low valid_percent.
   segments.thresholds.slack_bytes = 4 * kMiB;
   segments.thresholds.valid_percent = 4;
   segments.list().clear();
@@ -144,12 +144,12 @@ TEST(SegmentGcPolicy, MergesSmallSegmentsWithoutGarbageOnlyFromCredit) {
   ASSERT_TRUE(step);
   EXPECT_EQ(step->kind, Kind::kMerge);
   EXPECT_EQ(step->count, 10u);
-  // Not again and again for each small one that joins.
+  // A large segment is not rewritten just to absorb small neighbours.
   EXPECT_FALSE(
       Segments().add(20 * kMiB, 20 * kMiB).add(1000, 1000).add(1000, 1000).next(100 * kMiB));
 }
 
-TEST(SegmentGcPolicy, NoMergeReachesBeyondWhatASegmentCanName) {
+TEST(SegmentGcPolicy, NeverMergesBeyondA32BitSequenceRange) {
   Segments segments;
   segments.add(3 * kMiB, kMiB).add(3 * kMiB, kMiB);
   segments.list()[1].last = Sequence{segments.list()[0].first.value + (1ull << 32)};
@@ -157,7 +157,7 @@ TEST(SegmentGcPolicy, NoMergeReachesBeyondWhatASegmentCanName) {
 }
 
 TEST(SegmentGcPolicy, KeepsTheBoundWhereNoThresholdIsReached) {
-  // Each too small to be compacted by itself, too full to be merged with its neighbours.
+  // Each segment is too small to compact alone and too full to merge with a neighbour.
   Segments segments;
   segments.thresholds.segment_bytes = 4 * kMiB;
   for (int i = 0; i < 10; ++i) segments.add(4 * kMiB, 3 * kMiB).add(4 * kMiB, 1000);
@@ -166,7 +166,7 @@ TEST(SegmentGcPolicy, KeepsTheBoundWhereNoThresholdIsReached) {
   EXPECT_EQ(step->first % 2, 1u);
 }
 
-/// Does what a step says, as the storage would.
+/// Simulates the effect of `step` on `segments`.
 void perform(std::vector<SegmentFigures>& segments, const GcStep& step) {
   if (step.kind == Kind::kSeal) {
     segments[step.first].state = SegmentState::kSealed;
@@ -190,7 +190,7 @@ void perform(std::vector<SegmentFigures>& segments, const GcStep& step) {
   segments[step.first] = copy;
 }
 
-TEST(SegmentGcPolicy, EndsWithinTheBoundAndCopiesNoMoreThanTwiceWhatItGivesBack) {
+TEST(SegmentGcPolicy, EndsWithinTheBoundAndCopiesAtMostTwiceTheReclaimedBytes) {
   for (std::uint64_t seed = 1; seed <= 2000; ++seed) {
     SeededRandom random(seed);
     Segments segments;

@@ -1,6 +1,7 @@
-// Files that were removed, cut short or replaced by older ones while the node was stopped: what
-// they held is never missing without a word.
+// Startup must report any data lost because files were removed, truncated or replaced by older
+// versions while the node was stopped.
 
+#include <fmt/core.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -79,14 +80,14 @@ TEST(LostFiles, AKilledNodesLogThatLostItsLastFilesIsRefused) {
   }
 }
 
-TEST(LostFiles, ALostLogThatNobodyNeedsIsNoLoss) {
+TEST(LostFiles, StartsWithoutAFullyCheckpointedWal) {
   WorkedDisk disk(End::kStopped);
   disk.remove_all("/data/wal");
   EXPECT_EQ(disk.held(), disk.whole);
-  EXPECT_EQ(disk.held(), disk.whole) << "the new log does not fit the checkpoints";
+  EXPECT_EQ(disk.held(), disk.whole) << "the new WAL does not continue from the checkpoints";
 }
 
-TEST(LostFiles, TheFileThatTellsWhatIsMissingCanBeGivenUp) {
+TEST(LostFiles, DeletingTheHighWaterMarksAcceptsTheLoss) {
   WorkedDisk disk(End::kStopped, /*checkpoint_at_end=*/false);
   disk.remove_all("/data/wal");
   ASSERT_TRUE(disk.files.remove("/data/log_ends").is_ok());
@@ -99,16 +100,15 @@ TEST(LostFiles, TheFileThatTellsWhatIsMissingCanBeGivenUp) {
   EXPECT_TRUE(node.log().contains("WARN event=log_ends_missing"));
 }
 
-TEST(LostFiles, PreparedFilesDoNotStandForTheOneThatWasWritten) {
+TEST(LostFiles, PreallocatedWalFilesDoNotHideALostOne) {
   for (std::uint64_t records = 1; records <= 40; ++records) {
     FaultyFileSystem files;
     {
       ModelNode node(files);
       for (std::uint64_t i = 1; i <= records; ++i) {
-        const std::string place = std::to_string(i);
-        ASSERT_TRUE(node.run(1, "E 1 " + place + " " + place + " " + std::string(3000, 'x')));
+        ASSERT_TRUE(node.run(1, fmt::format("E 1 {0} {0} {1}", i, std::string(3000, 'x'))));
       }
-      // The file that is written to now is noted.
+      // Let the node record its current WAL file in log_ends.
       for (int i = 0; i < 5; ++i) node.poll();
       files.kill_process();
     }
@@ -136,9 +136,9 @@ TEST(LostFiles, PreparedFilesDoNotStandForTheOneThatWasWritten) {
   }
 }
 
-TEST(LostFiles, TheNotedFileStaysUntilItsSuccessorIsNoted) {
-  // The note cannot be written, nor removed: all files stay from the noted one on, and a start
-  // finds it whenever the process ends.
+TEST(LostFiles, KeepsTheMarkedWalFileUntilTheMarkAdvances) {
+  // log_ends can be neither rewritten nor deleted, so the WAL must keep the file that it names and
+  // all later ones.
   FaultyFileSystem files;
   {
     ModelNode node(files);
@@ -160,7 +160,7 @@ TEST(LostFiles, TheNotedFileStaysUntilItsSuccessorIsNoted) {
   EXPECT_EQ((*node.held())[1].size(), 20u);
 }
 
-TEST(LostFiles, ANoteThatCannotBeWrittenIsRemovedSoThatTheLogIsRecycled) {
+TEST(LostFiles, DeletesUnwritableMarksSoThatTheWalIsRecycled) {
   FaultyFileSystem files;
   {
     ModelNode node(files);
@@ -184,7 +184,7 @@ TEST(LostFiles, ANoteThatCannotBeWrittenIsRemovedSoThatTheLogIsRecycled) {
   EXPECT_TRUE(files.exists("/data/log_ends"));
 }
 
-TEST(LostFiles, FilesOfTheLogThatWereSwappedSayWhichNamesTheyHad) {
+TEST(LostFiles, ReportsTheOriginalNamesOfSwappedWalFiles) {
   WorkedDisk disk(End::kKilled);
   auto log = disk.paths_in("/data/wal/");
   std::erase_if(log, [](const std::string& path) { return !path.ends_with(".wal"); });
@@ -198,7 +198,7 @@ TEST(LostFiles, FilesOfTheLogThatWereSwappedSayWhichNamesTheyHad) {
                                        HasSubstr("Rename the file to " + log[1].substr(10))));
 }
 
-TEST(LostFiles, AFileOfTheLogThatIsCutOffIsRefusedWhereverThatIs) {
+TEST(LostFiles, RefusesAWalFileTruncatedAtAnyOffset) {
   for (const End end : {End::kStopped, End::kKilled}) {
     WorkedDisk disk(end, /*checkpoint_at_end=*/false);
     const MemoryDisk::Image image = disk.files.image();
@@ -220,7 +220,7 @@ TEST(LostFiles, AFileOfTheLogThatIsCutOffIsRefusedWhereverThatIs) {
   }
 }
 
-TEST(LostFiles, NoFileOfTheLogCanBeLostOrCutUnnoticedAfterAStop) {
+TEST(LostFiles, DetectsEveryLostOrTruncatedWalFileAfterACleanStop) {
   WorkedDisk disk(End::kStopped, /*checkpoint_at_end=*/false);
   const MemoryDisk::Image image = disk.files.image();
   std::size_t refused = 0;
@@ -244,14 +244,13 @@ TEST(LostFiles, NoFileOfTheLogCanBeLostOrCutUnnoticedAfterAStop) {
   EXPECT_GT(refused, 5u);
 }
 
-TEST(LostFiles, ALostOldestFileOfTheLogIsRefusedWhenItHadTheLastOfAShard) {
+TEST(LostFiles, RefusesALostOldestWalFileHoldingAShardsLastRecord) {
   FaultyFileSystem files;
   {
     ModelNode node(files);
     ASSERT_TRUE(node.run(2, "E 2 1 5"));
     for (std::uint64_t i = 1; i <= 30; ++i) {
-      const std::string place = std::to_string(i);
-      ASSERT_TRUE(node.run(1, "E 1 " + place + " " + place + " " + std::string(3000, 'x')));
+      ASSERT_TRUE(node.run(1, fmt::format("E 1 {0} {0} {1}", i, std::string(3000, 'x'))));
     }
   }
   files.kill_process();
@@ -259,11 +258,11 @@ TEST(LostFiles, ALostOldestFileOfTheLogIsRefusedWhenItHadTheLastOfAShard) {
   EXPECT_EQ(ModelNode(files).opened().code(), Code::kCorruption);
 }
 
-TEST(LostFiles, AnyLostSegmentIsToldWithItsMessages) {
+TEST(LostFiles, ReportsEachLostSegmentWithItsMessageCount) {
   for (const End end : {End::kStopped, End::kKilled}) {
     WorkedDisk disk(end, end == End::kStopped);
     const MemoryDisk::Image image = disk.files.image();
-    std::size_t told = 0;
+    std::size_t reported = 0;
     for (const std::string& path : disk.paths_in("/data/shards/1/queues/")) {
       if (!path.ends_with(".data")) continue;
       disk.files.restore(image);
@@ -277,13 +276,13 @@ TEST(LostFiles, AnyLostSegmentIsToldWithItsMessages) {
       EXPECT_EQ(losses[0].files, 1u);
       EXPECT_EQ(losses[0].path, path);
       EXPECT_EQ(held + losses[0].messages, 400u) << path;
-      ++told;
+      ++reported;
     }
-    EXPECT_GT(told, 3u);
+    EXPECT_GT(reported, 3u);
   }
 }
 
-TEST(LostFiles, WhatTheLogSaysToBeSettledIsNotLost) {
+TEST(LostFiles, DoesNotReportMessagesSettledInTheWalAsLost) {
   WorkedDisk disk(End::kStopped);
   const std::vector<std::string> paths = disk.paths_in("/data/shards/1/queues/");
   {
@@ -301,13 +300,13 @@ TEST(LostFiles, WhatTheLogSaysToBeSettledIsNotLost) {
   EXPECT_EQ((*node.held())[1].size(), 200u);
 }
 
-TEST(LostFiles, ADamagedNoteIsReportedAndMadeAgain) {
+TEST(LostFiles, ReportsAndRewritesDamagedMarks) {
   WorkedDisk disk(End::kStopped);
   const std::string path = "/data/log_ends";
   const std::string good = disk.files.content(path);
   std::vector<std::string> damaged;
   for (std::size_t cut = 0; cut < good.size(); ++cut) damaged.push_back(good.substr(0, cut));
-  for (std::size_t bit = 0; bit < 8 * good.size(); ++bit) {  // the version's bits among them
+  for (std::size_t bit = 0; bit < 8 * good.size(); ++bit) {  // includes the version number
     damaged.push_back(good);
     damaged.back()[bit / 8] = static_cast<char>(good[bit / 8] ^ (1 << (bit % 8)));
   }
@@ -321,7 +320,7 @@ TEST(LostFiles, ADamagedNoteIsReportedAndMadeAgain) {
   }
 }
 
-TEST(LostFiles, ANoteOfANewerVersionIsRefused) {
+TEST(LostFiles, RefusesMarksWithANewerFormatVersion) {
   WorkedDisk disk(End::kStopped);
   disk.files.set_content("/data/log_ends", with_checksum("segue-log-ends 2\nwhatever\n"));
   EXPECT_EQ(disk.start().code(), Code::kInvalidConfig);

@@ -13,13 +13,13 @@ std::string file(std::uint64_t first, const char* extension) {
   return kDirectory + segment_file_name(Sequence{first}, extension);
 }
 
-/// A disk with one checkpointed queue of one segment: messages 1..10, 3 and 4 settled.
+/// Returns a disk with one checkpointed segment of messages 1 to 10, of which 3 and 4 are settled.
 MemoryDisk::Image small_disk() {
   FaultyFileSystem files;
-  SegmentLife life(files, 1 << 20);
-  EXPECT_TRUE(life.put(kQueue, {run_of(1, 10)}).is_ok());
-  life.settle(kQueue, 3, 4);
-  EXPECT_TRUE(life.checkpoint(LogIndex{5}).is_ok());
+  SegmentLife harness(files, 1 << 20);
+  EXPECT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
+  harness.settle(kQueue, 3, 4);
+  EXPECT_TRUE(harness.checkpoint(LogIndex{5}).is_ok());
   return files.image();
 }
 
@@ -31,124 +31,124 @@ std::vector<std::pair<std::uint64_t, std::string>> small_content() {
 
 TEST(SegmentRecovery, FindsNothingInAnEmptyDirectory) {
   FaultyFileSystem files;
-  SegmentLife life(files);
-  EXPECT_TRUE(life.recovery().is_ok());
-  EXPECT_TRUE(life.shards().empty());
+  SegmentLife harness(files);
+  EXPECT_TRUE(harness.recovery().is_ok());
+  EXPECT_TRUE(harness.shards().empty());
 }
 
-TEST(SegmentRecovery, GivesBackWhatWasCheckpointed) {
+TEST(SegmentRecovery, RestoresCheckpointedMessages) {
   FaultyFileSystem files;
   files.restore(small_disk());
-  SegmentLife life(files);
-  ASSERT_TRUE(life.recovery().is_ok());
-  ASSERT_EQ(life.shards().size(), 1u);
-  const RecoveredShard& shard = life.shards()[0];
+  SegmentLife harness(files);
+  ASSERT_TRUE(harness.recovery().is_ok());
+  ASSERT_EQ(harness.shards().size(), 1u);
+  const RecoveredShard& shard = harness.shards()[0];
   EXPECT_EQ(shard.shard, SegmentLife::kShard);
   EXPECT_EQ(shard.applied, LogIndex{5});
   EXPECT_EQ(shard.state, "state");
   ASSERT_EQ(shard.queues.size(), 1u);
   EXPECT_EQ(shard.queues[0].messages, 8u);
   EXPECT_EQ(shard.queues[0].last_stored, Sequence{10});
-  EXPECT_EQ(life.all(kQueue), small_content());
+  EXPECT_EQ(harness.all(kQueue), small_content());
 }
 
-TEST(SegmentRecovery, CutsBackWhatTheCheckpointDoesNotName) {
+TEST(SegmentRecovery, DiscardsDataWrittenAfterTheCheckpoint) {
   FaultyFileSystem files;
   {
-    SegmentLife life(files, 4096);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 10)}).is_ok());
-    ASSERT_TRUE(life.checkpoint().is_ok());
-    ASSERT_TRUE(life.put(kQueue, {run_of(11, 200)}).is_ok());
-    ASSERT_TRUE(life.put(QueueId{8}, {run_of(1, 3)}).is_ok());
-    life.settle(kQueue, 2, 3);
+    SegmentLife harness(files, 4096);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
+    ASSERT_TRUE(harness.put(kQueue, {run_of(11, 200)}).is_ok());
+    ASSERT_TRUE(harness.put(QueueId{8}, {run_of(1, 3)}).is_ok());
+    harness.settle(kQueue, 2, 3);
   }
   files.kill_process();
-  SegmentLife life(files, 4096);
-  ASSERT_TRUE(life.recovery().is_ok());
-  // The settles were in the log only.
-  EXPECT_EQ(life.all(kQueue), expected(1, 10));
-  EXPECT_EQ(life.store().stored(QueueId{8}).messages, 0u);
+  SegmentLife harness(files, 4096);
+  ASSERT_TRUE(harness.recovery().is_ok());
+  // The settlements were not checkpointed; a real node would replay them from the WAL.
+  EXPECT_EQ(harness.all(kQueue), expected(1, 10));
+  EXPECT_EQ(harness.store().stored(QueueId{8}).messages, 0u);
   std::size_t data_files = 0;
   for (const std::string& path : files.paths()) data_files += path.ends_with(".data");
   EXPECT_EQ(data_files, 1u);
-  EXPECT_TRUE(life.log().contains("event=file_removed"));
-  EXPECT_TRUE(life.log().contains("event=directory_removed"));
-  // And goes on in the same segment.
-  ASSERT_TRUE(life.put(kQueue, {run_of(11, 30)}).is_ok());
-  EXPECT_EQ(life.all(kQueue), expected(1, 30));
+  EXPECT_TRUE(harness.log().contains("event=file_removed"));
+  EXPECT_TRUE(harness.log().contains("event=directory_removed"));
+  // Appending continues in the same segment.
+  ASSERT_TRUE(harness.put(kQueue, {run_of(11, 30)}).is_ok());
+  EXPECT_EQ(harness.all(kQueue), expected(1, 30));
 }
 
-TEST(SegmentRecovery, TakesAMissingSegmentForASettledOne) {
+TEST(SegmentRecovery, TreatsAMissingSegmentAsSettled) {
   FaultyFileSystem files;
   {
-    SegmentLife life(files, 4096);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 200)}).is_ok());
-    ASSERT_TRUE(life.checkpoint().is_ok());
-    life.settle(kQueue, 1, 150);
-    life.executor().poll();
+    SegmentLife harness(files, 4096);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 200)}).is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
+    harness.settle(kQueue, 1, 150);
+    harness.executor().poll();
   }
   files.kill_process();
-  SegmentLife life(files, 4096);
-  ASSERT_TRUE(life.recovery().is_ok());
-  EXPECT_TRUE(life.log().contains("event=segment_was_removed"));
-  life.settle(kQueue, 1, 150);  // as the log would
-  EXPECT_EQ(life.all(kQueue), expected(151, 200));
+  SegmentLife harness(files, 4096);
+  ASSERT_TRUE(harness.recovery().is_ok());
+  EXPECT_TRUE(harness.log().contains("event=segment_was_removed"));
+  harness.settle(kQueue, 1, 150);  // simulates WAL replay
+  EXPECT_EQ(harness.all(kQueue), expected(151, 200));
 }
 
 TEST(SegmentRecovery, FinishesAnInterruptedRemoval) {
   FaultyFileSystem files;
   files.restore(small_disk());
   ASSERT_TRUE(files.remove(file(1, ".data")).is_ok());
-  SegmentLife life(files);
-  ASSERT_TRUE(life.recovery().is_ok());
+  SegmentLife harness(files);
+  ASSERT_TRUE(harness.recovery().is_ok());
   EXPECT_FALSE(files.exists(file(1, ".index")));
-  EXPECT_EQ(life.store().stored(kQueue).messages, 0u);
+  EXPECT_EQ(harness.store().stored(kQueue).messages, 0u);
 }
 
-TEST(SegmentRecovery, ARemovalThatPowerLossInterruptsBringsNothingBack) {
+TEST(SegmentRecovery, PowerLossDuringDeletionDoesNotRestoreSettledMessages) {
   for (std::uint64_t nth = 1; nth <= 60; ++nth) {
     FaultyFileSystem files;
     files.restore(small_disk());
     SeededRandom random(nth);
     {
-      SegmentLife life(files);
-      ASSERT_TRUE(life.put(kQueue, {run_of(11, 120)}).is_ok());  // fills the segment
-      // The log has this settle, but not that of 3 and 4, which the checkpoint has in the index.
-      life.settle(kQueue, 1, life.store().table(kQueue)->segments()[0]->last().value);
+      SegmentLife harness(files);
+      ASSERT_TRUE(harness.put(kQueue, {run_of(11, 120)}).is_ok());  // fills the segment
+      // The WAL would hold this settlement, but that of 3 and 4 is recorded only in the index.
+      harness.settle(kQueue, 1, harness.store().table(kQueue)->segments()[0]->last().value);
       files.halt_at(2 + nth % 3);
-      life.executor().poll();
+      harness.executor().poll();
     }
     files.crash(random);
-    SegmentLife life(files);
-    ASSERT_TRUE(life.recovery().is_ok());
-    for (const auto& [sequence, body] : life.all(kQueue)) {
+    SegmentLife harness(files);
+    ASSERT_TRUE(harness.recovery().is_ok());
+    for (const auto& [sequence, body] : harness.all(kQueue)) {
       EXPECT_TRUE(sequence != 3 && sequence != 4) << "nth " << nth;
     }
   }
 }
 
-TEST(SegmentRecovery, TellsWhatAShortenedSegmentHasLost) {
+TEST(SegmentRecovery, ReportsMessagesLostFromATruncatedSegment) {
   for (const bool sealed : {false, true}) {
     FaultyFileSystem files;
     if (sealed) {
-      SegmentLife life(files, 4096);
-      ASSERT_TRUE(life.put(kQueue, {run_of(1, 10, 1000)}).is_ok());
-      ASSERT_TRUE(life.checkpoint().is_ok());
-      ASSERT_EQ(life.store().table(kQueue)->segments()[0]->state, SegmentState::kSealed);
+      SegmentLife harness(files, 4096);
+      ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10, 1000)}).is_ok());
+      ASSERT_TRUE(harness.checkpoint().is_ok());
+      ASSERT_EQ(harness.store().table(kQueue)->segments()[0]->state, SegmentState::kSealed);
     } else {
       files.restore(small_disk());
     }
     const std::string path = file(1, ".data");
     const std::string content = files.content(path);
     files.set_content(path, content.substr(0, content.find(body_of(2, sealed ? 1000 : 0))));
-    SegmentLife life(files, 4096);
-    ASSERT_TRUE(life.recovery().is_ok());
-    EXPECT_TRUE(life.log().contains("event=segment_too_short"));
-    const auto all = life.all(kQueue);
+    SegmentLife harness(files, 4096);
+    ASSERT_TRUE(harness.recovery().is_ok());
+    EXPECT_TRUE(harness.log().contains("event=segment_too_short"));
+    const auto all = harness.all(kQueue);
     const auto corrupt = std::count_if(
         all.begin(), all.end(), [](const auto& message) { return message.second == "CORRUPT"; });
     EXPECT_GT(corrupt, 0);
-    EXPECT_TRUE(life.log().contains("messages_lost=" + std::to_string(corrupt))) << corrupt;
+    EXPECT_TRUE(harness.log().contains("messages_lost=" + std::to_string(corrupt))) << corrupt;
     EXPECT_EQ(all[0].second, body_of(1, sealed ? 1000 : 0));
   }
 }
@@ -156,32 +156,33 @@ TEST(SegmentRecovery, TellsWhatAShortenedSegmentHasLost) {
 TEST(SegmentRecovery, RebuildsALostIndexOfMessagesThatWereAllUnsettled) {
   FaultyFileSystem files;
   {
-    SegmentLife life(files);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 10)}).is_ok());
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    SegmentLife harness(files);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   const std::string before = files.content(file(1, ".index"));
   ASSERT_TRUE(files.remove(file(1, ".index")).is_ok());
-  SegmentLife life(files);
-  ASSERT_TRUE(life.recovery().is_ok());
-  EXPECT_EQ(life.all(kQueue), expected(1, 10));
+  SegmentLife harness(files);
+  ASSERT_TRUE(harness.recovery().is_ok());
+  EXPECT_EQ(harness.all(kQueue), expected(1, 10));
   EXPECT_EQ(files.content(file(1, ".index")), before);
-  EXPECT_TRUE(life.log().contains("WARN event=index_rebuilt queue=a/b queue_id=7"));
+  EXPECT_TRUE(harness.log().contains("WARN event=index_rebuilt queue=a/b queue_id=7"));
 }
 
 TEST(SegmentRecovery, RefusesALostIndexThatWouldBringSettledMessagesBack) {
   FaultyFileSystem files;
   files.restore(small_disk());
   ASSERT_TRUE(files.remove(file(1, ".index")).is_ok());
-  SegmentLife life(files);
-  EXPECT_EQ(life.recovery().code(), Code::kCorruption);
-  EXPECT_NE(life.recovery().message().find(file(1, ".index") + ": is damaged or missing: of 10 "),
+  SegmentLife harness(files);
+  EXPECT_EQ(harness.recovery().code(), Code::kCorruption);
+  EXPECT_NE(harness.recovery().message().find(
+                file(1, ".index") + ": is damaged or missing: the acknowledgement state of 10 "),
             std::string::npos)
-      << life.recovery().message();
-  EXPECT_FALSE(files.exists(file(1, ".index")));  // as it was
+      << harness.recovery().message();
+  EXPECT_FALSE(files.exists(file(1, ".index")));  // the refused recovery wrote nothing
 }
 
-TEST(SegmentRecovery, TheCheckpointTellsWhatUnreadableEntriesWere) {
+TEST(SegmentRecovery, InfersLostFlagsFromTheCheckpointsValidCount) {
   const MemoryDisk::Image image = small_disk();
   const auto with_lost = [&](FaultyFileSystem& files, std::vector<std::uint32_t> ordinals) {
     files.restore(image);
@@ -191,18 +192,19 @@ TEST(SegmentRecovery, TheCheckpointTellsWhatUnreadableEntriesWere) {
     }
     files.set_content(file(1, ".index"), index);
   };
-  // 3 and 4 are settled. All of the settled ones, or all of the others: it is clear what they were.
+  // Messages 3 and 4 are settled. The count resolves lost entries if all are settled or all are
+  // valid.
   for (const auto& lost : {std::vector<std::uint32_t>{2, 3}, {2}, {0}, {0, 1, 9}}) {
     FaultyFileSystem files;
     with_lost(files, lost);
-    SegmentLife life(files);
-    ASSERT_TRUE(life.recovery().is_ok()) << life.recovery().message();
-    EXPECT_EQ(life.all(kQueue), small_content());
+    SegmentLife harness(files);
+    ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().message();
+    EXPECT_EQ(harness.all(kQueue), small_content());
   }
   FaultyFileSystem files;
   with_lost(files, {2, 5});
-  SegmentLife life(files);
-  EXPECT_EQ(life.recovery().code(), Code::kCorruption);
+  SegmentLife harness(files);
+  EXPECT_EQ(harness.recovery().code(), Code::kCorruption);
 }
 
 TEST(SegmentRecovery, NoFlippedBitOfAnIndexChangesAnything) {
@@ -214,9 +216,9 @@ TEST(SegmentRecovery, NoFlippedBitOfAnIndexChangesAnything) {
   for (std::uint64_t bit = 0; bit < before.size() * 8; ++bit) {
     files.restore(image);
     files.flip_bit(file(1, ".index"), bit);
-    SegmentLife life(files);
-    ASSERT_TRUE(life.recovery().is_ok()) << "bit " << bit;
-    EXPECT_EQ(life.all(kQueue), small_content()) << "bit " << bit;
+    SegmentLife harness(files);
+    ASSERT_TRUE(harness.recovery().is_ok()) << "bit " << bit;
+    EXPECT_EQ(harness.all(kQueue), small_content()) << "bit " << bit;
     EXPECT_EQ(files.content(file(1, ".index")), before) << "bit " << bit;
   }
 }
@@ -230,9 +232,9 @@ TEST(SegmentRecovery, AFlippedBitOfTheDataCostsAtMostItsMessage) {
   for (std::uint64_t bit = 0; bit < size * 8; bit += 3) {
     files.restore(image);
     files.flip_bit(file(1, ".data"), bit);
-    SegmentLife life(files);
-    ASSERT_TRUE(life.recovery().is_ok());
-    const auto all = life.all(kQueue);
+    SegmentLife harness(files);
+    ASSERT_TRUE(harness.recovery().is_ok());
+    const auto all = harness.all(kQueue);
     ASSERT_EQ(all.size(), small_content().size()) << "bit " << bit;
     std::size_t corrupt = 0;
     for (std::size_t i = 0; i < all.size(); ++i) {
@@ -250,23 +252,23 @@ TEST(SegmentRecovery, FindsTheOtherMessagesWhenDataAndIndexAreDamaged) {
   FaultyFileSystem files;
   files.restore(small_disk());
   const std::size_t body = files.content(file(1, ".data")).find(body_of(6));
-  // The record's own header, in front of the message's header and body.
+  // Damage the record header, which precedes the message's header and body.
   files.flip_bit(file(1, ".data"), (body - 2 - MessageRecord::kSize + 16) * 8);
   files.flip_bit(file(1, ".index"), IndexEntry::place(8) * 8);
-  SegmentLife life(files);
-  ASSERT_TRUE(life.recovery().is_ok());
+  SegmentLife harness(files);
+  ASSERT_TRUE(harness.recovery().is_ok());
   auto all = small_content();
   all[3].second = "CORRUPT";
-  EXPECT_EQ(life.all(kQueue), all);
+  EXPECT_EQ(harness.all(kQueue), all);
 }
 
 TEST(SegmentRecovery, RefusesADamagedCheckpoint) {
   FaultyFileSystem files;
   files.restore(small_disk());
   files.flip_bit("/data/shards/3/checkpoint", 1000);
-  SegmentLife life(files);
-  EXPECT_EQ(life.recovery().code(), Code::kCorruption);
-  EXPECT_NE(life.recovery().message().find("/data/shards/3/checkpoint"), std::string::npos);
+  SegmentLife harness(files);
+  EXPECT_EQ(harness.recovery().code(), Code::kCorruption);
+  EXPECT_NE(harness.recovery().message().find("/data/shards/3/checkpoint"), std::string::npos);
 }
 
 void swap_files(FaultyFileSystem& files, const std::string& one, const std::string& other) {
@@ -275,19 +277,19 @@ void swap_files(FaultyFileSystem& files, const std::string& one, const std::stri
   ASSERT_TRUE(files.rename(one + ".kept", other));
 }
 
-/// Neither a start nor a first delivery has changed anything.
+/// Swaps two segments' files, expects recovery to refuse, swaps them back, and expects no loss.
 void expect_refused_until_put_back(bool of_two_queues, bool with_indexes) {
   FaultyFileSystem files;
   const QueueId other_queue{8};
   const std::string other_directory = "/data/shards/3/queues/a%2Fb-8/";
   Sequence other{1};
   {
-    SegmentLife life(files, 8192);
+    SegmentLife harness(files, 8192);
     for (const QueueId queue : {kQueue, other_queue}) {
-      ASSERT_TRUE(life.put(queue, {run_of(1, 20, 1000)}).is_ok());
+      ASSERT_TRUE(harness.put(queue, {run_of(1, 20, 1000)}).is_ok());
     }
-    ASSERT_TRUE(life.checkpoint().is_ok());
-    const auto& segments = life.store().table(kQueue)->segments();
+    ASSERT_TRUE(harness.checkpoint().is_ok());
+    const auto& segments = harness.store().table(kQueue)->segments();
     ASSERT_GT(segments.size(), 2u);
     if (!of_two_queues) other = segments[1]->first;
   }
@@ -300,25 +302,25 @@ void expect_refused_until_put_back(bool of_two_queues, bool with_indexes) {
   };
   exchange_them();
   {
-    SegmentLife life(files, 8192);
-    ASSERT_EQ(life.recovery().code(), Code::kCorruption);
-    const std::string message = life.recovery().message();
+    SegmentLife harness(files, 8192);
+    ASSERT_EQ(harness.recovery().code(), Code::kCorruption);
+    const std::string message = harness.recovery().message();
     EXPECT_NE(message.find(file(1, ".data") + ": is "), std::string::npos) << message;
-    EXPECT_NE(message.find(of_two_queues ? "of queue 8, as offset 16 says"
+    EXPECT_NE(message.find(of_two_queues ? "of queue 8 (see offset 16)"
                                          : "another segment of the same queue"),
               std::string::npos)
         << message;
-    EXPECT_NE(message.find("segue check --repair"), std::string::npos) << message;
+    EXPECT_NE(message.find("move them back"), std::string::npos) << message;
   }
   files.kill_process();
   exchange_them();
-  SegmentLife life(files, 8192);
-  ASSERT_TRUE(life.recovery().is_ok());
-  EXPECT_EQ(life.all(kQueue), expected(1, 20, 1000));
-  EXPECT_EQ(life.all(other_queue), expected(1, 20, 1000));
+  SegmentLife harness(files, 8192);
+  ASSERT_TRUE(harness.recovery().is_ok());
+  EXPECT_EQ(harness.all(kQueue), expected(1, 20, 1000));
+  EXPECT_EQ(harness.all(other_queue), expected(1, 20, 1000));
 }
 
-TEST(SegmentRecovery, RefusesFilesOfMessagesThatChangedPlaces) {
+TEST(SegmentRecovery, RefusesSwappedDataFiles) {
   for (const bool of_two_queues : {true, false}) {
     for (const bool with_indexes : {true, false}) {
       SCOPED_TRACE(std::to_string(of_two_queues) + std::to_string(with_indexes));
@@ -330,26 +332,26 @@ TEST(SegmentRecovery, RefusesFilesOfMessagesThatChangedPlaces) {
 TEST(SegmentRecovery, DoesNotReadMessages) {
   FaultyFileSystem files;
   {
-    SegmentLife life(files, 1 << 20);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 2000, 1000)}).is_ok());  // seals one and more
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    SegmentLife harness(files, 1 << 20);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 2000, 1000)}).is_ok());  // spans several segments
+    ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   files.kill_process();
   files.fail_path(".data", FaultyFileSystem::kRead, Code::kIoError);
-  SegmentLife life(files, 1 << 20);
-  EXPECT_TRUE(life.recovery().is_ok());
-  EXPECT_EQ(life.store().stored(kQueue).messages, 2000u);
+  SegmentLife harness(files, 1 << 20);
+  EXPECT_TRUE(harness.recovery().is_ok());
+  EXPECT_EQ(harness.store().stored(kQueue).messages, 2000u);
 }
 
-TEST(Checkpoint, FailsAndHealsWhenSpaceReturns) {
+TEST(Checkpoint, FailsOnAFullDiskAndSucceedsOnceSpaceIsFreed) {
   FaultyFileSystem files;
-  SegmentLife life(files, 4096);
-  ASSERT_TRUE(life.put(kQueue, {run_of(1, 100)}).is_ok());
-  life.settle(kQueue, 5, 7);
+  SegmentLife harness(files, 4096);
+  ASSERT_TRUE(harness.put(kQueue, {run_of(1, 100)}).is_ok());
+  harness.settle(kQueue, 5, 7);
   files.set_capacity(files.used_bytes());
-  EXPECT_EQ(life.checkpoint(LogIndex{1}, std::string(5000, 's')).code(), Code::kNoSpace);
+  EXPECT_EQ(harness.checkpoint(LogIndex{1}, std::string(5000, 's')).code(), Code::kNoSpace);
   files.set_capacity(1ull << 40);
-  ASSERT_TRUE(life.checkpoint(LogIndex{2}).is_ok());
+  ASSERT_TRUE(harness.checkpoint(LogIndex{2}).is_ok());
   files.kill_process();
   SegmentLife next(files, 4096);
   EXPECT_EQ(next.shards()[0].applied, LogIndex{2});
@@ -358,25 +360,25 @@ TEST(Checkpoint, FailsAndHealsWhenSpaceReturns) {
   EXPECT_EQ(next.all(kQueue), all);
 }
 
-TEST(Checkpoint, FailsWhenAStoreThatItCountsOnFails) {
+TEST(Checkpoint, FailsWhenAnIncludedStoreFails) {
   FaultyFileSystem files;
-  SegmentLife life(files, 1 << 20);
-  ASSERT_TRUE(life.put(kQueue, {run_of(1, 10)}).is_ok());
-  ASSERT_TRUE(life.checkpoint(LogIndex{1}).is_ok());
+  SegmentLife harness(files, 1 << 20);
+  ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
+  ASSERT_TRUE(harness.checkpoint(LogIndex{1}).is_ok());
   files.fail_path(".data", FaultyFileSystem::kWrite, Code::kNoSpace, 1);
   Status stored;
-  life.store().store(SegmentLife::kShard, kQueue, {run_of(11, 20)},
-                     [&](const Status& status) { stored = status; });
-  EXPECT_EQ(life.checkpoint(LogIndex{2}).code(), Code::kNoSpace);
+  harness.store().store(SegmentLife::kShard, kQueue, {run_of(11, 20)},
+                        [&](const Status& status) { stored = status; });
+  EXPECT_EQ(harness.checkpoint(LogIndex{2}).code(), Code::kNoSpace);
   EXPECT_EQ(stored.code(), Code::kNoSpace);
-  ASSERT_TRUE(life.put(kQueue, {run_of(11, 20)}).is_ok());
-  ASSERT_TRUE(life.checkpoint(LogIndex{3}).is_ok());
+  ASSERT_TRUE(harness.put(kQueue, {run_of(11, 20)}).is_ok());
+  ASSERT_TRUE(harness.checkpoint(LogIndex{3}).is_ok());
   files.kill_process();
   SegmentLife next(files, 1 << 20);
   EXPECT_EQ(next.all(kQueue), expected(1, 20));
 }
 
-TEST(Checkpoint, WritesQueueStatForPeople) {
+TEST(Checkpoint, WritesQueueStat) {
   FaultyFileSystem files;
   files.restore(small_disk());
   EXPECT_EQ(files.content(kDirectory + "queue_stat"), "10\t8\n");
@@ -384,10 +386,10 @@ TEST(Checkpoint, WritesQueueStatForPeople) {
 
 TEST(Checkpoint, SealsFullSegments) {
   FaultyFileSystem files;
-  SegmentLife life(files, 4096);
-  ASSERT_TRUE(life.put(kQueue, {run_of(1, 100)}).is_ok());
-  ASSERT_TRUE(life.checkpoint().is_ok());
-  const auto& segments = life.store().table(kQueue)->segments();
+  SegmentLife harness(files, 4096);
+  ASSERT_TRUE(harness.put(kQueue, {run_of(1, 100)}).is_ok());
+  ASSERT_TRUE(harness.checkpoint().is_ok());
+  const auto& segments = harness.store().table(kQueue)->segments();
   ASSERT_GT(segments.size(), 1u);
   for (std::size_t i = 0; i + 1 < segments.size(); ++i) {
     EXPECT_EQ(segments[i]->state, SegmentState::kSealed);
@@ -406,18 +408,18 @@ TEST(Checkpoint, SyncsManyQueuesAtOnceAndDurably) {
   FaultyFileSystem files;
   SeededRandom random(1);
   {
-    SegmentLife life(files, 4096);
+    SegmentLife harness(files, 4096);
     for (std::uint64_t queue = 1; queue <= 300; ++queue) {
-      ASSERT_TRUE(life.put(QueueId{queue}, {run_of(1, 2)}).is_ok());
+      ASSERT_TRUE(harness.put(QueueId{queue}, {run_of(1, 2)}).is_ok());
     }
     const std::uint64_t before = files.calls(FaultyFileSystem::kSync);
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
     EXPECT_LT(files.calls(FaultyFileSystem::kSync) - before, 10u);
   }
   files.crash(random);
-  SegmentLife life(files, 4096);
+  SegmentLife harness(files, 4096);
   for (std::uint64_t queue = 1; queue <= 300; ++queue) {
-    EXPECT_EQ(life.all(QueueId{queue}), expected(1, 2));
+    EXPECT_EQ(harness.all(QueueId{queue}), expected(1, 2));
   }
 }
 
@@ -426,28 +428,28 @@ TEST(Checkpoint, SyncsSegmentsThatWereClosedMeanwhile) {
   files.set_content("/data/identity", "");  // the directory itself is durable
   SeededRandom random(1);
   {
-    SegmentLife life(files, 4096);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 2)}).is_ok());
-    for (std::uint64_t queue = 1001; queue <= 1200; ++queue) {  // of another shard
-      life.store().store(ShardId{4}, QueueId{queue}, {run_of(1, 2)}, [](const Status&) {});
+    SegmentLife harness(files, 4096);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 2)}).is_ok());
+    for (std::uint64_t queue = 1001; queue <= 1200; ++queue) {  // evicts kQueue's open files
+      harness.store().store(ShardId{4}, QueueId{queue}, {run_of(1, 2)}, [](const Status&) {});
     }
-    life.executor().poll();
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    harness.executor().poll();
+    ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   files.crash(random);
-  SegmentLife life(files, 4096);
-  EXPECT_EQ(life.all(kQueue), expected(1, 2));
+  SegmentLife harness(files, 4096);
+  EXPECT_EQ(harness.all(kQueue), expected(1, 2));
 }
 
 TEST(Checkpoint, AFailedSyncOfASegmentIsFatal) {
   for (const char* path : {".data", ".index", "/queues"}) {
     FaultyFileSystem files;
-    SegmentLife life(files, 4096);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 10)}).is_ok());
+    SegmentLife harness(files, 4096);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
     files.fail_path(path, FaultyFileSystem::kSync | FaultyFileSystem::kSyncDirectory,
                     Code::kIoError);
-    EXPECT_FALSE(life.checkpoint().is_ok());
-    EXPECT_EQ(life.fatal().size(), 1u) << path;
+    EXPECT_FALSE(harness.checkpoint().is_ok());
+    EXPECT_EQ(harness.fatal().size(), 1u) << path;
   }
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <fmt/core.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -10,14 +11,14 @@
 
 namespace segue::storage {
 
-/// Everything below the directory: names and contents, without the lock.
+/// Returns all paths and file contents, except the lock file.
 inline MemoryDisk::Image directory_bytes(const FaultyFileSystem& files) {
   MemoryDisk::Image image = files.image();
   std::erase_if(image.files, [](const auto& file) { return file.first.ends_with("/node.lock"); });
   return image;
 }
 
-/// What differs, for people; empty if nothing does.
+/// Describes the differences between two images. Returns an empty string if they are equal.
 inline std::string difference(const MemoryDisk::Image& before, const MemoryDisk::Image& after) {
   std::string text;
   for (const auto& [path, content] : before.files) {
@@ -25,20 +26,20 @@ inline std::string difference(const MemoryDisk::Image& before, const MemoryDisk:
     if (found == after.files.end()) {
       text += path + " is gone\n";
     } else if (found->second.size() != content.size()) {
-      text += path + " has " + std::to_string(found->second.size()) + " bytes instead of " +
-              std::to_string(content.size()) + "\n";
+      text += fmt::format("{} has {} bytes instead of {}\n", path, found->second.size(),
+                          content.size());
     } else if (found->second != content) {
-      text += path + " has other bytes\n";
+      text += path + " has different content\n";
     }
   }
   for (const auto& [path, content] : after.files) {
     if (!before.files.contains(path)) text += path + " is new\n";
   }
-  if (before.directories != after.directories) text += "the directories are others\n";
+  if (before.directories != after.directories) text += "the directories differ\n";
   return text;
 }
 
-/// A start that must be refused, and must leave every byte as it was. Why it was refused.
+/// Starts a node and expects startup to fail without modifying the disk. Returns the error.
 inline Status refused_start(FaultyFileSystem& files) {
   const MemoryDisk::Image before = directory_bytes(files);
   Status refused;

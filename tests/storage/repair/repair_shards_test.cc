@@ -62,7 +62,7 @@ TEST_F(RepairShards, ExchangedFoldersGetTheirNamesBackAndNothingIsLost) {
     const Checked checked = check(killed.files);
     EXPECT_TRUE(checked.told(kZero + "/checkpoint")) << checked.text();
     EXPECT_TRUE(checked.told(kFirstOne + "/checkpoint")) << checked.text();
-    EXPECT_NE(checked.text().find("is that of shard 1"), std::string::npos) << checked.text();
+    EXPECT_NE(checked.text().find("belongs to shard 1"), std::string::npos) << checked.text();
     Repaired done;
     EXPECT_EQ(repaired(killed, done), killed.held) << done.text;
     EXPECT_FALSE(done.totals.loss.any()) << done.text;

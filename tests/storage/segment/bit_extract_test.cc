@@ -9,7 +9,7 @@
 namespace segue::storage {
 namespace {
 
-std::uint64_t squeezed_bit_by_bit(std::uint64_t value, std::uint64_t mask) {
+std::uint64_t extract_bit_by_bit(std::uint64_t value, std::uint64_t mask) {
   std::uint64_t result = 0;
   int to = 0;
   for (int bit = 0; bit < 64; ++bit) {
@@ -19,23 +19,23 @@ std::uint64_t squeezed_bit_by_bit(std::uint64_t value, std::uint64_t mask) {
   return result;
 }
 
-TEST(BitSqueeze, MovesTheBitsOfTheMaskTogether) {
-  EXPECT_EQ(squeeze(0, 0), 0u);
-  EXPECT_EQ(squeeze(~0ull, ~0ull), ~0ull);
-  EXPECT_EQ(squeeze(~0ull, 0), 0u);
-  EXPECT_EQ(squeeze(1ull << 63, 1ull << 63), 1u);
-  EXPECT_EQ(squeeze(0b101010, 0b111000), 0b101u);
+TEST(BitExtract, PacksTheMaskedBits) {
+  EXPECT_EQ(extract_bits(0, 0), 0u);
+  EXPECT_EQ(extract_bits(~0ull, ~0ull), ~0ull);
+  EXPECT_EQ(extract_bits(~0ull, 0), 0u);
+  EXPECT_EQ(extract_bits(1ull << 63, 1ull << 63), 1u);
+  EXPECT_EQ(extract_bits(0b101010, 0b111000), 0b101u);
   SeededRandom random(7);
   for (int i = 0; i < 100'000; ++i) {
     const std::uint64_t value = random.next_u64();
     std::uint64_t mask = random.next_u64();
     if (i % 3 == 1) mask &= random.next_u64() & random.next_u64();
     if (i % 3 == 2) mask |= random.next_u64() | random.next_u64();
-    ASSERT_EQ(squeeze(value, mask), squeezed_bit_by_bit(value, mask)) << value << " " << mask;
+    ASSERT_EQ(extract_bits(value, mask), extract_bit_by_bit(value, mask)) << value << " " << mask;
   }
 }
 
-TEST(BitSqueeze, WritesBitsOneBehindTheOther) {
+TEST(BitExtract, BitWriterConcatenatesBits) {
   SeededRandom random(8);
   BitWriter writer;
   std::vector<bool> wanted;

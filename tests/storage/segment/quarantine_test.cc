@@ -1,4 +1,4 @@
-// Damaged messages are set aside, and everything else goes on.
+// Damaged messages are quarantined, and the remaining messages stay readable.
 #include "storage/segment/quarantine.h"
 
 #include <gtest/gtest.h>
@@ -49,7 +49,7 @@ class QuarantineTest : public ::testing::Test {
                           [this](const Status&) { ++fatal_; }};
 };
 
-TEST_F(QuarantineTest, KeepsEachMessageOnceAlsoAfterARestart) {
+TEST_F(QuarantineTest, SavesEachMessageOnceAcrossRestarts) {
   {
     Quarantine quarantine(context_);
     ASSERT_TRUE(quarantine.load().is_ok());
@@ -59,7 +59,7 @@ TEST_F(QuarantineTest, KeepsEachMessageOnceAlsoAfterARestart) {
     EXPECT_EQ(quarantine.found(), 2u);
   }
   SeededRandom random(1);
-  files_.crash(random);  // it was synced
+  files_.crash(random);  // the quarantine file was synced, so it survives
   Quarantine quarantine(context_);
   ASSERT_TRUE(quarantine.load().is_ok());
   EXPECT_EQ(quarantine.count(), 2u);
@@ -73,7 +73,7 @@ TEST_F(QuarantineTest, KeepsEachMessageOnceAlsoAfterARestart) {
                        data_file(1) + " offset=64 bytes=8 set_aside=/data/quarantine"));
 }
 
-TEST_F(QuarantineTest, GrowsToItsCapAndLeavesTheRestWhereItIs) {
+TEST_F(QuarantineTest, RejectsRecordsBeyondTheSizeLimit) {
   const std::uint64_t room = 2 * quarantined(1).record_bytes();
   Quarantine quarantine(context_, room + 10);
   ASSERT_TRUE(quarantine.load().is_ok());
@@ -83,13 +83,13 @@ TEST_F(QuarantineTest, GrowsToItsCapAndLeavesTheRestWhereItIs) {
   EXPECT_EQ(quarantine.set_aside({quarantined(5)}), std::vector<Sequence>{Sequence{5}});
   EXPECT_EQ(quarantine.set_aside({quarantined(4)}), std::vector<Sequence>{Sequence{4}});
   EXPECT_EQ(quarantine.count(), 2u);
-  EXPECT_EQ(quarantine.found(), 5u);  // counting goes on
+  EXPECT_EQ(quarantine.found(), 5u);  // rejected records are counted too
   EXPECT_EQ(content(files_), (std::vector<QuarantineRecord>{quarantined(1), quarantined(3)}));
   EXPECT_EQ(lines_with("event=quarantine_full"), 1u);
   EXPECT_EQ(lines_with("event=message_corrupt"), 5u);
 }
 
-TEST_F(QuarantineTest, WhatCannotBeWrittenIsNotSetAsideAndMayBeLater) {
+TEST_F(QuarantineTest, AcceptsARetryAfterAFailedWrite) {
   Quarantine quarantine(context_);
   ASSERT_TRUE(quarantine.load().is_ok());
   files_.fail_path("quarantine", FaultyFileSystem::kWrite, Code::kNoSpace, 1);
@@ -106,16 +106,16 @@ TEST_F(QuarantineTest, AnyDamageOfTheFileCostsOneRecordAtMost) {
   Quarantine quarantine(context_);
   ASSERT_TRUE(quarantine.load().is_ok());
   quarantine.set_aside({quarantined(1), quarantined(2, "SGQR in a body"), quarantined(3)});
-  const std::string whole = files_.content(kQuarantinePath);
-  for (std::uint64_t bit = 0; bit < whole.size() * 8; ++bit) {
-    files_.set_content(kQuarantinePath, whole);
+  const std::string intact = files_.content(kQuarantinePath);
+  for (std::uint64_t bit = 0; bit < intact.size() * 8; ++bit) {
+    files_.set_content(kQuarantinePath, intact);
     files_.flip_bit(kQuarantinePath, bit);
     QuarantineScan scan;
     ASSERT_EQ(content(files_, &scan).size(), 2u) << "bit " << bit;
     EXPECT_GT(scan.lost_bytes, 0u);
   }
-  for (std::size_t size = 0; size < whole.size(); ++size) {
-    files_.set_content(kQuarantinePath, whole.substr(0, size));
+  for (std::size_t size = 0; size < intact.size(); ++size) {
+    files_.set_content(kQuarantinePath, intact.substr(0, size));
     Quarantine next(context_);
     ASSERT_TRUE(next.load().is_ok());
     next.set_aside({quarantined(1), quarantined(2, "SGQR in a body"), quarantined(3)});
@@ -125,12 +125,12 @@ TEST_F(QuarantineTest, AnyDamageOfTheFileCostsOneRecordAtMost) {
 
 // ---- with a store
 
-TEST(QuarantineStore, AFlippedBitOfTheDataSetsExactlyItsMessageAsideAndGivesTheOthers) {
+TEST(QuarantineStore, QuarantinesOnlyTheMessageWithTheFlippedBit) {
   FaultyFileSystem files;
   {
-    SegmentLife life(files, 1 << 20);
-    ASSERT_TRUE(life.put(kQueue, {run_of(1, 12)}).is_ok());
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    SegmentLife harness(files, 1 << 20);
+    ASSERT_TRUE(harness.put(kQueue, {run_of(1, 12)}).is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   const MemoryDisk::Image image = files.image();
   const std::string path = "/data/" + data_file(1);
@@ -139,43 +139,43 @@ TEST(QuarantineStore, AFlippedBitOfTheDataSetsExactlyItsMessageAsideAndGivesTheO
   for (std::uint64_t bit = 0; bit < before.size() * 8; bit += 7) {
     files.restore(image);
     files.flip_bit(path, bit);
-    SegmentLife life(files, 1 << 20);
-    ASSERT_TRUE(life.recovery().is_ok());
-    auto all = life.all(kQueue);
-    const auto aside = content(files);
-    ASSERT_LE(aside.size(), 1u) << "bit " << bit;
+    SegmentLife harness(files, 1 << 20);
+    ASSERT_TRUE(harness.recovery().is_ok());
+    auto all = harness.all(kQueue);
+    const auto saved = content(files);
+    ASSERT_LE(saved.size(), 1u) << "bit " << bit;
     auto wanted = expected(1, 12);
-    if (!aside.empty()) {
+    if (!saved.empty()) {
       ++damaged;
-      const QuarantineRecord& found = aside.front();
+      const QuarantineRecord& found = saved.front();
       EXPECT_EQ(found.queue_name, "a/b");
       EXPECT_EQ(found.file, data_file(1));
       EXPECT_EQ(found.bytes, files.content(path).substr(found.offset, found.bytes.size()));
       EXPECT_GE(bit / 8, found.offset);
       EXPECT_LT(bit / 8, found.offset + found.bytes.size());
       wanted[found.sequence.value - 1].second = "CORRUPT";
-      // Once it is settled nothing keeps the file.
-      life.settle(kQueue, 1, 12);
-      EXPECT_EQ(life.store().stored(kQueue).messages, 0u);
+      // A quarantined message can be settled like any other.
+      harness.settle(kQueue, 1, 12);
+      EXPECT_EQ(harness.store().stored(kQueue).messages, 0u);
     }
     ASSERT_EQ(all, wanted) << "bit " << bit;
   }
   EXPECT_GT(damaged, 100u);
 }
 
-TEST(QuarantineStore, TellsWhichMessagesCouldNotBeSetAside) {
+TEST(QuarantineStore, ReportsMessagesThatCouldNotBeQuarantined) {
   FaultyFileSystem files;
-  SegmentLife life(files, 1 << 20);
-  ASSERT_TRUE(life.put(kQueue, {run_of(1, 10)}).is_ok());
+  SegmentLife harness(files, 1 << 20);
+  ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
   const std::string path = "/data/" + data_file(1);
   for (const std::uint64_t sequence : {4u, 8u}) {
     files.flip_bit(path, files.content(path).find(body_of(sequence)) * 8);
   }
   files.fail_path("quarantine", FaultyFileSystem::kOpen, Code::kIoError, 1);
-  const auto loaded = life.get(kQueue, 1);
+  const auto loaded = harness.get(kQueue, 1);
   EXPECT_EQ(loaded->corrupt, (std::vector<Sequence>{Sequence{4}, Sequence{8}}));
   EXPECT_EQ(loaded->not_set_aside, loaded->corrupt);
-  EXPECT_TRUE(life.get(kQueue, 1)->not_set_aside.empty());
+  EXPECT_TRUE(harness.get(kQueue, 1)->not_set_aside.empty());
   EXPECT_EQ(content(files).size(), 2u);
 }
 

@@ -11,17 +11,17 @@
 namespace segue::storage {
 namespace {
 
-TEST(SegmentBodyPool, UsesABufferAgainOnceItIsLetGo) {
+TEST(SegmentBodyPool, ReusesAReleasedBuffer) {
   SegmentBodyPool pool;
   auto first = pool.take(800'000);
-  char* const place = first.get();
+  char* const address = first.get();
   auto second = pool.take(800'000);
-  EXPECT_NE(second.get(), place);
+  EXPECT_NE(second.get(), address);
   first.reset();
-  EXPECT_EQ(pool.take(790'000).get(), place);  // of the same capacity
+  EXPECT_EQ(pool.take(790'000).get(), address);  // rounds up to the same capacity
 }
 
-TEST(SegmentBodyPool, KeepsNoMoreThanItShall) {
+TEST(SegmentBodyPool, RespectsItsSizeLimit) {
   SegmentBodyPool pool(1u << 20);
   std::vector<std::shared_ptr<char[]>> used;
   for (int i = 0; i < 10; ++i) used.push_back(pool.take(300'000));
@@ -36,19 +36,19 @@ TEST(SegmentBodyPool, MakesRoomForOtherSizes) {
   for (int i = 0; i < 5; ++i) used.push_back(pool.take(200'000));
   used.clear();
   auto other = pool.take(1'000'000);
-  char* const place = other.get();
+  char* const address = other.get();
   other.reset();
-  EXPECT_EQ(pool.take(1'000'000).get(), place);
+  EXPECT_EQ(pool.take(1'000'000).get(), address);
 }
 
-TEST(SegmentBodyPool, LeavesSmallAndHugeOnesToTheAllocator) {
+TEST(SegmentBodyPool, DoesNotPoolSmallOrHugeBuffers) {
   SegmentBodyPool pool;
   pool.take(100).reset();
   pool.take(100u << 20).reset();
   EXPECT_EQ(pool.kept_bytes(), 0u);
 }
 
-TEST(SegmentBodyPool, BuffersMayOutliveItAndEndOnAnotherThread) {
+TEST(SegmentBodyPool, ABufferCanOutliveThePoolOnAnotherThread) {
   auto pool = std::make_optional<SegmentBodyPool>();
   auto buffer = pool->take(100'000);
   std::memset(buffer.get(), 'x', 100'000);

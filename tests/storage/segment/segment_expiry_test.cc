@@ -1,6 +1,7 @@
-// Arrivals in segments, and looking for expired messages.
+// Tests arrival times in segments and scans for expired messages.
 #include <gtest/gtest.h>
 
+#include <cstdio>
 #include <map>
 #include <random>
 
@@ -11,7 +12,7 @@
 namespace segue::storage {
 namespace {
 
-/// Messages from `first` on that arrived together; -1: without an expiration.
+/// Builds a run starting at `first` with one message per TTL in `expirations`; -1 means no TTL.
 MessageRun timed_run(std::uint64_t first, std::int64_t arrived_ms,
                      const std::vector<std::int64_t>& expirations) {
   MessageBatchBuilder builder;
@@ -41,14 +42,14 @@ ExpiryScan scan_at(std::int64_t now_ms, std::int64_t ttl_ms = kNoExpiration,
   return scan;
 }
 
-/// All that have expired, in as many looks as it takes.
-std::vector<std::uint64_t> expired(SegmentLife& life, ExpiryScan scan) {
+/// Repeats the scan until it is complete, and returns all expired sequences.
+std::vector<std::uint64_t> expired(SegmentLife& harness, ExpiryScan scan) {
   std::vector<std::uint64_t> sequences;
   for (bool more = true; more;) {
     std::optional<Result<ExpiredMessages>> found;
-    life.store().find_expired(kQueue, scan,
-                              [&](Result<ExpiredMessages> result) { found = std::move(result); });
-    life.poll_until([&] { return found.has_value(); });
+    harness.store().find_expired(
+        kQueue, scan, [&](Result<ExpiredMessages> result) { found = std::move(result); });
+    harness.poll_until([&] { return found.has_value(); });
     EXPECT_TRUE(found->is_ok()) << found->status().to_string();
     if (!found->is_ok()) return sequences;
     for (const NumberRange& range : (*found)->ranges) {
@@ -60,16 +61,16 @@ std::vector<std::uint64_t> expired(SegmentLife& life, ExpiryScan scan) {
   return sequences;
 }
 
-bool due(SegmentLife& life, const ExpiryScan& scan) {
-  const SegmentTable* const table = life.store().table(kQueue);
+bool due(SegmentLife& harness, const ExpiryScan& scan) {
+  const SegmentTable* const table = harness.store().table(kQueue);
   return table != nullptr && table->any_expired(scan);
 }
 
-/// The arrival of each message, as it is read.
-std::map<std::uint64_t, std::int64_t> arrivals(SegmentLife& life) {
+/// Loads all messages and returns their arrival times by sequence.
+std::map<std::uint64_t, std::int64_t> arrivals(SegmentLife& harness) {
   std::map<std::uint64_t, std::int64_t> found;
   for (std::uint64_t from = 1; from < 1000;) {
-    const auto loaded = life.get(kQueue, from, 1000);
+    const auto loaded = harness.get(kQueue, from, 1000);
     EXPECT_TRUE(loaded.is_ok());
     if (!loaded.is_ok()) break;
     for (const MessageRun& run : loaded->runs) {
@@ -80,120 +81,121 @@ std::map<std::uint64_t, std::int64_t> arrivals(SegmentLife& life) {
   return found;
 }
 
-std::size_t segments(SegmentLife& life) {
-  return life.store().table(kQueue)->segments().size();
+std::size_t segments(SegmentLife& harness) {
+  return harness.store().table(kQueue)->segments().size();
 }
 
-TEST(SegmentExpiry, ArrivalsAreReadBackAndOutliveARestart) {
+TEST(SegmentExpiry, ArrivalTimesSurviveARestart) {
   FaultyFileSystem files;
   const std::map<std::uint64_t, std::int64_t> expected{{1, 500}, {2, 500}, {3, 700}, {4, 0}};
   {
-    SegmentLife life(files);
+    SegmentLife harness(files);
     ASSERT_TRUE(
-        life.put(kQueue, {timed_run(1, 500, {-1, 30}), timed_run(3, 700, {-1}), run_of(4, 4)})
+        harness.put(kQueue, {timed_run(1, 500, {-1, 30}), timed_run(3, 700, {-1}), run_of(4, 4)})
             .is_ok());
-    EXPECT_EQ(arrivals(life), expected);
-    ASSERT_TRUE(life.checkpoint().is_ok());
+    EXPECT_EQ(arrivals(harness), expected);
+    ASSERT_TRUE(harness.checkpoint().is_ok());
   }
-  SegmentLife life(files);
-  ASSERT_TRUE(life.recovery().is_ok()) << life.recovery().to_string();
-  EXPECT_EQ(arrivals(life), expected);
-  EXPECT_EQ(life.store().table(kQueue)->segments()[0]->expires_ms(scan_at(0).rule), 530);
-  EXPECT_EQ(expired(life, scan_at(529)), (std::vector<std::uint64_t>{}));
-  EXPECT_EQ(expired(life, scan_at(530)), (std::vector<std::uint64_t>{2}));
-  // Appending goes on in the file's own way.
-  ASSERT_TRUE(life.put(kQueue, {timed_run(5, 800, {1})}).is_ok());
-  EXPECT_EQ(expired(life, scan_at(801)), (std::vector<std::uint64_t>{2, 5}));
+  SegmentLife harness(files);
+  ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().to_string();
+  EXPECT_EQ(arrivals(harness), expected);
+  EXPECT_EQ(harness.store().table(kQueue)->segments()[0]->expires_ms(scan_at(0).rule), 530);
+  EXPECT_EQ(expired(harness, scan_at(529)), (std::vector<std::uint64_t>{}));
+  EXPECT_EQ(expired(harness, scan_at(530)), (std::vector<std::uint64_t>{2}));
+  // Appends to the recovered segment keep using the timed format.
+  ASSERT_TRUE(harness.put(kQueue, {timed_run(5, 800, {1})}).is_ok());
+  EXPECT_EQ(expired(harness, scan_at(801)), (std::vector<std::uint64_t>{2, 5}));
 }
 
-TEST(SegmentExpiry, FilesWithoutArrivalsAreAsTheyWere) {
+TEST(SegmentExpiry, UsesTheUntimedFormatUntilAMessageHasAnArrivalTime) {
   FaultyFileSystem files;
-  SegmentLife life(files, 1 << 20);
-  ASSERT_TRUE(life.put(kQueue, {run_of(1, 10)}).is_ok());
-  const Segment& plain = *life.store().table(kQueue)->segments()[0];
+  SegmentLife harness(files, 1 << 20);
+  ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
+  const Segment& plain = *harness.store().table(kQueue)->segments()[0];
   EXPECT_FALSE(plain.timed);
   EXPECT_EQ(plain.disk_bytes(), plain.data_bytes + IndexEntry::place(10));
-  // The first message with an arrival begins a segment, which takes all that follow.
-  ASSERT_TRUE(life.put(kQueue, {timed_run(11, 500, {-1}), run_of(12, 20)}).is_ok());
-  ASSERT_TRUE(life.put(kQueue, {timed_run(21, 600, {7}), run_of(22, 30)}).is_ok());
-  EXPECT_EQ(segments(life), 2u);
-  EXPECT_TRUE(life.store().table(kQueue)->segments()[1]->timed);
+  // The first message with an arrival time starts a timed segment, which also accepts untimed ones.
+  ASSERT_TRUE(harness.put(kQueue, {timed_run(11, 500, {-1}), run_of(12, 20)}).is_ok());
+  ASSERT_TRUE(harness.put(kQueue, {timed_run(21, 600, {7}), run_of(22, 30)}).is_ok());
+  EXPECT_EQ(segments(harness), 2u);
+  EXPECT_TRUE(harness.store().table(kQueue)->segments()[1]->timed);
 }
 
-TEST(SegmentExpiry, LooksOnlyWhereSomethingIsDue) {
+TEST(SegmentExpiry, ScansOnlySegmentsThatAreDue) {
   FaultyFileSystem files;
-  SegmentLife life(files, 4096);
+  SegmentLife harness(files, 4096);
   for (std::uint64_t first = 1; first < 300; first += 10) {
-    ASSERT_TRUE(life.put(kQueue, {timed_run(first, static_cast<std::int64_t>(first) * 100,
+    ASSERT_TRUE(harness
+                    .put(kQueue, {timed_run(first, static_cast<std::int64_t>(first) * 100,
                                             std::vector<std::int64_t>(10, 1000))})
                     .is_ok());
   }
-  ASSERT_GT(segments(life), 3u);
-  EXPECT_FALSE(due(life, scan_at(1099)));
-  EXPECT_TRUE(due(life, scan_at(1100)));
+  ASSERT_GT(segments(harness), 3u);
+  EXPECT_FALSE(due(harness, scan_at(1099)));
+  EXPECT_TRUE(due(harness, scan_at(1100)));
   std::vector<std::uint64_t> first_ten;
   for (std::uint64_t s = 1; s <= 10; ++s) first_ten.push_back(s);
-  EXPECT_EQ(expired(life, scan_at(1100)), first_ten);
-  // What was found counts as on its way out, unless it is asked for again.
-  EXPECT_FALSE(due(life, scan_at(1100)));
+  EXPECT_EQ(expired(harness, scan_at(1100)), first_ten);
+  // Messages already reported as expired trigger no further scan unless a rescan is requested.
+  EXPECT_FALSE(due(harness, scan_at(1100)));
   ExpiryScan again = scan_at(1100);
   again.again_first = Sequence{3};
   again.again_last = Sequence{4};
-  EXPECT_TRUE(due(life, again));
-  EXPECT_EQ(expired(life, again), first_ten);
-  life.settle(kQueue, 1, 10);
-  EXPECT_FALSE(due(life, scan_at(2099)));
-  EXPECT_TRUE(due(life, scan_at(2100)));
+  EXPECT_TRUE(due(harness, again));
+  EXPECT_EQ(expired(harness, again), first_ten);
+  harness.settle(kQueue, 1, 10);
+  EXPECT_FALSE(due(harness, scan_at(2099)));
+  EXPECT_TRUE(due(harness, scan_at(2100)));
 }
 
-TEST(SegmentExpiry, GoesByTheQueuesTimeToLiveAsItIsAtTheLook) {
+TEST(SegmentExpiry, UsesTheQueueTtlInEffectAtScanTime) {
   FaultyFileSystem files;
-  SegmentLife life(files);
-  ASSERT_TRUE(life.put(kQueue, {timed_run(1, 500, {-1, 30, 900})}).is_ok());
-  EXPECT_EQ(expired(life, scan_at(599, 100)), (std::vector<std::uint64_t>{2}));
-  EXPECT_EQ(expired(life, scan_at(600, 100)), (std::vector<std::uint64_t>{1, 2, 3}));
+  SegmentLife harness(files);
+  ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, 30, 900})}).is_ok());
+  EXPECT_EQ(expired(harness, scan_at(599, 100)), (std::vector<std::uint64_t>{2}));
+  EXPECT_EQ(expired(harness, scan_at(600, 100)), (std::vector<std::uint64_t>{1, 2, 3}));
 }
 
-TEST(SegmentExpiry, ASegmentSaysBeforeWhenNoneOfItsMessagesExpires) {
+TEST(SegmentExpiry, TracksALowerBoundOnTheNextExpiry) {
   FaultyFileSystem files;
-  SegmentLife life(files);
+  SegmentLife harness(files);
   const auto expires = [&](std::int64_t ttl_ms) {
-    return life.store().table(kQueue)->segments()[0]->expires_ms(scan_at(0, ttl_ms).rule);
+    return harness.store().table(kQueue)->segments()[0]->expires_ms(scan_at(0, ttl_ms).rule);
   };
-  ASSERT_TRUE(life.put(kQueue, {timed_run(1, 500, {-1, 30, 900})}).is_ok());
+  ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, 30, 900})}).is_ok());
   EXPECT_EQ(expires(kNoExpiration), 530);
   EXPECT_EQ(expires(10), 510);
-  // While a look is under way, it is what was known before; then it is exact.
+  // The old bound applies during the scan. Afterwards the bound is exact.
   std::optional<Result<ExpiredMessages>> found;
-  life.store().find_expired(kQueue, scan_at(530),
-                            [&](Result<ExpiredMessages> result) { found = std::move(result); });
+  harness.store().find_expired(kQueue, scan_at(530),
+                               [&](Result<ExpiredMessages> result) { found = std::move(result); });
   EXPECT_EQ(expires(kNoExpiration), 530);
-  life.poll_until([&] { return found.has_value(); });
+  harness.poll_until([&] { return found.has_value(); });
   EXPECT_EQ(expires(kNoExpiration), 1400);
-  life.settle(kQueue, 2, 3);
-  EXPECT_EQ(expired(life, scan_at(1400)), (std::vector<std::uint64_t>{}));
+  harness.settle(kQueue, 2, 3);
+  EXPECT_EQ(expired(harness, scan_at(1400)), (std::vector<std::uint64_t>{}));
   EXPECT_EQ(expires(kNoExpiration), kNever);
 }
 
-TEST(SegmentExpiry, WhatWasStoredWithoutAnArrivalGoesByWhenItWasHeardOf) {
+TEST(SegmentExpiry, UsesTheRulesFallbackTimeForUntimedMessages) {
   FaultyFileSystem files;
-  SegmentLife life(files);
-  ASSERT_TRUE(life.put(kQueue, {run_of(1, 5)}).is_ok());
-  life.settle(kQueue, 3, 3);
-  EXPECT_FALSE(due(life, scan_at(1'000'099, 100)));
-  EXPECT_EQ(expired(life, scan_at(1'000'100, 100)), (std::vector<std::uint64_t>{1, 2, 4, 5}));
-  EXPECT_FALSE(due(life, scan_at(kNever - 1)));
+  SegmentLife harness(files);
+  ASSERT_TRUE(harness.put(kQueue, {run_of(1, 5)}).is_ok());
+  harness.settle(kQueue, 3, 3);
+  EXPECT_FALSE(due(harness, scan_at(1'000'099, 100)));
+  EXPECT_EQ(expired(harness, scan_at(1'000'100, 100)), (std::vector<std::uint64_t>{1, 2, 4, 5}));
+  EXPECT_FALSE(due(harness, scan_at(kNever - 1)));
 }
 
-TEST(SegmentExpiry, ADamagedIndexIsMadeAgainWithItsArrivals) {
+TEST(SegmentExpiry, RebuildsADamagedIndexWithItsArrivalTimes) {
   FaultyFileSystem files;
   std::string index;
   {
-    SegmentLife life(files);
-    ASSERT_TRUE(life.put(kQueue, {timed_run(1, 500, {-1, 30, 900, 40})}).is_ok());
-    ASSERT_TRUE(life.checkpoint().is_ok());
-    life.settle(kQueue, 3, 3);
-    ASSERT_TRUE(life.checkpoint(LogIndex{2}).is_ok());
+    SegmentLife harness(files);
+    ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, 30, 900, 40})}).is_ok());
+    ASSERT_TRUE(harness.checkpoint().is_ok());
+    harness.settle(kQueue, 3, 3);
+    ASSERT_TRUE(harness.checkpoint(LogIndex{2}).is_ok());
   }
   for (const std::string& path : files.paths()) {
     if (path.ends_with(".index")) index = path;
@@ -202,26 +204,27 @@ TEST(SegmentExpiry, ADamagedIndexIsMadeAgainWithItsArrivals) {
   for (std::uint64_t bit = 0; bit < bits; bit += 13) {
     files.flip_bit(index, bit);
     {
-      SegmentLife life(files);
-      ASSERT_TRUE(life.recovery().is_ok()) << bit << ": " << life.recovery().to_string();
-      EXPECT_EQ(expired(life, scan_at(600, 1000)), (std::vector<std::uint64_t>{2, 4})) << bit;
-      EXPECT_EQ(life.store().stored(kQueue).messages, 3u) << bit;
+      SegmentLife harness(files);
+      ASSERT_TRUE(harness.recovery().is_ok()) << bit << ": " << harness.recovery().to_string();
+      EXPECT_EQ(expired(harness, scan_at(600, 1000)), (std::vector<std::uint64_t>{2, 4})) << bit;
+      EXPECT_EQ(harness.store().stored(kQueue).messages, 3u) << bit;
     }
   }
 }
 
-TEST(SegmentExpiry, ADamagedIndexIsMadeAgainDuringALook) {
+TEST(SegmentExpiry, RebuildsADamagedIndexDuringAScan) {
   FaultyFileSystem files;
-  SegmentLife life(files);
-  ASSERT_TRUE(life.put(kQueue, {timed_run(1, 500, {-1, 30, 900, 40})}).is_ok());
+  SegmentLife harness(files);
+  ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, 30, 900, 40})}).is_ok());
   for (const std::string& path : files.paths()) {
     if (path.ends_with(".index")) files.flip_bit(path, 8 * IndexEntry::place(1, true) + 140);
   }
-  EXPECT_EQ(expired(life, scan_at(600)), (std::vector<std::uint64_t>{2, 4}));
+  EXPECT_EQ(expired(harness, scan_at(600)), (std::vector<std::uint64_t>{2, 4}));
 }
 
-TEST(SegmentExpiry, FindsWhatAModelFindsWhateverHappensBetweenLooks) {
+TEST(SegmentExpiry, MatchesAModelUnderRandomOperations) {
   for (std::uint32_t seed = 1; seed <= 40; ++seed) {
+    std::printf("seed %d\n", static_cast<int>(seed));
     std::mt19937 random(seed);
     const auto below = [&](std::uint32_t limit) { return random() % limit; };
     struct Message {
@@ -230,7 +233,7 @@ TEST(SegmentExpiry, FindsWhatAModelFindsWhateverHappensBetweenLooks) {
     };
     std::map<std::uint64_t, Message> model;
     FaultyFileSystem files;
-    auto life = std::make_unique<SegmentLife>(files, 2048);
+    auto harness = std::make_unique<SegmentLife>(files, 2048);
     std::uint64_t next = 1;
     std::int64_t now = 1000;
     for (int step = 0; step < 60; ++step) {
@@ -243,39 +246,39 @@ TEST(SegmentExpiry, FindsWhatAModelFindsWhateverHappensBetweenLooks) {
           for (std::size_t i = 0; i < expirations.size(); ++i) {
             model[next + i] = {now, expirations[i]};
           }
-          ASSERT_TRUE(life->put(kQueue, {timed_run(next, now, expirations)}).is_ok());
+          ASSERT_TRUE(harness->put(kQueue, {timed_run(next, now, expirations)}).is_ok());
           next += expirations.size() + below(3);
           break;
         }
         case 2: {
           const std::uint64_t first = below(static_cast<std::uint32_t>(next));
           const std::uint64_t last = first + below(10);
-          life->settle(kQueue, first, last);
+          harness->settle(kQueue, first, last);
           model.erase(model.lower_bound(first), model.upper_bound(last));
           break;
         }
         case 3:
-          ASSERT_TRUE(life->checkpoint(LogIndex{static_cast<std::uint64_t>(step) + 1}).is_ok());
+          ASSERT_TRUE(harness->checkpoint(LogIndex{static_cast<std::uint64_t>(step) + 1}).is_ok());
           if (below(2) == 0) {
-            life.reset();
-            life = std::make_unique<SegmentLife>(files, 2048);
-            ASSERT_TRUE(life->recovery().is_ok());
+            harness.reset();
+            harness = std::make_unique<SegmentLife>(files, 2048);
+            ASSERT_TRUE(harness->recovery().is_ok());
           }
           break;
         default: {
-          // A time to live that changes, as that of a queue can.
+          // A queue's TTL can change between scans.
           const std::int64_t ttl = below(2) == 0 ? kNoExpiration : 500 + below(1000);
           ExpiryScan scan = scan_at(now, ttl);
           scan.max_ranges = 1 + below(5);
-          // Every message may have come back since.
+          // Sometimes request a full rescan, as after a requeue.
           scan.again_last = Sequence{below(4) == 0 ? next : 0};
           std::vector<std::uint64_t> expected;
           for (const auto& [sequence, message] : model) {
             if (scan.rule.due(message.arrived, message.own) <= now) expected.push_back(sequence);
           }
-          EXPECT_EQ(expired(*life, scan), expected) << "seed " << seed << ", step " << step;
+          EXPECT_EQ(expired(*harness, scan), expected) << "seed " << seed << ", step " << step;
           for (const std::uint64_t sequence : expected) {
-            life->settle(kQueue, sequence, sequence);
+            harness->settle(kQueue, sequence, sequence);
             model.erase(sequence);
           }
         }

@@ -18,7 +18,7 @@ void expect_every_flip_refused(std::string bytes,
   EXPECT_FALSE(refused(bytes));
 }
 
-TEST(SegmentFormat, HeaderGoesRoundAndDetectsEveryFlippedBit) {
+TEST(SegmentFormat, HeaderRoundTripsAndDetectsEveryFlippedBit) {
   const SegmentHeader header{QueueId{42}, Sequence{7}, Sequence{3}, Sequence{6}};
   std::string bytes(SegmentHeader::kSize, '\0');
   header.encode(bytes.data());
@@ -29,7 +29,7 @@ TEST(SegmentFormat, HeaderGoesRoundAndDetectsEveryFlippedBit) {
   EXPECT_FALSE(SegmentHeader::decode(bytes.substr(1)).is_ok());
 }
 
-TEST(SegmentFormat, FooterGoesRoundAndDetectsEveryFlippedBit) {
+TEST(SegmentFormat, FooterRoundTripsAndDetectsEveryFlippedBit) {
   const SegmentFooter footer{QueueId{42}, 12, 4711, 99, Sequence{7}, Sequence{30}};
   std::string bytes(SegmentFooter::kSize, '\0');
   footer.encode(bytes.data());
@@ -38,7 +38,7 @@ TEST(SegmentFormat, FooterGoesRoundAndDetectsEveryFlippedBit) {
                             [](const std::string& b) { return !SegmentFooter::decode(b).is_ok(); });
 }
 
-TEST(SegmentFormat, RecordGoesRoundAndDetectsEveryFlippedBit) {
+TEST(SegmentFormat, RecordRoundTripsAndDetectsEveryFlippedBit) {
   MessageRecord record;
   record.header_bytes = 5;
   record.body_bytes = 1024;
@@ -50,13 +50,13 @@ TEST(SegmentFormat, RecordGoesRoundAndDetectsEveryFlippedBit) {
   ASSERT_TRUE(decoded.has_value());
   EXPECT_EQ(decoded->sequence, Sequence{99});
   EXPECT_EQ(decoded->record_bytes(), MessageRecord::kSize + 5 + 1024);
-  EXPECT_FALSE(MessageRecord::decode(bytes, QueueId{9}).has_value());  // another queue's
+  EXPECT_FALSE(MessageRecord::decode(bytes, QueueId{9}).has_value());  // wrong queue id
   expect_every_flip_refused(bytes, [](const std::string& b) {
     return !MessageRecord::decode(b, QueueId{8}).has_value();
   });
 }
 
-TEST(SegmentFormat, ArrivalsGoRoundAndEveryFlippedBitIsDetected) {
+TEST(SegmentFormat, TimedFormatRoundTripsAndDetectsEveryFlippedBit) {
   MessageRecord record;
   record.header_bytes = 5;
   record.body_bytes = 1024;
@@ -79,30 +79,30 @@ TEST(SegmentFormat, ArrivalsGoRoundAndEveryFlippedBitIsDetected) {
   IndexHeader{QueueId{42}, Sequence{7}, true}.encode(head.data());
   EXPECT_EQ(*IndexHeader::decode(head), (IndexHeader{QueueId{42}, Sequence{7}, true}));
   const IndexEntry entry{3, 4096, 17, IndexEntry::kValid, 1'700'000'000'000, kNoExpiration};
-  std::string place(IndexEntry::kTimedSize, '\0');
-  entry.encode(place.data(), Sequence{7}, true);
-  EXPECT_EQ(*IndexEntry::decode(place.data(), Sequence{7}, true), entry);
-  expect_every_flip_refused(place, [](const std::string& b) {
+  std::string encoded(IndexEntry::kTimedSize, '\0');
+  entry.encode(encoded.data(), Sequence{7}, true);
+  EXPECT_EQ(*IndexEntry::decode(encoded.data(), Sequence{7}, true), entry);
+  expect_every_flip_refused(encoded, [](const std::string& b) {
     return !IndexEntry::decode(b.data(), Sequence{7}, true).has_value();
   });
 }
 
-TEST(SegmentFormat, IndexGoesRoundAndDetectsEveryFlippedBit) {
+TEST(SegmentFormat, IndexRoundTripsAndDetectsEveryFlippedBit) {
   std::string bytes(IndexHeader::kSize, '\0');
   IndexHeader{QueueId{42}, Sequence{7}}.encode(bytes.data());
   EXPECT_EQ(*IndexHeader::decode(bytes), (IndexHeader{QueueId{42}, Sequence{7}}));
   expect_every_flip_refused(bytes,
                             [](const std::string& b) { return !IndexHeader::decode(b).is_ok(); });
   const IndexEntry entry{3, 4096, 17, IndexEntry::kValid};
-  std::string place(IndexEntry::kSize, '\0');
-  entry.encode(place.data(), Sequence{7});
-  EXPECT_EQ(*IndexEntry::decode(place.data(), Sequence{7}), entry);
-  expect_every_flip_refused(place, [](const std::string& b) {
+  std::string encoded(IndexEntry::kSize, '\0');
+  entry.encode(encoded.data(), Sequence{7});
+  EXPECT_EQ(*IndexEntry::decode(encoded.data(), Sequence{7}), entry);
+  expect_every_flip_refused(encoded, [](const std::string& b) {
     return !IndexEntry::decode(b.data(), Sequence{7}).has_value();
   });
 }
 
-TEST(SegmentFormat, FileNamesSortAsTheirNumbersDo) {
+TEST(SegmentFormat, FileNamesSortInSequenceOrder) {
   EXPECT_EQ(segment_file_name(Sequence{42}, ".data"), "00000000000000000042.data");
   EXPECT_LT(segment_file_name(Sequence{99}, ".data"), segment_file_name(Sequence{100}, ".data"));
   EXPECT_EQ(segment_of_file_name("00000000000000000042.data", ".data"), SegmentName(Sequence{42}));
@@ -117,7 +117,7 @@ TEST(SegmentFormat, DirectoryNamesAreSafeAndUniqueForAnyQueueName) {
   EXPECT_EQ(queue_directory_name("a/b", QueueId{5}), "a%2Fb-5");
   EXPECT_EQ(queue_directory_name(std::string("a\0b", 3), QueueId{5}), "a%00b-5");
   EXPECT_EQ(queue_directory_name("", QueueId{5}), "-5");
-  // Names that a file system may take for the same differ in more than their capitals.
+  // Uppercase letters are encoded, for case-insensitive file systems.
   EXPECT_EQ(queue_directory_name("Orders", QueueId{5}), "%4Frders-5");
   const std::string longest =
       queue_directory_name(std::string(255, '\xF0'), QueueId{kQueueIdLimit - 1});
@@ -127,7 +127,7 @@ TEST(SegmentFormat, DirectoryNamesAreSafeAndUniqueForAnyQueueName) {
   EXPECT_FALSE(queue_of_directory_name("lost+found").has_value());
 }
 
-TEST(SegmentFormat, TheLanesOfAQueueHaveDirectoriesOfTheirOwn) {
+TEST(SegmentFormat, EachLaneHasItsOwnDirectory) {
   const QueueId lane = lane_id(QueueId{7}, 200);
   EXPECT_EQ(queue_of_lane(lane), QueueId{7});
   EXPECT_EQ(priority_of_lane(lane), 200u);

@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include <string>
-#include <thread>
 
+#include "tests/fakes/eventually.h"
 #include "tests/storage/store/segment_fixture.h"
 
 namespace segue::storage {
@@ -12,19 +12,19 @@ namespace {
 
 constexpr QueueId kRead{7};
 constexpr std::size_t kBody = 4000;
-constexpr std::uint64_t kQueued = 2000;  // 8 MB: several pieces for each load
+constexpr std::uint64_t kQueued = 2000;  // 8 MB, so that loads span several chunks
 
-/// A queue on disk that is read as a real one is, with the next piece read meanwhile.
-class ReadAheadOfPieces : public ::testing::Test {
+/// A stored queue that is read with prefetching enabled.
+class SegmentPrefetcherTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    life_.context().reads_ahead = true;
-    ASSERT_TRUE(life_.put(kRead, {run_of(1, kQueued, kBody)}).is_ok());
+    harness_.context().reads_ahead = true;
+    ASSERT_TRUE(harness_.put(kRead, {run_of(1, kQueued, kBody)}).is_ok());
   }
 
-  /// The next load, of so many bytes at most; the bodies are compared.
+  /// Loads about `bytes` of the next messages and verifies their bodies.
   void load(std::size_t bytes) {
-    const auto loaded = life_.get(kRead, next_, kQueued, bytes);
+    const auto loaded = harness_.get(kRead, next_, kQueued, bytes);
     ASSERT_TRUE(loaded.is_ok()) << loaded.status().message();
     EXPECT_TRUE(loaded->corrupt.empty());
     for (const MessageRun& run : loaded->runs) {
@@ -38,39 +38,39 @@ class ReadAheadOfPieces : public ::testing::Test {
   std::uint64_t reads() const { return files_.calls(FaultyFileSystem::kRead); }
 
   FaultyFileSystem files_;
-  SegmentLife life_{files_, 64 << 20};
+  SegmentLife harness_{files_, 64 << 20};
   std::uint64_t next_ = 1;
 };
 
-TEST_F(ReadAheadOfPieces, GivesEveryMessageOnceAndInOrder) {
+TEST_F(SegmentPrefetcherTest, ReturnsEveryMessageOnceAndInOrder) {
   for (std::size_t bytes = 100'000; next_ <= kQueued; bytes += 700'000) {
     load(bytes);
     ASSERT_FALSE(HasFatalFailure());
   }
 }
 
-TEST_F(ReadAheadOfPieces, WhatTheFileHasCountsWhenAPieceReadAheadIsDamaged) {
+TEST_F(SegmentPrefetcherTest, RereadsADamagedPrefetchedChunk) {
   load(100'000);
   std::string path;
   for (const std::string& each : files_.paths()) {
     if (each.ends_with(".data")) path = each;
   }
-  const std::uint64_t bit = 8 * 600'000;  // of what comes next
+  const std::uint64_t bit = 8 * 600'000;  // inside the next prefetched chunk
   files_.flip_bit(path, bit);
   const std::uint64_t before = reads();
   load(100'000);
-  // The index twice, the messages, and the piece behind them.
-  while (reads() < before + 4) std::this_thread::yield();
+  // Expect four reads: the index header, the index entries, the messages and the prefetch.
+  ASSERT_TRUE(eventually([&] { return reads() >= before + 4; }));
   files_.flip_bit(path, bit);
   load(1'000'000);
 }
 
-TEST_F(ReadAheadOfPieces, APieceThatCouldNotBeReadIsReadAgain) {
+TEST_F(SegmentPrefetcherTest, RereadsAChunkAfterAFailedPrefetch) {
   load(100'000);
   const std::uint64_t before = reads();
   files_.fail_call(4, Code::kIoError);
   load(100'000);
-  while (reads() < before + 4) std::this_thread::yield();
+  ASSERT_TRUE(eventually([&] { return reads() >= before + 4; }));
   load(1'000'000);
 }
 

@@ -31,12 +31,12 @@ RC_GTEST_PROP(SegmentSequences, BehavesAsASortedList, ()) {
   for (int i = 0; i < steps; ++i) {
     const auto gap = *rc::gen::element<std::uint64_t>(0, 0, 1, 5, 700, 65'536, 1'000'000);
     const auto length = *rc::gen::inRange<std::uint32_t>(1, 40);
-    // A comb of single sequences, long enough to become a bitmap now and then.
-    const auto teeth = *rc::gen::element<std::uint32_t>(0, 0, 0, 3, 2500);
+    // Add isolated sequences, sometimes enough to switch the block to a bitmap.
+    const auto isolated = *rc::gen::element<std::uint32_t>(0, 0, 0, 3, 2500);
     next += gap;
     sequences.append(Sequence{next}, length);
     for (std::uint32_t j = 0; j < length; ++j) model.push_back(next++);
-    for (std::uint32_t tooth = 0; tooth < teeth; ++tooth) {
+    for (std::uint32_t k = 0; k < isolated; ++k) {
       next += 2;
       sequences.append(Sequence{next}, 1);
       model.push_back(next++);
@@ -55,10 +55,10 @@ TEST(SegmentSequences, IsSmallWithoutHolesAndBoundedWithThem) {
   SegmentSequences dense;
   for (std::uint64_t i = 0; i < 1'000'000; i += 100) dense.append(Sequence{1 + i}, 100);
   EXPECT_LT(dense.memory_bytes(), 4096u);
-  SegmentSequences comb;
-  for (std::uint64_t i = 0; i < 1'000'000; ++i) comb.append(Sequence{1 + 2 * i}, 1);
-  EXPECT_LT(comb.memory_bytes(), 300'000u);  // 2.2 bits per message
-  EXPECT_EQ(comb.at(999'999), Sequence{1'999'999});
+  SegmentSequences sparse;
+  for (std::uint64_t i = 0; i < 1'000'000; ++i) sparse.append(Sequence{1 + 2 * i}, 1);
+  EXPECT_LT(sparse.memory_bytes(), 300'000u);  // 2.2 bits per message
+  EXPECT_EQ(sparse.at(999'999), Sequence{1'999'999});
 }
 
 RC_GTEST_PROP(SegmentValidity, BehavesAsAListOfFlags, ()) {

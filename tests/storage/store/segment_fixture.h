@@ -17,10 +17,10 @@
 
 namespace segue::storage {
 
-/// The queue of tests that need only one.
+/// The queue id for single-queue tests.
 inline constexpr QueueId kQueue{7};
 
-/// A batch of messages with these bodies; the header of each is "h" and the body's length modulo 3.
+/// Builds a batch from `bodies`. Each header is "h" followed by the body's length modulo 3.
 inline MessageBatchPtr batch_of(const std::vector<std::string>& bodies) {
   MessageBatchBuilder builder;
   for (const std::string& body : bodies) {
@@ -33,7 +33,7 @@ inline MessageBatchPtr batch_of(const std::vector<std::string>& bodies) {
       .value();
 }
 
-/// What the message with this sequence has as its body in these tests.
+/// Returns the deterministic test body for `sequence`. A `size` of 0 selects a short, varying size.
 inline std::string body_of(std::uint64_t sequence, std::size_t size = 0) {
   std::string body = "message " + std::to_string(sequence) + " ";
   if (size == 0) size = body.size() + sequence % 40;
@@ -42,14 +42,15 @@ inline std::string body_of(std::uint64_t sequence, std::size_t size = 0) {
   return body;
 }
 
-/// Messages first..last with their bodies, as one run.
+/// Builds one run of the messages [first, last].
 inline MessageRun run_of(std::uint64_t first, std::uint64_t last, std::size_t size = 0) {
   std::vector<std::string> bodies;
   for (std::uint64_t s = first; s <= last; ++s) bodies.push_back(body_of(s, size));
   return {Sequence{first}, batch_of(bodies), 0, static_cast<std::uint32_t>(last - first + 1)};
 }
 
-/// One life of a SegmentStore on a faulty file system, without a log, everything inline.
+/// Recovers and runs a SegmentStore with no WAL and no background thread. To simulate a restart,
+/// create another instance on the same file system.
 class SegmentLife {
  public:
   explicit SegmentLife(FaultyFileSystem& files, std::uint64_t segment_bytes = 4096)
@@ -105,7 +106,7 @@ class SegmentLife {
     }
     return job.status();
   }
-  /// Everything valid, as (sequence, body), read to the end. Corrupt ones have the body "CORRUPT".
+  /// Loads all valid messages as (sequence, body). A corrupt message has the body "CORRUPT".
   std::vector<std::pair<std::uint64_t, std::string>> all(QueueId queue) {
     std::vector<std::pair<std::uint64_t, std::string>> messages;
     for (std::uint64_t from = 1; from < 1'000'000;) {
@@ -145,7 +146,7 @@ class SegmentLife {
   std::vector<RecoveredShard> shards_;
 };
 
-/// The messages [first, last] as SegmentLife::all() gives them.
+/// Returns the result that all() should give for the messages [first, last].
 inline std::vector<std::pair<std::uint64_t, std::string>> expected(std::uint64_t first,
                                                                    std::uint64_t last,
                                                                    std::size_t size = 0) {
