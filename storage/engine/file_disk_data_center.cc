@@ -153,6 +153,8 @@ std::vector<Committed> FileDiskDataCenter::poll() {
   if (wal_ == nullptr) return {};  // the log is being replayed
   auto committed = wal_->poll();
   if (collector_) collector_->poll(now());
+  // The WAL may have taken the space of the released GC reserve, and would keep it as a spare file.
+  if (collector_ && collector_->take_space_request()) wal_->give_up_spare_file();
   if (scrubber_) scrubber_->poll(now());
   backup_->poll(now());
   prepare_wal_files();

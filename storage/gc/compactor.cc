@@ -342,6 +342,7 @@ void Compactor::end_copy() {
     if (copier.status().code() == Code::kNoSpace) {
       max_copy_bytes_ = copy->planned_bytes / 2;
       if (has_reserve_) next_scan_ = now_;  // retry before other writers use the freed space
+      needs_space_ = !has_reserve_;
       release_reserve();
     }
     store_.end_collecting(plan);

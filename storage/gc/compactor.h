@@ -7,6 +7,7 @@
 #include <optional>
 #include <set>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/base/clock.h"
@@ -50,6 +51,8 @@ class Compactor {
 
   /// Frees the reserved disk space. Call when a copy or a checkpoint fails with NO_SPACE.
   void release_reserve();
+  /// Returns true if, since the previous call, a copy ran out of space with no reserve to release.
+  bool take_space_request() { return std::exchange(needs_space_, false); }
   /// Returns and clears the list of shards that need a checkpoint before collection can continue.
   std::vector<ShardId> take_wanted_checkpoints();
   GcStats stats() const;
@@ -123,6 +126,7 @@ class Compactor {
   int removing_ = 0;
   std::shared_ptr<GcReserve> reserve_;  // used by background jobs; null if disabled
   bool has_reserve_ = false;
+  bool needs_space_ = false;
   bool filling_reserve_ = false;
   TimePoint next_reserve_{};
 };

@@ -104,7 +104,8 @@ void WalFiles::count_recyclable() {
 }
 
 bool WalFiles::wants_preparation() const {
-  const bool work = recyclable_.load(std::memory_order_relaxed) > 0 ||
+  const bool work = give_up_spare_.load(std::memory_order_relaxed) ||
+                    recyclable_.load(std::memory_order_relaxed) > 0 ||
                     prepared_bytes_.load(std::memory_order_relaxed) < wanted_bytes_;
   if (!work) return false;
   return !is_short_of_space() ||
@@ -262,7 +263,9 @@ Status WalFiles::fill(File& file) {
 }
 
 Status WalFiles::drop_surplus() {
-  while (spares_.size() > options_.spare_files) {
+  std::size_t keep = std::min<std::size_t>(spares_.size(), options_.spare_files);
+  if (give_up_spare_.exchange(false) && keep > 0) --keep;
+  while (spares_.size() > keep) {
     SEGUE_RETURN_IF_ERROR(files_.remove(path_of(spares_.back().name)));
     spares_.pop_back();
   }

@@ -48,6 +48,8 @@ class WalFiles {
   /// Recycles released files, then prepares files until there are enough. Returns immediately if
   /// another thread is already doing so.
   void prepare();
+  /// Makes the next prepare() delete one spare file, if there is one. Thread-safe.
+  void give_up_spare() { give_up_spare_.store(true); }
   /// Returns the next file to write, preparing it on this thread if no other thread is. On a full
   /// disk, retries about once a second and fails only when `stopping` is set.
   Result<PreparedWalFile> take(const std::atomic<bool>& stopping);
@@ -113,6 +115,7 @@ class WalFiles {
   std::string problem_;
   std::uint64_t wakes_ = 0;
   std::atomic<std::uint64_t> prepared_bytes_{0};
+  std::atomic<bool> give_up_spare_{false};
   std::atomic<std::uint64_t> recyclable_{0};  // files in released_ that are below keep_from_
   std::atomic<bool> short_{false};
   std::atomic<std::int64_t> retry_at_{0};  // time on clock_, in nanoseconds

@@ -90,6 +90,8 @@ class WalWriter {
   /// normally runs on the background thread. Must not be called after stop(). Failures surface
   /// through append() and usage() until a later call succeeds.
   void prepare_files() { files_.prepare(); }
+  /// Frees disk space by deleting one spare file in the next prepare_files(). Prepared files stay.
+  void give_up_spare_file() { files_.give_up_spare(); }
 
   /// Syncs all queued records, marks a clean shutdown and joins the WAL thread. Only poll() may
   /// follow. Returns NO_SPACE or IO_ERROR if records could not be written.

@@ -435,7 +435,11 @@ TEST(SegmentGcCrash, RetriesStoresInOrderWhenTheirFailuresArriveSeparately) {
 }
 
 TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
-  for (std::uint64_t seed = 1; seed <= seeds(10); ++seed) {
+  // With seed 35 a checkpoint needs the GC reserve. With seed 70 the WAL takes the released
+  // reserve.
+  std::set<std::uint64_t> all_seeds{35, 70};
+  for (std::uint64_t seed = 1; seed <= seeds(10); ++seed) all_seeds.insert(seed);
+  for (const std::uint64_t seed : all_seeds) {
     std::printf("seed %d\n", static_cast<int>(seed));
     FaultyFileSystem files;
     Workload workload(seed, Workload::Kind::kGarbage);
