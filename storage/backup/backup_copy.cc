@@ -141,12 +141,12 @@ Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
   auto read = (*index)->read(0, head, sizeof head);
   if (!read.is_ok()) return read.status();
   const auto header = IndexHeader::decode({head, *read});
-  if (!header.is_ok() || *index_size < IndexEntry::place(1, header->timed)) return size;
+  if (!header.is_ok() || *index_size < IndexEntry::file_offset(1, header->timed)) return size;
   const std::size_t entry_bytes = IndexEntry::size(header->timed);
   const auto last =
       static_cast<std::uint32_t>((*index_size - IndexHeader::kSize) / entry_bytes - 1);
   char bytes[MessageRecord::kTimedSize];
-  read = (*index)->read(IndexEntry::place(last, header->timed), bytes, entry_bytes);
+  read = (*index)->read(IndexEntry::file_offset(last, header->timed), bytes, entry_bytes);
   if (!read.is_ok()) return read.status();
   const auto entry = *read == entry_bytes ? IndexEntry::decode(bytes, name->first, header->timed)
                                           : std::optional<IndexEntry>();

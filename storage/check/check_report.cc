@@ -30,7 +30,7 @@ std::optional<std::uint64_t> offset_in(std::string_view message) {
 
 void CheckReport::add(CheckFinding finding) {
   (finding.kind == CheckFinding::Kind::kProblem ? totals_.problems : totals_.notes) += 1;
-  finding.file = below_root(finding.file);
+  finding.file = relative_path(finding.file);
   if (finding.file != last_.file || finding.kind != last_.kind) end_of_file();
   last_ = finding;
   if (++in_file_ <= kMostPerFile && found_) found_(finding);
@@ -72,7 +72,7 @@ void CheckReport::bytes(std::uint64_t count) {
   tell_progress();
 }
 
-std::string CheckReport::below_root(const std::string& path) const {
+std::string CheckReport::relative_path(const std::string& path) const {
   if (path.starts_with(root_ + "/")) return path.substr(root_.size() + 1);
   return path;
 }

@@ -83,7 +83,7 @@ class CheckReport {
   void tell_progress() {
     if (progress_) progress_(totals_);
   }
-  std::string below_root(const std::string& path) const;
+  std::string relative_path(const std::string& path) const;
 
   const std::string root_;
   const Found found_;

@@ -214,7 +214,7 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
   const std::string path = directory + "/checkpoint";
   auto checkpoint = read_checkpoint(files_, directory);
   if (checkpoint.is_ok() && checkpoint->has_value() && (*checkpoint)->shard != shard) {
-    checkpoint = another_shards(path, (*checkpoint)->shard);
+    checkpoint = wrong_shard_error(path, (*checkpoint)->shard);
   }
   if (!checkpoint.is_ok()) {
     report_.file();

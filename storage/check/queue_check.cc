@@ -62,10 +62,10 @@ class QueueCheck {
           find_hiding_files(context_, named_.id, queue_.directory, checkpointed, *copies);
       if (!hiding.is_ok()) report_.problem(queue_.directory, hiding.status());
       for (const std::string& path : hiding.is_ok() ? *hiding : std::vector<std::string>()) {
-        report_.problem(path, hides_a_copy(path));
+        report_.problem(path, hidden_copy_error(path));
         std::find_if(checkpointed.begin(), checkpointed.end(), [&](const NamedSegment& one) {
           return path.ends_with(segment_file_name(one.segment.name(), ".data"));
-        })->there = false;
+        })->present = false;
       }
     }
     return choose_segments(std::move(checkpointed),

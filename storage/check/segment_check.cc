@@ -26,7 +26,7 @@ const char* IndexCursor::raw(std::uint32_t ordinal) {
   window_first_ = ordinal;
   window_.resize(std::min(kCheckedAtOnce, count_ - ordinal) * IndexEntry::size(timed_));
   const auto read =
-      index_->read(IndexEntry::place(ordinal, timed_), window_.data(), window_.size());
+      index_->read(IndexEntry::file_offset(ordinal, timed_), window_.data(), window_.size());
   window_.resize(read.is_ok() ? *read : 0);
   return in_window();
 }
@@ -98,13 +98,13 @@ Status SegmentCheck::open() {
   // A header that is damaged is told of later.
   const auto timed = index_is_timed(*index_);
   index_timed_ = timed.is_ok() && *timed;
-  report_.bytes(std::min(index_bytes_, IndexEntry::place(named_.messages, index_timed_)));
+  report_.bytes(std::min(index_bytes_, IndexEntry::file_offset(named_.messages, index_timed_)));
   return {};
 }
 
 void SegmentCheck::check_index_header() {
   if (index_ == nullptr) return;
-  const std::uint64_t expected = IndexEntry::place(named_.messages, index_timed_);
+  const std::uint64_t expected = IndexEntry::file_offset(named_.messages, index_timed_);
   if (index_bytes_ < expected) {
     report_.add(in_index(index_bytes_, "is cut short: the checkpoint names " +
                                            counted(named_.messages, "message") + ", " +
@@ -232,7 +232,7 @@ bool SegmentCheck::damaged_record() {
 void SegmentCheck::check_entry(const IndexEntry& expected) {
   const char* const raw = entries_->raw(ordinal_);
   if (raw == nullptr) return;  // told with the index's size, or its absence
-  const std::uint64_t place = IndexEntry::place(ordinal_, index_timed_);
+  const std::uint64_t place = IndexEntry::file_offset(ordinal_, index_timed_);
   auto entry = IndexEntry::decode(raw, named_.first, index_timed_);
   if (entry) {
     unsettled_ += entry->valid();
@@ -271,7 +271,7 @@ void SegmentCheck::check_flags() {
 /// Whether the entry is the beginning of one that it can have been and the end of the other, cut
 /// where a sector ends.
 bool SegmentCheck::is_half_written(const IndexEntry& expected, const char* raw) const {
-  const std::uint64_t place = IndexEntry::place(ordinal_, index_timed_);
+  const std::uint64_t place = IndexEntry::file_offset(ordinal_, index_timed_);
   const std::size_t size = IndexEntry::size(index_timed_);
   const std::uint64_t boundary = place / kSector * kSector + kSector;
   if (boundary >= place + size) return false;

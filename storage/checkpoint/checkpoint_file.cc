@@ -203,7 +203,7 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
   return {};
 }
 
-Status another_shards(const std::string& path, ShardId shard) {
+Status wrong_shard_error(const std::string& path, ShardId shard) {
   return Status(
       Code::kCorruption,
       fmt::format("{}: belongs to shard {} (see offset 12); shard directories or checkpoints were "

@@ -59,7 +59,7 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
                         const std::function<void(const Status&)>& fatal);
 
 /// Returns the CORRUPTION error for a checkpoint of `shard` found in another shard's directory.
-Status another_shards(const std::string& path, ShardId shard);
+Status wrong_shard_error(const std::string& path, ShardId shard);
 
 /// Returns the checkpoint in `directory`, or nullopt if there is none. A CORRUPTION error names the
 /// file and offset.

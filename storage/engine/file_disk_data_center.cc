@@ -102,7 +102,7 @@ void FileDiskDataCenter::write_log_ends() {
   end_log_ends(put_log_ends(log_ends_.noted()));
 }
 
-FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(const LogNote& note) const {
+FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(const WalMarks& note) const {
   LogEndsWritten written{log_ends_.write(note)};
   // Stale marks would prevent recycling the WAL file they name, and the disk may be full.
   if (!written.status) written.removed = log_ends_.remove().is_ok();
@@ -306,7 +306,7 @@ std::vector<ShardId> FileDiskDataCenter::take_wanted_checkpoints() {
 
 namespace {
 
-StoredSegment::State state_of(const SegmentFigures& segment) {
+StoredSegment::State state_of(const SegmentUsage& segment) {
   if (segment.work == SegmentWork::kCompacting) return StoredSegment::State::kCompacting;
   if (segment.work == SegmentWork::kMerging) return StoredSegment::State::kMerging;
   switch (segment.state) {
@@ -332,7 +332,7 @@ std::vector<StoredSegment> FileDiskDataCenter::segments(QueueId queue, Sequence 
   auto at = std::upper_bound(all.begin(), all.end(), after,
                              [](Sequence s, const auto& segment) { return s < segment->first; });
   for (; at != all.end() && found.size() < limit; ++at) {
-    const SegmentFigures figures = figures_of(**at);
+    const SegmentUsage figures = segment_usage(**at);
     found.push_back({figures.first, figures.last, (*at)->generation, state_of(figures),
                      figures.bytes, figures.valid_bytes, figures.messages, figures.valid,
                      (*at)->expires_ms(rule)});

@@ -109,7 +109,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
   /// Writes the high-water marks synchronously.
   void write_log_ends();
   /// Writes the `log_ends` file, or deletes it if the write fails. Callable from any thread.
-  LogEndsWritten put_log_ends(const LogNote& note) const;
+  LogEndsWritten put_log_ends(const WalMarks& note) const;
   /// Pins the WAL files named by both the old and the new marks until the new marks are durable.
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);

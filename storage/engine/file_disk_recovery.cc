@@ -49,7 +49,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   SEGUE_RETURN_IF_ERROR(replay_log(*shards, *log, replay));
   readings.replaying = now() - replaying;
   segment_recovery.finish();
-  SEGUE_RETURN_IF_ERROR(log_ends_.expect_no_file_behind(*log));
+  SEGUE_RETURN_IF_ERROR(log_ends_.lower_file_mark(*log));
   auto writer = WalWriter::open(files_, wal_options(), *log);
   if (!writer.is_ok()) return writer.status();
   wal_ = std::move(*writer);

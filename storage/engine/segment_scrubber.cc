@@ -132,7 +132,7 @@ class SegmentScrubber::Scan {
         MessageRecord::checksum_payload(record->payload(*bytes), queue) == record->payload_checksum;
     if (!intact) {
       damaged.push_back({segment_.queue->shard, queue, segment_.queue_name, sequence,
-                         worker_.quarantine.below_root(segment_.queue->data_path(segment_.name)),
+                         worker_.quarantine.relative_path(segment_.queue->data_path(segment_.name)),
                          entry.data_offset, std::string(*bytes)});
     }
     return {};

@@ -249,32 +249,32 @@ bool Compactor::begin_step(QueueId queue) {
   if (reserve_ != nullptr && !has_reserve_ && !filling_reserve_ && now_ >= next_reserve_) {
     fill_reserve();
   }
-  std::vector<SegmentFigures> figures;
-  figures.reserve(table->segments().size());
+  std::vector<SegmentUsage> usage;
+  usage.reserve(table->segments().size());
   garbage_ = 0;
   for (const auto& segment : table->segments()) {
-    figures.push_back(figures_of(*segment));
-    garbage_ += figures.back().garbage();
+    usage.push_back(segment_usage(*segment));
+    garbage_ += usage.back().garbage();
   }
   const GcThresholds configured = thresholds_of(queue);
-  const bool over_bound = exceeds_space_bound(figures, configured);
+  const bool over_bound = exceeds_space_bound(usage, configured);
   set_debt(queue, over_bound ? garbage_ : 0);
   if (paused_.contains(queue)) return false;
   const bool requested = forced_.contains(queue);
   const GcThresholds thresholds = requested ? forced(configured) : configured;
-  const bool needs_checkpoint = waits_for_checkpoint(figures, thresholds);
+  const bool needs_checkpoint = waits_for_checkpoint(usage, thresholds);
   const std::uint64_t earned = 2 * stats_.reclaimed_bytes;
   const std::uint64_t credit = earned - std::min(earned, stats_.copied_bytes);
-  const auto step = next_gc_step(figures, thresholds, credit, max_copy_bytes_);
+  const auto step = next_gc_step(usage, thresholds, credit, max_copy_bytes_);
   if (!step && !needs_checkpoint) {
     forced_.erase(queue);
     deferred_.erase(queue);
-    if (next_gc_step(figures, configured, kNoLimit)) awaiting_credit_.insert(queue);
+    if (next_gc_step(usage, configured, kNoLimit)) awaiting_credit_.insert(queue);
     return false;
   }
   // Within the space bound, wait for consumers to stop: they may be about to settle the messages
   // that the step would copy.
-  const bool urgent = over_bound || requested || has_oversized(figures, configured);
+  const bool urgent = over_bound || requested || has_oversized(usage, configured);
   if (!urgent && !is_quiet(queue, *table)) return false;
   if (needs_checkpoint) wanted_checkpoints_.insert(store_.shard_of(queue));
   if (!step) return false;
@@ -288,7 +288,7 @@ bool Compactor::begin_step(QueueId queue) {
   copy_ = std::make_shared<Copy>(context_, store_.worker(), std::move(plan));
   copy_->planned_bytes = step->copied_bytes;
   for (std::size_t i = step->first; i < step->first + step->count; ++i) {
-    copy_->source_bytes += figures[i].bytes;
+    copy_->source_bytes += usage[i].bytes;
   }
   if (allowance_ >= kMinSliceBytes) begin_slice();
   return true;

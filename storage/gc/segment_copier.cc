@@ -175,7 +175,7 @@ void SegmentCopier::add_record(const CopySource& source, const IndexEntry& entry
       MessageRecord::checksum_payload(record->payload(bytes), queue) == record->payload_checksum;
   if (!intact) {
     damaged_.push_back({plan_.queue->shard, queue, plan_.queue_name, sequence,
-                        reader_.quarantine().below_root(plan_.queue->data_path(source.name)),
+                        reader_.quarantine().relative_path(plan_.queue->data_path(source.name)),
                         entry.data_offset, std::string(bytes)});
   }
   IndexEntry copied;

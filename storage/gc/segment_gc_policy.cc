@@ -26,25 +26,25 @@ bool better(const GcStep& one, const GcStep& other) {
          static_cast<double>(other.reclaimed_bytes) * static_cast<double>(one.copied_bytes + 1);
 }
 
-bool is_oversized(const SegmentFigures& segment, const GcThresholds& thresholds) {
+bool is_oversized(const SegmentUsage& segment, const GcThresholds& thresholds) {
   // A segment with a single message cannot be split.
   return segment.state == SegmentState::kSealed && segment.valid > 1 &&
          segment.data_bytes > thresholds.segment_bytes + SegmentFooter::kSize;
 }
 
-bool is_garbage(const SegmentFigures& segment, const GcThresholds& thresholds) {
+bool is_garbage(const SegmentUsage& segment, const GcThresholds& thresholds) {
   const bool large =
       segment.bytes > thresholds.min_bytes || segment.messages > thresholds.min_messages;
   return large && segment.valid_bytes * 100 < segment.bytes * thresholds.valid_percent;
 }
 
-bool is_mostly_garbage(const SegmentFigures& segment) {
+bool is_mostly_garbage(const SegmentUsage& segment) {
   return segment.valid_bytes < segment.garbage();
 }
 
 class StepSelector {
  public:
-  StepSelector(std::span<const SegmentFigures> segments, const GcThresholds& thresholds,
+  StepSelector(std::span<const SegmentUsage> segments, const GcThresholds& thresholds,
                std::uint64_t max_bytes)
       : segments_(segments), thresholds_(thresholds), max_bytes_(max_bytes) {}
 
@@ -77,7 +77,7 @@ class StepSelector {
   }
 
   void offer_one(std::size_t at) {
-    const SegmentFigures& segment = segments_[at];
+    const SegmentUsage& segment = segments_[at];
     if (segment.state == SegmentState::kFull) return;  // a checkpoint must seal it first
     // A sealed segment with no valid message is deleted without a GC step.
     if (segment.state == SegmentState::kSealed && segment.valid == 0) return;
@@ -92,7 +92,7 @@ class StepSelector {
     std::uint64_t largest = 0;
     const std::size_t end = std::min(segments_.size(), first + kMaxMerged);
     for (std::size_t i = first; i < end; ++i) {
-      const SegmentFigures& segment = segments_[i];
+      const SegmentUsage& segment = segments_[i];
       const std::uint64_t range = segment.last.value - segments_[first].first.value;
       if (segment.state != SegmentState::kSealed || segment.valid == 0 ||
           step.copied_bytes + segment.valid_bytes > limit ||
@@ -114,7 +114,7 @@ class StepSelector {
     }
   }
 
-  const std::span<const SegmentFigures> segments_;
+  const std::span<const SegmentUsage> segments_;
   const GcThresholds& thresholds_;
   const std::uint64_t max_bytes_;
   std::optional<GcStep> best_;
@@ -124,57 +124,56 @@ class StepSelector {
 
 }  // namespace
 
-SegmentFigures figures_of(const Segment& segment) {
-  SegmentFigures figures;
-  figures.first = segment.first;
-  figures.last = segment.last();
-  figures.state = segment.state;
-  figures.work = segment.work;
-  figures.bytes = segment.disk_bytes();
-  figures.data_bytes = segment.data_bytes;
-  figures.messages = segment.messages();
-  figures.valid = segment.validity.valid();
-  if (figures.valid == 0) return figures;
+SegmentUsage segment_usage(const Segment& segment) {
+  SegmentUsage usage;
+  usage.first = segment.first;
+  usage.last = segment.last();
+  usage.state = segment.state;
+  usage.work = segment.work;
+  usage.bytes = segment.disk_bytes();
+  usage.data_bytes = segment.data_bytes;
+  usage.messages = segment.messages();
+  usage.valid = segment.validity.valid();
+  if (usage.valid == 0) return usage;
   const std::uint64_t fixed =
       SegmentHeader::kSize + (segment.state == SegmentState::kSealed ? SegmentFooter::kSize : 0);
   // Assume that every record of a timed segment has an arrival time; nearly all do.
   const std::uint64_t head = MessageRecord::size(segment.timed);
   const std::uint64_t records =
-      std::min(head * figures.messages, segment.data_bytes - fixed - segment.body_bytes);
+      std::min(head * usage.messages, segment.data_bytes - fixed - segment.body_bytes);
   // Use the average message header size, because individual sizes are not tracked.
   const std::uint64_t headers = segment.data_bytes - fixed - records - segment.body_bytes;
-  figures.valid_bytes = fixed + IndexEntry::place(figures.valid, segment.timed) +
-                        records * figures.valid / figures.messages +
-                        headers * figures.valid / figures.messages + segment.valid_body_bytes;
-  return figures;
+  usage.valid_bytes = fixed + IndexEntry::file_offset(usage.valid, segment.timed) +
+                      records * usage.valid / usage.messages +
+                      headers * usage.valid / usage.messages + segment.valid_body_bytes;
+  return usage;
 }
 
-bool exceeds_space_bound(std::span<const SegmentFigures> segments, const GcThresholds& thresholds) {
+bool exceeds_space_bound(std::span<const SegmentUsage> segments, const GcThresholds& thresholds) {
   std::uint64_t bytes = 0;
   std::uint64_t valid = 0;
-  for (const SegmentFigures& segment : segments) {
+  for (const SegmentUsage& segment : segments) {
     bytes += segment.bytes;
     valid += segment.valid_bytes;
   }
   return bytes > 2 * valid + thresholds.slack_bytes;
 }
 
-bool has_oversized(std::span<const SegmentFigures> segments, const GcThresholds& thresholds) {
-  return std::any_of(segments.begin(), segments.end(), [&](const SegmentFigures& segment) {
+bool has_oversized(std::span<const SegmentUsage> segments, const GcThresholds& thresholds) {
+  return std::any_of(segments.begin(), segments.end(), [&](const SegmentUsage& segment) {
     return is_oversized(segment, thresholds);
   });
 }
 
-std::optional<GcStep> next_gc_step(std::span<const SegmentFigures> segments,
+std::optional<GcStep> next_gc_step(std::span<const SegmentUsage> segments,
                                    const GcThresholds& thresholds, std::uint64_t credit,
                                    std::uint64_t max_bytes) {
   return StepSelector(segments, thresholds, max_bytes).next(credit);
 }
 
-bool waits_for_checkpoint(std::span<const SegmentFigures> segments,
-                          const GcThresholds& thresholds) {
+bool waits_for_checkpoint(std::span<const SegmentUsage> segments, const GcThresholds& thresholds) {
   const bool beyond = exceeds_space_bound(segments, thresholds);
-  return std::any_of(segments.begin(), segments.end(), [&](const SegmentFigures& segment) {
+  return std::any_of(segments.begin(), segments.end(), [&](const SegmentUsage& segment) {
     return segment.state == SegmentState::kFull && segment.valid > 0 &&
            (is_garbage(segment, thresholds) || (beyond && is_mostly_garbage(segment)));
   });

@@ -11,7 +11,7 @@
 namespace segue::storage {
 
 /// The policy's view of a segment. Byte counts include record and index overhead.
-struct SegmentFigures {
+struct SegmentUsage {
   Sequence first;
   Sequence last;
   SegmentState state = SegmentState::kSealed;
@@ -26,13 +26,13 @@ struct SegmentFigures {
 };
 
 /// Computes the policy's view of `segment`.
-SegmentFigures figures_of(const Segment& segment);
+SegmentUsage segment_usage(const Segment& segment);
 
 /// Returns true if the segments exceed the space bound: twice their valid bytes plus `slack_bytes`.
-bool exceeds_space_bound(std::span<const SegmentFigures> segments, const GcThresholds& thresholds);
+bool exceeds_space_bound(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
 /// Returns true if a sealed segment is larger than `segment_bytes` and can be split.
-bool has_oversized(std::span<const SegmentFigures> segments, const GcThresholds& thresholds);
+bool has_oversized(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
 struct GcStep {
   enum class Kind {
@@ -63,10 +63,10 @@ struct GcStep {
 ///
 /// When no step is left and no checkpoint is needed, the queue is within its space bound.
 std::optional<GcStep> next_gc_step(
-    std::span<const SegmentFigures> segments, const GcThresholds& thresholds, std::uint64_t credit,
+    std::span<const SegmentUsage> segments, const GcThresholds& thresholds, std::uint64_t credit,
     std::uint64_t max_bytes = std::numeric_limits<std::uint64_t>::max());
 
 /// Returns true if a full segment is worth collecting but must first be sealed by a checkpoint.
-bool waits_for_checkpoint(std::span<const SegmentFigures> segments, const GcThresholds& thresholds);
+bool waits_for_checkpoint(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
 }  // namespace segue::storage

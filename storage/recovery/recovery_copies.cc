@@ -102,7 +102,7 @@ SegmentChoice choose_segments(std::vector<NamedSegment> named, std::vector<Found
   std::vector<Source> sources(named.begin(), named.end());
   for (const FoundCopy& copy : copies) {
     const bool missing = std::any_of(sources.begin(), sources.end(), [&](const Source& source) {
-      return source.is_source_of(copy) && !source.named.there;
+      return source.is_source_of(copy) && !source.named.present;
     });
     if (!missing) {
       choice.discarded.push_back(copy.segment.name());
@@ -110,7 +110,7 @@ SegmentChoice choose_segments(std::vector<NamedSegment> named, std::vector<Found
     }
     std::erase_if(sources, [&](Source& source) {
       if (!source.is_source_of(copy)) return false;
-      if (source.named.there) {
+      if (source.named.present) {
         choice.replaced.push_back(source.named.segment.name());
         return true;
       }
@@ -121,7 +121,7 @@ SegmentChoice choose_segments(std::vector<NamedSegment> named, std::vector<Found
   }
   for (const Source& source : sources) {
     const CheckpointSegment& segment = source.named.segment;
-    if (source.named.there) {
+    if (source.named.present) {
       choice.segments.push_back(segment);
     } else if (segment.valid > 0) {
       choice.missing.push_back(segment);
@@ -163,7 +163,7 @@ Result<std::vector<std::string>> find_hiding_files(SegmentContext& context, Queu
     const bool copied = std::any_of(copies.begin(), copies.end(), [&](const FoundCopy& copy) {
       return source.is_source_of(copy);
     });
-    if (!segment.there || !copied) continue;
+    if (!segment.present || !copied) continue;
     const SegmentName name = segment.segment.name();
     std::string path = directory + "/" + segment_file_name(name, ".data");
     const auto another = names_another_segment(context.files, path, queue, name);
@@ -186,7 +186,7 @@ Result<std::optional<HeaderName>> names_another_segment(FileSystem& files, const
   return another ? std::optional(HeaderName{header->queue, header->first}) : std::nullopt;
 }
 
-Status hides_a_copy(const std::string& path) {
+Status hidden_copy_error(const std::string& path) {
   return Status(
       Code::kCorruption,
       fmt::format(

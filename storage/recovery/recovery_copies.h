@@ -13,7 +13,7 @@ namespace segue::storage {
 /// A segment listed in the last checkpoint.
 struct NamedSegment {
   CheckpointSegment segment;
-  bool there = true;  // its data file exists
+  bool present = true;  // its data file exists
 };
 
 /// A complete garbage collection copy that the last checkpoint does not list.
@@ -63,6 +63,6 @@ Result<std::optional<HeaderName>> names_another_segment(FileSystem& files, const
                                                         QueueId queue, SegmentName name);
 
 /// Returns the CORRUPTION error for a file reported by find_hiding_files().
-Status hides_a_copy(const std::string& path);
+Status hidden_copy_error(const std::string& path);
 
 }  // namespace segue::storage

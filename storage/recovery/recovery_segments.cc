@@ -11,7 +11,7 @@
 #include "common/text/number_format.h"
 #include "storage/io/file_system.h"
 #include "storage/recovery/recovery_copies.h"
-#include "storage/recovery/segment_place.h"
+#include "storage/recovery/segment_identity.h"
 
 namespace segue::storage {
 
@@ -64,7 +64,7 @@ Status SegmentRecovery::recover_shard(ShardId shard, const std::string& director
   }
   const Checkpoint checkpoint = read->value_or(Checkpoint{shard, {}, {}, {}});
   if (checkpoint.shard != shard) {
-    return another_shards(directory + "/checkpoint", checkpoint.shard);
+    return wrong_shard_error(directory + "/checkpoint", checkpoint.shard);
   }
   RecoveredShard recovered{shard, checkpoint.applied, checkpoint.state, {}};
   const std::string queues = directory + "/queues";
@@ -96,14 +96,14 @@ Status SegmentRecovery::recover_queue(const std::string& parent, const Checkpoin
   for (const CheckpointSegment& segment : listed.segments) {
     const std::string data = segment_file_name(segment.name(), ".data");
     checkpointed.push_back({segment, contains(*names, data)});
-    if (checkpointed.back().there) continue;
+    if (checkpointed.back().present) continue;
     // The segment was fully settled after the checkpoint, replaced by a copy, or lost.
     context_.log.info("segment_was_removed",
                       {{"queue", listed.id}, {"path", files->directory + "/" + data}});
   }
   auto hiding = find_hiding_files(context_, listed.id, files->directory, checkpointed, *copies);
   if (!hiding.is_ok()) return hiding.status();
-  if (!hiding->empty()) return hides_a_copy(hiding->front());
+  if (!hiding->empty()) return hidden_copy_error(hiding->front());
   const SegmentChoice choice = choose_segments(std::move(checkpointed), std::move(*copies));
   for (const CheckpointSegment& segment : choice.missing) {
     recovered.missing.push_back(
@@ -175,7 +175,7 @@ Result<std::uint64_t> SegmentRecovery::plan_data_truncation(QueueFiles& queue,
   const std::string path = queue.data_path(listed.name());
   auto data = context_.files.open(path, OpenMode::kRead);
   if (!data.is_ok()) return data.status();
-  SEGUE_RETURN_IF_ERROR(check_place(queue, listed, **data));
+  SEGUE_RETURN_IF_ERROR(check_segment_identity(queue, listed, **data));
   auto size = (*data)->size();
   if (size.is_ok() && *size > listed.data_bytes && !listed.sealed)
     plan_truncation(path, listed.data_bytes);
@@ -228,7 +228,7 @@ Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegmen
   // An index with a damaged header is truncated when it is rebuilt.
   const auto timed = index_is_timed(index);
   segment.timed = timed.is_ok() && *timed;
-  const std::uint64_t expected = IndexEntry::place(listed.messages, segment.timed);
+  const std::uint64_t expected = IndexEntry::file_offset(listed.messages, segment.timed);
   if (timed.is_ok() && *size > expected) plan_truncation(path, expected);
   const Status scanned =
       scan_index(index, queue->id, listed.first, listed.messages, records_end(listed),
@@ -281,7 +281,8 @@ Status SegmentRecovery::write_rebuilt(QueueFiles& queue, const CheckpointSegment
   if (!index.is_ok()) return index.status();
   SEGUE_RETURN_IF_ERROR(write_index(**index, queue.id, listed.first, rebuilt.entries));
   const auto found = static_cast<std::uint32_t>(rebuilt.entries.size());
-  SEGUE_RETURN_IF_ERROR((*index)->truncate(IndexEntry::place(found, any_timed(rebuilt.entries))));
+  SEGUE_RETURN_IF_ERROR(
+      (*index)->truncate(IndexEntry::file_offset(found, any_timed(rebuilt.entries))));
   if (Status synced = (*index)->sync(); !synced.is_ok()) {
     context_.fatal(synced);
     return synced;

@@ -24,7 +24,7 @@ constexpr const char* kLostWalHint =
     "Files were removed, truncated or replaced by older copies. Nothing has been deleted; restore "
     "them from a backup. To accept the loss instead, run segue check --repair, which resets";
 
-std::string format(const LogNote& note) {
+std::string format(const WalMarks& note) {
   std::string lines =
       fmt::format("{}{}\n{}{}\n", kMarksTitle, kMarksVersion, kLastFile, note.last_file);
   for (const auto& [shard, index] : note.ends) {
@@ -45,7 +45,7 @@ std::optional<Number> take_number(std::string_view& text, std::string_view termi
   return number;
 }
 
-Result<LogNote> parse(const std::string& path, std::string_view text) {
+Result<WalMarks> parse(const std::string& path, std::string_view text) {
   const Status damaged(Code::kCorruption, path + ": is damaged");
   const auto lines = checked_lines(text);
   if (!lines || !lines->starts_with(kMarksTitle)) return damaged;
@@ -63,7 +63,7 @@ Result<LogNote> parse(const std::string& path, std::string_view text) {
   rest.remove_prefix(kLastFile.size());
   const auto last_file = take_number<std::uint64_t>(rest, "\n");
   if (!last_file) return damaged;
-  LogNote note;
+  WalMarks note;
   note.last_file = *last_file;
   while (rest.starts_with(kShardLine)) {
     rest.remove_prefix(kShardLine.size());
@@ -87,7 +87,7 @@ Status WalHighWaterMarks::load() {
   if (!size) return size.status();
   auto note = parse(path(), std::string_view(text).substr(0, *size));
   if (!note) return note.status();
-  noted_ = std::move(*note);
+  marks_ = std::move(*note);
   return {};
 }
 
@@ -96,12 +96,12 @@ Status WalHighWaterMarks::check(std::uint32_t shard_count,
                                 const RecoveredWal& log) const {
   SEGUE_RETURN_IF_ERROR(check_ends(shard_count, checkpoints, log.ends));
   // A later file counts only if it has records, not if it was merely preallocated.
-  const bool present = noted_.last_file == 0 || log.last_written > noted_.last_file ||
-                       std::binary_search(log.numbers.begin(), log.numbers.end(), noted_.last_file);
+  const bool present = marks_.last_file == 0 || log.last_written > marks_.last_file ||
+                       std::binary_search(log.numbers.begin(), log.numbers.end(), marks_.last_file);
   if (present) return {};
   return Status(Code::kCorruption,
                 fmt::format("{}/wal: WAL file {} is missing (last file with records: {}). {} {}",
-                            directory_, wal_file_name(noted_.last_file),
+                            directory_, wal_file_name(marks_.last_file),
                             log.last_written == 0 ? "none" : wal_file_name(log.last_written),
                             kLostWalHint, path()));
 }
@@ -111,7 +111,7 @@ Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
                                      const std::vector<Committed>& log) const {
   std::string problem;
   std::uint32_t others = 0;
-  for (const auto& [noted_shard, index] : noted_.ends) {
+  for (const auto& [noted_shard, index] : marks_.ends) {
     const ShardId shard = noted_shard;
     if (shard.value >= shard_count) continue;  // the catalog keeps its state in catalog.db
     const auto checkpoint =
@@ -139,11 +139,11 @@ Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
   return Status(Code::kCorruption, fmt::format("{}. {} {}", problem, kLostWalHint, path()));
 }
 
-Status WalHighWaterMarks::expect_no_file_behind(const RecoveredWal& log) {
+Status WalHighWaterMarks::lower_file_mark(const RecoveredWal& log) {
   const std::uint64_t last_used = log.files.empty() ? 0 : log.files.back().number;
-  if (noted_.last_file <= last_used) return {};
-  noted_.last_file = last_used;
-  if (write(noted_)) return {};
+  if (marks_.last_file <= last_used) return {};
+  marks_.last_file = last_used;
+  if (write(marks_)) return {};
   return remove();
 }
 
@@ -152,17 +152,17 @@ Status WalHighWaterMarks::remove() const {
   return files_.sync_directory(directory_);
 }
 
-bool WalHighWaterMarks::note(const LogNote& now) {
-  const LogNote before = noted_;
-  noted_.last_file = now.last_file;
+bool WalHighWaterMarks::note(const WalMarks& now) {
+  const WalMarks before = marks_;
+  marks_.last_file = now.last_file;
   for (const auto& [shard, index] : now.ends) {
-    LogIndex& noted = noted_.ends[shard];
+    LogIndex& noted = marks_.ends[shard];
     noted = std::max(noted, index);
   }
-  return noted_ != before;
+  return marks_ != before;
 }
 
-Status WalHighWaterMarks::write(const LogNote& noted) const {
+Status WalHighWaterMarks::write(const WalMarks& noted) const {
   const std::string temporary = path() + ".new";
   SEGUE_RETURN_IF_ERROR(files_.remove(temporary));
   auto file = files_.open(temporary, OpenMode::kReadWrite);

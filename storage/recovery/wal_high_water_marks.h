@@ -16,13 +16,13 @@
 namespace segue::storage {
 
 /// The minimum amount of WAL history that the next startup must find.
-struct LogNote {
+struct WalMarks {
   /// The WAL must reach at least this file number. Zero means that no WAL file is required.
   std::uint64_t last_file = 0;
   /// Each shard's highest durable log index, whether in the synced WAL, a checkpoint or catalog.db.
   std::map<ShardId, LogIndex> ends;
 
-  bool operator==(const LogNote&) const = default;
+  bool operator==(const WalMarks&) const = default;
 };
 
 /// Detects lost WAL files and checkpoints by recording the WAL's progress in a separate file,
@@ -36,20 +36,20 @@ class WalHighWaterMarks {
   /// Loads the marks. They stay empty if the file is missing or on an error: CORRUPTION, IO_ERROR,
   /// or INVALID_CONFIG for a newer format version.
   Status load();
-  const LogNote& noted() const { return noted_; }
+  const WalMarks& noted() const { return marks_; }
   /// Returns CORRUPTION if the required WAL file is missing, or if the checkpoint and WAL of one of
   /// the first `shard_count` shards end before its mark.
   Status check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
                const RecoveredWal& log) const;
   /// Lowers the file mark to the last WAL file that has records. Call before empty WAL files are
   /// recycled, because a crash could precede their replacement. Succeeds on a full disk.
-  Status expect_no_file_behind(const RecoveredWal& log);
+  Status lower_file_mark(const RecoveredWal& log);
 
   /// Updates the marks in memory; a shard's mark never decreases. Returns true if anything changed.
-  bool note(const LogNote& now);
+  bool note(const WalMarks& now);
   /// Replaces the file atomically. On failure the old file remains. May be called from any thread,
   /// but not concurrently.
-  Status write(const LogNote& noted) const;
+  Status write(const WalMarks& noted) const;
   /// Deletes the file, which disables the check and needs no disk space. Threading is as for
   /// write().
   Status remove() const;
@@ -61,7 +61,7 @@ class WalHighWaterMarks {
 
   FileSystem& files_;
   const std::string directory_;
-  LogNote noted_;
+  WalMarks marks_;
 };
 
 }  // namespace segue::storage

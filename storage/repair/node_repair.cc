@@ -106,7 +106,7 @@ Status NodeRepair::repair_catalog() {
     work_.cannot(path, damage.message() + ". This node leads the catalog. " + kCopyCatalog);
     return {};
   }
-  if (log_ends_.noted() == LogNote{}) {
+  if (log_ends_.noted() == WalMarks{}) {
     work_.cannot(path,
                  damage.message() +
                      ". Nothing tells whether this node leads the catalog, since log_ends is "
@@ -131,7 +131,7 @@ Status NodeRepair::read_checkpoints() {
     const std::string directory = work_.path_of("shards/" + std::to_string(number));
     auto read = read_checkpoint(work_.files(), directory);
     if (read.is_ok() && read->has_value() && (*read)->shard != shard) {
-      read = another_shards(directory + "/checkpoint", (*read)->shard);
+      read = wrong_shard_error(directory + "/checkpoint", (*read)->shard);
     }
     if (!read.is_ok() && read.status().code() != Code::kCorruption) return read.status();
     if (!read.is_ok()) SEGUE_RETURN_IF_ERROR(mend(shard, directory, read));
@@ -188,7 +188,7 @@ NodeRepair::Fit NodeRepair::fit_of(ShardId shard, const Checkpoint* checkpoint) 
   const std::uint64_t known = noted == log_ends_.noted().ends.end() ? 0 : noted->second.value;
   const std::uint64_t base = checkpoint == nullptr ? 0 : checkpoint->applied.value;
   // Any start makes the file that tells how far the log was.
-  Fit fit{LogIndex{std::max(base, known)}, {}, log_ends_.noted() == LogNote{}};
+  Fit fit{LogIndex{std::max(base, known)}, {}, log_ends_.noted() == WalMarks{}};
   std::uint64_t end = known;
   if (in_log != survey_.records.end()) {
     const std::uint64_t first = in_log->second.front().first;

@@ -414,10 +414,10 @@ class SegmentNames {
     const auto head = read(**opened, 0, IndexHeader::kSize);
     if (!size.is_ok() || !head.is_ok()) return false;
     const auto header = IndexHeader::decode(*head);
-    if (!header.is_ok() || *size < IndexEntry::place(1, header->timed)) return false;
+    if (!header.is_ok() || *size < IndexEntry::file_offset(1, header->timed)) return false;
     const std::size_t entry_bytes = IndexEntry::size(header->timed);
     const auto ordinal = static_cast<std::uint32_t>((*size - IndexHeader::kSize) / entry_bytes - 1);
-    const auto last = read(**opened, IndexEntry::place(ordinal, header->timed), entry_bytes);
+    const auto last = read(**opened, IndexEntry::file_offset(ordinal, header->timed), entry_bytes);
     if (!last.is_ok() || last->size() < entry_bytes) return false;
     const auto entry = IndexEntry::decode(last->data(), index.identity->first, header->timed);
     if (!entry) return false;

@@ -190,8 +190,8 @@ Status write_salvaged(FileSystem& files, QueueId queue, const std::string& direc
         files.open(directory + "/" + segment_file_name(name, ".index"), OpenMode::kReadWrite);
     if (!index.is_ok()) return index.status();
     SEGUE_RETURN_IF_ERROR(write_index(**index, queue, name.first, segment.entries));
-    SEGUE_RETURN_IF_ERROR(
-        (*index)->truncate(IndexEntry::place(segment.named.messages, any_timed(segment.entries))));
+    SEGUE_RETURN_IF_ERROR((*index)->truncate(
+        IndexEntry::file_offset(segment.named.messages, any_timed(segment.entries))));
     SEGUE_RETURN_IF_ERROR((*index)->sync());
   }
   if (segment.named.sealed && !segment.has_footer) {

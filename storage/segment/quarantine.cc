@@ -10,7 +10,7 @@ namespace segue::storage {
 Quarantine::Quarantine(SegmentContext& context, std::uint64_t max_bytes)
     : context_(context), path_(context.root + "/quarantine"), max_bytes_(max_bytes) {}
 
-std::string Quarantine::below_root(const std::string& path) const {
+std::string Quarantine::relative_path(const std::string& path) const {
   return path.starts_with(context_.root + "/") ? path.substr(context_.root.size() + 1) : path;
 }
 

@@ -36,7 +36,7 @@ class Quarantine {
   /// Returns the number of damaged messages discovered since startup, saved or not. Thread-safe.
   std::uint64_t found() const { return found_.load(std::memory_order_relaxed); }
   /// Returns `path` relative to the data directory.
-  std::string below_root(const std::string& path) const;
+  std::string relative_path(const std::string& path) const;
 
  private:
   using Key = std::pair<QueueId, Sequence>;

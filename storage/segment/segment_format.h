@@ -157,7 +157,7 @@ struct IndexEntry {
   static std::optional<IndexEntry> decode(const char* bytes, Sequence first,
                                           bool in_timed_index = false);
   /// Returns the file offset of entry number `ordinal`.
-  static std::uint64_t place(std::uint32_t ordinal, bool in_timed_index = false) {
+  static std::uint64_t file_offset(std::uint32_t ordinal, bool in_timed_index = false) {
     return IndexHeader::kSize + std::uint64_t{ordinal} * size(in_timed_index);
   }
 };

@@ -49,12 +49,14 @@ Status decode_entries(const File& index, Sequence segment, bool timed, std::uint
   for (std::uint32_t i = 0; i < available; ++i) {
     const auto entry = IndexEntry::decode(bytes.data() + i * size, segment, timed);
     if (!entry) {
-      return damaged(index, IndexEntry::place(first + i, timed), "an entry fails its checksum");
+      return damaged(index, IndexEntry::file_offset(first + i, timed),
+                     "an entry fails its checksum");
     }
     entries[i] = *entry;
   }
   if (available == count) return {};
-  return damaged(index, IndexEntry::place(first + static_cast<std::uint32_t>(available), timed),
+  return damaged(index,
+                 IndexEntry::file_offset(first + static_cast<std::uint32_t>(available), timed),
                  "an entry is missing");
 }
 
@@ -73,7 +75,7 @@ Result<std::vector<IndexEntry>> read_index(File& index, Sequence segment, std::u
   const auto timed = index_is_timed(index);
   if (!timed.is_ok()) return timed.status();
   auto bytes =
-      read_bytes(index, IndexEntry::place(first, *timed), count * IndexEntry::size(*timed));
+      read_bytes(index, IndexEntry::file_offset(first, *timed), count * IndexEntry::size(*timed));
   if (!bytes.is_ok()) return bytes.status();
   std::vector<IndexEntry> entries;
   SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, *timed, first, count, *bytes, entries));
@@ -99,7 +101,7 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
   std::vector<IndexEntry> entries;
   for (std::uint32_t first = 0; first < count; first += kEntriesScanned) {
     const std::uint32_t batch_size = std::min(count - first, kEntriesScanned);
-    const auto read = index.read(IndexEntry::place(first, timed), bytes.data(),
+    const auto read = index.read(IndexEntry::file_offset(first, timed), bytes.data(),
                                  batch_size * IndexEntry::size(timed));
     if (!read.is_ok()) return read.status();
     SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, timed, first, batch_size,
@@ -109,7 +111,8 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
       const std::uint64_t end = end_of(entry);
       if (entry.sequence_offset < next_sequence || entry.data_offset < next_offset ||
           end > records_end) {
-        return damaged(index, IndexEntry::place(first + i, timed), "an entry is out of order");
+        return damaged(index, IndexEntry::file_offset(first + i, timed),
+                       "an entry is out of order");
       }
       next_sequence = std::uint64_t{entry.sequence_offset} + 1;
       next_offset = end;
@@ -127,7 +130,7 @@ Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags)
   const std::size_t size = IndexEntry::size(timed);
   for (std::uint32_t first = flags.first; first < flags.end; first += kEntriesPerFlagWrite) {
     const std::uint32_t count = std::min(flags.end - first, kEntriesPerFlagWrite);
-    auto bytes = read_bytes(index, IndexEntry::place(first, timed), count * size);
+    auto bytes = read_bytes(index, IndexEntry::file_offset(first, timed), count * size);
     if (!bytes.is_ok()) return bytes.status();
     std::vector<IndexEntry> entries;
     SEGUE_RETURN_IF_ERROR(decode_entries(index, segment, timed, first, count, *bytes, entries));
@@ -146,7 +149,7 @@ Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags)
     const std::string_view changed(bytes->data() + changed_first * size,
                                    (changed_end - changed_first) * size);
     SEGUE_RETURN_IF_ERROR(
-        write_bytes(index, IndexEntry::place(first + changed_first, timed), changed));
+        write_bytes(index, IndexEntry::file_offset(first + changed_first, timed), changed));
   }
   return {};
 }
@@ -201,7 +204,7 @@ class OldIndex {
   }
 
   const char* slot(std::uint32_t ordinal) const {
-    const std::uint64_t place = IndexEntry::place(ordinal, timed_);
+    const std::uint64_t place = IndexEntry::file_offset(ordinal, timed_);
     return place + IndexEntry::size(timed_) <= bytes_.size() ? bytes_.data() + place : nullptr;
   }
   int distance(IndexEntry entry, std::uint32_t flags, std::uint32_t ordinal) const {
@@ -326,10 +329,11 @@ bool any_timed(const std::vector<IndexEntry>& entries) {
 Status write_index(File& index, QueueId queue, Sequence segment,
                    const std::vector<IndexEntry>& entries) {
   const bool timed = any_timed(entries);
-  std::string bytes(IndexEntry::place(static_cast<std::uint32_t>(entries.size()), timed), '\0');
+  std::string bytes(IndexEntry::file_offset(static_cast<std::uint32_t>(entries.size()), timed),
+                    '\0');
   IndexHeader{queue, segment, timed}.encode(bytes.data());
   for (std::uint32_t i = 0; i < entries.size(); ++i) {
-    entries[i].encode(bytes.data() + IndexEntry::place(i, timed), segment, timed);
+    entries[i].encode(bytes.data() + IndexEntry::file_offset(i, timed), segment, timed);
   }
   return write_whole_blocks(index, 0, bytes);
 }

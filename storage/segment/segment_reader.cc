@@ -205,7 +205,7 @@ Status SegmentReader::decode_chunk(QueueFiles& queue, File& data,
                        queue.id,
                        {},
                        message->sequence,
-                       quarantine_.below_root(data.path()),
+                       quarantine_.relative_path(data.path()),
                        message->offset,
                        std::string(chunk_.record_of(*message))});
   }

@@ -63,7 +63,9 @@ struct Segment {
     return sequence >= last() ? messages() : sequences.lower_bound(sequence.next());
   }
   bool collecting() const { return work != SegmentWork::kNone; }
-  std::uint64_t disk_bytes() const { return data_bytes + IndexEntry::place(messages(), timed); }
+  std::uint64_t disk_bytes() const {
+    return data_bytes + IndexEntry::file_offset(messages(), timed);
+  }
   /// Returns a lower bound on the next expiry time of a valid message, or kNever.
   std::int64_t expires_ms(const ExpiryRule& rule) const;
   /// Appends messages that are already on disk, given their index entries.

@@ -95,7 +95,7 @@ Status SegmentWriter::write_some(QueueFiles& queue, const SegmentWrite& write,
   OpenSegment& files = **opened;
   entries_.clear();
   std::uint64_t index_offset =
-      IndexEntry::place(write.first_ordinal + progress.messages, write.timed);
+      IndexEntry::file_offset(write.first_ordinal + progress.messages, write.timed);
   if (first) {
     SEGUE_RETURN_IF_ERROR(begin_chunk(files, 0));
     SegmentHeader{queue.id, write.segment, {}, {}, write.timed}.encode(

@@ -78,7 +78,7 @@ class FaultyFileSystem final : public FileSystem {
   /// Marks the 4096-byte block at `offset` as bad for `times` accesses. Reads fail with CORRUPTION
   /// and partial writes with IO_ERROR. Overwriting the entire block repairs it. The fault survives
   /// renames and crashes.
-  void spoil_block(const std::string& path, std::uint64_t offset, std::uint64_t times = ~0ull);
+  void mark_bad_block(const std::string& path, std::uint64_t offset, std::uint64_t times = ~0ull);
   /// Limits the total size of all files. A write over the limit stores as much as fits and returns
   /// NO_SPACE.
   void set_capacity(std::uint64_t bytes);

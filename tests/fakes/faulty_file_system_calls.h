@@ -353,8 +353,8 @@ inline void FaultyFileSystem::clear_faults() {
   path_faults_.clear();
 }
 
-inline void FaultyFileSystem::spoil_block(const std::string& path, std::uint64_t offset,
-                                          std::uint64_t times) {
+inline void FaultyFileSystem::mark_bad_block(const std::string& path, std::uint64_t offset,
+                                             std::uint64_t times) {
   std::lock_guard lock(mutex_);
   const MemoryDisk::InodePtr inode = disk_.find(path);
   SEGUE_CHECK(inode != nullptr && offset < inode->now.size());

@@ -19,7 +19,7 @@ namespace segue::storage {
 /// The disk of a node killed after a random workload, its expected messages, and ways to damage it.
 struct KilledNode {
   explicit KilledNode(std::uint64_t seed) : random(seed) {
-    Workload workload(seed, Workload::Kind::kLikely);
+    Workload workload(seed, Workload::Kind::kRealistic);
     {
       ModelNode node(files, 4096, [&] { return static_cast<int>(random.below(4)); });
       const int age = 20 + static_cast<int>(random.below(100));

@@ -23,8 +23,8 @@ class Workload {
  public:
   enum class Kind {
     kMixed,
-    kGarbage,  // stores many messages and settles scattered ranges
-    kLikely,   // like kGarbage, but settles only existing messages, as a real node does
+    kGarbage,    // stores many messages and settles scattered ranges
+    kRealistic,  // like kGarbage, but settles only existing messages, as a real node does
   };
   explicit Workload(std::uint64_t seed, Kind kind = Kind::kMixed) : random_(seed), kind_(kind) {}
 
@@ -156,7 +156,7 @@ class Workload {
 
   void command(ModelNode& node, std::uint64_t queue, const char* kind, std::uint64_t first,
                std::uint64_t last) {
-    if (kind_ == Kind::kLikely && *kind == 'S') return settle_held(node, queue, first, last);
+    if (kind_ == Kind::kRealistic && *kind == 'S') return settle_held(node, queue, first, last);
     run_command(node, queue, kind, first, last);
   }
 

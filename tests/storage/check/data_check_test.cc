@@ -189,7 +189,7 @@ class Meaningless {
       const QueueFiles paths(queue.id, shard, directory + "/queues/" + queue.directory);
       for (const CheckpointSegment& segment : queue.segments) {
         mark(paths.data_path(segment.name()), segment.data_bytes, ~0ull);
-        mark(paths.index_path(segment.name()), IndexEntry::place(segment.messages), ~0ull);
+        mark(paths.index_path(segment.name()), IndexEntry::file_offset(segment.messages), ~0ull);
       }
     }
   }

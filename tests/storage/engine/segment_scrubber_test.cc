@@ -122,7 +122,7 @@ class SegmentScrubberTest : public ::testing::Test {
   }
 
   FaultyFileSystem files_;
-  SegmentLife harness_{files_, 4096};
+  StoreHarness harness_{files_, 4096};
   TimePoint now_ = at(seconds(0));
   SegmentScrubber scrubber_{harness_.context(),
                             harness_.executor(),
@@ -197,7 +197,7 @@ TEST_F(SegmentScrubberTest, RebuildsADamagedIndexAndRestoresItsSettledFlags) {
   const std::string index = "/data/shards/3/queues/a%2Fb-7/00000000000000000001.index";
   const std::string intact = files_.content(index);
   for (std::uint64_t bit = 0; bit < 8 * IndexEntry::kSize; ++bit) {
-    files_.flip_bit(index, 8 * IndexEntry::place(19) + bit);
+    files_.flip_bit(index, 8 * IndexEntry::file_offset(19) + bit);
   }
   pass();
   EXPECT_NE(files_.content(index), intact);  // the rebuilt index lacks message 20's settled flag

@@ -63,15 +63,15 @@ class CompactorTest : public ::testing::Test {
   void expect_no_work_left(QueueId queue, const GcThresholds& thresholds) {
     const SegmentTable* const table = store_.table(queue);
     if (table == nullptr) return;
-    std::vector<SegmentFigures> figures;
-    for (const auto& segment : table->segments()) figures.push_back(figures_of(*segment));
+    std::vector<SegmentUsage> usage;
+    for (const auto& segment : table->segments()) usage.push_back(segment_usage(*segment));
     const GcStats stats = compactor_.stats();
-    EXPECT_FALSE(next_gc_step(figures, thresholds, 2 * stats.reclaimed_bytes - stats.copied_bytes));
-    EXPECT_FALSE(waits_for_checkpoint(figures, thresholds));
+    EXPECT_FALSE(next_gc_step(usage, thresholds, 2 * stats.reclaimed_bytes - stats.copied_bytes));
+    EXPECT_FALSE(waits_for_checkpoint(usage, thresholds));
   }
 
   FaultyFileSystem files_;
-  SegmentLife harness_{files_, kSegment};
+  StoreHarness harness_{files_, kSegment};
   ManualClock clock_;
   SegmentStore& store_{harness_.store()};
   Compactor compactor_{harness_.context(), harness_.executor(), store_, options(), clock_};
@@ -152,7 +152,7 @@ TEST_F(CompactorTest, LeavesNoPolicyStepOnceQueuesAreQuietAndGcIsIdle) {
 }
 
 /// Stores 1,000-byte messages with the given TTLs, in batches of 50 that arrive 100 ms apart.
-void fill_timed(SegmentLife& harness, const std::vector<std::int64_t>& expirations) {
+void fill_timed(StoreHarness& harness, const std::vector<std::int64_t>& expirations) {
   for (std::size_t begin = 0; begin < expirations.size(); begin += 50) {
     const std::size_t end = std::min(begin + 50, expirations.size());
     MessageBatchBuilder builder;
@@ -211,7 +211,7 @@ TEST_F(CompactorTest, EnforcesTheSpaceBoundForAnyExpiryPattern) {
       EXPECT_EQ(store_.stored(kQueue).messages, left) << pattern << " at " << now;
       std::uint64_t valid = 0;
       if (const SegmentTable* const table = store_.table(kQueue)) {
-        for (const auto& segment : table->segments()) valid += figures_of(*segment).valid_bytes;
+        for (const auto& segment : table->segments()) valid += segment_usage(*segment).valid_bytes;
       }
       EXPECT_GE(valid, left * 1100);
       EXPECT_LE(disk_bytes(), 2 * valid + (16 << 10)) << pattern << " at " << now;
@@ -332,7 +332,7 @@ TEST_F(CompactorTest, RespectsTheRateLimit) {
   GcOptions slow = options();
   slow.bytes_per_second = 1 << 20;
   slow.thresholds.segment_bytes = 8 << 20;
-  SegmentLife harness(files_, 8 << 20);
+  StoreHarness harness(files_, 8 << 20);
   Compactor compactor(harness.context(), harness.executor(), harness.store(), slow, clock_);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 12'000, 1000)}).is_ok());
   ASSERT_TRUE(harness.checkpoint().is_ok());

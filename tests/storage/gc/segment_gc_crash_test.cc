@@ -81,7 +81,7 @@ std::string verify_segment(const Segment& segment, const std::string& directory,
   Differences problems;
   problems.compare("messages", entries->size(), std::size_t{segment.messages()});
   problems.compare("bytes of the index", index_bytes,
-                   IndexEntry::place(segment.messages(), segment.timed));
+                   IndexEntry::file_offset(segment.messages(), segment.timed));
   if (entries->size() != segment.messages()) return problems.of(path);
 
   const bool sealed = segment.state == SegmentState::kSealed;
@@ -109,8 +109,8 @@ std::string verify_segment(const Segment& segment, const std::string& directory,
   problems.compare("valid messages", valid, segment.validity.valid());
   problems.compare("valid bytes of bodies", body_bytes, segment.valid_body_bytes);
   const std::uint64_t copied =
-      valid == 0 ? 0 : fixed + record_bytes + IndexEntry::place(valid, segment.timed);
-  problems.compare("valid bytes", copied, figures_of(segment).valid_bytes);
+      valid == 0 ? 0 : fixed + record_bytes + IndexEntry::file_offset(valid, segment.timed);
+  problems.compare("valid bytes", copied, segment_usage(segment).valid_bytes);
   valid_bytes += copied;
   const ExpiryRule rule;
   const bool rebuilt = table == Table::kRebuilt;

@@ -24,7 +24,7 @@ class Segments {
     next_ += 1000;
     return *this;
   }
-  std::vector<SegmentFigures>& list() { return list_; }
+  std::vector<SegmentUsage>& list() { return list_; }
   std::optional<GcStep> next(std::uint64_t credit = 0) {
     return next_gc_step(list_, thresholds, credit);
   }
@@ -35,7 +35,7 @@ class Segments {
   GcThresholds thresholds;
 
  private:
-  std::vector<SegmentFigures> list_;
+  std::vector<SegmentUsage> list_;
   std::uint64_t next_ = 1;
 };
 
@@ -167,7 +167,7 @@ TEST(SegmentGcPolicy, KeepsTheBoundWhereNoThresholdIsReached) {
 }
 
 /// Simulates the effect of `step` on `segments`.
-void perform(std::vector<SegmentFigures>& segments, const GcStep& step) {
+void perform(std::vector<SegmentUsage>& segments, const GcStep& step) {
   if (step.kind == Kind::kSeal) {
     segments[step.first].state = SegmentState::kSealed;
     if (segments[step.first].valid == 0) {
@@ -175,7 +175,7 @@ void perform(std::vector<SegmentFigures>& segments, const GcStep& step) {
     }
     return;
   }
-  SegmentFigures copy = segments[step.first];
+  SegmentUsage copy = segments[step.first];
   copy.bytes = copy.valid_bytes = 0;
   copy.valid = 0;
   for (std::size_t i = step.first; i < step.first + step.count; ++i) {
@@ -220,7 +220,7 @@ TEST(SegmentGcPolicy, EndsWithinTheBoundAndCopiesAtMostTwiceTheReclaimedBytes) {
     }
     std::uint64_t bytes = 0;
     std::uint64_t valid = 0;
-    for (const SegmentFigures& segment : segments.list()) {
+    for (const SegmentUsage& segment : segments.list()) {
       bytes += segment.bytes;
       valid += segment.valid_bytes;
     }

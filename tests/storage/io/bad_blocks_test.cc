@@ -71,8 +71,8 @@ Result<std::string> read(File& file, std::uint64_t offset, std::size_t size) {
 }
 
 TEST_F(BadBlocksTest, BadBlocksReadAsZerosAndOtherBlocksAreIntact) {
-  files_.spoil_block("/d/a", 2 * kDiskBlock);
-  files_.spoil_block("/d/a", 10 * kDiskBlock);
+  files_.mark_bad_block("/d/a", 2 * kDiskBlock);
+  files_.mark_bad_block("/d/a", 10 * kDiskBlock);
   const auto file = open();
   for (const std::size_t offset : {0ul, 5ul, kDiskBlock, 2 * kDiskBlock + 10, 9 * kDiskBlock}) {
     for (const std::size_t size : {1ul, 3000ul, 3 * kDiskBlock, text_.size()}) {
@@ -92,7 +92,7 @@ TEST_F(BadBlocksTest, BadBlocksReadAsZerosAndOtherBlocksAreIntact) {
 }
 
 TEST_F(BadBlocksTest, RetriesDirectReadsInAlignedBlocks) {
-  files_.spoil_block("/d/a", 9 * kDiskBlock);
+  files_.mark_bad_block("/d/a", 9 * kDiskBlock);
   const auto file = open(OpenMode::kReadDirect);
   AlignedBuffer memory(4 * kDiskBlock);
   const auto got = file->read(8 * kDiskBlock, memory.data(), 4 * kDiskBlock);
@@ -102,7 +102,7 @@ TEST_F(BadBlocksTest, RetriesDirectReadsInAlignedBlocks) {
 }
 
 TEST_F(BadBlocksTest, ABlockThatSucceedsOnRetryIsNotReported) {
-  files_.spoil_block("/d/a", 2 * kDiskBlock, 3);
+  files_.mark_bad_block("/d/a", 2 * kDiskBlock, 3);
   EXPECT_EQ(*read(*open(), 0, text_.size()), text_);
   EXPECT_TRUE(found_.empty());
 }
@@ -113,7 +113,7 @@ TEST_F(BadBlocksTest, OtherErrorsArePassedThrough) {
   const std::uint64_t calls = files_.calls(FaultyFileSystem::kRead);
   EXPECT_EQ(read(*file, 0, 100).status().code(), Code::kIoError);
   EXPECT_EQ(files_.calls(FaultyFileSystem::kRead), calls + 1);
-  files_.spoil_block("/d/a", 0);
+  files_.mark_bad_block("/d/a", 0);
   handler_result_ = Status(Code::kCorruption, "no");
   EXPECT_EQ(read(*file, 0, 100).status(), handler_result_);
 }
@@ -136,8 +136,8 @@ TEST_F(BadBlocksTest, WritesReplaceEntireBlocks) {
     for (const std::size_t offset : {0ul, 3000ul}) {
       files_.set_content("/d/a", text_);
       const std::size_t last = std::min((offset + size) / kDiskBlock, 10ul) * kDiskBlock;
-      files_.spoil_block("/d/a", 0);
-      files_.spoil_block("/d/a", last);
+      files_.mark_bad_block("/d/a", 0);
+      files_.mark_bad_block("/d/a", last);
       const auto file = open();
       const std::string bytes(size, 'x');
       const std::string_view chunk = bytes;
@@ -185,7 +185,7 @@ std::set<std::uint64_t> messages_in(const std::string& data, std::size_t block,
 TEST(BadBlocksOfAQueue, CorruptOnlyTheMessagesStoredInThem) {
   FaultyFileSystem files;
   {
-    SegmentLife harness(files, 20'000);
+    StoreHarness harness(files, 20'000);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 1000)}).is_ok());
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
@@ -195,9 +195,9 @@ TEST(BadBlocksOfAQueue, CorruptOnlyTheMessagesStoredInThem) {
     const std::string data = files.content(path);
     for (std::size_t block = 0; block < data.size(); block += kDiskBlock, ++blocks) {
       files.restore(image);
-      files.spoil_block(path, block);
+      files.mark_bad_block(path, block);
       const std::set<std::uint64_t> bad = messages_in(data, block, 1000);
-      SegmentLife harness(files, 20'000);
+      StoreHarness harness(files, 20'000);
       ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().to_string();
       auto wanted = expected(1, 1000);
       for (auto& [sequence, body] : wanted) {
@@ -215,7 +215,7 @@ TEST(BadBlocksOfAQueue, CorruptOnlyTheMessagesStoredInThem) {
 TEST(BadBlocksOfAQueue, InAnIndexLoseNoMessages) {
   FaultyFileSystem files;
   {
-    SegmentLife harness(files, 100'000);
+    StoreHarness harness(files, 100'000);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 1000)}).is_ok());
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
@@ -226,10 +226,10 @@ TEST(BadBlocksOfAQueue, InAnIndexLoseNoMessages) {
   for (std::size_t block = 0; block < size; block += kDiskBlock) {
     for (const bool running : {false, true}) {
       files.restore(image);
-      if (!running) files.spoil_block(path, block);
-      SegmentLife harness(files, 100'000);
+      if (!running) files.mark_bad_block(path, block);
+      StoreHarness harness(files, 100'000);
       ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().to_string();
-      if (running) files.spoil_block(path, block);
+      if (running) files.mark_bad_block(path, block);
       ASSERT_EQ(harness.all(kQueue), expected(1, 1000)) << block;
       // The index was rebuilt, so it has no bad blocks left.
       harness.settle(kQueue, 1, 999);
@@ -243,7 +243,7 @@ TEST(BadBlocksOfAQueue, InAnIndexLoseNoMessages) {
 TEST(BadBlocksOfAQueue, DoNotPreventAppending) {
   FaultyFileSystem files;
   {
-    SegmentLife harness(files, 100'000);
+    StoreHarness harness(files, 100'000);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 200)}).is_ok());
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
@@ -251,8 +251,8 @@ TEST(BadBlocksOfAQueue, DoNotPreventAppending) {
   const std::string data = files.content(path);
   const std::size_t last = (data.size() - 1) / kDiskBlock * kDiskBlock;
   const std::set<std::uint64_t> bad = messages_in(data, last, 200);
-  files.spoil_block(path, last);
-  SegmentLife harness(files, 100'000);
+  files.mark_bad_block(path, last);
+  StoreHarness harness(files, 100'000);
   ASSERT_TRUE(harness.put(kQueue, {run_of(201, 300)}).is_ok());
   auto wanted = expected(1, 300);
   for (auto& [sequence, body] : wanted) {
@@ -263,11 +263,11 @@ TEST(BadBlocksOfAQueue, DoNotPreventAppending) {
 
 TEST(BadBlocksOfAQueue, AreFoundByTheScrubber) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 20'000);
+  StoreHarness harness(files, 20'000);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 1000)}).is_ok());
   ASSERT_TRUE(harness.checkpoint().is_ok());
   const std::string path = files_with(files, ".data").at(1);
-  files.spoil_block(path, kDiskBlock);
+  files.mark_bad_block(path, kDiskBlock);
   SegmentScrubber scrubber(
       harness.context(), harness.executor(), harness.store(),
       {.bytes_per_second = 1 << 20, .between_passes = std::chrono::seconds(1)});
@@ -289,7 +289,7 @@ TEST(BadBlocksOfAQueue, DoNotPreventGarbageCollection) {
   node.store(1, 400);
   node.poll();
   ASSERT_TRUE(node.checkpoint(ModelNode::shard_of(1)));
-  for (const std::string& path : files_with(files, ".data")) files.spoil_block(path, kDiskBlock);
+  for (const std::string& path : files_with(files, ".data")) files.mark_bad_block(path, kDiskBlock);
   const std::uint64_t copies = node.disk().stats().gc.copies;
   // Settle all except every tenth message.
   for (int first = 1; first < 400; first += 10) {
@@ -312,7 +312,7 @@ TEST(BadBlocksOfANode, AreReportedByTheCheckInAnyFile) {
     const std::size_t size = disk.files.content(path).size();
     for (std::size_t block = 0; block < size; block += kDiskBlock) {
       disk.files.restore(image);
-      disk.files.spoil_block(path, block);
+      disk.files.mark_bad_block(path, block);
       const Checked checked = check(disk.files);
       ASSERT_TRUE(checked.status.is_ok()) << checked.text();
       const bool reported = std::any_of(
@@ -336,7 +336,7 @@ TEST(BadBlocksOfANode, DoNotKeepItFromStartingAfterARepair) {
       for (std::size_t block = 0; block < size; block += kDiskBlock) {
         SCOPED_TRACE(path + " at " + std::to_string(block));
         disk.files.restore(image);
-        disk.files.spoil_block(path, block);
+        disk.files.mark_bad_block(path, block);
         std::string repairs;
         // Start twice, because the first start may turn a spare into a WAL file.
         for (int starts = 0; starts < 2; ++starts) {

@@ -16,7 +16,7 @@ std::string file(std::uint64_t first, const char* extension) {
 /// Returns a disk with one checkpointed segment of messages 1 to 10, of which 3 and 4 are settled.
 MemoryDisk::Image small_disk() {
   FaultyFileSystem files;
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   EXPECT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
   harness.settle(kQueue, 3, 4);
   EXPECT_TRUE(harness.checkpoint(LogIndex{5}).is_ok());
@@ -31,7 +31,7 @@ std::vector<std::pair<std::uint64_t, std::string>> small_content() {
 
 TEST(SegmentRecovery, FindsNothingInAnEmptyDirectory) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   EXPECT_TRUE(harness.recovery().is_ok());
   EXPECT_TRUE(harness.shards().empty());
 }
@@ -39,11 +39,11 @@ TEST(SegmentRecovery, FindsNothingInAnEmptyDirectory) {
 TEST(SegmentRecovery, RestoresCheckpointedMessages) {
   FaultyFileSystem files;
   files.restore(small_disk());
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.recovery().is_ok());
   ASSERT_EQ(harness.shards().size(), 1u);
   const RecoveredShard& shard = harness.shards()[0];
-  EXPECT_EQ(shard.shard, SegmentLife::kShard);
+  EXPECT_EQ(shard.shard, StoreHarness::kShard);
   EXPECT_EQ(shard.applied, LogIndex{5});
   EXPECT_EQ(shard.state, "state");
   ASSERT_EQ(shard.queues.size(), 1u);
@@ -55,7 +55,7 @@ TEST(SegmentRecovery, RestoresCheckpointedMessages) {
 TEST(SegmentRecovery, DiscardsDataWrittenAfterTheCheckpoint) {
   FaultyFileSystem files;
   {
-    SegmentLife harness(files, 4096);
+    StoreHarness harness(files, 4096);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
     ASSERT_TRUE(harness.checkpoint().is_ok());
     ASSERT_TRUE(harness.put(kQueue, {run_of(11, 200)}).is_ok());
@@ -63,7 +63,7 @@ TEST(SegmentRecovery, DiscardsDataWrittenAfterTheCheckpoint) {
     harness.settle(kQueue, 2, 3);
   }
   files.kill_process();
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.recovery().is_ok());
   // The settlements were not checkpointed; a real node would replay them from the WAL.
   EXPECT_EQ(harness.all(kQueue), expected(1, 10));
@@ -81,14 +81,14 @@ TEST(SegmentRecovery, DiscardsDataWrittenAfterTheCheckpoint) {
 TEST(SegmentRecovery, TreatsAMissingSegmentAsSettled) {
   FaultyFileSystem files;
   {
-    SegmentLife harness(files, 4096);
+    StoreHarness harness(files, 4096);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 200)}).is_ok());
     ASSERT_TRUE(harness.checkpoint().is_ok());
     harness.settle(kQueue, 1, 150);
     harness.executor().poll();
   }
   files.kill_process();
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.recovery().is_ok());
   EXPECT_TRUE(harness.log().contains("event=segment_was_removed"));
   harness.settle(kQueue, 1, 150);  // simulates WAL replay
@@ -99,7 +99,7 @@ TEST(SegmentRecovery, FinishesAnInterruptedRemoval) {
   FaultyFileSystem files;
   files.restore(small_disk());
   ASSERT_TRUE(files.remove(file(1, ".data")).is_ok());
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.recovery().is_ok());
   EXPECT_FALSE(files.exists(file(1, ".index")));
   EXPECT_EQ(harness.store().stored(kQueue).messages, 0u);
@@ -111,7 +111,7 @@ TEST(SegmentRecovery, PowerLossDuringDeletionDoesNotRestoreSettledMessages) {
     files.restore(small_disk());
     SeededRandom random(nth);
     {
-      SegmentLife harness(files);
+      StoreHarness harness(files);
       ASSERT_TRUE(harness.put(kQueue, {run_of(11, 120)}).is_ok());  // fills the segment
       // The WAL would hold this settlement, but that of 3 and 4 is recorded only in the index.
       harness.settle(kQueue, 1, harness.store().table(kQueue)->segments()[0]->last().value);
@@ -119,7 +119,7 @@ TEST(SegmentRecovery, PowerLossDuringDeletionDoesNotRestoreSettledMessages) {
       harness.executor().poll();
     }
     files.crash(random);
-    SegmentLife harness(files);
+    StoreHarness harness(files);
     ASSERT_TRUE(harness.recovery().is_ok());
     for (const auto& [sequence, body] : harness.all(kQueue)) {
       EXPECT_TRUE(sequence != 3 && sequence != 4) << "nth " << nth;
@@ -131,7 +131,7 @@ TEST(SegmentRecovery, ReportsMessagesLostFromATruncatedSegment) {
   for (const bool sealed : {false, true}) {
     FaultyFileSystem files;
     if (sealed) {
-      SegmentLife harness(files, 4096);
+      StoreHarness harness(files, 4096);
       ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10, 1000)}).is_ok());
       ASSERT_TRUE(harness.checkpoint().is_ok());
       ASSERT_EQ(harness.store().table(kQueue)->segments()[0]->state, SegmentState::kSealed);
@@ -141,7 +141,7 @@ TEST(SegmentRecovery, ReportsMessagesLostFromATruncatedSegment) {
     const std::string path = file(1, ".data");
     const std::string content = files.content(path);
     files.set_content(path, content.substr(0, content.find(body_of(2, sealed ? 1000 : 0))));
-    SegmentLife harness(files, 4096);
+    StoreHarness harness(files, 4096);
     ASSERT_TRUE(harness.recovery().is_ok());
     EXPECT_TRUE(harness.log().contains("event=segment_too_short"));
     const auto all = harness.all(kQueue);
@@ -156,13 +156,13 @@ TEST(SegmentRecovery, ReportsMessagesLostFromATruncatedSegment) {
 TEST(SegmentRecovery, RebuildsALostIndexOfMessagesThatWereAllUnsettled) {
   FaultyFileSystem files;
   {
-    SegmentLife harness(files);
+    StoreHarness harness(files);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   const std::string before = files.content(file(1, ".index"));
   ASSERT_TRUE(files.remove(file(1, ".index")).is_ok());
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.recovery().is_ok());
   EXPECT_EQ(harness.all(kQueue), expected(1, 10));
   EXPECT_EQ(files.content(file(1, ".index")), before);
@@ -173,7 +173,7 @@ TEST(SegmentRecovery, RefusesALostIndexThatWouldBringSettledMessagesBack) {
   FaultyFileSystem files;
   files.restore(small_disk());
   ASSERT_TRUE(files.remove(file(1, ".index")).is_ok());
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   EXPECT_EQ(harness.recovery().code(), Code::kCorruption);
   EXPECT_NE(harness.recovery().message().find(
                 file(1, ".index") + ": is damaged or missing: the acknowledgement state of 10 "),
@@ -188,7 +188,7 @@ TEST(SegmentRecovery, InfersLostFlagsFromTheCheckpointsValidCount) {
     files.restore(image);
     std::string index = files.content(file(1, ".index"));
     for (const std::uint32_t ordinal : ordinals) {
-      index.replace(IndexEntry::place(ordinal), IndexEntry::kSize, IndexEntry::kSize, '\0');
+      index.replace(IndexEntry::file_offset(ordinal), IndexEntry::kSize, IndexEntry::kSize, '\0');
     }
     files.set_content(file(1, ".index"), index);
   };
@@ -197,13 +197,13 @@ TEST(SegmentRecovery, InfersLostFlagsFromTheCheckpointsValidCount) {
   for (const auto& lost : {std::vector<std::uint32_t>{2, 3}, {2}, {0}, {0, 1, 9}}) {
     FaultyFileSystem files;
     with_lost(files, lost);
-    SegmentLife harness(files);
+    StoreHarness harness(files);
     ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().message();
     EXPECT_EQ(harness.all(kQueue), small_content());
   }
   FaultyFileSystem files;
   with_lost(files, {2, 5});
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   EXPECT_EQ(harness.recovery().code(), Code::kCorruption);
 }
 
@@ -212,11 +212,11 @@ TEST(SegmentRecovery, NoFlippedBitOfAnIndexChangesAnything) {
   FaultyFileSystem files;
   files.restore(image);
   const std::string before = files.content(file(1, ".index"));
-  ASSERT_EQ(before.size(), IndexEntry::place(10));
+  ASSERT_EQ(before.size(), IndexEntry::file_offset(10));
   for (std::uint64_t bit = 0; bit < before.size() * 8; ++bit) {
     files.restore(image);
     files.flip_bit(file(1, ".index"), bit);
-    SegmentLife harness(files);
+    StoreHarness harness(files);
     ASSERT_TRUE(harness.recovery().is_ok()) << "bit " << bit;
     EXPECT_EQ(harness.all(kQueue), small_content()) << "bit " << bit;
     EXPECT_EQ(files.content(file(1, ".index")), before) << "bit " << bit;
@@ -232,7 +232,7 @@ TEST(SegmentRecovery, AFlippedBitOfTheDataCostsAtMostItsMessage) {
   for (std::uint64_t bit = 0; bit < size * 8; bit += 3) {
     files.restore(image);
     files.flip_bit(file(1, ".data"), bit);
-    SegmentLife harness(files);
+    StoreHarness harness(files);
     ASSERT_TRUE(harness.recovery().is_ok());
     const auto all = harness.all(kQueue);
     ASSERT_EQ(all.size(), small_content().size()) << "bit " << bit;
@@ -254,8 +254,8 @@ TEST(SegmentRecovery, FindsTheOtherMessagesWhenDataAndIndexAreDamaged) {
   const std::size_t body = files.content(file(1, ".data")).find(body_of(6));
   // Damage the record header, which precedes the message's header and body.
   files.flip_bit(file(1, ".data"), (body - 2 - MessageRecord::kSize + 16) * 8);
-  files.flip_bit(file(1, ".index"), IndexEntry::place(8) * 8);
-  SegmentLife harness(files);
+  files.flip_bit(file(1, ".index"), IndexEntry::file_offset(8) * 8);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.recovery().is_ok());
   auto all = small_content();
   all[3].second = "CORRUPT";
@@ -266,7 +266,7 @@ TEST(SegmentRecovery, RefusesADamagedCheckpoint) {
   FaultyFileSystem files;
   files.restore(small_disk());
   files.flip_bit("/data/shards/3/checkpoint", 1000);
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   EXPECT_EQ(harness.recovery().code(), Code::kCorruption);
   EXPECT_NE(harness.recovery().message().find("/data/shards/3/checkpoint"), std::string::npos);
 }
@@ -284,7 +284,7 @@ void expect_refused_until_put_back(bool of_two_queues, bool with_indexes) {
   const std::string other_directory = "/data/shards/3/queues/a%2Fb-8/";
   Sequence other{1};
   {
-    SegmentLife harness(files, 8192);
+    StoreHarness harness(files, 8192);
     for (const QueueId queue : {kQueue, other_queue}) {
       ASSERT_TRUE(harness.put(queue, {run_of(1, 20, 1000)}).is_ok());
     }
@@ -302,7 +302,7 @@ void expect_refused_until_put_back(bool of_two_queues, bool with_indexes) {
   };
   exchange_them();
   {
-    SegmentLife harness(files, 8192);
+    StoreHarness harness(files, 8192);
     ASSERT_EQ(harness.recovery().code(), Code::kCorruption);
     const std::string message = harness.recovery().message();
     EXPECT_NE(message.find(file(1, ".data") + ": is "), std::string::npos) << message;
@@ -314,7 +314,7 @@ void expect_refused_until_put_back(bool of_two_queues, bool with_indexes) {
   }
   files.kill_process();
   exchange_them();
-  SegmentLife harness(files, 8192);
+  StoreHarness harness(files, 8192);
   ASSERT_TRUE(harness.recovery().is_ok());
   EXPECT_EQ(harness.all(kQueue), expected(1, 20, 1000));
   EXPECT_EQ(harness.all(other_queue), expected(1, 20, 1000));
@@ -332,20 +332,20 @@ TEST(SegmentRecovery, RefusesSwappedDataFiles) {
 TEST(SegmentRecovery, DoesNotReadMessages) {
   FaultyFileSystem files;
   {
-    SegmentLife harness(files, 1 << 20);
+    StoreHarness harness(files, 1 << 20);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 2000, 1000)}).is_ok());  // spans several segments
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   files.kill_process();
   files.fail_path(".data", FaultyFileSystem::kRead, Code::kIoError);
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   EXPECT_TRUE(harness.recovery().is_ok());
   EXPECT_EQ(harness.store().stored(kQueue).messages, 2000u);
 }
 
 TEST(Checkpoint, FailsOnAFullDiskAndSucceedsOnceSpaceIsFreed) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 100)}).is_ok());
   harness.settle(kQueue, 5, 7);
   files.set_capacity(files.used_bytes());
@@ -353,7 +353,7 @@ TEST(Checkpoint, FailsOnAFullDiskAndSucceedsOnceSpaceIsFreed) {
   files.set_capacity(1ull << 40);
   ASSERT_TRUE(harness.checkpoint(LogIndex{2}).is_ok());
   files.kill_process();
-  SegmentLife next(files, 4096);
+  StoreHarness next(files, 4096);
   EXPECT_EQ(next.shards()[0].applied, LogIndex{2});
   auto all = expected(1, 100);
   all.erase(all.begin() + 4, all.begin() + 7);
@@ -362,19 +362,19 @@ TEST(Checkpoint, FailsOnAFullDiskAndSucceedsOnceSpaceIsFreed) {
 
 TEST(Checkpoint, FailsWhenAnIncludedStoreFails) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
   ASSERT_TRUE(harness.checkpoint(LogIndex{1}).is_ok());
   files.fail_path(".data", FaultyFileSystem::kWrite, Code::kNoSpace, 1);
   Status stored;
-  harness.store().store(SegmentLife::kShard, kQueue, {run_of(11, 20)},
+  harness.store().store(StoreHarness::kShard, kQueue, {run_of(11, 20)},
                         [&](const Status& status) { stored = status; });
   EXPECT_EQ(harness.checkpoint(LogIndex{2}).code(), Code::kNoSpace);
   EXPECT_EQ(stored.code(), Code::kNoSpace);
   ASSERT_TRUE(harness.put(kQueue, {run_of(11, 20)}).is_ok());
   ASSERT_TRUE(harness.checkpoint(LogIndex{3}).is_ok());
   files.kill_process();
-  SegmentLife next(files, 1 << 20);
+  StoreHarness next(files, 1 << 20);
   EXPECT_EQ(next.all(kQueue), expected(1, 20));
 }
 
@@ -386,7 +386,7 @@ TEST(Checkpoint, WritesQueueStat) {
 
 TEST(Checkpoint, SealsFullSegments) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 100)}).is_ok());
   ASSERT_TRUE(harness.checkpoint().is_ok());
   const auto& segments = harness.store().table(kQueue)->segments();
@@ -408,7 +408,7 @@ TEST(Checkpoint, SyncsManyQueuesAtOnceAndDurably) {
   FaultyFileSystem files;
   SeededRandom random(1);
   {
-    SegmentLife harness(files, 4096);
+    StoreHarness harness(files, 4096);
     for (std::uint64_t queue = 1; queue <= 300; ++queue) {
       ASSERT_TRUE(harness.put(QueueId{queue}, {run_of(1, 2)}).is_ok());
     }
@@ -417,7 +417,7 @@ TEST(Checkpoint, SyncsManyQueuesAtOnceAndDurably) {
     EXPECT_LT(files.calls(FaultyFileSystem::kSync) - before, 10u);
   }
   files.crash(random);
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   for (std::uint64_t queue = 1; queue <= 300; ++queue) {
     EXPECT_EQ(harness.all(QueueId{queue}), expected(1, 2));
   }
@@ -428,7 +428,7 @@ TEST(Checkpoint, SyncsSegmentsThatWereClosedMeanwhile) {
   files.set_content("/data/identity", "");  // the directory itself is durable
   SeededRandom random(1);
   {
-    SegmentLife harness(files, 4096);
+    StoreHarness harness(files, 4096);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 2)}).is_ok());
     for (std::uint64_t queue = 1001; queue <= 1200; ++queue) {  // evicts kQueue's open files
       harness.store().store(ShardId{4}, QueueId{queue}, {run_of(1, 2)}, [](const Status&) {});
@@ -437,14 +437,14 @@ TEST(Checkpoint, SyncsSegmentsThatWereClosedMeanwhile) {
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
   files.crash(random);
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   EXPECT_EQ(harness.all(kQueue), expected(1, 2));
 }
 
 TEST(Checkpoint, AFailedSyncOfASegmentIsFatal) {
   for (const char* path : {".data", ".index", "/queues"}) {
     FaultyFileSystem files;
-    SegmentLife harness(files, 4096);
+    StoreHarness harness(files, 4096);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
     files.fail_path(path, FaultyFileSystem::kSync | FaultyFileSystem::kSyncDirectory,
                     Code::kIoError);

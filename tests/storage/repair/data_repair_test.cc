@@ -273,7 +273,7 @@ TEST(DataRepair, ALostCheckpointOfAnyWorkloadLosesNothingAndBringsNothingBack) {
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {
     FaultyFileSystem files;
     SeededRandom random(seed);
-    Workload workload(seed, Workload::Kind::kLikely);
+    Workload workload(seed, Workload::Kind::kRealistic);
     {
       ModelNode node(files, 4096, [&] { return static_cast<int>(random.below(4)); });
       ASSERT_TRUE(node.opened().is_ok());
@@ -305,7 +305,7 @@ TEST(DataRepair, ADamagedCopyIsLeftOutOrStandsForItsSources) {
   for (std::uint64_t seed = 1; seed <= 60; ++seed) {
     FaultyFileSystem files;
     SeededRandom random(seed);
-    Workload workload(seed, Workload::Kind::kLikely);
+    Workload workload(seed, Workload::Kind::kRealistic);
     Model whole;
     {
       ModelNode node(files, 4096, [&] { return static_cast<int>(random.below(3)); });

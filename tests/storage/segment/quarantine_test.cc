@@ -128,7 +128,7 @@ TEST_F(QuarantineTest, AnyDamageOfTheFileCostsOneRecordAtMost) {
 TEST(QuarantineStore, QuarantinesOnlyTheMessageWithTheFlippedBit) {
   FaultyFileSystem files;
   {
-    SegmentLife harness(files, 1 << 20);
+    StoreHarness harness(files, 1 << 20);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 12)}).is_ok());
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
@@ -139,7 +139,7 @@ TEST(QuarantineStore, QuarantinesOnlyTheMessageWithTheFlippedBit) {
   for (std::uint64_t bit = 0; bit < before.size() * 8; bit += 7) {
     files.restore(image);
     files.flip_bit(path, bit);
-    SegmentLife harness(files, 1 << 20);
+    StoreHarness harness(files, 1 << 20);
     ASSERT_TRUE(harness.recovery().is_ok());
     auto all = harness.all(kQueue);
     const auto saved = content(files);
@@ -165,7 +165,7 @@ TEST(QuarantineStore, QuarantinesOnlyTheMessageWithTheFlippedBit) {
 
 TEST(QuarantineStore, ReportsMessagesThatCouldNotBeQuarantined) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
   const std::string path = "/data/" + data_file(1);
   for (const std::uint64_t sequence : {4u, 8u}) {

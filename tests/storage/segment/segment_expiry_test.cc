@@ -43,7 +43,7 @@ ExpiryScan scan_at(std::int64_t now_ms, std::int64_t ttl_ms = kNoExpiration,
 }
 
 /// Repeats the scan until it is complete, and returns all expired sequences.
-std::vector<std::uint64_t> expired(SegmentLife& harness, ExpiryScan scan) {
+std::vector<std::uint64_t> expired(StoreHarness& harness, ExpiryScan scan) {
   std::vector<std::uint64_t> sequences;
   for (bool more = true; more;) {
     std::optional<Result<ExpiredMessages>> found;
@@ -61,13 +61,13 @@ std::vector<std::uint64_t> expired(SegmentLife& harness, ExpiryScan scan) {
   return sequences;
 }
 
-bool due(SegmentLife& harness, const ExpiryScan& scan) {
+bool due(StoreHarness& harness, const ExpiryScan& scan) {
   const SegmentTable* const table = harness.store().table(kQueue);
   return table != nullptr && table->any_expired(scan);
 }
 
 /// Loads all messages and returns their arrival times by sequence.
-std::map<std::uint64_t, std::int64_t> arrivals(SegmentLife& harness) {
+std::map<std::uint64_t, std::int64_t> arrivals(StoreHarness& harness) {
   std::map<std::uint64_t, std::int64_t> found;
   for (std::uint64_t from = 1; from < 1000;) {
     const auto loaded = harness.get(kQueue, from, 1000);
@@ -81,7 +81,7 @@ std::map<std::uint64_t, std::int64_t> arrivals(SegmentLife& harness) {
   return found;
 }
 
-std::size_t segments(SegmentLife& harness) {
+std::size_t segments(StoreHarness& harness) {
   return harness.store().table(kQueue)->segments().size();
 }
 
@@ -89,14 +89,14 @@ TEST(SegmentExpiry, ArrivalTimesSurviveARestart) {
   FaultyFileSystem files;
   const std::map<std::uint64_t, std::int64_t> expected{{1, 500}, {2, 500}, {3, 700}, {4, 0}};
   {
-    SegmentLife harness(files);
+    StoreHarness harness(files);
     ASSERT_TRUE(
         harness.put(kQueue, {timed_run(1, 500, {-1, 30}), timed_run(3, 700, {-1}), run_of(4, 4)})
             .is_ok());
     EXPECT_EQ(arrivals(harness), expected);
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().to_string();
   EXPECT_EQ(arrivals(harness), expected);
   EXPECT_EQ(harness.store().table(kQueue)->segments()[0]->expires_ms(scan_at(0).rule), 530);
@@ -109,11 +109,11 @@ TEST(SegmentExpiry, ArrivalTimesSurviveARestart) {
 
 TEST(SegmentExpiry, UsesTheUntimedFormatUntilAMessageHasAnArrivalTime) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
   const Segment& plain = *harness.store().table(kQueue)->segments()[0];
   EXPECT_FALSE(plain.timed);
-  EXPECT_EQ(plain.disk_bytes(), plain.data_bytes + IndexEntry::place(10));
+  EXPECT_EQ(plain.disk_bytes(), plain.data_bytes + IndexEntry::file_offset(10));
   // The first message with an arrival time starts a timed segment, which also accepts untimed ones.
   ASSERT_TRUE(harness.put(kQueue, {timed_run(11, 500, {-1}), run_of(12, 20)}).is_ok());
   ASSERT_TRUE(harness.put(kQueue, {timed_run(21, 600, {7}), run_of(22, 30)}).is_ok());
@@ -123,7 +123,7 @@ TEST(SegmentExpiry, UsesTheUntimedFormatUntilAMessageHasAnArrivalTime) {
 
 TEST(SegmentExpiry, ScansOnlySegmentsThatAreDue) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   for (std::uint64_t first = 1; first < 300; first += 10) {
     ASSERT_TRUE(harness
                     .put(kQueue, {timed_run(first, static_cast<std::int64_t>(first) * 100,
@@ -150,7 +150,7 @@ TEST(SegmentExpiry, ScansOnlySegmentsThatAreDue) {
 
 TEST(SegmentExpiry, UsesTheQueueTtlInEffectAtScanTime) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, 30, 900})}).is_ok());
   EXPECT_EQ(expired(harness, scan_at(599, 100)), (std::vector<std::uint64_t>{2}));
   EXPECT_EQ(expired(harness, scan_at(600, 100)), (std::vector<std::uint64_t>{1, 2, 3}));
@@ -158,7 +158,7 @@ TEST(SegmentExpiry, UsesTheQueueTtlInEffectAtScanTime) {
 
 TEST(SegmentExpiry, TracksALowerBoundOnTheNextExpiry) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   const auto expires = [&](std::int64_t ttl_ms) {
     return harness.store().table(kQueue)->segments()[0]->expires_ms(scan_at(0, ttl_ms).rule);
   };
@@ -179,7 +179,7 @@ TEST(SegmentExpiry, TracksALowerBoundOnTheNextExpiry) {
 
 TEST(SegmentExpiry, UsesTheRulesFallbackTimeForUntimedMessages) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 5)}).is_ok());
   harness.settle(kQueue, 3, 3);
   EXPECT_FALSE(due(harness, scan_at(1'000'099, 100)));
@@ -191,7 +191,7 @@ TEST(SegmentExpiry, RebuildsADamagedIndexWithItsArrivalTimes) {
   FaultyFileSystem files;
   std::string index;
   {
-    SegmentLife harness(files);
+    StoreHarness harness(files);
     ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, 30, 900, 40})}).is_ok());
     ASSERT_TRUE(harness.checkpoint().is_ok());
     harness.settle(kQueue, 3, 3);
@@ -200,11 +200,11 @@ TEST(SegmentExpiry, RebuildsADamagedIndexWithItsArrivalTimes) {
   for (const std::string& path : files.paths()) {
     if (path.ends_with(".index")) index = path;
   }
-  const std::uint64_t bits = 8 * IndexEntry::place(4, true);
+  const std::uint64_t bits = 8 * IndexEntry::file_offset(4, true);
   for (std::uint64_t bit = 0; bit < bits; bit += 13) {
     files.flip_bit(index, bit);
     {
-      SegmentLife harness(files);
+      StoreHarness harness(files);
       ASSERT_TRUE(harness.recovery().is_ok()) << bit << ": " << harness.recovery().to_string();
       EXPECT_EQ(expired(harness, scan_at(600, 1000)), (std::vector<std::uint64_t>{2, 4})) << bit;
       EXPECT_EQ(harness.store().stored(kQueue).messages, 3u) << bit;
@@ -214,10 +214,10 @@ TEST(SegmentExpiry, RebuildsADamagedIndexWithItsArrivalTimes) {
 
 TEST(SegmentExpiry, RebuildsADamagedIndexDuringAScan) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, 30, 900, 40})}).is_ok());
   for (const std::string& path : files.paths()) {
-    if (path.ends_with(".index")) files.flip_bit(path, 8 * IndexEntry::place(1, true) + 140);
+    if (path.ends_with(".index")) files.flip_bit(path, 8 * IndexEntry::file_offset(1, true) + 140);
   }
   EXPECT_EQ(expired(harness, scan_at(600)), (std::vector<std::uint64_t>{2, 4}));
 }
@@ -233,7 +233,7 @@ TEST(SegmentExpiry, MatchesAModelUnderRandomOperations) {
     };
     std::map<std::uint64_t, Message> model;
     FaultyFileSystem files;
-    auto harness = std::make_unique<SegmentLife>(files, 2048);
+    auto harness = std::make_unique<StoreHarness>(files, 2048);
     std::uint64_t next = 1;
     std::int64_t now = 1000;
     for (int step = 0; step < 60; ++step) {
@@ -261,7 +261,7 @@ TEST(SegmentExpiry, MatchesAModelUnderRandomOperations) {
           ASSERT_TRUE(harness->checkpoint(LogIndex{static_cast<std::uint64_t>(step) + 1}).is_ok());
           if (below(2) == 0) {
             harness.reset();
-            harness = std::make_unique<SegmentLife>(files, 2048);
+            harness = std::make_unique<StoreHarness>(files, 2048);
             ASSERT_TRUE(harness->recovery().is_ok());
           }
           break;

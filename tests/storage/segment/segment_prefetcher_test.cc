@@ -38,7 +38,7 @@ class SegmentPrefetcherTest : public ::testing::Test {
   std::uint64_t reads() const { return files_.calls(FaultyFileSystem::kRead); }
 
   FaultyFileSystem files_;
-  SegmentLife harness_{files_, 64 << 20};
+  StoreHarness harness_{files_, 64 << 20};
   std::uint64_t next_ = 1;
 };
 

@@ -41,7 +41,7 @@ DueMessage due(std::int64_t ms, std::uint64_t sequence) {
 constexpr DueMessage kEnd{std::numeric_limits<std::int64_t>::max(), Sequence{}};
 
 /// Repeats the scan until it is complete, and returns the messages sorted by due time.
-std::vector<DueMessage> find_due(SegmentLife& harness, DueScan scan) {
+std::vector<DueMessage> find_due(StoreHarness& harness, DueScan scan) {
   std::vector<DueMessage> all;
   for (bool more = true; more;) {
     std::optional<FoundDue> found;
@@ -70,14 +70,14 @@ TEST(SegmentDue, FindsMessagesDueInATimeRangeAcrossRestarts) {
   const std::vector<DueMessage> all{due(503, 4), due(505, 2), due(510, 1), due(710, 5),
                                     due(800, 3)};
   {
-    SegmentLife harness(files);
+    StoreHarness harness(files);
     ASSERT_TRUE(
         harness.put(kLane, {delayed_run(1, 500, {10, 5, 300, 3}), delayed_run(5, 700, {10})})
             .is_ok());
     EXPECT_EQ(find_due(harness, between({}, kEnd)), all);
     ASSERT_TRUE(harness.checkpoint().is_ok());
   }
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().to_string();
   EXPECT_EQ(find_due(harness, between({}, kEnd)), all);
   EXPECT_EQ(find_due(harness, between(due(505, 2), due(800, 3))),
@@ -91,7 +91,7 @@ TEST(SegmentDue, FindsMessagesDueInATimeRangeAcrossRestarts) {
 
 TEST(SegmentDue, ReturnsTheEarliestMessagesWhenLimited) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   std::mt19937 random(3);
   std::vector<std::int64_t> delays(500);
   std::vector<DueMessage> all;
@@ -109,7 +109,7 @@ TEST(SegmentDue, ReturnsTheEarliestMessagesWhenLimited) {
 
 TEST(SegmentDue, SkipsSegmentsWithNothingDue) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kLane, {delayed_run(1, 500, {100})}).is_ok());
   const SegmentTable* const table = harness.store().table(kLane);
   ASSERT_NE(table, nullptr);

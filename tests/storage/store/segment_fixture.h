@@ -51,9 +51,9 @@ inline MessageRun run_of(std::uint64_t first, std::uint64_t last, std::size_t si
 
 /// Recovers and runs a SegmentStore with no WAL and no background thread. To simulate a restart,
 /// create another instance on the same file system.
-class SegmentLife {
+class StoreHarness {
  public:
-  explicit SegmentLife(FaultyFileSystem& files, std::uint64_t segment_bytes = 4096)
+  explicit StoreHarness(FaultyFileSystem& files, std::uint64_t segment_bytes = 4096)
       : around_bad_blocks_(files, tolerate_bad_blocks(logger_.logger())),
         context_{around_bad_blocks_, logger_.logger(), "/data", segment_bytes,
                  [this](const Status& status) { fatal_.push_back(status); }},
@@ -65,7 +65,7 @@ class SegmentLife {
     recovery.finish();
     shards_ = std::move(*recovered);
   }
-  ~SegmentLife() { executor_.abandon(); }
+  ~StoreHarness() { executor_.abandon(); }
 
   SegmentStore& store() { return store_; }
   SegmentContext& context() { return context_; }

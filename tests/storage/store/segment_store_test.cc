@@ -15,7 +15,7 @@ std::size_t count_files_with(const FaultyFileSystem& files, std::string_view par
 
 TEST(SegmentStore, LoadsStoredMessages) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10), run_of(11, 12)}).is_ok());
   ASSERT_TRUE(harness.put(kQueue, {run_of(13, 40)}).is_ok());
   EXPECT_EQ(harness.all(kQueue), expected(1, 40));
@@ -30,7 +30,7 @@ TEST(SegmentStore, LoadsStoredMessages) {
 
 TEST(SegmentStore, KeepsHeadersAndMakesOneBatchOfNeighbours) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 30)}).is_ok());
   ASSERT_TRUE(harness.put(kQueue, {run_of(31, 60)}).is_ok());
   const auto loaded = harness.get(kQueue, 1);
@@ -44,7 +44,7 @@ TEST(SegmentStore, KeepsHeadersAndMakesOneBatchOfNeighbours) {
 
 TEST(SegmentStore, RollsAtTheSegmentSize) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 200)}).is_ok());
   EXPECT_GT(count_files_with(files, ".data"), 3u);
   EXPECT_EQ(count_files_with(files, ".data"), harness.store().table(kQueue)->segments().size());
@@ -56,7 +56,7 @@ TEST(SegmentStore, RollsAtTheSegmentSize) {
 
 TEST(SegmentStore, AcceptsAMessageLargerThanASegment) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 2), run_of(3, 3, 3'000'000), run_of(4, 5)}).is_ok());
   const auto all = harness.all(kQueue);
   ASSERT_EQ(all.size(), 5u);
@@ -66,7 +66,7 @@ TEST(SegmentStore, AcceptsAMessageLargerThanASegment) {
 
 TEST(SegmentStore, SettlesImmediatelyAndPreservesSequenceGaps) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kQueue, {run_of(5, 6), run_of(9, 9), run_of(100, 103)}).is_ok());
   const auto settled = [&](std::uint64_t first, std::uint64_t last) {
     return harness.store().settle(kQueue, Sequence{first}, Sequence{last});
@@ -88,7 +88,7 @@ TEST(SegmentStore, SettlesImmediatelyAndPreservesSequenceGaps) {
 
 TEST(SegmentStore, OmitsMessagesSettledDuringALoad) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
   std::optional<LoadedMessages> loaded;
   harness.store().load(kQueue, Sequence{1}, Sequence{10}, 1 << 20,
@@ -104,7 +104,7 @@ TEST(SegmentStore, OmitsMessagesSettledDuringALoad) {
 
 TEST(SegmentStore, ContinuesALoadWhoseMessagesWereAllSettled) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 100)}).is_ok());
   std::optional<LoadedMessages> loaded;
   harness.store().load(kQueue, Sequence{1}, Sequence{100}, 100,
@@ -117,10 +117,10 @@ TEST(SegmentStore, ContinuesALoadWhoseMessagesWereAllSettled) {
 
 TEST(SegmentStore, DoesNotLoadUnwrittenMessages) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 5)}).is_ok());
   bool stored = false;
-  harness.store().store(SegmentLife::kShard, kQueue, {run_of(6, 9)},
+  harness.store().store(StoreHarness::kShard, kQueue, {run_of(6, 9)},
                         [&](const Status&) { stored = true; });
   std::optional<LoadedMessages> loaded;
   harness.store().load(kQueue, Sequence{1}, Sequence{100}, 1 << 20,
@@ -135,7 +135,7 @@ TEST(SegmentStore, DoesNotLoadUnwrittenMessages) {
 
 TEST(SegmentStore, RemovesSegmentsWithoutValidMessages) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 200)}).is_ok());
   const std::size_t before = count_files_with(files, ".data");
   harness.settle(kQueue, 1, 150);
@@ -155,14 +155,14 @@ TEST(SegmentStore, RemovesSegmentsWithoutValidMessages) {
 
 TEST(SegmentStore, RollsBackAFailedStoreAndAcceptsARetry) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 4096);
+  StoreHarness harness(files, 4096);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 20)}).is_ok());
   const StoredQueue before = harness.store().stored(kQueue);
   files.set_capacity(files.used_bytes() + 5000);
   std::vector<Status> results;
   const auto note = [&](const Status& status) { results.push_back(status); };
-  harness.store().store(SegmentLife::kShard, kQueue, {run_of(21, 200)}, note);
-  harness.store().store(SegmentLife::kShard, kQueue, {run_of(201, 210)},
+  harness.store().store(StoreHarness::kShard, kQueue, {run_of(21, 200)}, note);
+  harness.store().store(StoreHarness::kShard, kQueue, {run_of(201, 210)},
                         note);  // fails with the first
   harness.settle(kQueue, 15, 25);
   harness.poll_until([&] { return results.size() == 2; });
@@ -181,10 +181,10 @@ TEST(SegmentStore, RollsBackAFailedStoreAndAcceptsARetry) {
 
 TEST(SegmentStore, EndsPendingCallsOfADeletedQueueWithNotFound) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 20)}).is_ok());
   std::vector<Code> results;
-  harness.store().store(SegmentLife::kShard, kQueue, {run_of(21, 30)},
+  harness.store().store(StoreHarness::kShard, kQueue, {run_of(21, 30)},
                         [&](const Status& status) { results.push_back(status.code()); });
   harness.store().load(
       kQueue, Sequence{1}, Sequence{20}, 100,
@@ -198,7 +198,7 @@ TEST(SegmentStore, EndsPendingCallsOfADeletedQueueWithNotFound) {
 
 TEST(SegmentStore, ReportsACorruptRecordAndLoadsTheOthers) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
   const std::string path = "/data/shards/3/queues/a%2Fb-7/00000000000000000001.data";
   const std::size_t at = files.content(path).find(body_of(4));
@@ -215,18 +215,18 @@ TEST(SegmentStore, ReportsACorruptRecordAndLoadsTheOthers) {
 
 TEST(SegmentStore, RepairsADamagedIndexWhenItIsRead) {
   FaultyFileSystem files;
-  SegmentLife harness(files, 1 << 20);
+  StoreHarness harness(files, 1 << 20);
   ASSERT_TRUE(harness.put(kQueue, {run_of(1, 10)}).is_ok());
   const std::string path = "/data/shards/3/queues/a%2Fb-7/00000000000000000001.index";
   const std::string before = files.content(path);
-  files.flip_bit(path, (IndexEntry::place(4) + 5) * 8);
+  files.flip_bit(path, (IndexEntry::file_offset(4) + 5) * 8);
   EXPECT_EQ(harness.all(kQueue), expected(1, 10));
   EXPECT_EQ(files.content(path), before);
 }
 
 TEST(SegmentStore, IdleQueuesCostNoOpenFiles) {
   FaultyFileSystem files;
-  SegmentLife harness(files);
+  StoreHarness harness(files);
   for (std::uint64_t queue = 1; queue <= 1000; ++queue) {
     ASSERT_TRUE(harness.put(QueueId{queue}, {run_of(1, 2)}).is_ok());
   }

@@ -259,7 +259,7 @@ TEST(WalWriter, ASpareThatTheDiskCannotReadIsRemovedInsteadOfUsed) {
   wal.options.spare_dropped = [&](const Status& reason) { dropped.push_back(reason.message()); };
   const std::string spare = "/wal/" + wal_spare_name(1);
   wal.files.set_content(spare, std::string(wal.options.file_bytes, '\0'));
-  wal.files.spoil_block(spare, 5 * kWalBlock);
+  wal.files.mark_bad_block(spare, 5 * kWalBlock);
   ASSERT_TRUE(wal.open());
   ASSERT_EQ(dropped.size(), 1u);
   EXPECT_TRUE(dropped[0].starts_with(spare + ": offset 20480: ")) << dropped[0];

@@ -1,4 +1,4 @@
-#include "storage/recovery/segment_place.h"
+#include "storage/recovery/segment_identity.h"
 
 #include <fmt/core.h>
 
@@ -33,7 +33,7 @@ Status check_first_record(const QueueFiles& queue, const CheckpointSegment& name
 
 }  // namespace
 
-Status check_place(const QueueFiles& queue, const CheckpointSegment& named, File& data) {
+Status check_segment_identity(const QueueFiles& queue, const CheckpointSegment& named, File& data) {
   const auto bytes = read_bytes(data, 0, SegmentHeader::kSize);
   if (!bytes.is_ok()) return {};
   const auto header = SegmentHeader::decode(*bytes);
