@@ -4,12 +4,12 @@
 
 namespace segue::node {
 
-/// Copies the data directory of a node that does not run to `target`
-/// (storage/backup/offline_backup.h), says on standard output what it did, and shows on a terminal
-/// how far it is. The program's exit code. A signal ends it; nothing is left in the target then.
+/// Backs up a stopped node's data directory to `target` and prints a summary. Shows progress if
+/// standard error is a terminal. A shutdown signal aborts the backup and removes the partial copy.
+/// Returns the process exit code.
 int run_backup(const std::string& directory, const std::string& target, bool json);
 
-/// The way back: makes `directory` out of the backup.
+/// Restores `backup` into `directory`. Output, signals and the result are as for run_backup().
 int run_restore(const std::string& backup, const std::string& directory, bool json);
 
 }  // namespace segue::node

@@ -18,31 +18,33 @@ namespace segue::node {
 
 namespace {
 
-/// More are counted only.
-constexpr std::size_t kMostFindings = 1000;
-constexpr std::chrono::milliseconds kShowEvery{200};
+/// Findings beyond this limit are counted but not printed.
+constexpr std::size_t kMaxFindings = 1000;
+constexpr std::chrono::milliseconds kCheckProgressInterval{200};
 
-/// Shows on a terminal how far the check is.
+/// Shows the progress of a check on a terminal.
 class ProgressLine {
  public:
   explicit ProgressLine(const Clock& clock)
-      : clock_(clock), shown_(::isatty(STDERR_FILENO) == 1), next_(clock.now() + kShowEvery) {}
-  ~ProgressLine() { wipe(); }
+      : clock_(clock),
+        is_terminal_(::isatty(STDERR_FILENO) == 1),
+        next_(clock.now() + kCheckProgressInterval) {}
+  ~ProgressLine() { clear(); }
 
   void show(const storage::CheckTotals& totals) {
-    if (!shown_ || clock_.now() < next_) return;
-    next_ = clock_.now() + kShowEvery;
+    if (!is_terminal_ || clock_.now() < next_) return;
+    next_ = clock_.now() + kCheckProgressInterval;
     written_ = true;
     std::fprintf(stderr, "\r\033[Kchecked %s ...", data_check_amount(totals).c_str());
   }
-  void wipe() {
+  void clear() {
     if (written_) std::fputs("\r\033[K", stderr);
     written_ = false;
   }
 
  private:
   const Clock& clock_;
-  const bool shown_;
+  const bool is_terminal_;
   bool written_ = false;
   TimePoint next_;
 };
@@ -62,10 +64,10 @@ Result<DataCheckResult> check_directory(storage::FileSystem& files, const std::s
   ProgressLine progress(clock);
   storage::DataCheckOptions options;
   options.found = [&](const storage::CheckFinding& finding) {
-    if (result.findings.size() < kMostFindings) {
+    if (result.findings.size() < kMaxFindings) {
       result.findings.push_back(finding);
     } else {
-      ++result.left_out;
+      ++result.omitted;
     }
   };
   options.progress = [&](const storage::CheckTotals& totals) { progress.show(totals); };

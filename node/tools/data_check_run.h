@@ -9,15 +9,15 @@
 
 namespace segue::node {
 
-/// To standard output, at once. False: it could not be written.
+/// Writes `text` to standard output and flushes it. Returns false if the write fails.
 bool print_output(std::string_view text);
 
-/// Verifies a data directory (storage/check/data_check.h); how far it is goes to standard error if
-/// that is a terminal. NOT_FOUND, INVALID_CONFIG, IO_ERROR.
+/// Verifies a data directory with storage::check_data(), showing progress if standard error is a
+/// terminal. Fails with NOT_FOUND, INVALID_CONFIG or IO_ERROR if the check cannot run.
 Result<DataCheckResult> check_directory(storage::FileSystem& files, const std::string& directory);
 
-/// `segue-node --check-data`: that, and prints what it found, as a table and a summary line, or as
-/// JSON. The program's exit code.
+/// Implements `segue-node --check-data`: verifies `directory` and prints the findings as a table or
+/// as JSON. Returns the process exit code.
 int run_data_check(const std::string& directory, bool json);
 
 }  // namespace segue::node

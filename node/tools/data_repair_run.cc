@@ -21,7 +21,7 @@ namespace segue::node {
 
 namespace {
 
-/// "repair-20261130-124500", in UTC.
+/// Returns a name with the current UTC time, such as "repair-20261130-124500".
 std::string folder_name() {
   const std::time_t now = std::time(nullptr);
   std::tm parts{};
@@ -31,9 +31,10 @@ std::string folder_name() {
   return std::string(text.data(), size);
 }
 
-constexpr std::uint64_t kDeadLettersUnknown = 1'000'000;
+constexpr std::uint64_t kDeadLetterNumberGap = 1'000'000;
 
-/// Nothing is known of deliveries: any message may have been delivered.
+/// Builds the shard state for a rebuilt checkpoint. The delivery history is lost, so every message
+/// is marked as possibly delivered.
 std::string shard_state(const std::string* before,
                         const std::vector<storage::RepairedQueue>& queues) {
   v1::ShardState state;
@@ -45,8 +46,9 @@ std::string shard_state(const std::string* before,
     v1::QueueState*& saved = known[queue.id.value];
     if (saved == nullptr) {
       saved = state.add_queues();
-      // Nor of dead letters: a number that other queues have seen must not be given again.
-      saved->set_next_dead_letter(kDeadLettersUnknown + 2 * queue.last.value);
+      // The dead-letter counter is lost too. Skip far ahead, because target queues would discard a
+      // reused number as a duplicate.
+      saved->set_next_dead_letter(kDeadLetterNumberGap + 2 * queue.last.value);
     }
     saved->set_queue_id(queue.id.value);
     saved->set_next_sequence(std::max(saved->next_sequence(), queue.last.next().value));
@@ -62,10 +64,10 @@ ExitCode fail(const Status& status) {
 
 }  // namespace
 
-int run_data_repair(const std::string& directory, bool rehearsal, bool json) {
+int run_data_repair(const std::string& directory, bool dry_run, bool json) {
   storage::PosixFileSystem disk;
-  storage::OverlayFileSystem rehearsed(disk);
-  storage::FileSystem& files = rehearsal ? static_cast<storage::FileSystem&>(rehearsed) : disk;
+  storage::OverlayFileSystem overlay(disk);
+  storage::FileSystem& files = dry_run ? static_cast<storage::FileSystem&>(overlay) : disk;
   storage::DataRepairOptions options;
   options.folder = folder_name();
   options.shard_state = shard_state;
@@ -75,19 +77,19 @@ int run_data_repair(const std::string& directory, bool rehearsal, bool json) {
   options.filler = encode_command(SettleCommand{});
   bool printed = true;
   std::string steps;
-  options.told = [&](const storage::RepairStep& step) {
+  options.on_step = [&](const storage::RepairStep& step) {
     if (json) {
       steps += (steps.empty() ? "" : ",") + data_repair_step_json(step);
     } else {
-      printed = print_output(data_repair_step_text(step, rehearsal)) && printed;
+      printed = print_output(data_repair_step_text(step, dry_run)) && printed;
     }
   };
   const auto totals = storage::repair_data(files, directory, options);
   if (!totals.is_ok()) return fail(totals.status());
-  // What a repair does not look at, damaged messages for one, is told, too.
+  // Run a check as well, to report damage that a repair ignores, such as corrupt messages.
   auto after = check_directory(files, directory);
   if (!after.is_ok()) return fail(after.status());
-  const DataRepairResult result{directory, options.folder, rehearsal, *totals, std::move(*after)};
+  const DataRepairResult result{directory, options.folder, dry_run, *totals, std::move(*after)};
   printed =
       print_output(json ? data_repair_json(result, steps) : data_repair_summary(result)) && printed;
   return printed ? data_repair_exit_code(result) : kExitOutput;

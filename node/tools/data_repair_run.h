@@ -4,9 +4,9 @@
 
 namespace segue::node {
 
-/// `segue-node --check-data DIR --repair`: repairs a data directory (storage/repair/data_repair.h),
-/// or with `rehearsal` only tells what that would do; prints each step in sentences, or JSON. The
-/// program's exit code.
-int run_data_repair(const std::string& directory, bool rehearsal, bool json);
+/// Implements `segue-node --check-data DIR --repair`: repairs `directory` and prints each step as
+/// text or JSON. With `dry_run`, prints the same steps but changes nothing. Returns the process
+/// exit code.
+int run_data_repair(const std::string& directory, bool dry_run, bool json);
 
 }  // namespace segue::node

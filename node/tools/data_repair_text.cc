@@ -1,5 +1,7 @@
 #include "node/tools/data_repair_text.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <iterator>
 #include <string_view>
@@ -16,28 +18,28 @@ using storage::RepairLoss;
 
 void append(JsonWriter& json, const RepairLoss& loss) {
   json.field("lost_log_records", loss.log_records).field("lost_messages", loss.messages);
-  json.field("untraced_messages", loss.untraced).field("returned_messages", loss.returned);
-  json.field("more_may_be_lost", loss.more);
+  json.field("untraced_messages", loss.unaccounted).field("returned_messages", loss.redelivered);
+  json.field("more_may_be_lost", loss.uncounted);
 }
 
 std::string loss_text(const RepairLoss& loss) {
   std::string text;
-  const auto add = [&](std::uint64_t number, const std::string& noun, const char* behind) {
-    if (number > 0) text += (text.empty() ? "" : ", ") + counted(number, noun) + behind;
+  const auto add = [&](std::uint64_t number, std::string_view noun) {
+    if (number > 0) text += (text.empty() ? "" : ", ") + counted(number, noun);
   };
-  add(loss.log_records, "record", " of the log");
-  add(loss.messages, "message", "");
+  add(loss.log_records, "WAL record");
+  add(loss.messages, "message");
   if (!text.empty()) text = "Lost: " + text + ". ";
-  if (loss.untraced > 0) {
-    text += counted(loss.untraced, "message") + " without a trace: lost, or settled before. ";
+  if (loss.unaccounted > 0) {
+    text += counted(loss.unaccounted, "message") + " unaccounted for: lost, or already settled. ";
   }
-  if (loss.returned > 0) {
-    text += counted(loss.returned, "settled message") + " may come back. ";
+  if (loss.redelivered > 0) {
+    text += counted(loss.redelivered, "settled message") + " may be redelivered. ";
   }
-  if (loss.more) {
+  if (loss.uncounted) {
     text +=
-        "More messages may be lost, or come back, than can be counted: the steps above say of "
-        "what. ";
+        "An unknown number of additional messages may be lost or redelivered; see the steps "
+        "above. ";
   }
   return text.empty() ? "No message is lost. " : text;
 }
@@ -71,16 +73,16 @@ RepairLoss DataRepairResult::loss() const {
 }
 
 ExitCode data_repair_exit_code(const DataRepairResult& result) {
-  if (result.totals.left > 0) return kExitProblems;
+  if (result.totals.unresolved > 0) return kExitProblems;
   if (result.loss().any() || result.after.totals.problems > 0) return kExitLoss;
   return result.totals.repairs > 0 ? kExitRepaired : kExitOk;
 }
 
-std::string data_repair_step_text(const storage::RepairStep& step, bool rehearsal) {
-  std::string text = !step.done ? "NOT REPAIRED " : rehearsal ? "would repair " : "repaired ";
-  text += data_check_printable(step.file);
-  if (!step.queue.empty()) text += " (queue " + data_check_printable(step.queue) + ")";
-  return text + ":\n    " + data_check_printable(step.what) + "\n";
+std::string data_repair_step_text(const storage::RepairStep& step, bool dry_run) {
+  std::string text = !step.done ? "NOT REPAIRED " : dry_run ? "would repair " : "repaired ";
+  text += escape_unprintable(step.file);
+  if (!step.queue.empty()) text += " (queue " + escape_unprintable(step.queue) + ")";
+  return text + ":\n    " + escape_unprintable(step.what) + "\n";
 }
 
 std::string data_repair_step_json(const storage::RepairStep& step) {
@@ -94,37 +96,38 @@ std::string data_repair_step_json(const storage::RepairStep& step) {
 std::string data_repair_summary(const DataRepairResult& result) {
   const storage::RepairTotals& totals = result.totals;
   std::string text;
-  if (totals.repairs + totals.left == 0) {
-    text = "Nothing keeps the " +
-           (totals.nodes == 1 ? "node" : std::to_string(totals.nodes) + " nodes") +
-           " from starting: there is nothing to repair.\n";
+  if (totals.repairs + totals.unresolved == 0) {
+    text = fmt::format("The {} can start: there is nothing to repair.\n",
+                       totals.nodes == 1 ? "node" : counted(totals.nodes, "node"));
     if (result.loss().any()) text += loss_text(result.loss()) + "\n";
   } else {
-    text = "\n" + counted(totals.repairs, "repair") + ", " + std::to_string(totals.left) +
-           " left to you: " + counted(totals.nodes, "node") + "\n" + loss_text(result.loss()) +
-           "\n";
-    if (result.rehearsal) {
-      text += "Nothing was changed: this is what a repair would do.\n";
+    text = fmt::format("\n{}, {} unresolved: {}\n{}\n", counted(totals.repairs, "repair"),
+                       totals.unresolved, counted(totals.nodes, "node"), loss_text(result.loss()));
+    if (result.dry_run) {
+      text += "This was a dry run. Nothing was changed.\n";
     } else if (totals.kept) {
-      text += "What was replaced is in the folder " + result.folder +
-              " of the node's directory; remove it when all is well.\n";
+      text += fmt::format(
+          "The original files are saved in the folder {} of the node's data directory. Delete it "
+          "once the node works.\n",
+          result.folder);
     }
   }
   if (result.after.totals.problems == 0) return text;
-  DataCheckResult left = result.after;
-  left.findings = problems_of(left);
-  return text + "\nThis is still wrong, and no repair makes it good" +
-         (totals.left == 0 ? "; the node starts with it" : "") + ":\n\n" + data_check_text(left);
+  DataCheckResult remaining = result.after;
+  remaining.findings = problems_of(remaining);
+  return text + fmt::format("\nThese problems cannot be repaired automatically{}:\n\n{}",
+                            totals.unresolved == 0 ? ", but do not prevent startup" : "",
+                            data_check_text(remaining));
 }
 
 std::string data_repair_json(const DataRepairResult& result, const std::string& steps) {
   JsonWriter json;
   json.begin_object().field("directory", result.directory);
   json.field("outcome", outcome(data_repair_exit_code(result)));
-  json.field("rehearsal", result.rehearsal);
+  json.field("rehearsal", result.dry_run);
   json.field("folder", result.totals.kept ? std::string_view(result.folder) : std::string_view());
   json.field("nodes", result.totals.nodes).field("repairs", result.totals.repairs);
-  json.field("left", result.totals.left);
+  json.field("left", result.totals.unresolved);
   append(json, result.loss());
   json.key("steps").raw("[" + steps + "]");
   json.field("problems_after", result.after.totals.problems).key("findings_after").begin_array();

@@ -8,26 +8,27 @@
 
 namespace segue::node {
 
-/// What a repair has done, for people and for scripts.
+/// The outcome of repairing a data directory.
 struct DataRepairResult {
   std::string directory;
   std::string folder;
-  bool rehearsal = false;
+  bool dry_run = false;
   storage::RepairTotals totals;
-  DataCheckResult after;  // what a check finds afterwards
+  DataCheckResult after;  // result of the check that follows the repair
 
-  /// All that is lost: by what the repair has met, and by what it leaves.
+  /// Returns the losses found by the repair plus those found by the check after it.
   storage::RepairLoss loss() const;
 };
 
-/// The program's exit code.
+/// Maps the outcome to the process exit code.
 ExitCode data_repair_exit_code(const DataRepairResult& result);
-/// A step, as soon as it is known.
-std::string data_repair_step_text(const storage::RepairStep& step, bool rehearsal);
+/// Formats one repair step for the terminal.
+std::string data_repair_step_text(const storage::RepairStep& step, bool dry_run);
 std::string data_repair_step_json(const storage::RepairStep& step);
-/// What sums up.
+/// Formats the totals, the losses and any remaining problems.
 std::string data_repair_summary(const DataRepairResult& result);
-/// One JSON object; `steps`: those of data_repair_step_json(), with commas in between.
+/// Formats the result as one JSON object. `steps` is a comma-separated list of
+/// data_repair_step_json() objects.
 std::string data_repair_json(const DataRepairResult& result, const std::string& steps);
 
 }  // namespace segue::node

@@ -6,8 +6,8 @@
 
 namespace segue::node {
 
-// What a check and a repair are told of the commands in a shard's log. One that makes no sense is
-// left out.
+// These functions decode a shard's WAL record for check and repair, and note which messages it
+// enqueues, settles or deletes. Malformed records are ignored.
 
 void interpret(const storage::ReplayedRecord& record, storage::MissingMessages& missing);
 void interpret(const storage::ReplayedRecord& record, storage::LogContent& content);

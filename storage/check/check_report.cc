@@ -1,11 +1,9 @@
 #include "storage/check/check_report.h"
 
-#include <charconv>
-#include <memory>
-#include <string_view>
+#include <fmt/core.h>
 
-#include "storage/io/aligned_buffer.h"
-#include "storage/io/file_system.h"
+#include <charconv>
+#include <string_view>
 
 namespace segue::storage {
 
@@ -13,7 +11,7 @@ namespace {
 
 constexpr std::uint64_t kProgressBytes = 8u << 20;
 
-/// The number behind the first "offset " of a reader's message.
+/// Returns the number after the first "offset " in an error message.
 std::optional<std::uint64_t> offset_in(std::string_view message) {
   constexpr std::string_view kWord = "offset ";
   const std::size_t at = message.find(kWord);
@@ -33,17 +31,17 @@ void CheckReport::add(CheckFinding finding) {
   finding.file = relative_path(finding.file);
   if (finding.file != last_.file || finding.kind != last_.kind) end_of_file();
   last_ = finding;
-  if (++in_file_ <= kMostPerFile && found_) found_(finding);
+  if (++in_file_ <= kMaxPerFile && on_finding_) on_finding_(finding);
 }
 
 void CheckReport::end_of_file() {
-  if (in_file_ > kMostPerFile && found_) {
+  if (in_file_ > kMaxPerFile && on_finding_) {
     CheckFinding more;
     more.kind = last_.kind;
     more.file = last_.file;
     more.queue = last_.queue;
-    more.what = "and " + std::to_string(in_file_ - kMostPerFile) + " more of the same file";
-    found_(more);
+    more.what = fmt::format("and {} more in this file", in_file_ - kMaxPerFile);
+    on_finding_(more);
   }
   in_file_ = 0;
   last_ = {};
@@ -53,7 +51,7 @@ void CheckReport::problem(const std::string& file, const Status& status) {
   CheckFinding finding;
   finding.file = file;
   finding.what = status.message();
-  // The reader's message begins with the path of what it tells of.
+  // Storage errors start with the path of the affected file.
   if (const std::size_t end = finding.what.find(": "); end != std::string::npos) {
     const std::string path = finding.what.substr(0, end);
     if (path == file || path.starts_with(root_ + "/")) {
@@ -67,24 +65,14 @@ void CheckReport::problem(const std::string& file, const Status& status) {
 
 void CheckReport::bytes(std::uint64_t count) {
   totals_.bytes += count;
-  if (totals_.bytes - bytes_told_ < kProgressBytes) return;
-  bytes_told_ = totals_.bytes;
-  tell_progress();
+  if (totals_.bytes - bytes_reported_ < kProgressBytes) return;
+  bytes_reported_ = totals_.bytes;
+  report_progress();
 }
 
 std::string CheckReport::relative_path(const std::string& path) const {
   if (path.starts_with(root_ + "/")) return path.substr(root_.size() + 1);
   return path;
-}
-
-Result<std::unique_ptr<File>> open_to_check(FileSystem& files, const std::string& path) {
-  auto direct = files.open(path, OpenMode::kReadDirect);
-  if (direct.is_ok()) {
-    // Some file systems take O_DIRECT when a file is opened and refuse it when it is read.
-    AlignedBuffer block(AlignedBuffer::kAlignment);
-    if ((*direct)->read(0, block.data(), block.size()).is_ok()) return direct;
-  }
-  return files.open(path, OpenMode::kRead);
 }
 
 }  // namespace segue::storage

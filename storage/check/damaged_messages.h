@@ -11,36 +11,36 @@
 
 namespace segue::storage {
 
-/// Messages that a check finds damaged in the queues' files: which of them are lost. One thread.
+/// Collects the corrupt messages found in segment files and counts the lost ones. Not thread-safe.
 class DamagedMessages {
  public:
-  /// The quarantine has it: its queue goes on without it, or will.
-  void set_aside(QueueId queue, Sequence sequence) { add(set_aside_, queue, sequence); }
-  bool is_set_aside(QueueId queue, Sequence sequence) const {
-    const auto found = set_aside_.find(queue);
-    return found != set_aside_.end() && found->second.contains(sequence.value);
+  /// Records that a message is already in the quarantine file, so its loss is not new.
+  void mark_quarantined(QueueId queue, Sequence sequence) { add(quarantined_, queue, sequence); }
+  bool is_quarantined(QueueId queue, Sequence sequence) const {
+    const auto found = quarantined_.find(queue);
+    return found != quarantined_.end() && found->second.contains(sequence.value);
   }
 
-  /// A damaged message that its index does not know to be settled. `sequence`: nothing if that
-  /// cannot be told.
+  /// Records a corrupt message that the index does not mark as settled. `sequence` is empty if it
+  /// is unreadable too.
   void found(QueueId queue, std::optional<Sequence> sequence) {
-    if (!sequence || !add(damaged_, queue, *sequence)) ++nameless_;
+    if (!sequence || !add(damaged_, queue, *sequence)) ++unidentified_;
   }
-  bool empty() const { return damaged_.empty() && nameless_ == 0; }
+  bool empty() const { return damaged_.empty() && unidentified_ == 0; }
 
-  /// How many of them neither the log settles nor, with its queue, deletes. `is_gone`: of a queue,
-  /// whether nothing of it counts.
+  /// Returns the number of corrupt messages, excluding those settled in `log` and those of deleted
+  /// queues. `is_gone(queue)` returns true if the catalog no longer has the queue.
   template <typename IsGone>
   std::uint64_t lost(const LogContent& log, IsGone is_gone) const {
-    std::uint64_t count = nameless_;
+    std::uint64_t count = unidentified_;
     for (const auto& [queue, sequences] : damaged_) {
       const LogContent::Queue* const in_log = log.find(queue);
       if ((in_log != nullptr && in_log->deleted) || is_gone(queue)) continue;
-      RangeSet left = sequences;
+      RangeSet unsettled = sequences;
       if (in_log != nullptr) {
-        for (const auto& [first, last] : in_log->settled.ranges()) left.remove({first, last});
+        for (const auto& [first, last] : in_log->settled.ranges()) unsettled.remove({first, last});
       }
-      count += left.count();
+      count += unsettled.count();
     }
     return count;
   }
@@ -48,16 +48,16 @@ class DamagedMessages {
  private:
   using Queues = std::map<QueueId, RangeSet>;
 
-  /// RangeSet takes no others.
+  /// Returns false for the maximum sequence, which RangeSet cannot store.
   static bool add(Queues& queues, QueueId queue, Sequence sequence) {
     if (sequence.value == std::numeric_limits<std::uint64_t>::max()) return false;
     queues[queue].add({sequence.value, sequence.value});
     return true;
   }
 
-  Queues set_aside_;
+  Queues quarantined_;
   Queues damaged_;
-  std::uint64_t nameless_ = 0;
+  std::uint64_t unidentified_ = 0;
 };
 
 }  // namespace segue::storage

@@ -12,25 +12,24 @@
 namespace segue::storage {
 
 struct DataCheckOptions {
-  CheckReport::Found found;        // each finding, as soon as it is known
-  CheckReport::Progress progress;  // how far it is
-  /// Tells what a record of a shard's log says of the messages of missing segments. Without it
-  /// nothing counts as settled.
+  CheckReport::FindingHandler found;  // called for each finding
+  CheckReport::Progress progress;     // called periodically with the running totals
+  /// Decodes a WAL record to find which messages of missing segments it accounts for. If unset, all
+  /// of those messages count as lost.
   std::function<void(const ReplayedRecord&, MissingMessages&)> interpret;
-  /// Tells what such a record says of all messages. Without it files that no checkpoint names are
-  /// taken for what a crash left.
+  /// Decodes which messages a WAL record enqueues or settles. If unset, files that are not listed
+  /// in a checkpoint are assumed to be harmless crash leftovers.
   std::function<void(const ReplayedRecord&, LogContent&)> content;
-  bool catalog = true;  // the directory has a catalog.db
+  bool catalog = true;  // whether to check catalog.db
 };
 
-/// Verifies everything in a node's data directory, or in those of the nodes right below
-/// `directory`, as `segue up` makes them: identity, log, checkpoints, the queues' files against
-/// each other, the catalog; and names what does not belong there. Only reads. What cannot be read
-/// is a finding, too. Memory: bounded, but for the largest message, a shard's checkpoint, and the
-/// catalog.
+/// Verifies the identity, WAL, checkpoints, segments and catalog of a stopped node, and reports
+/// unexpected or unreadable files. `directory` is a data directory, or the parent of several as
+/// created by `segue up`. Modifies nothing. Memory use is bounded, apart from the largest message,
+/// one checkpoint and the catalog.
 ///
-/// INVALID_CONFIG when a node runs on it, or there is no node's data; IO_ERROR when the directory
-/// cannot be read.
+/// Returns INVALID_CONFIG if a node is using the directory or it holds no node data, and IO_ERROR
+/// if it cannot be listed.
 Result<CheckTotals> check_data(FileSystem& files, const std::string& directory,
                                const DataCheckOptions& options);
 

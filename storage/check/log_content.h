@@ -9,7 +9,7 @@
 
 namespace segue::storage {
 
-/// What the records of a log say of queues' messages. One thread.
+/// Summarizes, per queue, which messages the WAL enqueues and settles. Not thread-safe.
 class LogContent {
  public:
   struct Queue {
@@ -19,34 +19,34 @@ class LogContent {
     ShardId shard;
   };
 
-  /// Of which shard the next are told.
+  /// Sets the shard that subsequent calls refer to.
   void set_shard(ShardId shard) { shard_ = shard; }
 
   void enqueued(QueueId queue, Sequence first, Sequence last) {
-    if (makes_sense(first, last)) of(queue).enqueued.add({first.value, last.value});
+    if (is_valid_range(first, last)) entry_for(queue).enqueued.add({first.value, last.value});
   }
   void settled(QueueId queue, Sequence first, Sequence last) {
-    if (makes_sense(first, last)) of(queue).settled.add({first.value, last.value});
+    if (is_valid_range(first, last)) entry_for(queue).settled.add({first.value, last.value});
   }
-  void deleted(QueueId queue) { of(queue).deleted = true; }
+  void deleted(QueueId queue) { entry_for(queue).deleted = true; }
 
   const std::map<QueueId, Queue>& queues() const { return queues_; }
-  /// Null if the log does not name the queue.
+  /// Returns null if no record mentions the queue.
   const Queue* find(QueueId queue) const {
     const auto found = queues_.find(queue);
     return found == queues_.end() ? nullptr : &found->second;
   }
 
  private:
-  /// RangeSet takes no others.
-  static bool makes_sense(Sequence first, Sequence last) {
+  /// Returns true if RangeSet can store the range.
+  static bool is_valid_range(Sequence first, Sequence last) {
     return first <= last && last.value < std::numeric_limits<std::uint64_t>::max();
   }
 
-  Queue& of(QueueId queue) {
-    Queue& named = queues_[queue];
-    named.shard = shard_;
-    return named;
+  Queue& entry_for(QueueId queue) {
+    Queue& entry = queues_[queue];
+    entry.shard = shard_;
+    return entry;
   }
 
   std::map<QueueId, Queue> queues_;

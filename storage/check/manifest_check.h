@@ -7,8 +7,8 @@
 
 namespace segue::storage {
 
-/// A backup's directory, one with a manifest: whether the manifest is sound, and every file is as
-/// it says, as a restore will ask. Reads all files once.
+/// If `directory` is a backup, verifies its manifest and the size and checksum of every listed
+/// file, as a restore would.
 void check_manifest(FileSystem& files, const std::string& directory, CheckReport& report);
 
 }  // namespace segue::storage

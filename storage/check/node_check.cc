@@ -1,5 +1,7 @@
 #include "storage/check/node_check.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 #include <set>
@@ -12,33 +14,17 @@
 #include "storage/catalog/catalog_db.h"
 #include "storage/catalog/catalog_image.h"
 #include "storage/check/manifest_check.h"
+#include "storage/check/misplaced_files.h"
 #include "storage/check/queue_check.h"
+#include "storage/check/segment_salvage.h"
 #include "storage/check/wal_check.h"
 #include "storage/checkpoint/checkpoint_file.h"
 #include "storage/directory/interrupted_repair.h"
+#include "storage/directory/node_directories.h"
 #include "storage/gc/gc_reserve.h"
-#include "storage/repair/queue_salvage.h"
-#include "storage/repair/shard_names.h"
 #include "storage/segment/quarantine_record.h"
 
 namespace segue::storage {
-
-namespace {
-
-/// Of a folder under a number that no shard of the node has.
-std::string foreign_text(FileSystem& files, const std::string& directory, std::uint32_t shards) {
-  const auto checkpoint = read_checkpoint(files, directory);
-  const bool tells = checkpoint.is_ok() && checkpoint->has_value();
-  if (!tells || (*checkpoint)->shard.value >= shards) {
-    return "is no shard of this node's; it is left alone";
-  }
-  return "is the folder of shard " + std::to_string((*checkpoint)->shard.value) +
-         ", as its checkpoint says, under a number that no shard of the node has: rename it, or "
-         "let "
-         "segue check --repair do it";
-}
-
-}  // namespace
 
 NodeCheck::NodeCheck(FileSystem& files, CheckReport& report, std::string directory,
                      const DataCheckOptions& options)
@@ -58,12 +44,14 @@ void NodeCheck::run() {
   check_identity();
   check_log_ends_file();
   check_quarantine();
-  check_shards();
-  check_log();
+  if (check_placement()) {
+    check_shards();
+    check_log();
+  }
   if (options_.catalog) check_catalog();
   check_ends();
   report_losses();
-  report_unnamed();
+  report_unlisted();
 }
 
 Status NodeCheck::report_bad_blocks(const BadBlocks& bad) {
@@ -71,8 +59,9 @@ Status NodeCheck::report_bad_blocks(const BadBlocks& bad) {
     const std::uint64_t block = offset / kDiskBlock * kDiskBlock;
     if (!bad_blocks_.emplace(bad.path, block).second) continue;
     report_.problem(bad.path, block,
-                    "the disk cannot read the " + std::to_string(kDiskBlock) +
-                        " bytes that stand here (Input/output error): they count as damaged");
+                    fmt::format("the disk cannot read {} bytes at this offset (Input/output "
+                                "error); treating them as corrupt",
+                                kDiskBlock));
   }
   return {};
 }
@@ -89,27 +78,21 @@ void NodeCheck::check_names() {
   for (const std::string& name : *names) {
     if (known.contains(name)) continue;
     if (name.starts_with("repair-")) {
-      report_.note(path_of(name), "what a repair has replaced; remove it when all is well");
+      report_.note(path_of(name),
+                   "holds the original files from a repair; delete it once the node works");
       continue;
     }
-    if (name == kMovedSegments || name == kMovedShards) {
-      report_.problem(
-          path_of(name),
-          "files that an interrupted repair was moving: run segue check --repair again; "
-          "the node does not start before that");
-    } else if (name == kMadeLog && files_.exists(path_of(kMadeLogCounts))) {
-      report_.problem(
-          path_of(name),
-          "the log that an interrupted repair has made: run segue check --repair again; "
-          "the node does not start before that");
+    if (name == kMadeLog && files_.exists(path_of(kMadeLogCounts))) {
+      report_.problem(path_of(name),
+                      "was left by an interrupted repair; the node will not start until you run "
+                      "`segue check --repair` again");
     } else if (name == kBackupLinksName) {
       report_.note(path_of(name),
-                   "second names that a backup needed when the process ended; the next start "
-                   "removes them");
+                   "holds hard links from an interrupted backup; the next startup removes them");
     } else if (unfinished.contains(name)) {
-      report_.note(path_of(name), "was being written when the process ended; it means nothing");
+      report_.note(path_of(name), "is a harmless temporary file from an interrupted write");
     } else {
-      report_.problem(path_of(name), "is no file of Segue; it is left alone");
+      report_.problem(path_of(name), "is not a Segue file and is ignored");
     }
   }
 }
@@ -121,20 +104,29 @@ void NodeCheck::check_identity() {
     identity_ = std::move(*identity);
   } else if (identity.status().code() == Code::kNotFound || !files_.exists(path_of("identity"))) {
     report_.problem(path_of("identity"),
-                    "is missing: the node does not start. Restore it from a backup");
+                    "is missing, so the node cannot start. Restore it from a backup");
   } else {
     report_.problem(path_of("identity"), identity.status());
   }
 }
 
+bool NodeCheck::check_placement() {
+  const std::vector<MisplacedFile> misplaced = find_misplaced_files(disk_, directory_);
+  if (misplaced.empty()) return true;
+  for (const MisplacedFile& file : misplaced) report_.problem(file.path, file.description);
+  report_.note(directory_,
+               "the shards and the WAL were not verified; run the check again after moving the "
+               "misplaced files");
+  return false;
+}
+
 void NodeCheck::check_log_ends_file() {
   if (!files_.exists(path_of("log_ends"))) {
-    // Every start writes it, unless the disk was full.
+    // Every startup writes this file, unless the disk is full.
     if (files_.exists(path_of("wal")) || files_.exists(path_of("shards"))) {
-      report_.note(
-          path_of("log_ends"),
-          "is missing: nothing tells whether checkpoints, or files of the log, are missing "
-          "too, or older copies. The next start makes it");
+      report_.note(path_of("log_ends"),
+                   "is missing, so lost or outdated checkpoints and WAL files cannot be detected. "
+                   "The next startup recreates it");
     }
     return;
   }
@@ -148,7 +140,7 @@ void NodeCheck::check_quarantine() {
   if (!files_.exists(path)) return;
   report_.file();
   const auto scan = scan_quarantine(files_, path, [&](const QuarantineRecord& record) {
-    damaged_.set_aside(record.queue, record.sequence);
+    damaged_.mark_quarantined(record.queue, record.sequence);
   });
   if (!scan.is_ok()) return report_.problem(path, scan.status());
   report_.bytes(scan->file_bytes);
@@ -157,16 +149,15 @@ void NodeCheck::check_quarantine() {
     finding.kind = CheckFinding::Kind::kNote;
     finding.file = path;
     finding.messages = scan->records;
-    finding.what = "has " + std::to_string(scan->records) +
-                   " damaged messages that were set aside; their queues went on without them";
+    finding.what =
+        fmt::format("holds {} that the queues skipped", counted(scan->records, "corrupt message"));
     report_.add(std::move(finding));
   }
   if (scan->lost_bytes > 0) {
     CheckFinding finding;
     finding.file = path;
     finding.offset = scan->lost_at;
-    finding.what = std::to_string(scan->lost_bytes) +
-                   " bytes are no record of a message that was set aside: damaged, or half-written";
+    finding.what = fmt::format("{} bytes are corrupt or partially written", scan->lost_bytes);
     report_.add(std::move(finding));
   }
 }
@@ -182,8 +173,7 @@ void NodeCheck::check_shards() {
     for (const std::string& name : *names) {
       const auto shard = shard_of_folder_name(name);
       if (!shard || (identity_ && shard->value >= identity_->shard_count)) {
-        const std::uint32_t known = shard && identity_ ? identity_->shard_count : 0;
-        report_.problem(shards + "/" + name, foreign_text(files_, shards + "/" + name, known));
+        report_.problem(shards + "/" + name, "is not a shard of this node and is ignored");
         continue;
       }
       applied_.emplace(*shard, LogIndex{0});
@@ -205,58 +195,55 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
   for (const std::string& name : *names) {
     if (name == "checkpoint.new") {
       report_.note(directory + "/" + name,
-                   "a checkpoint that was not finished; the next start "
-                   "removes it");
+                   "is an unfinished checkpoint; the next startup removes it");
     } else if (name != "checkpoint" && name != "queues") {
-      report_.problem(directory + "/" + name, "is no file of Segue; it is left alone");
+      report_.problem(directory + "/" + name, "is not a Segue file and is ignored");
     }
   }
   const std::string path = directory + "/checkpoint";
   auto checkpoint = read_checkpoint(files_, directory);
-  if (checkpoint.is_ok() && checkpoint->has_value() && (*checkpoint)->shard != shard) {
-    checkpoint = wrong_shard_error(path, (*checkpoint)->shard);
-  }
   if (!checkpoint.is_ok()) {
     report_.file();
     report_.problem(path, checkpoint.status());
-    // What depends on it is not judged: the log may begin anywhere, and ends nowhere.
+    // Without the checkpoint, the expected start and end of this shard's log are unknown. Skip both
+    // checks.
     applied_.erase(shard);
     shards_.push_back({shard, LogIndex{std::numeric_limits<std::uint64_t>::max()}, {}, {}, {}});
     return;
   }
-  const bool there = checkpoint->has_value();
+  const bool exists = checkpoint->has_value();
   const Checkpoint read = std::move(*checkpoint).value_or(Checkpoint{shard, {}, {}, {}});
-  if (there) {
+  if (exists) {
     report_.file();
     report_.bytes(read.state.size());
     applied_[shard] = read.applied;
     shards_.push_back({shard, read.applied, {}, {}, {}});
   }
   for (const CheckpointQueue& queue : read.queues) {
-    check_queue(context_, report_, directory + "/queues", queue, missing_, unnamed_, damaged_);
+    check_queue(context_, report_, directory + "/queues", queue, missing_, unlisted_, damaged_);
   }
   check_queue_names(directory + "/queues", read);
 }
 
 void NodeCheck::check_queue_names(const std::string& queues, const Checkpoint& checkpoint) {
-  std::set<std::string> named;
-  for (const CheckpointQueue& queue : checkpoint.queues) named.insert(queue.directory);
+  std::set<std::string> listed;
+  for (const CheckpointQueue& queue : checkpoint.queues) listed.insert(queue.directory);
   const auto names = files_.list(queues);
   if (!names.is_ok()) {
     if (names.status().code() != Code::kNotFound) report_.problem(queues, names.status());
     return;
   }
   for (const std::string& name : *names) {
-    if (named.contains(name)) continue;
+    if (listed.contains(name)) continue;
     if (const auto id = queue_of_directory_name(name)) {
       CheckFinding note;
       note.kind = CheckFinding::Kind::kNote;
       note.file = queues + "/" + name;
       note.queue = queue_name_of_directory(name);
-      note.what = "the checkpoint does not name this queue: stored since, or deleted";
-      unnamed_.push_back({std::move(note), *id, queues + "/" + name, Sequence{0}});
+      note.what = "this queue is not in the checkpoint (flushed later, or deleted)";
+      unlisted_.push_back({std::move(note), *id, queues + "/" + name, Sequence{0}});
     } else {
-      report_.problem(queues + "/" + name, "is no queue's: the next start removes it");
+      report_.problem(queues + "/" + name, "is not a queue directory; the next startup removes it");
     }
   }
 }
@@ -276,7 +263,7 @@ void NodeCheck::check_log() {
   log_ = check_wal(disk_, report_, options, [this](const ReplayedRecord& record) {
     if (record.shard == kCatalogShard) return;
     if (options_.interpret && !losses_.empty()) options_.interpret(record, losses_);
-    if (options_.content && !(unnamed_.empty() && damaged_.empty())) {
+    if (options_.content && !(unlisted_.empty() && damaged_.empty())) {
       options_.content(record, content_);
     }
   });
@@ -296,16 +283,14 @@ void NodeCheck::check_ends() {
   }
   if (end >= noted->second.value) return;
   report_.problem(path_of("catalog.db"),
-                  "the catalog ends at change " + std::to_string(end) +
-                      " here and in the log, but "
-                      "change " +
-                      std::to_string(noted->second.value) +
-                      " was durable: it, or files of the log, were replaced by older copies");
+                  fmt::format("the catalog ends at change {}, but change {} was durable: this file "
+                              "or WAL files were replaced by older copies",
+                              end, noted->second.value));
 }
 
 void NodeCheck::report_losses() {
   report_.lost_messages(damaged_.lost(content_, [&](QueueId queue) { return is_gone(queue); }));
-  if (!log_) return;  // only a whole log tells what was settled
+  if (!log_) return;  // only an intact WAL shows which messages were settled
   for (const MissingMessages::Loss& loss : losses_.losses()) {
     if (is_gone(loss.queue)) continue;
     report_.lost_messages(loss.messages);
@@ -314,22 +299,23 @@ void NodeCheck::report_losses() {
     const std::string directory = loss.path.substr(0, loss.path.rfind('/'));
     finding.queue = queue_name_of_directory(directory.substr(directory.rfind('/') + 1));
     finding.messages = loss.messages;
-    finding.what = "is missing (" + counted(loss.files, "file") +
-                   " of the queue): the checkpoint names it, and the log does not say that "
-                   "its messages were settled. After a loss of power these may be messages that "
-                   "were settled in the last moment";
+    finding.what = fmt::format(
+        "is missing ({} of the queue): the checkpoint lists it, and the WAL does not settle its "
+        "messages. After a power loss, these may be messages that were settled just before the "
+        "failure",
+        counted(loss.files, "file"));
     report_.add(std::move(finding));
   }
 }
 
-void NodeCheck::report_unnamed() {
-  for (UnnamedFiles& files : unnamed_) report_unnamed(files);
+void NodeCheck::report_unlisted() {
+  for (UnlistedFiles& files : unlisted_) report_unlisted(files);
 }
 
-void NodeCheck::report_unnamed(UnnamedFiles& files) {
+void NodeCheck::report_unlisted(UnlistedFiles& files) {
   CheckFinding& finding = files.note;
   if (!log_) {
-    finding.what += "; it stays as long as the start is refused, and a repair may need it";
+    finding.what += "; the data is kept while the node refuses to start, and a repair may need it";
     return report_.add(std::move(finding));
   }
   const LogContent::Queue* const in_log = content_.find(files.queue);
@@ -341,20 +327,20 @@ void NodeCheck::report_unnamed(UnnamedFiles& files) {
       finding.kind = CheckFinding::Kind::kProblem;
       finding.messages = *unlogged;
       report_.lost_messages(*unlogged);
-      finding.what += "; but " + counted(*unlogged, "message") +
-                      " there are not in the log, and a start would remove them: "
-                      "files of the log are lost, or the checkpoint is an older copy. segue check "
-                      "--repair keeps them";
+      finding.what += fmt::format(
+          "; the WAL lacks {} stored here, and startup would delete them. WAL files are lost or "
+          "the checkpoint is outdated. `segue check --repair` keeps them",
+          counted(*unlogged, "message"));
       return report_.add(std::move(finding));
     }
   }
-  finding.what += "; what counts is in the log, and the next start removes it";
+  finding.what += "; the WAL makes this data redundant, and the next startup removes it";
   report_.add(std::move(finding));
 }
 
 // ---- the catalog
 
-/// Only the leader logs the catalog's changes.
+/// Only the catalog leader writes catalog changes to its WAL.
 bool NodeCheck::leads_catalog() const {
   const auto noted = log_ends_.noted().ends.find(kCatalogShard);
   if (noted != log_ends_.noted().ends.end() && noted->second > LogIndex{0}) return true;
@@ -368,11 +354,11 @@ void NodeCheck::check_catalog() {
     if (identity_ == Identity::of_embedded_queue()) return;
     const bool used = !shards_.empty() || (log_ && log_->records > 0);
     if (used && leads_catalog()) {
-      report_.problem(path,
-                      "is missing, and this node leads the catalog: the node does not know its "
-                      "queues. Copy the catalog.db of another node");
+      report_.problem(
+          path,
+          "is missing, and this node is the catalog leader. Copy the catalog.db of another node");
     } else if (used) {
-      report_.note(path, "is missing: the node that leads the catalog gives it to this one again");
+      report_.note(path, "is missing; the node will fetch it from the catalog leader");
     }
     return;
   }
@@ -386,8 +372,8 @@ void NodeCheck::check_catalog() {
     finding.file = path + "-wal";
     finding.offset = image->torn_at;
     finding.what =
-        "the last transaction of the catalog is half-written: normal after a loss of "
-        "power; the log has it";
+        "the last catalog transaction is incomplete. This is normal after a power loss, and "
+        "startup replays it from the node's WAL";
     report_.add(std::move(finding));
   }
   auto catalog = CatalogDb::open_image(path, image->bytes);
@@ -402,15 +388,17 @@ void NodeCheck::check_catalog_content(const v1::CatalogEntry& catalog) {
   for (const v1::CatalogChange& change : catalog.changes()) {
     if (!change.has_cluster_created() || !identity_) continue;
     const v1::ClusterCreated& cluster = change.cluster_created();
-    if (cluster.cluster().empty()) continue;  // not heard of yet
+    if (cluster.cluster().empty()) continue;  // the follower has not received the catalog yet
     if (cluster.cluster() == identity_->cluster &&
         cluster.shard_count() == identity_->shard_count) {
       continue;
     }
-    report_.problem(path_of("catalog.db"), "is the catalog of cluster '" + cluster.cluster() +
-                                               "' with " + counted(cluster.shard_count(), "shard") +
-                                               ", identity says '" + identity_->cluster +
-                                               "' with " + std::to_string(identity_->shard_count));
+    report_.problem(
+        path_of("catalog.db"),
+        fmt::format(
+            "is the catalog of cluster '{}' with {}, but the identity file specifies '{}' with {}",
+            cluster.cluster(), counted(cluster.shard_count(), "shard"), identity_->cluster,
+            identity_->shard_count));
   }
 }
 

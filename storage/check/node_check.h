@@ -27,7 +27,7 @@
 
 namespace segue::storage {
 
-/// Verifies one node's data directory, whose lock the caller has. One use.
+/// Verifies one node's data directory. The caller must hold its lock and call run() only once.
 class NodeCheck {
  public:
   NodeCheck(FileSystem& files, CheckReport& report, std::string directory,
@@ -36,10 +36,12 @@ class NodeCheck {
   void run();
 
  private:
-  /// What the disk cannot read is told once, and damaged for all that read it.
+  /// Reports each unreadable disk block once. Readers then see the block as corrupt data.
   Status report_bad_blocks(const BadBlocks& bad);
   void check_names();
   void check_identity();
+  /// Reports swapped, renamed or copied files. Returns true if there are none.
+  bool check_placement();
   void check_log_ends_file();
   void check_quarantine();
   void check_shards();
@@ -49,18 +51,18 @@ class NodeCheck {
   bool leads_catalog() const;
   void check_catalog();
   void check_catalog_content(const v1::CatalogEntry& catalog);
-  /// Whether log, checkpoints and catalog reach as far as they are known to have been durable.
+  /// Verifies that the WAL, checkpoints and catalog reach the high-water marks in `log_ends`.
   void check_ends();
   void report_losses();
   bool is_gone(QueueId queue) const { return catalog_ && catalog_->queues.is_gone(queue); }
-  /// Files that no checkpoint names: whether a start that removes them loses something.
-  void report_unnamed();
-  void report_unnamed(UnnamedFiles& files);
+  /// Reports files that no checkpoint lists, and whether deleting them at startup loses messages.
+  void report_unlisted();
+  void report_unlisted(UnlistedFiles& files);
   std::string path_of(const std::string& name) const { return directory_ + "/" + name; }
 
-  FileSystem& disk_;  // for the log and the catalog, which count as a whole
+  FileSystem& disk_;  // fails on bad blocks; used for the WAL and the catalog
   CheckReport& report_;
-  std::set<std::pair<std::string, std::uint64_t>> bad_blocks_;  // that were told
+  std::set<std::pair<std::string, std::uint64_t>> bad_blocks_;  // already reported
   BadBlocksFileSystem files_;
   const std::string directory_;
   const DataCheckOptions& options_;
@@ -70,13 +72,14 @@ class NodeCheck {
 
   std::optional<Identity> identity_;
   WalHighWaterMarks log_ends_;
-  std::vector<RecoveredShard> shards_;  // that have a checkpoint
+  std::vector<RecoveredShard> shards_;  // only shards with a checkpoint
   std::map<ShardId, LogIndex> applied_;
   std::vector<MissingSegment> missing_;
   MissingMessages losses_;
-  std::vector<UnnamedFiles> unnamed_;
+  std::vector<UnlistedFiles> unlisted_;
   DamagedMessages damaged_;
-  // Of the log behind the checkpoints; only if there are such files, or damaged messages.
+  // Summary of the WAL after the checkpoints. Filled only if there are unlisted files or corrupt
+  // messages.
   LogContent content_;
   std::optional<RecoveredWal> log_;
   struct Catalog {

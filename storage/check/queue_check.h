@@ -11,21 +11,21 @@
 
 namespace segue::storage {
 
-/// Files of a queue that the checkpoint does not name: the next start removes them.
-struct UnnamedFiles {
-  CheckFinding note;  // if nothing is lost by that
+/// Files of a queue that the checkpoint does not list. The next startup deletes them.
+struct UnlistedFiles {
+  CheckFinding note;  // reported if deleting the files loses nothing
   QueueId queue;
   std::string directory;
-  Sequence above;  // the highest message that the checkpoint names
+  Sequence above;  // highest sequence covered by the checkpoint
 };
 
-/// Verifies the directory of a queue that the checkpoint of its shard names: every segment that the
-/// queue goes on with, as recovery chooses them. Named segments that are not there are added to
-/// `missing`: the log tells which of them are lost; others that are there to `unnamed`: the log
-/// tells whether it has all that is in them. Damaged messages are added to `damaged`, unless they
-/// are set aside there.
+/// Verifies every segment of a checkpointed queue that recovery would use.
+///
+/// Appends listed segments that do not exist to `missing`, and existing files that are not listed
+/// to `unlisted`. The caller compares both with the WAL to decide whether messages are lost. Adds
+/// corrupt messages to `damaged`, unless they are already quarantined.
 void check_queue(SegmentContext& context, CheckReport& report, const std::string& queues_directory,
-                 const CheckpointQueue& named, std::vector<MissingSegment>& missing,
-                 std::vector<UnnamedFiles>& unnamed, DamagedMessages& damaged);
+                 const CheckpointQueue& listed, std::vector<MissingSegment>& missing,
+                 std::vector<UnlistedFiles>& unlisted, DamagedMessages& damaged);
 
 }  // namespace segue::storage

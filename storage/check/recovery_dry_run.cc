@@ -10,10 +10,10 @@
 
 namespace segue::storage {
 
-Status try_start(FileSystem& files, const std::string& directory) {
+Status dry_run_recovery(FileSystem& files, const std::string& directory) {
   auto identity = DataDirectory::read_identity(files, directory);
   if (!identity.is_ok()) return identity.status();
-  OverlayFileSystem trial(files, OverlayFileSystem::Locks::kCallerHas);
+  OverlayFileSystem overlay(files, OverlayFileSystem::Locks::kCallerHas);
   DiskOptions options;
   options.directory = directory;
   options.cluster = identity->cluster;
@@ -23,10 +23,10 @@ Status try_start(FileSystem& files, const std::string& directory) {
   bool verified = false;
   options.log_verified = [&](const VerifiedLog&) {
     verified = true;
-    return Status(Code::kNotAllowed, "is only a trial");
+    return Status(Code::kNotAllowed, "dry run stops after verification");
   };
   const auto opened = FileDiskDataCenter::open(
-      trial, std::move(options), std::make_unique<InlineExecutor>(),
+      overlay, std::move(options), std::make_unique<InlineExecutor>(),
       [](DiskDataCenter&, const std::vector<RecoveredShard>&) { return Status(); },
       [](const ReplayedRecord&) { return Status(); });
   return verified ? Status() : opened.status();

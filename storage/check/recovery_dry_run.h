@@ -7,9 +7,8 @@
 
 namespace segue::storage {
 
-/// What a start on the node's directory, whose lock the caller has, would be refused for: goes as
-/// far as one that has verified everything and would now begin to change files. Changes nothing.
-/// The catalog is not looked at.
-Status try_start(FileSystem& files, const std::string& directory);
+/// Runs the verification phase of startup on `directory` and returns the error that would stop the
+/// node, if any. Modifies nothing and ignores the catalog. The caller must hold the directory lock.
+Status dry_run_recovery(FileSystem& files, const std::string& directory);
 
 }  // namespace segue::storage

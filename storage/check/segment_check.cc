@@ -1,5 +1,8 @@
 #include "storage/check/segment_check.h"
 #include "common/text/number_format.h"
+#include "storage/io/uncached_file.h"
+
+#include <fmt/core.h>
 
 #include <algorithm>
 #include <cstring>
@@ -9,8 +12,8 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint32_t kCheckedAtOnce = 1u << 16;
-/// What a disk writes as a whole: a loss of power leaves old or new.
+constexpr std::uint32_t kIndexCursorEntries = 1u << 16;
+/// The unit that a disk writes atomically, even during a power loss.
 constexpr std::uint64_t kSector = 512;
 
 }  // namespace
@@ -24,7 +27,7 @@ const char* IndexCursor::raw(std::uint32_t ordinal) {
   };
   if (const char* const found = in_window()) return found;
   window_first_ = ordinal;
-  window_.resize(std::min(kCheckedAtOnce, count_ - ordinal) * IndexEntry::size(timed_));
+  window_.resize(std::min(kIndexCursorEntries, count_ - ordinal) * IndexEntry::size(timed_));
   const auto read =
       index_->read(IndexEntry::file_offset(ordinal, timed_), window_.data(), window_.size());
   window_.resize(read.is_ok() ? *read : 0);
@@ -38,16 +41,16 @@ std::optional<IndexEntry> IndexCursor::entry(std::uint32_t ordinal) {
 }
 
 SegmentCheck::SegmentCheck(FileSystem& files, CheckReport& report, const Queue& queue,
-                           const CheckpointSegment& named, DamagedMessages& damaged)
+                           const CheckpointSegment& listed, DamagedMessages& damaged)
     : files_(files),
       report_(report),
       queue_(queue),
-      named_(named),
+      listed_(listed),
       damaged_(damaged),
-      data_path_(queue.directory + "/" + segment_file_name(named.name(), ".data")),
-      index_path_(queue.directory + "/" + segment_file_name(named.name(), ".index")),
-      records_end_(named.data_bytes - (named.sealed ? SegmentFooter::kSize : 0)),
-      least_(named.first.value) {}
+      data_path_(queue.directory + "/" + segment_file_name(listed.name(), ".data")),
+      index_path_(queue.directory + "/" + segment_file_name(listed.name(), ".index")),
+      records_end_(listed.data_bytes - (listed.sealed ? SegmentFooter::kSize : 0)),
+      min_sequence_(listed.first.value) {}
 
 CheckFinding SegmentCheck::in_data(std::uint64_t offset, std::string what) const {
   return {CheckFinding::Kind::kProblem, data_path_, offset, queue_.name, {}, 0, std::move(what)};
@@ -59,16 +62,16 @@ CheckFinding SegmentCheck::in_index(std::uint64_t offset, std::string what) cons
 
 void SegmentCheck::run() {
   if (const Status opened = open(); !opened.is_ok()) return report_.problem(data_path_, opened);
-  scanner_ = std::make_unique<SegmentScanner>(*data_, std::min(data_bytes_, named_.data_bytes));
+  scanner_ = std::make_unique<SegmentScanner>(*data_, std::min(data_bytes_, listed_.data_bytes));
   entries_ =
-      std::make_unique<IndexCursor>(index_.get(), named_.first, named_.messages, index_timed_);
+      std::make_unique<IndexCursor>(index_.get(), listed_.first, listed_.messages, index_timed_);
   check_index_header();
   check_data_header();
   check_records();
   check_flags();
   check_footer();
   check_sizes();
-  report_.messages(good_);
+  report_.messages(intact_messages_);
 }
 
 Status SegmentCheck::open() {
@@ -81,12 +84,12 @@ Status SegmentCheck::open() {
   report_.file();
   auto index = files_.open(index_path_, OpenMode::kRead);
   if (!index.is_ok()) {
-    CheckFinding finding = in_index(0,
-                                    "is missing: the next start makes it again from the .data "
-                                    "file, unless settled messages would come back by that: "
-                                    "then it is refused");
+    CheckFinding finding =
+        in_index(0,
+                 "is missing; the next startup rebuilds it from the .data file, but refuses to "
+                 "start if that would redeliver settled messages");
     if (files_.exists(index_path_)) finding.what = index.status().message();
-    finding.messages = named_.messages;
+    finding.messages = listed_.messages;
     report_.add(std::move(finding));
     return {};
   }
@@ -95,20 +98,20 @@ Status SegmentCheck::open() {
   if (!index_size.is_ok()) return index_size.status();
   index_bytes_ = *index_size;
   report_.file();
-  // A header that is damaged is told of later.
+  // check_index_header() reports a corrupt header.
   const auto timed = index_is_timed(*index_);
   index_timed_ = timed.is_ok() && *timed;
-  report_.bytes(std::min(index_bytes_, IndexEntry::file_offset(named_.messages, index_timed_)));
+  report_.bytes(std::min(index_bytes_, IndexEntry::file_offset(listed_.messages, index_timed_)));
   return {};
 }
 
 void SegmentCheck::check_index_header() {
   if (index_ == nullptr) return;
-  const std::uint64_t expected = IndexEntry::file_offset(named_.messages, index_timed_);
+  const std::uint64_t expected = IndexEntry::file_offset(listed_.messages, index_timed_);
   if (index_bytes_ < expected) {
-    report_.add(in_index(index_bytes_, "is cut short: the checkpoint names " +
-                                           counted(named_.messages, "message") + ", " +
-                                           std::to_string(expected) + " bytes"));
+    report_.add(in_index(index_bytes_,
+                         fmt::format("is truncated: the checkpoint lists {}, which need {} bytes",
+                                     counted(listed_.messages, "message"), expected)));
   }
   std::string bytes(IndexHeader::kSize, '\0');
   const auto read = index_->read(0, bytes.data(), bytes.size());
@@ -117,8 +120,8 @@ void SegmentCheck::check_index_header() {
   const auto header = IndexHeader::decode(bytes);
   if (!header.is_ok()) {
     report_.add(in_index(0, header.status().message()));
-  } else if (*header != IndexHeader{queue_.id, named_.first, index_timed_}) {
-    report_.add(in_index(16, "names another queue or segment"));
+  } else if (*header != IndexHeader{queue_.id, listed_.first, index_timed_}) {
+    report_.add(in_index(16, "the index header belongs to another queue or segment"));
   }
 }
 
@@ -129,11 +132,11 @@ void SegmentCheck::check_data_header() {
   if (!header.is_ok()) return report_.add(in_data(0, header.status().message()));
   if (header->queue != queue_.id) {
     report_.add(
-        in_data(16, "the segment's header names queue " + std::to_string(header->queue.value)));
+        in_data(16, fmt::format("the segment header belongs to queue {}", header->queue.value)));
   }
-  if (header->first != named_.first) {
-    report_.add(in_data(24, "the segment's header names another first sequence, " +
-                                std::to_string(header->first.value)));
+  if (header->first != listed_.first) {
+    report_.add(in_data(24, fmt::format("the segment header has the wrong first sequence {}",
+                                        header->first.value)));
   }
 }
 
@@ -151,57 +154,55 @@ bool SegmentCheck::check_record() {
   }
   const auto record = MessageRecord::decode(*head, queue_.id);
   const bool fits =
-      record && record->sequence.value >= least_ && record->sequence <= named_.last &&
-      record->sequence.value - named_.first.value <= std::numeric_limits<std::uint32_t>::max() &&
+      record && record->sequence.value >= min_sequence_ && record->sequence <= listed_.last &&
+      record->sequence.value - listed_.first.value <= std::numeric_limits<std::uint32_t>::max() &&
       offset_ + record->record_bytes() <= records_end_;
-  if (!fits) return damaged_record();
+  if (!fits) return skip_corrupt_record();
   const std::uint64_t size = record->record_bytes();
   auto bytes = scanner_->bytes(offset_, static_cast<std::size_t>(size));
   if (!bytes.is_ok()) {
     report_.problem(data_path_, bytes.status());
     return false;
   }
-  if (bytes->size() < size) return false;  // told with the file's size
+  if (bytes->size() < size) return false;  // check_sizes() reports the truncation
   report_.bytes(size);
   IndexEntry expected;
   expected.sequence_offset =
-      static_cast<std::uint32_t>(record->sequence.value - named_.first.value);
+      static_cast<std::uint32_t>(record->sequence.value - listed_.first.value);
   expected.data_offset = static_cast<std::uint32_t>(offset_);
   expected.body_bytes = record->body_bytes;
   expected.arrived_ms = record->arrived_ms;
   expected.expiration_ms = record->expiration_ms;
   if (MessageRecord::checksum_payload(record->payload(*bytes), queue_.id) ==
       record->payload_checksum) {
-    ++good_;
+    ++intact_messages_;
   } else {
-    CheckFinding finding = in_data(offset_,
-                                   "the message fails its checksum: it is left out when "
-                                   "the queue is read");
+    CheckFinding finding =
+        in_data(offset_, "the message fails its checksum and will not be delivered");
     finding.sequence = record->sequence.value;
     const auto entry = entries_->entry(ordinal_);
     report_damaged(std::move(finding), entry && !entry->valid());
   }
   check_entry(expected);
   body_bytes_ += record->body_bytes;
-  least_ = record->sequence.value + 1;
+  min_sequence_ = record->sequence.value + 1;
   offset_ += size;
   ++ordinal_;
   return true;
 }
 
-/// Goes on where the index says that the next message is; without an index, where a record is
-/// found.
-bool SegmentCheck::damaged_record() {
-  whole_ = false;
-  CheckFinding finding = in_data(offset_,
-                                 "the header of a message's record is damaged: the message "
-                                 "is left out when the queue is read");
+/// Reports a corrupt record header and advances to the next record, using the index if possible and
+/// scanning byte by byte otherwise.
+bool SegmentCheck::skip_corrupt_record() {
+  intact_ = false;
+  CheckFinding finding =
+      in_data(offset_, "the message's record header is corrupt, so it will not be delivered");
   const auto entry = entries_->entry(ordinal_);
   if (entry && entry->data_offset == offset_) {
-    finding.sequence = named_.first.value + entry->sequence_offset;
+    finding.sequence = listed_.first.value + entry->sequence_offset;
   }
   report_damaged(std::move(finding), entry && !entry->valid());
-  if (ordinal_ + 1 == named_.messages) {
+  if (ordinal_ + 1 == listed_.messages) {
     offset_ = records_end_;
     ++ordinal_;
     return true;
@@ -222,7 +223,7 @@ bool SegmentCheck::damaged_record() {
     if (MessageRecord::decode(*bytes, queue_.id)) break;
   }
   report_.bytes(offset_ - from);
-  for (++ordinal_; ordinal_ < named_.messages; ++ordinal_) {
+  for (++ordinal_; ordinal_ < listed_.messages; ++ordinal_) {
     const auto known = entries_->entry(ordinal_);
     if (!known || known->data_offset >= offset_) break;
   }
@@ -231,46 +232,43 @@ bool SegmentCheck::damaged_record() {
 
 void SegmentCheck::check_entry(const IndexEntry& expected) {
   const char* const raw = entries_->raw(ordinal_);
-  if (raw == nullptr) return;  // told with the index's size, or its absence
+  if (raw == nullptr) return;  // already reported as a truncated or missing index
   const std::uint64_t place = IndexEntry::file_offset(ordinal_, index_timed_);
-  auto entry = IndexEntry::decode(raw, named_.first, index_timed_);
+  auto entry = IndexEntry::decode(raw, listed_.first, index_timed_);
   if (entry) {
     unsettled_ += entry->valid();
     const bool known_flags = (entry->flags & ~IndexEntry::kValid) == 0;
     entry->flags = expected.flags;
     if (*entry == expected && known_flags) return;
   }
-  CheckFinding finding = in_index(place, entry ? "an entry contradicts the record in the .data file"
-                                               : "an entry fails its checksum: the next start "
-                                                 "makes the index again");
-  if (!entry && is_half_written(expected, raw)) {
+  CheckFinding finding =
+      in_index(place, entry ? "an entry contradicts the record in the .data file"
+                            : "an entry fails its checksum; the next startup rebuilds the index");
+  if (!entry && is_torn_write(expected, raw)) {
     finding.kind = CheckFinding::Kind::kNote;
-    finding.what =
-        "an entry was being written when the power went: the next start makes the index "
-        "again";
+    finding.what = "an entry was torn by a power loss; the next startup rebuilds the index";
   }
-  finding.sequence = named_.first.value + expected.sequence_offset;
+  finding.sequence = listed_.first.value + expected.sequence_offset;
   finding.messages = 1;
   report_.add(std::move(finding));
 }
 
-/// Flags are only ever cleared, and a checkpoint writes them before it counts.
+/// Detects an outdated index. Valid flags are only ever cleared, and are synced before the
+/// checkpoint, so the index cannot have more unsettled messages than the checkpoint.
 void SegmentCheck::check_flags() {
-  if (unsettled_ <= named_.valid) return;
+  if (unsettled_ <= listed_.valid) return;
   CheckFinding finding =
-      in_index(0, "says of " + counted(unsettled_, "message") +
-                      " that they are not settled, but at the checkpoint there were " +
-                      std::to_string(named_.valid) +
-                      ": it is an older copy, or was made anew after damage, and the others come "
-                      "back");
+      in_index(0, fmt::format("lists {}, but the checkpoint has only {}. The index is an older "
+                              "copy or was rebuilt, and the extra messages will be redelivered",
+                              counted(unsettled_, "unsettled message"), listed_.valid));
   finding.offset.reset();
-  finding.messages = unsettled_ - named_.valid;
+  finding.messages = unsettled_ - listed_.valid;
   report_.add(std::move(finding));
 }
 
-/// Whether the entry is the beginning of one that it can have been and the end of the other, cut
-/// where a sector ends.
-bool SegmentCheck::is_half_written(const IndexEntry& expected, const char* raw) const {
+/// Returns true if `raw` mixes the settled and unsettled encodings of `expected`, split at a sector
+/// boundary.
+bool SegmentCheck::is_torn_write(const IndexEntry& expected, const char* raw) const {
   const std::uint64_t place = IndexEntry::file_offset(ordinal_, index_timed_);
   const std::size_t size = IndexEntry::size(index_timed_);
   const std::uint64_t boundary = place / kSector * kSector + kSector;
@@ -281,9 +279,9 @@ bool SegmentCheck::is_half_written(const IndexEntry& expected, const char* raw) 
     char end[IndexEntry::kTimedSize];
     IndexEntry entry = expected;
     entry.flags = flags;
-    entry.encode(begin, named_.first, index_timed_);
+    entry.encode(begin, listed_.first, index_timed_);
     entry.flags = flags ^ IndexEntry::kValid;
-    entry.encode(end, named_.first, index_timed_);
+    entry.encode(end, listed_.first, index_timed_);
     std::memcpy(begin + cut, end + cut, size - cut);
     if (std::memcmp(begin, raw, size) == 0) return true;
   }
@@ -291,15 +289,15 @@ bool SegmentCheck::is_half_written(const IndexEntry& expected, const char* raw) 
 }
 
 void SegmentCheck::check_footer() {
-  if (!named_.sealed || data_bytes_ < named_.data_bytes) return;
+  if (!listed_.sealed || data_bytes_ < listed_.data_bytes) return;
   auto bytes = scanner_->bytes(records_end_, SegmentFooter::kSize);
   if (!bytes.is_ok()) return report_.problem(data_path_, bytes.status());
   report_.bytes(bytes->size());
   const auto footer = SegmentFooter::decode(*bytes);
   if (!footer.is_ok()) return report_.add(in_data(records_end_, footer.status().message()));
-  const SegmentFooter expected{queue_.id,   named_.messages, records_end_,
-                               body_bytes_, named_.first,    named_.last};
-  if (*footer == expected || !whole_) return;
+  const SegmentFooter expected{queue_.id,   listed_.messages, records_end_,
+                               body_bytes_, listed_.first,    listed_.last};
+  if (*footer == expected || !intact_) return;
   report_.add(in_data(records_end_, "the footer contradicts the records or the checkpoint"));
 }
 
@@ -307,53 +305,53 @@ void SegmentCheck::report_damaged(CheckFinding finding, bool settled) {
   finding.messages = 1;
   std::optional<Sequence> sequence;
   if (finding.sequence) sequence = Sequence{*finding.sequence};
-  if (sequence && damaged_.is_set_aside(queue_.id, *sequence)) {
+  if (sequence && damaged_.is_quarantined(queue_.id, *sequence)) {
     finding.kind = CheckFinding::Kind::kNote;
-    finding.what += "; it was set aside: the file quarantine has it";
+    finding.what += "; it is already quarantined";
   } else if (!settled) {
     damaged_.found(queue_.id, sequence);
   }
   report_.add(std::move(finding));
 }
 
-/// The messages behind the file's end are damaged ones to a reader, and set aside as these are.
-void SegmentCheck::report_cut() {
-  CheckFinding finding = in_data(data_bytes_, "is cut short: the checkpoint names " +
-                                                  std::to_string(named_.data_bytes) + " bytes");
-  std::uint64_t set_aside = 0;
-  for (std::uint32_t ordinal = ordinal_; ordinal < named_.messages; ++ordinal) {
+/// Reports a truncated data file. Readers quarantine the missing messages like corrupt ones.
+void SegmentCheck::report_truncation() {
+  CheckFinding finding = in_data(
+      data_bytes_, fmt::format("is truncated: the checkpoint lists {} bytes", listed_.data_bytes));
+  std::uint64_t quarantined = 0;
+  for (std::uint32_t ordinal = ordinal_; ordinal < listed_.messages; ++ordinal) {
     const auto entry = entries_->entry(ordinal);
     std::optional<Sequence> sequence;
-    if (entry) sequence = named_.first.next(entry->sequence_offset);
-    if (sequence && damaged_.is_set_aside(queue_.id, *sequence)) {
-      ++set_aside;
+    if (entry) sequence = listed_.first.next(entry->sequence_offset);
+    if (sequence && damaged_.is_quarantined(queue_.id, *sequence)) {
+      ++quarantined;
       continue;
     }
     if (entry && !entry->valid()) continue;
     damaged_.found(queue_.id, sequence);
     if (finding.messages++ == 0 && sequence) finding.sequence = sequence->value;
   }
-  if (finding.messages == 0 && set_aside > 0) {
+  if (finding.messages == 0 && quarantined > 0) {
     finding.kind = CheckFinding::Kind::kNote;
-    finding.messages = set_aside;
-    finding.what += "; what it lacks was set aside: the file quarantine names it";
+    finding.messages = quarantined;
+    finding.what += "; the missing messages are already quarantined";
   }
   report_.add(std::move(finding));
 }
 
 void SegmentCheck::check_sizes() {
-  if (data_bytes_ < named_.data_bytes) return report_cut();
-  if (named_.sealed && data_bytes_ > named_.data_bytes) {
-    report_.add(in_data(named_.data_bytes,
-                        std::to_string(data_bytes_ - named_.data_bytes) +
-                            " bytes stand behind the footer, where nothing is ever written"));
+  if (data_bytes_ < listed_.data_bytes) return report_truncation();
+  if (listed_.sealed && data_bytes_ > listed_.data_bytes) {
+    report_.add(in_data(listed_.data_bytes, fmt::format("{} unexpected bytes after the footer",
+                                                        data_bytes_ - listed_.data_bytes)));
   }
-  const bool last_is_there = least_ == named_.last.value + 1;
-  if (!whole_ || (ordinal_ == named_.messages && last_is_there)) return;
-  report_.add(in_data(offset_, "has " + counted(ordinal_, "message") + " up to " +
-                                   std::to_string(least_ - 1) + ", the checkpoint names " +
-                                   std::to_string(named_.messages) + " up to " +
-                                   std::to_string(named_.last.value)));
+  const bool has_last = min_sequence_ == listed_.last.value + 1;
+  if (!intact_ || (ordinal_ == listed_.messages && has_last)) return;
+  report_.add(
+      in_data(offset_,
+              fmt::format("has {} up to sequence {}, but the checkpoint lists {} up to sequence {}",
+                          counted(ordinal_, "message"), min_sequence_ - 1, listed_.messages,
+                          listed_.last.value)));
 }
 
 }  // namespace segue::storage

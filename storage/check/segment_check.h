@@ -15,20 +15,20 @@
 
 namespace segue::storage {
 
-/// Reads entries of an index one after the other, whatever their state. One thread.
+/// Buffered reader for the entries of a possibly corrupt index file. Not thread-safe.
 class IndexCursor {
  public:
-  /// `timed`: the entries have arrivals.
+  /// `timed` specifies whether the entries include arrival times.
   IndexCursor(File* index, Sequence segment, std::uint32_t count, bool timed)
       : index_(index), segment_(segment), count_(count), timed_(timed) {}
 
-  /// The bytes of an entry; null when there is none (any more). Valid until the next call.
+  /// Returns an entry's bytes, valid until the next call, or null if the entry cannot be read.
   const char* raw(std::uint32_t ordinal);
-  /// The entry, if its checksum is right.
+  /// Returns the decoded entry, or nothing if it is missing or fails its checksum.
   std::optional<IndexEntry> entry(std::uint32_t ordinal);
 
  private:
-  File* index_;  // null: there is no index
+  File* index_;  // null if the index file is missing
   const Sequence segment_;
   const std::uint32_t count_;
   const bool timed_;
@@ -36,9 +36,9 @@ class IndexCursor {
   std::uint32_t window_first_ = 0;
 };
 
-/// Verifies the two files of a segment that a queue has: every byte of them that means anything,
-/// against its checksum, against the other file, and against what the checkpoint says. Memory: two
-/// windows of about 1 MiB, or the largest message. One use.
+/// Verifies a segment's data and index files against their checksums, each other and the
+/// checkpoint. Uses two buffers of about 1 MiB, or the size of the largest message. Call run() only
+/// once.
 class SegmentCheck {
  public:
   struct Queue {
@@ -47,7 +47,7 @@ class SegmentCheck {
     std::string directory;
   };
   SegmentCheck(FileSystem& files, CheckReport& report, const Queue& queue,
-               const CheckpointSegment& named, DamagedMessages& damaged);
+               const CheckpointSegment& listed, DamagedMessages& damaged);
 
   void run();
 
@@ -58,29 +58,28 @@ class SegmentCheck {
   void check_footer();
   void check_index_header();
   void check_records();
-  /// Checks the record at `offset_`, which is message number `ordinal_`; goes on to the next.
-  /// False: the file cannot be read.
+  /// Checks the record at `offset_` and advances to the next. Returns false if it cannot be read.
   bool check_record();
-  bool damaged_record();
+  bool skip_corrupt_record();
   void check_entry(const IndexEntry& expected);
   void check_flags();
-  bool is_half_written(const IndexEntry& expected, const char* raw) const;
-  /// Tells of a damaged message; as a note if it was set aside.
+  bool is_torn_write(const IndexEntry& expected, const char* raw) const;
+  /// Reports a corrupt message as a problem, or as a note if it is already quarantined.
   void report_damaged(CheckFinding finding, bool settled);
-  void report_cut();
+  void report_truncation();
   CheckFinding in_data(std::uint64_t offset, std::string what) const;
   CheckFinding in_index(std::uint64_t offset, std::string what) const;
 
   FileSystem& files_;
   CheckReport& report_;
   const Queue& queue_;
-  const CheckpointSegment& named_;
+  const CheckpointSegment& listed_;
   DamagedMessages& damaged_;
   const std::string data_path_;
   const std::string index_path_;
   const std::uint64_t records_end_;
   std::unique_ptr<File> data_;
-  std::unique_ptr<File> index_;  // null: missing
+  std::unique_ptr<File> index_;  // null if the index file is missing
   std::uint64_t data_bytes_ = 0;
   std::uint64_t index_bytes_ = 0;
   std::unique_ptr<SegmentScanner> scanner_;
@@ -89,11 +88,11 @@ class SegmentCheck {
 
   std::uint64_t offset_ = SegmentHeader::kSize;
   std::uint32_t ordinal_ = 0;
-  std::uint64_t least_;  // the next message's sequence is this or higher
+  std::uint64_t min_sequence_;  // lower bound for the next record's sequence
   std::uint64_t body_bytes_ = 0;
-  std::uint64_t good_ = 0;
-  std::uint64_t unsettled_ = 0;  // entries that say so
-  bool whole_ = true;            // no record is damaged so far
+  std::uint64_t intact_messages_ = 0;
+  std::uint64_t unsettled_ = 0;  // index entries marked as unsettled
+  bool intact_ = true;           // no corrupt record header so far
 };
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/check/wal_check.h"
 
+#include <fmt/core.h>
+
 #include <memory>
 
 #include "storage/io/aligned_buffer.h"
@@ -10,30 +12,30 @@ namespace segue::storage {
 
 namespace {
 
-/// False if one is damaged.
+/// Returns false if any WAL file has a corrupt header.
 bool check_headers(FileSystem& files, CheckReport& report, const WalRecoveryOptions& options,
                    const std::vector<std::string>& names) {
-  bool whole = true;
+  bool intact = true;
   for (const std::string& name : names) {
     const std::string path = options.directory + "/" + name;
     const auto number = parse_wal_file_name(name);
     if (!number && !is_wal_spare_name(name)) {
-      report.problem(path, "is no file of Segue; it is left alone");
+      report.problem(path, "is not a Segue file and is ignored");
       continue;
     }
     report.file();
     if (!number) {
-      // What a spare holds means nothing, but a start opens it.
+      // The contents of a spare file are irrelevant, but startup must be able to open it.
       const Status opened = files.open(path, OpenMode::kRead).status();
       if (!opened.is_ok()) report.problem(path, opened);
       continue;
     }
     const auto reader = WalReader::open(files, path, *number, options.node_hash);
     if (reader.is_ok()) continue;
-    whole = false;
+    intact = false;
     report.problem(path, reader.status());
   }
-  return whole;
+  return intact;
 }
 
 }  // namespace
@@ -62,9 +64,10 @@ std::optional<RecoveredWal> check_wal(FileSystem& files, CheckReport& report,
     finding.kind = CheckFinding::Kind::kNote;
     finding.file = log->torn->path;
     finding.offset = log->torn->offset;
-    finding.what = "the log ends here; " + std::to_string(log->torn->dropped_bytes) +
-                   " bytes behind, which nothing proves to have been synced, are half-written: "
-                   "normal after a loss of power, and the next start drops them";
+    finding.what = fmt::format(
+        "the WAL ends here, followed by {} partially written bytes. This is normal after a power "
+        "loss, and the next startup discards them",
+        log->torn->dropped_bytes);
     report.add(std::move(finding));
   }
   return std::move(*log);

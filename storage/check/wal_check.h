@@ -11,14 +11,14 @@
 
 namespace segue::storage {
 
-/// Verifies the write-ahead log as recovery reads it, and the headers of all its files. Calls
-/// `record` for each record that the next start would replay. Nothing if the log is damaged or
-/// cannot be read. Memory: one group.
+/// Verifies all WAL file headers and reads the WAL as recovery does, one group at a time. Calls
+/// `record` for each record that startup would replay. Returns nothing if the WAL is corrupt or
+/// unreadable.
 std::optional<RecoveredWal> check_wal(FileSystem& files, CheckReport& report,
                                       const WalRecoveryOptions& options,
                                       const std::function<void(const ReplayedRecord&)>& record);
 
-/// The node that the first readable file of the log names, for when nothing else does.
+/// Returns the node hash from the first readable WAL header. Used if the identity file is lost.
 std::optional<std::uint64_t> node_hash_in_wal(FileSystem& files, const std::string& directory);
 
 }  // namespace segue::storage

@@ -3,7 +3,7 @@
 namespace segue::storage {
 
 Status expect_no_interrupted_repair(FileSystem& files, const std::string& directory) {
-  for (const char* const name : {kMovedShards, kMovedSegments, kMadeLogCounts}) {
+  for (const char* const name : {kMadeLogCounts}) {
     const std::string path = directory + "/" + name;
     if (!files.exists(path)) continue;
     return Status(Code::kCorruption,

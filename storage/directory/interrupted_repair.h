@@ -8,8 +8,6 @@
 namespace segue::storage {
 
 /// What a repair has, below a node's directory, while files change places; nothing else touches it.
-inline constexpr const char* kMovedShards = "shards.named";
-inline constexpr const char* kMovedSegments = "segments.named";
 /// The log that a repair writes, and what says that it counts.
 inline constexpr const char* kMadeLog = "wal.repaired";
 inline constexpr const char* kMadeLogCounts = "wal.repaired/whole";

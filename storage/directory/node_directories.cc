@@ -1,6 +1,7 @@
 #include "storage/directory/node_directories.h"
 
 #include <array>
+#include <charconv>
 #include <utility>
 
 #include "storage/directory/data_directory.h"
@@ -63,6 +64,13 @@ Result<LockedDirectories> lock_node_directories(FileSystem& files, const std::st
     locked.locks.push_back(std::move(*lock));
   }
   return locked;
+}
+
+std::optional<ShardId> shard_of_folder_name(std::string_view name) {
+  std::uint16_t number = 0;
+  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
+  if (error != std::errc() || std::to_string(number) != name) return {};
+  return ShardId{number};
 }
 
 }  // namespace segue::storage

@@ -1,9 +1,12 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "common/base/ids.h"
 #include "common/base/status.h"
 #include "storage/io/file_system.h"
 
@@ -26,5 +29,8 @@ struct LockedDirectories {
 
 /// As find_node_directories(), and locks all; INVALID_CONFIG if one is in use.
 Result<LockedDirectories> lock_node_directories(FileSystem& files, const std::string& directory);
+
+/// Parses the name of a directory in `shards/`. Returns nothing unless it is a decimal number.
+std::optional<ShardId> shard_of_folder_name(std::string_view name);
 
 }  // namespace segue::storage

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/check/check_report.h"
+#include "storage/io/uncached_file.h"
 #include "storage/segment/segment_scanner.h"
 
 namespace segue::storage {

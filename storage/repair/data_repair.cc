@@ -1,6 +1,9 @@
 #include "storage/repair/data_repair.h"
 
+#include <fmt/core.h>
+
 #include "storage/backup/backup_manifest.h"
+#include "storage/check/misplaced_files.h"
 #include "storage/check/recovery_dry_run.h"
 #include "storage/directory/node_directories.h"
 #include "storage/io/overlay_file_system.h"
@@ -16,49 +19,64 @@ class DataRepair {
       : files_(files), locked_(locked), options_(options) {}
 
   Result<RepairTotals> run() {
-    OverlayFileSystem trial(files_, OverlayFileSystem::Locks::kCallerHas);
-    auto tried = repair(trial, {});
-    if (!tried.is_ok()) return tried;
-    if (tried->left == 0) {
-      for (const std::string& node : locked_.nodes) {
-        const Status start = try_start(trial, node);
-        if (!start.is_ok()) return refuse(node, start);
+    // The repair would mistake a misplaced file for a corrupt one and remove it.
+    for (const std::string& node : locked_.nodes) {
+      for (const MisplacedFile& file : find_misplaced_files(files_, node)) {
+        refuse(file.path, file.description + ". Nothing was changed");
       }
     }
-    return repair(files_, options_.told);
+    if (refused_.unresolved == 0) SEGUE_RETURN_IF_ERROR(try_in_memory());
+    if (refused_.unresolved > 0) return refused_;
+    return repair(files_, options_.on_step);
   }
 
  private:
-  Result<RepairTotals> repair(FileSystem& files, const RepairWork::Told& told) {
+  Result<RepairTotals> repair(FileSystem& files, const RepairContext::StepHandler& on_step) {
     RepairTotals totals;
     for (const std::string& node : locked_.nodes) {
       ++totals.nodes;
-      RepairWork work(files, locked_.root, node, options_.folder, [&](const RepairStep& step) {
-        ++(step.done ? totals.repairs : totals.left);
-        totals.loss += step.loss;
-        if (told) told(step);
-      });
-      SEGUE_RETURN_IF_ERROR(NodeRepair(work, options_).run());
-      totals.kept = totals.kept || work.keeps();
+      RepairContext context(files, locked_.root, node, options_.folder,
+                            [&](const RepairStep& step) {
+                              ++(step.done ? totals.repairs : totals.unresolved);
+                              totals.loss += step.loss;
+                              if (on_step) on_step(step);
+                            });
+      SEGUE_RETURN_IF_ERROR(NodeRepair(context, options_).run());
+      totals.kept = totals.kept || context.saved_files();
     }
     return totals;
   }
 
-  Result<RepairTotals> refuse(const std::string& node, const Status& reason) {
-    RepairTotals totals;
-    totals.nodes = locked_.nodes.size();
-    RepairWork work(files_, locked_.root, node, options_.folder, [&](const RepairStep& step) {
-      ++totals.left;
-      if (options_.told) options_.told(step);
-    });
-    work.cannot(node, "would not start after what a repair can do either: " + reason.message() +
-                          ". So nothing is changed. Restore the directory from a backup");
-    return totals;
+  /// Runs the repair on an overlay, and refuses it if a node would still fail to start.
+  Status try_in_memory() {
+    OverlayFileSystem overlay(files_, OverlayFileSystem::Locks::kCallerHas);
+    const auto totals = repair(overlay, {});
+    if (totals.status().code() == Code::kCorruption) {
+      refuse(locked_.root, totals.status().message() + ". Nothing was changed");
+      return {};
+    }
+    if (!totals.is_ok() || totals->unresolved > 0) return totals.status();
+    for (const std::string& node : locked_.nodes) {
+      const Status start = dry_run_recovery(overlay, node);
+      if (start.is_ok()) continue;
+      refuse(node, fmt::format("the node would not start even after a repair: {}. Nothing was "
+                               "changed. Restore the directory from a backup",
+                               start.message()));
+    }
+    return {};
+  }
+
+  void refuse(std::string path, std::string reason) {
+    refused_.nodes = locked_.nodes.size();
+    ++refused_.unresolved;
+    if (path.starts_with(locked_.root + "/")) path.erase(0, locked_.root.size() + 1);
+    if (options_.on_step) options_.on_step({false, std::move(path), {}, std::move(reason), {}});
   }
 
   FileSystem& files_;
   const LockedDirectories& locked_;
   const DataRepairOptions& options_;
+  RepairTotals refused_;
 };
 
 }  // namespace
@@ -70,9 +88,9 @@ Result<RepairTotals> repair_data(FileSystem& files, const std::string& directory
   for (const std::string& node : locked->nodes) {
     if (files.exists(node + "/" + kBackupManifestName)) {
       return Status(Code::kInvalidConfig,
-                    node +
-                        ": is a backup, and would be none any more: restore it (segue restore), "
-                        "and repair what that makes");
+                    fmt::format("{}: is a backup, and a repair would invalidate its manifest. Run "
+                                "`segue restore`, then repair the restored directory",
+                                node));
     }
   }
   return DataRepair(files, *locked, options).run();

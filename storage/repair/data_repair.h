@@ -7,39 +7,42 @@
 
 #include "common/base/status.h"
 #include "storage/io/file_system.h"
-#include "storage/repair/repair_work.h"
+#include "storage/repair/repair_context.h"
 #include "storage/repair/shard_repair.h"
 #include "storage/repair/wal_salvage.h"
 
 namespace segue::storage {
 
 struct DataRepairOptions {
-  RepairWork::Told told;  // each step, before it is done
-  /// The folder, in each node's directory, for what is taken out or written over.
+  RepairContext::StepHandler on_step;  // called before each step is carried out
+  /// Name of the folder, inside each data directory, that receives the original files.
   std::string folder;
-  /// For the new checkpoint of a shard.
+  /// Builds the shard state for a rebuilt checkpoint.
   ShardRepair::MakeState shard_state;
-  /// What a record of a shard's log says of messages.
+  /// Decodes which messages a WAL record enqueues or settles.
   WalSalvage::Interpret interpret;
-  /// A command of a shard's log that changes nothing.
+  /// An encoded no-op command, written in place of each lost WAL record.
   std::string filler;
 };
 
 struct RepairTotals {
   std::uint64_t nodes = 0;
   std::uint64_t repairs = 0;
-  std::uint64_t left = 0;  // what could not be repaired
-  bool kept = false;       // something was put into the folder
+  std::uint64_t unresolved = 0;  // problems that need manual action
+  bool kept = false;             // at least one original file was saved in the repair folder
   RepairLoss loss;
 };
 
-/// Makes the data directory of a node (or those of the nodes right below) one that a node starts
-/// on, with as much as can be kept: for damage of checkpoints, the log, indexes, copies, log_ends
-/// and, where another node leads the catalog, catalog.db. What needs no repair stays as it is; what
-/// is replaced is kept in `folder`. May be interrupted and run again. A rehearsal of it works on a
-/// OverlayFileSystem.
+/// Repairs damaged checkpoints, WAL files, indexes, compacted segments, `log_ends` and a follower's
+/// catalog.db, so that the node starts with as much data as possible. `directory` is a data
+/// directory or the parent of several.
 ///
-/// INVALID_CONFIG when a node runs on it, or there is no node's data; IO_ERROR, NO_SPACE.
+/// Saves the original of every replaced file in `options.folder`. Changes nothing if any file is
+/// misplaced (see find_misplaced_files()). An interrupted repair can be run again. For a dry run,
+/// pass an OverlayFileSystem.
+///
+/// Returns INVALID_CONFIG if a node is using the directory or it holds no node data, and IO_ERROR
+/// or NO_SPACE if the disk fails.
 Result<RepairTotals> repair_data(FileSystem& files, const std::string& directory,
                                  const DataRepairOptions& options);
 

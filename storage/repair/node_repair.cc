@@ -1,25 +1,49 @@
 #include "storage/repair/node_repair.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "common/text/number_format.h"
 #include "storage/catalog/catalog_db.h"
 #include "storage/catalog/catalog_image.h"
-#include "storage/repair/checkpoint_mend.h"
-#include "storage/repair/segment_names.h"
-#include "storage/repair/shard_names.h"
+#include "storage/directory/interrupted_repair.h"
 #include "storage/segment/segment_format.h"
+#include "storage/wal/wal_format.h"
 
 namespace segue::storage {
 
 namespace {
 
-constexpr const char* kCopyCatalog =
-    "Copy the catalog.db of another node, the one that names the highest index "
-    "(docs/operations.md, 'When the leader's disk is lost')";
+constexpr std::uint64_t kSmallestLogFile = 64u << 10;
+constexpr std::uint64_t kLargestLogFile = 64u << 20;
+constexpr std::size_t kMaxHolesListed = 5;
+// Marker files in the rebuilt WAL's directory. The first is created once that WAL is complete, and
+// the second once the old WAL has been moved away.
+constexpr const char* kCompleteMarker = "/whole";
+constexpr const char* kInstallingMarker = "/in-place";
 
-/// What a start tells besides is not what a repair is asked for.
+std::string shard_text(ShardId shard) {
+  return shard == kCatalogShard ? "the catalog" : "shard " + std::to_string(shard.value);
+}
+
+std::string holes_text(const std::vector<WalHole>& holes) {
+  std::string text;
+  for (std::size_t i = 0; i < std::min(holes.size(), kMaxHolesListed); ++i) {
+    text += fmt::format("{}{}..{} of {}", i == 0 ? "" : ", ", holes[i].first.value,
+                        holes[i].last.value, shard_text(holes[i].shard));
+  }
+  if (holes.size() > kMaxHolesListed) text += ", and more";
+  return text;
+}
+
+constexpr const char* kCopyCatalog =
+    "Copy the catalog.db of another node, choosing the highest catalog index (see "
+    "docs/how-to/recover-the-catalog.md)";
+
+/// Strips the hint to run a repair from a startup error.
 std::string without_advice(const Status& status) {
   const std::string& text = status.message();
   return text.substr(0, text.find(". Files were removed"));
@@ -27,30 +51,26 @@ std::string without_advice(const Status& status) {
 
 }  // namespace
 
-NodeRepair::NodeRepair(RepairWork& work, const DataRepairOptions& options)
-    : work_(work), options_(options), log_ends_(work.files(), work.directory()) {}
+NodeRepair::NodeRepair(RepairContext& context, const DataRepairOptions& options)
+    : context_(context), options_(options), log_ends_(context.files(), context.directory()) {}
 
 Status NodeRepair::run() {
-  auto identity = DataDirectory::read_identity(work_.files(), work_.directory());
+  auto identity = DataDirectory::read_identity(context_.files(), context_.directory());
   if (!identity.is_ok()) {
-    work_.cannot(work_.path_of("identity"),
-                 identity.status().message() +
-                     ". It never changes: restore it from any backup of the directory. Nothing "
-                     "else is repaired without it");
+    context_.report_unresolved(context_.path_of("identity"),
+                               fmt::format("{}. The repair needs this file. It never changes, so "
+                                           "restore it from any backup of this node",
+                                           identity.status().message()));
     return {};
   }
   identity_ = std::move(*identity);
   SEGUE_RETURN_IF_ERROR(finish_interrupted());
-  const Status noted = log_ends_.load();  // a damaged one is made anew by the next start
+  const Status noted = log_ends_.load();  // the next startup rebuilds a corrupt file
   if (!noted.is_ok() && noted.code() != Code::kCorruption) return noted;
-  const auto placed = correct_shard_names(work_, identity_.shard_count);
-  if (!placed.is_ok()) return placed.status();
-  if (!*placed) return {};
   SEGUE_RETURN_IF_ERROR(read_checkpoints());
-  SEGUE_RETURN_IF_ERROR(repair_segment_names());
   const Status log = read_log();
   if (log.code() == Code::kInvalidConfig) {
-    work_.cannot(work_.path_of("wal"), log.message());
+    context_.report_unresolved(context_.path_of("wal"), log.message());
     return {};
   }
   SEGUE_RETURN_IF_ERROR(log);
@@ -62,7 +82,7 @@ Status NodeRepair::run() {
 
 // ---- the catalog
 
-/// Only the leader logs the catalog's changes.
+/// Only the catalog leader writes catalog changes to its WAL.
 bool NodeRepair::leads_catalog() const {
   const auto noted = log_ends_.noted().ends.find(kCatalogShard);
   return survey_.records.contains(kCatalogShard) ||
@@ -70,15 +90,15 @@ bool NodeRepair::leads_catalog() const {
 }
 
 Status NodeRepair::repair_catalog() {
-  const std::string path = work_.path_of("catalog.db");
-  if (!work_.files().exists(path)) {
+  const std::string path = context_.path_of("catalog.db");
+  if (!context_.files().exists(path)) {
     if (leads_catalog()) {
-      work_.cannot(path,
-                   "is missing, and this node leads the catalog. " + std::string(kCopyCatalog));
+      context_.report_unresolved(
+          path, fmt::format("is missing, and this node is the catalog leader. {}", kCopyCatalog));
     }
     return {};
   }
-  auto image = read_catalog_image(work_.disk(), path);
+  auto image = read_catalog_image(context_.disk(), path);
   Status damage = image.status();
   if (image.is_ok()) {
     auto catalog = CatalogDb::open_image(path, image->bytes);
@@ -94,31 +114,31 @@ Status NodeRepair::repair_catalog() {
   }
   if (damage.is_ok()) return {};
   if (damage.code() == Code::kInvalidConfig) {
-    work_.cannot(path, damage.message() +
-                           ". If no newer Segue made it, it is damaged: move it away, and the node "
-                           "that leads the catalog gives it to this one again. If this one leads "
-                           "it: " +
-                           kCopyCatalog);
+    context_.report_unresolved(
+        path, fmt::format("{}. Unless a newer Segue wrote the file, it is corrupt. On a follower, "
+                          "move it away to fetch the catalog again. On the catalog leader: {}",
+                          damage.message(), kCopyCatalog));
     return {};
   }
   if (damage.code() != Code::kCorruption) return damage;
   if (leads_catalog()) {
-    work_.cannot(path, damage.message() + ". This node leads the catalog. " + kCopyCatalog);
+    context_.report_unresolved(path, fmt::format("{}. This node is the catalog leader. {}",
+                                                 damage.message(), kCopyCatalog));
     return {};
   }
   if (log_ends_.noted() == WalMarks{}) {
-    work_.cannot(path,
-                 damage.message() +
-                     ". Nothing tells whether this node leads the catalog, since log_ends is "
-                     "missing or damaged too. If it does not: move catalog.db away, and it is "
-                     "given to this node again. If it does: " +
-                     kCopyCatalog);
+    context_.report_unresolved(path,
+        fmt::format(
+            "{}. The node's role is unknown because log_ends is also missing or corrupt. On a "
+            "follower, move catalog.db away to fetch the catalog again. On the catalog leader: {}",
+                 damage.message(), kCopyCatalog));
     return {};
   }
-  work_.done(path, damage.message() + ". It is moved to " + work_.folder() +
-                       "; the node that leads the catalog gives it to this one again");
+  context_.report_step(
+      path, fmt::format("{}. Moving it to {}; the node will fetch the catalog from the leader",
+                        damage.message(), context_.folder()));
   for (const char* const name : {"catalog.db-wal", "catalog.db-shm", "catalog.db"}) {
-    SEGUE_RETURN_IF_ERROR(work_.move_aside(work_.path_of(name)));
+    SEGUE_RETURN_IF_ERROR(context_.move_aside(context_.path_of(name)));
   }
   return {};
 }
@@ -128,51 +148,13 @@ Status NodeRepair::repair_catalog() {
 Status NodeRepair::read_checkpoints() {
   for (std::uint32_t number = 0; number < identity_.shard_count; ++number) {
     const ShardId shard{static_cast<std::uint16_t>(number)};
-    const std::string directory = work_.path_of("shards/" + std::to_string(number));
-    auto read = read_checkpoint(work_.files(), directory);
-    if (read.is_ok() && read->has_value() && (*read)->shard != shard) {
-      read = wrong_shard_error(directory + "/checkpoint", (*read)->shard);
-    }
+    const std::string directory = context_.path_of("shards/" + std::to_string(number));
+    auto read = read_checkpoint(context_.files(), directory);
     if (!read.is_ok() && read.status().code() != Code::kCorruption) return read.status();
-    if (!read.is_ok()) SEGUE_RETURN_IF_ERROR(mend(shard, directory, read));
     applied_[shard] = read.is_ok() && read->has_value() ? (*read)->applied : LogIndex{0};
     checkpoints_.emplace(shard, std::move(read));
   }
   return {};
-}
-
-/// Of a checkpoint in which one byte was damaged nothing is lost.
-Status NodeRepair::mend(ShardId shard, const std::string& directory,
-                        Result<std::optional<Checkpoint>>& read) {
-  const std::string path = directory + "/checkpoint";
-  auto file = work_.files().open(path, OpenMode::kRead);
-  if (!file.is_ok()) return file.status();
-  auto size = (*file)->size();
-  if (!size.is_ok()) return size.status();
-  std::string bytes(static_cast<std::size_t>(*size), '\0');
-  const auto got = (*file)->read(0, bytes.data(), bytes.size());
-  if (!got.is_ok()) return got.status();
-  bytes.resize(*got);
-  const auto mended = mend_checkpoint(std::move(bytes));
-  if (!mended) return {};
-  auto checkpoint = Checkpoint::decode(mended->bytes);
-  if (!checkpoint.is_ok() || checkpoint->shard != shard) return {};
-  work_.done(path, read.status().message() + ". One byte was changed, that at offset " +
-                       std::to_string(mended->offset) +
-                       ": it is set right, and then the checkpoint is whole");
-  SEGUE_RETURN_IF_ERROR(work_.keep_copy(path));
-  SEGUE_RETURN_IF_ERROR(
-      write_checkpoint(work_.files(), directory, *checkpoint, work_.context().fatal));
-  read = std::optional<Checkpoint>(std::move(*checkpoint));
-  return work_.failure();
-}
-
-Status NodeRepair::repair_segment_names() {
-  std::map<ShardId, const Checkpoint*> known;
-  for (const auto& [shard, read] : checkpoints_) {
-    if (read.is_ok() && read->has_value()) known.emplace(shard, &**read);
-  }
-  return correct_segment_names(work_, known);
 }
 
 Status NodeRepair::repair_shards() {
@@ -182,83 +164,88 @@ Status NodeRepair::repair_shards() {
   return {};
 }
 
-NodeRepair::Fit NodeRepair::fit_of(ShardId shard, const Checkpoint* checkpoint) const {
+NodeRepair::LogCoverage NodeRepair::log_coverage(ShardId shard,
+                                                 const Checkpoint* checkpoint) const {
   const auto in_log = survey_.records.find(shard);
   const auto noted = log_ends_.noted().ends.find(shard);
   const std::uint64_t known = noted == log_ends_.noted().ends.end() ? 0 : noted->second.value;
   const std::uint64_t base = checkpoint == nullptr ? 0 : checkpoint->applied.value;
-  // Any start makes the file that tells how far the log was.
-  Fit fit{LogIndex{std::max(base, known)}, {}, log_ends_.noted() == WalMarks{}};
+  // Every startup writes `log_ends`. If it is lost, the true end of the WAL is unknown.
+  LogCoverage coverage{LogIndex{std::max(base, known)}, {}, log_ends_.noted() == WalMarks{}};
   std::uint64_t end = known;
   if (in_log != survey_.records.end()) {
     const std::uint64_t first = in_log->second.front().first;
-    // A checkpoint that is lost covered what the log does not have any more.
-    fit.applied = LogIndex{checkpoint != nullptr && first <= base + 1 ? base : first - 1};
+    // Assume that a lost checkpoint covered all records before the first one in the WAL.
+    coverage.applied = LogIndex{checkpoint != nullptr && first <= base + 1 ? base : first - 1};
     end = std::max(end, in_log->second.highest());
   }
-  const std::uint64_t begin = checkpoint == nullptr ? fit.applied.value : base;
-  if (end <= begin) return fit;
-  fit.missing.add({begin + 1, end});
-  if (in_log == survey_.records.end()) return fit;
-  for (const auto& [first, last] : in_log->second.ranges()) fit.missing.remove({first, last});
-  return fit;
+  const std::uint64_t begin = checkpoint == nullptr ? coverage.applied.value : base;
+  if (end <= begin) return coverage;
+  coverage.missing.add({begin + 1, end});
+  if (in_log == survey_.records.end()) return coverage;
+  for (const auto& [first, last] : in_log->second.ranges()) coverage.missing.remove({first, last});
+  return coverage;
 }
 
-std::string NodeRepair::reason_of(ShardId shard, const Fit& fit, std::uint64_t unlogged) const {
+std::string NodeRepair::rebuild_reason(ShardId shard, const LogCoverage& coverage,
+                                       std::uint64_t unlogged) const {
   const auto& read = checkpoints_.at(shard);
   if (!read.is_ok()) return read.status().message();
-  const std::string end = std::to_string(applied_.at(shard).value);
+  const std::uint64_t end = applied_.at(shard).value;
   if (!read->has_value()) {
-    return fit.applied == LogIndex{0}
+    return coverage.applied == LogIndex{0}
                ? "is missing"
-               : "is missing, though " + counted(fit.applied.value, "record") +
-                     " of the shard are not in the log any more";
+               : fmt::format("is missing, and the WAL no longer has the shard's first {}",
+                             counted(coverage.applied.value, "record"));
   }
-  if (!fit.missing.empty()) {
-    return "ends at record " + end + ", and the log does not go on behind it without a hole";
+  if (!coverage.missing.empty()) {
+    return fmt::format("ends at record {}, and later records are missing from the WAL", end);
   }
-  return "ends at record " + end + ", and the queues' files have " + counted(unlogged, "message") +
-         " that neither it nor the log knows: the log's last files are lost, or it is an older "
-         "copy";
+  return fmt::format(
+      "ends at record {}, but the segment files hold {} unknown to both the checkpoint and the "
+      "WAL. The last WAL files are lost, or the checkpoint is outdated",
+      end, counted(unlogged, "message"));
 }
 
 Status NodeRepair::repair_shard(ShardId shard) {
-  const std::string directory = work_.path_of("shards/" + std::to_string(shard.value));
+  const std::string directory = context_.path_of("shards/" + std::to_string(shard.value));
   auto& read = checkpoints_.at(shard);
   const Checkpoint* const checkpoint = read.is_ok() && read->has_value() ? &**read : nullptr;
-  Fit fit = fit_of(shard, checkpoint);
+  LogCoverage coverage = log_coverage(shard, checkpoint);
   std::uint64_t unlogged = 0;
-  ShardRepair repair(work_, shard, directory, survey_.content, queues_ ? &*queues_ : nullptr);
-  if (read.is_ok() && fit.missing.empty()) {
+  ShardRepair repair(context_, shard, directory, survey_.content, queues_ ? &*queues_ : nullptr);
+  if (read.is_ok() && coverage.missing.empty()) {
     const auto counted = repair.count_unlogged(checkpoint);
     if (!counted.is_ok()) return counted.status();
     unlogged = *counted;
-    // Of what a lost checkpoint covered the log does not have all.
-    const bool covered = checkpoint == nullptr && fit.applied > LogIndex{0};
-    fit.end_unknown = fit.end_unknown || (unlogged > 0 && !covered);
+    // Messages that a lost checkpoint covered are expected to be absent from the WAL.
+    const bool covered = checkpoint == nullptr && coverage.applied > LogIndex{0};
+    coverage.end_unknown = coverage.end_unknown || (unlogged > 0 && !covered);
   }
-  if (read.is_ok() && fit.missing.empty() && unlogged == 0) {
+  if (read.is_ok() && coverage.missing.empty() && unlogged == 0) {
     if (checkpoint != nullptr) {
       shards_.push_back({shard, checkpoint->applied, {}, {}, {}});
       return repair.repair_segments(std::move(**read));
     }
-    if (fit.applied == LogIndex{0}) return {};  // never was one: all is in the log
+    if (coverage.applied == LogIndex{0}) return {};  // never checkpointed; the WAL is complete
   }
-  return make_checkpoint(shard, fit, reason_of(shard, fit, unlogged));
+  return rebuild_checkpoint(shard, coverage, rebuild_reason(shard, coverage, unlogged));
 }
 
-Status NodeRepair::make_checkpoint(ShardId shard, const Fit& fit, const std::string& reason) {
-  const std::string directory = work_.path_of("shards/" + std::to_string(shard.value));
+Status NodeRepair::rebuild_checkpoint(ShardId shard, const LogCoverage& coverage,
+                                      const std::string& reason) {
+  const std::string directory = context_.path_of("shards/" + std::to_string(shard.value));
   const auto& read = checkpoints_.at(shard);
   const Checkpoint* const before = read.is_ok() && read->has_value() ? &**read : nullptr;
-  applied_[shard] = fit.applied;
-  shards_.push_back({shard, fit.applied, {}, {}, {}});
+  applied_[shard] = coverage.applied;
+  shards_.push_back({shard, coverage.applied, {}, {}, {}});
   SEGUE_RETURN_IF_ERROR(
-      ShardRepair(work_, shard, directory, survey_.content, queues_ ? &*queues_ : nullptr)
-          .make_checkpoint(fit.applied, {reason, fit.missing, fit.end_unknown, before},
-                           options_.shard_state));
-  SEGUE_RETURN_IF_ERROR(work_.files().sync_directory(work_.path_of("shards")));
-  return work_.files().sync_directory(work_.directory());
+      ShardRepair(context_, shard, directory, survey_.content, queues_ ? &*queues_ : nullptr)
+          .rebuild_checkpoint(coverage.applied,
+                              {reason, coverage.missing, coverage.end_unknown, before},
+                              options_.shard_state));
+  SEGUE_RETURN_IF_ERROR(context_.files().sync_directory(context_.path_of("shards")));
+  return context_.files().sync_directory(context_.directory());
 }
 
 // ---- log_ends
@@ -272,26 +259,26 @@ Status NodeRepair::repair_log_ends() {
       if (in_log.shard == kCatalogShard) end = std::max(end, in_log.up_to);
     }
     if (end < noted->second) {
-      reached = Status(Code::kCorruption, "the catalog ends at change " +
-                                              std::to_string(end.value) + ", but change " +
-                                              std::to_string(noted->second.value) + " was durable");
+      reached = Status(Code::kCorruption,
+                       fmt::format("the catalog ends at change {}, but change {} was durable",
+                                   end.value, noted->second.value));
     }
   }
   if (reached.is_ok()) return {};
   RepairLoss loss;
-  loss.more = true;
-  work_.done(work_.path_of("log_ends"),
-             without_advice(reached) +
-                 ". The node goes on without them, and what they had is lost, but for what the "
-                 "queues' files have of it: log_ends, which tells of them, is moved to " +
-                 work_.folder() + ", and the next start makes it anew",
-             {}, loss);
-  tell_of_unknown_queues();
-  return work_.move_aside(work_.path_of("log_ends"));
+  loss.uncounted = true;
+  context_.report_step(
+      context_.path_of("log_ends"),
+      fmt::format("{}. The missing records are lost, except for messages already in segment files. "
+                  "Moving log_ends to {} so that the node can start without them",
+                  without_advice(reached), context_.folder()),
+      {}, loss);
+  report_unknown_queues();
+  return context_.move_aside(context_.path_of("log_ends"));
 }
 
-/// The leader of a catalog does not start with queues that it cannot know yet.
-void NodeRepair::tell_of_unknown_queues() {
+/// Reports messages of queues newer than the catalog, which would stop the leader from starting.
+void NodeRepair::report_unknown_queues() {
   if (!leads_catalog() || !queues_) return;
   QueueId highest{0};
   for (const auto& [id, queue] : survey_.content.queues()) {
@@ -299,7 +286,7 @@ void NodeRepair::tell_of_unknown_queues() {
   }
   for (std::uint32_t shard = 0; shard < identity_.shard_count; ++shard) {
     const auto names =
-        work_.files().list(work_.path_of("shards/" + std::to_string(shard) + "/queues"));
+        context_.files().list(context_.path_of("shards/" + std::to_string(shard) + "/queues"));
     if (!names.is_ok()) continue;
     for (const std::string& name : *names) {
       const QueueId id = queue_of_directory_name(name).value_or(QueueId{0});
@@ -307,12 +294,165 @@ void NodeRepair::tell_of_unknown_queues() {
     }
   }
   if (highest <= queues_->last_id()) return;
-  work_.cannot(work_.path_of("catalog.db"),
-               "knows queues up to number " + std::to_string(queues_->last_id().value) +
-                   ", but there are messages of queue number " + std::to_string(highest.value) +
-                   ": the log that had the catalog's last changes is lost, and this node leads the "
-                   "catalog. " +
-                   std::string(kCopyCatalog));
+  context_.report_unresolved(
+      context_.path_of("catalog.db"),
+      fmt::format("lists queue ids up to {}, but messages exist for queue id {}. The latest "
+                  "catalog changes are lost, and this node is the catalog leader. {}",
+                  queues_->last_id().value, highest.value, kCopyCatalog));
+}
+
+// ---- the WAL
+
+/// Surveys the WAL. Returns INVALID_CONFIG if another node or a newer Segue wrote it.
+Status NodeRepair::read_log() {
+  const std::string directory = context_.path_of("wal");
+  const std::uint64_t node_hash = wal_node_hash(identity_.cluster, identity_.node_id);
+  salvage_.emplace(context_.disk(), directory, node_hash);
+  auto survey = salvage_->survey(applied_, options_.interpret);
+  if (!survey.is_ok()) return survey.status();
+  survey_ = std::move(*survey);
+  return {};
+}
+
+/// Installs the WAL that an interrupted repair rebuilt, or deletes it if it is incomplete.
+Status NodeRepair::finish_interrupted() {
+  const std::string rebuilt = context_.path_of(kMadeLog);
+  if (!context_.files().exists(rebuilt)) return {};
+  if (context_.files().exists(rebuilt + kCompleteMarker)) {
+    RepairLoss loss;
+    loss.uncounted = true;
+    context_.report_step(rebuilt,
+                         "installing the WAL rebuilt by an interrupted repair. See that repair's "
+                         "output for any losses",
+                         {}, loss);
+    return install_log();
+  }
+  return remove_rebuilt_log();
+}
+
+Status NodeRepair::remove_rebuilt_log() {
+  const std::string rebuilt = context_.path_of(kMadeLog);
+  // Remove the marker first, so that a partly deleted WAL is never installed.
+  SEGUE_RETURN_IF_ERROR(context_.files().remove(rebuilt + kCompleteMarker));
+  SEGUE_RETURN_IF_ERROR(context_.files().sync_directory(rebuilt));
+  auto names = context_.files().list(rebuilt);
+  if (!names.is_ok()) return names.status();
+  for (const std::string& name : *names) {
+    SEGUE_RETURN_IF_ERROR(context_.files().remove(rebuilt + "/" + name));
+  }
+  SEGUE_RETURN_IF_ERROR(context_.files().remove_directory(rebuilt));
+  return context_.files().sync_directory(context_.directory());
+}
+
+/// Commits the rebuilt WAL: if the repair is interrupted after this, the next one installs it.
+Status NodeRepair::commit_rebuilt_log() {
+  const std::string rebuilt = context_.path_of(kMadeLog);
+  auto mark = context_.files().open(rebuilt + kCompleteMarker, OpenMode::kReadWrite);
+  if (!mark.is_ok()) return mark.status();
+  SEGUE_RETURN_IF_ERROR((*mark)->sync());
+  SEGUE_RETURN_IF_ERROR(context_.files().sync_directory(rebuilt));
+  return context_.files().sync_directory(context_.directory());
+}
+
+/// Moves the old WAL files to the repair folder and the rebuilt, higher-numbered ones into `wal/`.
+Status NodeRepair::install_log() {
+  FileSystem& files = context_.files();
+  const std::string rebuilt = context_.path_of(kMadeLog);
+  const std::string log = context_.path_of("wal");
+  auto rebuilt_names = files.list(rebuilt);
+  if (!rebuilt_names.is_ok()) return rebuilt_names.status();
+  SEGUE_RETURN_IF_ERROR(files.make_directories(log));
+  auto names = files.list(log);
+  if (!names.is_ok()) return names.status();
+  // Move all old files away before installing any new one, so that the two are never mixed.
+  const bool installing = files.exists(rebuilt + kInstallingMarker);
+  for (const std::string& name : *names) {
+    if (installing || !parse_wal_file_name(name)) continue;
+    SEGUE_RETURN_IF_ERROR(context_.move_aside(log + "/" + name));
+  }
+  auto mark = files.open(rebuilt + kInstallingMarker, OpenMode::kReadWrite);
+  if (!mark.is_ok()) return mark.status();
+  SEGUE_RETURN_IF_ERROR((*mark)->sync());
+  SEGUE_RETURN_IF_ERROR(files.sync_directory(rebuilt));
+  for (const std::string& name : *rebuilt_names) {
+    if (!parse_wal_file_name(name)) continue;
+    SEGUE_RETURN_IF_ERROR(files.rename(rebuilt + "/" + name, log + "/" + name));
+  }
+  SEGUE_RETURN_IF_ERROR(files.sync_directory(log));
+  SEGUE_RETURN_IF_ERROR(files.sync_directory(rebuilt));
+  return remove_rebuilt_log();
+}
+
+WalRecoveryOptions NodeRepair::log_options() const {
+  return {context_.path_of("wal"), wal_node_hash(identity_.cluster, identity_.node_id), applied_};
+}
+
+Status NodeRepair::repair_log() {
+  auto log =
+      recover_wal(context_.disk(), log_options(), [](const ReplayedRecord&) { return Status(); });
+  if (!log.is_ok() && log.status().code() != Code::kCorruption) return log.status();
+  if (!log.is_ok()) return rewrite_log(log.status().message());
+  const auto changes = survey_.records.find(kCatalogShard);
+  if (catalog_ && changes != survey_.records.end() &&
+      changes->second.front().first > catalog_->next().value) {
+    return rewrite_log(
+        fmt::format("the WAL continues at catalog change {}, but catalog.db ends at change {}",
+                    changes->second.front().first, catalog_->value));
+  }
+  log_ = std::move(*log);
+  return {};
+}
+
+Status NodeRepair::rewrite_log(const std::string& reason) {
+  const std::string rebuilt = context_.path_of(kMadeLog);
+  const std::uint64_t first_file = std::max(survey_.highest_file + 1, log_ends_.noted().last_file);
+  WalSalvage::Rules rules{applied_, options_.filler, {kCatalogShard}};
+  if (catalog_) rules.applied[kCatalogShard] = *catalog_;
+  const std::uint64_t file_bytes =
+      std::clamp(survey_.largest_file, kSmallestLogFile, kLargestLogFile);
+  auto written = salvage_->write(rebuilt, first_file, file_bytes, rules);
+  if (!written.is_ok()) return written.status();
+  RepairLoss loss;
+  std::string what =
+      fmt::format("{}. Rebuilding the WAL from {} and moving the old files to {}", reason,
+                  counted(written->records, "readable record"), context_.folder());
+  const auto describe_files = [&](const std::vector<std::string>& paths, std::string_view kind) {
+    if (paths.empty()) return;
+    what += fmt::format(". An unknown number of records may be lost in {} (first: {})",
+                        counted(paths.size(), kind), paths.front());
+    loss.uncounted = true;
+  };
+  describe_files(survey_.unreadable, "unreadable file");
+  describe_files(survey_.truncated, "truncated file");
+  describe_files(survey_.with_bad_blocks, "partly unreadable file");
+  if (survey_.missing_groups > 0) {
+    what += fmt::format(
+        ". {} in the middle of the WAL cannot be read; the loss cannot be counted for shards "
+        "without later records",
+        counted(survey_.missing_groups, "record group"));
+    loss.uncounted = true;
+  }
+  if (!written->holes.empty()) {
+    what += fmt::format(". Missing: records {}, replaced by no-ops", holes_text(written->holes));
+  }
+  for (const auto& [shard, records] : written->dropped) {
+    what += fmt::format(". Dropped because they depend on missing records: {} of {}",
+                        counted(records, "record"), shard_text(shard));
+    loss.log_records += records;
+    loss.uncounted = true;
+  }
+  for (const WalHole& hole : written->holes) {
+    if (hole.shard != kCatalogShard) continue;  // already counted with the shard's checkpoint
+    loss.log_records += hole.last.value - hole.first.value + 1;
+    loss.uncounted = true;
+  }
+  context_.report_step(context_.path_of("wal"), std::move(what), {}, loss);
+  for (const auto& [shard, end] : written->ends) log_.ends.push_back({shard, end});
+  log_.next_file = first_file + 1;
+  log_.numbers = {first_file};
+  log_.last_written = first_file;
+  SEGUE_RETURN_IF_ERROR(commit_rebuilt_log());
+  return install_log();
 }
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/repair/shard_repair.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 #include <memory>
@@ -9,11 +11,26 @@
 #include "common/text/number_format.h"
 #include "storage/io/file_system.h"
 #include "storage/recovery/recovery_copies.h"
+#include "storage/repair/salvage_writer.h"
 #include "storage/segment/segment_index.h"
 
 namespace segue::storage {
 
 namespace {
+
+constexpr std::size_t kMaxRangesListed = 5;
+constexpr std::size_t kMaxQueuesListed = 20;
+
+std::string ranges_text(const RangeSet& ranges) {
+  std::string text;
+  std::size_t listed = 0;
+  for (const auto& [first, last] : ranges.ranges()) {
+    if (listed == kMaxRangesListed) return text + ", and more";
+    text += (listed++ == 0 ? "" : ", ") + std::to_string(first);
+    if (last > first) text += ".." + std::to_string(last);
+  }
+  return text;
+}
 
 std::string data_path(const std::string& directory, SegmentName name) {
   return directory + "/" + segment_file_name(name, ".data");
@@ -27,49 +44,50 @@ std::string queue_name(const std::string& directory) {
 }
 
 std::string no_files_text(const CatalogQueues* catalog, ShardId shard) {
-  constexpr std::size_t kQueuesTold = 20;
   std::string text;
   if (catalog != nullptr) {
     const std::vector<std::string> names = catalog->durable_of(shard);
     if (names.empty()) return {};
-    for (std::size_t i = 0; i < std::min(names.size(), kQueuesTold); ++i) {
+    for (std::size_t i = 0; i < std::min(names.size(), kMaxQueuesListed); ++i) {
       text += (i == 0 ? " (the shard's queues: " : ", ") + names[i];
     }
-    if (names.size() > kQueuesTold) text += ", and more";
+    if (names.size() > kMaxQueuesListed) text += ", and more";
     text += ")";
   }
-  return "There is no file of a queue: the messages that stood in files, and not in the log, are "
-         "lost, if there were any; how many nothing tells" +
-         text + ". ";
+  return fmt::format(
+      "No segment files were found. Any messages that were stored only in segment files are "
+      "lost{}. ",
+      text);
 }
 
 }  // namespace
 
 Result<std::vector<std::string>> ShardRepair::queue_directories() {
-  auto names = list_if_there(work_.files(), directory_ + "/queues");
+  auto names = list_if_there(context_.files(), directory_ + "/queues");
   if (!names.is_ok()) return names.status();
   std::erase_if(*names, [](const std::string& name) { return !queue_of_directory_name(name); });
   return names;
 }
 
-/// The next start would remove them.
-Status ShardRepair::move_odd_names_aside() {
-  auto names = list_if_there(work_.files(), directory_ + "/queues");
+/// Saves entries of `queues/` that are not queue directories, since startup would delete them.
+Status ShardRepair::move_unknown_files_aside() {
+  auto names = list_if_there(context_.files(), directory_ + "/queues");
   if (!names.is_ok()) return names.status();
   for (const std::string& name : *names) {
     if (queue_of_directory_name(name)) continue;
     const std::string path = directory_ + "/queues/" + name;
-    work_.done(path, "is no queue's, and the next start would remove it: it is moved to " +
-                         work_.folder());
-    SEGUE_RETURN_IF_ERROR(work_.move_aside(path));
+    context_.report_step(
+        path, fmt::format("is not a queue directory, and startup would delete it; moving it to {}",
+                          context_.folder()));
+    SEGUE_RETURN_IF_ERROR(context_.move_aside(path));
   }
   return {};
 }
 
-// ---- a new checkpoint
+// ---- rebuilding the checkpoint
 
-Status ShardRepair::make_checkpoint(LogIndex applied, const Reason& reason,
-                                    const MakeState& state) {
+Status ShardRepair::rebuild_checkpoint(LogIndex applied, const Reason& reason,
+                                       const MakeState& state) {
   const std::string path = directory_ + "/checkpoint";
   auto names = queue_directories();
   if (!names.is_ok()) return names.status();
@@ -79,7 +97,7 @@ Status ShardRepair::make_checkpoint(LogIndex applied, const Reason& reason,
   std::uint64_t messages = 0;
   for (const std::string& name : *names) {
     const QueueId id = *queue_of_directory_name(name);
-    auto queue = QueueSalvage(work_, id, directory_ + "/queues/" + name, log_.find(id)).run();
+    auto queue = QueueSalvage(context_, id, directory_ + "/queues/" + name, log_.find(id)).run();
     if (!queue.is_ok()) return queue.status();
     if (catalog_ == nullptr || !catalog_->is_gone(id)) {
       loss += queue->loss;
@@ -90,33 +108,33 @@ Status ShardRepair::make_checkpoint(LogIndex applied, const Reason& reason,
     checkpoint.queues.push_back({id, name, std::move(queue->segments)});
   }
   loss += losses_of(reason, applied, checkpoint.queues);
-  std::string untraced;
+  std::string unaccounted;
   if (checkpoint.queues.empty() && reason.before == nullptr) {
-    untraced = no_files_text(catalog_, shard_);
+    unaccounted = no_files_text(catalog_, shard_);
   }
   if (!reason.missing.empty()) {
-    const auto [count, text] = find_untraced(queues);
-    loss.untraced += count;
-    untraced += text;
+    const auto [count, text] = find_unaccounted(queues);
+    loss.unaccounted += count;
+    unaccounted += text;
   }
   checkpoint.state =
       state ? state(reason.before == nullptr ? nullptr : &reason.before->state, queues) : "";
-  work_.done(path,
-             reason.what + ". It is made anew of what the queues' files hold: " +
-                 counted(checkpoint.queues.size(), "queue") + ", " + counted(messages, "message") +
-                 "; the log behind record " + std::to_string(applied.value) +
-                 " is replayed over that. " + untraced + loss_text(reason, loss),
-             {}, loss);
-  SEGUE_RETURN_IF_ERROR(move_odd_names_aside());
-  SEGUE_RETURN_IF_ERROR(work_.move_aside(path));
-  // A shard that never had a checkpoint has none. Its name is synced by the caller.
-  SEGUE_RETURN_IF_ERROR(work_.files().make_directories(directory_));
+  context_.report_step(path,
+                       fmt::format("{}. Rebuilding the checkpoint from the segment files ({}, {}); "
+                                   "WAL replay resumes after record {}. {}{}",
+                                   reason.what, counted(checkpoint.queues.size(), "queue"),
+                                   counted(messages, "message"), applied.value, unaccounted,
+                                   loss_text(reason, loss)),
+                       {}, loss);
+  SEGUE_RETURN_IF_ERROR(move_unknown_files_aside());
+  SEGUE_RETURN_IF_ERROR(context_.move_aside(path));
+  // A shard that was never checkpointed has no directory yet. The caller syncs the parent.
+  SEGUE_RETURN_IF_ERROR(context_.files().make_directories(directory_));
   SEGUE_RETURN_IF_ERROR(
-      write_checkpoint(work_.files(), directory_, checkpoint, work_.context().fatal));
-  return work_.failure();
+      write_checkpoint(context_.files(), directory_, checkpoint, context_.segment_context().fatal));
+  return context_.failure();
 }
 
-/// Messages of queues' files above what the checkpoint names: in whole systems the log has them.
 Result<std::uint64_t> ShardRepair::count_unlogged(const Checkpoint* checkpoint) {
   auto names = queue_directories();
   if (!names.is_ok()) return names.status();
@@ -128,17 +146,17 @@ Result<std::uint64_t> ShardRepair::count_unlogged(const Checkpoint* checkpoint) 
     if (catalog_ != nullptr && catalog_->is_gone(id)) continue;
     Sequence above{0};
     if (checkpoint != nullptr) {
-      const auto named =
+      const auto listed =
           std::find_if(checkpoint->queues.begin(), checkpoint->queues.end(),
                        [&](const CheckpointQueue& queue) { return queue.directory == name; });
-      if (named != checkpoint->queues.end()) {
-        for (const CheckpointSegment& segment : named->segments) {
+      if (listed != checkpoint->queues.end()) {
+        for (const CheckpointSegment& segment : listed->segments) {
           above = std::max(above, segment.last);
         }
       }
     }
-    const auto unlogged =
-        storage::count_unlogged(work_.files(), id, directory_ + "/queues/" + name, above, in_log);
+    const auto unlogged = storage::count_unlogged(context_.files(), id,
+                                                  directory_ + "/queues/" + name, above, in_log);
     if (!unlogged.is_ok()) return unlogged.status();
     count += *unlogged;
   }
@@ -147,107 +165,63 @@ Result<std::uint64_t> ShardRepair::count_unlogged(const Checkpoint* checkpoint) 
 
 Status ShardRepair::write(QueueId id, const std::string& directory,
                           const SalvagedSegment& segment) {
-  const SegmentName name = segment.named.name();
+  const SegmentName name = segment.metadata.name();
   if (segment.write_index) {
-    std::string what = "does not fit the .data file: it is made anew";
+    std::string what = "does not match the .data file; rebuilding it";
     if (segment.uncertain > 0) {
-      what += "; of " + counted(segment.uncertain, "message") +
-              " nothing tells whether they were settled: they count as not settled";
+      what += fmt::format("; {} with unknown settlement state will be redelivered",
+                          counted(segment.uncertain, "message"));
     }
-    work_.done(index_path(directory, name), std::move(what), queue_name(directory));
-    SEGUE_RETURN_IF_ERROR(work_.keep_copy(index_path(directory, name)));
+    context_.report_step(index_path(directory, name), std::move(what), queue_name(directory));
+    SEGUE_RETURN_IF_ERROR(context_.keep_copy(index_path(directory, name)));
   }
-  if (segment.named.sealed && !segment.has_footer) {
-    work_.done(data_path(directory, name), "its footer is damaged: it is written anew",
-               queue_name(directory));
-    SEGUE_RETURN_IF_ERROR(work_.keep_copy(data_path(directory, name),
-                                          segment.named.data_bytes - SegmentFooter::kSize));
+  if (segment.metadata.sealed && !segment.has_footer) {
+    context_.report_step(data_path(directory, name), "has a corrupt footer; rewriting the footer",
+                         queue_name(directory));
+    SEGUE_RETURN_IF_ERROR(context_.keep_copy(data_path(directory, name),
+                                             segment.metadata.data_bytes - SegmentFooter::kSize));
   }
-  return write_salvaged(work_.files(), id, directory, segment);
+  return write_salvaged(context_.files(), id, directory, segment);
 }
 
 Status ShardRepair::move_segment_aside(const std::string& directory, SegmentName name) {
-  SEGUE_RETURN_IF_ERROR(work_.move_aside(data_path(directory, name)));
-  return work_.move_aside(index_path(directory, name));
+  SEGUE_RETURN_IF_ERROR(context_.move_aside(data_path(directory, name)));
+  return context_.move_aside(index_path(directory, name));
 }
 
-// ---- with a checkpoint
+// ---- repairing segments under an intact checkpoint
 
 Status ShardRepair::repair_segments(Checkpoint checkpoint) {
-  SEGUE_RETURN_IF_ERROR(move_odd_names_aside());
+  SEGUE_RETURN_IF_ERROR(move_unknown_files_aside());
   bool changed = false;
   for (CheckpointQueue& queue : checkpoint.queues) {
     SEGUE_RETURN_IF_ERROR(repair_queue(queue, changed));
   }
   if (!changed) return {};
-  SEGUE_RETURN_IF_ERROR(work_.keep_copy(directory_ + "/checkpoint"));
+  SEGUE_RETURN_IF_ERROR(context_.keep_copy(directory_ + "/checkpoint"));
   SEGUE_RETURN_IF_ERROR(
-      write_checkpoint(work_.files(), directory_, checkpoint, work_.context().fatal));
-  return work_.failure();
+      write_checkpoint(context_.files(), directory_, checkpoint, context_.segment_context().fatal));
+  return context_.failure();
 }
 
 Status ShardRepair::repair_queue(CheckpointQueue& queue, bool& changed) {
   const std::string directory = directory_ + "/queues/" + queue.directory;
-  SEGUE_RETURN_IF_ERROR(move_strays_aside(queue, directory));
   SEGUE_RETURN_IF_ERROR(repair_copies(queue, directory, changed));
-  for (CheckpointSegment& named : queue.segments) {
-    if (!work_.files().exists(data_path(directory, named.name()))) continue;
-    SEGUE_RETURN_IF_ERROR(repair_index(queue, directory, named, changed));
-  }
-  return {};
-}
-
-/// The node has a file of this segment, or a copy of it, in the place where it belongs.
-bool ShardRepair::has_file(QueueId queue, Sequence first) {
-  const std::string shards = work_.path_of("shards");
-  const auto numbers = list_if_there(work_.files(), shards);
-  if (!numbers.is_ok()) return false;
-  for (const std::string& number : *numbers) {
-    const std::string queues = shards + "/" + number + "/queues";
-    const auto names = work_.files().list(queues);
-    if (!names.is_ok()) continue;
-    for (const std::string& name : *names) {
-      if (queue_of_directory_name(name) != queue) continue;
-      const auto segments = work_.files().list(queues + "/" + name);
-      if (!segments.is_ok()) continue;
-      for (const std::string& file : *segments) {
-        const auto segment = segment_of_file_name(file, ".data");
-        if (segment && segment->first == first) return true;
-      }
-    }
-  }
-  return false;
-}
-
-/// Files under names of the queue's segments that say they are other segments': they could not be
-/// moved where they belong, and hide a copy of the segment, if there is one, and that it is gone.
-Status ShardRepair::move_strays_aside(const CheckpointQueue& queue, const std::string& directory) {
-  for (const CheckpointSegment& named : queue.segments) {
-    const std::string path = data_path(directory, named.name());
-    if (!work_.files().exists(path)) continue;
-    const auto stray = names_another_segment(work_.files(), path, queue.id, named.name());
-    if (!stray.is_ok()) return stray.status();
-    if (!stray->has_value()) continue;
-    RepairLoss loss;
-    loss.more = !has_file((*stray)->queue, (*stray)->first);
-    work_.done(path,
-               std::string("is another segment's, as its header says") +
-                   (loss.more ? ", whose place nothing tells: messages in it may be lost. It"
-                              : ", which has a file in its own place: it") +
-                   " is moved to " + work_.folder(),
-               queue_name(directory), loss);
-    SEGUE_RETURN_IF_ERROR(move_segment_aside(directory, named.name()));
+  for (CheckpointSegment& listed : queue.segments) {
+    if (!context_.files().exists(data_path(directory, listed.name()))) continue;
+    SEGUE_RETURN_IF_ERROR(repair_index(queue, directory, listed, changed));
   }
   return {};
 }
 
 Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& directory,
                                   bool& changed) {
-  auto names = list_if_there(work_.files(), directory);
+  auto names = list_if_there(context_.files(), directory);
   if (!names.is_ok()) return names.status();
   for (const std::string& file : *names) {
-    if (!work_.files().exists(directory + "/" + file)) continue;  // moved by a step before
-    const auto found = find_copies(work_.context(), queue.id, directory, {file}, queue.segments);
+    if (!context_.files().exists(directory + "/" + file)) continue;  // moved by an earlier step
+    const auto found =
+        find_copies(context_.segment_context(), queue.id, directory, {file}, queue.segments);
     if (found.is_ok()) continue;
     if (found.status().code() != Code::kCorruption) return found.status();
     const auto name = *segment_of_file_name(file, ".data");
@@ -257,48 +231,51 @@ Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& dir
       changed = true;
       continue;
     }
-    work_.done(directory + "/" + file,
-               "is a damaged copy of segments that are all there: it is moved to " + work_.folder(),
-               queue_name(directory));
+    context_.report_step(
+        directory + "/" + file,
+        fmt::format("is a corrupt compacted copy whose source segments all exist; moving it to {}",
+                    context_.folder()),
+        queue_name(directory));
     SEGUE_RETURN_IF_ERROR(move_segment_aside(directory, name));
   }
   return {};
 }
 
-/// Whether a segment that the copy may stand for is gone.
+/// Returns true if a segment that the compacted copy may have replaced is missing.
 bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& directory,
                                SegmentName name) {
-  auto copy = salvage_segment(work_.files(), queue.id, directory, name, true);
-  // Of a copy of which nothing can be read any segment may be a source.
+  auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);
+  // The range of an unreadable copy is unknown, so any later segment may be a source.
   const bool readable = copy.is_ok() && copy->has_value();
-  const Sequence last = readable ? std::max((*copy)->named.last, (*copy)->replaced_last)
+  const Sequence last = readable ? std::max((*copy)->metadata.last, (*copy)->replaced_last)
                                  : Sequence{std::numeric_limits<std::uint64_t>::max()};
   return std::any_of(queue.segments.begin(), queue.segments.end(),
                      [&](const CheckpointSegment& segment) {
                        return segment.last >= name.first && segment.first <= last &&
-                              !work_.files().exists(data_path(directory, segment.name()));
+                              !context_.files().exists(data_path(directory, segment.name()));
                      });
 }
 
-/// The checkpoint names the copy from now on: then its header and footer are not needed to find it.
+/// Lists the copy in the checkpoint, so that recovery no longer needs its header and footer.
 Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& directory,
                                     SegmentName name) {
-  auto copy = salvage_segment(work_.files(), queue.id, directory, name, true);
+  auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);
   if (!copy.is_ok()) return copy.status();
   const std::string path = data_path(directory, name);
   if (!copy->has_value()) {
-    work_.done(path,
-               "is a damaged copy of segments that are gone, and no message is left in it: it is "
-               "moved to " +
-                   work_.folder(),
-               queue_name(directory));
+    context_.report_step(path,
+                         fmt::format("is a corrupt compacted copy with no readable message, and "
+                                     "its source segments are deleted; moving it to {}",
+                                     context_.folder()),
+                         queue_name(directory));
     return move_segment_aside(directory, name);
   }
-  const Sequence last = std::max((*copy)->named.last, (*copy)->replaced_last);
-  work_.done(path,
-             "is a damaged copy of segments that are gone: the queue goes on with the " +
-                 counted((*copy)->named.messages, "message") + " that are found in it",
-             queue_name(directory));
+  const Sequence last = std::max((*copy)->metadata.last, (*copy)->replaced_last);
+  context_.report_step(
+      path,
+      fmt::format("is a corrupt compacted copy whose source segments are deleted; keeping its {}",
+                  counted((*copy)->metadata.messages, "readable message")),
+      queue_name(directory));
   for (const CheckpointSegment& segment : queue.segments) {
     if (segment.first > last || segment.last < name.first) continue;
     SEGUE_RETURN_IF_ERROR(move_segment_aside(directory, segment.name()));
@@ -306,7 +283,7 @@ Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& d
   std::erase_if(queue.segments, [&](const CheckpointSegment& segment) {
     return segment.first <= last && segment.last >= name.first;
   });
-  queue.segments.push_back((*copy)->named);
+  queue.segments.push_back((*copy)->metadata);
   std::sort(queue.segments.begin(), queue.segments.end(),
             [](const CheckpointSegment& one, const CheckpointSegment& other) {
               return one.first < other.first;
@@ -315,43 +292,155 @@ Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& d
 }
 
 Status ShardRepair::repair_index(const CheckpointQueue& queue, const std::string& directory,
-                                 CheckpointSegment& named, bool& changed) {
-  const std::string path = index_path(directory, named.name());
-  const std::uint64_t records_end = named.data_bytes - (named.sealed ? SegmentFooter::kSize : 0);
+                                 CheckpointSegment& listed, bool& changed) {
+  const std::string path = index_path(directory, listed.name());
+  const std::uint64_t records_end = listed.data_bytes - (listed.sealed ? SegmentFooter::kSize : 0);
   std::unique_ptr<File> index;
-  if (work_.files().exists(path)) {
-    auto opened = work_.files().open(path, OpenMode::kRead);
+  if (context_.files().exists(path)) {
+    auto opened = context_.files().open(path, OpenMode::kRead);
     if (!opened.is_ok()) return opened.status();
     index = std::move(*opened);
-    const Status scanned = scan_index(*index, queue.id, named.first, named.messages, records_end,
+    const Status scanned = scan_index(*index, queue.id, listed.first, listed.messages, records_end,
                                       [](std::span<const IndexEntry>) {});
     if (scanned.code() != Code::kCorruption) return scanned;
   }
-  auto data = work_.files().open(data_path(directory, named.name()), OpenMode::kRead);
+  auto data = context_.files().open(data_path(directory, listed.name()), OpenMode::kRead);
   if (!data.is_ok()) return data.status();
-  auto rebuilt = rebuild_index(**data, index.get(), queue.id, named.first, records_end);
+  auto rebuilt = rebuild_index(**data, index.get(), queue.id, listed.first, records_end);
   if (!rebuilt.is_ok()) return rebuilt.status();
-  if (rebuilt->decide(named.valid)) return {};  // the next start does it
+  if (rebuilt->decide(listed.valid)) return {};  // startup can rebuild this index exactly
   SalvagedSegment segment;
-  segment.named = named;
+  segment.metadata = listed;
   segment.entries = std::move(rebuilt->entries);
-  segment.has_footer = true;  // not to be written
+  segment.has_footer = true;  // leave the footer unchanged
   segment.write_index = true;
   segment.uncertain = static_cast<std::uint32_t>(rebuilt->uncertain.size());
-  segment.named.messages = static_cast<std::uint32_t>(segment.entries.size());
-  const std::uint32_t back = segment.valid() - named.valid;
+  segment.metadata.messages = static_cast<std::uint32_t>(segment.entries.size());
+  const std::uint32_t redelivered = segment.valid() - listed.valid;
   RepairLoss loss;
-  loss.returned = back;
-  work_.done(path,
-             "is damaged or missing: it is made anew. Of " + counted(segment.uncertain, "message") +
-                 " nothing tells whether they were settled; they count as not settled, so that " +
-                 std::to_string(back) + " settled ones come back",
-             queue_name(directory), loss);
-  SEGUE_RETURN_IF_ERROR(work_.keep_copy(path));
-  named.messages = segment.named.messages;
-  named.valid = segment.valid();
+  loss.redelivered = redelivered;
+  context_.report_step(
+      path,
+      fmt::format("is corrupt or missing; rebuilding it. The settlement state of {} is unknown, so "
+                  "{} will be redelivered",
+                  counted(segment.uncertain, "message"), counted(redelivered, "settled message")),
+      queue_name(directory), loss);
+  SEGUE_RETURN_IF_ERROR(context_.keep_copy(path));
+  listed.messages = segment.metadata.messages;
+  listed.valid = segment.valid();
   changed = true;
-  return write_salvaged(work_.files(), queue.id, directory, segment);
+  return write_salvaged(context_.files(), queue.id, directory, segment);
+}
+
+// ---- counting losses
+
+RepairLoss ShardRepair::losses_of(const Reason& reason, LogIndex applied,
+                                  const std::vector<CheckpointQueue>& found) const {
+  RepairLoss loss;
+  loss.log_records = reason.missing.count();
+  loss.uncounted = loss.log_records > 0 || reason.end_unknown;
+  if (reason.before == nullptr) {
+    // Without the old checkpoint, a missing segment file cannot be detected. That is harmless only
+    // if the WAL is complete.
+    const bool queues = catalog_ == nullptr || !catalog_->durable_of(shard_).empty();
+    loss.uncounted = loss.uncounted || (queues && applied > LogIndex{0});
+    return loss;
+  }
+  for (const CheckpointQueue& queue : reason.before->queues) {
+    if (catalog_ != nullptr && catalog_->is_gone(queue.id)) continue;
+    const auto now = std::find_if(found.begin(), found.end(),
+                                  [&](const CheckpointQueue& one) { return one.id == queue.id; });
+    for (const CheckpointSegment& listed : queue.segments) {
+      const bool exists =
+          now != found.end() &&
+          std::any_of(now->segments.begin(), now->segments.end(), [&](const auto& segment) {
+            return segment.first <= listed.last && segment.last >= listed.first;
+          });
+      if (!exists) loss += loss_of_segment(reason, queue.id, listed);
+    }
+  }
+  return loss;
+}
+
+RepairLoss ShardRepair::loss_of_segment(const Reason& reason, QueueId queue,
+                                        const CheckpointSegment& segment) const {
+  RepairLoss loss;
+  const LogContent::Queue* const in_log = log_.find(queue);
+  if (in_log != nullptr && in_log->deleted) return loss;
+  RangeSet remaining;
+  remaining.add({segment.first.value, segment.last.value});
+  const std::uint64_t all = remaining.count();
+  if (in_log != nullptr) {
+    for (const auto& [first, last] : in_log->settled.ranges()) remaining.remove({first, last});
+    for (const auto& [first, last] : in_log->enqueued.ranges()) remaining.remove({first, last});
+  }
+  const std::uint64_t accounted = all - remaining.count();
+  const std::uint64_t gone = segment.valid - std::min<std::uint64_t>(segment.valid, accounted);
+  // A missing WAL record may have settled these messages, so their loss is then uncertain.
+  (reason.missing.empty() && !reason.end_unknown ? loss.messages : loss.unaccounted) = gone;
+  return loss;
+}
+
+std::pair<std::uint64_t, std::string> ShardRepair::find_unaccounted(
+    const std::vector<RepairedQueue>& found) const {
+  std::uint64_t count = 0;
+  std::string text;
+  std::size_t listed = 0;
+  for (const auto& entry : log_.queues()) {
+    const QueueId id = entry.first;
+    const LogContent::Queue& in_log = entry.second;
+    if (in_log.shard != shard_ || in_log.deleted || in_log.enqueued.empty()) continue;
+    if (catalog_ != nullptr && catalog_->is_gone(id)) continue;
+    const auto queue = std::find_if(found.begin(), found.end(),
+                                    [&](const RepairedQueue& one) { return one.id == id; });
+    const std::uint64_t last = queue == found.end() ? 0 : queue->last.value;
+    if (in_log.enqueued.highest() <= last) continue;
+    RangeSet unaccounted;
+    unaccounted.add({last + 1, in_log.enqueued.highest()});
+    for (const auto& [first, end] : in_log.enqueued.ranges()) unaccounted.remove({first, end});
+    for (const auto& [first, end] : in_log.settled.ranges()) unaccounted.remove({first, end});
+    if (unaccounted.empty()) continue;
+    count += unaccounted.count();
+    if (listed++ >= kMaxQueuesListed) continue;
+    const std::string name = catalog_ == nullptr ? "" : catalog_->name_of(id);
+    text += fmt::format(
+        "{}{} of queue {} ({})", text.empty() ? "" : "; ", counted(unaccounted.count(), "message"),
+        name.empty() ? fmt::format("id {}", id.value) : name, ranges_text(unaccounted));
+  }
+  if (count == 0) return {};
+  if (listed > kMaxQueuesListed)
+    text += "; and of " + counted(listed - kMaxQueuesListed, "more queue");
+  return {count, fmt::format("Unaccounted for (lost, unless already settled): {}. ", text)};
+}
+
+std::string ShardRepair::loss_text(const Reason& reason, const RepairLoss& loss) const {
+  std::string text;
+  if (loss.log_records > 0) {
+    text += fmt::format(
+        "Missing: {} of shard {} ({}). Messages published in these records are lost unless they "
+        "reached a segment file, and messages settled in them will be redelivered. ",
+        counted(loss.log_records, "WAL record"), shard_.value, ranges_text(reason.missing));
+  }
+  if (loss.messages > 0) {
+    text += fmt::format("Lost: {} found in neither the segment files nor the WAL. ",
+                        counted(loss.messages, "message"));
+  }
+  if (loss.redelivered > 0)
+    text += counted(loss.redelivered, "settled message") + " may be redelivered. ";
+  if (reason.end_unknown) {
+    text += "An unknown number of records and messages at the end of the WAL may be lost. ";
+  }
+  if (!loss.any()) {
+    text += "No message is lost. ";
+  } else if (reason.before == nullptr) {
+    text += "Without the old checkpoint, missing segment files cannot be detected. ";
+  }
+  text += reason.before == nullptr
+              ? "Delivery counts and deduplication state are lost: all messages are marked as "
+                "redelivered, and a retried publish creates a duplicate"
+              : "All messages are marked as redelivered. Deduplication state reverts to the old "
+                "checkpoint, so a retried publish may create a duplicate";
+  return text;
 }
 
 }  // namespace segue::storage

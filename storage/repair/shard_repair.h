@@ -12,80 +12,78 @@
 #include "common/base/status.h"
 #include "storage/catalog/catalog_queues.h"
 #include "storage/check/log_content.h"
+#include "storage/check/segment_salvage.h"
 #include "storage/checkpoint/checkpoint_file.h"
 #include "storage/repair/queue_salvage.h"
-#include "storage/repair/repair_work.h"
-#include "storage/repair/segment_salvage.h"
+#include "storage/repair/repair_context.h"
 
 namespace segue::storage {
 
-/// A queue of a shard whose checkpoint is made anew, as its segments show it.
+/// A queue found in the segment files while rebuilding a checkpoint.
 struct RepairedQueue {
   QueueId id;
-  Sequence last;  // the highest that was found
+  Sequence last;  // highest sequence found
 };
 
-/// Makes a shard's directory one that a node starts on. One use.
+/// Repairs the checkpoint and segment files of one shard.
 class ShardRepair {
  public:
-  /// The state of a shard for a new checkpoint: of one that has these queues, and had the state
-  /// `before` (null: unknown).
+  /// Returns the serialized shard state for a rebuilt checkpoint with `queues`. `before` is the
+  /// previous state, or null if it is lost.
   using MakeState = std::function<std::string(const std::string* before,
                                               const std::vector<RepairedQueue>& queues)>;
 
-  /// `log`: what it says, replayed over the segments; `catalog`: null if it cannot be read. Both
-  /// outlive this.
-  ShardRepair(RepairWork& work, ShardId shard, std::string directory, const LogContent& log,
+  /// `log` summarizes the WAL records that will be replayed. `catalog` is null if catalog.db is
+  /// unreadable. Both must outlive this object.
+  ShardRepair(RepairContext& context, ShardId shard, std::string directory, const LogContent& log,
               const CatalogQueues* catalog)
-      : work_(work),
+      : context_(context),
         shard_(shard),
         directory_(std::move(directory)),
         log_(log),
         catalog_(catalog) {}
 
-  /// Why there is no going by the checkpoint that is there, if any.
+  /// Explains why the checkpoint must be rebuilt.
   struct Reason {
     std::string what;
-    RangeSet missing;          // records of the log behind the checkpoint, if that is known
-    bool end_unknown = false;  // more records may be missing at the log's end
-    const Checkpoint* before = nullptr;  // the checkpoint, if it can be read
+    RangeSet missing;                    // indexes of lost WAL records after the checkpoint
+    bool end_unknown = false;            // more records may be missing at the log's end
+    const Checkpoint* before = nullptr;  // the old checkpoint, if it is readable
   };
-  /// Makes a new checkpoint of what the queues' files hold. The log's records above `applied` will
-  /// be replayed over it.
-  Status make_checkpoint(LogIndex applied, const Reason& reason, const MakeState& state);
-  /// The checkpoint is whole, and the log goes on behind it: what keeps its segments from being
-  /// recovered.
+  /// Rebuilds the checkpoint from the segment files. Startup will replay the WAL records after
+  /// `applied` on top of it.
+  Status rebuild_checkpoint(LogIndex applied, const Reason& reason, const MakeState& state);
+  /// Repairs corrupt indexes and compacted copies. Requires an intact `checkpoint` from which the
+  /// WAL continues without a gap.
   Status repair_segments(Checkpoint checkpoint);
-  /// How many messages the queues' files hold that neither the checkpoint (null: there is none) nor
-  /// the log has: a start would remove them.
+  /// Counts the messages in segment files that startup would delete, because neither the WAL nor
+  /// `checkpoint` (null if absent) has them.
   Result<std::uint64_t> count_unlogged(const Checkpoint* checkpoint);
 
  private:
   Result<std::vector<std::string>> queue_directories();
-  Status move_odd_names_aside();
+  Status move_unknown_files_aside();
   RepairLoss losses_of(const Reason& reason, LogIndex applied,
                        const std::vector<CheckpointQueue>& found) const;
-  /// Messages that stood in a segment of the old checkpoint, of which no file is left.
+  /// Returns the loss caused by a missing segment that the old checkpoint lists.
   RepairLoss loss_of_segment(const Reason& reason, QueueId queue,
                              const CheckpointSegment& segment) const;
   std::string loss_text(const Reason& reason, const RepairLoss& loss) const;
-  /// Messages between a queue's segments and what the log has of it, and in the log's holes: their
-  /// number, and their sequences in words.
-  std::pair<std::uint64_t, std::string> find_untraced(
+  /// Finds sequences that are in neither the segments nor the WAL. Returns their count and a
+  /// description.
+  std::pair<std::uint64_t, std::string> find_unaccounted(
       const std::vector<RepairedQueue>& found) const;
 
   Status repair_queue(CheckpointQueue& queue, bool& changed);
-  bool has_file(QueueId queue, Sequence first);
-  Status move_strays_aside(const CheckpointQueue& queue, const std::string& directory);
   Status repair_copies(CheckpointQueue& queue, const std::string& directory, bool& changed);
   bool lacks_source(const CheckpointQueue& queue, const std::string& directory, SegmentName copy);
   Status replace_by_copy(CheckpointQueue& queue, const std::string& directory, SegmentName copy);
   Status repair_index(const CheckpointQueue& queue, const std::string& directory,
-                      CheckpointSegment& named, bool& changed);
+                      CheckpointSegment& listed, bool& changed);
   Status write(QueueId id, const std::string& directory, const SalvagedSegment& segment);
   Status move_segment_aside(const std::string& directory, SegmentName name);
 
-  RepairWork& work_;
+  RepairContext& context_;
   const ShardId shard_;
   const std::string directory_;
   const LogContent& log_;

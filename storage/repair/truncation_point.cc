@@ -6,14 +6,14 @@ namespace segue::storage {
 
 namespace {
 
-/// What the log enqueues and does not settle.
+/// Returns the sequences that the WAL enqueues but does not settle.
 RangeSet unsettled(const LogContent::Queue& in_log) {
   RangeSet left = in_log.enqueued;
   for (const auto& [first, last] : in_log.settled.ranges()) left.remove({first, last});
   return left;
 }
 
-/// Counts the numbers of a set below a rising one.
+/// Counts the members of a set below a bound. The bound must not decrease between calls.
 class CountBelow {
  public:
   explicit CountBelow(const RangeSet& set) : at_(set.ranges().begin()), end_(set.ranges().end()) {}
@@ -34,38 +34,40 @@ class CountBelow {
 
 }  // namespace
 
-TruncationPoint cut_queue(const std::vector<HeldMessage>& held, const LogContent::Queue& in_log) {
+TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& held,
+                                        const LogContent::Queue& in_log) {
   const RangeSet logged = unsettled(in_log);
   if (in_log.enqueued.empty() || held.empty()) return {held.size(), 0, 0};
-  const auto is_own = [&](const HeldMessage& message) {
+  const auto is_unlogged = [&](const SegmentMessageState& message) {
     return message.intact && message.valid && !in_log.enqueued.contains(message.sequence.value) &&
            !in_log.settled.contains(message.sequence.value);
   };
-  const auto is_back = [&](const HeldMessage& message) {
+  const auto would_redeliver = [&](const SegmentMessageState& message) {
     return !message.valid && logged.contains(message.sequence.value);
   };
-  std::uint64_t own_behind = 0;   // messages that only the segments have, from here on
-  std::uint64_t back_behind = 0;  // that only the segments know to be settled
-  for (const HeldMessage& message : held) {
-    own_behind += is_own(message);
-    back_behind += is_back(message);
+  std::uint64_t unlogged_after = 0;     // remaining messages that only the segments have
+  std::uint64_t redelivered_after = 0;  // remaining messages settled only in the segments
+  for (const SegmentMessageState& message : held) {
+    unlogged_after += is_unlogged(message);
+    redelivered_after += would_redeliver(message);
   }
   CountBelow logged_below(logged);
-  std::uint64_t both = 0;  // so far
+  std::uint64_t both = 0;  // messages so far that both the segments and the WAL have
   TruncationPoint best{held.size(), ~std::uint64_t{0}, 0};
   const auto consider = [&](std::size_t kept, std::uint64_t from) {
-    const std::uint64_t lost = logged_below(from) - both + own_behind;
-    if (std::pair(lost, back_behind) < std::pair(best.lost, best.returned)) {
-      best = {kept, lost, back_behind};
+    const std::uint64_t lost = logged_below(from) - both + unlogged_after;
+    if (std::pair(lost, redelivered_after) < std::pair(best.lost, best.redelivered)) {
+      best = {kept, lost, redelivered_after};
     }
   };
   const std::uint64_t lowest = in_log.enqueued.front().first;
   for (std::size_t i = 0; i < held.size(); ++i) {
-    const HeldMessage& message = held[i];
-    if (message.can_cut && message.sequence.value >= lowest) consider(i, message.sequence.value);
+    const SegmentMessageState& message = held[i];
+    if (message.can_truncate && message.sequence.value >= lowest)
+      consider(i, message.sequence.value);
     both += message.intact && logged.contains(message.sequence.value);
-    own_behind -= is_own(message);
-    back_behind -= is_back(message);
+    unlogged_after -= is_unlogged(message);
+    redelivered_after -= would_redeliver(message);
   }
   consider(held.size(), held.back().sequence.value + 1);
   return best;

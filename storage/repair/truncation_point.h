@@ -9,25 +9,28 @@
 
 namespace segue::storage {
 
-/// A message in a queue's segments, in their order.
-struct HeldMessage {
+/// The state of one message in a queue's segment files.
+struct SegmentMessageState {
   Sequence sequence;
-  bool intact = false;   // passes every check
-  bool valid = false;    // not settled
-  bool can_cut = false;  // the segments may end before it
+  bool intact = false;        // passes its checksums
+  bool valid = false;         // not settled
+  bool can_truncate = false;  // the segments can be truncated just before this message
 };
 
-/// Where segments end, and the log goes on.
+/// The position at which a queue's segments end and WAL replay takes over.
 struct TruncationPoint {
-  std::size_t kept = 0;        // messages of the segments
-  std::uint64_t lost = 0;      // unsettled ones that are then in neither
-  std::uint64_t returned = 0;  // settled ones that the log brings back
+  std::size_t kept = 0;           // messages that stay in the segments
+  std::uint64_t lost = 0;         // unsettled messages that are neither kept nor replayed
+  std::uint64_t redelivered = 0;  // settled messages that replay will redeliver
 };
 
-/// Replay leaves out what is at or below the last message that a queue has in segments. So where
-/// the segments lack what the log has, they have to end, and where the log lacks what they have, to
-/// go on: finds the place at which the least is lost, and the least comes back; of several the
-/// first, so that what the log has comes from it.
-TruncationPoint cut_queue(const std::vector<HeldMessage>& held, const LogContent::Queue& in_log);
+/// Chooses where to truncate a queue's segments. `held` must be sorted by sequence.
+///
+/// Replay skips every message up to the last one in the segments. Truncating too late therefore
+/// loses messages that only the WAL has, and truncating too early loses those that only the
+/// segments have. Minimizes lost messages first and redeliveries second. Ties go to the earliest
+/// position.
+TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& held,
+                                        const LogContent::Queue& in_log);
 
 }  // namespace segue::storage

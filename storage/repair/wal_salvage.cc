@@ -1,5 +1,7 @@
 #include "storage/repair/wal_salvage.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <atomic>
 #include <limits>
@@ -15,10 +17,10 @@ namespace segue::storage {
 
 namespace {
 
-/// More missing records than a log can have had are no hole, but an index that makes no sense.
-constexpr std::uint64_t kMostFillers = 50'000'000;
+/// A larger gap indicates a corrupt record index rather than lost records, and is not filled.
+constexpr std::uint64_t kMaxFillers = 50'000'000;
 
-/// Writes a log. One thread.
+/// Writes a new WAL synchronously. Not thread-safe.
 class LogWriter {
  public:
   LogWriter(FileSystem& files, WalOptions options)
@@ -32,7 +34,7 @@ class LogWriter {
     return appender_->start();
   }
   Status add(const LogRecord& record) { return appender_->add(record, progress()); }
-  /// With a mark at the end: all of it was synced.
+  /// Syncs the WAL and appends a marker that records the sync.
   Status close() {
     SEGUE_RETURN_IF_ERROR(appender_->finish(progress()));
     SEGUE_RETURN_IF_ERROR(appender_->sync());
@@ -42,7 +44,7 @@ class LogWriter {
 
  private:
   std::vector<WalFileProgress>& progress() {
-    // Only the file that is written to matters to the appender.
+    // The appender needs the progress of the current file only.
     if (progress_.size() > 1) progress_.erase(progress_.begin(), progress_.end() - 1);
     if (!progress_.empty()) progress_.back().highest.clear();
     return progress_;
@@ -55,10 +57,10 @@ class LogWriter {
   std::vector<WalFileProgress> progress_;
 };
 
-/// Takes records in the order of the log, and fills its holes.
-class LogCopying {
+/// Copies records in WAL order, filling gaps with no-ops.
+class WalRecordCopier {
  public:
-  LogCopying(const WalSalvage::Rules& rules, LogWriter& writer, WalSalvage::Written& written)
+  WalRecordCopier(const WalSalvage::Rules& rules, LogWriter& writer, WalSalvage::Written& written)
       : rules_(rules), writer_(writer), written_(written) {}
 
   Status take(const ReplayedRecord& record) {
@@ -86,13 +88,13 @@ class LogCopying {
  private:
   LogIndex& end_of(const ReplayedRecord& record) {
     const auto applied = rules_.applied.find(record.shard);
-    // Of a shard of which nothing is known the log may begin anywhere.
+    // The log of a shard with no known checkpoint may start at any index.
     const LogIndex before =
         applied != rules_.applied.end() ? applied->second : LogIndex{record.index.value - 1};
     return written_.ends.try_emplace(record.shard, before).first->second;
   }
   bool ends_at(const WalHole& hole) const {
-    return hole.last.value - hole.first.value >= kMostFillers ||
+    return hole.last.value - hole.first.value >= kMaxFillers ||
            std::find(rules_.strict.begin(), rules_.strict.end(), hole.shard) != rules_.strict.end();
   }
   Status fill(const WalHole& hole, Epoch epoch) {
@@ -122,7 +124,7 @@ Status WalSalvage::find_groups(LogFile& file, WalSurvey& survey) {
     return {};
   }
   const std::uint64_t missing = (*reader)->missing_bytes();
-  if (missing > 0) survey.cut.push_back(file.path);
+  if (missing > 0) survey.truncated.push_back(file.path);
   survey.largest_file = std::max(survey.largest_file, (*reader)->size() + missing);
   std::vector<std::uint64_t> offsets;
   SEGUE_RETURN_IF_ERROR((*reader)->each_header(
@@ -135,7 +137,7 @@ Status WalSalvage::find_groups(LogFile& file, WalSurvey& survey) {
     next = (*group)->header.sequence + 1;
     file.groups.push_back({offset, (*group)->header.sequence});
   }
-  if ((*reader)->has_bad_blocks()) survey.bad.push_back(file.path);
+  if ((*reader)->has_bad_blocks()) survey.with_bad_blocks.push_back(file.path);
   return {};
 }
 
@@ -155,16 +157,17 @@ Status WalSalvage::find_all_groups(WalSurvey& survey) {
     survey.highest_file = file.number;
     SEGUE_RETURN_IF_ERROR(find_groups(file, survey));
   }
-  // A file may end with groups that a start dropped as a torn tail: the log went on in the next
-  // file with their numbers.
+  // Ignore groups that an earlier startup discarded as a torn tail. The next file reuses their
+  // sequence numbers.
   std::uint64_t limit = std::numeric_limits<std::uint64_t>::max();
   for (auto file = log_.rbegin(); file != log_.rend(); ++file) {
-    std::erase_if(file->groups, [&](const Place& group) { return group.sequence >= limit; });
+    std::erase_if(file->groups,
+                  [&](const GroupPosition& group) { return group.sequence >= limit; });
     if (!file->groups.empty()) limit = file->groups.front().sequence;
   }
   std::uint64_t next = 0;
   for (const LogFile& file : log_) {
-    for (const Place& group : file.groups) {
+    for (const GroupPosition& group : file.groups) {
       if (next != 0) survey.missing_groups += group.sequence - next;
       next = group.sequence + 1;
     }
@@ -186,10 +189,10 @@ Result<WalSurvey> WalSalvage::survey(const std::map<ShardId, LogIndex>& applied,
     }
     return Status();
   };
-  // Wherever the checkpoints end, so that it is the log alone that is judged here.
+  // Pass no checkpoint indexes, so that a bad checkpoint does not make the WAL look corrupt.
   const auto log = recover_wal(files_, {directory_, node_hash_, {}}, note);
-  survey.joined = log.is_ok();
-  if (survey.joined) return survey;
+  survey.contiguous = log.is_ok();
+  if (survey.contiguous) return survey;
   if (log.status().code() != Code::kCorruption) return log.status();
   survey.records.clear();
   survey.content = {};
@@ -202,21 +205,22 @@ Status WalSalvage::each_record(const std::function<Status(const ReplayedRecord&)
     if (file.groups.empty()) continue;
     auto reader = WalReader::open_cut(files_, file.path, file.number, node_hash_);
     if (!reader.is_ok()) return reader.status();
-    for (const Place& place : file.groups) {
-      auto group = (*reader)->group_at(place.offset);
+    for (const GroupPosition& position : file.groups) {
+      auto group = (*reader)->group_at(position.offset);
       if (!group.is_ok()) return group.status();
       if (!group->has_value()) {
-        return Status(Code::kIoError, file.path +
-                                          ": reads differently from one time to the next "
-                                          "at offset " +
-                                          std::to_string(place.offset));
+        return Status(
+            Code::kIoError,
+            fmt::format("{}: two reads at offset {} returned different data; check the disk",
+                        file.path, position.offset));
       }
       for (const WalGroupView::Record& record : (*group)->records) {
         const WalRecordHeader& header = record.header;
         if (header.type != WalRecordHeader::kCommand) {
-          return Status(Code::kInvalidConfig, file.path + ": has a record of type " +
-                                                  std::to_string(header.type) +
-                                                  ": repair it with the newer Segue that wrote it");
+          return Status(Code::kInvalidConfig,
+                        fmt::format("{}: has a record of unknown type {}; repair it with the newer "
+                                    "Segue that wrote it",
+                                    file.path, header.type));
         }
         const SharedBytes payload = SharedBytes::from(std::string(record.payload));
         SEGUE_RETURN_IF_ERROR(take({ShardId(header.shard), Epoch(header.epoch),
@@ -241,9 +245,9 @@ Result<WalSalvage::Written> WalSalvage::write(const std::string& directory,
   options.spare_files = 0;
   LogWriter writer(files_, std::move(options));
   SEGUE_RETURN_IF_ERROR(writer.open(first_file));
-  LogCopying copying(rules, writer, written);
+  WalRecordCopier copier(rules, writer, written);
   SEGUE_RETURN_IF_ERROR(
-      each_record([&](const ReplayedRecord& record) { return copying.take(record); }));
+      each_record([&](const ReplayedRecord& record) { return copier.take(record); }));
   SEGUE_RETURN_IF_ERROR(writer.close());
   SEGUE_RETURN_IF_ERROR(files_.sync_directory(directory));
   return written;

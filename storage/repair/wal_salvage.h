@@ -16,19 +16,19 @@
 
 namespace segue::storage {
 
-/// What of a log can be read.
+/// Describes the readable parts of a possibly corrupt WAL.
 struct WalSurvey {
-  /// The log reads from one end to the other, as a start reads it; else everything that is whole
-  /// counts, also behind damage.
-  bool joined = false;
-  std::map<ShardId, RangeSet> records;  // their indexes
-  LogContent content;                   // of the records that no checkpoint covers
-  std::uint64_t missing_groups = 0;     // of records, between those that can be read
-  std::vector<std::string> unreadable;  // files of which nothing can be read
-  std::vector<std::string> cut;         // files of which the end is missing
-  std::vector<std::string> bad;         // files of which the disk cannot read some blocks
-  std::uint64_t highest_file = 0;       // of all .wal files; 0: none
-  std::uint64_t largest_file = 0;       // bytes
+  /// True if normal recovery can read the WAL. Otherwise the survey covers every intact record
+  /// group, including those after the corruption.
+  bool contiguous = false;
+  std::map<ShardId, RangeSet> records;       // indexes of the readable records
+  LogContent content;                        // summary of the records after the checkpoints
+  std::uint64_t missing_groups = 0;          // record groups lost between readable ones
+  std::vector<std::string> unreadable;       // files with a corrupt header
+  std::vector<std::string> truncated;        // files shorter than their header specifies
+  std::vector<std::string> with_bad_blocks;  // files with unreadable disk blocks
+  std::uint64_t highest_file = 0;            // highest WAL file number, or 0
+  std::uint64_t largest_file = 0;            // bytes
 };
 
 /// A hole in a shard's log: records that cannot be read.
@@ -38,48 +38,47 @@ struct WalHole {
   LogIndex last;
 };
 
-/// Reads whole groups wherever they stand in the log's files, also behind damage. Changes nothing.
-/// One thread.
+/// Finds every intact record group in a corrupt WAL and copies the records to a new one. Does not
+/// modify the original files. Not thread-safe.
 class WalSalvage {
  public:
   WalSalvage(FileSystem& files, std::string directory, std::uint64_t node_hash)
       : files_(files), directory_(std::move(directory)), node_hash_(node_hash) {}
 
-  /// Tells what a record of a shard's log says of messages.
+  /// Decodes which messages a WAL record enqueues or settles.
   using Interpret = std::function<void(const ReplayedRecord&, LogContent&)>;
 
-  /// Goes through all files. `applied`: up to where the shards' checkpoints cover the log.
-  /// IO_ERROR; INVALID_CONFIG for another node's.
+  /// Scans all WAL files. `applied` holds each shard's checkpointed index. Returns IO_ERROR, or
+  /// INVALID_CONFIG if the WAL belongs to another node.
   Result<WalSurvey> survey(const std::map<ShardId, LogIndex>& applied, const Interpret& interpret);
 
   struct Rules {
-    std::map<ShardId, LogIndex> applied;  // records at or below are not needed
-    /// What takes the places of records that cannot be read, so that the log has no hole: a command
-    /// that changes nothing.
+    std::map<ShardId, LogIndex> applied;  // records up to these indexes are skipped
+    /// An encoded no-op command, written in place of each lost record to keep indexes contiguous.
     std::string filler;
-    /// Of these shards nothing behind a hole is kept: what follows depends on what is missing.
+    /// Shards whose records depend on all earlier ones, so everything after a hole is dropped.
     std::vector<ShardId> strict;
   };
   struct Written {
     std::uint64_t records = 0;
     std::vector<WalHole> holes;
     std::map<ShardId, LogIndex> ends;
-    std::map<ShardId, std::uint64_t> dropped;  // of strict shards, behind a hole
+    std::map<ShardId, std::uint64_t> dropped;  // records of `strict` shards after a hole
   };
-  /// After survey(): writes what can be read, in order, as a new log into `directory` (made, and
-  /// made durable), whose files have numbers from `first_file` on.
+  /// Writes the readable records, in order, to a new synced WAL in `directory`, numbering its files
+  /// from `first_file`. Requires a previous call to survey().
   Result<Written> write(const std::string& directory, std::uint64_t first_file,
                         std::uint64_t file_bytes, const Rules& rules);
 
  private:
-  struct Place {
+  struct GroupPosition {
     std::uint64_t offset;
     std::uint64_t sequence;
   };
   struct LogFile {
     std::uint64_t number;
     std::string path;
-    std::vector<Place> groups;  // whole, in order
+    std::vector<GroupPosition> groups;  // intact groups, in order
   };
   Status find_groups(LogFile& file, WalSurvey& survey);
   Status find_all_groups(WalSurvey& survey);

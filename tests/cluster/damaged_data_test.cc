@@ -86,13 +86,14 @@ TEST_F(DamagedData, ADamagedCheckpointIsRefusedAndRepairedWhenAsked) {
 
   const std::string directory = cluster_.data_dir("n1");
   const Ran rehearsal = check({directory, "--repair", "--dry-run"});
-  EXPECT_EQ(rehearsal.code, 2) << rehearsal.out;
+  EXPECT_EQ(rehearsal.code, 4) << rehearsal.out;
   EXPECT_NE(rehearsal.out.find("would repair shards/"), std::string::npos) << rehearsal.out;
   EXPECT_EQ(check({directory}).code, 1);
   const Ran repaired = check({directory, "--repair"});
-  EXPECT_EQ(repaired.code, 2) << repaired.out;
-  EXPECT_NE(repaired.out.find(" 0 left to you"), std::string::npos) << repaired.out;
-  EXPECT_NE(repaired.out.find("\nNo message is lost"), std::string::npos) << repaired.out;
+  EXPECT_EQ(repaired.code, 4) << repaired.out;
+  EXPECT_NE(repaired.out.find(" 0 unresolved"), std::string::npos) << repaired.out;
+  // Without the old checkpoint, the repair cannot prove that no segment file is missing.
+  EXPECT_NE(repaired.out.find("\nAn unknown number"), std::string::npos) << repaired.out;
   EXPECT_EQ(check({directory}).code, 0);
 
   start_node();

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "storage/check/segment_salvage.h"
 #include "storage/checkpoint/checkpoint_file.h"
-#include "storage/repair/segment_salvage.h"
 #include "storage/wal/wal_format.h"
 #include "tests/storage/model_workload.h"
 #include "tests/storage/repair/repair_fixture.h"
@@ -126,34 +126,6 @@ struct KilledNode {
   std::map<std::string, std::string> older;  // file contents from earlier in the workload
   Model held;
 };
-
-/// Repeats a repair from the same disk image, cutting the power at each file system call from just
-/// before the first write onwards. Calls `test(nth)` after each crash. Returns the number of
-/// crashes.
-template <typename Test>
-std::size_t interrupt_repairs(KilledNode& killed, Test test) {
-  constexpr std::uint64_t kStride = 50;  // calls to skip while the repair is only reading
-  const MemoryDisk::Image image = killed.files.image();
-  const auto before = contents(killed.files);
-  std::size_t interrupted = 0;
-  bool changes = false;
-  for (std::uint64_t nth = kStride; !testing::Test::HasFailure(); nth += changes ? 1 : kStride) {
-    killed.files.restore(image);
-    killed.files.halt_at(nth);
-    const bool done = repair(killed.files).status.is_ok() && !killed.files.halted();
-    const bool changed = done || contents(killed.files) != before;
-    killed.files.crash(killed.random);
-    if (changed && !changes) {
-      changes = true;
-      nth -= kStride;
-      continue;
-    }
-    if (done) break;
-    ++interrupted;
-    test(nth);
-  }
-  return interrupted;
-}
 
 /// Lists the messages of `wanted` that are missing from `held` or have a different body.
 inline std::string lacks(const Model& held, const Model& wanted) {

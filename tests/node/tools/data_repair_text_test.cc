@@ -1,4 +1,4 @@
-// What a repair says, to people, to scripts and by its exit code.
+// Tests the text output, JSON output and exit code of a repair.
 #include "node/tools/data_repair_text.h"
 
 #include <gmock/gmock.h>
@@ -11,11 +11,12 @@ using ::testing::AllOf;
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-DataRepairResult result(std::uint64_t repairs, std::uint64_t left, storage::RepairLoss loss = {}) {
+DataRepairResult result(std::uint64_t repairs, std::uint64_t unresolved,
+                        storage::RepairLoss loss = {}) {
   DataRepairResult result{"d", "repair-now", false, {}, {}};
   result.totals.nodes = 1;
   result.totals.repairs = repairs;
-  result.totals.left = left;
+  result.totals.unresolved = unresolved;
   result.totals.loss = loss;
   return result;
 }
@@ -39,37 +40,35 @@ DataCheckResult with_problems(std::uint64_t problems) {
   return check;
 }
 
-TEST(DataRepairText, TheExitCodeTellsNothingRepairedLossAndLeftApart) {
+TEST(DataRepairText, ExitCodeDistinguishesTheFourOutcomes) {
   EXPECT_EQ(data_repair_exit_code(result(0, 0)), 0);
   EXPECT_EQ(data_repair_exit_code(result(2, 0)), 2);
   EXPECT_EQ(data_repair_exit_code(result(2, 0, lost(1))), 4);
   EXPECT_EQ(data_repair_exit_code(result(2, 1, lost(1))), 1);
   storage::RepairLoss unknown;
-  unknown.more = true;
+  unknown.uncounted = true;
   EXPECT_EQ(data_repair_exit_code(result(1, 0, unknown)), 4);
 }
 
-TEST(DataRepairText, NothingToRepairIsToldOfOneNodeAndOfSeveral) {
+TEST(DataRepairText, ReportsNothingToRepairForOneOrSeveralNodes) {
   DataRepairResult nothing = result(0, 0);
-  EXPECT_EQ(data_repair_summary(nothing),
-            "Nothing keeps the node from starting: there is nothing to repair.\n");
+  EXPECT_EQ(data_repair_summary(nothing), "The node can start: there is nothing to repair.\n");
   nothing.totals.nodes = 3;
-  EXPECT_EQ(data_repair_summary(nothing),
-            "Nothing keeps the 3 nodes from starting: there is nothing to repair.\n");
+  EXPECT_EQ(data_repair_summary(nothing), "The 3 nodes can start: there is nothing to repair.\n");
 }
 
-TEST(DataRepairText, ProblemsThatNoRepairMakesGoodAreToldAndCount) {
+TEST(DataRepairText, ReportsRemainingProblemsAsLoss) {
   DataRepairResult done = result(0, 0);
   done.after = with_problems(1);
   EXPECT_EQ(data_repair_exit_code(done), 4);
   EXPECT_THAT(data_repair_summary(done),
-              AllOf(HasSubstr("still wrong"), HasSubstr("1 problem"),
+              AllOf(HasSubstr("cannot be repaired automatically"), HasSubstr("1 problem"),
                     HasSubstr("fails its checksum"), Not(HasSubstr("is a note"))));
   EXPECT_THAT(data_repair_json(done, ""),
               AllOf(HasSubstr("\"outcome\":\"loss\""), HasSubstr("\"problems_after\":1")));
 }
 
-TEST(DataRepairText, AFolderIsNamedOnlyIfSomethingIsInIt) {
+TEST(DataRepairText, MentionsTheRepairFolderOnlyIfItIsUsed) {
   DataRepairResult done = result(1, 0);
   EXPECT_THAT(data_repair_summary(done), Not(HasSubstr("repair-now")));
   EXPECT_THAT(data_repair_json(done, ""), HasSubstr("\"folder\":\"\""));
@@ -78,15 +77,15 @@ TEST(DataRepairText, AFolderIsNamedOnlyIfSomethingIsInIt) {
   EXPECT_THAT(data_repair_json(done, ""), HasSubstr("\"folder\":\"repair-now\""));
 }
 
-TEST(DataRepairText, LossesAreNumbers) {
+TEST(DataRepairText, ReportsLossCounts) {
   storage::RepairLoss loss = lost(3);
   loss.log_records = 1;
-  loss.untraced = 7;
-  loss.returned = 2;
-  EXPECT_THAT(data_repair_summary(result(1, 0, loss)),
-              AllOf(HasSubstr("Lost: 1 record of the log, 3 messages."),
-                    HasSubstr("7 messages without a trace"), HasSubstr("2 settled messages"),
-                    Not(HasSubstr("More messages"))));
+  loss.unaccounted = 7;
+  loss.redelivered = 2;
+  EXPECT_THAT(
+      data_repair_summary(result(1, 0, loss)),
+      AllOf(HasSubstr("Lost: 1 WAL record, 3 messages."), HasSubstr("7 messages unaccounted for"),
+            HasSubstr("2 settled messages"), Not(HasSubstr("An unknown number"))));
   storage::RepairStep step;
   step.loss = loss;
   EXPECT_THAT(data_repair_step_json(step),

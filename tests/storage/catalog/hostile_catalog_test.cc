@@ -59,7 +59,7 @@ struct HostileCatalog : testing::Test {
     const bool damaged = found.text().find("problem: catalog.db") != std::string::npos;
     const Repaired done = repair(disk.files);
     EXPECT_TRUE(done.status.is_ok()) << what << done.status.to_string();
-    if (done.totals.left > 0) {  // it may be a newer program's
+    if (done.totals.unresolved > 0) {  // it may be a newer program's
       EXPECT_THAT(done.text, testing::HasSubstr("has format version")) << what;
       EXPECT_TRUE(damaged) << what;
       return true;

@@ -8,7 +8,7 @@
 
 namespace segue::storage {
 
-/// What a check of the directory of a ModelNode has told.
+/// The result of checking a ModelNode's data directory.
 struct Checked {
   Status status;
   CheckTotals totals;
@@ -28,7 +28,7 @@ struct Checked {
     }
     return all;
   }
-  bool told(const std::string& file) const {
+  bool mentions(const std::string& file) const {
     for (const auto* findings : {&problems, &notes}) {
       for (const CheckFinding& finding : *findings) {
         if ("/data/" + finding.file == file) return true;

@@ -1,10 +1,10 @@
-// What a check of a data directory says: nothing of a healthy one, also after crashes, and
-// something of any damage.
+// A check must find no problem in a healthy or crashed data directory, and must find all damage.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <iostream>
 #include <optional>
 #include <random>
 
@@ -23,8 +23,8 @@ using ::testing::AllOf;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-/// A small directory that has some of everything: sealed segments, one that is not, copies, settled
-/// messages, and a log behind the checkpoints.
+/// A small data directory with sealed and open segments, compacted copies, settled messages and WAL
+/// records after the checkpoints.
 struct SmallDisk {
   SmallDisk() {
     ModelNode node(files, 1500);
@@ -34,7 +34,7 @@ struct SmallDisk {
         run(node, queue, "E", first, first + 24);
         node.store(queue, ~std::size_t{0});
         node.poll();
-        // The second queue's holes are small: nothing is copied.
+        // Queue 2 settles too few messages to trigger compaction.
         run(node, queue, "S", first + 2, first + (queue == 1 ? 11 : 3));
         run(node, queue, "S", first + 13, first + (queue == 1 ? 23 : 14));
         EXPECT_TRUE(node.checkpoint(ModelNode::shard_of(queue)));
@@ -94,7 +94,7 @@ TEST(DataCheck, FindsASpareThatTheNextStartCannotOpen) {
   EXPECT_EQ(check(disk.files).problems.size(), 1u);
 }
 
-/// Random work, then a loss of power, at random calls; then the same again on what it left.
+/// Runs a random workload and crashes at a random system call, three times on the same disk.
 TEST(DataCheck, FindsNothingAfterCrashes) {
   std::uint64_t notes = 0;
   for (std::uint64_t seed = 1; seed <= 100 * effort(); ++seed) {
@@ -102,7 +102,7 @@ TEST(DataCheck, FindsNothingAfterCrashes) {
     FaultyFileSystem files;
     SeededRandom random(seed);
     Workload workload(seed, seed % 2 == 0 ? Workload::Kind::kMixed : Workload::Kind::kGarbage);
-    for (int life = 0; life < 3; ++life) {
+    for (int incarnation = 0; incarnation < 3; ++incarnation) {
       const bool killed = random.below(4) == 0;
       if (!killed) files.halt_at(1 + random.below(600));
       {
@@ -117,7 +117,7 @@ TEST(DataCheck, FindsNothingAfterCrashes) {
       if (!files.exists("/data")) continue;
       const Checked checked = check(files);
       if (!checked.status.is_ok()) {
-        // It came no further than the directory.
+        // The node crashed right after creating the directory.
         ASSERT_FALSE(files.exists("/data/wal")) << checked.text();
         continue;
       }
@@ -130,14 +130,14 @@ TEST(DataCheck, FindsNothingAfterCrashes) {
 
 // ---- damage
 
-/// Where a flipped bit changes nothing that means anything.
-class Meaningless {
+/// The byte ranges that recovery never interprets, where a flipped bit is harmless.
+class UnusedBytes {
  public:
-  explicit Meaningless(FaultyFileSystem& files) {
+  explicit UnusedBytes(FaultyFileSystem& files) {
     for (const std::string& path : files.paths()) {
       const std::string name = path.substr(path.rfind('/') + 1);
       const std::uint64_t size = files.content(path).size();
-      // For people only; kept to be recycled; empty; zeros.
+      // Recovery ignores the contents of these files.
       if (name == "queue_stat" || is_wal_spare_name(name) || name == "node.lock" ||
           name == "gc.reserve") {
         mark(path, 0, size);
@@ -161,8 +161,8 @@ class Meaningless {
     if (begin < end) ranges_[path].emplace_back(begin, end);
   }
 
-  /// Behind the file's header, behind each group up to the next block, behind the last group; and
-  /// the mark at the end, which says only that what is before it was synced.
+  /// Marks the padding after the file header and after each group, and everything after the last
+  /// record, including the final sync marker.
   void mark_wal(FaultyFileSystem& files, const std::string& path, std::uint64_t number) {
     auto reader = WalReader::open(files, path, number, wal_node_hash("c", "n"));
     ASSERT_TRUE(reader.is_ok()) << reader.status().to_string();
@@ -180,7 +180,7 @@ class Meaningless {
     mark(path, last_records, (*reader)->size());
   }
 
-  /// What stands behind the size that the checkpoint names.
+  /// Marks the bytes beyond each segment's checkpointed size.
   void mark_segments(FaultyFileSystem& files, ShardId shard) {
     const std::string directory = "/data/shards/" + std::to_string(shard.value);
     const auto checkpoint = read_checkpoint(files, directory);
@@ -197,32 +197,33 @@ class Meaningless {
   std::map<std::string, std::vector<std::pair<std::uint64_t, std::uint64_t>>> ranges_;
 };
 
-/// Where a file's structure is: all of its bits are flipped, of the other bytes one each.
-bool is_structure(const std::string& path, std::uint64_t offset) {
-  constexpr std::uint64_t kHeaders = 112;  // of a file; in the log, of a group and its first record
+/// Returns true for header bytes. The test flips all of their bits, but one bit of other bytes.
+bool is_header_byte(const std::string& path, std::uint64_t offset) {
+  constexpr std::uint64_t kHeaders = 112;  // covers a file header, or a WAL group and record header
   return offset < kHeaders ||
          (path.find("/wal/") != std::string::npos && offset % kWalBlock < kHeaders);
 }
 
 TEST(DataCheck, FindsAnyFlippedBit) {
   SmallDisk disk;
-  const Meaningless meaningless(disk.files);
-  // Others in every run; what fails names its bit.
+  const UnusedBytes unused(disk.files);
+  // Each run flips different bits.
   const std::uint64_t seed = std::random_device()();
+  std::cout << "seed " << seed << std::endl;
   std::uint64_t flipped = 0;
   std::uint64_t harmless = 0;
   for (const std::string& path : disk.files.paths()) {
     const std::uint64_t size = disk.files.content(path).size();
     for (std::uint64_t offset = 0; offset < size; ++offset) {
-      if (meaningless.has(path, offset)) {
+      if (unused.has(path, offset)) {
         ++harmless;
         continue;
       }
-      // Under a sanitizer, some: it looks for errors in the code, and takes ten times as long.
+      // Sanitizer builds are ten times slower, so they test only a sample.
       if (kSanitized && offset % 7 != 0) continue;
       for (std::uint64_t bit = offset * 8; bit < offset * 8 + 8; ++bit) {
         const std::uint64_t chosen = (offset / 7 + seed) % 8;
-        if (bit % 8 != chosen && (kSanitized || !is_structure(path, offset))) continue;
+        if (bit % 8 != chosen && (kSanitized || !is_header_byte(path, offset))) continue;
         disk.files.flip_bit(path, bit);
         const Checked checked = check(disk.files);
         disk.files.flip_bit(path, bit);
@@ -230,7 +231,7 @@ TEST(DataCheck, FindsAnyFlippedBit) {
         ASSERT_TRUE(!checked.problems.empty() || !checked.notes.empty())
             << path << " bit " << bit << " of " << size * 8;
         if (path.find("/wal/") == std::string::npos) {
-          ASSERT_TRUE(checked.told(path) || path == "/data/identity")
+          ASSERT_TRUE(checked.mentions(path) || path == "/data/identity")
               << path << " bit " << bit << "\n"
               << checked.text();
         }
@@ -243,8 +244,8 @@ TEST(DataCheck, FindsAnyFlippedBit) {
 
 TEST(DataCheck, FindsAnyTruncatedOrMissingFile) {
   SmallDisk disk;
-  const Meaningless meaningless(disk.files);
-  const auto whole = disk.files.image();
+  const UnusedBytes unused(disk.files);
+  const auto original = disk.files.image();
   for (const std::string& path : disk.files.paths()) {
     const std::string content = disk.files.content(path);
     const std::string name = path.substr(path.rfind('/') + 1);
@@ -253,7 +254,7 @@ TEST(DataCheck, FindsAnyTruncatedOrMissingFile) {
       if (size >= content.size()) continue;
       bool harmless = true;
       for (std::uint64_t at = size; harmless && at < content.size(); ++at) {
-        harmless = meaningless.has(path, at);
+        harmless = unused.has(path, at);
       }
       disk.files.set_content(path, content.substr(0, size));
       const Checked checked = check(disk.files);
@@ -261,18 +262,18 @@ TEST(DataCheck, FindsAnyTruncatedOrMissingFile) {
           << path << " cut to " << size << " of " << content.size() << "\n"
           << checked.text();
     }
-    disk.files.restore(whole);
-    // Made again at a start, which needs nothing of them; and files of the log without records.
-    const bool spared = name == "log_ends" || name == "node.lock" || meaningless.has(path, 0) ||
-                        (parse_wal_file_name(name) && meaningless.has(path, kWalBlock));
+    disk.files.restore(original);
+    // Startup recreates these files, and a WAL file without records is not needed.
+    const bool dispensable = name == "log_ends" || name == "node.lock" || unused.has(path, 0) ||
+                             (parse_wal_file_name(name) && unused.has(path, kWalBlock));
     ASSERT_TRUE(disk.files.remove(path).is_ok());
     const Checked checked = check(disk.files);
-    EXPECT_TRUE(spared || !checked.problems.empty()) << path << "\n" << checked.text();
-    disk.files.restore(whole);
+    EXPECT_TRUE(dispensable || !checked.problems.empty()) << path << "\n" << checked.text();
+    disk.files.restore(original);
   }
 }
 
-TEST(DataCheck, NamesFileQueueSequenceAndOffset) {
+TEST(DataCheck, ReportsFileQueueSequenceAndOffset) {
   SmallDisk disk;
   for (const std::string& path : disk.files.paths()) {
     if (!path.ends_with(".data") || path.find("/queues/-1/") == std::string::npos) continue;
@@ -296,7 +297,7 @@ TEST(DataCheck, NamesFileQueueSequenceAndOffset) {
   FAIL() << "queue 1 has no .data file:\n" << all;
 }
 
-TEST(DataCheck, TellsStrayFilesEverywhere) {
+TEST(DataCheck, ReportsStrayFilesInEveryDirectory) {
   SmallDisk disk;
   const auto names = disk.files.list("/data/shards/1/queues");
   ASSERT_TRUE(names.is_ok() && !names->empty());
@@ -325,7 +326,7 @@ TEST(DataCheck, ChecksTheNodesBelowADirectory) {
   EXPECT_EQ(checked.problems[0].file, "n2/identity");
 }
 
-TEST(DataCheck, RefusesWhileANodeRunsAndWhereNoneIs) {
+TEST(DataCheck, RejectsLockedEmptyAndMissingDirectories) {
   SmallDisk disk;
   {
     ModelNode node(disk.files);
@@ -338,10 +339,10 @@ TEST(DataCheck, RefusesWhileANodeRunsAndWhereNoneIs) {
   EXPECT_EQ(check(disk.files, "/nowhere").status.code(), Code::kNotFound);
   const Checked file = check(disk.files, "/data/identity");
   EXPECT_EQ(file.status.code(), Code::kNotFound);
-  EXPECT_THAT(file.status.message(), HasSubstr("is no directory"));
+  EXPECT_THAT(file.status.message(), HasSubstr("is not a directory"));
 }
 
-TEST(DataCheck, TellsAFileThatCannotBeReadAndGoesOn) {
+TEST(DataCheck, ReportsAnUnreadableFileAndContinues) {
   SmallDisk disk;
   std::string data;
   for (const std::string& path : disk.files.paths()) {
@@ -349,11 +350,11 @@ TEST(DataCheck, TellsAFileThatCannotBeReadAndGoesOn) {
   }
   disk.files.fail_path(data, FaultyFileSystem::kRead, Code::kIoError);
   const Checked checked = check(disk.files);
-  EXPECT_TRUE(checked.told(data)) << checked.text();
+  EXPECT_TRUE(checked.mentions(data)) << checked.text();
   EXPECT_GT(checked.totals.messages, 20u);
 }
 
-TEST(DataCheck, TellsMessagesThatTheNextStartWouldRemove) {
+TEST(DataCheck, ReportsMessagesThatStartupWouldDelete) {
   FaultyFileSystem files;
   {
     ModelNode node(files, 1500);
@@ -367,7 +368,7 @@ TEST(DataCheck, TellsMessagesThatTheNextStartWouldRemove) {
   const Checked crashed = check(files);
   EXPECT_THAT(crashed.problems, IsEmpty()) << crashed.text();
   ASSERT_EQ(crashed.notes.size(), 1u) << crashed.text();
-  EXPECT_THAT(crashed.notes[0].what, HasSubstr("the next start removes it"));
+  EXPECT_THAT(crashed.notes[0].what, HasSubstr("the next startup removes it"));
   for (const std::string& path : files.paths()) {
     if (path.starts_with("/data/wal/") || path == "/data/log_ends") {
       ASSERT_TRUE(files.remove(path).is_ok());
@@ -377,16 +378,16 @@ TEST(DataCheck, TellsMessagesThatTheNextStartWouldRemove) {
   ASSERT_EQ(lost.problems.size(), 1u) << lost.text();
   EXPECT_EQ(lost.problems[0].messages, 100u);
   EXPECT_THAT(lost.problems[0].what,
-              AllOf(HasSubstr("a start would remove them"), HasSubstr("--repair keeps them")));
+              AllOf(HasSubstr("startup would delete them"), HasSubstr("--repair` keeps them")));
   files.set_content("/data/wal/" + wal_file_name(1), std::string(8192, 'x'));
   const Checked refused = check(files);
   ASSERT_EQ(refused.notes.size(), 2u) << refused.text();
   EXPECT_THAT(refused.notes[0].file, HasSubstr("log_ends"));
   EXPECT_THAT(refused.notes[0].what, HasSubstr("is missing"));
-  EXPECT_THAT(refused.notes[1].what, HasSubstr("as long as the start is refused"));
+  EXPECT_THAT(refused.notes[1].what, HasSubstr("while the node refuses to start"));
 }
 
-TEST(DataCheck, TellsAnOlderCopyOfAnIndex) {
+TEST(DataCheck, ReportsAnOutdatedIndex) {
   FaultyFileSystem files;
   std::map<std::string, std::string> older;
   {
@@ -406,14 +407,14 @@ TEST(DataCheck, TellsAnOlderCopyOfAnIndex) {
   files.set_content(path, content);
   const Checked checked = check(files);
   ASSERT_EQ(checked.problems.size(), 1u) << checked.text();
-  EXPECT_TRUE(checked.told(path));
+  EXPECT_TRUE(checked.mentions(path));
   EXPECT_EQ(checked.problems[0].messages, 10u);
   EXPECT_THAT(checked.problems[0].what, HasSubstr("older copy"));
 }
 
-/// A message was met, set aside and settled: what is left of it in its file is known.
-TEST(DataCheck, ADamagedMessageThatWasSetAsideIsANote) {
-  for (const bool cut : {false, true}) {
+/// Once a reader has quarantined a corrupt message, its remains in the segment are no new loss.
+TEST(DataCheck, ReportsAQuarantinedMessageAsANote) {
+  for (const bool truncated : {false, true}) {
     FaultyFileSystem files;
     {
       ModelNode node(files, 4096);
@@ -425,9 +426,9 @@ TEST(DataCheck, ADamagedMessageThatWasSetAsideIsANote) {
     const auto path = std::find_if(paths.begin(), paths.end(),
                                    [](const std::string& one) { return one.ends_with(".data"); });
     ASSERT_NE(path, paths.end());
-    if (cut) {
-      const std::string whole = files.content(*path);
-      files.set_content(*path, whole.substr(0, whole.size() / 2));
+    if (truncated) {
+      const std::string original = files.content(*path);
+      files.set_content(*path, original.substr(0, original.size() / 2));
     } else {
       files.flip_bit(*path, (SegmentHeader::kSize + MessageRecord::kSize + 9) * 8);
     }
@@ -450,23 +451,24 @@ TEST(DataCheck, ADamagedMessageThatWasSetAsideIsANote) {
     const Checked after = check(files);
     EXPECT_EQ(after.totals.problems, 0u) << after.text();
     EXPECT_EQ(after.totals.lost_messages, 0u) << after.text();
-    EXPECT_THAT(after.text(), HasSubstr(cut ? "the file quarantine names it" : "it was set aside"));
+    EXPECT_THAT(after.text(), HasSubstr(truncated ? "messages are already quarantined"
+                                                  : "it is already quarantined"));
   }
 }
 
-TEST(CheckReport, TellsTheFirstFindingsOfAFileAndHowManyThereAre) {
+TEST(CheckReport, LimitsFindingsPerFileAndCountsTheRest) {
   std::vector<CheckFinding> found;
   CheckReport report("/d", [&](const CheckFinding& finding) { found.push_back(finding); }, {});
   for (int i = 0; i < 25; ++i) report.problem("/d/a", 1, "x");
   report.problem("/d/b", "y");
   report.finish();
-  ASSERT_EQ(found.size(), CheckReport::kMostPerFile + 2);
-  EXPECT_EQ(found[20].what, "and 5 more of the same file");
+  ASSERT_EQ(found.size(), CheckReport::kMaxPerFile + 2);
+  EXPECT_EQ(found[20].what, "and 5 more in this file");
   EXPECT_EQ(found[21].file, "b");
   EXPECT_EQ(report.totals().problems, 26u);
 }
 
-TEST(DataCheck, ReadsTheNameOfAQueueInThatOfItsDirectory) {
+TEST(DataCheck, DecodesTheQueueNameFromItsDirectoryName) {
   for (const char* const name : {"orders", "a/b", "A-b.c", ".x%41"}) {
     EXPECT_EQ(queue_name_of_directory(queue_directory_name(name, QueueId{7})), name);
   }

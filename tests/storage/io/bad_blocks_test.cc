@@ -347,7 +347,7 @@ TEST(BadBlocksOfANode, DoNotKeepItFromStartingAfterARepair) {
           EXPECT_THAT(refused.message(), AllOf(HasSubstr(path), HasSubstr("offset ")));
           const Repaired repaired = repair(disk.files);
           ASSERT_TRUE(repaired.status.is_ok()) << repaired.status.to_string();
-          EXPECT_EQ(repaired.totals.left, 0u) << repaired.text;
+          EXPECT_EQ(repaired.totals.unresolved, 0u) << repaired.text;
           repairs += repaired.text;
         }
         if (path.ends_with(".data")) {  // message loss is covered by the tests above

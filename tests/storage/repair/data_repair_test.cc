@@ -1,4 +1,5 @@
-// Directories that are refused, and start again after a repair with everything that can be read.
+// Damages data directories so that startup fails. After a repair, the node must start with every
+// readable message.
 #include "storage/repair/data_repair.h"
 
 #include <gmock/gmock.h>
@@ -11,6 +12,7 @@
 
 #include "storage/wal/wal_format.h"
 #include "tests/storage/model_workload.h"
+#include "tests/storage/repair/misplaced_fixture.h"
 #include "tests/storage/repair/repair_fixture.h"
 #include "tests/storage/worked_disk.h"
 
@@ -20,25 +22,25 @@ namespace {
 using ::testing::HasSubstr;
 using End = WorkedDisk::End;
 
-/// The start is refused; a rehearsal tells of repairs and changes nothing; after the repair the
-/// start goes well. What was told.
+/// Expects startup to fail, a dry run to predict the repair without changing anything, and startup
+/// to succeed after the repair. Returns the repair's output.
 std::string refuse_and_repair(WorkedDisk& disk) {
   EXPECT_EQ(disk.start().code(), Code::kCorruption);
   const auto before = contents(disk.files);
-  const Repaired rehearsed = rehearse(disk.files);
-  EXPECT_TRUE(rehearsed.status.is_ok()) << rehearsed.status.message();
-  EXPECT_GT(rehearsed.totals.repairs, 0u);
+  const Repaired predicted = repair_dry_run(disk.files);
+  EXPECT_TRUE(predicted.status.is_ok()) << predicted.status.message();
+  EXPECT_GT(predicted.totals.repairs, 0u);
   EXPECT_TRUE(contents(disk.files) == before);
   const Repaired repaired = repair(disk.files);
   EXPECT_TRUE(repaired.status.is_ok()) << repaired.status.message();
-  EXPECT_EQ(repaired.totals.left, 0u) << repaired.text;
-  EXPECT_EQ(repaired.text, rehearsed.text);
+  EXPECT_EQ(repaired.totals.unresolved, 0u) << repaired.text;
+  EXPECT_EQ(repaired.text, predicted.text);
   const Status started = disk.start();
   EXPECT_TRUE(started.is_ok()) << started.message() << "\n" << repaired.text;
   return repaired.text;
 }
 
-/// Messages of `whole` that `held` lacks; none may be there that is not in `whole`.
+/// Counts the original messages missing from `held`. Fails if `held` has an unknown message.
 std::uint64_t lost(const Model& whole, const Model& held) {
   std::uint64_t found = 0;
   for (const auto& [queue, messages] : held) {
@@ -53,18 +55,18 @@ std::uint64_t lost(const Model& whole, const Model& held) {
   return count(whole) - found;
 }
 
-TEST(DataRepair, HasNothingToDoOnAWholeDirectory) {
+TEST(DataRepair, LeavesAnIntactDirectoryUnchanged) {
   for (const End end : {End::kStopped, End::kKilled}) {
     WorkedDisk disk(end);
     const auto before = contents(disk.files);
     const Repaired done = repair(disk.files);
     EXPECT_TRUE(done.status.is_ok()) << done.status.message();
-    EXPECT_EQ(done.totals.repairs + done.totals.left, 0u) << done.text;
+    EXPECT_EQ(done.totals.repairs + done.totals.unresolved, 0u) << done.text;
     EXPECT_TRUE(contents(disk.files) == before);
   }
 }
 
-TEST(DataRepair, MakesADamagedCheckpointAnewAndLosesNothing) {
+TEST(DataRepair, RebuildsACorruptCheckpointWithoutLoss) {
   for (const End end : {End::kStopped, End::kKilled}) {
     for (const bool at_end : {true, false}) {
       WorkedDisk disk(end, at_end);
@@ -84,29 +86,25 @@ TEST(DataRepair, MakesADamagedCheckpointAnewAndLosesNothing) {
   }
 }
 
-TEST(DataRepair, SetsADamagedByteOfACheckpointRight) {
+TEST(DataRepair, RebuildsACheckpointWithAnySingleCorruptByte) {
   WorkedDisk disk(End::kKilled, false);
   const MemoryDisk::Image image = disk.files.image();
   const std::string path = WorkedDisk::checkpoint(1);
   const std::string whole = disk.files.content(path);
   for (std::uint64_t at = 0; at < whole.size(); ++at) {
-    for (const char mask : {'\x01', '\x80', '\x5a'}) {
-      disk.files.restore(image);
-      std::string damaged = whole;
-      damaged[at] = static_cast<char>(damaged[at] ^ mask);
-      disk.files.set_content(path, damaged);
-      const Repaired done = repair(disk.files);
-      ASSERT_EQ(done.totals.repairs, 1u) << at << " " << done.text;
-      EXPECT_FALSE(done.totals.loss.any());
-      EXPECT_THAT(done.text, HasSubstr("at offset " + std::to_string(at) + ": it is set right"));
-      EXPECT_EQ(disk.files.content(path), whole) << at;
-      EXPECT_EQ(disk.files.content("/data/repair-now/shards/1/checkpoint"), damaged);
-    }
+    disk.files.restore(image);
+    disk.files.flip_bit(path, 8 * at + at % 8);
+    const std::string damaged = disk.files.content(path);
+    const Repaired done = repair(disk.files);
+    ASSERT_EQ(done.totals.unresolved, 0u) << at << " " << done.text;
+    EXPECT_THAT(done.text, HasSubstr("Rebuilding the checkpoint"));
+    EXPECT_EQ(disk.files.content("/data/repair-now/shards/1/checkpoint"), damaged);
+    EXPECT_EQ(disk.held(), disk.whole) << at;
   }
 }
 
-/// What a checkpoint that nobody can read any more named, nobody knows.
-TEST(DataRepair, WithoutACheckpointNobodySaysThatNothingIsLost) {
+/// Only the checkpoint lists the segment files, so without it a missing file is undetectable.
+TEST(DataRepair, ReportsPossibleLossWithoutACheckpoint) {
   for (const bool lost : {true, false}) {
     WorkedDisk disk(End::kStopped);
     if (lost) {
@@ -116,37 +114,37 @@ TEST(DataRepair, WithoutACheckpointNobodySaysThatNothingIsLost) {
       disk.files.flip_bit(WorkedDisk::checkpoint(1), 8 * 90);
     }
     const Repaired done = repair(disk.files);
-    EXPECT_TRUE(done.totals.loss.more) << done.text;
+    EXPECT_TRUE(done.totals.loss.uncounted) << done.text;
     EXPECT_EQ(done.totals.loss.messages, 0u);
-    EXPECT_THAT(done.text, HasSubstr("nothing tells whether all of the queues' files are there"));
-    EXPECT_THAT(done.text, testing::Not(HasSubstr("end of the log are lost")));
+    EXPECT_THAT(done.text, HasSubstr("missing segment files cannot be detected"));
+    EXPECT_THAT(done.text, testing::Not(HasSubstr("end of the WAL may be lost")));
     EXPECT_EQ(disk.held(), disk.whole);
   }
 }
 
-TEST(DataRepair, MakesALostCheckpointAnew) {
+TEST(DataRepair, RebuildsAMissingCheckpoint) {
   WorkedDisk disk(End::kKilled, false);
   ASSERT_TRUE(disk.files.remove(WorkedDisk::checkpoint(2)).is_ok());
   EXPECT_THAT(refuse_and_repair(disk), HasSubstr("shards/0/checkpoint: is missing"));
   EXPECT_EQ(disk.held(), disk.whole);
 }
 
-TEST(DataRepair, GoesOnWithoutShardsThatAreGone) {
+TEST(DataRepair, RecoversFromMissingShardDirectories) {
   WorkedDisk disk(End::kStopped);
   disk.remove_all("/data/shards");
   EXPECT_THAT(refuse_and_repair(disk),
-              HasSubstr("the messages that stood in files, and not in the log, are "));
-  EXPECT_GT(lost(disk.whole, *disk.held()), 0u);  // what the log has is there
+              HasSubstr("messages that were stored only in segment files are lost"));
+  EXPECT_GT(lost(disk.whole, *disk.held()), 0u);  // only messages in the WAL survive
 }
 
-TEST(DataRepair, GoesOnWithoutALogThatIsGone) {
+TEST(DataRepair, RecoversFromAMissingWal) {
   WorkedDisk disk(End::kStopped, /*checkpoint_at_end=*/false);
   disk.remove_all("/data/wal");
-  EXPECT_THAT(refuse_and_repair(disk), HasSubstr("log_ends, which tells of them"));
-  EXPECT_EQ(lost(disk.whole, *disk.held()), 40u);  // those of the last round
+  EXPECT_THAT(refuse_and_repair(disk), HasSubstr("Moving log_ends to"));
+  EXPECT_EQ(lost(disk.whole, *disk.held()), 40u);  // published after the last checkpoint
 }
 
-TEST(DataRepair, WritesADamagedLogAnewWithAllRecordsThatCanBeRead) {
+TEST(DataRepair, RebuildsACorruptWalFromItsReadableRecords) {
   WorkedDisk disk(End::kStopped, /*checkpoint_at_end=*/false);
   const MemoryDisk::Image image = disk.files.image();
   std::size_t refused = 0;
@@ -162,10 +160,10 @@ TEST(DataRepair, WritesADamagedLogAnewWithAllRecordsThatCanBeRead) {
       disk.files.restore(image);
       disk.files.flip_bit(path, offset * 8);
       const std::string text = refuse_and_repair(disk);
-      EXPECT_THAT(text, HasSubstr("A log is written of"));
+      EXPECT_THAT(text, HasSubstr("Rebuilding the WAL"));
       const auto held = disk.held();
       ASSERT_TRUE(held);
-      // A group has one record; all of a file are lost only with its header.
+      // A corrupt group loses one record. Only a corrupt file header loses the entire file.
       EXPECT_LE(lost(disk.whole, *held), offset < kWalBlock ? 40u : 20u) << path << " " << offset;
       EXPECT_TRUE(disk.files.exists("/data/repair-now" + path.substr(5)));
     }
@@ -173,7 +171,7 @@ TEST(DataRepair, WritesADamagedLogAnewWithAllRecordsThatCanBeRead) {
   EXPECT_GT(refused, 2u);
 }
 
-TEST(DataRepair, KeepsWhatIsLeftOfAFileOfTheLogThatWasCutOff) {
+TEST(DataRepair, KeepsTheRemainderOfATruncatedWalFile) {
   WorkedDisk disk(End::kKilled, /*checkpoint_at_end=*/false);
   const MemoryDisk::Image image = disk.files.image();
   std::size_t refused = 0;
@@ -185,13 +183,13 @@ TEST(DataRepair, KeepsWhatIsLeftOfAFileOfTheLogThatWasCutOff) {
     disk.files.set_content(path, whole.substr(0, whole.size() - kWalBlock));
     ++refused;
     const std::string text = refuse_and_repair(disk);
-    EXPECT_THAT(text, HasSubstr("the end is missing"));
+    EXPECT_THAT(text, HasSubstr("1 truncated file"));
     EXPECT_LE(lost(disk.whole, *disk.held()), 20u) << path;  // one group
   }
   EXPECT_GT(refused, 0u);
 }
 
-TEST(DataRepair, ADamagedLogAndCheckpointTogether) {
+TEST(DataRepair, RepairsACorruptWalAndCheckpointTogether) {
   WorkedDisk disk(End::kStopped, /*checkpoint_at_end=*/false);
   disk.files.flip_bit(WorkedDisk::checkpoint(1), 8 * 70);
   for (const std::string& path : disk.paths_in("/data/wal/")) {
@@ -204,7 +202,7 @@ TEST(DataRepair, ADamagedLogAndCheckpointTogether) {
   EXPECT_LE(lost(disk.whole, *disk.held()), 20u);
 }
 
-TEST(DataRepair, AnIndexThatIsGoneBringsSettledMessagesBackOnlyWhenAsked) {
+TEST(DataRepair, MissingIndexRedeliversSettledMessagesOnlyAfterARepair) {
   FaultyFileSystem files;
   Model whole;
   {
@@ -225,20 +223,20 @@ TEST(DataRepair, AnIndexThatIsGoneBringsSettledMessagesBackOnlyWhenAsked) {
   EXPECT_EQ(refused.code(), Code::kCorruption);
   EXPECT_THAT(refused.message(), HasSubstr("check --repair"));
   const Repaired done = repair(files);
-  EXPECT_THAT(done.text, HasSubstr("so that 10 settled ones come back"));
+  EXPECT_THAT(done.text, HasSubstr("10 settled messages will be redelivered"));
   ModelNode node(files, 1 << 20);
   ASSERT_TRUE(node.opened().is_ok()) << node.opened().message();
   EXPECT_EQ(count(*node.held()), 100u);
   EXPECT_EQ(count(whole), 90u);
 }
 
-TEST(DataRepair, SaysWhatItCannotDo) {
+TEST(DataRepair, ReportsACorruptIdentityAsUnresolved) {
   WorkedDisk disk(End::kStopped);
   disk.files.flip_bit("/data/identity", 80);
   const Repaired done = repair(disk.files);
   EXPECT_TRUE(done.status.is_ok());
   EXPECT_EQ(done.totals.repairs, 0u);
-  EXPECT_EQ(done.totals.left, 1u);
+  EXPECT_EQ(done.totals.unresolved, 1u);
   EXPECT_THAT(done.text, HasSubstr("NOT identity: "));
 }
 
@@ -256,9 +254,9 @@ TEST(DataRepair, MayBeInterruptedAnywhereAndRunAgain) {
   for (std::uint64_t nth = 1; nth < 3'000; nth += 2) {
     disk.files.restore(image);
     disk.files.halt_at(nth);
-    const bool whole = repair(disk.files).status.is_ok() && !disk.files.halted();
+    const bool finished = repair(disk.files).status.is_ok() && !disk.files.halted();
     disk.files.crash(random);
-    if (whole) break;
+    if (finished) break;
     const Repaired again = repair(disk.files);
     ASSERT_TRUE(again.status.is_ok()) << nth << " " << again.status.message();
     const auto held = disk.held();
@@ -267,9 +265,8 @@ TEST(DataRepair, MayBeInterruptedAnywhereAndRunAgain) {
   }
 }
 
-/// Whatever a node was doing: with copies, removals and stores that a checkpoint does not name, and
-/// after losses of power.
-TEST(DataRepair, ALostCheckpointOfAnyWorkloadLosesNothingAndBringsNothingBack) {
+/// Covers compactions, deletions and flushes after the last checkpoint, and power losses.
+TEST(DataRepair, RebuiltCheckpointNeitherLosesNorRedeliversMessages) {
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {
     FaultyFileSystem files;
     SeededRandom random(seed);
@@ -300,7 +297,7 @@ TEST(DataRepair, ALostCheckpointOfAnyWorkloadLosesNothingAndBringsNothingBack) {
   }
 }
 
-TEST(DataRepair, ADamagedCopyIsLeftOutOrStandsForItsSources) {
+TEST(DataRepair, DiscardsACorruptCopyUnlessItsSourcesAreDeleted) {
   std::size_t refused = 0;
   for (std::uint64_t seed = 1; seed <= 60; ++seed) {
     FaultyFileSystem files;
@@ -331,7 +328,7 @@ TEST(DataRepair, ADamagedCopyIsLeftOutOrStandsForItsSources) {
   EXPECT_GT(refused, 3u);
 }
 
-TEST(DataRepair, FilesOfTheLogThatChangedPlacesGetTheirNamesBack) {
+TEST(DataRepair, RefusesSwappedOrRenamedWalFiles) {
   WorkedDisk disk(End::kKilled, /*checkpoint_at_end=*/false);
   const MemoryDisk::Image image = disk.files.image();
   std::vector<std::string> log;
@@ -348,24 +345,25 @@ TEST(DataRepair, FilesOfTheLogThatChangedPlacesGetTheirNamesBack) {
   for (const auto& moves : damages) {
     disk.files.restore(image);
     for (const auto& [from, to] : moves) ASSERT_TRUE(disk.files.rename(from, to).is_ok());
-    const std::string text = refuse_and_repair(disk);
-    EXPECT_THAT(text, HasSubstr("as its header says"));
-    EXPECT_THAT(text, testing::Not(HasSubstr("A log is written")));
+    EXPECT_EQ(disk.start().code(), Code::kCorruption);
+    EXPECT_THAT(expect_repair_refused(disk.files), HasSubstr("expected at " + log[0]));
+    move_misplaced_files_back(disk.files);
     EXPECT_EQ(disk.held(), disk.whole);
   }
 }
 
-TEST(DataRepair, ALogFilesNameIsNotTakenFromAnother) {
+TEST(DataRepair, RefusesADuplicatedWalFile) {
   WorkedDisk disk(End::kKilled, /*checkpoint_at_end=*/false);
   const std::vector<std::string> paths = disk.paths_in("/data/wal/");
   disk.files.set_content("/data/wal/" + wal_file_name(900), disk.files.content(paths[0]));
-  refuse_and_repair(disk);
+  EXPECT_EQ(disk.start().code(), Code::kCorruption);
+  EXPECT_THAT(expect_repair_refused(disk.files), HasSubstr("expected at " + paths[0]));
+  move_misplaced_files_back(disk.files);
   EXPECT_EQ(disk.held(), disk.whole);
 }
 
-/// A segment is being cut; the checkpoint is lost, and the segment damaged, of which some pieces
-/// are there.
-TEST(DataRepair, OfASegmentThatWasBeingCutNothingIsLostThatAPieceHas) {
+/// Crashes during a segment split, then corrupts the checkpoint and the source segment.
+TEST(DataRepair, RecoversMessagesFromAnInterruptedSplit) {
   FaultyFileSystem files;
   Model whole;
   {
@@ -392,17 +390,17 @@ TEST(DataRepair, OfASegmentThatWasBeingCutNothingIsLostThatAPieceHas) {
     if (!files.halted()) break;
     files.crash(random);
     std::string source;
-    std::vector<SegmentName> pieces;
+    std::vector<SegmentName> parts;
     for (const std::string& path : files.paths()) {
       const auto name = segment_of_file_name(path.substr(path.rfind('/') + 1), ".data");
       if (!name) continue;
       if (*name == SegmentName(Sequence{1})) source = path;
       if (name->generation > 0) {
-        pieces.push_back(*name);
+        parts.push_back(*name);
       }
     }
-    const bool first = std::any_of(pieces.begin(), pieces.end(), [](const SegmentName& piece) {
-      return piece.first == Sequence{1};
+    const bool first = std::any_of(parts.begin(), parts.end(), [](const SegmentName& part) {
+      return part.first == Sequence{1};
     });
     if (source.empty() || !first) continue;
     ++tried;
@@ -417,11 +415,11 @@ TEST(DataRepair, OfASegmentThatWasBeingCutNothingIsLostThatAPieceHas) {
         ASSERT_TRUE(files.remove(path).is_ok());
       }
     }
-    const Repaired rehearsed = rehearse(files);
+    const Repaired predicted = repair_dry_run(files);
     const Repaired done = repair(files);
     ASSERT_TRUE(done.status.is_ok()) << done.status.message();
-    EXPECT_EQ(done.text, rehearsed.text);
-    divided += done.text.find("lacks messages that a copy") != std::string::npos;
+    EXPECT_EQ(done.text, predicted.text);
+    divided += done.text.find("lacks messages that a compacted copy") != std::string::npos;
     EXPECT_TRUE(files.exists("/data/repair-now" + source.substr(5)));
     ModelNode node(files, 4096);
     ASSERT_TRUE(node.opened().is_ok()) << node.opened().message() << "\n" << done.text;
@@ -435,16 +433,16 @@ TEST(DataRepair, OfASegmentThatWasBeingCutNothingIsLostThatAPieceHas) {
   EXPECT_GT(divided, 2u);
 }
 
-/// Any bit of any file but those of messages.
-TEST(DataRepair, AfterAnyFlippedBitTheDirectoryStartsAgainWithAlmostEverything) {
+/// Flips random bits in the WAL, checkpoints, indexes and `log_ends`.
+TEST(DataRepair, BoundsTheLossAfterAnyFlippedMetadataBit) {
   WorkedDisk disk(End::kKilled, /*checkpoint_at_end=*/false);
   const MemoryDisk::Image image = disk.files.image();
   std::vector<std::string> paths;
   for (const std::string& path : disk.files.paths()) {
-    const bool left = path.ends_with(".data") || path.ends_with("/identity") ||
+    const bool skip = path.ends_with(".data") || path.ends_with("/identity") ||
                       path.ends_with(".spare") || path.ends_with("queue_stat") ||
                       path.ends_with("/gc.reserve");
-    if (!left && !disk.files.content(path).empty()) paths.push_back(path);
+    if (!skip && !disk.files.content(path).empty()) paths.push_back(path);
   }
   SeededRandom random(11);
   std::size_t refused = 0;

@@ -15,10 +15,10 @@ namespace segue::storage {
 struct Repaired {
   Status status;
   RepairTotals totals;
-  std::string text;  // of all steps
+  std::string text;  // one line per step
 };
 
-/// Of the directory of a ModelNode.
+/// Repairs a ModelNode's data directory.
 inline Repaired repair(FileSystem& files) {
   Repaired done;
   DataRepairOptions options;
@@ -37,19 +37,20 @@ inline Repaired repair(FileSystem& files) {
     std::map<std::uint64_t, std::uint64_t> next;
     if (before != nullptr) {
       std::istringstream in(*before);
-      for (std::uint64_t queue = 0, its_next = 0; in >> queue >> its_next;) next[queue] = its_next;
+      for (std::uint64_t queue = 0, next_sequence = 0; in >> queue >> next_sequence;)
+        next[queue] = next_sequence;
     }
     for (const RepairedQueue& queue : queues) {
-      std::uint64_t& its_next = next[queue.id.value];
-      its_next = std::max(its_next, queue.last.value + 1);
+      std::uint64_t& next_sequence = next[queue.id.value];
+      next_sequence = std::max(next_sequence, queue.last.value + 1);
     }
     std::string state;
-    for (const auto& [queue, its_next] : next) {
-      state += std::to_string(queue) + " " + std::to_string(its_next) + "\n";
+    for (const auto& [queue, next_sequence] : next) {
+      state += std::to_string(queue) + " " + std::to_string(next_sequence) + "\n";
     }
     return state;
   };
-  options.told = [&](const RepairStep& step) {
+  options.on_step = [&](const RepairStep& step) {
     done.text += (step.done ? "" : "NOT ") + step.file + ": " + step.what + "\n";
   };
   const auto totals = repair_data(files, "/data", options);
@@ -58,13 +59,13 @@ inline Repaired repair(FileSystem& files) {
   return done;
 }
 
-/// Only tells what the repair would do.
-inline Repaired rehearse(FileSystem& files) {
-  OverlayFileSystem rehearsed(files);
-  return repair(rehearsed);
+/// Reports the steps of a repair without changing `files`.
+inline Repaired repair_dry_run(FileSystem& files) {
+  OverlayFileSystem overlay(files);
+  return repair(overlay);
 }
 
-/// Everything that is on the disk.
+/// Returns the contents of every file, by path.
 inline std::map<std::string, std::string> contents(const FaultyFileSystem& files) {
   std::map<std::string, std::string> all;
   for (const std::string& path : files.paths()) all[path] = files.content(path);

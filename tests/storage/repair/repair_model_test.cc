@@ -1,5 +1,5 @@
-// Nodes that did anything, were killed, and lost something: after a repair a start finds every
-// message that is still there, and all that the repair did not need is in its folder.
+// Runs random workloads, kills the node and damages its files. After a repair, the node must have
+// every surviving message, and every removed segment must be in the repair folder.
 
 #include <gtest/gtest.h>
 
@@ -25,7 +25,7 @@ const std::map<std::string, Damage> kDamages{
     {"the log's last files are lost",
      [](KilledNode& node) { node.remove_log(false, 1 + node.random.below(4)); }},
     {"the log is lost", [](KilledNode& node) { node.remove_log(true, 1000); }},
-    {"the log and what tells of it is lost",
+    {"the log and log_ends are lost",
      [](KilledNode& node) {
        node.remove_log(true, 1000);
        node.remove("/data/log_ends");
@@ -81,9 +81,9 @@ const std::map<std::string, Damage> kDamages{
 
 class RepairModel : public testing::TestWithParam<std::string> {};
 
-TEST_P(RepairModel, EveryMessageThatIsThereIsThereAfterwards) {
+TEST_P(RepairModel, KeepsEverySurvivingMessage) {
   const Damage damage = kDamages.at(GetParam());
-  // Some seeds' damage hits nothing that a repair must see: go on until enough were repaired.
+  // With some seeds the damage needs no repair, so continue until enough repairs have run.
   const bool damages = GetParam() != "nothing";
   const std::size_t enough = damages ? (kSanitized ? 1 : 4) : 0;
   std::size_t repaired = 0;
@@ -94,16 +94,16 @@ TEST_P(RepairModel, EveryMessageThatIsThereIsThereAfterwards) {
     damage(killed);
     const Model wanted = killed.in_files();
     const auto before = contents(killed.files);
-    OverlayFileSystem rehearsal(killed.files);
-    const Repaired rehearsed = repair(rehearsal);
-    const std::string rehearsed_check = check(rehearsal).text();
-    ASSERT_TRUE(rehearsed.status.is_ok()) << rehearsed.status.message();
+    OverlayFileSystem overlay(killed.files);
+    const Repaired predicted = repair(overlay);
+    const std::string predicted_check = check(overlay).text();
+    ASSERT_TRUE(predicted.status.is_ok()) << predicted.status.message();
     ASSERT_TRUE(contents(killed.files) == before);
     const Repaired done = repair(killed.files);
     ASSERT_TRUE(done.status.is_ok()) << done.status.message();
-    EXPECT_EQ(done.text, rehearsed.text);
+    EXPECT_EQ(done.text, predicted.text);
     const Checked checked = check(killed.files);
-    EXPECT_EQ(checked.text(), rehearsed_check);
+    EXPECT_EQ(checked.text(), predicted_check);
     EXPECT_EQ(not_kept(before, killed.files), "") << done.text;
     repaired += done.totals.repairs > 0;
     ModelNode node(killed.files, 4096);
@@ -114,13 +114,8 @@ TEST_P(RepairModel, EveryMessageThatIsThereIsThereAfterwards) {
     const std::string lost = lacks(*held, killed.held);
     if (!lost.empty() && done.totals.repairs > 0) {
       EXPECT_TRUE(done.totals.loss.any() || checked.totals.lost_messages > 0)
-          << "not told:" << lost << "\n"
+          << "unreported loss:" << lost << "\n"
           << done.text;
-    }
-    if (GetParam().starts_with("a byte of checkpoints")) {
-      // The checkpoints are whole again: what is lost is known to the message.
-      EXPECT_FALSE(done.totals.loss.any()) << done.text;
-      EXPECT_EQ(checked.totals.lost_messages, count(killed.held) - count(*held)) << done.text;
     }
     if (GetParam() == "nothing") {
       EXPECT_EQ(done.text, "");

@@ -1,4 +1,4 @@
-// Where a queue's segments end, and its log goes on.
+// Tests the choice of the position at which segments end and WAL replay takes over.
 #include "storage/repair/truncation_point.h"
 
 #include <gtest/gtest.h>
@@ -15,77 +15,77 @@ LogContent::Queue logged(std::vector<NumberRange> enqueued, std::vector<NumberRa
   return queue;
 }
 
-std::vector<HeldMessage> held(std::uint64_t first, std::uint64_t last) {
-  std::vector<HeldMessage> messages;
+std::vector<SegmentMessageState> held(std::uint64_t first, std::uint64_t last) {
+  std::vector<SegmentMessageState> messages;
   for (std::uint64_t s = first; s <= last; ++s) messages.push_back({Sequence{s}, true, true, true});
   return messages;
 }
 
-void append(std::vector<HeldMessage>& to, const std::vector<HeldMessage>& more) {
+void append(std::vector<SegmentMessageState>& to, const std::vector<SegmentMessageState>& more) {
   to.insert(to.end(), more.begin(), more.end());
 }
 
 TEST(TruncationPoint, WithoutALogEverythingIsKept) {
-  EXPECT_EQ(cut_queue(held(1, 9), logged({})).kept, 9u);
-  EXPECT_EQ(cut_queue({}, logged({{1, 9}})).kept, 0u);
+  EXPECT_EQ(choose_truncation_point(held(1, 9), logged({})).kept, 9u);
+  EXPECT_EQ(choose_truncation_point({}, logged({{1, 9}})).kept, 0u);
 }
 
-TEST(TruncationPoint, WhatTheLogHasComesFromIt) {
-  const TruncationPoint cut = cut_queue(held(1, 9), logged({{5, 20}}));
+TEST(TruncationPoint, PrefersTheWalForMessagesInBoth) {
+  const TruncationPoint cut = choose_truncation_point(held(1, 9), logged({{5, 20}}));
   EXPECT_EQ(cut.kept, 4u);
   EXPECT_EQ(cut.lost, 0u);
 }
 
-TEST(TruncationPoint, WhatTheLogLacksIsKept) {
-  const TruncationPoint cut = cut_queue(held(1, 9), logged({{3, 4}, {15, 20}}));
+TEST(TruncationPoint, KeepsMessagesMissingFromTheWal) {
+  const TruncationPoint cut = choose_truncation_point(held(1, 9), logged({{3, 4}, {15, 20}}));
   EXPECT_EQ(cut.kept, 9u);
   EXPECT_EQ(cut.lost, 0u);
 }
 
-TEST(TruncationPoint, SegmentsEndBeforeWhatTheyLack) {
-  std::vector<HeldMessage> messages = held(1, 5);
+TEST(TruncationPoint, TruncatesBeforeAGapThatTheWalCovers) {
+  std::vector<SegmentMessageState> messages = held(1, 5);
   append(messages, held(8, 9));
-  const TruncationPoint cut = cut_queue(messages, logged({{4, 9}}));
+  const TruncationPoint cut = choose_truncation_point(messages, logged({{4, 9}}));
   EXPECT_EQ(cut.kept, 3u);
   EXPECT_EQ(cut.lost, 0u);
 }
 
 TEST(TruncationPoint, TakesTheSmallerLoss) {
-  std::vector<HeldMessage> messages = held(1, 5);  // 6 and 7 are torn
+  std::vector<SegmentMessageState> messages = held(1, 5);  // 6 and 7 are torn
   append(messages, held(8, 20));
-  const TruncationPoint cut = cut_queue(messages, logged({{4, 7}}));
+  const TruncationPoint cut = choose_truncation_point(messages, logged({{4, 7}}));
   EXPECT_EQ(cut.kept, messages.size());
   EXPECT_EQ(cut.lost, 2u);
 }
 
-TEST(TruncationPoint, WhatWasSettledIsNoLoss) {
-  std::vector<HeldMessage> messages = held(1, 5);
+TEST(TruncationPoint, DoesNotCountSettledMessagesAsLost) {
+  std::vector<SegmentMessageState> messages = held(1, 5);
   append(messages, held(8, 20));
-  EXPECT_EQ(cut_queue(messages, logged({{4, 7}}, {{6, 7}})).lost, 0u);
-  for (HeldMessage& message : messages) message.valid = false;
-  EXPECT_EQ(cut_queue(messages, logged({{4, 7}}, {{6, 7}})).lost, 0u);
+  EXPECT_EQ(choose_truncation_point(messages, logged({{4, 7}}, {{6, 7}})).lost, 0u);
+  for (SegmentMessageState& message : messages) message.valid = false;
+  EXPECT_EQ(choose_truncation_point(messages, logged({{4, 7}}, {{6, 7}})).lost, 0u);
 }
 
 TEST(TruncationPoint, ADamagedMessageIsTakenFromTheLog) {
-  std::vector<HeldMessage> messages = held(1, 9);
+  std::vector<SegmentMessageState> messages = held(1, 9);
   messages[6].intact = false;
-  const TruncationPoint cut = cut_queue(messages, logged({{5, 20}}));
+  const TruncationPoint cut = choose_truncation_point(messages, logged({{5, 20}}));
   EXPECT_EQ(cut.kept, 4u);
   EXPECT_EQ(cut.lost, 0u);
 }
 
-TEST(TruncationPoint, WhatOnlyTheSegmentsKnowToBeSettledDoesNotComeBack) {
-  std::vector<HeldMessage> messages = held(1, 9);
+TEST(TruncationPoint, AvoidsRedeliveringMessagesSettledOnlyInSegments) {
+  std::vector<SegmentMessageState> messages = held(1, 9);
   messages[6].valid = false;
-  const TruncationPoint cut = cut_queue(messages, logged({{5, 20}}));
+  const TruncationPoint cut = choose_truncation_point(messages, logged({{5, 20}}));
   EXPECT_EQ(cut.kept, 7u);
-  EXPECT_EQ(cut.lost + cut.returned, 0u);
+  EXPECT_EQ(cut.lost + cut.redelivered, 0u);
 }
 
-TEST(TruncationPoint, ACompleteSegmentIsNotDivided) {
-  std::vector<HeldMessage> messages = held(1, 9);
-  for (std::size_t i = 1; i < messages.size(); ++i) messages[i].can_cut = false;
-  EXPECT_EQ(cut_queue(messages, logged({{5, 20}})).kept, 9u);
+TEST(TruncationPoint, NeverTruncatesInsideASealedSegment) {
+  std::vector<SegmentMessageState> messages = held(1, 9);
+  for (std::size_t i = 1; i < messages.size(); ++i) messages[i].can_truncate = false;
+  EXPECT_EQ(choose_truncation_point(messages, logged({{5, 20}})).kept, 9u);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-#include "storage/repair/segment_remainder.h"
+#include "storage/repair/salvage_writer.h"
 
 #include <algorithm>
 #include <memory>
@@ -7,13 +7,14 @@
 #include <utility>
 #include <vector>
 
+#include "storage/io/bad_blocks.h"
 #include "storage/segment/segment_scanner.h"
 
 namespace segue::storage {
 
 namespace {
 
-/// Writes a segment front to back. Until finish() nothing has its name.
+/// Writes a segment sequentially to a temporary file, which finish() renames.
 class RemainderWriter {
  public:
   RemainderWriter(FileSystem& files, QueueId queue, std::string directory, SalvagedSegment& segment)
@@ -25,8 +26,8 @@ class RemainderWriter {
     data_ = std::move(*file);
     SEGUE_RETURN_IF_ERROR(data_->truncate(0));
     char bytes[SegmentHeader::kSize];
-    SegmentHeader{queue_, segment_.named.first, segment_.named.first, replaced_last, timed}.encode(
-        bytes);
+    SegmentHeader{queue_, segment_.metadata.first, segment_.metadata.first, replaced_last, timed}
+        .encode(bytes);
     return write({bytes, sizeof bytes});
   }
   Status write(std::string_view bytes) {
@@ -38,8 +39,8 @@ class RemainderWriter {
     char bytes[SegmentFooter::kSize];
     std::uint64_t body_bytes = 0;
     for (const IndexEntry& entry : segment_.entries) body_bytes += entry.body_bytes;
-    SegmentFooter{queue_,     segment_.named.messages, written_,
-                  body_bytes, segment_.named.first,    segment_.named.last}
+    SegmentFooter{queue_,     segment_.metadata.messages, written_,
+                  body_bytes, segment_.metadata.first,    segment_.metadata.last}
         .encode(bytes);
     SEGUE_RETURN_IF_ERROR(write({bytes, sizeof bytes}));
     SEGUE_RETURN_IF_ERROR(data_->sync());
@@ -50,7 +51,7 @@ class RemainderWriter {
 
  private:
   std::string path(std::string_view extension) const {
-    return directory_ + "/" + segment_file_name(segment_.named.name(), extension);
+    return directory_ + "/" + segment_file_name(segment_.metadata.name(), extension);
   }
 
   FileSystem& files_;
@@ -61,7 +62,7 @@ class RemainderWriter {
   std::uint64_t written_ = 0;
 };
 
-/// Of a record that is damaged itself, up to where the next one begins.
+/// Returns a record's bytes. If its header is corrupt, returns everything up to the next record.
 Result<std::string_view> record_at(SegmentScanner& scanner, QueueId queue,
                                    const SalvagedSegment& source, std::size_t ordinal,
                                    std::uint64_t records_end) {
@@ -78,19 +79,19 @@ Result<std::string_view> record_at(SegmentScanner& scanner, QueueId queue,
 
 }  // namespace
 
-Result<SalvagedSegment> make_remainder(FileSystem& files, QueueId queue,
-                                       const std::string& directory, const SalvagedSegment& source,
-                                       const Remainder& wanted) {
+Result<SalvagedSegment> write_remainder(FileSystem& files, QueueId queue,
+                                        const std::string& directory, const SalvagedSegment& source,
+                                        const Remainder& wanted) {
   auto data = files.open(source.data_path(directory), OpenMode::kRead);
   if (!data.is_ok()) return data.status();
   const std::uint64_t records_end =
-      source.named.data_bytes - (source.named.sealed ? SegmentFooter::kSize : 0);
+      source.metadata.data_bytes - (source.metadata.sealed ? SegmentFooter::kSize : 0);
   SegmentScanner scanner(**data, source.file_bytes);
-  SalvagedSegment made;
-  made.named.first = wanted.to.first;
-  made.named.generation = wanted.to.generation;
-  made.named.sealed = made.has_footer = made.write_index = true;
-  RemainderWriter writer(files, queue, directory, made);
+  SalvagedSegment segment;
+  segment.metadata.first = wanted.to.first;
+  segment.metadata.generation = wanted.to.generation;
+  segment.metadata.sealed = segment.has_footer = segment.write_index = true;
+  RemainderWriter writer(files, queue, directory, segment);
   SEGUE_RETURN_IF_ERROR(writer.begin(wanted.last, any_timed(source.entries)));
   std::uint64_t at = SegmentHeader::kSize;
   for (std::size_t i = 0; i < source.entries.size(); ++i) {
@@ -99,19 +100,51 @@ Result<SalvagedSegment> make_remainder(FileSystem& files, QueueId queue,
     auto bytes = record_at(scanner, queue, source, i, records_end);
     if (!bytes.is_ok()) return bytes.status();
     IndexEntry entry = source.entries[i];
-    entry.sequence_offset = static_cast<std::uint32_t>(sequence.value - made.named.first.value);
+    entry.sequence_offset =
+        static_cast<std::uint32_t>(sequence.value - segment.metadata.first.value);
     entry.data_offset = static_cast<std::uint32_t>(at);
     SEGUE_RETURN_IF_ERROR(writer.write(*bytes));
     at += bytes->size();
-    made.entries.push_back(entry);
-    made.named.last = sequence;
+    segment.entries.push_back(entry);
+    segment.metadata.last = sequence;
   }
-  made.named.messages = made.named.valid = static_cast<std::uint32_t>(made.entries.size());
-  made.named.data_bytes = at + SegmentFooter::kSize;
-  made.file_bytes = made.named.data_bytes;
+  segment.metadata.messages = segment.metadata.valid =
+      static_cast<std::uint32_t>(segment.entries.size());
+  segment.metadata.data_bytes = at + SegmentFooter::kSize;
+  segment.file_bytes = segment.metadata.data_bytes;
   SEGUE_RETURN_IF_ERROR(writer.finish());
-  made.write_index = false;
-  return made;
+  segment.write_index = false;
+  return segment;
+}
+
+Status write_salvaged(FileSystem& files, QueueId queue, const std::string& directory,
+                      const SalvagedSegment& segment) {
+  const SegmentName name = segment.metadata.name();
+  if (segment.write_index) {
+    auto index =
+        files.open(directory + "/" + segment_file_name(name, ".index"), OpenMode::kReadWrite);
+    if (!index.is_ok()) return index.status();
+    SEGUE_RETURN_IF_ERROR(write_index(**index, queue, name.first, segment.entries));
+    SEGUE_RETURN_IF_ERROR((*index)->truncate(
+        IndexEntry::file_offset(segment.metadata.messages, any_timed(segment.entries))));
+    SEGUE_RETURN_IF_ERROR((*index)->sync());
+  }
+  if (segment.metadata.sealed && !segment.has_footer) {
+    auto data =
+        files.open(directory + "/" + segment_file_name(name, ".data"), OpenMode::kReadWrite);
+    if (!data.is_ok()) return data.status();
+    std::uint64_t body_bytes = 0;
+    for (const IndexEntry& entry : segment.entries) body_bytes += entry.body_bytes;
+    const std::uint64_t records_end = segment.metadata.data_bytes - SegmentFooter::kSize;
+    char bytes[SegmentFooter::kSize];
+    SegmentFooter{queue,      segment.metadata.messages, records_end,
+                  body_bytes, segment.metadata.first,    segment.metadata.last}
+        .encode(bytes);
+    SEGUE_RETURN_IF_ERROR(write_whole_blocks(**data, records_end, {bytes, sizeof bytes}));
+    SEGUE_RETURN_IF_ERROR((*data)->truncate(segment.metadata.data_bytes));
+    SEGUE_RETURN_IF_ERROR((*data)->sync());
+  }
+  return files.sync_directory(directory);
 }
 
 }  // namespace segue::storage

@@ -1,12 +1,12 @@
-#include "storage/repair/segment_salvage.h"
+#include "storage/check/segment_salvage.h"
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <span>
 #include <string_view>
 #include <utility>
 
-#include "storage/io/bad_blocks.h"
 #include "storage/io/file_system.h"
 #include "storage/segment/segment_scanner.h"
 
@@ -14,7 +14,7 @@ namespace segue::storage {
 
 namespace {
 
-/// Where the record of the last entry ends: at the file's end if that cannot be told.
+/// Returns the end offset of the last record, or the file size if its header is corrupt.
 Result<std::uint64_t> end_of_last(File& data, QueueId queue, const IndexEntry& last,
                                   std::uint64_t size) {
   auto bytes = read_bytes(data, last.data_offset, MessageRecord::kTimedSize);
@@ -27,14 +27,14 @@ Status read_header(File& data, QueueId queue, SalvagedSegment& segment) {
   auto bytes = read_bytes(data, 0, SegmentHeader::kSize);
   if (!bytes.is_ok()) return bytes.status();
   const auto header = SegmentHeader::decode(*bytes);
-  if (header.is_ok() && header->queue == queue && header->first == segment.named.first) {
+  if (header.is_ok() && header->queue == queue && header->first == segment.metadata.first) {
     segment.replaced_first = header->replaced_first;
     segment.replaced_last = header->replaced_last;
   }
   return {};
 }
 
-/// The footer if it is right, and fits the file.
+/// Returns the footer if it is intact and matches the file.
 Result<std::optional<SegmentFooter>> read_footer(File& data, QueueId queue, Sequence first,
                                                  std::uint64_t size) {
   std::optional<SegmentFooter> none;
@@ -58,7 +58,7 @@ Status read_entries(FileSystem& files, File& data, QueueId queue, const std::str
   }
   if (index != nullptr && messages) {
     const Status scanned =
-        scan_index(*index, queue, segment.named.first, *messages, records_end,
+        scan_index(*index, queue, segment.metadata.first, *messages, records_end,
                    [&](std::span<const IndexEntry> entries) {
                      segment.entries.insert(segment.entries.end(), entries.begin(), entries.end());
                    });
@@ -66,7 +66,7 @@ Status read_entries(FileSystem& files, File& data, QueueId queue, const std::str
     if (scanned.code() != Code::kCorruption) return scanned;
     segment.entries.clear();
   }
-  auto rebuilt = rebuild_index(data, index.get(), queue, segment.named.first, records_end);
+  auto rebuilt = rebuild_index(data, index.get(), queue, segment.metadata.first, records_end);
   if (!rebuilt.is_ok()) return rebuilt.status();
   segment.entries = std::move(rebuilt->entries);
   segment.uncertain = static_cast<std::uint32_t>(rebuilt->uncertain.size());
@@ -82,7 +82,7 @@ std::uint32_t SalvagedSegment::valid() const {
       entries.begin(), entries.end(), [](const IndexEntry& entry) { return entry.valid(); }));
 }
 
-void SalvagedSegment::settle_as(const SalvagedSegment& other) {
+void SalvagedSegment::merge_settlements(const SalvagedSegment& other) {
   std::size_t at = 0;
   for (std::size_t i = 0; i < other.entries.size(); ++i) {
     if (other.entries[i].valid()) continue;
@@ -93,20 +93,20 @@ void SalvagedSegment::settle_as(const SalvagedSegment& other) {
     entries[at].flags = 0;
     write_index = true;
   }
-  named.valid = valid();
+  metadata.valid = valid();
 }
 
-std::uint32_t SalvagedSegment::cut_from(Sequence from) {
-  std::size_t left = entries.size();
-  while (left > 0 && sequence(left - 1) >= from) --left;
-  const auto cut = static_cast<std::uint32_t>(entries.size() - left);
+std::uint32_t SalvagedSegment::truncate_from(Sequence from) {
+  std::size_t kept = entries.size();
+  while (kept > 0 && sequence(kept - 1) >= from) --kept;
+  const auto cut = static_cast<std::uint32_t>(entries.size() - kept);
   if (cut == 0) return 0;
-  named.data_bytes = entries[left].data_offset;
-  entries.resize(left);
+  metadata.data_bytes = entries[kept].data_offset;
+  entries.resize(kept);
   write_index = true;
-  if (left > 0) named.last = sequence(left - 1);
-  named.messages = static_cast<std::uint32_t>(left);
-  named.valid = valid();
+  if (kept > 0) metadata.last = sequence(kept - 1);
+  metadata.messages = static_cast<std::uint32_t>(kept);
+  metadata.valid = valid();
   return cut;
 }
 
@@ -120,15 +120,15 @@ Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueI
   auto size = (*data)->size();
   if (!size.is_ok()) return size.status();
   SalvagedSegment segment;
-  segment.named.first = name.first;
-  segment.named.generation = name.generation;
+  segment.metadata.first = name.first;
+  segment.metadata.generation = name.generation;
   segment.file_bytes = *size;
   SEGUE_RETURN_IF_ERROR(read_header(**data, queue, segment));
   auto footer = read_footer(**data, queue, name.first, *size);
   if (!footer.is_ok()) return footer.status();
   segment.has_footer = footer->has_value();
-  const bool whole = complete && *size >= SegmentHeader::kSize + SegmentFooter::kSize;
-  std::uint64_t records_end = whole ? *size - SegmentFooter::kSize : *size;
+  const bool assume_sealed = complete && *size >= SegmentHeader::kSize + SegmentFooter::kSize;
+  std::uint64_t records_end = assume_sealed ? *size - SegmentFooter::kSize : *size;
   std::optional<std::uint32_t> messages;
   if (segment.has_footer) {
     records_end = (*footer)->records_end;
@@ -137,18 +137,18 @@ Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueI
   const std::string index = directory + "/" + segment_file_name(name, ".index");
   SEGUE_RETURN_IF_ERROR(read_entries(files, **data, queue, index, messages, records_end, segment));
   if (segment.entries.empty()) return none;
-  segment.named.sealed = segment.has_footer || whole;
-  if (!segment.named.sealed) {
+  segment.metadata.sealed = segment.has_footer || assume_sealed;
+  if (!segment.metadata.sealed) {
     auto end = end_of_last(**data, queue, segment.entries.back(), *size);
     if (!end.is_ok()) return end.status();
     records_end = *end;
-    // What stands behind the last record is the end of a block, or was half-written.
+    // Bytes after the last record are padding or a torn write, not a lost message.
     if (records_end < *size && segment.damaged > 0) --segment.damaged;
   }
-  segment.named.data_bytes = records_end + (segment.named.sealed ? SegmentFooter::kSize : 0);
-  segment.named.last = segment.sequence(segment.entries.size() - 1);
-  segment.named.messages = static_cast<std::uint32_t>(segment.entries.size());
-  segment.named.valid = segment.valid();
+  segment.metadata.data_bytes = records_end + (segment.metadata.sealed ? SegmentFooter::kSize : 0);
+  segment.metadata.last = segment.sequence(segment.entries.size() - 1);
+  segment.metadata.messages = static_cast<std::uint32_t>(segment.entries.size());
+  segment.metadata.valid = segment.valid();
   return std::optional<SalvagedSegment>(std::move(segment));
 }
 
@@ -157,11 +157,7 @@ Result<std::vector<bool>> find_intact(FileSystem& files, QueueId queue,
                                       const SalvagedSegment& segment) {
   auto data = files.open(segment.data_path(directory), OpenMode::kRead);
   if (!data.is_ok()) return data.status();
-  return find_intact(**data, queue, segment);
-}
-
-Result<std::vector<bool>> find_intact(File& data, QueueId queue, const SalvagedSegment& segment) {
-  SegmentScanner scanner(data, segment.file_bytes);
+  SegmentScanner scanner(**data, segment.file_bytes);
   std::vector<bool> intact;
   intact.reserve(segment.entries.size());
   for (std::size_t i = 0; i < segment.entries.size(); ++i) {
@@ -182,34 +178,34 @@ Result<std::vector<bool>> find_intact(File& data, QueueId queue, const SalvagedS
   return intact;
 }
 
-Status write_salvaged(FileSystem& files, QueueId queue, const std::string& directory,
-                      const SalvagedSegment& segment) {
-  const SegmentName name = segment.named.name();
-  if (segment.write_index) {
-    auto index =
-        files.open(directory + "/" + segment_file_name(name, ".index"), OpenMode::kReadWrite);
-    if (!index.is_ok()) return index.status();
-    SEGUE_RETURN_IF_ERROR(write_index(**index, queue, name.first, segment.entries));
-    SEGUE_RETURN_IF_ERROR((*index)->truncate(
-        IndexEntry::file_offset(segment.named.messages, any_timed(segment.entries))));
-    SEGUE_RETURN_IF_ERROR((*index)->sync());
+Result<std::uint64_t> count_unlogged(FileSystem& files, QueueId id, const std::string& directory,
+                                     Sequence above, const LogContent::Queue* in_log) {
+  auto names = list_if_there(files, directory);
+  if (!names.is_ok()) return names.status();
+  const auto logged = [&](Sequence sequence) {
+    return in_log != nullptr &&
+           (in_log->enqueued.contains(sequence.value) || in_log->settled.contains(sequence.value));
+  };
+  std::set<Sequence> unlogged;
+  for (const std::string& file : *names) {
+    const auto name = segment_of_file_name(file, ".data");
+    if (!name) continue;
+    auto segment = salvage_segment(files, id, directory, *name, name->generation > 0);
+    if (!segment.is_ok()) return segment.status();
+    if (!segment->has_value() || (*segment)->metadata.last <= above) continue;
+    std::optional<std::vector<bool>> intact;
+    for (std::size_t i = 0; i < (*segment)->entries.size(); ++i) {
+      const Sequence sequence = (*segment)->sequence(i);
+      if (sequence <= above || !(*segment)->entries[i].valid() || logged(sequence)) continue;
+      if (!intact) {
+        auto found = find_intact(files, id, directory, **segment);
+        if (!found.is_ok()) return found.status();
+        intact = std::move(*found);
+      }
+      if ((*intact)[i]) unlogged.insert(sequence);
+    }
   }
-  if (segment.named.sealed && !segment.has_footer) {
-    auto data =
-        files.open(directory + "/" + segment_file_name(name, ".data"), OpenMode::kReadWrite);
-    if (!data.is_ok()) return data.status();
-    std::uint64_t body_bytes = 0;
-    for (const IndexEntry& entry : segment.entries) body_bytes += entry.body_bytes;
-    const std::uint64_t records_end = segment.named.data_bytes - SegmentFooter::kSize;
-    char bytes[SegmentFooter::kSize];
-    SegmentFooter{queue,      segment.named.messages, records_end,
-                  body_bytes, segment.named.first,    segment.named.last}
-        .encode(bytes);
-    SEGUE_RETURN_IF_ERROR(write_whole_blocks(**data, records_end, {bytes, sizeof bytes}));
-    SEGUE_RETURN_IF_ERROR((*data)->truncate(segment.named.data_bytes));
-    SEGUE_RETURN_IF_ERROR((*data)->sync());
-  }
-  return files.sync_directory(directory);
+  return unlogged.size();
 }
 
 }  // namespace segue::storage

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/base/status.h"
+#include "storage/check/log_content.h"
+#include "storage/checkpoint/checkpoint_file.h"
+#include "storage/io/file_system.h"
+#include "storage/segment/segment_format.h"
+#include "storage/segment/segment_index.h"
+
+namespace segue::storage {
+
+/// A segment reconstructed from its files alone, without a checkpoint.
+struct SalvagedSegment {
+  CheckpointSegment metadata;  // the segment's entry for a new checkpoint
+  std::vector<IndexEntry> entries;
+  Sequence replaced_first;  // start of the range that a compacted copy replaces
+  Sequence replaced_last;
+  std::uint64_t file_bytes = 0;  // size of the .data file
+  bool has_footer = false;
+  bool write_index = false;     // the index file differs from `entries`
+  std::uint32_t damaged = 0;    // unreadable regions in the .data file
+  std::uint32_t uncertain = 0;  // messages assumed unsettled because their index entry is lost
+
+  std::string data_path(const std::string& directory) const {
+    return directory + "/" + segment_file_name(metadata.name(), ".data");
+  }
+  std::uint32_t valid() const;
+  Sequence sequence(std::size_t ordinal) const {
+    return metadata.first.next(entries[ordinal].sequence_offset);
+  }
+  /// Marks as settled every message that is settled in `other`.
+  void merge_settlements(const SalvagedSegment& other);
+  /// Drops the messages from sequence `from` onward and returns their count. A sealed segment may
+  /// only be dropped entirely.
+  std::uint32_t truncate_from(Sequence from);
+};
+
+/// Reads a segment, skipping corrupt records. With `complete`, treats it as sealed even if its
+/// footer is corrupt. Returns nothing if it contains no message.
+Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueId queue,
+                                                       const std::string& directory,
+                                                       SegmentName name, bool complete);
+
+/// Reads every message and returns, for each entry of `segment`, whether the message is intact.
+Result<std::vector<bool>> find_intact(FileSystem& files, QueueId queue,
+                                      const std::string& directory, const SalvagedSegment& segment);
+
+/// Counts the intact, unsettled messages in a queue's `directory` with a sequence greater than
+/// `above` that the WAL neither enqueues nor settles. Recovery from the checkpoint would lose them.
+Result<std::uint64_t> count_unlogged(FileSystem& files, QueueId id, const std::string& directory,
+                                     Sequence above, const LogContent::Queue* in_log);
+
+}  // namespace segue::storage

@@ -1,0 +1,96 @@
+#include "storage/repair/repair_context.h"
+
+#include <algorithm>
+#include <memory>
+#include <span>
+#include <string_view>
+#include <utility>
+
+namespace segue::storage {
+
+namespace {
+
+constexpr std::size_t kCopyBytes = 1u << 20;
+
+}  // namespace
+
+RepairLoss& RepairLoss::operator+=(const RepairLoss& other) {
+  log_records += other.log_records;
+  messages += other.messages;
+  unaccounted += other.unaccounted;
+  redelivered += other.redelivered;
+  uncounted = uncounted || other.uncounted;
+  return *this;
+}
+
+RepairContext::RepairContext(FileSystem& files, std::string root, std::string directory,
+                             std::string folder, StepHandler on_step)
+    : disk_(files),
+      files_(files, [](const BadBlocks&) { return Status(); }),
+      root_(std::move(root)),
+      directory_(std::move(directory)),
+      folder_(std::move(folder)),
+      on_step_(std::move(on_step)),
+      no_log_(null_log_sink(), clock_, Logger::Options{LogLevel::kOff, 0}),
+      context_{files_, no_log_, directory_, 0,
+               [this](const Status& status) { failure_ = status; }} {}
+
+std::string RepairContext::relative_to(const std::string& root, const std::string& path) const {
+  return path.starts_with(root + "/") ? path.substr(root.size() + 1) : path;
+}
+
+void RepairContext::report_step(const std::string& path, std::string what, std::string queue,
+                                const RepairLoss& loss) {
+  on_step_({true, relative_to(root_, path), std::move(queue), std::move(what), loss});
+}
+
+void RepairContext::report_unresolved(const std::string& path, std::string what,
+                                      std::string queue) {
+  on_step_({false, relative_to(root_, path), std::move(queue), std::move(what), {}});
+}
+
+Result<std::string> RepairContext::prepare_saved_path(const std::string& path) {
+  const std::string saved_path = path_of(folder_) + "/" + relative_to(directory_, path);
+  SEGUE_RETURN_IF_ERROR(files_.make_directories(parent_of(saved_path)));
+  for (std::string ancestor = parent_of(saved_path); ancestor.size() > directory_.size();) {
+    ancestor = parent_of(ancestor);
+    SEGUE_RETURN_IF_ERROR(files_.sync_directory(ancestor));
+  }
+  return saved_path;
+}
+
+Status RepairContext::move_aside(const std::string& path) {
+  if (!files_.exists(path)) return {};
+  saved_files_ = true;
+  auto saved_path = prepare_saved_path(path);
+  if (!saved_path.is_ok()) return saved_path.status();
+  SEGUE_RETURN_IF_ERROR(files_.rename(path, *saved_path));
+  // Sync the new name first, so that a crash leaves at least one of the two names.
+  SEGUE_RETURN_IF_ERROR(files_.sync_directory(parent_of(*saved_path)));
+  return files_.sync_directory(parent_of(path));
+}
+
+Status RepairContext::keep_copy(const std::string& path, std::uint64_t offset) {
+  if (!files_.exists(path)) return {};
+  saved_files_ = true;
+  auto saved_path = prepare_saved_path(path);
+  if (!saved_path.is_ok()) return saved_path.status();
+  auto from = files_.open(path, OpenMode::kRead);
+  if (!from.is_ok()) return from.status();
+  auto to = files_.open(*saved_path, OpenMode::kReadWrite);
+  if (!to.is_ok()) return to.status();
+  SEGUE_RETURN_IF_ERROR((*to)->truncate(0));
+  std::string chunk(kCopyBytes, '\0');
+  for (std::uint64_t at = offset;;) {
+    auto read = (*from)->read(at, chunk.data(), chunk.size());
+    if (!read.is_ok()) return read.status();
+    if (*read == 0) break;
+    const std::string_view bytes(chunk.data(), *read);
+    SEGUE_RETURN_IF_ERROR((*to)->write(at - offset, std::span(&bytes, 1)));
+    at += *read;
+  }
+  SEGUE_RETURN_IF_ERROR((*to)->sync());
+  return files_.sync_directory(parent_of(*saved_path));
+}
+
+}  // namespace segue::storage
