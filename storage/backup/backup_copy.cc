@@ -1,5 +1,7 @@
 #include "storage/backup/backup_copy.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <charconv>
 #include <optional>
@@ -14,7 +16,7 @@ namespace segue::storage {
 namespace {
 
 constexpr std::uint64_t kSyncEvery = 8u << 20;
-/// What a small file takes on the disk.
+/// Estimated disk overhead of each file.
 constexpr std::uint64_t kBytesPerFile = 4096;
 
 bool is_shard_name(std::string_view name) {
@@ -25,12 +27,12 @@ bool is_shard_name(std::string_view name) {
 
 }  // namespace
 
-FileCopy::FileCopy(std::unique_ptr<File> from, std::unique_ptr<File> to, std::uint64_t most,
+FileCopy::FileCopy(std::unique_ptr<File> from, std::unique_ptr<File> to, std::uint64_t max_bytes,
                    std::uint64_t padded)
-    : from_(std::move(from)), to_(std::move(to)), most_(most), padded_(padded) {}
+    : from_(std::move(from)), to_(std::move(to)), max_bytes_(max_bytes), padded_(padded) {}
 
 Result<std::unique_ptr<FileCopy>> FileCopy::open(FileSystem& files, const std::string& from,
-                                                 const std::string& to, std::uint64_t most,
+                                                 const std::string& to, std::uint64_t max_bytes,
                                                  std::uint64_t padded) {
   auto source = files.open(from, OpenMode::kRead);
   if (!source.is_ok()) return source.status();
@@ -38,13 +40,13 @@ Result<std::unique_ptr<FileCopy>> FileCopy::open(FileSystem& files, const std::s
   if (!copy.is_ok()) return copy.status();
   SEGUE_RETURN_IF_ERROR((*copy)->truncate(0));
   return std::unique_ptr<FileCopy>(
-      new FileCopy(std::move(*source), std::move(*copy), most, padded));
+      new FileCopy(std::move(*source), std::move(*copy), max_bytes, padded));
 }
 
 Result<bool> FileCopy::step() {
-  const std::size_t wanted = std::min<std::uint64_t>(kPiece, most_ - offset_);
+  const std::size_t wanted = std::min<std::uint64_t>(kChunkBytes, max_bytes_ - offset_);
   if (buffer_.size() < wanted) {
-    // Small files need no megabyte.
+    // Avoid allocating a full chunk for a small file.
     const auto size = from_->size();
     if (!size.is_ok()) return size.status();
     const std::uint64_t left = *size > offset_ ? *size - offset_ : 0;
@@ -54,13 +56,13 @@ Result<bool> FileCopy::step() {
   const auto read =
       room == 0 ? Result<std::size_t>(std::size_t{0}) : from_->read(offset_, buffer_.data(), room);
   if (!read.is_ok()) return read.status();
-  const std::string_view piece(buffer_.data(), *read);
-  if (!piece.empty()) {
-    SEGUE_RETURN_IF_ERROR(to_->write(offset_, std::span(&piece, 1)));
-    checksum_.update(piece);
-    offset_ += piece.size();
+  const std::string_view chunk(buffer_.data(), *read);
+  if (!chunk.empty()) {
+    SEGUE_RETURN_IF_ERROR(to_->write(offset_, std::span(&chunk, 1)));
+    checksum_.update(chunk);
+    offset_ += chunk.size();
   }
-  const bool ended = piece.size() < room || offset_ == most_;
+  const bool ended = chunk.size() < room || offset_ == max_bytes_;
   if (ended && offset_ < padded_) SEGUE_RETURN_IF_ERROR(pad());
   if (offset_ - synced_ >= kSyncEvery || (ended && synced_ > 0)) {
     SEGUE_RETURN_IF_ERROR(to_->sync());
@@ -71,7 +73,7 @@ Result<bool> FileCopy::step() {
 
 Status FileCopy::pad() {
   SEGUE_RETURN_IF_ERROR(to_->truncate(padded_));
-  const std::string zeros(std::min<std::uint64_t>(kPiece, padded_ - offset_), '\0');
+  const std::string zeros(std::min<std::uint64_t>(kChunkBytes, padded_ - offset_), '\0');
   while (offset_ < padded_) {
     const std::uint64_t bytes = std::min<std::uint64_t>(zeros.size(), padded_ - offset_);
     checksum_.update(std::string_view(zeros).substr(0, bytes));
@@ -80,8 +82,8 @@ Status FileCopy::pad() {
   return {};
 }
 
-Result<std::vector<std::string>> BackupWalk::list(const std::string& below) const {
-  auto names = files_.list(root_ + "/" + below);
+Result<std::vector<std::string>> BackupWalk::list(const std::string& relative_path) const {
+  auto names = files_.list(root_ + "/" + relative_path);
   if (!names.is_ok() && names.status().code() == Code::kNotFound) return std::vector<std::string>();
   return names;
 }
@@ -125,7 +127,7 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
 
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
                                      std::uint64_t size) {
-  constexpr std::uint64_t kBlock = 4096;  // only what is still written to ends with a whole one
+  constexpr std::uint64_t kBlock = 4096;  // an unsealed segment is padded to full blocks
   constexpr std::string_view kData = ".data";
   const std::size_t slash = data.rfind('/');
   const auto name = segment_of_file_name(std::string_view(data).substr(slash + 1), kData);
@@ -177,15 +179,16 @@ Status remove_tree(FileSystem& files, const std::string& path) {
 
 namespace {
 
-/// Files of others do not belong there, and would go when the node is restored.
+/// Rejects a target inside a data directory or backup, because it would be lost along with it.
 Status check_outside_data(FileSystem& files, const std::string& path) {
   for (std::size_t end = path.rfind('/'); end != std::string::npos && end > 0;
        end = path.rfind('/', end - 1)) {
     const std::string parent = path.substr(0, end);
     if (!files.exists(parent + "/identity")) continue;
-    return Status(Code::kInvalidConfig, path + ": is in " + parent +
-                                            ", which is a node's data directory or a backup: give "
-                                            "a directory outside of it; nothing was written");
+    return Status(Code::kInvalidConfig,
+                  fmt::format("{}: is inside {}, which is a data directory or a backup. Choose a "
+                              "directory outside it; nothing was written",
+                              path, parent));
   }
   return {};
 }
@@ -193,63 +196,62 @@ Status check_outside_data(FileSystem& files, const std::string& path) {
 }  // namespace
 
 Status prepare_empty_directory(FileSystem& files, const std::string& path,
-                               const std::string& ignored, std::string& made) {
+                               const std::string& ignored, std::string& created) {
   SEGUE_RETURN_IF_ERROR(check_outside_data(files, path));
-  made.clear();
+  created.clear();
   for (std::string at = path; !at.empty() && !files.exists(at);) {
-    made = at;
+    created = at;
     const std::size_t slash = at.rfind('/');
     at.resize(slash == std::string::npos ? 0 : slash);
   }
-  const auto cannot = [&](const char* what, const Status& status) {
-    // Of another kind are a full disk, or one that fails.
+  const auto unusable = [&](const char* what, const Status& status) {
+    // Pass on errors that are not caused by the choice of path, such as a full disk.
     if (status.code() != Code::kIoError && status.code() != Code::kNotFound) return status;
-    return Status(Code::kInvalidConfig, path + ": " + what + " (" + status.message() +
-                                            "): give a directory that is empty or not there yet");
+    return Status(Code::kInvalidConfig, fmt::format("{}: {} ({}). Choose an empty or new directory",
+                                                    path, what, status.message()));
   };
-  if (!made.empty()) {
+  if (!created.empty()) {
     const Status status = files.make_directories(path);
-    return status ? status : cannot("cannot be made", status);
+    return status ? status : unusable("cannot be created", status);
   }
   const auto names = files.list(path);
-  if (!names.is_ok()) return cannot("is no directory", names.status());
+  if (!names.is_ok()) return unusable("is not a directory", names.status());
   for (const std::string& name : *names) {
     if (name == ignored || name == "lost+found") continue;
-    return Status(Code::kInvalidConfig, path + ": is not empty ('" + name +
-                                            "'): give a directory that is empty or not there yet; "
-                                            "nothing was written");
+    return Status(
+        Code::kInvalidConfig,
+        fmt::format(
+            "{}: is not empty ('{}'). Choose an empty or new directory; nothing was written", path,
+            name));
   }
   return {};
 }
 
-Status remove_made_directories(FileSystem& files, const std::string& path,
-                               const std::string& made) {
-  if (made.empty()) return {};
+Status remove_created_directories(FileSystem& files, const std::string& path,
+                                  const std::string& created) {
+  if (created.empty()) return {};
   SEGUE_RETURN_IF_ERROR(files.remove_directory(path));
-  for (std::string at = path; at.size() > made.size();) {
+  for (std::string at = path; at.size() > created.size();) {
     at.resize(at.rfind('/'));
     const auto names = files.list(at);
-    if (!names.is_ok() || !names->empty()) break;  // of another node
+    if (!names.is_ok() || !names->empty()) break;  // another node's backup may be there
     SEGUE_RETURN_IF_ERROR(files.remove_directory(at));
   }
   return {};
 }
 
-Status check_room(FileSystem& files, const std::string& path, std::uint64_t bytes,
-                  std::uint64_t count, std::uint64_t keep_free) {
+Status check_free_space(FileSystem& files, const std::string& path, std::uint64_t bytes,
+                        std::uint64_t count, std::uint64_t keep_free) {
   const auto free = files.free_bytes(path);
   if (!free.is_ok()) return free.status();
   const std::uint64_t needed = bytes + count * kBytesPerFile;
   if (*free >= needed && *free - needed >= keep_free) return {};
-  std::string text = path + ": " + std::to_string(needed) + " bytes are needed, " +
-                     std::to_string(*free) + " are free";
+  std::string text = fmt::format("{}: {} bytes are needed, {} are free", path, needed, *free);
   if (keep_free > 0) {
-    text += ", of which " + std::to_string(keep_free) + " are to stay free (free_disk_limit)";
+    text += fmt::format(", of which {} must stay free (free_disk_limit)", keep_free);
   }
   return Status(Code::kNoSpace,
-                text +
-                    ": make room there, or give a directory on another disk; nothing was "
-                    "written");
+                text + ". Free some space or choose another disk; nothing was written");
 }
 
 }  // namespace segue::storage

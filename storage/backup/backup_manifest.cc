@@ -1,9 +1,9 @@
 #include "storage/backup/backup_manifest.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
-#include <array>
 #include <charconv>
-#include <cstdio>
 #include <limits>
 #include <optional>
 #include <set>
@@ -20,14 +20,8 @@ namespace {
 constexpr std::uint32_t kFormatVersion = 1;
 constexpr std::uint64_t kMaxBytes = 1u << 30;
 constexpr std::size_t kMaxPath = 4096;
-constexpr std::size_t kPieceBytes = 1u << 20;
+constexpr std::size_t kMeasureChunkBytes = 1u << 20;
 constexpr std::string_view kTitle = "segue-backup ";
-
-std::string hex(std::uint64_t number) {
-  std::array<char, 17> text{};
-  std::snprintf(text.data(), text.size(), "%016llx", static_cast<unsigned long long>(number));
-  return std::string(text.data(), 16);
-}
 
 template <typename Number>
 std::optional<Number> number(std::string_view text, int base = 10) {
@@ -45,8 +39,8 @@ std::optional<std::string_view> take_word(std::string_view& line) {
   return word;
 }
 
-/// A name below a directory that cannot lead out of it.
-bool is_below(std::string_view path) {
+/// Returns true if `path` is relative and cannot escape its base directory.
+bool is_safe_relative_path(std::string_view path) {
   if (path.empty() || path.size() > kMaxPath || path.back() == '/') return false;
   while (!path.empty()) {
     const std::size_t slash = std::min(path.find('/'), path.size());
@@ -60,7 +54,8 @@ bool is_below(std::string_view path) {
 std::optional<BackupFile> parse_file(std::string_view line) {
   const auto checksum_text = take_word(line);
   const auto bytes_text = take_word(line);
-  if (!checksum_text || !bytes_text || checksum_text->size() != 16 || !is_below(line)) return {};
+  if (!checksum_text || !bytes_text || checksum_text->size() != 16 || !is_safe_relative_path(line))
+    return {};
   const auto checksum = number<std::uint64_t>(*checksum_text, 16);
   const auto bytes = number<std::uint64_t>(*bytes_text);
   if (!checksum || !bytes) return {};
@@ -90,7 +85,7 @@ std::optional<BackupManifest> parse_lines(std::string_view lines) {
     manifest.files.push_back(*std::move(file));
   }
   if (manifest.files.size() != *count || manifest.bytes() != *bytes) return {};
-  // Restored last, since no node starts without it.
+  // The identity must be restored last, so that no node can start on a partial restore.
   if (manifest.files.empty() || manifest.files.back().path != "identity") return {};
   return manifest;
 }
@@ -104,36 +99,31 @@ std::uint64_t BackupManifest::bytes() const {
 }
 
 std::string format_backup_manifest(const BackupManifest& manifest) {
-  std::string lines = std::string(kTitle) + std::to_string(kFormatVersion) +
-                      "\ncluster: " + manifest.identity.cluster +
-                      "\nnode: " + manifest.identity.node_id +
-                      "\nshards: " + std::to_string(manifest.identity.shard_count) +
-                      "\ntaken ms: " + std::to_string(manifest.taken_ms) +
-                      "\nmode: " + (manifest.online ? "online" : "offline") +
-                      "\nfiles: " + std::to_string(manifest.files.size()) +
-                      "\nbytes: " + std::to_string(manifest.bytes()) + "\n";
+  std::string lines = fmt::format(
+      "{}{}\ncluster: {}\nnode: {}\nshards: {}\ntaken ms: {}\nmode: {}\nfiles: {}\nbytes: {}\n",
+      kTitle, kFormatVersion, manifest.identity.cluster, manifest.identity.node_id,
+      manifest.identity.shard_count, manifest.taken_ms, manifest.online ? "online" : "offline",
+      manifest.files.size(), manifest.bytes());
   for (const BackupFile& file : manifest.files) {
-    lines +=
-        "file: " + hex(file.checksum) + " " + std::to_string(file.bytes) + " " + file.path + "\n";
+    lines += fmt::format("file: {:016x} {} {}\n", file.checksum, file.bytes, file.path);
   }
   return with_checksum(std::move(lines));
 }
 
 Result<BackupManifest> parse_backup_manifest(const std::string& path, std::string_view text) {
-  const Status damaged(Code::kCorruption,
-                       path +
-                           ": is damaged: it fails its checksum, so what belongs to this backup "
-                           "is not known. Use another one");
+  const Status damaged(
+      Code::kCorruption,
+      path + ": is damaged: it is malformed or fails its checksum. Use another backup");
   const auto lines = checked_lines(text);
   if (!lines) return damaged;
   std::string_view rest = *lines;
   const auto version = number<std::uint32_t>(take_line(rest, kTitle).value_or(""));
   if (!version || *version == 0) return damaged;
   if (*version > kFormatVersion) {
-    return Status(Code::kInvalidConfig, path + ": has format version " + std::to_string(*version) +
-                                            ", this program knows up to version " +
-                                            std::to_string(kFormatVersion) +
-                                            ": restore it with the newer Segue that wrote it");
+    return Status(Code::kInvalidConfig,
+                  fmt::format("{}: has format version {}, but this program supports up to version "
+                              "{}. Restore it with the newer Segue that wrote it",
+                              path, *version, kFormatVersion));
   }
   auto manifest = parse_lines(rest);
   if (!manifest) return damaged;
@@ -145,13 +135,13 @@ Result<BackupFile> measure_backup_file(FileSystem& files, const std::string& dir
   auto file = files.open(directory + "/" + path, OpenMode::kRead);
   if (!file.is_ok()) return file.status();
   StreamingChecksum checksum;
-  std::string piece(kPieceBytes, '\0');
+  std::string chunk(kMeasureChunkBytes, '\0');
   BackupFile measured{path, 0, 0};
   while (true) {
-    const auto got = (*file)->read(measured.bytes, piece.data(), piece.size());
+    const auto got = (*file)->read(measured.bytes, chunk.data(), chunk.size());
     if (!got.is_ok()) return got.status();
     if (*got == 0) break;
-    checksum.update(std::string_view(piece.data(), *got));
+    checksum.update(std::string_view(chunk.data(), *got));
     measured.bytes += *got;
   }
   measured.checksum = checksum.digest();
@@ -165,8 +155,8 @@ Status write_backup_manifest(FileSystem& files, const std::string& directory,
   auto file = files.open(path + ".new", OpenMode::kReadWrite);
   if (!file.is_ok()) return file.status();
   const std::string text = format_backup_manifest(manifest);
-  const std::string_view piece = text;
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&piece, 1)));
+  const std::string_view chunk = text;
+  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&chunk, 1)));
   SEGUE_RETURN_IF_ERROR((*file)->sync());
   SEGUE_RETURN_IF_ERROR(files.rename(path + ".new", path));
   return files.sync_directory(directory);
@@ -183,18 +173,19 @@ Result<BackupManifest> read_backup_manifest(FileSystem& files, const std::string
         hint += (hint.empty() ? "" : ", ") + name;
       }
     }
-    return Status(Code::kInvalidConfig,
-                  directory + ": is no backup: it has no file 'manifest', which is written last" +
-                      (hint.empty() ? "" : ". Below it are the backups " + hint + ": name one"));
+    return Status(
+        Code::kInvalidConfig,
+        fmt::format("{}: is not a complete backup: it has no file 'manifest'{}", directory,
+                    hint.empty() ? "" : ". Specify one of the backups inside it: " + hint));
   }
   auto file = files.open(path, OpenMode::kRead);
   if (!file.is_ok()) return file.status();
   const auto size = (*file)->size();
   if (!size.is_ok()) return size.status();
   if (*size > kMaxBytes) {
-    return Status(Code::kCorruption, path + ": is damaged: it has " + std::to_string(*size) +
-                                         " bytes, no manifest has more than " +
-                                         std::to_string(kMaxBytes));
+    return Status(Code::kCorruption,
+                  fmt::format("{}: is damaged: its {} bytes exceed the manifest limit of {}", path,
+                              *size, kMaxBytes));
   }
   std::string text(*size, '\0');
   const auto read = (*file)->read(0, text.data(), text.size());

@@ -14,38 +14,38 @@ namespace segue::storage {
 /// The manifest's name in a backup.
 inline constexpr const char* kBackupManifestName = "manifest";
 
-/// A file of a backup.
+/// One file listed in a backup manifest.
 struct BackupFile {
-  std::string path;  // below the backup's directory
+  std::string path;  // relative to the backup directory
   std::uint64_t bytes = 0;
   std::uint64_t checksum = 0;  // XXH3-64 of the whole file
 
   bool operator==(const BackupFile&) const = default;
 };
 
-/// What a backup consists of. It is written last, so that a directory without it is no backup.
+/// Lists the files of a backup. It is written last, so its presence proves the backup complete.
 struct BackupManifest {
   Identity identity;
-  std::int64_t taken_ms = 0;  // when, since 1970-01-01 UTC
-  bool online = false;        // while the node was running
+  std::int64_t taken_ms = 0;  // Unix time of the backup
+  bool online = false;        // taken while the node was running
   std::vector<BackupFile> files;
 
   std::uint64_t bytes() const;
 };
 
-/// Text, for people too; docs/storage-format.md draws it.
+/// Serializes a manifest in the text format described in docs/reference/storage-format.md.
 std::string format_backup_manifest(const BackupManifest& manifest);
-/// Any bytes may be given. CORRUPTION when it is damaged, cut short, or names a file that is not
-/// below the backup; INVALID_CONFIG for a newer version. `path` is for messages.
+/// Parses untrusted manifest text. Returns CORRUPTION if it is damaged or lists a path outside the
+/// backup, and INVALID_CONFIG for a newer format. `path` is used only in error messages.
 Result<BackupManifest> parse_backup_manifest(const std::string& path, std::string_view text);
 
-/// What a manifest says of a file that is there already: reads all of it.
+/// Reads an existing file and returns its manifest entry.
 Result<BackupFile> measure_backup_file(FileSystem& files, const std::string& directory,
                                        const std::string& path);
-/// Makes it the directory's manifest, durable, whole or not at all.
+/// Writes the manifest into `directory` atomically and durably.
 Status write_backup_manifest(FileSystem& files, const std::string& directory,
                              const BackupManifest& manifest);
-/// As parse_backup_manifest(); INVALID_CONFIG, too, if there is none.
+/// Reads and parses the manifest in `directory`. Returns INVALID_CONFIG if there is none.
 Result<BackupManifest> read_backup_manifest(FileSystem& files, const std::string& directory);
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/backup/offline_backup.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 #include <vector>
@@ -21,7 +23,7 @@ std::string without_slash(std::string path) {
   return path;
 }
 
-/// Everything that a start reads; the identity last.
+/// Lists every file that startup reads, with the identity last.
 Result<std::vector<std::string>> files_of(FileSystem& files, const std::string& directory) {
   std::vector<std::string> paths;
   if (files.exists(directory + "/wal")) {
@@ -43,34 +45,34 @@ Result<std::vector<std::string>> files_of(FileSystem& files, const std::string& 
   return paths;
 }
 
-/// A directory that is being filled, and emptied again unless that succeeds.
+/// A destination directory. The destructor removes the copied files unless keep() was called.
 class Target {
  public:
   Target(FileSystem& files, std::string path) : files_(files), path_(std::move(path)) {}
   ~Target() {
-    if (!ours_ || kept_) return;
+    if (!prepared_ || kept_) return;
     for (const std::string& name : names_) (void)remove_tree(files_, path_ + "/" + name);
-    if (!made_.empty()) (void)remove_tree(files_, path_);
-    (void)remove_made_directories(files_, path_, made_);
+    if (!created_.empty()) (void)remove_tree(files_, path_);
+    (void)remove_created_directories(files_, path_, created_);
   }
   Target(const Target&) = delete;
   Target& operator=(const Target&) = delete;
 
   Status prepare(const std::string& ignored) {
-    SEGUE_RETURN_IF_ERROR(prepare_empty_directory(files_, path_, ignored, made_));
-    ours_ = true;
+    SEGUE_RETURN_IF_ERROR(prepare_empty_directory(files_, path_, ignored, created_));
+    prepared_ = true;
     return {};
   }
-  /// A path below it, whose directory is made.
-  Result<std::string> place(const std::string& path) {
+  /// Returns the full path for the relative `path`, creating its parent directory.
+  Result<std::string> prepare_file(const std::string& path) {
     const std::string first = path.substr(0, path.find('/'));
     if (names_.empty() || names_.back() != first) names_.push_back(first);
-    const std::string whole = path_ + "/" + path;
-    if (parent_of(whole) != directory_) {
-      directory_ = parent_of(whole);
+    const std::string full_path = path_ + "/" + path;
+    if (parent_of(full_path) != directory_) {
+      directory_ = parent_of(full_path);
       SEGUE_RETURN_IF_ERROR(files_.make_directories(directory_));
     }
-    return whole;
+    return full_path;
   }
   void keep() { kept_ = true; }
   const std::string& path() const { return path_; }
@@ -78,21 +80,21 @@ class Target {
  private:
   FileSystem& files_;
   const std::string path_;
-  std::vector<std::string> names_;  // right below, that were made
-  std::string directory_;           // made last
-  std::string made_;                // the highest directory that was made for it
-  bool ours_ = false;
+  std::vector<std::string> names_;  // top-level entries created so far
+  std::string directory_;           // most recently created subdirectory
+  std::string created_;             // topmost directory that prepare() created
+  bool prepared_ = false;
   bool kept_ = false;
 };
 
-class BackupCopying {
+class BackupCopier {
  public:
-  BackupCopying(FileSystem& files, Target& target, const BackupProgress& progress,
-                std::uint64_t total)
+  BackupCopier(FileSystem& files, Target& target, const BackupProgress& progress,
+               std::uint64_t total)
       : files_(files), target_(target), progress_(progress), total_(total) {}
 
   Result<BackupFile> copy(const std::string& from, const std::string& path) {
-    auto to = target_.place(path);
+    auto to = target_.prepare_file(path);
     if (!to.is_ok()) return to.status();
     auto copy = FileCopy::open(files_, from, *to);
     if (!copy.is_ok()) return copy.status();
@@ -103,7 +105,7 @@ class BackupCopying {
       if (!ended.is_ok()) return ended.status();
       copied_ += (*copy)->bytes() - before;
       if (progress_ && !progress_(copied_, total_)) {
-        return Status(Code::kConnectionForced, "it was interrupted");
+        return Status(Code::kConnectionForced, "the copy was interrupted");
       }
     }
     return BackupFile{path, (*copy)->bytes(), (*copy)->checksum()};
@@ -128,20 +130,23 @@ Result<Identity> identity_of(FileSystem& files, const std::string& directory) {
       }
     }
   }
-  return Status(Code::kInvalidConfig,
-                directory + ": is no data directory of a node: it has no file 'identity'" +
-                    (nodes.empty() ? "; give the directory that the configuration's data_dir names"
-                                   : ". Right below it are those of " + nodes + ": name one"));
+  return Status(
+      Code::kInvalidConfig,
+      fmt::format(
+          "{}: is not a data directory: it has no file 'identity'. Specify {}", directory,
+          nodes.empty() ? "the configured data_dir" : "one of its subdirectories: " + nodes));
 }
 
-Status check_apart(const std::string& directory, const std::string& target) {
+Status check_disjoint(const std::string& directory, const std::string& target) {
   if (target != directory && !target.starts_with(directory + "/") &&
       !directory.starts_with(target + "/")) {
     return {};
   }
-  return Status(Code::kInvalidConfig, target + " and " + directory +
-                                          " are the same directory, or one is in the other: "
-                                          "give another target");
+  return Status(
+      Code::kInvalidConfig,
+      fmt::format(
+          "{} and {} are the same directory, or one contains the other. Choose another target",
+          target, directory));
 }
 
 Result<std::uint64_t> total_bytes(FileSystem& files, const std::string& directory,
@@ -163,7 +168,7 @@ Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std:
                                const std::string& target_path, const BackupProgress& progress) {
   const std::string root = without_slash(directory);
   Target target(files, without_slash(target_path));
-  SEGUE_RETURN_IF_ERROR(check_apart(root, target.path()));
+  SEGUE_RETURN_IF_ERROR(check_disjoint(root, target.path()));
   SEGUE_RETURN_IF_ERROR(expect_directory(files, root));
   auto identity = identity_of(files, root);
   if (!identity.is_ok()) return identity.status();
@@ -171,7 +176,7 @@ Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std:
   if (!lock.is_ok()) {
     return Status(lock.status().code(),
                   lock.status().message() +
-                      ", or let the node itself make the backup: segue backup --online TARGET");
+                      ", or back up the running node with `segue backup --online TARGET`");
   }
   BackupManifest manifest;
   manifest.identity = std::move(*identity);
@@ -181,15 +186,15 @@ Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std:
   auto total = total_bytes(files, root, *paths);
   if (!total.is_ok()) return total.status();
   SEGUE_RETURN_IF_ERROR(target.prepare(""));
-  SEGUE_RETURN_IF_ERROR(check_room(files, target.path(), *total, paths->size(), 0));
-  BackupCopying copying(files, target, progress, *total);
+  SEGUE_RETURN_IF_ERROR(check_free_space(files, target.path(), *total, paths->size(), 0));
+  BackupCopier copier(files, target, progress, *total);
   for (const std::string& path : *paths) {
-    auto file = copying.copy(root + "/" + path, path);
+    auto file = copier.copy(root + "/" + path, path);
     if (!file.is_ok()) return file.status();
     manifest.files.push_back(std::move(*file));
   }
   SEGUE_RETURN_IF_ERROR(files.sync_all(target.path()));
-  SEGUE_RETURN_IF_ERROR(target.place(kBackupManifestName).status());
+  SEGUE_RETURN_IF_ERROR(target.prepare_file(kBackupManifestName).status());
   SEGUE_RETURN_IF_ERROR(write_backup_manifest(files, target.path(), manifest));
   target.keep();
   return manifest;
@@ -199,7 +204,7 @@ Result<BackupManifest> restore(FileSystem& files, const std::string& source,
                                const std::string& directory, const BackupProgress& progress) {
   const std::string from = without_slash(source);
   Target target(files, without_slash(directory));
-  SEGUE_RETURN_IF_ERROR(check_apart(from, target.path()));
+  SEGUE_RETURN_IF_ERROR(check_disjoint(from, target.path()));
   SEGUE_RETURN_IF_ERROR(expect_directory(files, from));
   auto manifest = read_backup_manifest(files, from);
   if (!manifest.is_ok()) return manifest.status();
@@ -208,31 +213,33 @@ Result<BackupManifest> restore(FileSystem& files, const std::string& source,
   auto lock = files.lock(lock_path);
   if (!lock.is_ok()) {
     return Status(Code::kInvalidConfig, target.path() +
-                                            ": is in use by another process (it holds node.lock): "
-                                            "stop that, or give another directory");
+                                            ": is in use by another process (it holds node.lock). "
+                                            "Stop that process or choose another directory");
   }
-  SEGUE_RETURN_IF_ERROR(target.place(kNodeLock).status());
+  SEGUE_RETURN_IF_ERROR(target.prepare_file(kNodeLock).status());
   SEGUE_RETURN_IF_ERROR(
-      check_room(files, target.path(), manifest->bytes(), manifest->files.size(), 0));
-  BackupCopying copying(files, target, progress, manifest->bytes());
-  // The identity is the last in the list; a list in another order is nobody's harm but its own.
-  for (const BackupFile& wanted : manifest->files) {
-    if (wanted.path == "identity") SEGUE_RETURN_IF_ERROR(files.sync_all(target.path()));
-    const std::string path = from + "/" + wanted.path;
+      check_free_space(files, target.path(), manifest->bytes(), manifest->files.size(), 0));
+  BackupCopier copier(files, target, progress, manifest->bytes());
+  // The identity is always the last entry. Sync all other files before copying it.
+  for (const BackupFile& expected : manifest->files) {
+    if (expected.path == "identity") SEGUE_RETURN_IF_ERROR(files.sync_all(target.path()));
+    const std::string path = from + "/" + expected.path;
     if (!files.exists(path)) {
-      return Status(Code::kCorruption, path +
-                                           ": is missing: the manifest names it. Use another "
-                                           "backup; nothing was restored");
+      return Status(
+          Code::kCorruption,
+          path +
+              ": is missing, but the manifest lists it. Use another backup; nothing was restored");
     }
-    auto copied = copying.copy(path, wanted.path);
+    auto copied = copier.copy(path, expected.path);
     if (!copied.is_ok()) return copied.status();
-    if (*copied == wanted) continue;
-    const std::string what = copied->bytes == wanted.bytes
-                                 ? "fails its checksum"
-                                 : "has " + std::to_string(copied->bytes) +
-                                       " bytes, the manifest says " + std::to_string(wanted.bytes);
-    return Status(Code::kCorruption,
-                  path + ": is damaged: it " + what + ". Use another backup; nothing was restored");
+    if (*copied == expected) continue;
+    const std::string what =
+        copied->bytes == expected.bytes
+            ? "fails its checksum"
+            : fmt::format("has {} bytes, but the manifest lists {}", copied->bytes, expected.bytes);
+    return Status(
+        Code::kCorruption,
+        fmt::format("{}: is damaged: it {}. Use another backup; nothing was restored", path, what));
   }
   SEGUE_RETURN_IF_ERROR(files.sync_all(target.path()));
   SEGUE_RETURN_IF_ERROR(files.sync_directory(parent_of(target.path())));

@@ -1,5 +1,7 @@
 #include "storage/backup/online_backup.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <string_view>
 #include <utility>
@@ -13,13 +15,13 @@ namespace segue::storage {
 
 namespace {
 
-/// A step copies about so much.
-constexpr std::uint64_t kPiece = 1u << 20;
-/// What is copied at leisure comes in so many parts of a second's bytes.
-constexpr std::uint64_t kFreePieces = 10;
-/// What a file costs beside its bytes.
+/// Approximate number of bytes copied per step.
+constexpr std::uint64_t kBackupStepBytes = 1u << 20;
+/// The rate-limited phase spreads each second's budget over this many jobs.
+constexpr std::uint64_t kThrottledJobsPerSecond = 10;
+/// Bytes charged against the rate limit for each file, in addition to its size.
 constexpr std::uint64_t kFileCost = 16u << 10;
-/// The catalog's copy, beside what was measured.
+/// Extra space required in case the catalog grows before it is copied.
 constexpr std::uint64_t kSlack = 1u << 20;
 
 bool is_named_below(const std::string& path, std::string directory) {
@@ -29,7 +31,8 @@ bool is_named_below(const std::string& path, std::string directory) {
          (path + "/").find("/../") == std::string::npos;
 }
 
-/// As the path says: whoever may make links there is trusted; or as the links say that lead there.
+/// Returns true if `path` is inside `directory`, either as written or with symlinks resolved.
+/// Anyone who can create symlinks in `directory` is trusted.
 bool is_path_below(const std::string& path, const std::string& directory) {
   return is_named_below(path, directory) ||
          is_named_below(resolved_path(path), resolved_path(directory));
@@ -45,30 +48,33 @@ Result<std::uint64_t> size_of(FileSystem& files, const std::string& path) {
 
 Status OnlineBackup::begin(BackupOptions options) {
   if (state_.stage == BackupState::Stage::kRunning) {
-    return Status(Code::kPreconditionFailed, "a backup to " + state_.target +
-                                                 " is being made: wait for its end, or cancel it");
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format("a backup to {} is already running; wait for it or cancel it", state_.target));
   }
   while (options.target.size() > 1 && options.target.back() == '/') options.target.pop_back();
   if (!options.target.starts_with('/')) {
-    return Status(Code::kPreconditionFailed, "'" + options.target +
-                                                 "' is no absolute path: the node needs to know "
-                                                 "where on its machine the backup goes");
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format("'{}' is not an absolute path; specify a full path on the node's machine",
+                    options.target));
   }
   if (const std::string& allowed = options.allowed_below;
       !allowed.empty() && !is_path_below(options.target, allowed)) {
-    return Status(Code::kPreconditionFailed, options.target + ": is not below " + allowed +
-                                                 ", where alone this node makes backups "
-                                                 "(storage.backup_directory)");
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format(
+            "{}: is outside {}, the only directory allowed for backups (storage.backup_directory)",
+            options.target, allowed));
   }
   if (options.target == parts_.root || is_path_below(options.target, parts_.root)) {
-    return Status(Code::kPreconditionFailed, options.target +
-                                                 ": is in the node's data directory: give another "
-                                                 "directory");
+    return Status(Code::kPreconditionFailed,
+                  options.target + ": is in the node's data directory; choose another directory");
   }
   state_ = {};
   state_.stage = BackupState::Stage::kRunning;
   state_.target = options.target;
-  parts_.log.info("backup_begins", {{"target", options.target}});
+  parts_.log.info("backup_started", {{"target", options.target}});
   cancelled_ = false;
   work_ = std::make_shared<Work>();
   work_->options = std::move(options);
@@ -87,7 +93,7 @@ Status OnlineBackup::begin(BackupOptions options) {
 void OnlineBackup::cancel() {
   if (state_.stage != BackupState::Stage::kRunning || phase_ == Phase::kCleanUp) return;
   cancelled_ = true;
-  if (!busy_) fail(Status(Code::kConnectionForced, "it was cancelled"));
+  if (!busy_) fail(Status(Code::kConnectionForced, "the backup was cancelled"));
 }
 
 void OnlineBackup::poll(TimePoint now) {
@@ -103,19 +109,19 @@ void OnlineBackup::enter(Phase phase) {
   work_->finished = false;
   next_at_ = {};
   if (phase == Phase::kHeld) take_log_extent();
-  if (phase == Phase::kFree) end_hold();
+  if (phase == Phase::kThrottled) end_hold();
   post_next();
 }
 
-/// Steps follow each other until the phase is finished or they have cost so much.
-void OnlineBackup::post(Step step, bool idle, std::uint64_t most_cost) {
+/// Posts a job that repeats `step` until the phase is finished or the job has cost `max_cost`.
+void OnlineBackup::post(Step step, bool idle, std::uint64_t max_cost) {
   busy_ = true;
   BackgroundJob job;
-  job.step = [this, work = work_, step, most_cost] {
+  job.step = [this, work = work_, step, max_cost] {
     const Result<bool> done = (this->*step)(*work);
     work->status = done.status();
     work->finished = done.is_ok() && *done;
-    return !done.is_ok() || *done || work->job_cost >= most_cost;
+    return !done.is_ok() || *done || work->job_cost >= max_cost;
   };
   job.done = [this] { on_job_done(); };
   if (idle) {
@@ -133,10 +139,11 @@ void OnlineBackup::post_next() {
     case Phase::kCatalog:
       return post(&OnlineBackup::copy_catalog_file, false, kAll);
     case Phase::kHeld:
-      return post(&OnlineBackup::copy_held, false, kPiece);
-    case Phase::kFree:
-      return post(&OnlineBackup::copy_free, true,
-                  std::max(work_->options.bytes_per_second / kFreePieces, kPiece));
+      return post(&OnlineBackup::copy_held, false, kBackupStepBytes);
+    case Phase::kThrottled:
+      return post(
+          &OnlineBackup::copy_throttled, true,
+          std::max(work_->options.bytes_per_second / kThrottledJobsPerSecond, kBackupStepBytes));
     case Phase::kFinish:
       return post(&OnlineBackup::finish, true, kAll);
     case Phase::kCleanUp:
@@ -152,7 +159,7 @@ void OnlineBackup::on_job_done() {
   state_.total_bytes = work_->total_bytes;
   if (phase_ == Phase::kCleanUp) {
     if (!work_->status) {
-      parts_.log.warn("backup_not_cleaned_up",
+      parts_.log.warn("backup_cleanup_failed",
                       {{"target", state_.target}, {"reason", work_->status}});
     }
     state_.stage = BackupState::Stage::kFailed;
@@ -163,15 +170,15 @@ void OnlineBackup::on_job_done() {
   if (phase_ == Phase::kFinish) {
     state_.stage = BackupState::Stage::kDone;
     parts_.log.info(
-        "backup_made",
+        "backup_completed",
         {{"target", state_.target}, {"files", state_.files}, {"bytes", state_.copied_bytes}});
     work_.reset();
     return;
   }
-  if (cancelled_) return fail(Status(Code::kConnectionForced, "it was cancelled"));
+  if (cancelled_) return fail(Status(Code::kConnectionForced, "the backup was cancelled"));
   if (work_->finished) return enter(static_cast<Phase>(static_cast<int>(phase_) + 1));
-  if (phase_ != Phase::kFree) return post_next();
-  // As much of a second as it copied of a second's bytes.
+  if (phase_ != Phase::kThrottled) return post_next();
+  // Delay the next job to stay within `bytes_per_second`.
   const double seconds = static_cast<double>(cost) / static_cast<double>(std::max<std::uint64_t>(
                                                          work_->options.bytes_per_second, 1));
   next_at_ = std::max(next_at_, now_) +
@@ -194,13 +201,13 @@ void OnlineBackup::end_hold() {
                                    .count()}});
 }
 
-/// The log goes first: it must not end before what the other files have seen of it, which is so
-/// from here on, and later would do no harm.
+/// Queues the WAL to be copied first. Its end is measured after the other files were linked, so it
+/// covers every change they contain.
 void OnlineBackup::take_log_extent() {
   std::vector<Item> log;
   for (const WalFileUse& file : parts_.log_extent()) {
     const std::string path = "wal/" + wal_file_name(file.number);
-    // A file of the log that is shorter than it was made is taken for damaged.
+    // Pad the copy to the full size, because recovery treats a shorter WAL file as corrupt.
     log.push_back({parts_.root + "/" + path, path, file.used_bytes, file.file_bytes});
     work_->total_bytes += std::max(file.used_bytes, file.file_bytes);
   }
@@ -211,7 +218,7 @@ void OnlineBackup::take_log_extent() {
 // ---- on the background thread
 
 Result<bool> OnlineBackup::link_some(Work& work) const {
-  if (!work.target_is_ours) SEGUE_RETURN_IF_ERROR(prepare(work));
+  if (!work.target_prepared) SEGUE_RETURN_IF_ERROR(prepare(work));
   std::vector<std::string> paths;
   auto more = work.walk->next(paths);
   if (!more.is_ok()) return more.status();
@@ -221,15 +228,16 @@ Result<bool> OnlineBackup::link_some(Work& work) const {
   if (const auto catalog = size_of(parts_.files, parts_.root + "/catalog.db"); catalog.is_ok()) {
     needed += *catalog;
   }
-  SEGUE_RETURN_IF_ERROR(check_room(parts_.files, work.options.target, needed,
-                                   work.held.size() + work.free.size(), work.options.keep_free));
+  SEGUE_RETURN_IF_ERROR(check_free_space(parts_.files, work.options.target, needed,
+                                         work.held.size() + work.throttled.size(),
+                                         work.options.keep_free));
   return true;
 }
 
 Status OnlineBackup::prepare(Work& work) const {
   SEGUE_RETURN_IF_ERROR(
-      prepare_empty_directory(parts_.files, work.options.target, "", work.made_target));
-  work.target_is_ours = true;
+      prepare_empty_directory(parts_.files, work.options.target, "", work.created_target));
+  work.target_prepared = true;
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
   return parts_.files.make_directories(links());
 }
@@ -237,9 +245,9 @@ Status OnlineBackup::prepare(Work& work) const {
 Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& paths) const {
   for (const std::string& path : paths) {
     const std::string to = links() + "/" + path;
-    if (parent_of(to) != work.directory_made) {
-      work.directory_made = parent_of(to);
-      SEGUE_RETURN_IF_ERROR(parts_.files.make_directories(work.directory_made));
+    if (parent_of(to) != work.last_directory) {
+      work.last_directory = parent_of(to);
+      SEGUE_RETURN_IF_ERROR(parts_.files.make_directories(work.last_directory));
     }
     SEGUE_RETURN_IF_ERROR(parts_.files.link(parts_.root + "/" + path, to));
     auto size = size_of(parts_.files, to);
@@ -249,17 +257,16 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
       work.held.push_back({to, path, *size});
       continue;
     }
-    // The last block is written again with what is stored later, of which the log's copy may not
-    // know.
+    // Later appends rewrite the last block. Exclude them, since the copied WAL may lack them.
     auto stored = end_of_indexed(parts_.messages, parts_.root + "/" + path, *size);
     if (!stored.is_ok()) return stored.status();
-    work.free.push_back({to, path, *stored, *size});
+    work.throttled.push_back({to, path, *stored, *size});
   }
   return {};
 }
 
-/// Before the end of the log is taken: what the catalog's copy has, the log's copy has too.
-/// Straight to the target: the node's own disk may be full.
+/// Copies the catalog before the end of the WAL is measured, so that the copied WAL covers it.
+/// Writes directly to the target, because the node's own disk may be full.
 Result<bool> OnlineBackup::copy_catalog_file(Work& work) const {
   const std::string from = parts_.root + "/catalog.db";
   if (!parts_.files.exists(from)) return true;
@@ -275,7 +282,7 @@ Result<bool> OnlineBackup::copy_catalog_file(Work& work) const {
 
 Result<bool> OnlineBackup::copy_some(Work& work, const std::vector<Item>& items) const {
   std::uint64_t copied = 0;
-  while (copied < kPiece && work.next < items.size()) {
+  while (copied < kBackupStepBytes && work.next < items.size()) {
     const Item& item = items[work.next];
     if (work.copy == nullptr) SEGUE_RETURN_IF_ERROR(open_next(work, item));
     const std::uint64_t before = work.copy->bytes();
@@ -296,9 +303,9 @@ Result<bool> OnlineBackup::copy_some(Work& work, const std::vector<Item>& items)
 
 Status OnlineBackup::open_next(Work& work, const Item& item) const {
   const std::string to = work.options.target + "/" + item.path;
-  if (parent_of(to) != work.directory_made) {
-    work.directory_made = parent_of(to);
-    SEGUE_RETURN_IF_ERROR(parts_.files.make_directories(work.directory_made));
+  if (parent_of(to) != work.last_directory) {
+    work.last_directory = parent_of(to);
+    SEGUE_RETURN_IF_ERROR(parts_.files.make_directories(work.last_directory));
   }
   const bool messages = item.path.ends_with(".data") || item.path.ends_with(".index");
   auto copy = FileCopy::open(messages ? parts_.messages : parts_.files, item.from, to, item.bytes,
@@ -308,7 +315,7 @@ Status OnlineBackup::open_next(Work& work, const Item& item) const {
   return {};
 }
 
-/// Without its identity no node starts on it, without its manifest it is no backup: these are last.
+/// Writes the identity and the manifest last, so that a partial backup cannot be used.
 Result<bool> OnlineBackup::finish(Work& work) const {
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
   const std::string& target = work.options.target;
@@ -327,14 +334,14 @@ Result<bool> OnlineBackup::finish(Work& work) const {
 Result<bool> OnlineBackup::clean_up(Work& work) const {
   work.copy.reset();
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
-  if (!work.target_is_ours) return true;
+  if (!work.target_prepared) return true;
   const std::string& target = work.options.target;
-  // Before anything else, so that what is left when this is cut short is no backup.
+  // Remove the manifest first, so that an interrupted cleanup does not look like a backup.
   for (const char* const name : {"manifest", "manifest.new", "identity", "log_ends", "quarantine",
                                  "catalog.db", "wal", "shards"}) {
     SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, target + "/" + name));
   }
-  SEGUE_RETURN_IF_ERROR(remove_made_directories(parts_.files, target, work.made_target));
+  SEGUE_RETURN_IF_ERROR(remove_created_directories(parts_.files, target, work.created_target));
   return true;
 }
 

@@ -16,73 +16,72 @@
 
 namespace segue::storage {
 
-/// The directory below a data directory that holds second names of files while they are copied. A
-/// start removes it.
+/// The subdirectory of a data directory that holds hard links during an online backup. Startup
+/// removes it.
 inline constexpr const char* kBackupLinksName = "backup.links";
 
-/// Makes a backup of a data directory in use: what a crash at one moment would leave.
+/// Takes a crash-consistent backup of a running node's data directory.
 ///
-/// In one job, between two others, all files of segments, the checkpoints and log_ends get second
-/// names, so that nothing that is removed or replaced later is gone. From then until they are
-/// copied, log, indexes and checkpoints are held: no checkpoint begins, which alone would change
-/// an index, and no file of the log is used again. What is left then, the messages' records, only
-/// grows, and is copied at leisure.
+/// One background job hard-links all segments, checkpoints and `log_ends`, so that later deletions
+/// cannot affect the backup. Checkpoints and WAL recycling are then held until the WAL, indexes and
+/// checkpoint files are copied; only a checkpoint modifies an index. The append-only .data files
+/// are copied last, at a limited rate.
 ///
-/// Lives on the reactor's thread; the executor is stopped or abandoned before it ends.
+/// Belongs to the reactor thread. Stop or abandon the executor before destroying this object.
 class OnlineBackup {
  public:
   struct Parts {
     FileSystem& files;
-    FileSystem& messages;  // the same, for files of segments: what is damaged in them may be so
+    FileSystem& messages;  // used for segment files; tolerates bad disk blocks
     BackgroundExecutor& executor;
     Logger& log;
     const Clock& clock;
     std::string root;  // the data directory
     Identity identity;
-    /// True: no checkpoint may begin and no file of the log be recycled, until false is said.
+    /// Suspends (true) or resumes (false) checkpoints and WAL recycling.
     std::function<void(bool)> hold;
-    /// The log as it was committed so far.
+    /// Returns the WAL files and their committed sizes.
     std::function<std::vector<WalFileUse>()> log_extent;
   };
   explicit OnlineBackup(Parts parts) : parts_(std::move(parts)) {}
 
   Status begin(BackupOptions options);
   void cancel();
-  /// Goes on with what had to wait for its time.
+  /// Starts the next copy job once the rate limit allows it.
   void poll(TimePoint now);
   const BackupState& state() const { return state_; }
 
  private:
-  enum class Phase { kLink, kCatalog, kHeld, kFree, kFinish, kCleanUp };
+  enum class Phase { kLink, kCatalog, kHeld, kThrottled, kFinish, kCleanUp };
   /// A file to be copied.
   struct Item {
     std::string from;  // absolute
-    std::string path;  // in the backup
+    std::string path;  // relative to the backup directory
     std::uint64_t bytes = 0;
-    std::uint64_t padded = 0;  // zeros follow, up to this size
+    std::uint64_t padded = 0;  // the copy is padded with zeros to this size
   };
-  /// One backup's work; touched by one job at a time, and between jobs by the reactor's thread.
+  /// The state of one backup. Used by one job at a time, and by the reactor thread between jobs.
   struct Work {
     BackupOptions options;
-    std::string made_target;  // the highest directory that was made for it
-    bool target_is_ours = false;
-    std::vector<Item> held;  // copied while checkpoints wait
-    std::vector<Item> free;
-    std::size_t next = 0;  // of the list that is being copied
+    std::string created_target;  // topmost directory created for the target
+    bool target_prepared = false;
+    std::vector<Item> held;  // copied while checkpoints are suspended
+    std::vector<Item> throttled;
+    std::size_t next = 0;  // position in `held` or `throttled`
     std::unique_ptr<FileCopy> copy;
     std::unique_ptr<BackupWalk> walk;
     BackupManifest manifest;
     std::uint64_t log_bytes = 0;
     std::uint64_t total_bytes = 0;
     std::uint64_t job_bytes = 0;  // copied by the job that is running
-    std::uint64_t job_cost = 0;   // the same, and something for each file
-    std::string directory_made;   // last
+    std::uint64_t job_cost = 0;   // `job_bytes` plus a fixed cost per file
+    std::string last_directory;   // most recently created directory
     Status status;
-    bool finished = false;  // the phase
+    bool finished = false;  // the current phase is complete
   };
 
   using Step = Result<bool> (OnlineBackup::*)(Work&) const;
-  void post(Step step, bool idle, std::uint64_t most_cost);
+  void post(Step step, bool idle, std::uint64_t max_cost);
   void post_next();
   void on_job_done();
   void enter(Phase phase);
@@ -95,7 +94,7 @@ class OnlineBackup {
   Status link_files(Work& work, const std::vector<std::string>& paths) const;
   Result<bool> copy_catalog_file(Work& work) const;
   Result<bool> copy_held(Work& work) const { return copy_some(work, work.held); }
-  Result<bool> copy_free(Work& work) const { return copy_some(work, work.free); }
+  Result<bool> copy_throttled(Work& work) const { return copy_some(work, work.throttled); }
   Result<bool> copy_some(Work& work, const std::vector<Item>& items) const;
   Status open_next(Work& work, const Item& item) const;
   Result<bool> finish(Work& work) const;
@@ -107,7 +106,7 @@ class OnlineBackup {
   std::shared_ptr<Work> work_;
   Phase phase_ = Phase::kLink;
   bool holds_ = false;
-  bool busy_ = false;  // a job is on its way
+  bool busy_ = false;  // a background job is pending
   bool cancelled_ = false;
   TimePoint now_{};
   TimePoint next_at_{};

@@ -1,5 +1,7 @@
 #include "storage/catalog/catalog_db.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -34,11 +36,11 @@ class SqliteCatalogDb final : public CatalogDb {
   explicit SqliteCatalogDb(std::unique_ptr<CatalogSqlite> database)
       : database_(std::move(database)) {}
 
-  /// Makes an empty catalog out of an empty file, or checks that the file is one.
+  /// Creates the tables in an empty file, or checks that the file is a catalog.
   Status prepare();
-  /// As prepare(), and a file of an older version becomes one of the newest.
+  /// Calls prepare(), then upgrades an older schema to the current version.
   Status prepare_for_writing();
-  /// Checks that the file is one, more thoroughly, and writes nothing.
+  /// Runs a full integrity check without writing.
   Status verify();
 
   Result<v1::CatalogEntry> load() override;
@@ -59,14 +61,14 @@ class SqliteCatalogDb final : public CatalogDb {
 
   Status create();
   Status check_file();
-  /// Adds what versions after `from` have.
+  /// Applies the schema changes of all versions after `from`.
   Status upgrade(std::uint64_t from);
   Status load_policies(v1::CatalogEntry& entry);
   Status load_vhosts(v1::CatalogEntry& entry);
   Status load_users(v1::CatalogEntry& entry);
   Status load_head(Head& head);
   Status save_head();
-  /// Runs `body` in a transaction; undone, the head too, when it fails.
+  /// Runs `body` in a transaction. On failure, rolls back both the database and `head_`.
   Status transaction(const std::function<Status()>& body);
   Status apply_changes(const v1::CatalogEntry& entry);
   Status apply_change(const v1::CatalogChange& change);
@@ -107,11 +109,11 @@ Status SqliteCatalogDb::prepare_for_writing() {
 
 Status SqliteCatalogDb::upgrade(std::uint64_t from) {
   if (from < kVersionOfPolicies) {
-    SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfPolicies, "making the tables"));
+    SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfPolicies, "creating the tables"));
   }
-  SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfUsers, "making the tables"));
+  SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfUsers, "creating the tables"));
   const std::string version = "PRAGMA user_version=" + std::to_string(kCatalogSchemaVersion);
-  return database_->execute(version.c_str(), "marking the file");
+  return database_->execute(version.c_str(), "setting the schema version");
 }
 
 Status SqliteCatalogDb::verify() {
@@ -124,14 +126,14 @@ Status SqliteCatalogDb::verify() {
 }
 
 Status SqliteCatalogDb::create() {
-  const Status made = transaction([this] {
-    SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchema, "making the tables"));
+  const Status created = transaction([this] {
+    SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchema, "creating the tables"));
     const std::string id = "PRAGMA application_id=" + std::to_string(kCatalogApplicationId);
-    SEGUE_RETURN_IF_ERROR(database_->execute(id.c_str(), "marking the file"));
+    SEGUE_RETURN_IF_ERROR(database_->execute(id.c_str(), "setting the application id"));
     return upgrade(kOldestCatalogSchemaVersion);
   });
-  if (!made.is_ok()) return made;
-  // SQLite makes the content durable, but not the new file's name.
+  if (!created.is_ok()) return created;
+  // SQLite syncs the file's contents, but not its directory entry.
   return PosixFileSystem().sync_directory(parent_of(database_->path()));
 }
 
@@ -140,16 +142,15 @@ Status SqliteCatalogDb::check_file() {
   if (!id.is_ok()) return id.status();
   if (*id != static_cast<std::uint64_t>(kCatalogApplicationId)) {
     return Status(Code::kCorruption,
-                  database_->path() + ": is a SQLite file, but not a catalog of Segue");
+                  database_->path() + ": is a SQLite file, but not a Segue catalog");
   }
   auto version = database_->number("PRAGMA user_version");
   if (!version.is_ok()) return version.status();
   if (*version < kOldestCatalogSchemaVersion || *version > kCatalogSchemaVersion) {
-    return Status(Code::kInvalidConfig, database_->path() + ": has format version " +
-                                            std::to_string(*version) +
-                                            ", this program reads versions " +
-                                            std::to_string(kOldestCatalogSchemaVersion) + " to " +
-                                            std::to_string(kCatalogSchemaVersion));
+    return Status(Code::kInvalidConfig,
+                  fmt::format("{}: has format version {}, but this program reads versions {} to {}",
+                              database_->path(), *version, kOldestCatalogSchemaVersion,
+                              kCatalogSchemaVersion));
   }
   version_ = *version;
   return database_->check_structure();
@@ -157,7 +158,7 @@ Status SqliteCatalogDb::check_file() {
 
 Status SqliteCatalogDb::load_head(Head& head) {
   bool found = false;
-  // An older file does not have it; it may be only looked at.
+  // A file that has not been upgraded lacks the `history` column.
   const bool has_history = version_ >= kVersionOfUsers;
   const char* const select =
       has_history ? "SELECT name, shard_count, applied_index, last_queue_id, last_binding_number, "
@@ -571,7 +572,7 @@ Result<std::unique_ptr<CatalogDb>> CatalogDb::open_image(const std::string& path
 
 Result<v1::CatalogEntry> CatalogDb::peek(FileSystem& files, const std::string& path) {
   if (!files.exists(path)) return v1::CatalogEntry();
-  auto image = read_catalog_image(files, path, DamagedCatalogLog::kTakeForEnd);
+  auto image = read_catalog_image(files, path, DamagedCatalogLog::kTreatAsEnd);
   if (!image.is_ok()) return image.status();
   if (image->bytes.empty()) return v1::CatalogEntry();
   auto database = CatalogSqlite::open_image(path, image->bytes);
@@ -585,7 +586,7 @@ Result<v1::CatalogEntry> CatalogDb::peek(FileSystem& files, const std::string& p
 }
 
 Status copy_catalog(const std::string& from, const std::string& to) {
-  // It only reads there; a sync of the copy that fails is a failed copy.
+  // A failed sync affects only the copy, so it must not terminate the process.
   auto database = CatalogSqlite::open(from, [](const Status&) {});
   if (!database.is_ok()) return database.status();
   SEGUE_RETURN_IF_ERROR(make_empty_file(to));

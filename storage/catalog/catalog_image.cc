@@ -1,5 +1,7 @@
 #include "storage/catalog/catalog_image.h"
 
+#include <fmt/core.h>
+
 #include <map>
 #include <string_view>
 #include <utility>
@@ -12,11 +14,11 @@ namespace {
 
 // SQLite's formats (www.sqlite.org/fileformat2.html): big-endian numbers.
 constexpr std::size_t kFileHeader = 100;
-constexpr std::size_t kWriteVersionAt = 18;  // 2: the file has a log; 1: it needs none
+constexpr std::size_t kWriteVersionAt = 18;  // 2 means WAL mode, 1 rollback-journal mode
 constexpr std::size_t kReadVersionAt = 19;
 constexpr std::size_t kLogHeader = 32;
 constexpr std::size_t kFrameHeader = 24;
-constexpr std::uint32_t kLogMagic = 0x377f0682;  // its lowest bit: checksums of big-endian numbers
+constexpr std::uint32_t kLogMagic = 0x377f0682;  // the lowest bit selects big-endian checksums
 
 std::uint32_t big_endian(std::string_view bytes, std::size_t at) {
   std::uint32_t number = 0;
@@ -37,8 +39,8 @@ class LogChecksum {
       second_ += number(bytes, at + 4) + first_;
     }
   }
-  /// Whether these 8 bytes are what it is now.
-  bool is(std::string_view bytes, std::size_t at) const {
+  /// Returns true if the 8 bytes at `at` equal the current checksum.
+  bool matches(std::string_view bytes, std::size_t at) const {
     return big_endian(bytes, at) == first_ && big_endian(bytes, at + 4) == second_;
   }
 
@@ -53,7 +55,7 @@ class LogChecksum {
   std::uint32_t second_ = 0;
 };
 
-Result<std::string> read_whole(FileSystem& files, const std::string& path) {
+Result<std::string> read_catalog_file(FileSystem& files, const std::string& path) {
   auto opened = files.open(path, OpenMode::kRead);
   if (!opened.is_ok()) return opened.status();
   // SQLite would fail on it, too.
@@ -64,12 +66,14 @@ Result<std::string> read_whole(FileSystem& files, const std::string& path) {
 }
 
 Status damaged(const std::string& path, std::size_t offset, const std::string& what) {
-  return Status(Code::kCorruption,
-                path + ": " + what + " at offset " + std::to_string(offset) +
-                    "; the catalog is damaged: put a copy of another node's catalog in its place");
+  return Status(
+      Code::kCorruption,
+      fmt::format(
+          "{}: {} at offset {}; the catalog is damaged: replace it with a copy from another node",
+          path, what, offset));
 }
 
-/// Applies what the log has committed to the pages of the file.
+/// Applies the committed frames of a SQLite WAL to the database image.
 class LogReader {
  public:
   LogReader(std::string path, std::string log, CatalogImage& image)
@@ -80,35 +84,34 @@ class LogReader {
     const std::uint32_t magic = big_endian(log_, 0);
     LogChecksum checksum((magic & 1) != 0);
     checksum.add(std::string_view(log_).substr(0, 24));
-    if ((magic & ~1u) != kLogMagic || !checksum.is(log_, 24)) {
-      return damaged(path_, 0, "the log's header fails its checksum");
+    if ((magic & ~1u) != kLogMagic || !checksum.matches(log_, 24)) {
+      return damaged(path_, 0, "SQLite WAL header fails its checksum");
     }
     page_ = big_endian(log_, 8);
-    if (page_ < 512 || page_ > 65536) return damaged(path_, 8, "the log's pages have a wrong size");
+    if (page_ < 512 || page_ > 65536) return damaged(path_, 8, "invalid SQLite page size");
     std::size_t at = kLogHeader;
     for (; at + kFrameHeader + page_ <= log_.size(); at += kFrameHeader + page_) {
       const std::string_view frame = std::string_view(log_).substr(at, kFrameHeader + page_);
       if (!is_current(at)) break;
       checksum.add(frame.substr(0, 8));
       checksum.add(frame.substr(kFrameHeader));
-      if (!checksum.is(frame, 16)) break;
+      if (!checksum.matches(frame, 16)) break;
       pages_[big_endian(frame, 0)] = at + kFrameHeader;
       const std::uint32_t pages = big_endian(frame, 4);
       if (pages > 0 && !commit(pages)) {
-        return damaged(path_, at,
-                       "the log says that the catalog has " + std::to_string(pages) + " pages");
+        return damaged(path_, at, fmt::format("invalid page count {}", pages));
       }
     }
-    return judge_end(at);
+    return check_tail(at);
   }
 
  private:
-  /// The frame was written since the log began anew.
+  /// Returns true if the frame's salt matches the header, so it was written since the last reset.
   bool is_current(std::size_t at) const {
     return std::string_view(log_).substr(at + 8, 8) == std::string_view(log_).substr(16, 8);
   }
 
-  /// False: the catalog cannot have so many pages, since neither file nor log has them.
+  /// Applies the pending pages. Returns false if `pages` exceeds what both files could contain.
   bool commit(std::uint32_t pages) {
     if (std::size_t{pages} * page_ > image_.bytes.size() + log_.size()) return false;
     image_.bytes.resize(std::size_t{pages} * page_);
@@ -120,16 +123,16 @@ class LogReader {
     return true;
   }
 
-  /// A transaction is synced before the next begins: one that is followed by another was on the
-  /// disk.
-  Status judge_end(std::size_t end) {
+  /// Distinguishes a torn tail from corruption. SQLite syncs each transaction before the next, so
+  /// an invalid transaction that is followed by another one must be corrupt.
+  Status check_tail(std::size_t end) {
     bool committed = false;
     bool begun = false;
     for (std::size_t at = end; at + kFrameHeader + page_ <= log_.size();
          at += kFrameHeader + page_) {
       if (!is_current(at)) continue;
       if (committed) {
-        return damaged(path_, end, "a frame of the log is damaged, and later ones are there,");
+        return damaged(path_, end, "corrupt frame in a committed transaction");
       }
       begun = true;
       committed = big_endian(log_, at + 4) > 0;
@@ -142,32 +145,32 @@ class LogReader {
   const std::string log_;
   CatalogImage& image_;
   std::size_t page_ = 0;
-  std::map<std::uint32_t, std::size_t> pages_;  // of the transaction: where their content is
+  std::map<std::uint32_t, std::size_t>
+      pages_;  // page number to WAL offset, for the open transaction
 };
 
 }  // namespace
 
 Result<CatalogImage> read_catalog_image(FileSystem& files, const std::string& path,
                                         DamagedCatalogLog damaged) {
-  auto bytes = read_whole(files, path);
+  auto bytes = read_catalog_file(files, path);
   if (!bytes.is_ok()) return bytes.status();
   CatalogImage image{std::move(*bytes), 0, {}};
   image.bytes_read = image.bytes.size();
   const std::string log_path = path + "-wal";
   if (files.exists(log_path)) {
-    auto log = read_whole(files, log_path);
+    auto log = read_catalog_file(files, log_path);
     if (!log.is_ok()) return log.status();
     image.bytes_read += log->size();
     if (image.bytes.empty() && !log->empty()) {
       return Status(Code::kCorruption,
-                    path + ": is empty, and the log of its changes, " + log_path +
-                        ", is not: it was cut off, and the log goes with it when it is opened. "
-                        "Restore " +
-                        path);
+                    fmt::format("{0}: is empty, but {1} is not. The database was truncated, and "
+                                "opening it would delete its WAL. Restore {0}",
+                                path, log_path));
     }
     const Status applied = LogReader(log_path, std::move(*log), image).apply();
     const bool ends_there =
-        damaged == DamagedCatalogLog::kTakeForEnd && applied.code() == Code::kCorruption;
+        damaged == DamagedCatalogLog::kTreatAsEnd && applied.code() == Code::kCorruption;
     if (!applied && !ends_there) return applied;
   }
   if (image.bytes.size() >= kFileHeader) {

@@ -9,21 +9,20 @@
 
 namespace segue::storage {
 
-/// What a SQLite file and its write-ahead log hold together, put together in memory by whoever must
-/// not write to them, as SQLite itself would.
+/// A SQLite database merged with its `-wal` file in memory. Opening the files with SQLite would
+/// modify them, which a check must not do.
 struct CatalogImage {
-  std::string bytes;  // a database file that is in no mode that needs another file
+  std::string bytes;  // a self-contained database file
   std::uint64_t bytes_read = 0;
-  /// A log whose end is damaged or half-written: no transaction that was synced is in it.
+  /// Offset of an incomplete last transaction in the `-wal` file, if any.
   std::optional<std::uint64_t> torn_at;
 };
 
-/// What to make of a transaction in the log that is damaged, though it was synced.
-enum class DamagedCatalogLog { kRefuse, kTakeForEnd };
+/// Specifies how to handle a synced transaction that is corrupt in the `-wal` file.
+enum class DamagedCatalogLog { kRefuse, kTreatAsEnd };
 
-/// Reads `path` and `path`-wal. CORRUPTION names file and offset when a transaction in the log is
-/// damaged that was synced, unless that is to be taken for the log's end, as SQLite does; IO_ERROR.
-/// Memory: the file.
+/// Reads `path` and its `-wal` file entirely into memory. A corrupt synced transaction returns
+/// CORRUPTION with the file and offset, or with kTreatAsEnd ends the log, as it does in SQLite.
 Result<CatalogImage> read_catalog_image(FileSystem& files, const std::string& path,
                                         DamagedCatalogLog damaged = DamagedCatalogLog::kRefuse);
 

@@ -10,21 +10,21 @@
 
 namespace segue::storage {
 
-/// What a node's catalog says of queues: which of them outlive a restart.
+/// An index of the queues in a catalog, used to decide which of them survive a restart.
 class CatalogQueues {
  public:
-  /// `catalog`: all of it, as CatalogDb::load() gives it.
+  /// Requires the complete catalog, as returned by CatalogDb::load().
   explicit CatalogQueues(const v1::CatalogEntry& catalog);
 
-  /// Nothing of the queue counts after a restart: it is transient, or was deleted.
+  /// Returns true if the queue is transient or was deleted, so a restart discards its data.
   bool is_gone(QueueId queue) const;
-  /// The queue is there, and durable.
+  /// Returns true if the queue exists and is durable.
   bool is_durable(QueueId queue) const;
-  /// The highest that was ever given.
+  /// Returns the highest queue id ever assigned.
   QueueId last_id() const { return QueueId{last_id_}; }
-  /// Empty if it does not know the queue.
+  /// Returns the queue's name, or an empty string if the queue is unknown.
   std::string name_of(QueueId queue) const;
-  /// Names of the durable queues of a shard.
+  /// Returns the names of the shard's durable queues.
   std::vector<std::string> durable_of(ShardId shard) const;
 
  private:

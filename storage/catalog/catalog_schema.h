@@ -2,18 +2,18 @@
 
 namespace segue::storage {
 
-/// Of catalog.db, in `PRAGMA user_version`. 2: bindings to exchanges; 3: policies and virtual
-/// hosts; 4: the history's number, users and permissions.
+/// The schema version of catalog.db, stored in `PRAGMA user_version`. Version 2 added
+/// exchange-to-exchange bindings, 3 policies and virtual hosts, and 4 the history id, users and
+/// permissions.
 inline constexpr int kCatalogSchemaVersion = 4;
-/// A file of this version is read too, and becomes one of the newest when it is opened for writing.
-/// Any other is refused.
+/// The oldest readable version. Opening an older schema for writing upgrades it.
 inline constexpr int kOldestCatalogSchemaVersion = 2;
-/// In `PRAGMA application_id`: tells a catalog from any other SQLite file ("SGCT").
+/// Identifies a SQLite file as a Segue catalog ("SGCT"). Stored in `PRAGMA application_id`.
 inline constexpr int kCatalogApplicationId = 0x53474354;
 
-/// The tables. Names and numbers are columns that a person can read and query; what has fields of
-/// its own (arguments, the owner of an exclusive queue) is a serialized protobuf. Each row has the
-/// XXH3-64 of its columns, since SQLite does not notice a damaged value.
+/// The version 2 schema. Names and numbers are plain columns, and structured values such as
+/// arguments are serialized protobufs. Each row ends with the XXH3-64 of its columns, because
+/// SQLite does not detect corrupt values.
 inline constexpr char kCatalogSchema[] = R"sql(
 CREATE TABLE cluster (
   only_row INTEGER PRIMARY KEY CHECK (only_row = 1),
@@ -65,7 +65,7 @@ CREATE TABLE bindings (
 );
 )sql";
 
-/// What version 3 has on top of version 2.
+/// Upgrades version 2 to version 3.
 inline constexpr char kCatalogSchemaOfPolicies[] = R"sql(
 CREATE TABLE policies (
   vhost TEXT NOT NULL,
@@ -84,7 +84,7 @@ CREATE TABLE vhosts (
 ) WITHOUT ROWID;
 )sql";
 
-/// What version 4 has on top of version 3. The checksum covers the column like those before it.
+/// Upgrades version 3 to version 4. The row checksum also covers the new `history` column.
 inline constexpr char kCatalogSchemaOfUsers[] = R"sql(
 ALTER TABLE cluster ADD COLUMN history INTEGER NOT NULL DEFAULT 0;
 CREATE TABLE users (

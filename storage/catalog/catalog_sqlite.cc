@@ -1,5 +1,6 @@
 #include "storage/catalog/catalog_sqlite.h"
 
+#include <fmt/core.h>
 #include <sqlite3.h>
 
 #include <cstring>
@@ -92,9 +93,9 @@ Result<std::unique_ptr<CatalogSqlite>> CatalogSqlite::open(
   std::unique_ptr<CatalogSqlite> database(new CatalogSqlite(path, raw));
   database->fatal_ = std::move(fatal);
   if (result != SQLITE_OK) return database->error(result, "opening the catalog");
-  sqlite3_busy_timeout(raw, 5000);  // a person may be reading
-  SEGUE_RETURN_IF_ERROR(database->execute("PRAGMA journal_mode=WAL", "choosing the journal"));
-  SEGUE_RETURN_IF_ERROR(database->execute("PRAGMA synchronous=FULL", "choosing to sync"));
+  sqlite3_busy_timeout(raw, 5000);  // an operator may have the file open
+  SEGUE_RETURN_IF_ERROR(database->execute("PRAGMA journal_mode=WAL", "setting the journal mode"));
+  SEGUE_RETURN_IF_ERROR(database->execute("PRAGMA synchronous=FULL", "setting the sync mode"));
   return database;
 }
 
@@ -123,12 +124,12 @@ CatalogSqlite::~CatalogSqlite() {
 
 Status CatalogSqlite::error(int result, const std::string& action) const {
   const std::string reason = database_ == nullptr ? "out of memory" : sqlite3_errmsg(database_);
-  // Of bytes in memory, and statements that are right, only the bytes can be wrong: a column has
-  // another name, say.
+  // Valid SQL fails on an in-memory image only if the image is corrupt, for example in a column
+  // name.
   const bool image = is_image_ && (result & 0xFF) != SQLITE_NOMEM;
   const Code code = image ? Code::kCorruption : code_of(result);
   if (code == Code::kCorruption) return damaged(action + ": " + reason);
-  const Status status(code, path_ + ": " + action + ": " + reason);
+  const Status status(code, fmt::format("{}: {}: {}", path_, action, reason));
   if (fatal_ && failed_to_sync()) fatal_(status);
   return status;
 }
@@ -140,9 +141,10 @@ bool CatalogSqlite::failed_to_sync() const {
 }
 
 Status CatalogSqlite::damaged(const std::string& what) const {
-  return Status(Code::kCorruption,
-                path_ + ": " + what +
-                    "; the catalog is damaged: put a copy of another node's catalog in its place");
+  return Status(
+      Code::kCorruption,
+      fmt::format("{}: {}; the catalog is damaged: replace it with a copy from another node", path_,
+                  what));
 }
 
 Status CatalogSqlite::execute(const char* sql, const std::string& action) {
@@ -182,8 +184,7 @@ Status CatalogSqlite::each_row(const char* sql, const char* table,
     if (result != SQLITE_ROW) break;
     CatalogRowReader reader(*select);
     if (!row(reader) || !reader.end()) {
-      status =
-          damaged("row " + std::to_string(number) + " of table " + table + " fails its checksum");
+      status = damaged(fmt::format("row {} of table {} fails its checksum", number, table));
     }
   }
   if (status.is_ok() && result != SQLITE_DONE) {
@@ -214,7 +215,7 @@ Status CatalogSqlite::check_structure(bool thorough) {
     status = error(result, "checking the file");
   } else {
     const auto* const text = reinterpret_cast<const char*>(sqlite3_column_text(*check, 0));
-    const std::string verdict = text == nullptr ? "no verdict" : text;
+    const std::string verdict = text == nullptr ? "the integrity check returned no result" : text;
     if (verdict != "ok") status = damaged(verdict);
   }
   sqlite3_reset(*check);
@@ -231,7 +232,8 @@ Status CatalogSqlite::copy_to(const std::string& path) {
   if (prepared != SQLITE_OK) return error(prepared, "copying the catalog to " + path);
   sqlite3_bind_text64(vacuum, 1, path.data(), path.size(), SQLITE_TRANSIENT, SQLITE_UTF8);
   const int result = sqlite3_step(vacuum);
-  Status status = result == SQLITE_DONE ? Status() : error(result, "copying it to " + path);
+  Status status =
+      result == SQLITE_DONE ? Status() : error(result, "copying the catalog to " + path);
   sqlite3_finalize(vacuum);
   return status;
 }

@@ -16,7 +16,7 @@ struct sqlite3_stmt;
 
 namespace segue::storage {
 
-/// Collects a row's columns in order, each with its length, for the checksum at its end.
+/// Computes the checksum of a row from its column values, added in order.
 class CatalogRowChecksum {
  public:
   void add(std::string_view bytes);
@@ -43,17 +43,17 @@ class CatalogRowWriter {
   CatalogRowChecksum checksum_;
 };
 
-/// Reads a row in the same way.
+/// Reads a row written by CatalogRowWriter, column by column.
 class CatalogRowReader {
  public:
   explicit CatalogRowReader(sqlite3_stmt* statement) : statement_(statement) {}
 
-  /// A text or a blob.
+  /// Reads a text or blob column.
   std::string text();
   std::uint64_t number();
-  /// Parses a protobuf; false when it is none.
+  /// Reads a protobuf column. Returns false if it is malformed.
   bool parse(google::protobuf::MessageLite& message) { return message.ParseFromString(text()); }
-  /// Whether the checksum, the last column, is right.
+  /// Returns true if the checksum in the last column matches.
   bool end();
 
  private:
@@ -62,16 +62,15 @@ class CatalogRowReader {
   CatalogRowChecksum checksum_;
 };
 
-/// The door to SQLite: a database file and its prepared statements. SQL is given as literals, by
-/// whose address statements are kept. One thread at a time. Errors: CORRUPTION, NO_SPACE, IO_ERROR,
-/// with the path.
+/// Wraps a SQLite connection and caches its prepared statements. The cache is keyed by address, so
+/// prepared SQL must be a string literal. Not thread-safe. Errors are CORRUPTION, NO_SPACE and
+/// IO_ERROR, and include the path.
 class CatalogSqlite {
  public:
-  /// Opens the file, made if missing, in WAL mode and synced at every commit. `fatal` is told of
-  /// syncs that fail.
+  /// Opens or creates the file in WAL mode, syncing every commit. Calls `fatal` if a sync fails.
   static Result<std::unique_ptr<CatalogSqlite>> open(const std::string& path,
                                                      std::function<void(const Status&)> fatal);
-  /// A database that is a copy of these bytes, read only; `path` is for errors.
+  /// Opens a read-only, in-memory copy of `bytes`. `path` is used only in error messages.
   static Result<std::unique_ptr<CatalogSqlite>> open_image(const std::string& path,
                                                            std::string_view bytes);
   ~CatalogSqlite();
@@ -79,27 +78,27 @@ class CatalogSqlite {
   CatalogSqlite& operator=(const CatalogSqlite&) = delete;
 
   const std::string& path() const { return path_; }
-  /// Runs statements that give no rows. `action` is for the error's text.
+  /// Runs statements that return no rows. `action` describes them in error messages.
   Status execute(const char* sql, const std::string& action);
-  /// A prepared statement, to be bound and run(); owned here.
+  /// Returns a prepared statement, owned by this object, to bind and pass to run().
   Result<sqlite3_stmt*> statement(const char* sql);
-  /// Runs a statement that was bound to its end, and makes it ready for the next time.
+  /// Executes a bound statement and resets it for reuse.
   Status run(sqlite3_stmt* statement, const char* action);
   void bind(sqlite3_stmt* statement, int parameter, std::uint64_t number);
-  /// Calls `row` for each row. False from it, or a wrong checksum, is CORRUPTION.
+  /// Calls `row` for each result. Returns CORRUPTION if it returns false or a checksum fails.
   Status each_row(const char* sql, const char* table,
                   const std::function<bool(CatalogRowReader&)>& row);
-  /// The first column of the one row that a query gives.
+  /// Runs a query that returns a single number.
   Result<std::uint64_t> number(const char* sql);
-  /// Lets SQLite check the structure of the whole file; thorough: indexes against tables, too.
+  /// Runs SQLite's integrity check. With `thorough`, also compares indexes with their tables.
   Status check_structure(bool thorough = false);
   Status begin() { return execute("BEGIN IMMEDIATE", "beginning a transaction"); }
   Status commit() { return execute("COMMIT", "committing"); }
-  /// Undoes what was done since begin(); nothing if SQLite has done so by itself.
+  /// Rolls back the open transaction, unless SQLite already has.
   void roll_back();
-  /// Writes all of it to a new file.
+  /// Copies the database to a new file.
   Status copy_to(const std::string& path);
-  /// CORRUPTION that says what to do.
+  /// Returns a CORRUPTION error with the path and a recovery hint.
   Status damaged(const std::string& what) const;
 
  private:
@@ -112,7 +111,7 @@ class CatalogSqlite {
 
   const std::string path_;
   sqlite3* database_;
-  bool is_image_ = false;  // it cannot be for the disk that something fails
+  bool is_image_ = false;  // in-memory copy, so no error can be an I/O error
   std::function<void(const Status&)> fatal_;
   std::map<const char*, sqlite3_stmt*> statements_;
 };

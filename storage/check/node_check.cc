@@ -82,7 +82,7 @@ void NodeCheck::check_names() {
                    "holds the original files from a repair; delete it once the node works");
       continue;
     }
-    if (name == kMadeLog && files_.exists(path_of(kMadeLogCounts))) {
+    if (name == kRebuiltWalDirectory && files_.exists(path_of(kRebuiltWalMarker))) {
       report_.problem(path_of(name),
                       "was left by an interrupted repair; the node will not start until you run "
                       "`segue check --repair` again");

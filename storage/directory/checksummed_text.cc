@@ -1,7 +1,6 @@
 #include "storage/directory/checksummed_text.h"
 
-#include <array>
-#include <cstdio>
+#include <fmt/core.h>
 
 #include "common/base/checksum.h"
 
@@ -10,10 +9,7 @@ namespace segue::storage {
 namespace {
 
 std::string last_line(std::string_view lines) {
-  std::array<char, 32> text;
-  const int size = std::snprintf(text.data(), text.size(), "checksum: %016llx\n",
-                                 static_cast<unsigned long long>(xxh3_64(lines)));
-  return std::string(text.data(), static_cast<std::size_t>(size));
+  return fmt::format("checksum: {:016x}\n", xxh3_64(lines));
 }
 
 }  // namespace

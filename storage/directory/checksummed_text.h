@@ -6,16 +6,16 @@
 
 namespace segue::storage {
 
-// Small files of text that end with a checksum: identity, log_ends, the manifest of a backup.
+// Helpers for small text files that end with a checksum: identity, log_ends and backup manifests.
 
-/// `lines`, each with its line break, and the line `checksum: <16 hexadecimal digits>` behind them.
+/// Appends the line `checksum: <16 hex digits>` to `lines`, which must end with a newline.
 std::string with_checksum(std::string lines);
 
-/// The lines in front of that last one; nothing if the text is damaged. To be asked before anything
-/// in it is believed, the format version too: so every later version ends in the same way.
+/// Verifies the checksum line and returns the text before it, or nothing on a mismatch. This runs
+/// before the format version is read, so every future version must keep the same last line.
 std::optional<std::string_view> checked_lines(std::string_view text);
 
-/// Takes the line "<label><value>" off the front of `lines`: the value.
+/// Consumes a leading line "<label><value>" and returns the value, or nothing if it is absent.
 std::optional<std::string_view> take_line(std::string_view& lines, std::string_view label);
 
 }  // namespace segue::storage

@@ -1,5 +1,7 @@
 #include "storage/directory/data_directory.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <charconv>
 #include <optional>
@@ -15,22 +17,21 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint32_t kIdentityVersion = 2;  // 1 had no history of the catalog
+constexpr std::uint32_t kIdentityVersion = 2;  // version 2 added the catalog history
 constexpr std::size_t kMaxIdentityBytes = 64u << 10;
 constexpr std::string_view kIdentityName = "/identity";
 constexpr std::string_view kTemporaryName = "/identity.new";
 constexpr std::string_view kLockFile = "/node.lock";
-constexpr std::chrono::milliseconds kLockAgain{20};
+constexpr std::chrono::milliseconds kLockRetryInterval{20};
 
 Status refuse(std::string text) {
   return Status(Code::kInvalidConfig, std::move(text));
 }
 
 std::string format_identity(const Identity& identity) {
-  return with_checksum("segue-identity " + std::to_string(kIdentityVersion) +
-                       "\ncluster: " + identity.cluster + "\nnode: " + identity.node_id +
-                       "\nshards: " + std::to_string(identity.shard_count) +
-                       "\ncatalog: " + std::to_string(identity.catalog_history) + "\n");
+  return with_checksum(fmt::format(
+      "segue-identity {}\ncluster: {}\nnode: {}\nshards: {}\ncatalog: {}\n", kIdentityVersion,
+      identity.cluster, identity.node_id, identity.shard_count, identity.catalog_history));
 }
 
 template <typename Number = std::uint32_t>
@@ -43,20 +44,20 @@ std::optional<Number> number(std::optional<std::string_view> text) {
 }
 
 Result<Identity> parse_identity(const std::string& path, std::string_view text) {
-  const Status corrupt(
-      Code::kCorruption,
-      path +
-          ": damaged: it fails its checksum. Restore it from a backup, or compare it "
-          "with another node's identity file and write it anew");
+  const Status corrupt(Code::kCorruption,
+                       path +
+                           ": is damaged: it fails its checksum. Restore it from a backup, or "
+                           "correct it using another node's identity file as a guide");
   const auto lines = checked_lines(text);
   if (!lines) return corrupt;
   std::string_view rest = *lines;
   const std::optional<std::uint32_t> version = number(take_line(rest, "segue-identity "));
   if (!version) return corrupt;
   if (*version > kIdentityVersion) {
-    return refuse(path + ": the data directory has format version " + std::to_string(*version) +
-                  ", this program knows up to version " + std::to_string(kIdentityVersion) +
-                  ": start it with the newer Segue that wrote it");
+    return refuse(
+        fmt::format("{}: the data directory has format version {}, but this program supports up to "
+                    "version {}. Use the newer Segue that wrote it",
+                    path, *version, kIdentityVersion));
   }
   const auto cluster = take_line(rest, "cluster: ");
   const auto node = take_line(rest, "node: ");
@@ -77,15 +78,15 @@ Result<Identity> read_identity_file(FileSystem& files, const std::string& path) 
   return parse_identity(path, text);
 }
 
-/// Whole or not at all, also when the power goes.
+/// Replaces the identity file atomically and durably.
 Status write_identity(FileSystem& files, const std::string& directory, const Identity& identity) {
   const std::string temporary = directory + std::string(kTemporaryName);
   SEGUE_RETURN_IF_ERROR(files.remove(temporary));
   auto file = files.open(temporary, OpenMode::kReadWrite);
   if (!file) return file.status();
   const std::string text = format_identity(identity);
-  const std::string_view piece = text;
-  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&piece, 1)));
+  const std::string_view bytes = text;
+  SEGUE_RETURN_IF_ERROR((*file)->write(0, std::span(&bytes, 1)));
   SEGUE_RETURN_IF_ERROR((*file)->sync());
   SEGUE_RETURN_IF_ERROR(files.rename(temporary, directory + std::string(kIdentityName)));
   return files.sync_directory(directory);
@@ -93,30 +94,32 @@ Status write_identity(FileSystem& files, const std::string& directory, const Ide
 
 std::string name_of(const Identity& identity) {
   if (identity == Identity::of_embedded_queue()) return "an embedded queue";
-  return "node '" + identity.node_id + "' of cluster '" + identity.cluster + "'";
+  return fmt::format("node '{}' of cluster '{}'", identity.node_id, identity.cluster);
 }
 
 Status compare(const std::string& path, const Identity& found, const Identity& expected) {
   if (found == expected) return Status::ok();
   const Identity embedded = Identity::of_embedded_queue();
   if (found == embedded || expected == embedded) {
-    return refuse(path + ": the directory belongs to " + name_of(found) + ", not to " +
-                  name_of(expected) + ": use another one");
+    return refuse(fmt::format("{}: the directory belongs to {}, not to {}. Use another directory",
+                              path, name_of(found), name_of(expected)));
   }
   if (found.cluster != expected.cluster) {
-    return refuse(path + ": the data directory belongs to cluster '" + found.cluster +
-                  "', the configuration says '" + expected.cluster +
-                  "': correct the cluster's name or point data_dir to another directory");
+    return refuse(fmt::format(
+        "{}: the data directory belongs to cluster '{}', but the configuration specifies '{}'. "
+        "Correct the cluster name or point data_dir to another directory",
+        path, found.cluster, expected.cluster));
   }
   if (found.node_id != expected.node_id) {
-    return refuse(path + ": the data directory belongs to node '" + found.node_id +
-                  "', this node is '" + expected.node_id + "': start it with --id " +
-                  found.node_id + " or point data_dir to its own directory");
+    return refuse(
+        fmt::format("{0}: the data directory belongs to node '{1}', but this node is '{2}'. Start "
+                    "it with --id {1} or point data_dir to its own directory",
+                    path, found.node_id, expected.node_id));
   }
-  return refuse(path + ": the data directory was made with " + counted(found.shard_count, "shard") +
-                ", the configuration says " + std::to_string(expected.shard_count) +
-                ": the number of shards is fixed when a cluster is created; set it back to " +
-                std::to_string(found.shard_count));
+  return refuse(fmt::format(
+      "{}: the data directory was created with {}, but the configuration specifies {}. The number "
+      "of shards is fixed when a cluster is created; set it back to {}",
+      path, counted(found.shard_count, "shard"), expected.shard_count, found.shard_count));
 }
 
 Status check_expected(const Identity& expected) {
@@ -125,25 +128,27 @@ Status check_expected(const Identity& expected) {
   };
   if (one_line(expected.cluster) && one_line(expected.node_id)) return Status::ok();
   return refuse(
-      "the names of the cluster and of the node must have 1 to 1024 bytes and no line break");
+      "the cluster name and node id must be 1 to 1024 bytes long and contain no line break");
 }
 
-/// Only what a start that was cut short may leave.
+/// Accepts only the files that an interrupted first startup can leave.
 Status check_empty(const std::string& path, const std::vector<std::string>& names) {
   for (const std::string& name : names) {
     if (name == kLockFile.substr(1) || name == kTemporaryName.substr(1) || name == "lost+found") {
       continue;
     }
-    return refuse(path + ": has no file 'identity' but is not empty ('" + name +
-                  "'): use an empty directory, or restore the identity file");
+    return refuse(
+        fmt::format("{}: has no file 'identity' but is not empty ('{}'): use an empty directory, "
+                    "or restore the identity file",
+                    path, name));
   }
   return Status::ok();
 }
 
-/// Its identity; nothing if the directory is nobody's yet; refuses one that is another's. Changes
-/// nothing.
-Result<std::optional<Identity>> belongs_to(FileSystem& files, const std::string& path,
-                                           const Identity& expected) {
+/// Returns the directory's identity, or nothing if it is empty. Fails if the identity differs from
+/// `expected`.
+Result<std::optional<Identity>> verify_owner(FileSystem& files, const std::string& path,
+                                             const Identity& expected) {
   const auto names = files.list(path);
   if (!names) return names.status();
   if (std::find(names->begin(), names->end(), kIdentityName.substr(1)) == names->end()) {
@@ -158,7 +163,7 @@ Result<std::optional<Identity>> belongs_to(FileSystem& files, const std::string&
 }
 
 Status make_durable(FileSystem& files, const std::string& path) {
-  std::vector<std::string> parents;  // that get a new name
+  std::vector<std::string> parents;  // directories that gain an entry and need a sync
   for (std::string at = path; !files.exists(at); at = parent_of(at))
     parents.push_back(parent_of(at));
   SEGUE_RETURN_IF_ERROR(files.make_directories(path));
@@ -167,18 +172,18 @@ Status make_durable(FileSystem& files, const std::string& path) {
 }
 
 Result<std::unique_ptr<FileLock>> take_lock(FileSystem& files, const std::string& directory,
-                                            const std::string& else_do,
-                                            std::chrono::milliseconds patience = {}) {
-  const auto deadline = std::chrono::steady_clock::now() + patience;
+                                            const std::string& alternative,
+                                            std::chrono::milliseconds lock_timeout = {}) {
+  const auto deadline = std::chrono::steady_clock::now() + lock_timeout;
   for (;;) {
     auto lock = files.lock(directory + std::string(kLockFile));
     if (lock || lock.status().code() != Code::kResourceLocked) return lock;
     if (std::chrono::steady_clock::now() >= deadline) {
-      return refuse(directory + ": the data directory is in use by another process (" +
-                    lock.status().message() + "): stop that process" +
-                    (else_do.empty() ? "" : " " + else_do));
+      return refuse(fmt::format(
+          "{}: the data directory is in use by another process ({}): stop that process{}",
+          directory, lock.status().message(), alternative));
     }
-    std::this_thread::sleep_for(kLockAgain);
+    std::this_thread::sleep_for(kLockRetryInterval);
   }
 }
 
@@ -196,24 +201,24 @@ Result<std::unique_ptr<FileLock>> DataDirectory::lock_existing(FileSystem& files
 
 Result<std::unique_ptr<DataDirectory>> DataDirectory::open(FileSystem& files, std::string path,
                                                            const Identity& expected,
-                                                           std::chrono::milliseconds patience) {
+                                                           std::chrono::milliseconds lock_timeout) {
   while (path.size() > 1 && path.back() == '/') path.pop_back();
   SEGUE_RETURN_IF_ERROR(check_expected(expected));
   SEGUE_RETURN_IF_ERROR(make_durable(files, path));
-  // Looked at before there is a lock file, too: nothing is left in a directory that is another's.
-  SEGUE_RETURN_IF_ERROR(belongs_to(files, path, expected).status());
-  auto lock = take_lock(files, path, "or use another directory", patience);
+  // Verify before locking as well, to avoid creating a lock file in a foreign directory.
+  SEGUE_RETURN_IF_ERROR(verify_owner(files, path, expected).status());
+  auto lock = take_lock(files, path, " or use another directory", lock_timeout);
   if (!lock) return lock.status();
-  const auto is_there = belongs_to(files, path, expected);
-  if (!is_there) return is_there.status();
-  if (is_there->has_value()) {
-    // A start that was killed may have left the name unsynced.
+  const auto existing = verify_owner(files, path, expected);
+  if (!existing) return existing.status();
+  if (existing->has_value()) {
+    // An earlier process may have been killed before it synced the identity's directory entry.
     SEGUE_RETURN_IF_ERROR(files.sync_directory(path));
   } else {
     SEGUE_RETURN_IF_ERROR(write_identity(files, path, expected));
   }
   return std::unique_ptr<DataDirectory>(new DataDirectory(
-      std::move(path), is_there->value_or(expected), std::move(*lock), !is_there->has_value()));
+      std::move(path), existing->value_or(expected), std::move(*lock), !existing->has_value()));
 }
 
 Status DataDirectory::set_catalog_history(FileSystem& files, std::uint64_t history) {

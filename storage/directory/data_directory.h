@@ -10,50 +10,51 @@
 
 namespace segue::storage {
 
-/// Who a data directory belongs to, as its file `identity` says.
+/// The owner of a data directory, as stored in its `identity` file.
 struct Identity {
   std::string cluster;
   std::string node_id;
   std::uint32_t shard_count = 0;
-  /// Of which history of the catalog the messages are (ClusterCreated.history); 0: none yet. Does
-  /// not say who the directory belongs to.
+  /// Identifies the catalog that the stored messages belong to (ClusterCreated.history), or 0 if
+  /// not yet known. Ignored when comparing identities.
   std::uint64_t catalog_history = 0;
 
   bool operator==(const Identity& other) const {
     return cluster == other.cluster && node_id == other.node_id && shard_count == other.shard_count;
   }
-  /// That of a SegmentedQueue's directory: no node's.
+  /// Returns the fixed identity of a SegmentedQueue's directory.
   static Identity of_embedded_queue() { return {"embedded", "queue", 1}; }
 };
 
 /// A node's data directory, locked for this process for as long as the object lives.
 class DataDirectory {
  public:
-  /// Makes the directory if it is missing, takes its lock, for which it waits up to `patience`, and
-  /// checks its identity (writing it into a new directory). INVALID_CONFIG with both values and
-  /// what to do: in use by another process, another node's or cluster's, a changed shard count, a
-  /// newer format, files but no identity. CORRUPTION for an identity that fails its checksum. A
-  /// directory that is another's, or has files but no identity, stays as it was.
+  /// Creates the directory if needed, locks it and verifies its identity, writing `expected` into a
+  /// new directory. Waits up to `lock_timeout` for the lock.
+  ///
+  /// Returns INVALID_CONFIG, leaving the directory unchanged, if it is in use, has a different
+  /// identity or a newer format, or contains files but no identity. Returns CORRUPTION if the
+  /// identity fails its checksum.
   static Result<std::unique_ptr<DataDirectory>> open(FileSystem& files, std::string path,
                                                      const Identity& expected,
-                                                     std::chrono::milliseconds patience = {});
+                                                     std::chrono::milliseconds lock_timeout = {});
 
-  /// Who the directory belongs to; neither takes its lock nor writes. NOT_FOUND or IO_ERROR if the
-  /// file cannot be opened, CORRUPTION and INVALID_CONFIG as above.
+  /// Reads the identity without locking or writing. Returns NOT_FOUND or IO_ERROR if the file
+  /// cannot be opened, CORRUPTION if it is damaged, and INVALID_CONFIG for a newer format.
   static Result<Identity> read_identity(FileSystem& files, const std::string& path);
-  /// Takes the lock of a directory that is there, without the rest of open(). Nothing is made: null
-  /// if there is no lock file. INVALID_CONFIG if another process has it.
+  /// Locks an existing directory without creating any file. Returns null if there is no lock file,
+  /// and INVALID_CONFIG if another process holds the lock.
   static Result<std::unique_ptr<FileLock>> lock_existing(FileSystem& files,
                                                          const std::string& path);
 
   const std::string& path() const { return path_; }
-  /// The path of something in the directory.
+  /// Returns the full path of the entry `name` in this directory.
   std::string path_of(const std::string& name) const { return path_ + "/" + name; }
   std::uint64_t catalog_history() const { return identity_.catalog_history; }
-  /// Notes it durably; nothing if it is noted already. NO_SPACE or IO_ERROR: the old one stays. One
-  /// thread at a time, and nobody who reads it meanwhile.
+  /// Durably stores `history` in the identity file. Keeps the old value on NO_SPACE or IO_ERROR.
+  /// Must not run concurrently with itself or catalog_history().
   Status set_catalog_history(FileSystem& files, std::uint64_t history);
-  /// True when open() made the identity: nothing was stored here before.
+  /// Returns true if open() initialized an empty directory.
   bool is_new() const { return is_new_; }
 
  private:

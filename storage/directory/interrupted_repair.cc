@@ -3,15 +3,11 @@
 namespace segue::storage {
 
 Status expect_no_interrupted_repair(FileSystem& files, const std::string& directory) {
-  for (const char* const name : {kMadeLogCounts}) {
-    const std::string path = directory + "/" + name;
-    if (!files.exists(path)) continue;
-    return Status(Code::kCorruption,
-                  path +
-                      ": is of a repair that was interrupted while files changed places. Run "
-                      "segue check --repair again: it goes on where it was");
-  }
-  return {};
+  const std::string path = directory + "/" + kRebuiltWalMarker;
+  if (!files.exists(path)) return {};
+  return Status(Code::kCorruption, path +
+                                       ": a repair was interrupted while replacing the WAL. Run "
+                                       "`segue check --repair` again to finish it");
 }
 
 }  // namespace segue::storage

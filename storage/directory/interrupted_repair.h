@@ -7,13 +7,12 @@
 
 namespace segue::storage {
 
-/// What a repair has, below a node's directory, while files change places; nothing else touches it.
-/// The log that a repair writes, and what says that it counts.
-inline constexpr const char* kMadeLog = "wal.repaired";
-inline constexpr const char* kMadeLogCounts = "wal.repaired/whole";
+/// The directory in which a repair rebuilds the WAL, and the file that marks that WAL as complete.
+inline constexpr const char* kRebuiltWalDirectory = "wal.repaired";
+inline constexpr const char* kRebuiltWalMarker = "wal.repaired/whole";
 
-/// CORRUPTION when a repair of the directory was interrupted where it has to go on: a node that was
-/// started now would miss what is still on its way, and go on without it.
+/// Returns CORRUPTION if a repair was interrupted while installing a rebuilt WAL. A node started in
+/// that state would silently lose the records not yet installed.
 Status expect_no_interrupted_repair(FileSystem& files, const std::string& directory);
 
 }  // namespace segue::storage

@@ -10,8 +10,8 @@ namespace segue::storage {
 
 namespace {
 
-/// A node's data, perhaps without its identity.
-bool is_nodes(FileSystem& files, const std::string& directory) {
+/// Returns true if `directory` contains node data, even if its identity file is lost.
+bool has_node_data(FileSystem& files, const std::string& directory) {
   constexpr std::array kNames{"identity", "wal", "shards", "catalog.db"};
   for (const char* const name : kNames) {
     if (files.exists(directory + "/" + name)) return true;
@@ -26,8 +26,7 @@ Status expect_directory(FileSystem& files, const std::string& directory) {
   if (!files.exists(directory)) {
     return Status(Code::kNotFound, directory + ": there is no such directory");
   }
-  return Status(Code::kNotFound,
-                directory + ": is no directory, or one that this user may not read");
+  return Status(Code::kNotFound, directory + ": is not a directory, or this user cannot read it");
 }
 
 Result<std::vector<std::string>> find_node_directories(FileSystem& files,
@@ -35,16 +34,15 @@ Result<std::vector<std::string>> find_node_directories(FileSystem& files,
   SEGUE_RETURN_IF_ERROR(expect_directory(files, directory));
   auto names = files.list(directory);
   if (!names.is_ok()) return names.status();
-  if (is_nodes(files, directory)) return std::vector<std::string>{directory};
+  if (has_node_data(files, directory)) return std::vector<std::string>{directory};
   std::vector<std::string> nodes;
   for (const std::string& name : *names) {
-    if (is_nodes(files, directory + "/" + name)) nodes.push_back(directory + "/" + name);
+    if (has_node_data(files, directory + "/" + name)) nodes.push_back(directory + "/" + name);
   }
   if (!nodes.empty()) return nodes;
-  return Status(Code::kInvalidConfig,
-                directory +
-                    ": is no data directory of a node, nor has it any right below: give the "
-                    "directory that the configuration's data_dir names");
+  return Status(
+      Code::kInvalidConfig,
+      directory + ": is not a data directory and contains none. Specify the configured data_dir");
 }
 
 Result<LockedDirectories> lock_node_directories(FileSystem& files, const std::string& directory) {
@@ -57,8 +55,8 @@ Result<LockedDirectories> lock_node_directories(FileSystem& files, const std::st
   for (const std::string& node : locked.nodes) {
     auto lock = DataDirectory::lock_existing(files, node);
     if (lock.status().code() == Code::kIoError) {
-      return Status(Code::kNotFound,
-                    lock.status().message() + ": do this as the user that the node runs as");
+      return Status(Code::kNotFound, lock.status().message() +
+                                         ": run this command as the user that the node runs as");
     }
     if (!lock.is_ok()) return lock.status();
     locked.locks.push_back(std::move(*lock));

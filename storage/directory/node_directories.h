@@ -12,22 +12,22 @@
 
 namespace segue::storage {
 
-/// NOT_FOUND, in a sentence, if it is not there, is no directory, or may not be read by this user.
+/// Returns NOT_FOUND, with the reason, unless `directory` is a readable directory.
 Status expect_directory(FileSystem& files, const std::string& directory);
 
-/// The data directories of nodes: `directory` itself, or those right below, as `segue up` makes
-/// them. INVALID_CONFIG if there is none; IO_ERROR.
+/// Returns `directory` if it is a data directory, or else its subdirectories that are (the layout
+/// of `segue up`). Returns INVALID_CONFIG if there are none.
 Result<std::vector<std::string>> find_node_directories(FileSystem& files,
                                                        const std::string& directory);
 
-/// These directories, which no node can use meanwhile.
+/// Data directories that are locked against use by a node while this object lives.
 struct LockedDirectories {
-  std::string root;  // the one that was asked for, without a slash at its end
+  std::string root;  // the requested directory, without a trailing slash
   std::vector<std::string> nodes;
   std::vector<std::unique_ptr<FileLock>> locks;
 };
 
-/// As find_node_directories(), and locks all; INVALID_CONFIG if one is in use.
+/// Locks every directory from find_node_directories(). Returns INVALID_CONFIG if one is in use.
 Result<LockedDirectories> lock_node_directories(FileSystem& files, const std::string& directory);
 
 /// Parses the name of a directory in `shards/`. Returns nothing unless it is a decimal number.

@@ -316,7 +316,7 @@ Status NodeRepair::read_log() {
 
 /// Installs the WAL that an interrupted repair rebuilt, or deletes it if it is incomplete.
 Status NodeRepair::finish_interrupted() {
-  const std::string rebuilt = context_.path_of(kMadeLog);
+  const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
   if (!context_.files().exists(rebuilt)) return {};
   if (context_.files().exists(rebuilt + kCompleteMarker)) {
     RepairLoss loss;
@@ -331,7 +331,7 @@ Status NodeRepair::finish_interrupted() {
 }
 
 Status NodeRepair::remove_rebuilt_log() {
-  const std::string rebuilt = context_.path_of(kMadeLog);
+  const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
   // Remove the marker first, so that a partly deleted WAL is never installed.
   SEGUE_RETURN_IF_ERROR(context_.files().remove(rebuilt + kCompleteMarker));
   SEGUE_RETURN_IF_ERROR(context_.files().sync_directory(rebuilt));
@@ -346,7 +346,7 @@ Status NodeRepair::remove_rebuilt_log() {
 
 /// Commits the rebuilt WAL: if the repair is interrupted after this, the next one installs it.
 Status NodeRepair::commit_rebuilt_log() {
-  const std::string rebuilt = context_.path_of(kMadeLog);
+  const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
   auto mark = context_.files().open(rebuilt + kCompleteMarker, OpenMode::kReadWrite);
   if (!mark.is_ok()) return mark.status();
   SEGUE_RETURN_IF_ERROR((*mark)->sync());
@@ -357,7 +357,7 @@ Status NodeRepair::commit_rebuilt_log() {
 /// Moves the old WAL files to the repair folder and the rebuilt, higher-numbered ones into `wal/`.
 Status NodeRepair::install_log() {
   FileSystem& files = context_.files();
-  const std::string rebuilt = context_.path_of(kMadeLog);
+  const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
   const std::string log = context_.path_of("wal");
   auto rebuilt_names = files.list(rebuilt);
   if (!rebuilt_names.is_ok()) return rebuilt_names.status();
@@ -404,7 +404,7 @@ Status NodeRepair::repair_log() {
 }
 
 Status NodeRepair::rewrite_log(const std::string& reason) {
-  const std::string rebuilt = context_.path_of(kMadeLog);
+  const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
   const std::uint64_t first_file = std::max(survey_.highest_file + 1, log_ends_.noted().last_file);
   WalSalvage::Rules rules{applied_, options_.filler, {kCatalogShard}};
   if (catalog_) rules.applied[kCatalogShard] = *catalog_;

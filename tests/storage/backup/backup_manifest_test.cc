@@ -26,7 +26,7 @@ Code code_of(const std::string& text) {
   return parsed.is_ok() ? Code::kOk : parsed.status().code();
 }
 
-TEST(BackupManifest, IsReadAsItWasWritten) {
+TEST(BackupManifest, RoundTrips) {
   const BackupManifest manifest = example_manifest();
   const auto read = parse_backup_manifest("/b/manifest", format_backup_manifest(manifest));
   ASSERT_TRUE(read.is_ok()) << read.status().to_string();
@@ -37,27 +37,27 @@ TEST(BackupManifest, IsReadAsItWasWritten) {
   EXPECT_EQ(read->bytes(), 123456789012u + 4096 + 77);
 }
 
-TEST(BackupManifest, NoticesEveryFlippedBitAndEveryCut) {
-  const std::string whole = format_backup_manifest(example_manifest());
-  for (std::size_t size = 0; size < whole.size(); ++size) {
-    EXPECT_NE(code_of(whole.substr(0, size)), Code::kOk) << size;
+TEST(BackupManifest, DetectsEveryFlippedBitAndTruncation) {
+  const std::string original = format_backup_manifest(example_manifest());
+  for (std::size_t size = 0; size < original.size(); ++size) {
+    EXPECT_NE(code_of(original.substr(0, size)), Code::kOk) << size;
   }
-  for (std::size_t at = 0; at < whole.size(); ++at) {
+  for (std::size_t at = 0; at < original.size(); ++at) {
     for (int bit = 0; bit < 8; ++bit) {
-      std::string damaged = whole;
+      std::string damaged = original;
       damaged[at] = static_cast<char>(damaged[at] ^ (1 << bit));
       EXPECT_EQ(code_of(damaged), Code::kCorruption) << at << " bit " << bit;
     }
   }
-  EXPECT_EQ(code_of(whole + "\n"), Code::kCorruption);
-  EXPECT_EQ(code_of(whole + whole), Code::kCorruption);
+  EXPECT_EQ(code_of(original + "\n"), Code::kCorruption);
+  EXPECT_EQ(code_of(original + original), Code::kCorruption);
 }
 
-TEST(BackupManifest, RefusesANewerVersionByName) {
+TEST(BackupManifest, RejectsANewerVersion) {
   EXPECT_EQ(code_of(with_checksum("segue-backup 2\nwhatever: new\n")), Code::kInvalidConfig);
 }
 
-TEST(BackupManifest, RefusesNamesThatLeadElsewhereThoughTheChecksumIsRight) {
+TEST(BackupManifest, RejectsUnsafePathsDespiteAValidChecksum) {
   const std::string head =
       "segue-backup 1\ncluster: c\nnode: n\nshards: 1\ntaken ms: 1\nmode: offline\n";
   const auto with = [&](const std::string& path) {
@@ -75,7 +75,7 @@ TEST(BackupManifest, RefusesNamesThatLeadElsewhereThoughTheChecksumIsRight) {
   EXPECT_EQ(code_of(with_checksum("segue-backup 1\n")), Code::kCorruption);
 }
 
-TEST(BackupManifest, IsThereWholeOrNotAtAllWhenThePowerGoes) {
+TEST(BackupManifest, IsWrittenAtomicallyAcrossPowerLoss) {
   for (std::uint64_t nth = 1;; ++nth) {
     FaultyFileSystem files;
     ASSERT_TRUE(files.make_directories("/b"));

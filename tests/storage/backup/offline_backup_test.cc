@@ -17,21 +17,21 @@ class OfflineBackup : public ::testing::Test {
     node.stop();
   }
 
-  Result<BackupManifest> make() { return back_up(files_, clock_, "/data", "/backup", {}); }
-  Result<BackupManifest> bring_back() { return restore(files_, "/backup", "/restored", {}); }
+  Result<BackupManifest> take_backup() { return back_up(files_, clock_, "/data", "/backup", {}); }
+  Result<BackupManifest> restore_backup() { return restore(files_, "/backup", "/restored", {}); }
 
-  /// What a check finds that a restore would refuse.
+  /// Counts the check findings that would make a restore fail.
   std::uint64_t problems() {
     std::uint64_t found = 0;
     DataCheckOptions options;
     options.found = [&](const CheckFinding& finding) {
-      found += finding.what.find("restore refuses") != std::string::npos ? 1 : 0;
+      found += finding.what.find("cannot be restored") != std::string::npos ? 1 : 0;
     };
     EXPECT_TRUE(check_data(files_, "/backup", options).is_ok());
     return found;
   }
 
-  std::string path_of_damage(std::uint64_t seed) {
+  std::string nth_backup_file(std::uint64_t seed) {
     const auto manifest = read_backup_manifest(files_, "/backup");
     return "/backup/" + manifest->files[seed % manifest->files.size()].path;
   }
@@ -41,13 +41,13 @@ class OfflineBackup : public ::testing::Test {
   SystemClock clock_;
 };
 
-TEST_F(OfflineBackup, HoldsWhatTheNodeHeld) {
-  const auto made = make();
-  ASSERT_TRUE(made.is_ok()) << made.status().to_string();
+TEST_F(OfflineBackup, RestoresEveryMessage) {
+  const auto backup = take_backup();
+  ASSERT_TRUE(backup.is_ok()) << backup.status().to_string();
   EXPECT_EQ(problems(), 0u);
-  EXPECT_EQ(made->identity, (Identity{"c", "n", ModelNode::kShards}));
-  EXPECT_FALSE(made->online);
-  const auto restored = bring_back();
+  EXPECT_EQ(backup->identity, (Identity{"c", "n", ModelNode::kShards}));
+  EXPECT_FALSE(backup->online);
+  const auto restored = restore_backup();
   ASSERT_TRUE(restored.is_ok()) << restored.status().to_string();
   ModelNode node(files_, 4096, {}, "/restored");
   ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
@@ -56,31 +56,31 @@ TEST_F(OfflineBackup, HoldsWhatTheNodeHeld) {
   EXPECT_EQ(workload_.difference(original), "");
 }
 
-TEST_F(OfflineBackup, RefusesWhileANodeRunsAndSaysWhatToDo) {
+TEST_F(OfflineBackup, SuggestsAnOnlineBackupWhileTheNodeRuns) {
   ModelNode node(files_);
-  const auto made = make();
-  ASSERT_FALSE(made.is_ok());
-  EXPECT_EQ(made.status().code(), Code::kInvalidConfig);
-  EXPECT_NE(made.status().message().find("--online"), std::string::npos);
+  const auto backup = take_backup();
+  ASSERT_FALSE(backup.is_ok());
+  EXPECT_EQ(backup.status().code(), Code::kInvalidConfig);
+  EXPECT_NE(backup.status().message().find("--online"), std::string::npos);
   EXPECT_FALSE(files_.exists("/backup"));
 }
 
-TEST_F(OfflineBackup, IsNotRepairedInItsPlace) {
-  ASSERT_TRUE(make().is_ok());
+TEST_F(OfflineBackup, CannotBeRepairedInPlace) {
+  ASSERT_TRUE(take_backup().is_ok());
   const auto repaired = repair_data(files_, "/backup", {});
   EXPECT_EQ(repaired.status().code(), Code::kInvalidConfig);
   EXPECT_NE(repaired.status().message().find("segue restore"), std::string::npos);
-  EXPECT_TRUE(bring_back().is_ok());
+  EXPECT_TRUE(restore_backup().is_ok());
 }
 
-TEST_F(OfflineBackup, RefusesDirectoriesThatAreInUseForSomethingElse) {
+TEST_F(OfflineBackup, RejectsNonEmptyAndNestedDirectories) {
   ASSERT_TRUE(files_.make_directories("/backup"));
   ASSERT_TRUE(files_.open("/backup/mine", OpenMode::kReadWrite).is_ok());
-  EXPECT_EQ(make().status().code(), Code::kInvalidConfig);
+  EXPECT_EQ(take_backup().status().code(), Code::kInvalidConfig);
   EXPECT_TRUE(files_.exists("/backup/mine"));
   ASSERT_TRUE(files_.remove("/backup/mine"));
-  ASSERT_TRUE(make().is_ok());
-  EXPECT_EQ(make().status().code(), Code::kInvalidConfig);
+  ASSERT_TRUE(take_backup().is_ok());
+  EXPECT_EQ(take_backup().status().code(), Code::kInvalidConfig);
   EXPECT_EQ(restore(files_, "/backup", "/data", {}).status().code(), Code::kInvalidConfig);
   EXPECT_EQ(restore(files_, "/backup", "/backup/x", {}).status().code(), Code::kInvalidConfig);
   EXPECT_EQ(restore(files_, "/backup", "/data/x", {}).status().code(), Code::kInvalidConfig);
@@ -89,12 +89,12 @@ TEST_F(OfflineBackup, RefusesDirectoriesThatAreInUseForSomethingElse) {
 }
 
 TEST_F(OfflineBackup, RestoresNothingOfADamagedBackup) {
-  ASSERT_TRUE(make().is_ok());
+  ASSERT_TRUE(take_backup().is_ok());
   const std::size_t count = read_backup_manifest(files_, "/backup")->files.size();
-  const MemoryDisk whole = files_.disk();
+  const MemoryDisk original = files_.disk();
   for (std::size_t i = 0; i < count; ++i) {
-    files_.put_back(whole);
-    const std::string path = path_of_damage(i);
+    files_.put_back(original);
+    const std::string path = nth_backup_file(i);
     {
       auto file = files_.open(path, OpenMode::kReadWrite);
       const std::uint64_t size = *(*file)->size();
@@ -102,10 +102,10 @@ TEST_F(OfflineBackup, RestoresNothingOfADamagedBackup) {
       char byte = 0;
       ASSERT_TRUE((*file)->read(i % size, &byte, 1).is_ok());
       byte = static_cast<char>(byte ^ 0x10);
-      const std::string_view piece(&byte, 1);
-      ASSERT_TRUE((*file)->write(i % size, std::span(&piece, 1)));
+      const std::string_view bytes(&byte, 1);
+      ASSERT_TRUE((*file)->write(i % size, std::span(&bytes, 1)));
     }
-    const auto restored = bring_back();
+    const auto restored = restore_backup();
     ASSERT_FALSE(restored.is_ok()) << path;
     EXPECT_EQ(restored.status().code(), Code::kCorruption);
     EXPECT_NE(restored.status().message().find(path), std::string::npos);
@@ -114,7 +114,7 @@ TEST_F(OfflineBackup, RestoresNothingOfADamagedBackup) {
 
     ASSERT_TRUE(files_.remove(path));
     EXPECT_GT(problems(), 0u) << path;
-    EXPECT_EQ(bring_back().status().code(), Code::kCorruption);
+    EXPECT_EQ(restore_backup().status().code(), Code::kCorruption);
     EXPECT_FALSE(files_.exists("/restored"));
   }
 }
@@ -125,20 +125,20 @@ TEST_F(OfflineBackup, LeavesNothingWhenAnyCallFails) {
     files_.put_back(before);
     files_.clear_faults();
     files_.fail_call(nth, nth % 2 == 0 ? Code::kIoError : Code::kNoSpace);
-    if (make().is_ok()) break;
+    if (take_backup().is_ok()) break;
     files_.clear_faults();
-    EXPECT_FALSE(files_.exists("/backup/manifest") && bring_back().status().is_ok() == false)
+    EXPECT_FALSE(files_.exists("/backup/manifest") && restore_backup().status().is_ok() == false)
         << nth;
   }
   files_.put_back(before);
   files_.clear_faults();
-  ASSERT_TRUE(make().is_ok());
-  const MemoryDisk made = files_.disk();
+  ASSERT_TRUE(take_backup().is_ok());
+  const MemoryDisk backup = files_.disk();
   for (std::uint64_t nth = 1;; nth += 3) {
-    files_.put_back(made);
+    files_.put_back(backup);
     files_.clear_faults();
     files_.fail_call(nth, nth % 2 == 0 ? Code::kIoError : Code::kNoSpace);
-    if (bring_back().is_ok()) break;
+    if (restore_backup().is_ok()) break;
     files_.clear_faults();
     EXPECT_FALSE(files_.exists("/restored/identity")) << nth;
   }
@@ -146,9 +146,9 @@ TEST_F(OfflineBackup, LeavesNothingWhenAnyCallFails) {
 
 TEST_F(OfflineBackup, CanBeInterrupted) {
   int calls = 0;
-  const auto made = back_up(files_, clock_, "/data", "/backup",
-                            [&](std::uint64_t, std::uint64_t) { return ++calls < 3; });
-  EXPECT_EQ(made.status().code(), Code::kConnectionForced);
+  const auto backup = back_up(files_, clock_, "/data", "/backup",
+                              [&](std::uint64_t, std::uint64_t) { return ++calls < 3; });
+  EXPECT_EQ(backup.status().code(), Code::kConnectionForced);
   EXPECT_EQ(calls, 3);
   EXPECT_FALSE(files_.exists("/backup"));
 }

@@ -23,15 +23,15 @@ BackupOptions fast(const std::string& target = "/backup") {
   return {target, 0, 1ull << 40};
 }
 
-/// The background gets no, one or two steps between two looks.
+/// Lets the background executor run zero to two steps per poll.
 std::function<int()> few_steps(std::uint64_t seed) {
   return [random = std::make_shared<SeededRandom>(seed)] {
     return static_cast<int>(random->below(3));
   };
 }
 
-/// Runs until the backup has ended; every state that the node was in meanwhile.
-std::vector<Model> run_until_made(Workload& workload, ModelNode& node) {
+/// Runs the workload until the backup ends. Returns every state that the node passed through.
+std::vector<Model> run_until_finished(Workload& workload, ModelNode& node) {
   std::vector<Model> states{workload.model()};
   for (int i = 0; i < 3000 && !node.dead(); ++i) {
     if (node.disk().backup().stage != BackupState::Stage::kRunning) break;
@@ -41,18 +41,18 @@ std::vector<Model> run_until_made(Workload& workload, ModelNode& node) {
   return states;
 }
 
-void expect_backup_is_one_of_its_moments(std::uint64_t seed, Workload::Kind kind) {
+void expect_point_in_time_backup(std::uint64_t seed, Workload::Kind kind) {
   FaultyFileSystem files;
   Workload workload(seed, kind);
   ModelNode node(files, 4096, few_steps(seed));
   ASSERT_TRUE(node.opened().is_ok());
   workload.run(node, 60);
   ASSERT_TRUE(node.disk().begin_backup(fast()));
-  const std::vector<Model> states = run_until_made(workload, node);
+  const std::vector<Model> states = run_until_finished(workload, node);
   ASSERT_FALSE(node.dead());
-  const BackupState made = node.disk().backup();
-  ASSERT_EQ(made.stage, BackupState::Stage::kDone) << seed << ": " << made.failure.to_string();
-  EXPECT_EQ(made.copied_bytes, read_backup_manifest(files, "/backup")->bytes());
+  const BackupState backup = node.disk().backup();
+  ASSERT_EQ(backup.stage, BackupState::Stage::kDone) << seed << ": " << backup.failure.to_string();
+  EXPECT_EQ(backup.copied_bytes, read_backup_manifest(files, "/backup")->bytes());
   EXPECT_FALSE(files.exists("/data/" + std::string(kBackupLinksName)));
   workload.run(node, 40);
   ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
@@ -70,22 +70,22 @@ void expect_backup_is_one_of_its_moments(std::uint64_t seed, Workload::Kind kind
   EXPECT_TRUE(copy.losses().empty()) << "seed " << seed;
 }
 
-TEST(OnlineBackup, IsTheNodeAtOneMomentWhileItWasMade) {
+TEST(OnlineBackup, IsAPointInTimeSnapshot) {
   for (std::uint64_t seed = 1; seed <= seeds(60); ++seed) {
-    expect_backup_is_one_of_its_moments(seed, Workload::Kind::kMixed);
+    expect_point_in_time_backup(seed, Workload::Kind::kMixed);
     ASSERT_FALSE(HasFailure());
   }
 }
 
-TEST(OnlineBackup, IsTheNodeAtOneMomentWhileGarbageIsCollected) {
+TEST(OnlineBackup, IsAPointInTimeSnapshotDuringGarbageCollection) {
   for (std::uint64_t seed = 1; seed <= seeds(60); ++seed) {
-    expect_backup_is_one_of_its_moments(seed, Workload::Kind::kGarbage);
+    expect_point_in_time_backup(seed, Workload::Kind::kGarbage);
     ASSERT_FALSE(HasFailure());
   }
 }
 
-/// What is stored after the backup's moment may stand in a block that belongs to it.
-TEST(OnlineBackup, HasNothingThatWasStoredAfterItsMoment) {
+/// Messages flushed after the snapshot can share a disk block with messages in the backup.
+TEST(OnlineBackup, ExcludesMessagesFlushedAfterTheSnapshot) {
   FaultyFileSystem files;
   ModelNode node(files, 1 << 20, [] { return 1; });
   ASSERT_TRUE(node.run(1, "E 1 1 5"));
@@ -111,7 +111,7 @@ TEST(OnlineBackup, HasNothingThatWasStoredAfterItsMoment) {
   EXPECT_EQ(checked.totals.problems, 0u) << checked.text();
 }
 
-TEST(OnlineBackup, LosesNothingAndLeavesNoStrayFilesWhenThePowerGoesAtAnyCall) {
+TEST(OnlineBackup, SurvivesPowerLossAtAnySystemCall) {
   for (std::uint64_t seed = 1; seed <= seeds(2); ++seed) {
     for (std::uint64_t nth = 1;; nth += 1 + seed % 2) {
       FaultyFileSystem files;
@@ -122,8 +122,7 @@ TEST(OnlineBackup, LosesNothingAndLeavesNoStrayFilesWhenThePowerGoesAtAnyCall) {
         workload.run(node, 30);
         files.halt_at(nth);
         ASSERT_TRUE(node.disk().begin_backup(fast()));
-        // A disk that is gone may not be stored to any more, as the model does not keep the order
-        // then.
+        // Stop once the disk has halted, because the model cannot keep flushes in order then.
         while (node.disk().backup().stage == BackupState::Stage::kRunning && !node.dead() &&
                !files.halted()) {
           workload.run(node, 1);
@@ -135,7 +134,7 @@ TEST(OnlineBackup, LosesNothingAndLeavesNoStrayFilesWhenThePowerGoesAtAnyCall) {
       ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
       ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " call " << nth;
       EXPECT_FALSE(files.exists("/data/" + std::string(kBackupLinksName)));
-      // What is there is a backup, or does not look like one.
+      // The target is either a complete backup or has no manifest.
       const auto restored = restore(files, "/backup", "/restored", {});
       if (!files.exists("/backup/manifest")) {
         EXPECT_FALSE(restored.is_ok());
@@ -146,7 +145,7 @@ TEST(OnlineBackup, LosesNothingAndLeavesNoStrayFilesWhenThePowerGoesAtAnyCall) {
   }
 }
 
-TEST(OnlineBackup, LeavesNothingOfItselfWhenACallFailsAndTheNodeUnharmed) {
+TEST(OnlineBackup, CleansUpAfterAFailureWithoutAffectingTheNode) {
   for (const Code code : {Code::kIoError, Code::kNoSpace}) {
     for (std::uint64_t times = 1;; ++times) {
       FaultyFileSystem files;
@@ -161,7 +160,7 @@ TEST(OnlineBackup, LeavesNothingOfItselfWhenACallFailsAndTheNodeUnharmed) {
                                    : "/backup/iden",
                       kinds, code, 1);
       ASSERT_TRUE(node.disk().begin_backup(fast()));
-      run_until_made(workload, node);
+      run_until_finished(workload, node);
       ASSERT_FALSE(node.dead());
       EXPECT_EQ(node.disk().backup().stage, BackupState::Stage::kFailed) << times;
       EXPECT_EQ(node.disk().backup().failure.code(), code);
@@ -169,16 +168,16 @@ TEST(OnlineBackup, LeavesNothingOfItselfWhenACallFailsAndTheNodeUnharmed) {
       EXPECT_FALSE(files.exists("/data/" + std::string(kBackupLinksName)));
       workload.run(node, 40);
       ASSERT_EQ(workload.difference(node), "");
-      // And the next one is made.
+      // The next backup succeeds.
       ASSERT_TRUE(node.disk().begin_backup(fast()));
-      run_until_made(workload, node);
+      run_until_finished(workload, node);
       EXPECT_EQ(node.disk().backup().stage, BackupState::Stage::kDone);
       if (times == 3) break;
     }
   }
 }
 
-TEST(OnlineBackup, RefusesWhatCannotBe) {
+TEST(OnlineBackup, RejectsInvalidTargets) {
   FaultyFileSystem files;
   Workload workload(1);
   ModelNode node(files);
@@ -190,15 +189,15 @@ TEST(OnlineBackup, RefusesWhatCannotBe) {
   ASSERT_TRUE(files.open("/full/mine", OpenMode::kReadWrite).is_ok());
   ASSERT_TRUE(node.disk().begin_backup(fast("/full/")));
   EXPECT_EQ(node.disk().begin_backup(fast()).code(), Code::kPreconditionFailed);
-  run_until_made(workload, node);
+  run_until_finished(workload, node);
   EXPECT_EQ(node.disk().backup().failure.code(), Code::kInvalidConfig);
   EXPECT_TRUE(files.exists("/full/mine"));
 
-  // Another node's directory, and what is in it.
+  // A target inside another node's data directory is rejected.
   ASSERT_TRUE(files.make_directories("/other"));
   ASSERT_TRUE(files.open("/other/identity", OpenMode::kReadWrite).is_ok());
   ASSERT_TRUE(node.disk().begin_backup(fast("/other/shards/backup")));
-  run_until_made(workload, node);
+  run_until_finished(workload, node);
   EXPECT_EQ(node.disk().backup().failure.code(), Code::kInvalidConfig);
   EXPECT_FALSE(files.exists("/other/shards"));
 
@@ -211,31 +210,31 @@ TEST(OnlineBackup, RefusesWhatCannotBe) {
   }
   below.target = "/backups/monday";
   ASSERT_TRUE(node.disk().begin_backup(below));
-  run_until_made(workload, node);
+  run_until_finished(workload, node);
   EXPECT_EQ(node.disk().backup().stage, BackupState::Stage::kDone);
 
-  // Directories above it that were made for it go with it; not those that somebody else needs.
+  // Cancelling removes the parent directories that the backup created, but no others.
   ASSERT_TRUE(files.make_directories("/there"));
   for (const char* const target : {"/there/new/all/n1", "/there/n1"}) {
     ASSERT_TRUE(node.disk().begin_backup(fast(target)));
     node.disk().cancel_backup();
-    run_until_made(workload, node);
+    run_until_finished(workload, node);
     EXPECT_EQ(node.disk().backup().stage, BackupState::Stage::kFailed);
     EXPECT_TRUE(files.exists("/there"));
     EXPECT_TRUE(files.list("/there")->empty()) << target;
   }
 
-  BackupOptions much = fast();
-  much.keep_free = *files.free_bytes("/") - 1000;
-  ASSERT_TRUE(node.disk().begin_backup(much));
-  run_until_made(workload, node);
+  BackupOptions too_large = fast();
+  too_large.keep_free = *files.free_bytes("/") - 1000;
+  ASSERT_TRUE(node.disk().begin_backup(too_large));
+  run_until_finished(workload, node);
   EXPECT_EQ(node.disk().backup().failure.code(), Code::kNoSpace);
-  EXPECT_NE(node.disk().backup().failure.message().find("are to stay free"), std::string::npos);
+  EXPECT_NE(node.disk().backup().failure.message().find("must stay free"), std::string::npos);
   EXPECT_FALSE(files.exists("/backup"));
   EXPECT_EQ(workload.difference(node), "");
 }
 
-TEST(OnlineBackup, MayBeNamedThroughALinkThatLeadsToWhereItMayBe) {
+TEST(OnlineBackup, AcceptsASymlinkIntoTheAllowedDirectory) {
   namespace fs = std::filesystem;
   const TempDir temporary;
   const std::string& directory = temporary.path();
@@ -243,14 +242,14 @@ TEST(OnlineBackup, MayBeNamedThroughALinkThatLeadsToWhereItMayBe) {
   fs::create_directories(directory + "/elsewhere");
   fs::create_directory_symlink(directory + "/real/backups", directory + "/link");
   fs::create_directory_symlink(directory + "/elsewhere", directory + "/other");
-  FaultyFileSystem files;  // knows nothing of these: only the paths are looked at
+  FaultyFileSystem files;  // only the path check uses the real directories
   ModelNode node(files);
   Workload workload(1);
   const auto begun = [&](const std::string& target, const std::string& allowed) {
     BackupOptions options = fast(directory + target);
     options.allowed_below = directory + allowed;
     const bool is_ok = node.disk().begin_backup(options).is_ok();
-    run_until_made(workload, node);
+    run_until_finished(workload, node);
     return is_ok;
   };
   EXPECT_TRUE(begun("/link/monday", "/real/backups"));
@@ -267,7 +266,7 @@ TEST(OnlineBackup, EndsWhenItIsCancelledOrTheNodeStops) {
   workload.run(node, 60);
   ASSERT_TRUE(node.disk().begin_backup(fast()));
   node.disk().cancel_backup();
-  run_until_made(workload, node);
+  run_until_finished(workload, node);
   EXPECT_EQ(node.disk().backup().stage, BackupState::Stage::kFailed);
   EXPECT_FALSE(files.exists("/backup"));
   ASSERT_TRUE(node.disk().begin_backup(fast()));

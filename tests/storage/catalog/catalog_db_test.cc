@@ -46,7 +46,7 @@ v1::QueueDefinition queue_of(std::uint64_t id, const std::string& name) {
   return queue;
 }
 
-/// One of everything, with names that are awkward.
+/// Returns an entry with every kind of object, using names that need SQL escaping.
 v1::CatalogEntry everything() {
   v1::CatalogEntry entry = entry_of(5);
   auto* created = entry.add_changes()->mutable_cluster_created();
@@ -107,7 +107,7 @@ TEST_F(CatalogDbTest, BeginsEmpty) {
   EXPECT_EQ(catalog->load()->changes_size(), 0);
 }
 
-TEST_F(CatalogDbTest, GivesEverythingBackAfterReopening) {
+TEST_F(CatalogDbTest, LoadsEverythingAfterReopening) {
   const v1::CatalogEntry entry = everything();
   ASSERT_TRUE(open()->apply(std::span(&entry, 1)).is_ok());
   auto catalog = open();
@@ -117,7 +117,7 @@ TEST_F(CatalogDbTest, GivesEverythingBackAfterReopening) {
   EXPECT_EQ(loaded->DebugString(), entry.DebugString());
 }
 
-TEST_F(CatalogDbTest, DeletesAndRemembersTheNumbersThatWereUsed) {
+TEST_F(CatalogDbTest, RemembersUsedIdsAfterDeletion) {
   std::vector<v1::CatalogEntry> entries;
   entries.push_back(entry_of(1));
   *entries[0].add_changes()->mutable_queue_created() = queue_of(9, "q");
@@ -185,7 +185,7 @@ TEST_F(CatalogDbTest, UsersAndPermissionsAreReplacedAndDeleted) {
   EXPECT_EQ(none.users().count(), 0u);
 }
 
-/// Makes the file, of cluster "c" with 2 shards at index 5 with queue 7, one of an older version.
+/// Downgrades the schema to `version`. Requires cluster "c" with 2 shards, index 5 and queue 7.
 void make_older(const std::string& path, int version) {
   std::string row;
   append_le(row, std::uint64_t{1});
@@ -206,14 +206,14 @@ void make_older(const std::string& path, int version) {
 
 class OlderCatalogDbTest : public CatalogDbTest, public ::testing::WithParamInterface<int> {};
 
-TEST_P(OlderCatalogDbTest, IsTakenAndBecomesOneOfTheNewest) {
+TEST_P(OlderCatalogDbTest, IsReadAndUpgraded) {
   v1::CatalogEntry entry = entry_of(5);
   entry.add_changes()->mutable_cluster_created()->set_cluster("c");
   entry.mutable_changes(0)->mutable_cluster_created()->set_shard_count(2);
   *entry.add_changes()->mutable_queue_created() = queue_of(7, "q");
   ASSERT_TRUE(open()->apply(std::span(&entry, 1)).is_ok());
   make_older(path(), GetParam());
-  // Who only looks leaves it as it is.
+  // peek() reads the old schema without upgrading it.
   PosixFileSystem files;
   const auto peeked = CatalogDb::peek(files, path());
   ASSERT_TRUE(peeked.is_ok()) << peeked.status().to_string();
@@ -230,7 +230,7 @@ TEST_P(OlderCatalogDbTest, IsTakenAndBecomesOneOfTheNewest) {
 
 INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3));
 
-TEST_F(CatalogDbTest, LeavesOutWhatWasAppliedBefore) {
+TEST_F(CatalogDbTest, SkipsEntriesThatWereAlreadyApplied) {
   auto catalog = open();
   const v1::CatalogEntry entry = everything();
   ASSERT_TRUE(catalog->apply(std::span(&entry, 1)).is_ok());
@@ -240,7 +240,7 @@ TEST_F(CatalogDbTest, LeavesOutWhatWasAppliedBefore) {
   EXPECT_EQ(catalog->load()->DebugString(), entry.DebugString());
 }
 
-TEST_F(CatalogDbTest, AQueueDeclaredAgainTakesThePlaceOfItsNamesake) {
+TEST_F(CatalogDbTest, RedeclaredQueueReplacesTheOldRow) {
   std::vector<v1::CatalogEntry> entries{entry_of(1), entry_of(2)};
   *entries[0].add_changes()->mutable_queue_created() = queue_of(1, "q");
   *entries[1].add_changes()->mutable_queue_created() = queue_of(2, "q");
@@ -268,14 +268,14 @@ TEST_F(CatalogDbTest, ReplacesAllByASnapshot) {
   EXPECT_EQ(again.snapshot()[0].DebugString(), before.DebugString());
 }
 
-TEST_F(CatalogDbTest, RefusesWhatIsNoCatalog) {
+TEST_F(CatalogDbTest, RejectsAFileThatIsNotACatalog) {
   { std::ofstream(path()) << std::string(5000, 'x'); }
   const auto catalog = CatalogDb::open(path());
   EXPECT_EQ(catalog.status().code(), Code::kCorruption);
   EXPECT_NE(catalog.status().message().find(path()), std::string::npos);
 }
 
-TEST_F(CatalogDbTest, NoFlippedBitGivesAnotherCatalog) {
+TEST_F(CatalogDbTest, NeverLoadsWrongDataAfterAFlippedBit) {
   const v1::CatalogEntry entry = everything();
   ASSERT_TRUE(open()->apply(std::span(&entry, 1)).is_ok());
   std::string image;
@@ -285,7 +285,7 @@ TEST_F(CatalogDbTest, NoFlippedBitGivesAnotherCatalog) {
   }
   ASSERT_GT(image.size(), 8192u);
   std::size_t refused = 0;
-  // A prime step: every kind of place, in reasonable time.
+  // A prime stride samples all parts of a page without testing every bit.
   for (std::size_t bit = 0; bit < image.size() * 8; bit += 509) {
     std::string damaged = image;
     damaged[bit / 8] = static_cast<char>(damaged[bit / 8] ^ (1 << (bit % 8)));

@@ -1,4 +1,4 @@
-// A catalog that is read without being opened, whole and damaged.
+// Tests reading intact and corrupt catalog files without letting SQLite open them.
 
 #include "storage/catalog/catalog_image.h"
 
@@ -18,7 +18,7 @@ namespace {
 
 constexpr const char* kPath = "/data/catalog.db";
 
-/// A catalog's files as a killed process leaves them: the newest entries are in SQLite's log only.
+/// Provides the catalog files of a killed process, with the newest entries only in SQLite's WAL.
 class CatalogImageTest : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -28,9 +28,9 @@ class CatalogImageTest : public ::testing::Test {
     for (std::uint64_t index = 31; index <= 34; ++index) {
       ASSERT_TRUE(catalog->apply(entries(index, index)).is_ok());
     }
-    whole_ = catalog->load()->SerializeAsString();
-    take(path, kPath);
-    take(path + "-wal", std::string(kPath) + "-wal");
+    expected_ = catalog->load()->SerializeAsString();
+    copy_in(path, kPath);
+    copy_in(path + "-wal", std::string(kPath) + "-wal");
   }
 
   static std::vector<v1::CatalogEntry> entries(std::uint64_t first, std::uint64_t last) {
@@ -46,7 +46,7 @@ class CatalogImageTest : public ::testing::Test {
     }
     return all;
   }
-  void take(const std::string& from, const std::string& to) {
+  void copy_in(const std::string& from, const std::string& to) {
     PosixFileSystem posix;
     auto file = posix.open(from, OpenMode::kRead).value();
     std::string bytes(static_cast<std::size_t>(file->size().value()), '\0');
@@ -54,7 +54,7 @@ class CatalogImageTest : public ::testing::Test {
     ASSERT_GT(bytes.size(), 0u);
     files_.set_content(to, bytes);
   }
-  /// The content; nothing if it is refused, or a part of the log is left out.
+  /// Returns the serialized catalog, or nothing if it is corrupt or its WAL has a torn tail.
   std::optional<std::string> load() {
     const auto image = read_catalog_image(files_, kPath);
     if (!image.is_ok() || image->torn_at) return {};
@@ -67,11 +67,11 @@ class CatalogImageTest : public ::testing::Test {
 
   FaultyFileSystem files_;
   const TempDir directory_;
-  std::string whole_;
+  std::string expected_;
 };
 
-TEST_F(CatalogImageTest, HoldsWhatFileAndLogHoldTogether) {
-  EXPECT_EQ(load(), whole_);
+TEST_F(CatalogImageTest, MergesTheDatabaseWithItsWal) {
+  EXPECT_EQ(load(), expected_);
 }
 
 TEST_F(CatalogImageTest, AFlippedBitIsFoundOrChangesNothing) {
@@ -84,13 +84,13 @@ TEST_F(CatalogImageTest, AFlippedBitIsFoundOrChangesNothing) {
       const auto content = load();
       files_.flip_bit(path, bit);
       found += !content;
-      ASSERT_TRUE(!content || *content == whole_) << path << " bit " << bit;
+      ASSERT_TRUE(!content || *content == expected_) << path << " bit " << bit;
     }
   }
   EXPECT_GT(found, 500u);
 }
 
-TEST_F(CatalogImageTest, DamageInFrontOfALaterTransactionIsCorruptionAndInTheLastOneATornEnd) {
+TEST_F(CatalogImageTest, DistinguishesCorruptionFromATornTail) {
   const std::string log = std::string(kPath) + "-wal";
   const std::uint64_t size = files_.content(log).size();
   files_.flip_bit(log, 100 * 8);  // in the first page
@@ -107,13 +107,13 @@ TEST_F(CatalogImageTest, DamageInFrontOfALaterTransactionIsCorruptionAndInTheLas
 TEST_F(CatalogImageTest, AnEmptyFileBesideALogIsCorruption) {
   files_.set_content(kPath, "");
   for (const DamagedCatalogLog damaged :
-       {DamagedCatalogLog::kTakeForEnd, DamagedCatalogLog::kRefuse}) {
+       {DamagedCatalogLog::kTreatAsEnd, DamagedCatalogLog::kRefuse}) {
     const auto image = read_catalog_image(files_, kPath, damaged);
     ASSERT_FALSE(image.is_ok());
     EXPECT_EQ(image.status().code(), Code::kCorruption);
     EXPECT_NE(image.status().message().find("catalog.db-wal"), std::string::npos);
   }
-  // A start looks before SQLite does, which would remove the log.
+  // Startup uses peek() first, because SQLite would delete the WAL of an empty database.
   EXPECT_EQ(CatalogDb::peek(files_, kPath).status().code(), Code::kCorruption);
 }
 

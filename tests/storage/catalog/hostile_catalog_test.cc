@@ -1,5 +1,5 @@
-// Check and repair of a directory whose catalog.db may hold anything: what is wrong is told, and
-// nothing else happens.
+// Runs check and repair on arbitrarily corrupted catalog.db files. Both must report the damage
+// without crashing.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -19,7 +19,7 @@ namespace {
 
 constexpr const char* kCatalog = "/data/catalog.db";
 
-/// The bytes of a catalog with some of everything.
+/// Returns the bytes of a catalog with 20 queues.
 std::string catalog_bytes() {
   const TempDir temporary;
   const std::string& directory = temporary.path();
@@ -46,12 +46,12 @@ std::string catalog_bytes() {
 }
 
 struct HostileCatalog : testing::Test {
-  HostileCatalog() : disk(WorkedDisk::End::kStopped), whole(catalog_bytes()) {
-    disk.files.set_content(kCatalog, whole);
+  HostileCatalog() : disk(WorkedDisk::End::kStopped), original(catalog_bytes()) {
+    disk.files.set_content(kCatalog, original);
     image = disk.files.image();
   }
-  /// Whether the catalog is told to be damaged; the repair moves it away then.
-  bool is_told(const std::string& bytes, const std::string& what) {
+  /// Returns true if the check reports `bytes` as damaged, and expects the repair to agree.
+  bool is_reported(const std::string& bytes, const std::string& what) {
     disk.files.restore(image);
     disk.files.set_content(kCatalog, bytes);
     const Checked found = check(disk.files, "/data", true);
@@ -59,7 +59,7 @@ struct HostileCatalog : testing::Test {
     const bool damaged = found.text().find("problem: catalog.db") != std::string::npos;
     const Repaired done = repair(disk.files);
     EXPECT_TRUE(done.status.is_ok()) << what << done.status.to_string();
-    if (done.totals.unresolved > 0) {  // it may be a newer program's
+    if (done.totals.unresolved > 0) {  // the damage looks like a newer format
       EXPECT_THAT(done.text, testing::HasSubstr("has format version")) << what;
       EXPECT_TRUE(damaged) << what;
       return true;
@@ -71,49 +71,49 @@ struct HostileCatalog : testing::Test {
   }
 
   WorkedDisk disk;
-  std::string whole;
+  std::string original;
   MemoryDisk::Image image;
 };
 
-TEST_F(HostileCatalog, AChangedNameOfAColumnIsDamage) {
-  EXPECT_FALSE(is_told(whole, "whole"));
+TEST_F(HostileCatalog, DetectsACorruptSchema) {
+  EXPECT_FALSE(is_reported(original, "whole"));
   for (const char* const name : {"auto_delete", "checksum", "CREATE TABLE", "queues"}) {
-    const std::size_t at = whole.find(name);
+    const std::size_t at = original.find(name);
     ASSERT_NE(at, std::string::npos) << name;
-    std::string changed = whole;
+    std::string changed = original;
     changed[at + 1] ^= 0x04;
-    EXPECT_TRUE(is_told(changed, name)) << name;
+    EXPECT_TRUE(is_reported(changed, name)) << name;
   }
 }
 
-TEST_F(HostileCatalog, AnyFlippedBitIsToldOrMeansNothing) {
+TEST_F(HostileCatalog, EveryFlippedBitIsReportedOrHarmless) {
   SeededRandom random(5);
-  std::size_t told = 0;
+  std::size_t reported = 0;
   constexpr std::size_t kPage = 4096;
   for (int i = 0; i < 1'500; ++i) {
-    // The schema stands in the first page.
-    const std::size_t bytes = i % 2 == 0 ? kPage : whole.size();
+    // The schema is stored in the first page.
+    const std::size_t bytes = i % 2 == 0 ? kPage : original.size();
     const std::uint64_t bit = random.below(8 * bytes);
-    std::string changed = whole;
+    std::string changed = original;
     changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << (bit % 8)));
-    told += is_told(changed, "bit " + std::to_string(bit) + ": ");
+    reported += is_reported(changed, "bit " + std::to_string(bit) + ": ");
     if (HasFailure()) break;
   }
-  EXPECT_GT(told, 100u);
+  EXPECT_GT(reported, 100u);
 }
 
-TEST_F(HostileCatalog, AnythingElseIsTold) {
+TEST_F(HostileCatalog, HandlesTruncatedAndRandomContents) {
   SeededRandom random(6);
   for (int i = 0; i < 60; ++i) {
-    std::string changed = whole.substr(0, random.below(whole.size()));
+    std::string changed = original.substr(0, random.below(original.size()));
     for (int k = 0; k < 30 && !changed.empty(); ++k) {
       changed[random.below(changed.size())] = static_cast<char>(random.below(256));
     }
-    (void)is_told(changed, "case " + std::to_string(i) + ": ");
+    (void)is_reported(changed, "case " + std::to_string(i) + ": ");
     if (HasFailure()) break;
   }
-  for (const std::string& bytes : {std::string("x"), std::string(100, 'x'), whole + whole}) {
-    (void)is_told(bytes, std::to_string(bytes.size()) + " bytes: ");
+  for (const std::string& bytes : {std::string("x"), std::string(100, 'x'), original + original}) {
+    (void)is_reported(bytes, std::to_string(bytes.size()) + " bytes: ");
   }
 }
 

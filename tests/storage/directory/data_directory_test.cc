@@ -21,7 +21,7 @@ Status open_status(FaultyFileSystem& files, const Identity& identity) {
   return directory ? Status::ok() : directory.status();
 }
 
-TEST(DataDirectory, IsMadeOnceAndOpenedAgain) {
+TEST(DataDirectory, IsCreatedOnceAndReopened) {
   FaultyFileSystem files;
   {
     auto first = DataDirectory::open(files, "/var/segue/", kMine);
@@ -34,7 +34,7 @@ TEST(DataDirectory, IsMadeOnceAndOpenedAgain) {
   EXPECT_FALSE((*second)->is_new());
 }
 
-TEST(DataDirectory, TellsOfWhichCatalogItsMessagesAre) {
+TEST(DataDirectory, PersistsTheCatalogHistory) {
   FaultyFileSystem files;
   {
     auto directory = DataDirectory::open(files, "/var/segue", kMine);
@@ -48,7 +48,7 @@ TEST(DataDirectory, TellsOfWhichCatalogItsMessagesAre) {
   ASSERT_TRUE(again) << again.status().to_string();
   EXPECT_EQ((*again)->catalog_history(), ~0ull);
   again = Status(Code::kNotFound, "closed");
-  // One of before there was such a number.
+  // A version 1 identity file has no catalog history.
   files.set_content("/var/segue/identity",
                     with_checksum("segue-identity 1\ncluster: orders\nnode: n1\nshards: 32\n"));
   again = DataDirectory::open(files, "/var/segue", kMine);
@@ -66,7 +66,7 @@ TEST(DataDirectory, RefusesASecondProcess) {
               AllOf(HasSubstr("/var/segue"), HasSubstr("in use by another process")));
 }
 
-TEST(DataDirectory, WaitsForAProcessThatIsAboutToBeGone) {
+TEST(DataDirectory, WaitsForTheLockToBeReleased) {
   FaultyFileSystem files;
   files.fail_path("node.lock", FaultyFileSystem::kLock, Code::kResourceLocked, 3);
   EXPECT_EQ(open_status(files, kMine).code(), Code::kInvalidConfig);
@@ -106,7 +106,7 @@ TEST(DataDirectory, RefusesFilesWithoutAnIdentity) {
   EXPECT_THAT(files.paths(), ElementsAre("/var/segue/holiday.jpg"));
 }
 
-TEST(DataDirectory, LeavesNothingInOneThatIsAnothers) {
+TEST(DataDirectory, CreatesNoFileInAnotherNodesDirectory) {
   FaultyFileSystem files;
   ASSERT_TRUE(open_status(files, kMine));
   ASSERT_TRUE(files.remove("/var/segue/node.lock").is_ok());  // as in a backup
@@ -114,13 +114,13 @@ TEST(DataDirectory, LeavesNothingInOneThatIsAnothers) {
   EXPECT_THAT(files.paths(), ElementsAre("/var/segue/identity"));
 }
 
-TEST(DataDirectory, RefusesNamesThatDoNotFitALine) {
+TEST(DataDirectory, RejectsEmptyAndMultilineNames) {
   FaultyFileSystem files;
   EXPECT_EQ(open_status(files, {"a\nb", "n1", 1}).code(), Code::kInvalidConfig);
   EXPECT_EQ(open_status(files, {"a", "", 1}).code(), Code::kInvalidConfig);
 }
 
-TEST(DataDirectory, NoFlippedBitOrCutIsTakenForAnIdentity) {
+TEST(DataDirectory, DetectsEveryFlippedBitAndTruncation) {
   FaultyFileSystem files;
   ASSERT_TRUE(open_status(files, kMine));
   const std::string path = "/var/segue/identity";
@@ -136,7 +136,7 @@ TEST(DataDirectory, NoFlippedBitOrCutIsTakenForAnIdentity) {
   }
 }
 
-TEST(DataDirectory, AStartCutShortAnywhereCanBeRepeated) {
+TEST(DataDirectory, RecoversFromACrashDuringCreation) {
   for (std::uint64_t call = 1; call < 40; ++call) {
     for (std::uint64_t seed = 0; seed < 4; ++seed) {
       FaultyFileSystem files;
