@@ -10,17 +10,17 @@
 
 namespace segue::storage {
 
-/// Blocks of an embedded queue in memory, back to back, in order.
+/// A sequence of blocks that share one contiguous buffer.
 struct EmbeddedChunk {
   SharedBytes bytes;
   std::vector<EmbeddedBlock> blocks;
-  bool stored = false;  // the engine has them in its files, or they are settled
+  bool stored = false;  // every block is in a segment file or settled
 
   std::uint64_t first() const { return blocks.front().first; }
   std::uint64_t end() const { return blocks.back().end(); }
 };
 
-/// The chunk's blocks that `wanted(block)` chooses, as messages for the engine.
+/// Converts each block for which `wanted(block)` is true into one storage engine message.
 template <typename Wanted>
 std::vector<MessageRun> runs_of(const EmbeddedChunk& chunk, Wanted wanted) {
   std::vector<MessageRun> runs;
@@ -54,7 +54,7 @@ std::vector<MessageRun> runs_of(const EmbeddedChunk& chunk, Wanted wanted) {
   return runs;
 }
 
-/// What the engine loaded, as chunks. Blocks whose frames are damaged are left out, and named.
+/// Converts loaded engine messages to chunks. Skips malformed blocks and adds them to `damaged`.
 std::vector<EmbeddedChunk> chunks_of(const std::vector<MessageRun>& runs,
                                      std::vector<Sequence>& damaged);
 

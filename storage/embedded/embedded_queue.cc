@@ -1,9 +1,12 @@
 #include "storage/embedded/embedded_queue.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "common/base/check.h"
+#include "common/text/number_format.h"
 
 namespace segue::storage {
 
@@ -16,9 +19,8 @@ std::size_t frame_bytes(const char* at) {
 }
 
 std::string range_text(std::uint64_t first, std::uint64_t count) {
-  return count == 1
-             ? "message " + std::to_string(first)
-             : "messages " + std::to_string(first) + " to " + std::to_string(first + count - 1);
+  return count == 1 ? fmt::format("message {}", first)
+                    : fmt::format("messages {} to {}", first, first + count - 1);
 }
 
 }  // namespace
@@ -36,7 +38,7 @@ EmbeddedQueue::~EmbeddedQueue() = default;
 
 bool EmbeddedQueue::has_room() const {
   return window_.tail_bytes() <= options_.memory_bytes / 4 * 3 &&
-         flight_bytes_ <= options_.memory_bytes / 2;
+         inflight_bytes_ <= options_.memory_bytes / 2;
 }
 
 EmbeddedQueue::Offer EmbeddedQueue::make_room(std::size_t message_bytes) {
@@ -66,7 +68,7 @@ void EmbeddedQueue::seal(bool last) {
 }
 
 std::uint64_t EmbeddedQueue::log_offers_or_undo(bool& will_sync) {
-  // The last chunk's sync does for all of the call's.
+  // Syncing the last chunk also covers the earlier chunks of this call.
   will_sync = !stage_.empty();
   seal(/*last=*/true);
   will_sync = will_sync && unlogged_.empty();
@@ -77,20 +79,20 @@ std::uint64_t EmbeddedQueue::log_offers_or_undo(bool& will_sync) {
     SEGUE_CHECK(window_.end() < end);
     stage_.set_next(window_.end());
   }
-  if (!will_sync) will_sync = log_mark();
+  if (!will_sync) will_sync = log_sync_marker();
   return next - stage_.next();
 }
 
 // ---- polling
 
 EmbeddedQueue::Ready EmbeddedQueue::find_message() {
-  if (trouble_) return Ready::kTrouble;
-  if (!returned_.empty()) return find_returned();
+  if (pending_error_) return Ready::kError;
+  if (!released_.empty()) return find_released();
   for (;;) {
     skip_settled();
     if (at_ != block_end_) return Ready::kMessage;
     if (begin_block()) continue;
-    if (trouble_) return Ready::kTrouble;
+    if (pending_error_) return Ready::kError;
     const Ready end = end_of_head();
     if (end != Ready::kMessage) return end;
   }
@@ -103,12 +105,12 @@ void EmbeddedQueue::skip_settled() {
   next_settled_ = settles_.next_settled(number_);
 }
 
-/// The next block of the window, if there is one and nothing is missing before it.
+/// Advances to the window's next block. Returns false if there is none or an error is pending.
 bool EmbeddedQueue::begin_block() {
   settle_run();
   if (at_ != nullptr) {
     at_ = block_end_ = nullptr;
-    window_.forget_read(settles_);
+    window_.evict_read(settles_);
     if (++unlogged_run_ >= EmbeddedStage::kChunkBytes / EmbeddedStage::kBlockBytes) {
       log_settles();
       needs_pump_ = true;
@@ -120,7 +122,7 @@ bool EmbeddedQueue::begin_block() {
     return false;
   }
   const EmbeddedBlock& block = reading->block;
-  if (block.first > number_) missing(number_, block.first);
+  if (block.first > number_) skip_missing(number_, block.first);
   const SharedBytes& bytes = reading->chunk->bytes;
   if (reading_ != bytes.owner()) reading_ = bytes.owner();
   at_ = bytes.data() + reading->offset;
@@ -128,10 +130,10 @@ bool EmbeddedQueue::begin_block() {
   number_ = block.first;
   settles_.open_block(block);
   next_settled_ = settles_.next_settled(number_);
-  return !trouble_;
+  return !pending_error_;
 }
 
-/// kMessage: there may be one now.
+/// Refills the exhausted head of the window. Returns kMessage if the caller should search again.
 EmbeddedQueue::Ready EmbeddedQueue::end_of_head() {
   if (window_.has_gap()) {
     load_ahead();
@@ -143,61 +145,62 @@ EmbeddedQueue::Ready EmbeddedQueue::end_of_head() {
     return Ready::kMessage;
   }
   if (number_ < stage_.next()) {
-    missing(number_, stage_.next());
+    skip_missing(number_, stage_.next());
     number_ = stage_.next();
-    if (trouble_) return Ready::kTrouble;
+    if (pending_error_) return Ready::kError;
   }
   return Ready::kEmpty;
 }
 
-/// Nobody has messages [first, end). Settled ones are not missed.
-void EmbeddedQueue::missing(std::uint64_t first, std::uint64_t end) {
+/// Skips messages [first, end), which are in neither memory nor segments. Reports unsettled ones as
+/// lost.
+void EmbeddedQueue::skip_missing(std::uint64_t first, std::uint64_t end) {
   const std::uint64_t lost = (end - first) - settles_.count_settled(first, end);
   const auto corrupt = corrupt_.lower_bound(first);
   if (corrupt != corrupt_.end() && *corrupt < end) {
     corrupt_.erase(corrupt, corrupt_.lower_bound(end));
     damaged_ += lost;
     if (lost > 0) {
-      trouble_ = Status(Code::kCorruption, "of " + range_text(first, end - first) + " " +
-                                               std::to_string(lost) +
-                                               " are damaged on the disk and were left out");
-      note_detour();
+      pending_error_ = Status(Code::kCorruption,
+                              fmt::format("skipped {} among {}", counted(lost, "corrupt message"),
+                                          range_text(first, end - first)));
+      update_slow_path();
     }
   }
   if (lost > 0) log_.error("messages_missing", {{"first", first}, {"end", end}, {"lost", lost}});
   settles_.settle_missing(first, end);
 }
 
-EmbeddedQueue::Ready EmbeddedQueue::find_returned() {
+EmbeddedQueue::Ready EmbeddedQueue::find_released() {
   settle_run();
-  if (returned_at_ != nullptr) return Ready::kMessage;
-  const std::uint64_t number = returned_.front().first;
+  if (released_at_ != nullptr) return Ready::kMessage;
+  const std::uint64_t number = released_.front().first;
   const EmbeddedBlock* const block = settles_.block_of(number);
   SEGUE_CHECK(block != nullptr);
   const char* at = nullptr;
   if (const auto found = window_.find(number)) {
-    returned_owner_ = found->chunk->bytes.owner();
+    released_owner_ = found->chunk->bytes.owner();
     at = found->chunk->bytes.data() + found->offset;
   } else if (reloaded_ && reloaded_->first() == block->first) {
-    returned_owner_ = reloaded_->bytes.owner();
+    released_owner_ = reloaded_->bytes.owner();
     at = reloaded_->bytes.data();
   } else {
-    load_returned(block->first);
-    return trouble_ ? Ready::kTrouble : Ready::kWait;
+    load_released(block->first);
+    return pending_error_ ? Ready::kError : Ready::kWait;
   }
   for (std::uint64_t i = block->first; i < number; ++i) at += frame_bytes(at);
-  returned_at_ = at;
+  released_at_ = at;
   return Ready::kMessage;
 }
 
 std::string_view EmbeddedQueue::front() const {
-  const char* const at = returned_at_ != nullptr ? returned_at_ : at_;
+  const char* const at = released_at_ != nullptr ? released_at_ : at_;
   return {at + kFrame, load_le<std::uint32_t>(at)};
 }
 
-void EmbeddedQueue::pop_slowly() {
-  if (returned_at_ != nullptr) {
-    take_returned(/*settle=*/true);
+void EmbeddedQueue::pop_slow_path() {
+  if (released_at_ != nullptr) {
+    take_released(/*settle=*/true);
     return;
   }
   run_begin_ = number_;
@@ -206,7 +209,7 @@ void EmbeddedQueue::pop_slowly() {
 }
 
 PolledBatch EmbeddedQueue::take(std::size_t max, bool settle) {
-  if (returned_at_ != nullptr) return take_returned(settle);
+  if (released_at_ != nullptr) return take_released(settle);
   if (!settle) {
     settle_run();
     max = std::min<std::uint64_t>(max, options_.max_unacked - unacked_);
@@ -224,7 +227,7 @@ PolledBatch EmbeddedQueue::take(std::size_t max, bool settle) {
                      static_cast<std::size_t>(count));
 }
 
-/// Goes on reading up to `max` messages that stand back to back.
+/// Advances over up to `max` messages that are contiguous in memory.
 void EmbeddedQueue::take_run(std::size_t max, const char*& end, std::uint64_t& count) {
   for (;;) {
     const EmbeddedBlock* const block = settles_.block_of(number_);
@@ -245,7 +248,7 @@ void EmbeddedQueue::take_run(std::size_t max, const char*& end, std::uint64_t& c
       return;
     }
     if (count == max) return;
-    // The next block, if it is the same memory's.
+    // Continue into the next block if it directly follows in the same buffer.
     const auto owner = reading_;
     const std::uint64_t run = run_begin_;
     const std::uint64_t number = number_;
@@ -255,13 +258,13 @@ void EmbeddedQueue::take_run(std::size_t max, const char*& end, std::uint64_t& c
   }
 }
 
-PolledBatch EmbeddedQueue::take_returned(bool settle) {
-  const std::uint64_t number = returned_.front().first;
-  const std::string_view framed(returned_at_, frame_bytes(returned_at_));
-  PolledBatch batch(returned_owner_, framed, number, 1);
-  returned_.remove({number, number});
-  returned_at_ = nullptr;
-  note_detour();
+PolledBatch EmbeddedQueue::take_released(bool settle) {
+  const std::uint64_t number = released_.front().first;
+  const std::string_view framed(released_at_, frame_bytes(released_at_));
+  PolledBatch batch(released_owner_, framed, number, 1);
+  released_.remove({number, number});
+  released_at_ = nullptr;
+  update_slow_path();
   if (settle) {
     settles_.settle(number, number + 1);
   } else {
@@ -270,53 +273,55 @@ PolledBatch EmbeddedQueue::take_returned(bool settle) {
   return batch;
 }
 
-Status EmbeddedQueue::take_trouble() {
-  Status status = std::move(*trouble_);
-  trouble_.reset();
-  note_detour();
+Status EmbeddedQueue::take_error() {
+  Status status = std::move(*pending_error_);
+  pending_error_.reset();
+  update_slow_path();
   return status;
 }
 
-/// Messages [run_begin_, number_) have been settled one by one.
+/// Records the settlement of [run_begin_, number_), which pop() defers for speed.
 void EmbeddedQueue::settle_run() {
   if (run_begin_ == 0) return;
   settles_.settle(run_begin_, number_);
   run_begin_ = 0;
 }
 
-// ---- what was polled
+// ---- acknowledging and releasing
 
-bool EmbeddedQueue::are_out(std::uint64_t first, std::uint64_t count) const {
+bool EmbeddedQueue::are_unacked(std::uint64_t first, std::uint64_t count) const {
   if (first < settles_.head() || first >= number_ || count > number_ - first) return false;
   NumberRange found;
-  const bool given_back = returned_.find_from(first, &found) && found.first < first + count;
-  return !given_back && !settles_.any_settled(first, first + count);
+  const bool released = released_.find_from(first, &found) && found.first < first + count;
+  return !released && !settles_.any_settled(first, first + count);
 }
 
-Status EmbeddedQueue::not_out(std::uint64_t first, std::uint64_t count) const {
-  return Status(Code::kNotFound, range_text(first, count) +
-                                     ": not all are polled and neither acked nor released; "
-                                     "nothing was done");
+Status EmbeddedQueue::not_unacked_error(std::uint64_t first, std::uint64_t count) const {
+  return Status(
+      Code::kNotFound,
+      fmt::format(
+          "{}: every message must be polled and not yet acked or released; nothing was changed",
+          range_text(first, count)));
 }
 
 Status EmbeddedQueue::ack(std::uint64_t first, std::uint64_t count) {
   settle_run();
   if (count == 0) return {};
-  if (!are_out(first, count)) return not_out(first, count);
+  if (!are_unacked(first, count)) return not_unacked_error(first, count);
   settles_.settle(first, first + count);
   unacked_ -= count;
-  window_.forget_read(settles_);
+  window_.evict_read(settles_);
   return {};
 }
 
 Status EmbeddedQueue::release(std::uint64_t first, std::uint64_t count) {
   settle_run();
   if (count == 0) return {};
-  if (!are_out(first, count)) return not_out(first, count);
-  returned_.add({first, first + count - 1});
+  if (!are_unacked(first, count)) return not_unacked_error(first, count);
+  released_.add({first, first + count - 1});
   unacked_ -= count;
-  returned_at_ = nullptr;
-  note_detour();
+  released_at_ = nullptr;
+  update_slow_path();
   return {};
 }
 
@@ -325,13 +330,13 @@ void EmbeddedQueue::clear() {
   seal();
   settles_.clear(stage_.next());
   window_.clear();
-  returned_.clear();
-  returned_at_ = nullptr;
+  released_.clear();
+  released_at_ = nullptr;
   reloaded_.reset();
   reading_.reset();
   corrupt_.clear();
-  trouble_.reset();
-  note_detour();
+  pending_error_.reset();
+  update_slow_path();
   at_ = block_end_ = nullptr;
   number_ = stage_.next();
   next_settled_ = ~0ull;

@@ -22,13 +22,13 @@
 
 namespace segue::storage {
 
-/// A SegmentedQueue without its lock and its waiting: one queue of one shard of a disk data center,
-/// as a node keeps many. A message is copied into the stage; full stages become chunks, which are
-/// what the log gets, the window holds and the engine stores, block by block. Messages that are
-/// polled soon never touch a segment.
+/// The single-threaded core of a SegmentedQueue, stored as one queue in a DiskDataCenter.
 ///
-/// No threads, no clock: one call at a time; nothing blocks but the disk's own small writes. What
-/// takes time goes on in pump().
+/// Offered messages are copied into a write buffer, the stage. A full stage is sealed into a chunk,
+/// which is appended to the WAL, cached in the window and later flushed to segments. Messages that
+/// are polled promptly never reach a segment.
+///
+/// Not thread-safe. Calls block only for small WAL writes; pump() advances all other I/O.
 class EmbeddedQueue {
  public:
   struct Options {
@@ -36,14 +36,14 @@ class EmbeddedQueue {
     std::size_t memory_bytes = 64u << 20;
     std::uint64_t log_bytes = 256ull << 20;
     std::uint32_t max_unacked = 65536;
-    /// Waits for something to happen that makes the disk's poll() go on; during recovery.
+    /// Blocks until background I/O may have completed. Used only during recovery.
     std::function<void()> wait;
   };
-  /// The logger outlives the queue.
+  /// `log` must outlive the queue.
   EmbeddedQueue(Options options, Logger& log);
   ~EmbeddedQueue();
 
-  // ---- opening: what open_disk_data_center() calls, then start()
+  // ---- opening: recovery calls restore() and replay(), then the owner calls start()
 
   Status restore(DiskDataCenter& disk, const std::vector<RecoveredShard>& shards);
   Status replay(const ReplayedRecord& record);
@@ -52,7 +52,8 @@ class EmbeddedQueue {
   // ---- offering
 
   enum class Offer { kTaken, kWait, kNoSpace };
-  /// Copies the message, which is not too large. kWait: when something was pumped, again.
+  /// Copies `message` into the write buffer. Requires a size within the limit. On `kWait`, retry
+  /// after pump().
   Offer offer(std::string_view message) {
     if (!stage_.fits(message.size())) {
       if (const Offer room = make_room(message.size()); room != Offer::kTaken) return room;
@@ -60,9 +61,9 @@ class EmbeddedQueue {
     stage_.add(message);
     return Offer::kTaken;
   }
-  /// Durability::kEveryCall: hands what was offered to the log. How many of the last offers had to
-  /// be taken back, since the log has no space. `will_sync`: what was not is durable when logged()
-  /// is committed; otherwise it takes a checkpoint.
+  /// Appends the staged messages to the WAL, for Durability::kEveryCall. Returns how many of the
+  /// last offers were rolled back because the WAL is full. Sets `will_sync` if committing logged()
+  /// makes the others durable; otherwise they need a checkpoint.
   std::uint64_t log_offers_or_undo(bool& will_sync);
 
   // ---- polling
@@ -70,25 +71,25 @@ class EmbeddedQueue {
   enum class Ready {
     kMessage,
     kEmpty,
-    kWait,     // for the disk: when something was pumped, again
-    kTrouble,  // take_trouble() says what
+    kWait,   // a disk read is pending; retry after pump()
+    kError,  // take_error() returns the error
   };
-  /// Whether there is a message to take.
+  /// Checks whether a message is available, and starts a disk read if one is needed.
   Ready ready() {
-    if (at_ != block_end_ && number_ < next_settled_ && !detour_) return Ready::kMessage;
+    if (at_ != block_end_ && number_ < next_settled_ && !slow_path_) return Ready::kMessage;
     return find_message();
   }
-  /// The message that ready() found. Valid until the next call.
+  /// Returns the message that ready() found. The view is valid until the next call.
   std::string_view front() const;
   /// Takes up to `max` messages, beginning with front(); settles them, or counts them as unacked.
   PolledBatch take(std::size_t max, bool settle);
-  /// Settles front(), whose view stays valid until the next call, and takes it.
+  /// Removes and settles front(). Its view stays valid until the next call.
   void pop() {
-    if (returned_at_ != nullptr || run_begin_ == 0) return pop_slowly();
+    if (released_at_ != nullptr || run_begin_ == 0) return pop_slow_path();
     at_ += EmbeddedStage::kFrameBytes + load_le<std::uint32_t>(at_);
     ++number_;
   }
-  Status take_trouble();
+  Status take_error();
 
   bool may_take_unacked() const { return unacked_ < options_.max_unacked; }
   Status ack(std::uint64_t first, std::uint64_t count);
@@ -101,31 +102,32 @@ class EmbeddedQueue {
 
   // ---- the disk
 
-  /// Something is due that pump() does; it also has to be called when the disk says so.
+  /// Returns true if the last call left work for pump(). Also call pump() on every disk wake-up.
   bool needs_pump() const { return needs_pump_; }
-  /// Goes on with everything that is under way or due.
+  /// Processes completed I/O and starts any flush, read-ahead or checkpoint that is due.
   void pump(TimePoint now);
-  /// Hands everything to the log, also what is staged (but Durability::kNone), and begins writing.
+  /// Starts writing pending settlements and, unless durability is kNone, staged messages to the
+  /// WAL.
   void tick();
-  /// Hands settles to the log. False if it has no space for them.
+  /// Appends pending settlements to the WAL. Returns false if it is full.
   bool log_settles();
-  /// A record that is committed when everything before it is synced. False: no space.
-  bool log_mark();
+  /// Appends an empty record that forces a sync. Returns false if the WAL is full.
+  bool log_sync_marker();
   void flush();
   LogIndex logged() const { return index_; }
   LogIndex committed() const { return committed_; }
   bool is_committed(LogIndex index) const { return committed_ >= index; }
-  /// Asks for a checkpoint of everything up to now: what checkpoint_result() wants to be asked.
-  std::uint64_t want_checkpoint() { return wanted_checkpoint_ = begun_checkpoints_ + 1; }
-  /// Nothing while it is under way.
+  /// Requests a checkpoint of the current state. Returns a ticket for checkpoint_result().
+  std::uint64_t request_checkpoint() { return wanted_checkpoint_ = begun_checkpoints_ + 1; }
+  /// Returns the outcome of a requested checkpoint, or nothing while it is pending.
   std::optional<Status> checkpoint_result(std::uint64_t wanted) const;
-  /// Whether the last checkpoint has everything.
+  /// Returns true if nothing has changed since the last checkpoint.
   bool is_checkpointed() const;
-  /// Closes the disk. Nothing may be called afterwards but size() and stats().
+  /// Stops the storage engine. Only size() and stats() may be called afterwards.
   void stop();
 
  private:
-  struct Flight {  // a record that is not committed
+  struct InflightRecord {  // appended to the WAL but not yet committed
     LogIndex index;
     std::size_t bytes = 0;
     std::vector<NumberRange> settled_blocks;
@@ -146,18 +148,18 @@ class EmbeddedQueue {
 
   // Polling.
   Ready find_message();
-  Ready find_returned();
+  Ready find_released();
   bool begin_block();
   Ready end_of_head();
-  void missing(std::uint64_t first, std::uint64_t end);
+  void skip_missing(std::uint64_t first, std::uint64_t end);
   void skip_settled();
   void settle_run();
-  void pop_slowly();
+  void pop_slow_path();
   void take_run(std::size_t max, const char*& end, std::uint64_t& count);
-  PolledBatch take_returned(bool settle);
-  bool are_out(std::uint64_t first, std::uint64_t count) const;
-  Status not_out(std::uint64_t first, std::uint64_t count) const;
-  void note_detour() { detour_ = trouble_.has_value() || !returned_.empty(); }
+  PolledBatch take_released(bool settle);
+  bool are_unacked(std::uint64_t first, std::uint64_t count) const;
+  Status not_unacked_error(std::uint64_t first, std::uint64_t count) const;
+  void update_slow_path() { slow_path_ = pending_error_.has_value() || !released_.empty(); }
 
   // The disk.
   void replay_offer(const ReplayedRecord& record, const OfferRecord& offer);
@@ -168,8 +170,8 @@ class EmbeddedQueue {
   void end_stores();
   void load_ahead();
   void loaded(std::uint64_t generation, Result<LoadedMessages> result);
-  void load_returned(std::uint64_t block);
-  void lose_returned(std::uint64_t first);
+  void load_released(std::uint64_t block);
+  void drop_released(std::uint64_t first);
   bool wants_checkpoint(TimePoint now);
   void begin_checkpoint();
   void end_checkpoint(const Status& status);
@@ -182,32 +184,33 @@ class EmbeddedQueue {
   EmbeddedWindow window_;
   EmbeddedSettles settles_;
 
-  // Reading: the block that is being read, and the place in it.
+  // The current block and the read position in it.
   std::shared_ptr<const void> reading_;
   const char* at_ = nullptr;
   const char* block_end_ = nullptr;
-  std::uint64_t number_ = 1;            // of the message at at_, or of the next block's first
-  std::uint64_t next_settled_ = ~0ull;  // of messages from number_ on
-  std::uint64_t run_begin_ = 0;  // messages from here up to number_ are settled as well; 0: none
+  std::uint64_t number_ = 1;            // number of the next message to read
+  std::uint64_t next_settled_ = ~0ull;  // first settled message at or after `number_`
+  std::uint64_t run_begin_ =
+      0;  // [run_begin_, number_) is settled but not yet in `settles_`; 0 if none
 
-  bool detour_ = false;  // there is trouble to tell of, or messages were given back
+  bool slow_path_ = false;  // an error is pending, or released messages are waiting
 
-  // Messages that were given back, and the first of them where it stands.
-  RangeSet returned_;
-  std::shared_ptr<const void> returned_owner_;
-  const char* returned_at_ = nullptr;
+  // Released messages, and the location of the first one in memory.
+  RangeSet released_;
+  std::shared_ptr<const void> released_owner_;
+  const char* released_at_ = nullptr;
   std::optional<EmbeddedChunk> reloaded_;
   std::uint64_t unacked_ = 0;
 
   // Damage.
-  std::set<std::uint64_t> corrupt_;  // blocks ahead
-  std::optional<Status> trouble_;
+  std::set<std::uint64_t> corrupt_;  // corrupt blocks that the reader has not reached
+  std::optional<Status> pending_error_;
   std::uint64_t damaged_ = 0;
 
   // The log.
   std::deque<LogRecord> unlogged_;
-  std::deque<Flight> flights_;
-  std::size_t flight_bytes_ = 0;
+  std::deque<InflightRecord> inflight_;
+  std::size_t inflight_bytes_ = 0;
   std::size_t unflushed_bytes_ = 0;
   LogIndex index_;
   LogIndex committed_;
@@ -216,16 +219,16 @@ class EmbeddedQueue {
   std::uint64_t unlogged_run_ = 0;
 
   // Segments.
-  std::uint64_t generation_ = 0;  // goes up with clear()
+  std::uint64_t generation_ = 0;  // incremented by clear() to invalidate pending loads
   std::deque<StoreCall> stores_;
   std::uint64_t store_id_ = 0;
-  std::uint64_t stored_end_ = 1;  // nothing from here on was ever stored
+  std::uint64_t stored_end_ = 1;  // no message at or after this number was ever flushed
   bool store_failed_ = false;
   bool loading_ = false;
   std::uint64_t stored_bytes_ = 0;    // since the last checkpoint
-  std::uint64_t recovered_last_ = 0;  // the last block that recovery found stored
+  std::uint64_t recovered_last_ = 0;  // last block that recovery found in a segment
   TimePoint now_{};
-  TimePoint store_again_{};
+  TimePoint store_retry_at_{};
 
   // Checkpoints.
   bool checkpointing_ = false;
@@ -233,7 +236,7 @@ class EmbeddedQueue {
   std::uint64_t ended_checkpoints_ = 0;
   std::uint64_t wanted_checkpoint_ = 0;
   Status checkpoint_status_;
-  TimePoint checkpoint_again_{};
+  TimePoint checkpoint_retry_at_{};
   LogIndex checkpointed_;
   std::uint64_t checkpointed_next_ = 0;
 };

@@ -1,4 +1,6 @@
-// The part of EmbeddedQueue that has to do with the log and the segments.
+// Implements the recovery, WAL, segment and checkpoint handling of EmbeddedQueue.
+
+#include <fmt/core.h>
 
 #include <algorithm>
 #include <chrono>
@@ -14,14 +16,14 @@ namespace {
 
 const ShardId kShard{0};
 const QueueId kQueue{1};
-constexpr std::size_t kStoreBytes = 4u << 20;  // given to the engine at once
-constexpr std::size_t kStoresAtOnce = 4;
-// What one load may bring: with more it has left the processor's caches before it is polled.
-constexpr std::size_t kLeastLoad = 4u << 10;
-constexpr std::size_t kMostLoad = 1u << 20;
+constexpr std::size_t kStoreBytes = 4u << 20;  // maximum size of one store() call
+constexpr std::size_t kMaxPendingStores = 4;
+// Size limits for one load. A larger load would leave the CPU cache before it is polled.
+constexpr std::size_t kMinEmbeddedLoadBytes = 4u << 10;
+constexpr std::size_t kMaxEmbeddedLoadBytes = 1u << 20;
 constexpr std::size_t kFlushBytes = EmbeddedStage::kChunkBytes;
-constexpr auto kStoreAgain = std::chrono::milliseconds(100);
-constexpr auto kCheckpointAgain = std::chrono::seconds(1);
+constexpr auto kEmbeddedStoreBackoff = std::chrono::milliseconds(100);
+constexpr auto kEmbeddedCheckpointBackoff = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -59,7 +61,7 @@ Status EmbeddedQueue::replay(const ReplayedRecord& replayed) {
   for (const NumberRange& range : record->settle.blocks) {
     disk_->settle(kQueue, Sequence{range.first}, Sequence{range.last});
   }
-  window_.forget_settled(settles_);
+  window_.evict_settled(settles_);
   return {};
 }
 
@@ -67,7 +69,7 @@ void EmbeddedQueue::replay_offer(const ReplayedRecord& replayed, const OfferReco
   EmbeddedChunk chunk;
   std::size_t skipped = 0;
   for (const EmbeddedBlock& block : offer.blocks) {
-    // At or below what recovery found stored: there, or settled.
+    // Blocks up to `recovered_last_` are already in a segment or settled.
     const bool gone =
         block.first <= recovered_last_ || settles_.all_settled(block.first, block.end());
     if (gone && chunk.blocks.empty()) {
@@ -85,9 +87,9 @@ void EmbeddedQueue::replay_offer(const ReplayedRecord& replayed, const OfferReco
 
 void EmbeddedQueue::make_room_in_recovery() {
   while (window_.memory_bytes() > options_.memory_bytes) {
-    if (stores_.size() < kStoresAtOnce) store_some(kStoreBytes);
+    if (stores_.size() < kMaxPendingStores) store_some(kStoreBytes);
     disk_->poll();
-    if (store_failed_) return;  // what is beyond stays in memory until there is space
+    if (store_failed_) return;  // exceed the memory limit until the disk has space
     if (window_.memory_bytes() > options_.memory_bytes && options_.wait) options_.wait();
   }
 }
@@ -96,14 +98,14 @@ void EmbeddedQueue::start(OpenedDisk opened) {
   own_disk_ = std::move(opened.disk);
   disk_ = own_disk_.get();
   for (const Committed& end : opened.log_ends) index_ = committed_ = end.up_to;
-  // Without durability settles may be logged of messages that were lost: these numbers are not
-  // given again.
+  // With Durability::kNone, the WAL may settle messages that a crash lost. Do not reuse their
+  // numbers.
   const std::uint64_t next = stage_.next();
   if (settles_.end() > next) {
     stage_.set_next(settles_.end());
     settles_.settle_missing(next, settles_.end());
   }
-  window_.forget_settled(settles_);
+  window_.evict_settled(settles_);
   number_ = settles_.head();
   next_settled_ = settles_.next_settled(number_);
   stored_end_ = std::max(stored_end_, stage_.next());
@@ -119,9 +121,9 @@ bool EmbeddedQueue::append(LogRecord record, std::size_t bytes,
   no_log_space_ = status.code() == Code::kNoSpace;
   if (!status.is_ok()) return false;
   index_ = index_.next();
-  flight_bytes_ += bytes;
+  inflight_bytes_ += bytes;
   unflushed_bytes_ += bytes;
-  flights_.push_back({index_, bytes, std::move(settled_blocks)});
+  inflight_.push_back({index_, bytes, std::move(settled_blocks)});
   if (unflushed_bytes_ >= kFlushBytes) flush();
   return true;
 }
@@ -137,25 +139,27 @@ void EmbeddedQueue::log_offers() {
 bool EmbeddedQueue::log_settles() {
   unlogged_run_ = 0;
   settle_run();
-  if (!settles_.has_news()) return true;
-  SettleRecord news = settles_.take_news();
+  if (!settles_.has_unlogged()) return true;
+  SettleRecord unlogged = settles_.take_unlogged();
   if (options_.durability == Durability::kNone) {
-    // Of messages that the disk never had nothing need be known.
-    const auto never = [this](const NumberRange& range) { return range.first >= stored_end_; };
-    std::erase_if(news.messages, never);
-    std::erase_if(news.blocks, never);
-    if (news.messages.empty() && news.blocks.empty()) return true;
+    // Messages that never reached the disk need no settlement record.
+    const auto never_stored = [this](const NumberRange& range) {
+      return range.first >= stored_end_;
+    };
+    std::erase_if(unlogged.messages, never_stored);
+    std::erase_if(unlogged.blocks, never_stored);
+    if (unlogged.messages.empty() && unlogged.blocks.empty()) return true;
   }
   LogRecord record;
-  record.command = encode(news);
+  record.command = encode(unlogged);
   record.sync = options_.durability == Durability::kEveryCall;
   record.uses_reserve = true;
-  if (append(std::move(record), 0, news.blocks)) return true;
-  settles_.put_back(news);
+  if (append(std::move(record), 0, unlogged.blocks)) return true;
+  settles_.put_back(unlogged);
   return false;
 }
 
-bool EmbeddedQueue::log_mark() {
+bool EmbeddedQueue::log_sync_marker() {
   if (!unlogged_.empty()) return false;
   LogRecord record;
   record.command = encode(SettleRecord{});
@@ -171,13 +175,13 @@ void EmbeddedQueue::flush() {
 
 void EmbeddedQueue::take_committed() {
   for (const Committed& committed : disk_->poll()) committed_ = committed.up_to;
-  while (!flights_.empty() && flights_.front().index <= committed_) {
-    const Flight& flight = flights_.front();
-    flight_bytes_ -= flight.bytes;
-    for (const NumberRange& range : flight.settled_blocks) {
+  while (!inflight_.empty() && inflight_.front().index <= committed_) {
+    const InflightRecord& record = inflight_.front();
+    inflight_bytes_ -= record.bytes;
+    for (const NumberRange& range : record.settled_blocks) {
       disk_->settle(kQueue, Sequence{range.first}, Sequence{range.last});
     }
-    flights_.pop_front();
+    inflight_.pop_front();
   }
 }
 
@@ -192,8 +196,9 @@ void EmbeddedQueue::pump(TimePoint now) {
   needs_pump_ = false;
   log_offers();
   take_committed();
-  if (window_.unstored_bytes() > options_.memory_bytes / 2 && now >= store_again_) {
-    while (stores_.size() < kStoresAtOnce && window_.unstored_bytes() > options_.memory_bytes / 2) {
+  if (window_.unstored_bytes() > options_.memory_bytes / 2 && now >= store_retry_at_) {
+    while (stores_.size() < kMaxPendingStores &&
+           window_.unstored_bytes() > options_.memory_bytes / 2) {
       store_some(kStoreBytes);
     }
   }
@@ -226,15 +231,15 @@ void EmbeddedQueue::store_some(std::size_t max_bytes) {
 void EmbeddedQueue::stored(std::uint64_t id, const Status& status) {
   const auto call = std::find_if(stores_.begin(), stores_.end(),
                                  [id](const StoreCall& one) { return one.id == id; });
-  if (call == stores_.end()) return;  // failed with one before
+  if (call == stores_.end()) return;  // dropped when an earlier call failed
   if (status.is_ok()) {
     call->done = true;
     store_failed_ = false;
     return end_stores();
   }
-  log_.warn("messages_not_stored", {{"first", call->first}, {"reason", status}});
+  log_.warn("segment_write_failed", {{"first", call->first}, {"reason", status}});
   store_failed_ = true;
-  store_again_ = now_ + kStoreAgain;
+  store_retry_at_ = now_ + kEmbeddedStoreBackoff;
   window_.not_stored(call->first);
   stores_.erase(call, stores_.end());
   end_stores();
@@ -252,7 +257,7 @@ void EmbeddedQueue::load_ahead() {
   loading_ = true;
   const NumberRange gap = window_.gap();
   disk_->load(kQueue, Sequence{gap.first}, Sequence{gap.last},
-              std::clamp(options_.memory_bytes / 64, kLeastLoad, kMostLoad),
+              std::clamp(options_.memory_bytes / 64, kMinEmbeddedLoadBytes, kMaxEmbeddedLoadBytes),
               [this, generation = generation_](Result<LoadedMessages> result) {
                 loaded(generation, std::move(result));
               });
@@ -262,16 +267,16 @@ void EmbeddedQueue::loaded(std::uint64_t generation, Result<LoadedMessages> resu
   loading_ = false;
   if (generation != generation_) return;
   if (!result.is_ok()) {
-    trouble_ = result.status();
-    return note_detour();
+    pending_error_ = result.status();
+    return update_slow_path();
   }
   window_.shorten_gap(result->scanned_through.value);
-  if (window_.has_gap()) load_ahead();  // the disk goes on while these are looked through
+  if (window_.has_gap()) load_ahead();  // overlap the next read with decoding
   window_.add_loaded(chunks_of(result->runs, result->corrupt));
   for (const Sequence block : result->corrupt) corrupt_.insert(block.value);
 }
 
-void EmbeddedQueue::load_returned(std::uint64_t block) {
+void EmbeddedQueue::load_released(std::uint64_t block) {
   if (loading_) return;
   loading_ = true;
   disk_->load(kQueue, Sequence{block}, Sequence{block}, 1,
@@ -279,17 +284,17 @@ void EmbeddedQueue::load_returned(std::uint64_t block) {
                 loading_ = false;
                 if (generation != generation_) return;
                 if (!result.is_ok()) {
-                  trouble_ = result.status();
-                  return note_detour();
+                  pending_error_ = result.status();
+                  return update_slow_path();
                 }
                 auto chunks = chunks_of(result->runs, result->corrupt);
-                if (chunks.empty()) return lose_returned(block);
+                if (chunks.empty()) return drop_released(block);
                 reloaded_ = std::move(chunks.front());
               });
 }
 
-/// The block cannot be read again: its messages that were given back are lost.
-void EmbeddedQueue::lose_returned(std::uint64_t first) {
+/// Drops the released messages of a block that can no longer be read, and reports the loss.
+void EmbeddedQueue::drop_released(std::uint64_t first) {
   const EmbeddedBlock* const open = settles_.block_of(first + 1) != nullptr
                                         ? settles_.block_of(first + 1)
                                         : settles_.block_of(first);
@@ -297,19 +302,19 @@ void EmbeddedQueue::lose_returned(std::uint64_t first) {
   const EmbeddedBlock block = *open;
   std::uint64_t lost = 0;
   NumberRange range;
-  while (returned_.find_from(block.first, &range) && range.first < block.end()) {
+  while (released_.find_from(block.first, &range) && range.first < block.end()) {
     const std::uint64_t from = std::max(range.first, block.first);
     const std::uint64_t end = std::min(range.last + 1, block.end());
-    returned_.remove({from, end - 1});
+    released_.remove({from, end - 1});
     settles_.settle(from, end);
     lost += end - from;
   }
   if (lost == 0) return;
   damaged_ += lost;
-  trouble_ =
-      Status(Code::kCorruption, counted(lost, "message") + " from number " + std::to_string(first) +
-                                    " on are damaged on the disk and were left out");
-  note_detour();
+  pending_error_ =
+      Status(Code::kCorruption, fmt::format("skipped {} in the block starting at message {}",
+                                            counted(lost, "corrupt message"), first));
+  update_slow_path();
 }
 
 // ---- checkpoints
@@ -317,7 +322,7 @@ void EmbeddedQueue::lose_returned(std::uint64_t first) {
 bool EmbeddedQueue::wants_checkpoint(TimePoint now) {
   if (checkpointing_) return false;
   if (wanted_checkpoint_ > begun_checkpoints_) return true;
-  if (now < checkpoint_again_) return false;
+  if (now < checkpoint_retry_at_) return false;
   return !disk_->take_wanted_checkpoints().empty() || no_log_space_ ||
          stored_bytes_ >= options_.log_bytes ||
          disk_->stats().wal_bytes_since_checkpoint >= options_.log_bytes;
@@ -346,10 +351,10 @@ void EmbeddedQueue::end_checkpoint(const Status& status) {
   checkpointing_ = false;
   ended_checkpoints_ = begun_checkpoints_;
   checkpoint_status_ = status;
-  if (no_log_space_) checkpoint_again_ = now_ + kCheckpointAgain;
+  if (no_log_space_) checkpoint_retry_at_ = now_ + kEmbeddedCheckpointBackoff;
   if (status.is_ok()) return;
-  log_.warn("not_checkpointed", {{"reason", status}});
-  checkpoint_again_ = now_ + kCheckpointAgain;
+  log_.warn("checkpoint_failed", {{"reason", status}});
+  checkpoint_retry_at_ = now_ + kEmbeddedCheckpointBackoff;
 }
 
 std::optional<Status> EmbeddedQueue::checkpoint_result(std::uint64_t wanted) const {
@@ -358,7 +363,7 @@ std::optional<Status> EmbeddedQueue::checkpoint_result(std::uint64_t wanted) con
 }
 
 bool EmbeddedQueue::is_checkpointed() const {
-  return checkpointed_ == index_ && checkpointed_next_ == stage_.next() && !settles_.has_news();
+  return checkpointed_ == index_ && checkpointed_next_ == stage_.next() && !settles_.has_unlogged();
 }
 
 void EmbeddedQueue::stop() {

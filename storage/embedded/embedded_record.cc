@@ -1,5 +1,7 @@
 #include "storage/embedded/embedded_record.h"
 
+#include <fmt/core.h>
+
 #include "common/base/bytes.h"
 
 namespace segue::storage {
@@ -17,7 +19,7 @@ constexpr char kState = 3;
 constexpr std::size_t kFrameBytes = 4;
 
 Status damaged(const char* what) {
-  return Status(Code::kCorruption, std::string("not a record of an embedded queue: ") + what);
+  return Status(Code::kCorruption, fmt::format("invalid embedded queue record: {}", what));
 }
 
 void append_ranges(std::string& to, const std::vector<NumberRange>& ranges) {
@@ -27,7 +29,7 @@ void append_ranges(std::string& to, const std::vector<NumberRange>& ranges) {
   }
 }
 
-/// Takes numbers off the front. What is not there reads as 0, and then failed() is true.
+/// Reads little-endian numbers. Reading past the end returns 0 and makes is_complete() false.
 class Reader {
  public:
   explicit Reader(std::string_view bytes) : bytes_(bytes) {}
@@ -55,7 +57,7 @@ class Reader {
     return ranges;
   }
   std::size_t left() const { return bytes_.size(); }
-  bool is_whole() const { return !failed_ && bytes_.empty(); }
+  bool is_complete() const { return !failed_ && bytes_.empty(); }
 
  private:
   std::string_view bytes_;
@@ -80,7 +82,7 @@ Result<EmbeddedRecord> decode_offer(Reader reader, std::uint64_t body_bytes) {
     bytes += block.bytes;
     record.offer.blocks.push_back(block);
   }
-  if (bytes != body_bytes) return damaged("the blocks do not add up to the record's bodies");
+  if (bytes != body_bytes) return damaged("the block sizes do not match the body size");
   return record;
 }
 
@@ -120,26 +122,26 @@ Result<EmbeddedRecord> decode_record(std::string_view bytes, std::uint64_t body_
   if (bytes.empty()) return damaged("it is empty");
   Reader reader(bytes.substr(1));
   if (bytes[0] == kOffer) return decode_offer(reader, body_bytes);
-  if (bytes[0] != kSettle) return damaged("of an unknown kind; a newer version may have made it");
+  if (bytes[0] != kSettle) return damaged("unknown record type, possibly from a newer version");
   EmbeddedRecord record;
   record.kind = EmbeddedRecord::Kind::kSettle;
   const auto messages = reader.take<std::uint32_t>();
   const auto blocks = reader.take<std::uint32_t>();
   record.settle.messages = reader.ranges(messages);
   record.settle.blocks = reader.ranges(blocks);
-  if (!reader.is_whole()) return damaged("a list of ranges is wrong");
+  if (!reader.is_complete()) return damaged("malformed range list");
   return record;
 }
 
 Result<EmbeddedState> decode_state(std::string_view bytes) {
-  if (bytes.empty() || bytes[0] != kState) return damaged("the checkpoint's state is another's");
+  if (bytes.empty() || bytes[0] != kState) return damaged("unknown checkpoint state type");
   Reader reader(bytes.substr(1));
   EmbeddedState state;
   const auto ranges = reader.take<std::uint32_t>();
   state.head = reader.take<std::uint64_t>();
   state.next = reader.take<std::uint64_t>();
   state.settled = reader.ranges(ranges);
-  if (!reader.is_whole() || state.head == 0 || state.next < state.head) {
+  if (!reader.is_complete() || state.head == 0 || state.next < state.head) {
     return damaged("the checkpoint's state is damaged");
   }
   return state;

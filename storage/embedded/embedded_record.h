@@ -10,8 +10,8 @@
 
 namespace segue::storage {
 
-/// Messages of an embedded queue that the engine keeps as one message: its sequence is the first
-/// one's number, its header the count. Framed back to back: a u32 length and the bytes each.
+/// Consecutive messages that the storage engine stores as a single message. Its sequence is
+/// `first`, its header holds `count`, and its body holds each message prefixed with a u32 length.
 struct EmbeddedBlock {
   std::uint64_t first = 0;
   std::uint32_t count = 0;
@@ -20,44 +20,44 @@ struct EmbeddedBlock {
   std::uint64_t end() const { return first + count; }
 };
 
-/// Messages were offered; the blocks' bytes are the record's bodies. Numbers rise from block to
-/// block without holes.
+/// A WAL record of offered messages. The blocks are numbered consecutively, and their bytes form
+/// the record's body.
 struct OfferRecord {
   std::vector<EmbeddedBlock> blocks;
 };
 
-/// Messages were settled. `blocks`: those of whose blocks now all messages are settled; any block
-/// that begins in one of these ranges.
+/// A WAL record of settled messages. Every block that starts within one of the `blocks` ranges is
+/// now fully settled.
 struct SettleRecord {
   std::vector<NumberRange> messages;
   std::vector<NumberRange> blocks;
 };
 
-/// The queue at a checkpoint, but for what its segments hold.
+/// The queue state stored in a checkpoint. The messages themselves are in segments.
 struct EmbeddedState {
-  std::uint64_t head = 1;            // every message below is settled
+  std::uint64_t head = 1;            // all earlier messages are settled
   std::uint64_t next = 1;            // the number of the message offered next
-  std::vector<NumberRange> settled;  // above head
+  std::vector<NumberRange> settled;  // settled ranges after `head`
 };
 
 std::string encode(const OfferRecord& record);
 std::string encode(const SettleRecord& record);
 std::string encode(const EmbeddedState& state);
 
-/// What a log record is; kCorruption for anything but a record of an embedded queue.
+/// A decoded WAL record. `kind` selects the valid member.
 struct EmbeddedRecord {
   enum class Kind { kOffer, kSettle };
   Kind kind = Kind::kOffer;
   OfferRecord offer;
   SettleRecord settle;
 };
-/// `body_bytes`: of the record's bodies, which the blocks must add up to.
+/// Decodes a WAL record whose body has `body_bytes` bytes. Returns CORRUPTION if it is malformed.
 Result<EmbeddedRecord> decode_record(std::string_view bytes, std::uint64_t body_bytes);
 Result<EmbeddedState> decode_state(std::string_view bytes);
 
-/// A block's engine header.
+/// Encodes a block's message count as an engine message header.
 std::string encode_count(std::uint32_t count);
-/// The block that the engine kept, if its header and its frames say the same; nothing otherwise.
+/// Decodes a stored block. Returns false if the count in `header` does not match `body`.
 bool decode_block(std::uint64_t first, std::string_view header, std::string_view body,
                   EmbeddedBlock& block);
 

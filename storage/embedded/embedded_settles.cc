@@ -80,7 +80,7 @@ void EmbeddedSettles::add(std::uint64_t first, std::uint64_t end) {
 void EmbeddedSettles::open_block(const EmbeddedBlock& block) {
   const std::uint64_t unsettled = block.count - count_settled(block.first, block.end());
   if (unsettled == 0) {
-    // Was settled when the log could not be told of the block.
+    // All messages are settled, but the block's own settlement never reached the WAL.
     new_blocks_.add({block.first, block.end() - 1});
     return;
   }
@@ -127,23 +127,23 @@ void EmbeddedSettles::note(std::uint64_t first, std::uint64_t end) {
 void EmbeddedSettles::clear(std::uint64_t end) {
   open_.clear();
   if (head_ < end) {
-    // Blocks begin at or above the first one that is open, which may be below head.
+    // A partly settled block can start before `head_`, so settle blocks from number 1.
     new_messages_.add({head_, end - 1});
     new_blocks_.add({1, end - 1});
   }
   recover_head(end);
 }
 
-SettleRecord EmbeddedSettles::take_news() {
-  SettleRecord news{list(new_messages_), list(new_blocks_)};
+SettleRecord EmbeddedSettles::take_unlogged() {
+  SettleRecord unlogged{list(new_messages_), list(new_blocks_)};
   new_messages_.clear();
   new_blocks_.clear();
-  return news;
+  return unlogged;
 }
 
-void EmbeddedSettles::put_back(const SettleRecord& news) {
-  for (const NumberRange& range : news.messages) new_messages_.add(range);
-  for (const NumberRange& range : news.blocks) new_blocks_.add(range);
+void EmbeddedSettles::put_back(const SettleRecord& unlogged) {
+  for (const NumberRange& range : unlogged.messages) new_messages_.add(range);
+  for (const NumberRange& range : unlogged.blocks) new_blocks_.add(range);
 }
 
 }  // namespace segue::storage

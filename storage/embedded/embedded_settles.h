@@ -9,54 +9,52 @@
 
 namespace segue::storage {
 
-/// Which messages of an embedded queue are settled, and what of that the log and the engine are
-/// still to be told. Its size goes with the messages that are out, not with the queue's length.
-/// Pure state: no I/O.
+/// Tracks which messages are settled, and which settlements are not yet in the WAL. Memory use
+/// grows with the number of unacked messages, not with the queue length. Performs no I/O.
 class EmbeddedSettles {
  public:
-  /// Every message below is settled.
+  /// Returns the number of the first unsettled message.
   std::uint64_t head() const { return head_; }
-  /// How many from head() on are.
+  /// Counts the settled messages after head().
   std::uint64_t count_above_head() const { return above_.count(); }
   bool is_settled(std::uint64_t number) const { return number < head_ || above_.contains(number); }
-  /// Whether each of [first, end) is.
+  /// Returns true if every message in [first, end) is settled.
   bool all_settled(std::uint64_t first, std::uint64_t end) const;
-  /// Whether one of [first, end) is.
+  /// Returns true if any message in [first, end) is settled.
   bool any_settled(std::uint64_t first, std::uint64_t end) const;
-  /// How many of [first, end) are.
+  /// Counts the settled messages in [first, end).
   std::uint64_t count_settled(std::uint64_t first, std::uint64_t end) const;
-  /// The first settled message at or above `number`; the highest number if there is none.
+  /// Returns the first settled message at or after `number`, or the maximum uint64 if none is.
   std::uint64_t next_settled(std::uint64_t number) const;
-  /// Settled ones above head().
+  /// Returns the settled ranges after head().
   std::vector<NumberRange> ranges() const;
 
   // ---- recovery
 
-  /// As a checkpoint or a record says; some may be settled already. Nobody has to be told.
+  /// Restores settlements from a checkpoint or WAL record, without marking them as unlogged.
   void recover_head(std::uint64_t head);
   void recover(NumberRange range);
-  /// One above every message that was ever settled.
+  /// Returns one past the highest settled message.
   std::uint64_t end() const { return above_.empty() ? head_ : above_.highest() + 1; }
 
-  // ---- while it runs
+  // ---- normal operation
 
-  /// From now on the block's messages may be settled. Once for each block, until all of its
-  /// messages are.
+  /// Starts tracking a block so that its messages can be settled. Call once per block.
   void open_block(const EmbeddedBlock& block);
-  /// The open block that holds the message; null if there is none.
+  /// Returns the open block that contains the message, or null.
   const EmbeddedBlock* block_of(std::uint64_t number) const;
-  /// Settles [first, end), of open blocks; those that are settled already stay so.
+  /// Settles [first, end), which must be in open blocks. Ignores messages already settled.
   void settle(std::uint64_t first, std::uint64_t end);
-  /// Settles messages whose blocks are not to be had (any more), and these with them.
+  /// Settles [first, end) and the blocks in that range, which are deleted or unreadable.
   void settle_missing(std::uint64_t first, std::uint64_t end);
   /// Settles everything below `end`, in open blocks or not.
   void clear(std::uint64_t end);
 
-  /// What was settled since the last call.
-  SettleRecord take_news();
-  /// They could not be logged: news again.
-  void put_back(const SettleRecord& news);
-  bool has_news() const { return !new_messages_.empty() || !new_blocks_.empty(); }
+  /// Returns the settlements made since the previous call.
+  SettleRecord take_unlogged();
+  /// Undoes take_unlogged() after a failed WAL append.
+  void put_back(const SettleRecord& unlogged);
+  bool has_unlogged() const { return !new_messages_.empty() || !new_blocks_.empty(); }
 
  private:
   struct Open {
@@ -64,12 +62,12 @@ class EmbeddedSettles {
     std::uint64_t unsettled = 0;
   };
 
-  /// Adds to what is settled; head follows.
+  /// Marks [first, end) as settled and advances `head_` if possible.
   void add(std::uint64_t first, std::uint64_t end);
   void note(std::uint64_t first, std::uint64_t end);
 
   std::uint64_t head_ = 1;
-  RangeSet above_;                      // settled, from head_ on
+  RangeSet above_;                      // settled messages after `head_`
   std::map<std::uint64_t, Open> open_;  // by first number
   RangeSet new_messages_;
   RangeSet new_blocks_;

@@ -13,21 +13,21 @@
 
 namespace segue::storage {
 
-/// Where offered messages are copied to, once, framed as they will stand in the log, in the
-/// segments and in the hands of who polls them. One thread.
+/// The write buffer for offered messages. The WAL, the segments and PolledBatch all use its
+/// framing, so a message is copied here once and never re-encoded. Not thread-safe.
 class EmbeddedStage {
  public:
-  /// What the log writes fast at once, and the processor's cache still holds when it does.
+  /// Large enough for efficient WAL writes, and small enough to stay in the CPU cache.
   static constexpr std::size_t kChunkBytes = 256u << 10;
-  /// A block is complete at this size: small, since one unsettled message keeps it; large enough
-  /// that what the engine does for each is little for each message.
+  /// The size at which a block ends. Larger blocks spread the engine's overhead over more messages,
+  /// but one unsettled message keeps its entire block on disk.
   static constexpr std::size_t kBlockBytes = 4096;
   static constexpr std::size_t kFrameBytes = 4;
 
   /// Chunks are sealed at `chunk_bytes`.
   explicit EmbeddedStage(std::size_t chunk_bytes) : chunk_bytes_(chunk_bytes) {}
 
-  /// The number of the message added next.
+  /// Returns the number that the next message will get.
   std::uint64_t next() const { return next_; }
   void set_next(std::uint64_t next) { first_ = next_ = next; }
   bool empty() const { return at_ == begin_; }
@@ -36,7 +36,7 @@ class EmbeddedStage {
     return message_bytes + kFrameBytes <= static_cast<std::size_t>(limit_ - at_);
   }
 
-  /// Adds a message that fits.
+  /// Appends `message`. Requires fits(message.size()).
   void add(std::string_view message) {
     store_le(at_, static_cast<std::uint32_t>(message.size()));
     if (!message.empty()) std::memcpy(at_ + kFrameBytes, message.data(), message.size());
@@ -44,14 +44,14 @@ class EmbeddedStage {
     ++next_;
     if (static_cast<std::size_t>(at_ - block_) >= kBlockBytes) end_block();
   }
-  /// Makes room for a message that does not fit. Empty: what was added has been sealed.
+  /// Switches to a new buffer with room for the message. Requires empty().
   void make_room(std::size_t message_bytes) {
     const std::size_t size = std::max(chunk_bytes_, message_bytes + kFrameBytes);
     buffer_ = pool_.take(size);
     begin_ = block_ = at_ = buffer_.get();
     limit_ = begin_ + size;
   }
-  /// What was added since the last one; there is something.
+  /// Returns the messages added since the previous seal() as a chunk. Requires !empty().
   EmbeddedChunk seal() {
     if (at_ != block_) end_block();
     EmbeddedChunk chunk{SharedBytes(buffer_, begin_, bytes()), std::move(blocks_), false};
@@ -59,8 +59,6 @@ class EmbeddedStage {
     begin_ = block_ = at_;
     return chunk;
   }
-  /// Takes the last `chunk` back: it was never there.
-  void undo(const EmbeddedChunk& chunk) { first_ = next_ = chunk.first(); }
 
  private:
   void end_block() {
@@ -73,11 +71,11 @@ class EmbeddedStage {
   const std::size_t chunk_bytes_;
   SegmentBodyPool pool_{16u << 20};
   std::shared_ptr<char[]> buffer_;
-  char* begin_ = nullptr;  // of what is not sealed
-  char* block_ = nullptr;  // of the block that is not complete
+  char* begin_ = nullptr;  // start of the unsealed bytes
+  char* block_ = nullptr;  // start of the current block
   char* at_ = nullptr;
   char* limit_ = nullptr;
-  std::uint64_t first_ = 1;  // of the block
+  std::uint64_t first_ = 1;  // first message of the current block
   std::uint64_t next_ = 1;
   std::vector<EmbeddedBlock> blocks_;
 };

@@ -8,7 +8,7 @@ namespace segue::storage {
 
 namespace {
 
-/// The first chunk that ends above `number`.
+/// Returns the first chunk that ends after message `number`.
 template <typename Chunks>
 auto first_above(Chunks& chunks, std::uint64_t number) {
   return std::upper_bound(
@@ -36,7 +36,7 @@ void EmbeddedWindow::pop_last() {
   const bool at_tail = !tail_.empty();
   std::deque<EmbeddedChunk>& chunks = at_tail ? tail_ : head_;
   const EmbeddedChunk& last = chunks.back();
-  SEGUE_CHECK(last.first() >= given_end_);
+  SEGUE_CHECK(last.first() >= submitted_end_);
   const std::size_t bytes = size_of(last);
   end_ = last.first();
   unstored_bytes_ -= bytes;
@@ -50,17 +50,17 @@ void EmbeddedWindow::pop_last() {
   chunks.pop_back();
 }
 
-std::optional<EmbeddedWindow::Reading> EmbeddedWindow::next_block() {
+std::optional<EmbeddedWindow::BlockLocation> EmbeddedWindow::next_block() {
   if (chunk_ == head_.size()) return {};
   const EmbeddedChunk& chunk = head_[chunk_];
-  Reading reading{&chunk, chunk.blocks[block_], offset_};
-  unread_bytes_ -= reading.block.bytes;
-  offset_ += reading.block.bytes;
+  BlockLocation location{&chunk, chunk.blocks[block_], offset_};
+  unread_bytes_ -= location.block.bytes;
+  offset_ += location.block.bytes;
   if (++block_ == chunk.blocks.size()) {
     ++chunk_;
     block_ = offset_ = 0;
   }
-  return reading;
+  return location;
 }
 
 bool EmbeddedWindow::read_tail() {
@@ -76,28 +76,28 @@ bool EmbeddedWindow::read_tail() {
   return true;
 }
 
-std::optional<EmbeddedWindow::Reading> EmbeddedWindow::find(std::uint64_t number) const {
+std::optional<EmbeddedWindow::BlockLocation> EmbeddedWindow::find(std::uint64_t number) const {
   const auto chunk = first_above(head_, number);
   if (chunk == head_.end() || chunk->first() > number) return {};
   std::size_t offset = 0;
   for (const EmbeddedBlock& block : chunk->blocks) {
     if (number < block.end()) {
       if (number < block.first) return {};
-      return Reading{&*chunk, block, offset};
+      return BlockLocation{&*chunk, block, offset};
     }
     offset += block.bytes;
   }
   return {};
 }
 
-void EmbeddedWindow::forget_read(const EmbeddedSettles& settles) {
+void EmbeddedWindow::evict_read(const EmbeddedSettles& settles) {
   while (chunk_ > 0) {
     const EmbeddedChunk& chunk = head_.front();
-    const bool given = chunk.stored || chunk.end() <= given_end_;
+    const bool submitted = chunk.stored || chunk.end() <= submitted_end_;
     if (!chunk.stored && !settles.all_settled(chunk.first(), chunk.end())) return;
-    if (!given) {
+    if (!submitted) {
       unstored_bytes_ -= size_of(chunk);
-      given_end_ = chunk.end();
+      submitted_end_ = chunk.end();
     }
     head_bytes_ -= size_of(chunk);
     head_.pop_front();
@@ -109,12 +109,12 @@ std::vector<EmbeddedChunk*> EmbeddedWindow::next_to_store(std::size_t max_bytes)
   std::vector<EmbeddedChunk*> chunks;
   std::size_t bytes = 0;
   for (std::deque<EmbeddedChunk>* part : {&head_, &tail_}) {
-    for (auto at = first_above(*part, given_end_); at != part->end(); ++at) {
-      if (at->stored) continue;  // was loaded
+    for (auto at = first_above(*part, submitted_end_); at != part->end(); ++at) {
+      if (at->stored) continue;  // loaded from disk
       if (bytes > 0 && bytes + size_of(*at) > max_bytes) return chunks;
       bytes += size_of(*at);
       unstored_bytes_ -= size_of(*at);
-      given_end_ = at->end();
+      submitted_end_ = at->end();
       chunks.push_back(&*at);
     }
   }
@@ -131,7 +131,7 @@ void EmbeddedWindow::stored(std::uint64_t end) {
     const std::size_t bytes = size_of(chunk);
     tail_bytes_ -= bytes;
     if (!gap_ && head_bytes_ + bytes <= head_limit_) {
-      // It is the next to be read, and there is room: need not be loaded.
+      // This chunk is read next and fits in the head, so keep it instead of reloading it.
       chunk.stored = true;
       head_bytes_ += bytes;
       unread_bytes_ += bytes;
@@ -146,14 +146,14 @@ void EmbeddedWindow::stored(std::uint64_t end) {
 }
 
 void EmbeddedWindow::not_stored(std::uint64_t first) {
-  if (first >= given_end_) return;
+  if (first >= submitted_end_) return;
   for (std::deque<EmbeddedChunk>* part : {&head_, &tail_}) {
     for (auto at = first_above(*part, first); at != part->end(); ++at) {
-      if (at->end() > given_end_) break;
+      if (at->end() > submitted_end_) break;
       if (!at->stored) unstored_bytes_ += size_of(*at);
     }
   }
-  given_end_ = first;
+  submitted_end_ = first;
 }
 
 void EmbeddedWindow::shorten_gap(std::uint64_t through) {
@@ -172,16 +172,16 @@ void EmbeddedWindow::add_loaded(std::vector<EmbeddedChunk> chunks) {
   }
 }
 
-void EmbeddedWindow::forget_settled(const EmbeddedSettles& settles) {
+void EmbeddedWindow::evict_settled(const EmbeddedSettles& settles) {
   SEGUE_CHECK(chunk_ == 0 && block_ == 0);
   for (std::deque<EmbeddedChunk>* part : {&head_, &tail_}) {
     while (!part->empty()) {
       const EmbeddedChunk& chunk = part->front();
       if (!settles.all_settled(chunk.first(), chunk.end())) return;
       const std::size_t bytes = size_of(chunk);
-      if (chunk.end() > given_end_) {
+      if (chunk.end() > submitted_end_) {
         unstored_bytes_ -= bytes;
-        given_end_ = chunk.end();
+        submitted_end_ = chunk.end();
       }
       if (part == &head_) unread_bytes_ -= bytes;
       (part == &head_ ? head_bytes_ : tail_bytes_) -= bytes;
@@ -196,7 +196,7 @@ void EmbeddedWindow::clear() {
   gap_.reset();
   head_bytes_ = tail_bytes_ = unread_bytes_ = unstored_bytes_ = 0;
   chunk_ = block_ = offset_ = 0;
-  given_end_ = end_;
+  submitted_end_ = end_;
 }
 
 }  // namespace segue::storage

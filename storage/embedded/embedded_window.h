@@ -11,72 +11,73 @@
 
 namespace segue::storage {
 
-/// Which messages of an embedded queue are in memory: those at its head, about to be polled, and
-/// those at its tail that are on their way to the disk. What is between, the gap, only the engine
-/// has. Pure state: no I/O.
+/// The in-memory parts of an embedded queue. The head holds messages about to be polled, and the
+/// tail holds messages waiting to be flushed. The gap between them exists only on disk. Performs no
+/// I/O.
 class EmbeddedWindow {
  public:
-  /// Messages at the head take at most `head_bytes` before others go to the tail.
+  /// New chunks go to the tail once the head holds `head_bytes`.
   explicit EmbeddedWindow(std::size_t head_bytes) : head_limit_(head_bytes) {}
 
   std::size_t memory_bytes() const { return head_bytes_ + tail_bytes_; }
-  /// Of chunks behind those at the head: they go when the engine has stored them.
+  /// Returns the size of the tail, whose chunks are freed once they are flushed.
   std::size_t tail_bytes() const { return tail_bytes_; }
-  /// Of chunks that the engine was not given yet.
+  /// Returns the size of the chunks not yet submitted to the storage engine.
   std::size_t unstored_bytes() const { return unstored_bytes_; }
-  /// One above the highest number of a chunk; 0 before there was one.
+  /// Returns one past the highest message number pushed, or 0 initially.
   std::uint64_t end() const { return end_; }
 
-  /// A chunk behind all others.
+  /// Appends a chunk to the end of the queue.
   void push(EmbeddedChunk chunk);
-  /// Takes the chunk that was pushed last, and that nobody has seen, out again.
+  /// Undoes the last push(). Requires that the chunk was neither read nor submitted.
   void pop_last();
 
   // ---- reading
 
-  /// The block that is to be read next: moves on to it. Null when the head holds no more of them.
-  struct Reading {
+  /// The location of a block in memory.
+  struct BlockLocation {
     const EmbeddedChunk* chunk = nullptr;
     EmbeddedBlock block;
-    std::size_t offset = 0;  // of the block in the chunk's bytes
+    std::size_t offset = 0;  // byte offset within the chunk
   };
-  std::optional<Reading> next_block();
-  /// Nothing is between head and tail, so that the tail can be read: does so. False if there is
-  /// nothing in it.
+  /// Returns the next unread block and advances past it, or nothing if the head is exhausted.
+  std::optional<BlockLocation> next_block();
+  /// Moves chunks from the tail to the head. Requires !has_gap(). Returns false if the tail is
+  /// empty.
   bool read_tail();
-  /// Where a message stands that was read before, if it is in memory.
-  std::optional<Reading> find(std::uint64_t number) const;
-  /// Lets chunks go whose blocks are all read and that are stored or settled.
-  void forget_read(const EmbeddedSettles& settles);
-  /// Bytes at the head that were not read yet.
+  /// Returns the block of a previously read message, if it is still in memory.
+  std::optional<BlockLocation> find(std::uint64_t number) const;
+  /// Frees chunks that are fully read and either flushed or settled.
+  void evict_read(const EmbeddedSettles& settles);
+  /// Returns the number of unread bytes in the head.
   std::size_t unread_bytes() const { return unread_bytes_; }
 
   // ---- storing
 
-  /// The chunks that the engine is to be given next, in order, about `max_bytes` of them; they
-  /// count as given from now on. Valid until the next call of anything else.
+  /// Returns about `max_bytes` of the next chunks to flush and marks them as submitted. The
+  /// pointers are valid until the next call on this window.
   std::vector<EmbeddedChunk*> next_to_store(std::size_t max_bytes);
-  /// The engine has written everything below `end`: chunks at the tail are let go of.
+  /// Records that all messages before `end` are flushed, and removes them from the tail.
   void stored(std::uint64_t end);
-  /// The engine failed to write what it was given from `first` on.
+  /// Records that the flush failed from message `first` onward, so that it is submitted again.
   void not_stored(std::uint64_t first);
-  /// Every message below was given to the engine, or is settled.
-  std::uint64_t given_end() const { return given_end_; }
+  /// Returns the number before which every message is submitted or settled.
+  std::uint64_t submitted_end() const { return submitted_end_; }
 
   // ---- the gap
 
   bool has_gap() const { return gap_.has_value(); }
   const NumberRange& gap() const { return *gap_; }
   void set_gap(NumberRange gap) { gap_ = gap; }
-  /// Everything up to `through` was loaded, and comes with add_loaded(), or is gone.
+  /// Removes the messages up to `through` from the gap, after a load has scanned them.
   void shorten_gap(std::uint64_t through);
-  /// What was loaded from what was the gap's beginning.
+  /// Appends chunks loaded from the start of the gap to the head.
   void add_loaded(std::vector<EmbeddedChunk> chunks);
 
-  /// At the start: the engine has what there is below `end`.
-  void recovered(std::uint64_t end) { given_end_ = end_ = end; }
-  /// Forgets the first chunks if they are settled. While nothing was read.
-  void forget_settled(const EmbeddedSettles& settles);
+  /// Records during recovery that all messages before `end` are flushed or settled.
+  void recovered(std::uint64_t end) { submitted_end_ = end_ = end; }
+  /// Frees leading chunks that are fully settled. Requires that reading has not started.
+  void evict_settled(const EmbeddedSettles& settles);
   void clear();
 
  private:
@@ -94,7 +95,7 @@ class EmbeddedWindow {
   std::size_t chunk_ = 0;
   std::size_t block_ = 0;
   std::size_t offset_ = 0;
-  std::uint64_t given_end_ = 0;
+  std::uint64_t submitted_end_ = 0;
   std::uint64_t end_ = 0;
 };
 

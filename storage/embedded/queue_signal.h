@@ -10,12 +10,11 @@
 
 namespace segue::storage {
 
-/// Through what the disk's threads tell those of a SegmentedQueue that something has happened: the
-/// callers that wait for it, or, if there are none, the queue's own thread. Any thread. Lock:
-/// `mutex_` guards the failure, of which there is one at most.
+/// Delivers wake-ups from the I/O threads to a SegmentedQueue. Wakes the waiting callers or, if
+/// there are none, the queue's driver thread. Thread-safe; `mutex_` guards only `failure_`.
 class QueueSignal {
  public:
-  /// Something has happened.
+  /// Signals that I/O has completed, so some thread must pump the queue.
   void notify() {
     epoch_.fetch_add(1);
     if (waiters_.load() > 0) {
@@ -24,15 +23,15 @@ class QueueSignal {
       driver_.notify();
     }
   }
-  /// As notify(), if a caller waits.
+  /// Wakes the waiting callers, but never the driver thread.
   void notify_callers() {
     if (waiters_.load() == 0) return;
     epoch_.fetch_add(1);
     epoch_.notify_all();
   }
 
-  /// A caller that is about to look whether it has to wait. wait() returns when something has
-  /// happened since this was made.
+  /// Registers a caller before it checks its condition. wait() returns after any notification since
+  /// construction.
   class Caller {
    public:
     explicit Caller(QueueSignal& signal) : signal_(signal) {
@@ -49,10 +48,10 @@ class QueueSignal {
     std::uint32_t epoch_ = 0;
   };
 
-  /// Of the queue's own thread.
+  /// Returns the signal on which the driver thread sleeps.
   ThreadSignal& driver() { return driver_; }
 
-  /// What is on disk is unknown.
+  /// Records a fatal I/O error, after which the state on disk is unknown. Keeps the first error.
   void fail(const Status& status) {
     {
       const std::lock_guard lock(mutex_);

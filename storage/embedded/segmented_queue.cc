@@ -1,5 +1,7 @@
 #include "segue/segmented_queue.h"
 
+#include <fmt/core.h>
+
 #include <utility>
 
 #include "storage/embedded/segmented_queue_impl.h"
@@ -15,9 +17,8 @@ using Offer = EmbeddedQueue::Offer;
 constexpr std::size_t kMaxMessageBytes = 256u << 20;
 
 Status too_large(std::size_t bytes) {
-  return Status(Code::kContentTooLarge, "a message of " + std::to_string(bytes) +
-                                            " bytes is over the limit of " +
-                                            std::to_string(kMaxMessageBytes));
+  return Status(Code::kContentTooLarge, fmt::format("a message of {} bytes exceeds the limit of {}",
+                                                    bytes, kMaxMessageBytes));
 }
 
 Status no_space(const std::string& directory) {
@@ -27,16 +28,16 @@ Status no_space(const std::string& directory) {
 
 Status check(const SegmentedQueueOptions& options) {
   const auto refuse = [](const char* text) { return Status(Code::kInvalidConfig, text); };
-  if (options.directory.empty()) return refuse("option directory is empty: name one");
+  if (options.directory.empty()) return refuse("option directory must not be empty");
   if (options.interval < std::chrono::milliseconds(2)) {
-    return refuse("option interval must be 2 ms at least");
+    return refuse("option interval must be at least 2 ms");
   }
   if (options.memory_bytes < (4u << 20))
-    return refuse("option memory_bytes must be 4 MiB at least");
+    return refuse("option memory_bytes must be at least 4 MiB");
   if (options.segment_bytes < 4096 || options.segment_bytes > kMaxSegmentBytes) {
     return refuse("option segment_bytes must be from 4 KiB to 4095 MiB");
   }
-  if (options.max_unacked == 0) return refuse("option max_unacked must be 1 at least");
+  if (options.max_unacked == 0) return refuse("option max_unacked must be at least 1");
   return {};
 }
 
@@ -123,11 +124,11 @@ Result<bool> SegmentedQueue::poll(std::string& to) {
   if (!call.status().is_ok()) return call.status();
   Status status;
   const Ready ready = impl_->ready(call, status);
-  if (ready == Ready::kTrouble) return status;
+  if (ready == Ready::kError) return status;
   if (ready == Ready::kEmpty) return false;
   to.assign(call.queue().front());
   call.queue().pop();
-  // Without space it is taken all the same; only a crash brings it back.
+  // Polling succeeds on a full disk, but a crash may then redeliver the message.
   if (status = call.commit_settles(); !status.is_ok() && status.code() != Code::kNoSpace) {
     return status;
   }
@@ -139,7 +140,7 @@ Result<PolledBatch> SegmentedQueue::poll_batch(std::size_t max) {
   if (!call.status().is_ok()) return call.status();
   Status status;
   const Ready ready = max == 0 ? Ready::kEmpty : impl_->ready(call, status);
-  if (ready == Ready::kTrouble) return status;
+  if (ready == Ready::kError) return status;
   if (ready == Ready::kEmpty) return PolledBatch();
   PolledBatch batch = call.queue().take(max, /*settle=*/true);
   if (status = call.commit_settles(); !status.is_ok() && status.code() != Code::kNoSpace) {
@@ -153,7 +154,7 @@ Result<bool> SegmentedQueue::peek(std::string& to) {
   if (!call.status().is_ok()) return call.status();
   Status status;
   const Ready ready = impl_->ready(call, status);
-  if (ready == Ready::kTrouble) return status;
+  if (ready == Ready::kError) return status;
   if (ready == Ready::kEmpty) return false;
   to.assign(call.queue().front());
   return true;
@@ -163,13 +164,14 @@ Result<PolledBatch> SegmentedQueue::poll_unacked(std::size_t max) {
   Impl::Call call(*impl_);
   if (!call.status().is_ok()) return call.status();
   if (!call.queue().may_take_unacked()) {
-    return Status(Code::kResourceError, "max_unacked (" +
-                                            std::to_string(impl_->options().max_unacked) +
-                                            ") messages are polled and not acked: ack or release");
+    return Status(
+        Code::kResourceError,
+        fmt::format("max_unacked ({}) is reached; ack or release messages before polling more",
+                    impl_->options().max_unacked));
   }
   Status status;
   const Ready ready = max == 0 ? Ready::kEmpty : impl_->ready(call, status);
-  if (ready == Ready::kTrouble) return status;
+  if (ready == Ready::kError) return status;
   if (ready == Ready::kEmpty) return PolledBatch();
   return call.queue().take(max, /*settle=*/false);
 }
@@ -187,7 +189,7 @@ Status SegmentedQueue::release(std::uint64_t first, std::uint64_t count) {
   return call.queue().release(first, count);
 }
 
-// ---- the rest
+// ---- statistics and maintenance
 
 std::uint64_t SegmentedQueue::size() const {
   return impl_->size();

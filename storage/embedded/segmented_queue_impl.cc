@@ -13,11 +13,11 @@ namespace segue::storage {
 
 namespace {
 
-constexpr auto kLongestTick = std::chrono::milliseconds(100);
-/// Calls that may leave their records to be written by the next one.
-constexpr std::uint32_t kMostPassedOn = 32;
+constexpr auto kMaxTickInterval = std::chrono::milliseconds(100);
+/// Limits how many calls in a row may leave the WAL flush to the next call.
+constexpr std::uint32_t kMaxDeferredFlushes = 32;
 
-/// Hands lines to the program's own log.
+/// Forwards log lines to the application's callback.
 class LineSink final : public LogSink {
  public:
   explicit LineSink(std::function<void(const std::string&)> to) : to_(std::move(to)) {}
@@ -37,8 +37,8 @@ std::chrono::milliseconds half_interval(const SegmentedQueueOptions& options) {
 }
 
 std::chrono::milliseconds tick_of(const SegmentedQueueOptions& options) {
-  if (options.durability != Durability::kInterval) return kLongestTick;
-  return std::min(half_interval(options), kLongestTick);
+  if (options.durability != Durability::kInterval) return kMaxTickInterval;
+  return std::min(half_interval(options), kMaxTickInterval);
 }
 
 EmbeddedQueue::Options queue_options(const SegmentedQueueOptions& options, QueueSignal& signal,
@@ -49,7 +49,7 @@ EmbeddedQueue::Options queue_options(const SegmentedQueueOptions& options, Queue
   to.log_bytes = options.log_bytes;
   to.max_unacked = options.max_unacked;
   if (!manual) {
-    // While the log is read, before the queue's own thread.
+    // Recovery runs before the driver thread starts, so it can use the driver's signal.
     to.wait = [&signal] { signal.driver().wait(std::chrono::milliseconds(10)); };
   }
   return to;
@@ -117,26 +117,26 @@ Status SegmentedQueue::Impl::open() {
 
 void SegmentedQueue::Impl::run() {
   ::pthread_setname_np(::pthread_self(), "segue-queue");
-  const auto every = tick_of(options_);
-  TimePoint next = now() + every;
-  while (!ending_.load()) {
+  const auto interval = parts_.tick_interval.value_or(tick_of(options_));
+  TimePoint next = now() + interval;
+  while (!stopping_.load()) {
     signal_.driver().wait(std::max<Duration>(next - now(), Duration::zero()));
     const bool due = now() >= next;
-    if (due) next = now() + every;
+    if (due) next = now() + interval;
     {
       const std::lock_guard lock(mutex_);
       if (closed_ || signal_.failed()) continue;
       if (due) queue_.tick();
       pump();
     }
-    // What nobody tells of, as that there is space again, is looked at now and then.
+    // Let waiting callers recheck conditions that have no wake-up, such as freed disk space.
     if (due) signal_.notify_callers();
   }
 }
 
 void SegmentedQueue::Impl::stop_thread() {
   if (!thread_.joinable()) return;
-  ending_.store(true);
+  stopping_.store(true);
   signal_.driver().notify();
   thread_.join();
 }
@@ -145,7 +145,7 @@ void SegmentedQueue::Impl::pump() {
   if (signal_.failed()) return;
   const LogIndex before = queue_.committed();
   queue_.pump(now());
-  // A call that wrote for others has nobody but itself to tell them.
+  // A commit written on this thread raises no I/O wake-up, so wake the callers that share it.
   if (queue_.committed() != before && syncs_every_call()) signal_.notify_callers();
 }
 
@@ -160,10 +160,10 @@ Status SegmentedQueue::Impl::close() {
   Status status;
   {
     Call call(*this);
-    if (call.status().code() == Code::kPreconditionFailed) return {};  // closed before
+    if (call.status().code() == Code::kPreconditionFailed) return {};  // already closed
     status = call.status();
     if (status.is_ok()) status = sync(call);
-    // So that the next opening has no log to read; what is durable does not depend on it.
+    // The checkpoint only saves WAL replay at the next open(), so its failure is harmless.
     if (status.is_ok() && !queue_.is_checkpointed()) (void)call.checkpoint();
     if (signal_.failed()) status = signal_.failure();
     closed_ = true;
@@ -186,7 +186,7 @@ void SegmentedQueue::Impl::abandon() {
 Status SegmentedQueue::Impl::sync(Call& call) {
   if (options_.durability != Durability::kNone) {
     queue_.tick();
-    if (queue_.log_settles() && queue_.log_mark()) {
+    if (queue_.log_settles() && queue_.log_sync_marker()) {
       const LogIndex index = queue_.logged();
       return call.until([&] { return queue_.is_committed(index); });
     }
@@ -209,13 +209,13 @@ DiskStats SegmentedQueue::Impl::disk_stats() const {
   return queue_.disk_stats();
 }
 
-// ---- a call
+// ---- Call
 
 SegmentedQueue::Impl::Call::Call(Impl& impl) : impl_(impl), lock_(impl.mutex_, std::defer_lock) {
   if (impl_.syncs_every_call()) {
-    impl_.coming_.fetch_add(1);
+    impl_.lock_waiters_.fetch_add(1);
     lock_.lock();
-    impl_.coming_.fetch_sub(1);
+    impl_.lock_waiters_.fetch_sub(1);
   } else {
     lock_.lock();
   }
@@ -232,12 +232,13 @@ SegmentedQueue::Impl::Call::~Call() {
   if (impl_.queue_.needs_pump()) impl_.pump();
 }
 
-/// Writes what is logged, unless another call is about to, which then does it for both.
+/// Flushes the WAL, unless another call is waiting for the lock and can flush for both.
 void SegmentedQueue::Impl::Call::flush() {
-  if (impl_.syncs_every_call() && impl_.coming_.load() > 0 && ++impl_.passed_on_ < kMostPassedOn) {
+  if (impl_.syncs_every_call() && impl_.lock_waiters_.load() > 0 &&
+      ++impl_.deferred_flushes_ < kMaxDeferredFlushes) {
     return;
   }
-  impl_.passed_on_ = 0;
+  impl_.deferred_flushes_ = 0;
   impl_.queue_.flush();
 }
 
@@ -255,12 +256,12 @@ Status SegmentedQueue::Impl::Call::commit_offers(std::uint64_t& undone) {
 Status SegmentedQueue::Impl::Call::commit_settles() {
   if (!impl_.syncs_every_call()) return {};
   if (queue().log_settles()) return committed();
-  // Not even the log's reserve has space. A checkpoint may have it, and makes some.
+  // Even the WAL reserve is full. A checkpoint also makes settlements durable, and frees space.
   return checkpoint();
 }
 
 Status SegmentedQueue::Impl::Call::checkpoint() {
-  const std::uint64_t wanted = queue().want_checkpoint();
+  const std::uint64_t wanted = queue().request_checkpoint();
   std::optional<Status> result;
   SEGUE_RETURN_IF_ERROR(until([&] {
     result = queue().checkpoint_result(wanted);
@@ -275,9 +276,9 @@ EmbeddedQueue::Ready SegmentedQueue::Impl::ready(Call& call, Status& status) {
   if (ready == EmbeddedQueue::Ready::kWait) {
     status = call.until([&] { return (ready = queue_.ready()) != EmbeddedQueue::Ready::kWait; },
                         /*writes=*/syncs_every_call());
-    if (!status.is_ok()) return EmbeddedQueue::Ready::kTrouble;
+    if (!status.is_ok()) return EmbeddedQueue::Ready::kError;
   }
-  if (ready == EmbeddedQueue::Ready::kTrouble) status = queue_.take_trouble();
+  if (ready == EmbeddedQueue::Ready::kError) status = queue_.take_error();
   return ready;
 }
 

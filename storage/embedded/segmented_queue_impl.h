@@ -16,8 +16,8 @@
 
 namespace segue::storage {
 
-/// What a SegmentedQueue consists of: the queue proper, its lock, and the thread that does what is
-/// due when nobody calls.
+/// Makes an EmbeddedQueue thread-safe and blocking. Owns its lock, and the driver thread that does
+/// background work between calls.
 class SegmentedQueue::Impl {
  public:
   Impl(SegmentedQueueOptions options, SegmentedQueueOpener::Parts parts);
@@ -25,12 +25,12 @@ class SegmentedQueue::Impl {
 
   Status open();
   Status close();
-  /// As a killed process.
+  /// Stops without flushing, to simulate a killed process.
   void abandon();
   void tick();
 
-  /// A call: has the lock. With Durability::kEveryCall what it logs is written by the last of the
-  /// calls that come at the same time.
+  /// Holds the lock for one public call. With Durability::kEveryCall, concurrent calls share a
+  /// group commit, which the last of them writes.
   class Call {
    public:
     explicit Call(Impl& impl);
@@ -38,15 +38,16 @@ class SegmentedQueue::Impl {
     Call(const Call&) = delete;
     Call& operator=(const Call&) = delete;
 
-    /// Why nothing may be done; OK otherwise.
+    /// Returns an error if the queue is closed or has failed.
     const Status& status() const { return status_; }
-    /// Repeats `attempt` until it is true, or the queue failed; waits in between for the disk.
-    /// `writes`: what is logged is written first, for an attempt (or other calls) that wait for it.
+    /// Retries `attempt` until it returns true or the queue fails, releasing the lock while waiting
+    /// for I/O. With `writes`, flushes the WAL before each attempt.
     template <typename Attempt>
     Status until(Attempt attempt, bool writes = true);
-    /// Durability::kEveryCall: waits until what was offered is durable. How many were taken back.
+    /// Waits until the offered messages are durable. Sets `undone` to the number rolled back on a
+    /// full disk. Requires Durability::kEveryCall.
     Status commit_offers(std::uint64_t& undone);
-    /// Durability::kEveryCall: waits until what was settled is durable.
+    /// Waits until settlements are durable, if the durability is kEveryCall.
     Status commit_settles();
     /// Waits for a checkpoint of everything up to now.
     Status checkpoint();
@@ -67,7 +68,7 @@ class SegmentedQueue::Impl {
   SegmentedQueueStats stats() const;
   EmbeddedQueue::Ready ready(Call& call, Status& status);
   DiskStats disk_stats() const;
-  /// Everything is durable when it returns.
+  /// Blocks until all earlier changes are durable.
   Status sync(Call& call);
 
  private:
@@ -87,9 +88,9 @@ class SegmentedQueue::Impl {
   mutable std::mutex mutex_;
   EmbeddedQueue queue_;
   bool closed_ = true;
-  std::atomic<std::uint32_t> coming_{0};  // calls that want the lock, with kEveryCall
-  std::uint32_t passed_on_ = 0;           // times that a call left its record to the next one
-  std::atomic<bool> ending_{false};
+  std::atomic<std::uint32_t> lock_waiters_{0};  // calls waiting for the lock; kEveryCall only
+  std::uint32_t deferred_flushes_ = 0;          // consecutive flushes left to a later call
+  std::atomic<bool> stopping_{false};
   std::thread thread_;
 };
 

@@ -1,6 +1,8 @@
 #pragma once
 
+#include <chrono>
 #include <memory>
+#include <optional>
 
 #include "segue/segmented_queue.h"
 #include "storage/api/disk_data_center.h"
@@ -8,27 +10,29 @@
 
 namespace segue::storage {
 
-/// Opens a SegmentedQueue on another file system than the machine's; for tests.
+/// Lets tests open a SegmentedQueue with a fake file system, executor or clock.
 class SegmentedQueueOpener {
  public:
   struct Parts {
     FileSystem* files = nullptr;  // outlives the queue
-    /// Left out: a thread.
+    /// Defaults to a background thread.
     std::unique_ptr<BackgroundExecutor> executor;
     const Clock* clock = nullptr;
     GcOptions gc;
     std::uint64_t wal_file_bytes = 64ull << 20;
     std::uint64_t wal_reserve_bytes = 64ull << 20;
     bool direct_io = true;
-    /// No thread that does what is due; tick() does it.
+    /// Starts no driver thread. The test calls tick() instead.
     bool manual = false;
+    /// Overrides the interval of the driver thread's periodic work.
+    std::optional<std::chrono::milliseconds> tick_interval;
   };
   static Result<std::unique_ptr<SegmentedQueue>> open(SegmentedQueueOptions options, Parts parts);
-  /// What the queue's thread does from time to time.
+  /// Runs the driver thread's periodic work once.
   static void tick(SegmentedQueue& queue);
-  /// Lets go of the directory as a killed process does: nothing more is written.
+  /// Releases the directory without flushing, to simulate a killed process.
   static void abandon(std::unique_ptr<SegmentedQueue> queue);
-  /// Garbage is being collected, or a checkpoint made.
+  /// Returns the storage engine's statistics.
   static DiskStats disk_stats(const SegmentedQueue& queue);
 };
 

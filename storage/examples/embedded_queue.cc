@@ -32,18 +32,18 @@ int main(int argc, char** argv) {
   storage::SegmentedQueue& queue = **opened;
   std::printf("found %llu\n", static_cast<unsigned long long>(queue.size()));
 
-  // One at a time: on the disk when the call returns.
+  // A single message is durable when offer() returns.
   if (auto offered = queue.offer("first"); !offered) return fail(offered);
-  // Many at a time: one sync for all.
+  // A batch needs only one sync.
   const std::vector<std::string_view> more = {"second", "third", "fourth", "fifth"};
   if (auto offered = queue.offer_batch(more); !offered) return fail(offered.status());
 
-  // Taken, and gone.
+  // poll() removes the message immediately.
   std::string message;
   if (auto polled = queue.poll(message); !polled) return fail(polled.status());
   std::printf("polled %s\n", message.c_str());
 
-  // Taken, and gone when acked. A crash before the ack brings them back.
+  // poll_unacked() keeps the messages until ack(). A crash before the ack redelivers them.
   auto batch = queue.poll_unacked(2);
   if (!batch) return fail(batch.status());
   for (const std::string_view text : *batch) {

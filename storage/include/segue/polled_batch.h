@@ -10,9 +10,9 @@
 
 namespace segue::storage {
 
-/// Messages of a SegmentedQueue with consecutive numbers, as they stand in the queue's memory:
-/// nothing was copied. Keeps that memory (up to 256 KiB, or one larger message) alive, also when
-/// the queue goes; so let go of it soon.
+/// A zero-copy view of consecutively numbered messages from a SegmentedQueue. It keeps their buffer
+/// (up to 256 KiB, or one larger message) alive even after the queue is destroyed, so release it
+/// promptly.
 ///
 ///     for (std::string_view message : batch) ...
 ///
@@ -28,7 +28,7 @@ class PolledBatch {
     using reference = std::string_view;
 
     Iterator() = default;
-    /// Valid while the batch, or a copy of it, lives.
+    /// Returns the message. The view is valid while the batch, or a copy of it, exists.
     std::string_view operator*() const { return {at_ + kLengthBytes, length()}; }
     Iterator& operator++() {
       at_ += kLengthBytes + length();
@@ -59,18 +59,17 @@ class PolledBatch {
 
   bool empty() const { return count_ == 0; }
   std::size_t size() const { return count_; }
-  /// The number of the first message; the others follow. Numbers go up by one from message to
-  /// message, never change and are never given again: what ack() and release() want.
+  /// Returns the number of the first message, for ack() and release(). Later messages follow
+  /// consecutively. A message's number never changes and is never reused.
   std::uint64_t first() const { return first_; }
   Iterator begin() const { return Iterator(begin_); }
   Iterator end() const { return Iterator(end_); }
-  /// The first message; not of an empty batch.
+  /// Returns the first message. Requires !empty().
   std::string_view front() const { return *begin(); }
 
  private:
   friend class EmbeddedQueue;
-  /// Messages as the queue frames them: a little-endian u32 length and the bytes, back to back,
-  /// checked before.
+  /// Requires that `framed` holds `count` messages, each prefixed with a little-endian u32 length.
   PolledBatch(std::shared_ptr<const void> owner, std::string_view framed, std::uint64_t first,
               std::size_t count)
       : owner_(std::move(owner)),

@@ -15,118 +15,115 @@
 
 namespace segue::storage {
 
-/// When what a call changed is on the disk. Whatever is chosen: nothing is read back without its
-/// checksum, sync() and close() make everything durable, and what was durable survives any end of
-/// the process or the machine.
+/// Specifies when changes become durable, that is, survive a crash or power loss. In every mode,
+/// sync() and close() make all changes durable, and all reads from disk are verified by checksums.
 enum class Durability {
-  /// At sync(), close() and the checkpoints that the queue makes by itself. After a crash the queue
-  /// is as at one of these, less what was settled since; the fastest.
+  /// Changes become durable at sync(), close() and automatic checkpoints. A crash loses later
+  /// offers and may undo later settlements. This is the fastest mode.
   kNone,
-  /// Within SegmentedQueueOptions::interval. A crash may take what the last interval changed.
+  /// Changes become durable within SegmentedQueueOptions::interval.
   kInterval,
-  /// When the call returns: offered messages are there, polled or acked ones do not come back. A
-  /// sync for each call (batches are what makes that fast), but calls of several threads share one.
+  /// Changes are durable when the call returns. Each call waits for a sync, so use batches for
+  /// throughput. Concurrent calls share one sync.
   kEveryCall,
 };
 
 struct SegmentedQueueOptions {
-  /// Of the queue alone; made if missing.
+  /// The queue's own directory. Created if it does not exist.
   std::string directory;
   Durability durability = Durability::kEveryCall;
-  /// Of Durability::kInterval.
+  /// Maximum time until a change is durable with Durability::kInterval. At least 2 ms.
   std::chrono::milliseconds interval{1000};
-  /// For messages in memory; the rest of the queue is on disk. At least 4 MiB. Beside it come some
-  /// 30 MiB of buffers.
+  /// Memory budget for cached messages; the rest stay on disk. At least 4 MiB. I/O buffers use
+  /// about 30 MiB more.
   std::size_t memory_bytes = 64u << 20;
-  /// A file of messages is cut at this size; files go when all messages in them are settled.
+  /// Size at which a new segment file starts. A file is deleted once all its messages are settled.
   std::uint64_t segment_bytes = 64ull << 20;
-  /// Of the log between two checkpoints: what an opening may have to read again.
+  /// Bytes written to the WAL between checkpoints. Limits how much open() replays after a crash.
   std::uint64_t log_bytes = 256ull << 20;
-  /// True: files of messages are written and read through the system's page cache, so that what was
-  /// stored not long ago is polled from memory. False: past it, which leaves the cache to others,
-  /// and adds faster; for queues that are mostly larger than the machine's memory. Left out: true,
-  /// but false with Durability::kEveryCall, whose syncs the cache's writes would delay.
+  /// Whether segment files use the OS page cache. The cache speeds up polling of recent messages.
+  /// Bypassing it speeds up offers and suits queues larger than RAM. Defaults to true, except with
+  /// Durability::kEveryCall, where cache write-back would delay syncs.
   std::optional<bool> page_cache;
-  /// Messages that may be polled and neither acked nor released. Each may keep 4 KiB of the disk.
+  /// Maximum number of unacknowledged messages. Each can keep a 4 KiB block on disk.
   std::uint32_t max_unacked = 65536;
-  /// Told, on any thread, what recovery changed and what is damaged, a line each. May be empty.
+  /// Optional callback for log lines about recovery and corruption. May be called on any thread.
   std::function<void(const std::string& line)> log;
 };
 
 struct SegmentedQueueStats {
-  std::uint64_t messages = 0;      // not settled: waiting and unacked ones
+  std::uint64_t messages = 0;      // ready and unacked messages
   std::uint64_t unacked = 0;       // polled, neither acked nor released
-  std::uint64_t damaged = 0;       // found damaged since the opening, and left out
-  std::uint64_t memory_bytes = 0;  // of messages in memory
-  std::uint64_t disk_bytes = 0;    // of files of messages, and of the log
+  std::uint64_t damaged = 0;       // corrupt messages skipped since open()
+  std::uint64_t memory_bytes = 0;  // size of the cached messages
+  std::uint64_t disk_bytes = 0;    // size of the segment and WAL files
 };
 
-/// A queue of messages, first in first out, kept in a directory by the segments, log, checkpoints
-/// and garbage collection of Segue's broker (docs/embedded.md).
+/// A persistent FIFO queue that runs the broker's storage engine inside your process. See
+/// docs/how-to/embed-a-queue.md.
 ///
-/// One process at a time has a directory open. All calls are safe from any thread and see each
-/// other's effects in some order; what one poll gives no other does. Lock: `mutex_` guards the
-/// queue, once a call, so a batch pays it once; with Durability::kEveryCall it is held while a
-/// small group is synced, since a hand-over to another thread costs more than the sync.
+/// Only one process can open a directory at a time. All methods except close() are thread-safe, and
+/// concurrent polls never return the same message. Each call takes one lock, so batches are
+/// cheaper. With Durability::kEveryCall, small writes are synced under that lock, which is faster
+/// than handing them to another thread.
 ///
-/// Numbers of messages: see PolledBatch::first(). Messages are any bytes, up to 256 MiB, empty ones
-/// too.
+/// A message is any byte string of 0 to 256 MiB. Settling a message removes it permanently.
 ///
-/// Errors that every call may have: IO_ERROR, when a write or sync failed (what is on disk is
-/// unknown, nothing works any more but closing; open again), and PRECONDITION_FAILED after close().
-/// A full disk is NO_SPACE for offers, and for acks, clear() and sync() that it keeps from being
-/// durable (they are done all the same); nothing is lost by it, and it heals. Polls go on.
+/// Any call can return IO_ERROR after a failed write or sync; close and reopen the queue to
+/// recover. Calls after close() return PRECONDITION_FAILED. On a full disk, offers fail with
+/// NO_SPACE and polls continue. ack(), clear() and sync() return NO_SPACE if their changes took
+/// effect but are not durable. The queue resumes without loss once space is available.
 class SegmentedQueue {
  public:
-  /// Opens or makes the queue and recovers what is there. Messages that were polled and not acked
-  /// come again, in their places. INVALID_CONFIG (options that cannot be, a directory that another
-  /// process has open or that is another program's), CORRUPTION with file and offset, IO_ERROR.
+  /// Opens or creates the queue. Unacknowledged messages are redelivered in their original order.
+  ///
+  /// Returns INVALID_CONFIG if the options are invalid, or the directory is in use or holds other
+  /// data. Returns CORRUPTION, with the file and offset, or IO_ERROR if recovery fails.
   static Result<std::unique_ptr<SegmentedQueue>> open(SegmentedQueueOptions options);
-  /// close(), if that was not called.
+  /// Closes the queue if it is still open, ignoring errors.
   ~SegmentedQueue();
   SegmentedQueue(const SegmentedQueue&) = delete;
   SegmentedQueue& operator=(const SegmentedQueue&) = delete;
 
-  /// Adds a message; its bytes are copied. Waits while the memory is full of messages that are on
-  /// their way to the disk. CONTENT_TOO_LARGE.
+  /// Appends a copy of `message`. Blocks while the memory budget is full of unflushed messages.
+  /// Returns CONTENT_TOO_LARGE above 256 MiB.
   Status offer(std::string_view message);
-  /// Adds messages, in order, with one lock and, with kEveryCall, one sync. How many were added:
-  /// fewer than given only when there is no space for more. After a crash within the call the first
-  /// few may be there.
+  /// Appends `messages` in order, with a single sync under kEveryCall. Returns the number added,
+  /// which is less than requested only if the disk is full. A crash during the call may keep a
+  /// prefix of the batch.
   Result<std::size_t> offer_batch(std::span<const std::string_view> messages);
 
-  /// Takes the first message and settles it. False if there is none. May wait for the disk.
-  /// CORRUPTION: messages at this place are damaged on the disk; they are left out, and the next
-  /// call goes on behind them.
+  /// Copies the first message into `to` and settles it. Returns false if no message is ready. May
+  /// block on disk I/O. Returns CORRUPTION if it skipped corrupt messages; the next call continues
+  /// after them.
   Result<bool> poll(std::string& to);
-  /// As poll(), up to `max` messages (at least one, if there is one; those that stand side by side
-  /// in memory), without copying them.
+  /// Works like poll(), but returns up to `max` messages without copying them. The batch may be
+  /// smaller, because it includes only messages that are contiguous in memory.
   Result<PolledBatch> poll_batch(std::size_t max);
-  /// As poll(), but leaves the message.
+  /// Works like poll(), but leaves the message in the queue.
   Result<bool> peek(std::string& to);
 
-  /// As poll_batch(), but the messages stay until they are acked; released ones, and after the next
-  /// opening all that are not acked, come again, before any later ones. RESOURCE_ERROR when there
-  /// are max_unacked already.
+  /// Works like poll_batch(), but keeps the messages until ack(). They are redelivered, ahead of
+  /// later messages, after release() or the next open(). Returns RESOURCE_ERROR if `max_unacked` is
+  /// reached.
   Result<PolledBatch> poll_unacked(std::size_t max = 1);
-  /// Settles messages [first, first + count) of poll_unacked(), in any order. NOT_FOUND (and none
-  /// is settled) if one of them is not out.
+  /// Settles messages [first, first + count) from poll_unacked(). Ranges can be acknowledged in any
+  /// order. Returns NOT_FOUND and settles nothing unless all of them are awaiting an ack.
   Status ack(std::uint64_t first, std::uint64_t count = 1);
   Status ack(const PolledBatch& batch) { return ack(batch.first(), batch.size()); }
-  /// Gives messages of poll_unacked() back, for the next poll. Errors as of ack().
+  /// Requeues messages from poll_unacked() for the next poll. Fails like ack().
   Status release(std::uint64_t first, std::uint64_t count = 1);
 
-  /// Messages that are not settled: waiting and unacked ones.
+  /// Returns the number of ready and unacknowledged messages.
   std::uint64_t size() const;
   bool empty() const { return size() == 0; }
   SegmentedQueueStats stats() const;
-  /// Removes all messages, unacked ones too.
+  /// Removes all messages, including unacknowledged ones.
   Status clear();
-  /// Returns when everything before it is durable.
+  /// Blocks until all earlier changes are durable.
   Status sync();
-  /// Makes everything durable and gives the directory back. Unacked messages stay in the queue.
-  /// Calls afterwards are errors; batches that were polled stay valid. Waits for no other calls:
-  /// there must be none.
+  /// Makes all changes durable and closes the queue. Unacknowledged messages stay in the queue, and
+  /// polled batches stay valid. Requires that no other call is in progress.
   Status close();
 
  private:

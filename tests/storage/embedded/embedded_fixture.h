@@ -20,7 +20,7 @@ inline std::string durability_name(const ::testing::TestParamInfo<Durability>& t
   return kNames[static_cast<int>(test.param)];
 }
 
-/// The numbers and sizes of an embedded queue's test, small enough that a little does much.
+/// Returns options with tiny limits, so that a few messages cause flushes and checkpoints.
 inline SegmentedQueueOptions small_queue(Durability durability) {
   SegmentedQueueOptions options;
   options.directory = "/data";
@@ -32,8 +32,7 @@ inline SegmentedQueueOptions small_queue(Durability durability) {
   return options;
 }
 
-/// Opens a queue on a file system of a test's own, without a thread of its own; the clock goes on
-/// by itself.
+/// Opens a queue on a fake file system, without a driver thread.
 inline Result<std::unique_ptr<SegmentedQueue>> open_queue(FaultyFileSystem& files,
                                                           const RunningClock& clock,
                                                           const SegmentedQueueOptions& options,
@@ -43,7 +42,7 @@ inline Result<std::unique_ptr<SegmentedQueue>> open_queue(FaultyFileSystem& file
   parts.executor = std::make_unique<InlineExecutor>(std::move(steps));
   parts.clock = &clock;
   parts.gc = ModelNode::gc_options();
-  parts.gc.keeps_reserve = false;  // as in a program
+  parts.gc.keeps_reserve = false;  // matches SegmentedQueue::open()
   parts.wal_file_bytes = 64 << 10;
   parts.wal_reserve_bytes = 8 << 10;
   parts.manual = true;

@@ -1,4 +1,4 @@
-// A SegmentedQueue against a model, over a file system that fails, through restarts and crashes.
+// Compares a SegmentedQueue with a model across restarts, kills and power losses.
 
 #include <gtest/gtest.h>
 
@@ -22,7 +22,7 @@ std::string body(std::uint64_t offered) {
   return std::to_string(offered) + ":" + std::string(offered * 37 % 900, 'b');
 }
 
-/// Does random things to a queue, and to a model of it.
+/// Applies random operations to both a queue and its model.
 class Driver {
  public:
   Driver(std::uint64_t seed, Durability durability)
@@ -32,19 +32,19 @@ class Driver {
     auto opened = open_queue(files_, clock_, options_, [this] { return steps(); });
     ASSERT_TRUE(opened.is_ok()) << opened.status().to_string();
     queue_ = std::move(*opened);
-    out_.clear();
+    unacked_.clear();
   }
-  /// The power may go meanwhile.
+  /// Opens the queue, tolerating a power loss during recovery.
   void try_open() {
     auto opened = open_queue(files_, clock_, options_, [this] { return steps(); });
     if (opened.is_ok()) queue_ = std::move(*opened);
-    out_.clear();
+    unacked_.clear();
   }
   bool is_open() const { return queue_ != nullptr; }
   FaultyFileSystem& files() { return files_; }
   SeededRandom& random() { return random_; }
 
-  /// Until the queue fails, at most `count` steps.
+  /// Runs up to `count` operations, stopping at the first failure.
   void run(int count) {
     for (int i = 0; i < count && step(); ++i) {
     }
@@ -63,12 +63,12 @@ class Driver {
       files_.kill_process();
     }
     SegmentedQueueOpener::abandon(std::move(queue_));
-    // What was not durable is there or not, and stays as it is.
+    // Changes that were not durable may or may not have survived. A later sync cannot decide that.
     unsure_.clear();
     settled_.clear();
   }
 
-  /// Empties the queue and compares with what must, and what may, be there.
+  /// Drains the queue and checks that it holds all of `must_` and nothing outside `may_`.
   void check() {
     std::vector<std::string> held;
     for (;;) {
@@ -87,23 +87,23 @@ class Driver {
     }
     EXPECT_TRUE(std::is_sorted(order.begin(), order.end()));
     EXPECT_EQ(std::adjacent_find(order.begin(), order.end()), order.end());
-    const std::set<std::uint64_t> there(order.begin(), order.end());
-    for (const std::uint64_t offered : must_) EXPECT_TRUE(there.contains(offered)) << offered;
-    for (const std::uint64_t offered : there) EXPECT_TRUE(may_.contains(offered)) << offered;
-    ASSERT_TRUE(queue_->sync().is_ok());  // that they are gone
+    const std::set<std::uint64_t> present(order.begin(), order.end());
+    for (const std::uint64_t offered : must_) EXPECT_TRUE(present.contains(offered)) << offered;
+    for (const std::uint64_t offered : present) EXPECT_TRUE(may_.contains(offered)) << offered;
+    ASSERT_TRUE(queue_->sync().is_ok());  // make the draining durable
     must_.clear();
     may_.clear();
     unsure_.clear();
     settled_.clear();
   }
 
-  /// In step with the model, without any doubt.
+  /// Checks the exact size. Requires that all changes are durable.
   void check_size() { EXPECT_EQ(queue_->size(), must_.size()); }
 
  private:
   int steps() { return static_cast<int>(random_.below(6)); }
 
-  // must_: offered (and confirmed as durable), not settled. may_: offered, and not settled durably.
+  // `must_` holds durably offered, unsettled messages. `may_` holds all not durably settled.
   void note_offered(std::uint64_t offered, bool confirmed) {
     may_.insert(offered);
     if (confirmed && options_.durability == Durability::kEveryCall) {
@@ -144,7 +144,7 @@ class Driver {
         return poll_some();
       case 8:
       case 9:
-        return take_out();
+        return poll_unacked();
       case 10:
       case 11:
         return ack();
@@ -174,7 +174,7 @@ class Driver {
     for (std::uint64_t i = random_.below(60); i > 0; --i) texts.push_back(body(next_++));
     const std::vector<std::string_view> views(texts.begin(), texts.end());
     const auto added = queue_->offer_batch(views);
-    // Fewer only when there is no space, as when the log cannot make its next file.
+    // A partial batch means that the WAL could not allocate its next file.
     const std::uint64_t end = added.is_ok() ? first + *added : next_;
     for (std::uint64_t offered = first; offered < end; ++offered) {
       note_offered(offered, added.is_ok());
@@ -183,16 +183,16 @@ class Driver {
   }
   bool poll_one() {
     std::string peeked, message;
-    const auto there = queue_->peek(peeked);
-    if (!there.is_ok()) return false;
+    const auto present = queue_->peek(peeked);
+    if (!present.is_ok()) return false;
     const auto polled = queue_->poll(message);
     if (polled.is_ok()) {
-      EXPECT_EQ(*there, *polled);
+      EXPECT_EQ(*present, *polled);
       if (*polled) {
         EXPECT_EQ(message, peeked);
         note_settled(std::stoull(message), true);
       }
-    } else if (*there) {
+    } else if (*present) {
       note_settled(std::stoull(peeked), false);
     }
     return polled.is_ok();
@@ -206,40 +206,40 @@ class Driver {
     }
     return true;
   }
-  bool take_out() {
+  bool poll_unacked() {
     const auto batch = queue_->poll_unacked(1 + random_.below(10));
     if (batch.status().code() == Code::kResourceError) return true;
     if (!batch.is_ok()) return false;
     std::uint64_t number = batch->first();
     for (const std::string_view message : *batch) {
-      out_[number++] = std::stoull(std::string(message));
+      unacked_[number++] = std::stoull(std::string(message));
     }
     return true;
   }
   bool ack() {
-    if (out_.empty()) return true;
-    const auto first = some_out();
+    if (unacked_.empty()) return true;
+    const auto first = random_unacked();
     std::uint64_t count = 0;
-    const std::uint64_t most = 1 + random_.below(8);
-    while (count < most && out_.contains(first->first + count)) ++count;
+    const std::uint64_t limit = 1 + random_.below(8);
+    while (count < limit && unacked_.contains(first->first + count)) ++count;
     const std::uint64_t number = first->first;
     const Status status = queue_->ack(number, count);
     for (std::uint64_t i = 0; i < count; ++i) {
-      note_settled(out_[number + i], status.is_ok());
-      out_.erase(number + i);
+      note_settled(unacked_[number + i], status.is_ok());
+      unacked_.erase(number + i);
     }
     return status.is_ok();
   }
   bool release() {
-    if (out_.empty()) return true;
-    const auto one = some_out();
+    if (unacked_.empty()) return true;
+    const auto one = random_unacked();
     const Status status = queue_->release(one->first);
-    out_.erase(one);
+    unacked_.erase(one);
     return status.is_ok();
   }
-  std::map<std::uint64_t, std::uint64_t>::iterator some_out() {
-    auto at = out_.lower_bound(random_.below(out_.rbegin()->first + 1));
-    return at == out_.end() ? out_.begin() : at;
+  std::map<std::uint64_t, std::uint64_t>::iterator random_unacked() {
+    auto at = unacked_.lower_bound(random_.below(unacked_.rbegin()->first + 1));
+    return at == unacked_.end() ? unacked_.begin() : at;
   }
   bool sync() {
     if (!queue_->sync().is_ok()) return false;
@@ -252,7 +252,7 @@ class Driver {
     for (const std::uint64_t offered : all) {
       if (!settled_.contains(offered)) note_settled(offered, status.is_ok());
     }
-    out_.clear();
+    unacked_.clear();
     return status.is_ok();
   }
 
@@ -262,11 +262,11 @@ class Driver {
   SegmentedQueueOptions options_;
   std::unique_ptr<SegmentedQueue> queue_;
   std::uint64_t next_ = 0;
-  std::map<std::uint64_t, std::uint64_t> out_;  // number -> offered
+  std::map<std::uint64_t, std::uint64_t> unacked_;  // queue's message number to the model's id
   std::set<std::uint64_t> must_;
   std::set<std::uint64_t> may_;
   std::set<std::uint64_t> unsure_;   // offered, perhaps not durable
-  std::set<std::uint64_t> settled_;  // perhaps not durably
+  std::set<std::uint64_t> settled_;  // settled, perhaps not durably
 };
 
 class SegmentedQueueCrash : public ::testing::TestWithParam<Durability> {};
@@ -292,7 +292,7 @@ TEST_P(SegmentedQueueCrash, NothingDurableIsLostByAKill) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     Driver driver(seed, GetParam());
     driver.open();
-    for (int life = 0; life < 4; ++life) {
+    for (int incarnation = 0; incarnation < 4; ++incarnation) {
       driver.run(static_cast<int>(50 + driver.random().below(300)));
       driver.crash(/*power=*/false);
       driver.open();
@@ -310,13 +310,13 @@ TEST_P(SegmentedQueueCrash, NothingDurableIsLostByPowerLossAtAnyCall) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     Driver driver(seed, GetParam());
     driver.open();
-    for (int life = 0; life < 3; ++life) {
+    for (int incarnation = 0; incarnation < 3; ++incarnation) {
       driver.files().halt_at(1 + driver.random().below(400));
       driver.run(400);
       driver.crash(/*power=*/true);
       crashes.add_site();
       crashes.add_image(driver.files().fingerprint());
-      // Now and then once more while it recovers.
+      // Sometimes crash again during recovery.
       if (driver.random().below(3) == 0) {
         driver.files().halt_at(1 + driver.random().below(60));
         driver.try_open();

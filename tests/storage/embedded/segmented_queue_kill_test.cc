@@ -1,4 +1,4 @@
-// A SegmentedQueue in a process of its own that is killed.
+// Runs a SegmentedQueue in a child process and kills it with SIGKILL.
 
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -24,7 +24,7 @@ std::string offered_body(std::uint64_t number) {
   return std::to_string(number) + ":" + std::string(number % 3000, 'b');
 }
 
-/// What the child tells through the pipe: how far it has come for certain.
+/// The completed operations, which the child reports through a pipe.
 struct Progress {
   std::uint64_t offered = 0;
   std::uint64_t polled = 0;
@@ -39,14 +39,14 @@ SegmentedQueueOptions options_of(const std::string& directory) {
   return options;
 }
 
-/// Offers and polls until it is killed. Two offered for one polled, so that segments are made and
-/// it is never empty.
+/// Offers and polls until killed. Offers twice as much as it polls, so the queue grows into
+/// segments.
 [[noreturn]] void work(const std::string& directory, Progress progress, int pipe) {
   auto opened = SegmentedQueue::open(options_of(directory));
   if (!opened.is_ok()) ::_exit(2);
   SegmentedQueue& queue = **opened;
   std::vector<std::string> texts(kBatch);
-  for (std::uint64_t turn = 0;; ++turn) {
+  for (std::uint64_t iteration = 0;; ++iteration) {
     std::vector<std::string_view> views;
     for (std::uint64_t i = 0; i < kBatch; ++i) {
       texts[i] = offered_body(progress.offered + i);
@@ -55,18 +55,18 @@ SegmentedQueueOptions options_of(const std::string& directory) {
     const auto added = queue.offer_batch(views);
     if (!added.is_ok() || *added != kBatch) ::_exit(3);
     progress.offered += kBatch;
-    if (turn % 2 == 1) {
-      const auto batch = turn % 4 == 1 ? queue.poll_batch(kBatch) : queue.poll_unacked(kBatch);
+    if (iteration % 2 == 1) {
+      const auto batch = iteration % 4 == 1 ? queue.poll_batch(kBatch) : queue.poll_unacked(kBatch);
       if (!batch.is_ok()) ::_exit(4);
-      if (turn % 4 != 1 && !queue.ack(*batch).is_ok()) ::_exit(5);
+      if (iteration % 4 != 1 && !queue.ack(*batch).is_ok()) ::_exit(5);
       progress.polled += batch->size();
     }
     if (::write(pipe, &progress, sizeof progress) != sizeof progress) ::_exit(6);
   }
 }
 
-/// Runs the child until it has told `turns` times, and kills it. The last that it told.
-Progress run_and_kill(const std::string& directory, Progress progress, int turns) {
+/// Kills the child after `iterations` progress reports, and returns its last report.
+Progress run_and_kill(const std::string& directory, Progress progress, int iterations) {
   std::array<int, 2> ends{};
   EXPECT_EQ(::pipe(ends.data()), 0);
   const pid_t child = ::fork();
@@ -75,37 +75,38 @@ Progress run_and_kill(const std::string& directory, Progress progress, int turns
     work(directory, progress, ends[1]);
   }
   ::close(ends[1]);
-  Progress told = progress;
-  for (int i = 0; i < turns && ::read(ends[0], &told, sizeof told) == sizeof told; ++i) {
+  Progress reported = progress;
+  for (int i = 0; i < iterations && ::read(ends[0], &reported, sizeof reported) == sizeof reported;
+       ++i) {
   }
   ::kill(child, SIGKILL);
-  while (::read(ends[0], &told, sizeof told) == sizeof told) {
+  while (::read(ends[0], &reported, sizeof reported) == sizeof reported) {
   }
   ::close(ends[0]);
   int status = 0;
   ::waitpid(child, &status, 0);
   EXPECT_TRUE(WIFSIGNALED(status)) << "the child ended by itself: " << WEXITSTATUS(status);
-  return told;
+  return reported;
 }
 
-TEST(SegmentedQueueKill, NothingConfirmedIsLostOrComesBack) {
+TEST(SegmentedQueueKill, KeepsConfirmedOffersAndSettlements) {
   const TempDir directory;
   const std::string path = directory.path() + "/queue";
   Progress progress;
   for (int round = 0; round < 12; ++round) {
     SCOPED_TRACE("round " + std::to_string(round));
-    const Progress told = run_and_kill(path, progress, 1 + round * 37 % 200);
+    const Progress reported = run_and_kill(path, progress, 1 + round * 37 % 200);
     auto opened = SegmentedQueue::open(options_of(path));
     ASSERT_TRUE(opened.is_ok()) << opened.status().to_string();
-    // Of the one step that was not told of, all or a part may have happened.
+    // The last, unreported iteration may have taken effect fully or partly.
     std::string message;
     ASSERT_TRUE(*(*opened)->peek(message));
     const std::uint64_t first = std::stoull(message);
     const std::uint64_t end = first + (*opened)->size();
-    EXPECT_GE(first, told.polled);
-    EXPECT_LE(first, told.polled + kBatch);
-    EXPECT_GE(end, told.offered);
-    EXPECT_LE(end, told.offered + kBatch);
+    EXPECT_GE(first, reported.polled);
+    EXPECT_LE(first, reported.polled + kBatch);
+    EXPECT_GE(end, reported.offered);
+    EXPECT_LE(end, reported.offered + kBatch);
     if (HasFailure()) return;
     progress = {end, first};
   }

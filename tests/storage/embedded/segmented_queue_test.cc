@@ -10,6 +10,7 @@
 
 #include "storage/check/data_check.h"
 #include "storage/io/posix_file_system.h"
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/storage/embedded/embedded_fixture.h"
 
@@ -57,7 +58,7 @@ class SegmentedQueueTest : public ::testing::TestWithParam<Durability> {
   std::unique_ptr<SegmentedQueue> queue_;
 };
 
-TEST_P(SegmentedQueueTest, GivesMessagesInTheOrderThatTheyWereOffered) {
+TEST_P(SegmentedQueueTest, DeliversMessagesInOrder) {
   EXPECT_TRUE(queue().empty());
   EXPECT_EQ(poll(), "(none)");
   offer("a");
@@ -104,7 +105,7 @@ TEST_P(SegmentedQueueTest, TakesAMessageLargerThanTheMemory) {
   EXPECT_EQ(poll(), "behind");
 }
 
-TEST_P(SegmentedQueueTest, BatchesGiveAllMessagesOnce) {
+TEST_P(SegmentedQueueTest, BatchesDeliverEveryMessageOnce) {
   std::vector<std::string> texts;
   for (std::uint64_t i = 0; i < 3000; ++i) texts.push_back(body(i));
   const std::vector<std::string_view> views(texts.begin(), texts.end());
@@ -120,7 +121,7 @@ TEST_P(SegmentedQueueTest, BatchesGiveAllMessagesOnce) {
   EXPECT_TRUE(queue().poll_batch(10)->empty());
 }
 
-TEST_P(SegmentedQueueTest, UnackedMessagesComeAgainAfterReopening) {
+TEST_P(SegmentedQueueTest, RedeliversUnackedMessagesAfterReopening) {
   for (int i = 0; i < 6; ++i) offer(std::to_string(i));
   const auto batch = queue().poll_unacked(4);
   ASSERT_EQ(batch->size(), 4u);
@@ -142,7 +143,7 @@ TEST_P(SegmentedQueueTest, ReleasedMessagesComeBeforeLaterOnes) {
     EXPECT_EQ(batch->front(), body(i));
     numbers.push_back(batch->first());
   }
-  // Far enough that the first ones are no longer in memory.
+  // Poll far enough to evict the unacked messages from memory.
   for (std::uint64_t i = 50; i < 2000; ++i) ASSERT_EQ(poll(), body(i));
   EXPECT_TRUE(queue().release(numbers[7]).is_ok());
   EXPECT_TRUE(queue().release(numbers[3], 2).is_ok());
@@ -151,7 +152,7 @@ TEST_P(SegmentedQueueTest, ReleasedMessagesComeBeforeLaterOnes) {
   EXPECT_EQ(queue().size(), kMessages - 1950 - 4 - 1);
 }
 
-TEST_P(SegmentedQueueTest, RefusesToAckWhatIsNotOut) {
+TEST_P(SegmentedQueueTest, RejectsAcksForMessagesThatAreNotUnacked) {
   offer("a");
   offer("b");
   const auto batch = queue().poll_unacked();
@@ -167,7 +168,7 @@ TEST_P(SegmentedQueueTest, RefusesToAckWhatIsNotOut) {
   EXPECT_EQ(queue().ack(number + 1).code(), Code::kNotFound);
 }
 
-TEST_P(SegmentedQueueTest, BoundsWhatIsOut) {
+TEST_P(SegmentedQueueTest, EnforcesMaxUnacked) {
   for (int i = 0; i < 150; ++i) offer(std::to_string(i));
   std::uint64_t out = 0;
   while (out < 100) out += queue().poll_unacked(70)->size();
@@ -183,28 +184,28 @@ TEST_P(SegmentedQueueTest, ClearRemovesEverything) {
   EXPECT_EQ(queue().size(), 0u);
   EXPECT_EQ(poll(), "(none)");
   EXPECT_EQ(queue().ack(*batch).code(), Code::kNotFound);
-  EXPECT_EQ(batch->front(), body(0));  // polled ones stay readable
+  EXPECT_EQ(batch->front(), body(0));  // a polled batch stays valid
   offer("new");
   reopen();
   EXPECT_EQ(poll(), "new");
   EXPECT_EQ(poll(), "(none)");
 }
 
-TEST_P(SegmentedQueueTest, FilesAreGivenBackWhenMessagesAreConsumed) {
+TEST_P(SegmentedQueueTest, ReclaimsDiskSpaceOfConsumedMessages) {
   for (std::uint64_t i = 0; i < 20000; ++i) offer(body(i));
   ASSERT_TRUE(queue().sync().is_ok());
   const std::uint64_t full = files_.used_bytes();
   EXPECT_GT(full, 2u << 20);
   for (std::uint64_t i = 0; i < 20000; ++i) ASSERT_EQ(poll(), body(i));
   reopen();
-  // Whether the last files went before the queue was closed or go now is up to the log's thread.
+  // Depending on the WAL thread's timing, the last files may be deleted only after reopening.
   for (int i = 0; i < 1'000 && files_.used_bytes() >= 400u << 10; ++i) {
     SegmentedQueueOpener::tick(queue());
   }
   EXPECT_LT(files_.used_bytes(), 400u << 10);
 }
 
-TEST_P(SegmentedQueueTest, WhatWasSyncedSurvivesAKill) {
+TEST_P(SegmentedQueueTest, SyncedChangesSurviveAKill) {
   for (std::uint64_t i = 0; i < 3000; ++i) offer(body(i));
   for (std::uint64_t i = 0; i < 1000; ++i) ASSERT_EQ(poll(), body(i));
   ASSERT_TRUE(queue().sync().is_ok());
@@ -214,7 +215,7 @@ TEST_P(SegmentedQueueTest, WhatWasSyncedSurvivesAKill) {
   EXPECT_EQ(poll(), "(none)");
 }
 
-TEST_P(SegmentedQueueTest, NumbersAreNeverGivenAgain) {
+TEST_P(SegmentedQueueTest, NeverReusesMessageNumbers) {
   std::set<std::uint64_t> numbers;
   for (int round = 0; round < 6; ++round) {
     for (std::uint64_t i = 0; i < 700; ++i) offer(body(i));
@@ -228,7 +229,7 @@ TEST_P(SegmentedQueueTest, NumbersAreNeverGivenAgain) {
   }
 }
 
-TEST_P(SegmentedQueueTest, ADamagedBlockIsReportedAndTheRestGoesOn) {
+TEST_P(SegmentedQueueTest, ReportsACorruptBlockAndContinues) {
   for (std::uint64_t i = 0; i < 2000; ++i) offer(body(i));
   reopen();
   std::string data;
@@ -256,7 +257,7 @@ TEST_P(SegmentedQueueTest, ADamagedBlockIsReportedAndTheRestGoesOn) {
   EXPECT_EQ(queue().size(), 0u);
 }
 
-TEST_P(SegmentedQueueTest, AFullDiskRefusesOffersAndHeals) {
+TEST_P(SegmentedQueueTest, RejectsOffersUntilTheDiskHasSpace) {
   std::uint64_t offered = 0;
   for (; offered < 500; ++offered) offer(body(offered));
   files_.set_capacity(files_.used_bytes() + (300 << 10));
@@ -304,9 +305,9 @@ TEST_P(SegmentedQueueTest, CallsAfterCloseAreErrors) {
 INSTANTIATE_TEST_SUITE_P(Durabilities, SegmentedQueueTest, ::testing::ValuesIn(kAll),
                          durability_name);
 
-// ---- with its threads, on the machine's files
+// ---- opening directories, and real threads
 
-/// Without words of a broker, which whoever opens a queue in a program does not have.
+/// Expects open() to fail with `why`, and without mentioning broker settings.
 void expect_refused(FaultyFileSystem& files, const std::string& why) {
   const RunningClock clock;
   const std::vector<std::string> before = files.paths();
@@ -318,7 +319,7 @@ void expect_refused(FaultyFileSystem& files, const std::string& why) {
   EXPECT_EQ(files.paths(), before);
 }
 
-TEST(SegmentedQueueOnDisk, LeavesADirectoryAsItWasThatIsNoQueues) {
+TEST(SegmentedQueueOnDisk, LeavesAForeignDirectoryUnchanged) {
   FaultyFileSystem files;
   files.set_content("/data/holiday.jpg", "x");
   expect_refused(files, "is not empty ('holiday.jpg'): use an empty directory");
@@ -356,7 +357,7 @@ TEST(SegmentedQueueOnDisk, IsCheckedWithoutACatalog) {
   EXPECT_EQ(found, std::vector<std::string>());
 }
 
-TEST(SegmentedQueueOnDisk, RefusesOptionsThatCannotBe) {
+TEST(SegmentedQueueOnDisk, RejectsInvalidOptions) {
   EXPECT_EQ(SegmentedQueue::open({}).status().code(), Code::kInvalidConfig);
   SegmentedQueueOptions options;
   options.directory = "/tmp";
@@ -394,7 +395,9 @@ TEST_P(SegmentedQueueThreads, ProducersAndConsumersShareOneQueue) {
       while (polled < kProducers * each) {
         const auto batch = consumer == 0 ? queue.poll_batch(50) : queue.poll_unacked(50);
         ASSERT_TRUE(batch.is_ok()) << batch.status().to_string();
-        if (batch->empty()) std::this_thread::yield();
+        if (batch->empty()) {
+          ASSERT_TRUE(eventually([&] { return !queue.empty() || polled >= kProducers * each; }));
+        }
         for (const std::string_view message : *batch) {
           seen[consumer][static_cast<std::size_t>(message[0] - '0')].push_back(
               std::stoull(std::string(message.substr(2, 8))));
