@@ -16,12 +16,17 @@ class QueueSignal {
  public:
   /// Signals that I/O has completed, so some thread must pump the queue.
   void notify() {
+    needs_pump_.store(true);
     epoch_.fetch_add(1);
     if (waiters_.load() > 0) {
       epoch_.notify_all();
     } else {
       driver_.notify();
     }
+  }
+  /// Marks all earlier notifications as handled. Call immediately before pumping.
+  void begin_pump() {
+    if (needs_pump_.load()) needs_pump_.exchange(false);
   }
   /// Wakes the waiting callers, but never the driver thread.
   void notify_callers() {
@@ -38,14 +43,23 @@ class QueueSignal {
       signal_.waiters_.fetch_add(1);
       epoch_ = signal_.epoch_.load();
     }
-    ~Caller() { signal_.waiters_.fetch_sub(1); }
+    ~Caller() {
+      signal_.waiters_.fetch_sub(1);
+      // notify() skipped the driver while this caller was registered. A caller that waited pumps
+      // again, but one that is leaving must pass the wake-up on.
+      if (!waited_ && signal_.needs_pump_.load()) signal_.driver_.notify();
+    }
     Caller(const Caller&) = delete;
     Caller& operator=(const Caller&) = delete;
-    void wait() { signal_.epoch_.wait(epoch_); }
+    void wait() {
+      waited_ = true;
+      signal_.epoch_.wait(epoch_);
+    }
 
    private:
     QueueSignal& signal_;
     std::uint32_t epoch_ = 0;
+    bool waited_ = false;
   };
 
   /// Returns the signal on which the driver thread sleeps.
@@ -69,6 +83,7 @@ class QueueSignal {
  private:
   std::atomic<std::uint32_t> epoch_{0};
   std::atomic<std::uint32_t> waiters_{0};
+  std::atomic<bool> needs_pump_{false};
   ThreadSignal driver_;
   std::atomic<bool> failed_{false};
   mutable std::mutex mutex_;

@@ -144,6 +144,7 @@ void SegmentedQueue::Impl::stop_thread() {
 void SegmentedQueue::Impl::pump() {
   if (signal_.failed()) return;
   const LogIndex before = queue_.committed();
+  signal_.begin_pump();
   queue_.pump(now());
   // A commit written on this thread raises no I/O wake-up, so wake the callers that share it.
   if (queue_.committed() != before && syncs_every_call()) signal_.notify_callers();
@@ -228,8 +229,10 @@ SegmentedQueue::Impl::Call::Call(Impl& impl) : impl_(impl), lock_(impl.mutex_, s
 
 SegmentedQueue::Impl::Call::~Call() {
   if (impl_.closed_ || impl_.signal_.failed()) return;
+  const bool owes_flush = impl_.deferred_flushes_ > 0;
   if (impl_.syncs_every_call()) flush();
-  if (impl_.queue_.needs_pump()) impl_.pump();
+  // The callers that left their flush to this one sleep until a pump sees the commit.
+  if (owes_flush || impl_.queue_.needs_pump()) impl_.pump();
 }
 
 /// Flushes the WAL, unless another call is waiting for the lock and can flush for both.
