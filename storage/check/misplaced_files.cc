@@ -154,6 +154,19 @@ class PlacementCheck {
     const SegmentName expected{claim->first, expected_generation(*claim, queue)};
     expect_path(path, queue.directory + "/" + segment_file_name(expected, claim->extension),
                 fmt::format("segment {} of queue {}", claim->first.value, claim->queue.value));
+    if (directory == queue.directory && segment && segment->first == claim->first) {
+      check_index_generation(directory, *segment, expected);
+    }
+  }
+
+  /// Reports an index that was renamed to another generation together with its data file. The
+  /// index header does not reveal this, and leaving it behind would lose acknowledgements.
+  void check_index_generation(const std::string& directory, SegmentName actual,
+                              SegmentName expected) {
+    const std::string path = directory + "/" + segment_file_name(actual, ".index");
+    const std::string expected_path = directory + "/" + segment_file_name(expected, ".index");
+    if (!files_.exists(path) || files_.exists(expected_path)) return;
+    expect_path(path, expected_path, fmt::format("the index of segment {}", expected.first.value));
   }
 
   static const CheckpointSegment* find_checkpointed(const SegmentClaim& claim,
