@@ -1,5 +1,5 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
-set(layers terminal args connection messages admin local_cluster load demo commands)
+set(layers terminal args connection messages admin local_cluster load commands)
 
 segue_library(segue_cli_core segue_client)
 segue_program(segue segue_cli_core)

@@ -21,10 +21,9 @@ std::string packages(int count) {
   return text;
 }
 
-// Runs `segue demo` and returns what it printed; it must end by itself.
+// Runs `segue-demo` and returns what it printed; it must end by itself.
 std::string run_demo(std::vector<std::string> arguments, int exit_code) {
-  arguments.insert(arguments.begin(), "demo");
-  Process demo("segue", arguments);
+  Process demo("segue-demo", arguments);
   const auto code = demo.wait(seconds(280));
   const std::string text = demo.stdout_text() + demo.stderr_text();
   EXPECT_EQ(code, exit_code) << text;
