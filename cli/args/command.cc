@@ -1,11 +1,14 @@
 #include "cli/args/command.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <system_error>
 
+#include "cli/args/help.h"
+#include "cli/args/parser.h"
 #include "cli/terminal/exit_codes.h"
-#include "cli/terminal/version.h"
 #include "common/text/suggestion.h"
 
 namespace segue::cli {
@@ -21,13 +24,14 @@ namespace {
 
 constexpr std::string_view kGlobalHelp =
     "\n"
-    "Every command: --help for its options and examples. `create` and `declare` are the same "
-    "word.\n"
-    "The endpoint: --router, else SEGUE_ROUTER, else ~/.config/segue/config.json (or the file "
-    "that\n"
-    "SEGUE_CONFIG names), else tcp://127.0.0.1:5680.\n"
-    "Exit codes: 0 done, 1 refused or failed, 3 nothing there, 64 wrong arguments, 69 no router,\n"
-    "70 internal, 74 file or output, 75 no answer in time, 130 interrupted, 141 reader gone.\n";
+    "Global options, accepted before or after any command that connects to a cluster:\n"
+    "  -r, --router ENDPOINT   --vhost NAME   --user NAME   --password-file FILE   --timeout "
+    "TIME\n\n"
+    "Run `segue COMMAND --help` for options and examples. `create` and `declare` are synonyms.\n\n"
+    "The router address comes from --router, SEGUE_ROUTER or the configuration file ($SEGUE_CONFIG "
+    "or ~/.config/segue/config.json), in that order. The default is tcp://127.0.0.1:5680.\n\n"
+    "Exit codes: 0 success, 1 refused or failed, 3 no messages, 64 usage error, 69 router "
+    "unreachable, 70 internal error, 74 I/O error, 75 timeout, 130 interrupted, 141 broken pipe.\n";
 
 bool is_help(const std::string& word) {
   return word == "--help" || word == "-h" || word == "help";
@@ -47,18 +51,28 @@ std::string_view group_of(const CommandEntry& entry) {
                                     : std::string_view(entry.path).substr(0, space);
 }
 
-/// Whoever comes from another broker has one of the two in the fingers.
-std::string_view same_word(std::string_view word) {
+/// Returns the synonym of `word`. Some brokers say "create" and others "declare".
+std::string_view synonym(std::string_view word) {
   return word == "create" ? "declare" : word == "declare" ? "create" : word;
 }
 
-std::string padded(std::string text, std::size_t width) {
-  if (text.size() < width) text.resize(width, ' ');
-  return text;
+// Returns how many leading arguments are global options or their values. SessionOptions declares
+// these options.
+std::size_t count_global_arguments(std::span<const std::string> arguments) {
+  constexpr std::string_view kGlobalOptions[] = {"-r",     "--router",        "--vhost",
+                                                 "--user", "--password-file", "--timeout"};
+  std::size_t count = 0;
+  while (count < arguments.size()) {
+    const std::string_view word = arguments[count];
+    const std::string_view name = word.substr(0, word.starts_with("--") ? word.find('=') : 2);
+    if (std::ranges::count(kGlobalOptions, name) == 0) break;
+    count += name == word ? 2 : 1;
+  }
+  return std::min(count, arguments.size());
 }
 
-int fail_usage(Console& console, const std::string& sentence, const std::string& hint) {
-  console.note("segue: " + sentence);
+int fail_usage(Console& console, const std::string& message, const std::string& hint) {
+  console.note("segue: " + message);
   if (!hint.empty()) console.note("  " + hint);
   return kExitUsage;
 }
@@ -71,9 +85,8 @@ int print(Console& console, const std::string& text) {
 int unknown_command(Console& console, const std::vector<CommandEntry>& table,
                     const std::string& given) {
   if (given.starts_with('-')) {
-    return fail_usage(console, "no command '" + given.substr(0, 80) + "'",
-                      "options follow the command: segue COMMAND [OPTIONS]; `segue help` lists the "
-                      "commands");
+    return fail_usage(console, "unknown global option " + quote_argument(given),
+                      "other options follow the command; `segue help` lists the global options");
   }
   std::vector<std::string_view> names;
   for (const CommandEntry& entry : table) {
@@ -82,19 +95,38 @@ int unknown_command(Console& console, const std::vector<CommandEntry>& table,
   }
   const auto nearest = closest_match(given, names);
   return fail_usage(
-      console, "no command '" + given.substr(0, 80) + "'",
+      console, "unknown command " + quote_argument(given),
       nearest ? "did you mean: segue " + std::string(*nearest) : "`segue help` lists the commands");
 }
 
-int run_entry(const CommandEntry& entry, std::span<const std::string> arguments, Console& console) {
-  if (asks_help(arguments)) return print(console, command_help(entry));
+// Lists the commands of `group`, or all commands if `group` is empty.
+std::string command_list(const std::vector<CommandEntry>& table, const std::string& group = {}) {
+  std::string out = fmt::format("Usage: segue [GLOBAL OPTIONS] {}COMMAND [OPTIONS]\n\nCommands:\n",
+                                group.empty() ? "" : group + " ");
+  for (const CommandEntry& entry : table) {
+    if (group.empty() || group_of(entry) == group) {
+      out += fmt::format("  {:22}{}\n", entry.path, entry.summary);
+    }
+  }
+  return out + wrap_paragraphs(kGlobalHelp);
+}
+
+}  // namespace
+
+int run_entry(std::string_view program, const CommandEntry& entry,
+              std::span<const std::string> arguments, Console& console) {
   const std::unique_ptr<Command> command = entry.make();
   OptionTable options;
   command->declare(options);
-  Status status = options.parse(arguments);
+  if (asks_help(arguments)) {
+    return print(console, fmt::format("Usage: {}{}\n\n{}\n{}\n{}", program, usage_text(options),
+                                      entry.summary, options_help(options),
+                                      wrap_paragraphs(entry.description)));
+  }
+  Status status = parse_arguments(options, arguments);
   if (status.is_ok()) status = command->check(options);
   if (!status.is_ok()) {
-    return fail_usage(console, status.message(), "segue " + entry.path + " --help");
+    return fail_usage(console, status.message(), fmt::format("{} --help", program));
   }
   const int code = command->run(console);
   console.flush();
@@ -102,79 +134,46 @@ int run_entry(const CommandEntry& entry, std::span<const std::string> arguments,
   return code;
 }
 
-}  // namespace
-
-std::string overview_help(const std::vector<CommandEntry>& table) {
-  std::string out =
-      "segue: a durable message broker's command line\n\nUsage: segue COMMAND [OPTIONS]\n\n"
-      "Commands:\n";
-  for (const CommandEntry& entry : table) {
-    out += "  " + padded(entry.path, 22) + entry.summary + "\n";
-  }
-  out += kGlobalHelp;
-  return out;
-}
-
-std::string group_help(const std::vector<CommandEntry>& table, std::string_view group) {
-  std::string out = "Usage: segue " + std::string(group) + " COMMAND [OPTIONS]\n\nCommands:\n";
-  for (const CommandEntry& entry : table) {
-    if (group_of(entry) == group) out += "  " + padded(entry.path, 22) + entry.summary + "\n";
-  }
-  out += kGlobalHelp;
-  return out;
-}
-
-std::string command_help(const CommandEntry& entry) {
-  const std::unique_ptr<Command> command = entry.make();
-  OptionTable options;
-  command->declare(options);
-  std::string out = "Usage: segue " + entry.path + options.usage() + "\n\n" + entry.summary + "\n";
-  const std::string help = options.help();
-  if (!help.empty()) out += "\n" + help;
-  if (!entry.description.empty()) out += "\n" + entry.description;
-  return out;
-}
-
 int run_command(std::span<const std::string> arguments, Console& console,
                 const std::vector<CommandEntry>& table) {
+  const auto globals = arguments.first(count_global_arguments(arguments));
+  arguments = arguments.subspan(globals.size());
   if (arguments.empty()) {
-    console.note(overview_help(table));
+    console.note(command_list(table));
     return kExitUsage;
   }
   const std::string& first = arguments[0];
   if (first == "--version" || first == "version") {
-    return print(console, "segue " + std::string(kVersion) + "\n");
+    return print(console, "segue " SEGUE_VERSION "\n");
   }
   if (is_help(first)) {
     // `segue help queue declare` is `segue queue declare --help`.
-    if (arguments.size() == 1) return print(console, overview_help(table));
-    std::vector<std::string> turned(arguments.begin() + 1, arguments.end());
-    turned.emplace_back("--help");
-    return run_command(turned, console, table);
+    if (arguments.size() == 1) return print(console, command_list(table));
+    std::vector<std::string> reordered(arguments.begin() + 1, arguments.end());
+    reordered.emplace_back("--help");
+    return run_command(reordered, console, table);
   }
+  const std::string second = arguments.size() > 1 ? arguments[1] : "";
   bool is_group = false;
-  const CommandEntry* same = nullptr;
   for (const CommandEntry& entry : table) {
-    if (entry.path == first) return run_entry(entry, arguments.subspan(1), console);
-    if (group_of(entry) != first) continue;
-    is_group = true;
-    if (arguments.size() > 1 && entry.path == first + " " + arguments[1]) {
-      return run_entry(entry, arguments.subspan(2), console);
+    is_group = is_group || group_of(entry) == first;
+    if (entry.path != first && entry.path != fmt::format("{} {}", first, second) &&
+        entry.path != fmt::format("{} {}", first, synonym(second))) {
+      continue;
     }
-    if (arguments.size() > 1 && entry.path == first + " " + std::string(same_word(arguments[1]))) {
-      same = &entry;
-    }
+    std::vector<std::string> rest(globals.begin(), globals.end());
+    rest.insert(rest.end(), arguments.begin() + (entry.path == first ? 1 : 2), arguments.end());
+    return run_entry("segue " + entry.path, entry, rest, console);
   }
-  if (same != nullptr) return run_entry(*same, arguments.subspan(2), console);
   if (!is_group) return unknown_command(console, table, first);
   if (arguments.size() > 1 && is_help(arguments[1])) {
-    return print(console, group_help(table, first));
+    return print(console, command_list(table, first));
   }
   if (arguments.size() == 1) {
-    console.note(group_help(table, first));
+    console.note(command_list(table, first));
     return kExitUsage;
   }
-  return unknown_command(console, table, first + " " + arguments[1]);
+  return unknown_command(console, table, fmt::format("{} {}", first, arguments[1]));
 }
 
 }  // namespace segue::cli

@@ -12,44 +12,44 @@
 
 namespace segue::cli {
 
-/// One run of one command: declares its options, and does its work with what was given. Made anew
-/// for each run.
+/// One invocation of a command. A new object is created for each invocation.
 class Command {
  public:
   virtual ~Command() = default;
-  /// Called once, before run().
+  /// Adds the command's options to `options`. Called once, before check() and run().
   virtual void declare(OptionTable& options) = 0;
-  /// What the options do not say by themselves: combinations. The message goes to the user.
+  /// Validates combinations of options. An error is shown to the user as a usage error.
   virtual Status check(const OptionTable& /*options*/) { return Status::ok(); }
-  /// The exit code (exit_codes.h); errors were told on the console.
+  /// Runs the command, prints any errors and returns an exit code from exit_codes.h.
   virtual int run(Console& console) = 0;
 };
 
-/// A command as the table of main() has it.
+/// A row of the command table.
 struct CommandEntry {
-  /// "queue declare": one or two words.
+  /// The command's name in one or two words, such as "queue declare".
   std::string path;
   /// One line for the list of commands.
   std::string summary;
-  /// What help says beside the options: paragraphs and examples.
+  /// The paragraphs and examples that follow the options in --help. See wrap_paragraphs().
   std::string description;
   std::function<std::unique_ptr<Command>()> make;
 };
 
-/// All commands, in the order of help.
+/// Returns all commands, in the order in which --help lists them.
 const std::vector<CommandEntry>& command_table();
 
-/// Finds the command that `arguments` begin with, and runs it: its exit code. Handles --help and
-/// --version, and says what is near when there is no such command.
+/// Runs the command that `arguments` name and returns its exit code. Handles --help, --version and
+/// global options before the command. Suggests the closest match for an unknown command.
 int run_command(std::span<const std::string> arguments, Console& console,
                 const std::vector<CommandEntry>& table);
 
-/// Help texts: of everything, of a group such as "queue", of one command.
-/// The exit code when standard output takes no more; says why unless its reader just went away.
-int output_failed(Console& console);
+/// Parses `arguments`, runs `entry` and returns its exit code. `program` is the name shown in
+/// --help and in usage errors.
+int run_entry(std::string_view program, const CommandEntry& entry,
+              std::span<const std::string> arguments, Console& console);
 
-std::string overview_help(const std::vector<CommandEntry>& table);
-std::string group_help(const std::vector<CommandEntry>& table, std::string_view group);
-std::string command_help(const CommandEntry& entry);
+/// Reports a failed write to standard output and returns the exit code. Prints nothing for a broken
+/// pipe.
+int output_failed(Console& console);
 
 }  // namespace segue::cli

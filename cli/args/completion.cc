@@ -1,31 +1,31 @@
 #include "cli/args/completion.h"
 
+#include <fmt/core.h>
+
 #include <map>
 
 namespace segue::cli {
 
 namespace {
 
-struct Described {
+struct CommandSyntax {
   const CommandEntry* entry;
-  std::vector<OptionTable::Completion> options;
-  std::vector<OptionTable::PositionalCompletion> arguments;
+  std::unique_ptr<Command> command;  // owns the variables that `table` is bound to
+  OptionTable table;
 
   bool two_words() const { return entry->path.find(' ') != std::string::npos; }
 };
 
-std::vector<Described> describe(const std::vector<CommandEntry>& table) {
-  std::vector<Described> all;
+std::vector<CommandSyntax> describe(const std::vector<CommandEntry>& table) {
+  std::vector<CommandSyntax> all;
   for (const CommandEntry& entry : table) {
-    const std::unique_ptr<Command> command = entry.make();
-    OptionTable options;
-    command->declare(options);
-    all.push_back({&entry, options.completions(), options.positional_completions()});
+    all.push_back({&entry, entry.make(), {}});
+    all.back().command->declare(all.back().table);
   }
   return all;
 }
 
-// First words, and for each the second words (none for commands of one word).
+// Maps the first word of each command to its subcommands, separated by spaces.
 std::map<std::string, std::string> words_of(const std::vector<CommandEntry>& table) {
   std::map<std::string, std::string> words;
   for (const CommandEntry& entry : table) {
@@ -37,9 +37,9 @@ std::map<std::string, std::string> words_of(const std::vector<CommandEntry>& tab
   return words;
 }
 
-std::string option_words(const Described& command) {
+std::string option_words(const CommandSyntax& command) {
   std::string words = "--help";
-  for (const OptionTable::Completion& option : command.options) {
+  for (const OptionTable::Entry& option : command.table.options()) {
     words += " --" + option.name;
     if (option.letter != 0) words += std::string(" -") + option.letter;
   }
@@ -52,22 +52,22 @@ std::string separated(const std::vector<std::string>& words) {
   return out;
 }
 
-// What completes a value, an option's or an argument's, in bash; empty: nothing of ours.
+// Returns the bash code that completes a value, or "" if there are no suggestions.
 std::string bash_offer(OptionTable::Names names, const std::vector<std::string>& words) {
   if (names == OptionTable::Names::kQueues) return "_segue_queues \"$current\"";
   if (names == OptionTable::Names::kExchanges) return "_segue_exchanges \"$current\"";
   if (words.empty()) return {};
-  return "mapfile -t COMPREPLY < <(compgen -W '" + separated(words) + "' -- \"$current\")";
+  return fmt::format("mapfile -t COMPREPLY < <(compgen -W '{}' -- \"$current\")", separated(words));
 }
 
-// The same for fish: an argument of `complete -a`.
+// Returns the argument for fish's `complete -a` that completes a value.
 std::string fish_offer(OptionTable::Names names, const std::vector<std::string>& words) {
   if (names == OptionTable::Names::kNone) return separated(words);
-  return std::string("(segue ") + (names == OptionTable::Names::kQueues ? "queue" : "exchange") +
-         " list --names --timeout 1s 2>/dev/null)";
+  return fmt::format("{}{} list --names --timeout 1s 2>/dev/null)", "(segue ",
+                     names == OptionTable::Names::kQueues ? "queue" : "exchange");
 }
 
-// `text` in single quotes for fish.
+// Quotes `text` for fish.
 std::string fish_quoted(const std::string& text) {
   std::string out = "'";
   for (const char c : text) {
@@ -77,7 +77,7 @@ std::string fish_quoted(const std::string& text) {
   return out + "'";
 }
 
-// A condition that holds when the command line so far names this command.
+// Returns a fish condition that is true once the command `path` has been typed.
 std::string fish_condition(const std::string& path) {
   const std::size_t space = path.find(' ');
   std::string condition = "__fish_seen_subcommand_from " + path.substr(0, space);
@@ -89,8 +89,8 @@ std::string fish_condition(const std::string& path) {
 
 constexpr const char* kBashHead =
     R"(# Completion of `segue` for bash. Load it with:  source <(segue completion bash)
-# Names may have any characters: they are quoted as the word that is typed is, and never expanded.
-# _segue_names WORD COMMAND...: what the command prints as `segue queue list --names` does.
+# Names can contain any character, so they are quoted like the typed word and never expanded.
+# _segue_names WORD COMMAND... completes WORD from the output of `COMMAND --names`.
 _segue_names() {
   local typed=$1 quote='' name
   shift
@@ -113,7 +113,7 @@ _segue() {
   COMPREPLY=()
 )";
 
-// Between the table of commands and that of their arguments: which argument is typed.
+// Bash code that works out which positional argument is being completed.
 constexpr const char* kBashCount = R"(
   local position=1 index
   for ((index = start; index < COMP_CWORD; index++)); do
@@ -133,43 +133,43 @@ constexpr const char* kBashTail = R"(
 complete -o default -F _segue segue
 )";
 
-std::string valued_options(const Described& command) {
+std::string valued_options(const CommandSyntax& command) {
   std::string words = " ";
-  for (const OptionTable::Completion& option : command.options) {
+  for (const OptionTable::Entry& option : command.table.options()) {
     if (!option.takes_value) continue;
-    words += "--" + option.name + " ";
-    if (option.letter != 0) words += std::string("-") + option.letter + " ";
+    words += fmt::format("--{} ", option.name);
+    if (option.letter != 0) words += fmt::format("{}{} ", "-", option.letter);
   }
   return words;
 }
 
-// The cases of `"$command $position"` that have something to offer.
-std::string bash_arguments(const Described& command) {
+// Returns the `case "$command $position"` branches that complete positional arguments.
+std::string bash_arguments(const CommandSyntax& command) {
   std::string out;
-  for (std::size_t i = 0; i < command.arguments.size(); ++i) {
-    const OptionTable::PositionalCompletion& argument = command.arguments[i];
+  for (std::size_t i = 0; i < command.table.positionals().size(); ++i) {
+    const OptionTable::PositionalEntry& argument = command.table.positionals()[i];
     const std::string offer = bash_offer(argument.names, argument.words);
     if (offer.empty()) continue;
-    out += "      '" + command.entry->path + " " +
-           (argument.rest ? "'*" : std::to_string(i + 1) + "'") + ")\n        " + offer +
-           "\n        return\n        ;;\n";
+    out +=
+        fmt::format("      '{} {})\n        {}\n        return\n        ;;\n", command.entry->path,
+                    argument.variadic ? "'*" : fmt::format("{}'", i + 1), offer);
   }
   return out;
 }
 
-// Arguments of a command for fish, which counts an option's value as an argument too: the last
-// argument is offered from its place on.
-std::string fish_arguments(const Described& command) {
+// Returns the fish rules for positional arguments. Option values are counted as arguments too, so
+// the rule for the last argument also applies to all later positions.
+std::string fish_arguments(const CommandSyntax& command) {
   std::string out;
   const std::size_t before = command.two_words() ? 3 : 2;
-  for (std::size_t i = 0; i < command.arguments.size(); ++i) {
-    const OptionTable::PositionalCompletion& argument = command.arguments[i];
+  for (std::size_t i = 0; i < command.table.positionals().size(); ++i) {
+    const OptionTable::PositionalEntry& argument = command.table.positionals()[i];
     const std::string offer = fish_offer(argument.names, argument.words);
     if (offer.empty()) continue;
-    const bool last = i + 1 == command.arguments.size();
-    out += "complete -c segue -n '" + fish_condition(command.entry->path) +
-           "; and test (__segue_words) " + (last ? "-ge " : "-eq ") + std::to_string(before + i) +
-           "' -f -a " + fish_quoted(offer) + "\n";
+    const bool last = i + 1 == command.table.positionals().size();
+    out += fmt::format("complete -c segue -n '{}; and test (__segue_words) {}{}' -f -a {}\n",
+                       fish_condition(command.entry->path), last ? "-ge " : "-eq ", before + i,
+                       fish_quoted(offer));
   }
   return out;
 }
@@ -183,49 +183,61 @@ std::string bash_completion(const std::vector<CommandEntry>& table) {
   for (const auto& [word, following] : words) {
     first += " " + word;
     if (!following.empty()) {
-      second += "      " + word + ") words='" + following + "' ;;\n";
+      second += fmt::format("      {}) words='{}' ;;\n", word, following);
     }
   }
   std::string out = kBashHead;
-  out +=
-      "  if [[ $COMP_CWORD -eq 1 ]]; then\n    mapfile -t COMPREPLY < <(compgen -W 'help "
-      "--help --version" +
-      first + "' -- \"$current\")\n    return\n  fi\n";
-  out += "  if [[ $COMP_CWORD -eq 2 ]]; then\n    local words=''\n    case $first in\n" + second +
-         "    esac\n    if [[ -n $words ]]; then\n"
-         "      mapfile -t COMPREPLY < <(compgen -W \"$words\" -- \"$current\")\n"
-         "      return\n    fi\n  fi\n";
+  out += fmt::format(
+      "  if [[ $COMP_CWORD -eq 1 ]]; then\n"
+      "    mapfile -t COMPREPLY < <(compgen -W 'help --help --version{}' -- \"$current\")\n"
+      "    return\n"
+      "  fi\n",
+      first);
+  out += fmt::format(
+      "  if [[ $COMP_CWORD -eq 2 ]]; then\n"
+      "    local words=''\n"
+      "    case $first in\n"
+      "{}    esac\n"
+      "    if [[ -n $words ]]; then\n"
+      "      mapfile -t COMPREPLY < <(compgen -W \"$words\" -- \"$current\")\n"
+      "      return\n"
+      "    fi\n"
+      "  fi\n",
+      second);
   std::string options;
   std::string values;
   std::string arguments;
-  for (const Described& command : describe(table)) {
+  for (const CommandSyntax& command : describe(table)) {
     const std::string& path = command.entry->path;
     const bool two = command.two_words();
-    options += "    '" + path + (two ? "'" : " '*") + ")\n      command='" + path +
-               "' start=" + (two ? "3" : "2") + " words='" + option_words(command) +
-               "'\n      valued='" + valued_options(command) + "'\n      ;;\n";
+    options += fmt::format(
+        "    '{}{})\n      command='{}' start={} words='{}'\n      valued='{}'\n      ;;\n", path,
+        two ? "'" : " '*", path, two ? "3" : "2", option_words(command), valued_options(command));
     arguments += bash_arguments(command);
-    for (const OptionTable::Completion& option : command.options) {
+    for (const OptionTable::Entry& option : command.table.options()) {
       const std::string offer = bash_offer(option.names, option.words);
       if (offer.empty()) continue;
-      const std::string before = "'" + path + (two ? "" : " ") + "'*' ";
-      values += "    " + before + "--" + option.name + "'";
-      if (option.letter != 0) values += " | " + before + "-" + option.letter + "'";
-      values += ")\n      " + offer + "\n      return\n      ;;\n";
+      const std::string before = fmt::format("'{}{}'*' ", path, two ? "" : " ");
+      values += fmt::format("    {}--{}'", before, option.name);
+      if (option.letter != 0) values += fmt::format(" | {}-{}'", before, option.letter);
+      values += fmt::format(")\n      {}\n      return\n      ;;\n", offer);
     }
   }
   if (!values.empty()) {
-    out +=
-        "  local previous=${COMP_WORDS[COMP_CWORD-1]}\n"
-        "  case \"$first $second $previous\" in\n" +
-        values + "  esac\n";
+    out += fmt::format(
+        "  local previous=${{COMP_WORDS[COMP_CWORD-1]}}\n"
+        "  case \"$first $second $previous\" in\n"
+        "{}  esac\n",
+        values);
   }
-  out += "  local words='' command='' valued='' start=2\n  case \"$first $second\" in\n" + options +
-         "  esac\n";
+  out += fmt::format(
+      "  local words='' command='' valued='' start=2\n  case \"$first $second\" in\n{}  esac\n",
+      options);
   if (!arguments.empty()) {
     out += kBashCount;
-    out += "  if [[ $current != -* ]]; then\n    case \"$command $position\" in\n" + arguments +
-           "    esac\n  fi\n";
+    out += fmt::format(
+        "  if [[ $current != -* ]]; then\n    case \"$command $position\" in\n{}    esac\n  fi\n",
+        arguments);
   }
   return out + kBashTail;
 }
@@ -247,7 +259,7 @@ std::string fish_completion(const std::vector<CommandEntry>& table) {
       "complete -c segue -n __fish_use_subcommand -l help -d 'list the commands'\n"
       "complete -c segue -n __fish_use_subcommand -l version -d 'print the version'\n";
   std::map<std::string, bool> seen;
-  for (const Described& command : describe(table)) {
+  for (const CommandSyntax& command : describe(table)) {
     const std::string& path = command.entry->path;
     const std::size_t space = path.find(' ');
     const std::string first = path.substr(0, space);
@@ -258,15 +270,15 @@ std::string fish_completion(const std::vector<CommandEntry>& table) {
       out += "\n";
     }
     if (space != std::string::npos) {
-      out += "complete -c segue -n '__fish_seen_subcommand_from " + first + "' -f -a " +
-             path.substr(space + 1) + " -d " + fish_quoted(command.entry->summary) + "\n";
+      out += fmt::format("complete -c segue -n '__fish_seen_subcommand_from {}' -f -a {} -d {}\n",
+                         first, path.substr(space + 1), fish_quoted(command.entry->summary));
     }
-    for (const OptionTable::Completion& option : command.options) {
-      out += "complete -c segue -n '" + fish_condition(path) + "' -l " + option.name;
+    for (const OptionTable::Entry& option : command.table.options()) {
+      out += fmt::format("complete -c segue -n '{}' -l {}", fish_condition(path), option.name);
       if (option.letter != 0) out += std::string(" -s ") + option.letter;
       const std::string offer = fish_offer(option.names, option.words);
       if (option.takes_value) out += offer.empty() ? " -r" : " -x -a " + fish_quoted(offer);
-      out += " -d " + fish_quoted(option.help) + "\n";
+      out += fmt::format(" -d {}\n", fish_quoted(option.help));
     }
     out += fish_arguments(command);
   }

@@ -7,8 +7,7 @@
 
 namespace segue::cli {
 
-/// Shell scripts that complete `segue`'s commands, options and fixed words, made from the table of
-/// commands.
+/// Each function returns a shell script that completes the commands, options and values in `table`.
 std::string bash_completion(const std::vector<CommandEntry>& table);
 std::string zsh_completion(const std::vector<CommandEntry>& table);
 std::string fish_completion(const std::vector<CommandEntry>& table);

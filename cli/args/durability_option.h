@@ -8,11 +8,11 @@
 
 namespace segue::cli {
 
-/// Of --durability, as every command says it.
-inline constexpr const char* kDurabilityValue = "sync|MS";
+/// The placeholder for the value of --durability in --help.
+inline constexpr const char* kDurabilityValue = "sync|TIME";
 
-/// The value of a queue's argument x-durability: "sync", or milliseconds between syncs, as the
-/// cluster takes them. INVALID_CONFIG says what was expected.
+/// Parses --durability into a value for the x-durability queue argument: "sync", or the sync
+/// interval in milliseconds. A plain number means milliseconds.
 Result<client::Value> parse_durability(std::string_view text);
 
 }  // namespace segue::cli

@@ -3,7 +3,10 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <sstream>
+
 #include "cli/args/completion.h"
+#include "cli/connection/session.h"
 #include "cli/terminal/exit_codes.h"
 #include "tests/cli/terminal/captured_console.h"
 
@@ -17,11 +20,13 @@ class Echo final : public Command {
   void declare(OptionTable& options) override {
     options.positional(text_, {"TEXT", "what to print"});
     options.choice(kind_, {"kind", 'k', "KIND", "it's a kind"}, {"plain", "bold"});
+    session_.declare(options);
   }
   Status check(const OptionTable& /*options*/) override {
     return text_ == "bad" ? Status(Code::kInvalidConfig, "bad is bad") : Status::ok();
   }
   int run(Console& console) override {
+    for (const std::string& router : session_.routers) console.write(router + " ");
     console.write(kind_ + text_ + "\n");
     return text_ == "fail" ? kExitRefused : kExitOk;
   }
@@ -29,6 +34,7 @@ class Echo final : public Command {
  private:
   std::string text_;
   std::string kind_;
+  SessionOptions session_;
 };
 
 std::vector<CommandEntry> table() {
@@ -38,13 +44,13 @@ std::vector<CommandEntry> table() {
           {"queue drop", "drops", "", make}};
 }
 
-struct Ran {
+struct RunResult {
   int code;
   std::string output;
   std::string errors;
 };
 
-Ran run(const Words& words) {
+RunResult run(const Words& words) {
   CapturedConsole captured;
   const int code = run_command(words, captured.console, table());
   return {code, captured.output(), captured.errors()};
@@ -56,7 +62,7 @@ TEST(RunCommand, RunsCommandsOfOneAndOfTwoWords) {
   EXPECT_EQ(run({"echo", "fail"}).code, kExitRefused);
 }
 
-TEST(RunCommand, TakesCreateAndDeclareForTheSameWord) {
+TEST(RunCommand, TreatsCreateAndDeclareAsSynonyms) {
   const auto make = [] { return std::make_unique<Echo>(); };
   const std::vector<CommandEntry> commands = {{"queue declare", "makes", "", make},
                                               {"user create", "makes", "", make}};
@@ -70,47 +76,80 @@ TEST(RunCommand, TakesCreateAndDeclareForTheSameWord) {
 
 TEST(RunCommand, ShowsHelpInEveryForm) {
   for (const Words& words : {Words{"help"}, Words{"--help"}, Words{"-h"}}) {
-    const Ran ran = run(words);
-    EXPECT_EQ(ran.code, kExitOk);
-    EXPECT_NE(ran.output.find("queue make"), std::string::npos);
+    const RunResult result = run(words);
+    EXPECT_EQ(result.code, kExitOk);
+    EXPECT_NE(result.output.find("queue make"), std::string::npos);
   }
   for (const Words& words : {Words{"help", "echo"}, Words{"echo", "--help"}, Words{"echo", "-h"}}) {
-    const Ran ran = run(words);
-    EXPECT_EQ(ran.code, kExitOk);
-    EXPECT_NE(ran.output.find("Usage: segue echo [OPTIONS] TEXT"), std::string::npos);
-    EXPECT_NE(ran.output.find("An example."), std::string::npos);
+    const RunResult result = run(words);
+    EXPECT_EQ(result.code, kExitOk);
+    EXPECT_NE(result.output.find("Usage: segue echo [OPTIONS] TEXT"), std::string::npos);
+    EXPECT_NE(result.output.find("An example."), std::string::npos);
   }
   EXPECT_NE(run({"queue", "--help"}).output.find("queue drop"), std::string::npos);
   EXPECT_NE(run({"help", "queue", "make"}).output.find("Usage: segue queue make"),
             std::string::npos);
 }
 
-TEST(RunCommand, SaysItsVersion) {
-  EXPECT_EQ(run({"--version"}).output, "segue 0.1.0\n");
+TEST(RunCommand, PrintsVersion) {
+  EXPECT_EQ(run({"--version"}).output, "segue " SEGUE_VERSION "\n");
 }
 
 TEST(RunCommand, RefusesUnknownCommandsAndSuggests) {
-  Ran ran = run({"ehco"});
-  EXPECT_EQ(ran.code, kExitUsage);
-  EXPECT_EQ(ran.errors, "segue: no command 'ehco'\n  did you mean: segue echo\n");
-  ran = run({"queue", "mak"});
-  EXPECT_EQ(ran.errors, "segue: no command 'queue mak'\n  did you mean: segue queue make\n");
+  RunResult result = run({"ehco"});
+  EXPECT_EQ(result.code, kExitUsage);
+  EXPECT_EQ(result.errors, "segue: unknown command 'ehco'\n  did you mean: segue echo\n");
+  result = run({"queue", "mak"});
+  EXPECT_EQ(result.errors,
+            "segue: unknown command 'queue mak'\n  did you mean: segue queue make\n");
   EXPECT_EQ(run({}).code, kExitUsage);
   EXPECT_EQ(run({"queue"}).code, kExitUsage);
 }
 
-TEST(RunCommand, SaysThatOptionsFollowTheCommand) {
-  const Ran ran = run({"--kind", "bold", "echo"});
-  EXPECT_EQ(ran.code, kExitUsage);
-  EXPECT_NE(ran.errors.find("options follow the command"), std::string::npos) << ran.errors;
+TEST(RunCommand, AcceptsGlobalOptionsBeforeTheCommand) {
+  EXPECT_EQ(run({"-r", "a", "--router=b", "-rc", "queue", "drop", "x", "-r", "d"}).output,
+            "a b c d x\n");
+  EXPECT_EQ(run({"--router", "echo", "echo", "--", "-x"}).output, "echo -x\n");
+  EXPECT_EQ(run({"--router"}).code, kExitUsage);
+  EXPECT_EQ(run({"--timeout", "soon", "echo", "x"}).code, kExitUsage);
+  SessionOptions session;
+  OptionTable globals;
+  session.declare(globals);
+  for (const auto& option : globals.options()) {
+    EXPECT_EQ(run({"--" + option.name, "5s", "echo", "x"}).code, kExitOk) << option.name;
+  }
 }
 
-TEST(RunCommand, TellsWrongArgumentsInASentenceWithAHint) {
-  Ran ran = run({"echo"});
-  EXPECT_EQ(ran.code, kExitUsage);
-  EXPECT_EQ(ran.errors, "segue: argument TEXT is missing (what to print)\n  segue echo --help\n");
+TEST(RunCommand, HelpOfEveryCommandFitsTheScreen) {
+  for (const CommandEntry& entry : command_table()) {
+    CapturedConsole captured;
+    EXPECT_EQ(run_entry(entry.path, entry, Words{"--help"}, captured.console), kExitOk);
+    std::istringstream lines(captured.output());
+    for (std::string line; std::getline(lines, line);) EXPECT_LE(line.size(), 100u) << line;
+  }
+}
+
+// CLI11 throws if a command declares an option name or letter twice.
+TEST(RunCommand, EveryCommandRejectsAnUnknownOption) {
+  for (const CommandEntry& entry : command_table()) {
+    CapturedConsole captured;
+    EXPECT_EQ(run_entry(entry.path, entry, Words{"--bogus"}, captured.console), kExitUsage);
+  }
+}
+
+TEST(RunCommand, RejectsOtherOptionsBeforeTheCommand) {
+  const RunResult result = run({"--kind", "bold", "echo"});
+  EXPECT_EQ(result.code, kExitUsage);
+  EXPECT_NE(result.errors.find("options follow the command"), std::string::npos) << result.errors;
+}
+
+TEST(RunCommand, ReportsUsageErrorsWithAHint) {
+  RunResult result = run({"echo"});
+  EXPECT_EQ(result.code, kExitUsage);
+  EXPECT_EQ(result.errors,
+            "segue: argument TEXT is missing (what to print)\n  segue echo --help\n");
   EXPECT_EQ(run({"echo", "bad"}).code, kExitUsage);
-  EXPECT_EQ(ran.output, "");
+  EXPECT_EQ(result.output, "");
 }
 
 TEST(RunCommand, NoticesAClosedOutput) {

@@ -6,6 +6,8 @@
 #include <vector>
 
 #include "cli/args/durability_option.h"
+#include "cli/args/help.h"
+#include "cli/args/parser.h"
 
 namespace segue::cli {
 namespace {
@@ -42,7 +44,7 @@ struct Parsed {
     options.positional(rest, {"FILE", "files", false});
   }
 
-  Status parse(const Words& words) { return options.parse(words); }
+  Status parse(const Words& words) { return parse_arguments(options, words); }
 };
 
 std::string error_of(const Words& words) {
@@ -66,20 +68,20 @@ TEST(OptionTable, ReadsLongAndShortForms) {
   EXPECT_FALSE(parsed.options.given("body"));
 }
 
-TEST(OptionTable, KeepsDefaultsOfWhatIsNotGiven) {
+TEST(OptionTable, KeepsDefaultsOfOmittedOptions) {
   Parsed parsed;
   ASSERT_TRUE(parsed.parse({"q"}));
   EXPECT_EQ(parsed.count, 7u);
   EXPECT_FALSE(parsed.body.has_value());
 }
 
-TEST(OptionTable, TakesABareNumberForSeconds) {
+TEST(OptionTable, TreatsPlainDurationAsSeconds) {
   Parsed parsed;
   ASSERT_TRUE(parsed.parse({"--time", "3", "q"}));
   EXPECT_EQ(parsed.time, milliseconds(3000));
 }
 
-TEST(OptionTable, KnowsAnOptionByItsAlias) {
+TEST(OptionTable, AcceptsAlias) {
   Parsed parsed;
   ASSERT_TRUE(parsed.parse({"--routing-key", "a.b", "q"}));
   EXPECT_EQ(parsed.key, "a.b");
@@ -115,19 +117,39 @@ TEST(OptionTable, TakesAnEmptyValueAndOneThatLooksLikeAnOption) {
   EXPECT_FALSE(parsed.json);
 }
 
-TEST(OptionTable, SuggestsTheOptionThatWasMeant) {
-  EXPECT_EQ(error_of({"--jsn", "q"}), "no option '--jsn'; did you mean --json?");
-  EXPECT_EQ(error_of({"--completely-else", "q"}), "no option '--completely-else'");
-  EXPECT_EQ(error_of({"-x", "q"}), "no option '-x'");
+TEST(OptionTable, KeepsBracketsAndEqualsSignsLiteral) {
+  Parsed parsed;
+  ASSERT_TRUE(parsed.parse({"[a,b]", "-r", "[1,2]", "-k", "--body=", "-b{}", "[]", "x=", "++"}));
+  EXPECT_EQ(parsed.queue, "[a,b]");
+  EXPECT_EQ(parsed.routers, Words{"[1,2]"});
+  EXPECT_EQ(parsed.key, "--body=");
+  EXPECT_EQ(parsed.body, "{}");
+  EXPECT_EQ(parsed.rest, (Words{"[]", "x=", "++"}));
 }
 
-TEST(OptionTable, SaysWhatAValueShouldBe) {
+TEST(OptionTable, ReadsOptionalSizeWithOrWithoutUnit) {
+  for (const char* text : {"1GiB", "1073741824"}) {
+    std::optional<std::uint64_t> bytes;
+    OptionTable options;
+    options.size(bytes, {"max-bytes", 0, "SIZE", ""}, 0, UINT64_MAX);
+    ASSERT_TRUE(parse_arguments(options, Words{"--max-bytes", text}));
+    EXPECT_EQ(bytes, 1u << 30);
+  }
+}
+
+TEST(OptionTable, SuggestsClosestOption) {
+  EXPECT_EQ(error_of({"--jsn", "q"}), "unknown option '--jsn'; did you mean --json?");
+  EXPECT_EQ(error_of({"--completely-else", "q"}), "unknown option '--completely-else'");
+  EXPECT_EQ(error_of({"-x", "q"}), "unknown option '-x'");
+}
+
+TEST(OptionTable, DescribesExpectedValue) {
   EXPECT_EQ(error_of({"--count", "101", "q"}),
-            "option --count: expected a whole number from 1 to 100, got '101'");
+            "option --count: expected an integer from 1 to 100, got '101'");
   EXPECT_EQ(error_of({"--count", "-1", "q"}),
-            "option --count: expected a whole number from 1 to 100, got '-1'");
+            "option --count: expected an integer from 1 to 100, got '-1'");
   EXPECT_EQ(error_of({"--count", "", "q"}),
-            "option --count: expected a whole number from 1 to 100, got ''");
+            "option --count: expected an integer from 1 to 100, got ''");
   EXPECT_EQ(error_of({"--kind", "udp", "q"}), "option --kind: expected one of tcp, ipc, got 'udp'");
   EXPECT_NE(error_of({"--size", "2MiB", "q"}).find("expected 0 to 1048576 bytes"),
             std::string::npos);
@@ -135,8 +157,8 @@ TEST(OptionTable, SaysWhatAValueShouldBe) {
 }
 
 TEST(OptionTable, RefusesMissingValuesAndArguments) {
-  EXPECT_EQ(error_of({"q", "--count"}), "option --count needs a value: N");
-  EXPECT_EQ(error_of({"q", "-n"}), "option -n needs a value: N");
+  EXPECT_EQ(error_of({"q", "--count"}), "option --count needs a value");
+  EXPECT_EQ(error_of({"q", "-n"}), "option -n needs a value");
   EXPECT_EQ(error_of({}), "argument QUEUE is missing (the queue)");
 }
 
@@ -145,35 +167,36 @@ TEST(OptionTable, RefusesAValueForAFlagAndAnOptionGivenTwice) {
   EXPECT_EQ(error_of({"-n", "1", "--count", "2", "q"}), "option --count is given twice");
 }
 
-TEST(OptionTable, RefusesArgumentsThatNobodyTakes) {
+TEST(OptionTable, RejectsExtraArguments) {
   OptionTable none;
   const Words words = {"what"};
-  EXPECT_EQ(none.parse(words).message(), "unexpected argument 'what'");
+  EXPECT_EQ(parse_arguments(none, words).message(), "unexpected argument 'what'");
 }
 
-TEST(OptionTable, CutsWhatItQuotes) {
+TEST(OptionTable, TruncatesLongValuesInErrors) {
   const std::string message = error_of({"--count", std::string(100'000, '9'), "q"});
   EXPECT_LT(message.size(), 300u);
 }
 
-TEST(OptionTable, ShowsHelpWithEverything) {
+TEST(OptionTable, GeneratesUsageAndHelp) {
   Parsed parsed;
-  EXPECT_EQ(parsed.options.usage(), " [OPTIONS] QUEUE [FILE...]");
-  const std::string help = parsed.options.help();
+  EXPECT_EQ(usage_text(parsed.options), " [OPTIONS] QUEUE [FILE...]");
+  const std::string help = options_help(parsed.options);
   EXPECT_NE(help.find("  -n, --count N"), std::string::npos);
   EXPECT_NE(help.find("      --kind KIND"), std::string::npos);
   EXPECT_NE(help.find("how many"), std::string::npos);
   EXPECT_EQ(help.find("routing-key"), std::string::npos);
 }
 
-TEST(DurabilityOption, TakesWhatTheClusterTakes) {
+TEST(DurabilityOption, AcceptsSyncOrAnInterval) {
   EXPECT_EQ(*parse_durability("sync"), client::Value("sync"));
   EXPECT_EQ(*parse_durability("60000"), client::Value(60'000));
-  for (const char* text : {"", "0", "60001", "5s", "Sync"}) {
+  EXPECT_EQ(*parse_durability("5s"), client::Value(5000));
+  for (const char* text : {"", "0", "60001", "61s", "Sync"}) {
     const auto refused = parse_durability(text);
     ASSERT_FALSE(refused.is_ok()) << text;
     EXPECT_EQ(refused.status().message(),
-              "expected sync, or milliseconds from 1 to 60000, got '" + std::string(text) + "'");
+              "expected sync or an interval from 1ms to 60s, got '" + std::string(text) + "'");
   }
 }
 
