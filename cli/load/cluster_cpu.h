@@ -10,11 +10,11 @@
 
 namespace segue::cli {
 
-/// The processes of a cluster that run on this machine, by id, as they say themselves: the router
-/// that answered and the nodes connected to it. Of other routers nothing is known.
+/// Returns the pids of the cluster members that run on this machine, by member id. Covers only the
+/// connected router and its nodes.
 std::map<std::string, pid_t> cluster_processes(const client::ClusterDescription& cluster);
 
-/// Seconds of processor time of each so far.
+/// Returns each process's cumulative CPU time in seconds.
 std::map<std::string, double> cluster_cpu_seconds(const std::map<std::string, pid_t>& processes);
 
 }  // namespace segue::cli

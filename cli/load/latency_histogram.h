@@ -5,10 +5,9 @@
 
 namespace segue::cli {
 
-/// Counts values (nanoseconds, or what one likes) in buckets whose width grows with the value:
-/// exact below 256, within 1/128 (0.8 %) above, for the whole range of 64 bits. 58 KiB of memory,
-/// no allocation after construction, recording costs some nanoseconds. One thread; merge() brings
-/// several together.
+/// A log-linear histogram of 64-bit values. Exact below 256 and accurate to 1/128 (0.8 %) above.
+/// Uses 58 KiB and does not allocate while recording. Not thread-safe: use one per thread and
+/// merge() them.
 class LatencyHistogram {
  public:
   LatencyHistogram();
@@ -18,15 +17,15 @@ class LatencyHistogram {
   void clear();
 
   std::uint64_t count() const { return count_; }
-  /// The smallest and the largest value recorded, exact; 0 when nothing was.
+  /// Return the exact minimum and maximum, or 0 if the histogram is empty.
   std::uint64_t min() const { return count_ == 0 ? 0 : min_; }
   std::uint64_t max() const { return max_; }
   double mean() const;
-  /// The value that a share of `quantile` (0 to 1) of the recorded values does not exceed: the
-  /// upper end of its bucket, at most max(). 0 when nothing was recorded.
+  /// Returns the upper bound of the bucket that contains `quantile` (0 to 1), capped at max().
+  /// Returns 0 if the histogram is empty.
   std::uint64_t quantile(double quantile) const;
 
-  /// Which bucket a value is counted in, and the largest value of a bucket.
+  /// Map a value to its bucket, and a bucket to its largest value.
   static std::size_t bucket_of(std::uint64_t value);
   static std::uint64_t bucket_top(std::size_t bucket);
   static std::size_t bucket_count();

@@ -11,8 +11,8 @@
 
 namespace segue::cli {
 
-/// Takes one queue's messages and acks them, on a thread of its own. Counters may be read by any
-/// thread; the rest after stop().
+/// Consumes and acknowledges one queue's messages on its own thread. The counters are thread-safe.
+/// The other results are valid only after stop().
 class LoadConsumer {
  public:
   /// Subscribes and starts. `connection` outlives the consumer.
@@ -28,9 +28,9 @@ class LoadConsumer {
 
   std::uint64_t consumed() const { return consumed_.load(std::memory_order_relaxed); }
   std::uint64_t redelivered() const { return redelivered_.load(std::memory_order_relaxed); }
-  /// From the publish to here, in nanoseconds.
+  /// Returns the publish-to-delivery latencies in nanoseconds.
   const LatencyHistogram& latency() const { return latency_; }
-  /// When the last message came.
+  /// Returns the arrival time of the last message.
   TimePoint last_message() const { return last_message_; }
 
  private:

@@ -1,5 +1,6 @@
 #include "cli/load/load_generator.h"
 
+#include <fmt/core.h>
 #include <sys/resource.h>
 
 #include <atomic>
@@ -23,8 +24,8 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr milliseconds kWatchInterval{100};
-// Consumers that get nothing for so long get nothing more.
-constexpr std::chrono::seconds kNothingComes{15};
+// The run fails if the consumers receive nothing for this long.
+constexpr std::chrono::seconds kDeliveryTimeout{15};
 
 double own_cpu_seconds() {
   rusage usage{};
@@ -35,7 +36,7 @@ double own_cpu_seconds() {
   return seconds(usage.ru_utime) + seconds(usage.ru_stime);
 }
 
-/// One run from the declaring of its queues to their deletion.
+/// One benchmark run, from declaring its queues to deleting them.
 class LoadRun {
  public:
   LoadRun(const LoadOptions& options, const LoadWatcher& watcher, client::Connection& control)
@@ -77,30 +78,30 @@ class LoadRun {
     } else if (options_.durability) {
       queue.arguments["x-durability"] = std::stoll(*options_.durability);
     }
-    std::vector<std::future<client::Result<client::DeclaredQueue>>> answers;
+    std::vector<std::future<client::Result<client::DeclaredQueue>>> replies;
     for (std::uint64_t i = 0; i < options_.queues; ++i) {
-      queues_.push_back("bench-" + std::string(prefix, end) + "-" + std::to_string(i));
-      answers.push_back(control_.admin().declare_queue_async(queues_.back(), queue));
+      queues_.push_back(fmt::format("bench-{}-{}", prefix, end, i));
+      replies.push_back(control_.admin().declare_queue_async(queues_.back(), queue));
     }
-    for (auto& answer : answers) {
-      if (const auto declared = answer.get(); !declared) return declared.error();
+    for (auto& reply : replies) {
+      if (const auto declared = reply.get(); !declared) return declared.error();
     }
     return {};
   }
 
   void delete_queues() {
-    std::vector<std::future<client::Result<std::uint64_t>>> answers;
+    std::vector<std::future<client::Result<std::uint64_t>>> replies;
     for (const std::string& queue : queues_) {
-      answers.push_back(control_.admin().delete_queue_async(queue));
+      replies.push_back(control_.admin().delete_queue_async(queue));
     }
-    for (auto& answer : answers) (void)answer.get();
+    for (auto& reply : replies) (void)reply.get();
   }
 
   void problem(const std::string& text) {
     if (report_.problem.empty()) report_.problem = text;
   }
 
-  // Queues are dealt to the connections; more connections than queues share them.
+  // Assigns queues to connections round-robin. Surplus connections share queues.
   void start_consumers() {
     for (std::uint64_t i = 0; i < options_.consumers; ++i) {
       auto connection = client::Connection::open(options_.connection);
@@ -138,7 +139,7 @@ class LoadRun {
   }
 
   void produce() {
-    // Time for all to connect.
+    // Give all producers time to connect before the measurement starts.
     start_ = clock_.now() + milliseconds(300);
     consume_start_ = start_;
     for (std::uint64_t i = 0; i < options_.producers; ++i) {
@@ -176,7 +177,7 @@ class LoadRun {
   void watch() {
     std::this_thread::sleep_for(kWatchInterval);
     std::string line = grouped(confirmed()) + " confirmed";
-    if (options_.consumers > 0) line += ", " + grouped(consumed()) + " consumed";
+    if (options_.consumers > 0) line += fmt::format(", {} consumed", grouped(consumed()));
     if (watcher_(line)) stop_.store(true);
   }
 
@@ -189,9 +190,9 @@ class LoadRun {
       const TimePoint now = clock_.now();
       if (consumed() != before) last_progress = now;
       before = consumed();
-      if (now - last_progress > kNothingComes) {
-        problem("only " + grouped(before) + " of " + grouped(expected) +
-                " confirmed messages were delivered");
+      if (now - last_progress > kDeliveryTimeout) {
+        problem(fmt::format("only {} of {} confirmed messages were delivered", grouped(before),
+                            grouped(expected)));
         break;
       }
     }
@@ -230,7 +231,7 @@ class LoadRun {
   std::atomic<bool> stop_{false};
   std::vector<std::unique_ptr<LoadProducer>> producers_;
   std::vector<std::unique_ptr<client::Connection>> connections_;
-  std::vector<std::unique_ptr<LoadConsumer>> consumers_;  // gone before their connections
+  std::vector<std::unique_ptr<LoadConsumer>> consumers_;  // destroyed before their connections
   TimePoint start_;
   TimePoint consume_start_;
   LoadReport report_;

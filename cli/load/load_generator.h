@@ -9,12 +9,11 @@
 
 namespace segue::cli {
 
-/// Told about ten times a second how far a run is; answers whether to stop it.
+/// Receives a progress line about ten times a second. Returns true to stop the run.
 using LoadWatcher = std::function<bool(const std::string& progress)>;
 
-/// Declares queues of its own, runs producers and consumers against the cluster, and deletes the
-/// queues again, whatever happened. An Error when it could not begin; what went wrong later stands
-/// in the report.
+/// Runs producers and consumers on temporary queues, which it deletes afterwards. Returns an error
+/// if the run cannot start. Later failures are stored in LoadReport::problem.
 client::Result<LoadReport> run_load(const LoadOptions& options, const LoadWatcher& watcher);
 
 }  // namespace segue::cli

@@ -12,9 +12,10 @@ namespace segue::cli {
 
 namespace {
 
-// A confirm's handler runs after the message left the window: the slots of some windows are kept.
+// A confirm handler runs after its message has left the window, so the ring spans several windows.
 constexpr std::uint64_t kWindowsKept = 4;
-constexpr std::chrono::seconds kNothingGoes{60};
+constexpr std::chrono::seconds kConfirmTimeout{60};
+constexpr std::chrono::milliseconds kStopPollInterval{100};
 
 }  // namespace
 
@@ -48,27 +49,33 @@ void LoadProducer::on_confirm(const client::ConfirmEvent& event) {
   last_confirm_ = now;
   confirmed_.fetch_add(confirmed, std::memory_order_relaxed);
   rejected_.fetch_add(rejected, std::memory_order_relaxed);
-  settled_.fetch_add(confirmed + rejected, std::memory_order_release);
-  settled_.notify_one();
+  {
+    const std::lock_guard lock(window_mutex_);
+    settled_.fetch_add(confirmed + rejected, std::memory_order_release);
+  }
+  window_opened_.notify_one();
 }
 
 bool LoadProducer::finished(TimePoint now) const {
   return options_.count > 0 ? published() >= options_.count : now >= options_.end;
 }
 
-// False: the run was stopped meanwhile. The one who stops wakes us with a confirm, or never needs
-// to: the window opens or the connection says why not.
+// Blocks until the window has room. Returns false on `stop` or a timeout. The wait is timed because
+// setting `stop` sends no notification, and no confirm arrives while the cluster is down.
 bool LoadProducer::wait_for_window(const std::atomic<bool>& stop) {
-  const TimePoint deadline = clock_.now() + kNothingGoes;
-  for (;;) {
-    const std::uint64_t settled = settled_.load(std::memory_order_acquire);
-    if (published() - settled < options_.window) return true;
+  const auto has_room = [this] {
+    return published() - settled_.load(std::memory_order_acquire) < options_.window;
+  };
+  if (has_room()) return true;
+  const TimePoint deadline = clock_.now() + kConfirmTimeout;
+  std::unique_lock lock(window_mutex_);
+  while (!window_opened_.wait_for(lock, kStopPollInterval, has_room)) {
     if (stop.load(std::memory_order_relaxed) || clock_.now() > deadline) return false;
-    settled_.wait(settled, std::memory_order_acquire);
   }
+  return true;
 }
 
-// The time that the next message should be sent at, once that has come.
+// Sleeps until the next message is due and returns its scheduled time.
 TimePoint LoadProducer::wait_for_time(const std::atomic<bool>& stop) {
   const TimePoint due =
       options_.start +
@@ -78,7 +85,7 @@ TimePoint LoadProducer::wait_for_time(const std::atomic<bool>& stop) {
   while (!stop.load(std::memory_order_relaxed)) {
     const TimePoint now = clock_.now();
     if (now >= limit) break;
-    std::this_thread::sleep_until(std::min(limit, now + std::chrono::milliseconds(100)));
+    std::this_thread::sleep_until(std::min(limit, now + kStopPollInterval));
   }
   return due;
 }
@@ -118,21 +125,21 @@ client::Status LoadProducer::publish_all(client::Publisher& publisher,
 
 client::Status LoadProducer::run(const std::atomic<bool>& stop) {
   client::ConnectionOptions connection_options = options_.connection;
-  // The window is kept here, so that the wait for it is not taken for latency.
+  // This class enforces the window itself, so that waiting for room is not measured as latency.
   connection_options.max_in_flight_messages = options_.window * 2;
   connection_options.full_timeout = std::chrono::milliseconds(200);
   auto connection = client::Connection::open(std::move(connection_options));
   if (!connection) return connection.error();
   client::Publisher& publisher = connection->publisher();
-  // The kernel lets a sleep last 50 us longer than asked for, which would count as latency of the
-  // broker: this thread's sleeps end in time.
+  // The default timer slack extends each sleep by up to 50 us, which would count as broker latency.
   if (options_.interval_ns > 0) ::prctl(PR_SET_TIMERSLACK, 1UL);
   publisher.on_confirm([this](const client::ConfirmEvent& event) { on_confirm(event); });
   std::this_thread::sleep_until(options_.start);
   const client::Status published_all = publish_all(publisher, stop);
-  const TimePoint deadline = clock_.now() + kNothingGoes;
+  const TimePoint deadline = clock_.now() + kConfirmTimeout;
   while (confirmed() + rejected() < published() && clock_.now() < deadline && published_all) {
     (void)publisher.wait_for_confirms(std::chrono::milliseconds(200));
+    if (stop.load(std::memory_order_relaxed)) break;
   }
   const client::Status closed = connection->close();
   if (!published_all) return published_all;

@@ -1,7 +1,9 @@
 #pragma once
 
 #include <atomic>
+#include <condition_variable>
 #include <cstdint>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -11,18 +13,18 @@
 
 namespace segue::cli {
 
-/// Publishes over a connection of its own: as fast as the window lets, or at a rate. run() is one
-/// thread's; counters may be read by any; the rest when run() has returned.
+/// Publishes on its own connection, at a fixed rate or as fast as the window allows. The counters
+/// are thread-safe. The other results are valid only after run() returns.
 class LoadProducer {
  public:
   struct Options {
     client::ConnectionOptions connection;
     std::vector<std::string> queues;
-    std::size_t first_queue = 0;  // which of them comes first
+    std::size_t first_queue = 0;  // index at which round-robin starts
     std::uint64_t size = 0;
     std::uint64_t window = 1000;
-    double interval_ns = 0;   // between two messages; 0: no rate
-    double offset_ns = 0;     // of the first message after the start
+    double interval_ns = 0;   // time between messages; 0 is unlimited
+    double offset_ns = 0;     // delay from `start` to the first message
     std::uint64_t count = 0;  // 0: until `end`
     TimePoint start;
     TimePoint end;
@@ -36,10 +38,11 @@ class LoadProducer {
   std::uint64_t published() const { return published_.load(std::memory_order_relaxed); }
   std::uint64_t confirmed() const { return confirmed_.load(std::memory_order_relaxed); }
   std::uint64_t rejected() const { return rejected_.load(std::memory_order_relaxed); }
-  /// From the publish, or with a rate from when it should have been, to the confirm; nanoseconds.
+  /// Returns the publish-to-confirm latencies in nanoseconds. With a fixed rate, they are measured
+  /// from the scheduled publish time.
   const LatencyHistogram& latency() const { return latency_; }
   TimePoint last_confirm() const { return last_confirm_; }
-  /// The first rejection's reason; empty without one.
+  /// Returns the reason for the first rejection, or "" if there was none.
   const std::string& rejection() const { return rejection_; }
 
  private:
@@ -51,11 +54,13 @@ class LoadProducer {
 
   const Options options_;
   const SystemClock clock_;
-  // When each unconfirmed message was sent, by seq; written before it is published, read at its
-  // confirm: the client's lock lies between.
+  // A ring of send times, indexed by sequence number. The client's lock orders the write before a
+  // publish with the read in the confirm handler.
   std::vector<TimePoint> sent_at_;
   std::atomic<std::uint64_t> published_{0};
-  std::atomic<std::uint64_t> settled_{0};  // wakes the producer
+  std::atomic<std::uint64_t> settled_{0};  // confirmed or rejected
+  std::mutex window_mutex_;  // orders updates of settled_ with waits on window_opened_
+  std::condition_variable window_opened_;
   std::atomic<std::uint64_t> confirmed_{0};
   std::atomic<std::uint64_t> rejected_{0};
   LatencyHistogram latency_;
@@ -63,8 +68,7 @@ class LoadProducer {
   std::string rejection_;
 };
 
-/// Where a message carries the time it was sent, and how that is read back. Smaller messages carry
-/// none.
+/// The first kStampBytes of a body hold its send time. Smaller bodies have no timestamp.
 inline constexpr std::size_t kStampBytes = 8;
 void write_stamp(std::string& body, TimePoint time);
 TimePoint read_stamp(std::string_view body);

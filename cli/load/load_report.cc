@@ -1,6 +1,6 @@
 #include "cli/load/load_report.h"
 
-#include <cstdio>
+#include <fmt/core.h>
 
 #include "cli/terminal/table_output.h"
 #include "common/text/json_output.h"
@@ -13,7 +13,7 @@ double microseconds(std::uint64_t nanoseconds) {
   return static_cast<double>(nanoseconds) / 1e3;
 }
 
-// null when nothing was measured.
+// Writes the percentiles, or null if there are no samples.
 void write_latency(JsonWriter& json, const char* name, const LatencyHistogram& latency) {
   json.key(name);
   if (latency.count() == 0) {
@@ -29,15 +29,10 @@ void write_latency(JsonWriter& json, const char* name, const LatencyHistogram& l
 }
 
 std::string latency_text(std::uint64_t nanoseconds) {
-  char text[32];
   const double us = microseconds(nanoseconds);
-  if (us < 1e3)
-    std::snprintf(text, sizeof text, "%.0f us", us);
-  else if (us < 1e6)
-    std::snprintf(text, sizeof text, "%.2f ms", us / 1e3);
-  else
-    std::snprintf(text, sizeof text, "%.2f s", us / 1e6);
-  return text;
+  if (us < 1e3) return fmt::format("{:.0f} us", us);
+  if (us < 1e6) return fmt::format("{:.2f} ms", us / 1e3);
+  return fmt::format("{:.2f} s", us / 1e6);
 }
 
 std::vector<std::string> latency_row(const char* name, const LatencyHistogram& latency) {
@@ -47,21 +42,14 @@ std::vector<std::string> latency_row(const char* name, const LatencyHistogram& l
 }
 
 std::string cpu_text(double seconds, std::uint64_t messages) {
-  char text[64];
-  std::snprintf(text, sizeof text, "%.2f s", seconds);
-  std::string out = text;
-  if (messages > 0) {
-    std::snprintf(text, sizeof text, ", %.2f us a message",
-                  seconds * 1e6 / static_cast<double>(messages));
-    out += text;
-  }
-  return out;
+  if (messages == 0) return fmt::format("{:.2f} s", seconds);
+  return fmt::format("{:.2f} s, {:.2f} us per message", seconds,
+                     seconds * 1e6 / static_cast<double>(messages));
 }
 
 std::string rate_text(double per_s, std::uint64_t size) {
-  char text[64];
-  std::snprintf(text, sizeof text, "%.1f MB/s", per_s * static_cast<double>(size) / 1e6);
-  return grouped(static_cast<std::uint64_t>(per_s + 0.5)) + "/s, " + text;
+  return fmt::format("{}/s, {:.1f} MB/s", grouped(static_cast<std::uint64_t>(per_s + 0.5)),
+                     per_s * static_cast<double>(size) / 1e6);
 }
 
 }  // namespace
@@ -94,12 +82,12 @@ std::string load_report_json(const LoadOptions& options, const LoadReport& repor
 }
 
 std::string load_report_text(const LoadOptions& options, const LoadReport& report) {
-  std::string out = "published " + grouped(report.published) + ", confirmed " +
-                    grouped(report.confirmed) + ", refused " + grouped(report.rejected) +
-                    ", consumed " + grouped(report.consumed) + "\n";
-  out += "publish   " + rate_text(report.publish_per_s(), options.size) + "\n";
+  std::string out = fmt::format("published {}, confirmed {}, refused {}, consumed {}\n",
+                                grouped(report.published), grouped(report.confirmed),
+                                grouped(report.rejected), grouped(report.consumed));
+  out += fmt::format("publish   {}\n", rate_text(report.publish_per_s(), options.size));
   if (options.consumers > 0) {
-    out += "consume   " + rate_text(report.consume_per_s(), options.size) + "\n";
+    out += fmt::format("consume   {}\n", rate_text(report.consume_per_s(), options.size));
   }
   constexpr auto kRight = Table::Align::kRight;
   Table latencies(
@@ -113,8 +101,9 @@ std::string load_report_text(const LoadOptions& options, const LoadReport& repor
     cpu.add({id, cpu_text(seconds, report.confirmed)});
   }
   out += "\n" + cpu.text();
-  if (!report.rejection.empty()) out += "\nfirst refusal: " + printable(report.rejection) + "\n";
-  if (!report.problem.empty()) out += "\nPROBLEM: " + printable(report.problem) + "\n";
+  if (!report.rejection.empty())
+    out += fmt::format("\nfirst refusal: {}\n", printable(report.rejection));
+  if (!report.problem.empty()) out += fmt::format("\nPROBLEM: {}\n", printable(report.problem));
   return out;
 }
 

@@ -9,7 +9,7 @@
 
 namespace segue::cli {
 
-/// What a run of `segue bench` measured.
+/// The results of a `segue bench` run.
 struct LoadReport {
   std::uint64_t published = 0;
   std::uint64_t confirmed = 0;
@@ -17,13 +17,13 @@ struct LoadReport {
   std::uint64_t consumed = 0;
   std::uint64_t redelivered = 0;
   double publish_seconds = 0;  // from the start to the last confirm
-  double consume_seconds = 0;  // from the start (of the drain, if it is one) to the last message
+  double consume_seconds = 0;  // from the start of consuming to the last delivery
   LatencyHistogram confirm_ns;
   LatencyHistogram end_to_end_ns;
-  double cpu_seconds = 0;                         // this process's
-  std::map<std::string, double> cluster_seconds;  // by router and node, where they run here
-  std::string rejection;                          // the first one's reason
-  std::string problem;                            // what went wrong; empty when nothing did
+  double cpu_seconds = 0;                         // CPU time of the load generator
+  std::map<std::string, double> cluster_seconds;  // CPU time of each local router and node
+  std::string rejection;                          // reason for the first rejection
+  std::string problem;                            // the first failure; empty on success
 
   double publish_per_s() const { return per_s(confirmed, publish_seconds); }
   double consume_per_s() const { return per_s(consumed, consume_seconds); }
@@ -34,9 +34,9 @@ struct LoadReport {
   }
 };
 
-/// One JSON object; docs/operations.md lists the fields.
+/// Formats the report as JSON. The fields are listed in docs/reference/cli.md.
 std::string load_report_json(const LoadOptions& options, const LoadReport& report);
-/// A table for people.
+/// Formats the report as human-readable text.
 std::string load_report_text(const LoadOptions& options, const LoadReport& report);
 
 }  // namespace segue::cli

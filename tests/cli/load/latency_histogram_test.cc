@@ -37,7 +37,7 @@ TEST(LatencyHistogram, CoversEveryValueOfSixtyFourBits) {
   EXPECT_EQ(LatencyHistogram::bucket_top(LatencyHistogram::bucket_count() - 1), UINT64_MAX);
 }
 
-TEST(LatencyHistogram, BucketsAreSideBySide) {
+TEST(LatencyHistogram, BucketsAreContiguous) {
   for (std::size_t bucket = 0; bucket + 1 < LatencyHistogram::bucket_count(); ++bucket) {
     const std::uint64_t top = LatencyHistogram::bucket_top(bucket);
     ASSERT_EQ(LatencyHistogram::bucket_of(top), bucket);
@@ -83,9 +83,9 @@ RC_GTEST_PROP(LatencyHistogram, QuantilesAreWithinOnePercentOfTheSortedValues, (
   const auto tenths = *rc::gen::inRange<std::size_t>(1, 11);
   const std::size_t rank = (sorted.size() * tenths + 9) / 10;
   const std::uint64_t exact = sorted[rank - 1];
-  const std::uint64_t told = histogram.quantile(static_cast<double>(tenths) / 10);
-  RC_ASSERT(told >= exact);
-  RC_ASSERT(told - exact <= exact / 100);
+  const std::uint64_t reported = histogram.quantile(static_cast<double>(tenths) / 10);
+  RC_ASSERT(reported >= exact);
+  RC_ASSERT(reported - exact <= exact / 100);
 }
 
 }  // namespace

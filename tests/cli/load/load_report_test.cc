@@ -53,18 +53,18 @@ TEST(LoadReport, IsJsonWithTheFieldsThatScriptsRelyOn) {
   EXPECT_EQ(number_at(*find_member(*json, "options"), "consumers"), 2);
 }
 
-TEST(LoadReport, TellsPeopleRatesLatenciesAndProblems) {
+TEST(LoadReport, TextShowsRatesLatenciesAndProblems) {
   LoadReport report = some_report();
   report.problem = "10 messages never got a confirm";
   const std::string text = load_report_text({}, report);
   for (const char* part : {"confirmed 990, refused 10", "495/s, 0.5 MB/s", "200 us", "n1",
-                           "0.50 s, 505.05 us a message", "QUEUE_FULL: full",
+                           "0.50 s, 505.05 us per message", "QUEUE_FULL: full",
                            "PROBLEM: 10 messages never got a confirm"}) {
     EXPECT_NE(text.find(part), std::string::npos) << part << " in\n" << text;
   }
 }
 
-TEST(LoadReport, IsWholeWhenNothingHappened) {
+TEST(LoadReport, FormatsAnEmptyRun) {
   const Result<JsonValue> json = parse_json(load_report_json({}, LoadReport()));
   ASSERT_TRUE(json.is_ok());
   EXPECT_EQ(number_at(*json, "publish_per_s"), 0);
