@@ -1,5 +1,7 @@
 #include "demo/checker.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "demo/topic_key.h"
@@ -8,10 +10,10 @@ namespace segue::demo {
 
 namespace {
 
-constexpr std::size_t kMostExamples = 5;
+constexpr std::size_t kMaxExamples = 5;
 
 std::string in_queue(const std::string& queue) {
-  return " in queue '" + queue + "'";
+  return fmt::format(" in queue '{}'", queue);
 }
 
 }  // namespace
@@ -19,23 +21,23 @@ std::string in_queue(const std::string& queue) {
 std::string_view check_text(Check check) {
   switch (check) {
     case Check::kPlacement:
-      return "the queues sit on different nodes";
+      return "the queues are spread over all nodes";
     case Check::kProcesses:
-      return "processes died and came back as planned, and no other way";
+      return "no process exited or restarted unexpectedly";
     case Check::kConfirmed:
-      return "every message was confirmed, once";
+      return "every message was confirmed exactly once";
     case Check::kNoneLost:
       return "every confirmed message was consumed from every queue that matches its key";
     case Check::kRouting:
       return "no message reached a queue that does not match its key";
     case Check::kContent:
-      return "every body is a record of the file, byte for byte, under its key";
+      return "every body and routing key matches its record, byte for byte";
     case Check::kOrder:
-      return "each producer's messages came in publish order, apart from redelivered ones";
+      return "each producer's messages arrived in order, except for redeliveries";
     case Check::kDuplicates:
-      return "no message came twice without the redelivered flag";
+      return "every duplicate had the redelivered flag";
     case Check::kLeftOver:
-      return "the queues are empty in the end";
+      return "the queues are empty at the end";
   }
   return {};
 }
@@ -47,8 +49,8 @@ Checker::Checker(const RecordFile& file, const PublishPlan& plan,
     Queue queue;
     queue.plan = queue_plan;
     for (const RecordFile::Record& record : file.records()) {
-      queue.takes.push_back(any_topic_matches(queue_plan.patterns, record.key));
-      queue.expected += queue.takes.back() ? plan.passes() : 0;
+      queue.matches.push_back(any_topic_matches(queue_plan.patterns, record.key));
+      queue.expected += queue.matches.back() ? plan.passes() : 0;
     }
     queue.seen = make_marks();
     queue.highest.resize(plan.producers());
@@ -64,12 +66,11 @@ Checker::Marks Checker::make_marks() const {
 }
 
 std::string Checker::name(std::size_t producer, std::uint64_t seq) const {
-  std::string text =
-      "message " + std::to_string(seq) + " of producer " + std::to_string(producer + 1);
+  std::string text = fmt::format("message {} of producer {}", seq, producer + 1);
   if (is_planned(producer, seq, seq)) {
     const PublishPlan::Item item = plan_.item(producer, seq);
-    text += " (record " + std::to_string(item.record + 1) + ", pass " + std::to_string(item.pass) +
-            ", key " + file_.records()[item.record].key + ")";
+    text += fmt::format(" (record {}, pass {}, key {})", item.record + 1, item.pass,
+                        file_.records()[item.record].key);
   }
   return text;
 }
@@ -77,14 +78,13 @@ std::string Checker::name(std::size_t producer, std::uint64_t seq) const {
 std::string Checker::range_name(std::size_t producer, std::uint64_t first,
                                 std::uint64_t last) const {
   if (first == last) return name(producer, first);
-  return "messages " + std::to_string(first) + "-" + std::to_string(last) + " of producer " +
-         std::to_string(producer + 1);
+  return fmt::format("messages {}-{} of producer {}", first, last, producer + 1);
 }
 
 void Checker::fail_times(std::uint64_t failures, Check check, std::string what) {
   Finding& finding = findings_[static_cast<std::size_t>(check)];
   finding.failures += failures;
-  if (finding.examples.size() < kMostExamples) finding.examples.push_back(std::move(what));
+  if (finding.examples.size() < kMaxExamples) finding.examples.push_back(std::move(what));
 }
 
 bool Checker::is_planned(std::size_t producer, std::uint64_t first, std::uint64_t last) const {
@@ -94,14 +94,14 @@ bool Checker::is_planned(std::size_t producer, std::uint64_t first, std::uint64_
 
 bool Checker::settle(std::size_t producer, std::uint64_t seq, std::string_view how) {
   if (!confirmed_marks_[producer][seq] && !rejected_marks_[producer][seq]) return true;
-  fail(Check::kConfirmed, name(producer, seq) + " was " + std::string(how) + " after it was " +
-                              (confirmed_marks_[producer][seq] ? "confirmed" : "rejected"));
+  fail(Check::kConfirmed, fmt::format("{} was {} after it was {}", name(producer, seq), how,
+                                      confirmed_marks_[producer][seq] ? "confirmed" : "rejected"));
   return false;
 }
 
 void Checker::on_confirmed(std::size_t producer, std::uint64_t first, std::uint64_t last) {
   if (!is_planned(producer, first, last)) {
-    return fail(Check::kConfirmed, name(producer, last) + " was confirmed and never published");
+    return fail(Check::kConfirmed, name(producer, last) + " was confirmed but never published");
   }
   for (std::uint64_t seq = first; seq <= last; ++seq) {
     if (!settle(producer, seq, "confirmed")) continue;
@@ -109,7 +109,7 @@ void Checker::on_confirmed(std::size_t producer, std::uint64_t first, std::uint6
     ++confirmed_;
     const std::size_t record = plan_.item(producer, seq).record;
     for (Queue& queue : queues_) {
-      if (!queue.takes[record]) continue;
+      if (!queue.matches[record]) continue;
       ++queue.counts.routed;
       queue.awaited += queue.seen[producer][seq] ? 0 : 1;
     }
@@ -121,8 +121,8 @@ void Checker::on_unroutable(std::size_t producer, std::uint64_t first, std::uint
   for (std::uint64_t seq = first; seq <= last; ++seq) {
     const std::size_t record = plan_.item(producer, seq).record;
     if (std::any_of(queues_.begin(), queues_.end(),
-                    [&](const Queue& queue) { return queue.takes[record]; })) {
-      fail(Check::kNoneLost, name(producer, seq) + " was confirmed as taken by no queue");
+                    [&](const Queue& queue) { return queue.matches[record]; })) {
+      fail(Check::kNoneLost, name(producer, seq) + " was confirmed as unroutable");
     }
   }
 }
@@ -130,7 +130,7 @@ void Checker::on_unroutable(std::size_t producer, std::uint64_t first, std::uint
 void Checker::on_rejected(std::size_t producer, std::uint64_t first, std::uint64_t last,
                           std::string_view why) {
   if (!is_planned(producer, first, last)) {
-    return fail(Check::kConfirmed, name(producer, last) + " was rejected and never published");
+    return fail(Check::kConfirmed, name(producer, last) + " was rejected but never published");
   }
   for (std::uint64_t seq = first; seq <= last; ++seq) {
     if (!settle(producer, seq, "rejected")) continue;
@@ -138,39 +138,39 @@ void Checker::on_rejected(std::size_t producer, std::uint64_t first, std::uint64
     ++rejected_;
   }
   fail_times(last - first + 1, Check::kConfirmed,
-             range_name(producer, first, last) + " rejected: " + std::string(why));
+             fmt::format("{} rejected: {}", range_name(producer, first, last), why));
 }
 
 bool Checker::check_content(const Queue& queue, const Arrival& arrival) {
-  const auto wrong = [&](const std::string& what) {
-    fail(Check::kContent,
-         name(arrival.producer, arrival.seq) + in_queue(queue.plan.name) + " " + what);
+  const auto mismatch = [&](const std::string& what) {
+    fail(Check::kContent, fmt::format("{}{} {}", name(arrival.producer, arrival.seq),
+                                      in_queue(queue.plan.name), what));
   };
   if (!is_planned(arrival.producer, arrival.seq, arrival.seq)) {
-    wrong("was never published");
+    mismatch("was never published");
     return false;
   }
   const PublishPlan::Item item = plan_.item(arrival.producer, arrival.seq);
   const RecordFile::Record& record = file_.records()[item.record];
   if (arrival.pass != item.pass || arrival.record != item.record) {
-    wrong("says that it is record " + std::to_string(arrival.record + 1) + " of pass " +
-          std::to_string(arrival.pass));
+    mismatch(
+        fmt::format("is mislabeled as record {} of pass {}", arrival.record + 1, arrival.pass));
   } else if (arrival.hash != record.hash) {
-    wrong("has another body than the record");
+    mismatch("has a body that differs from its record");
   } else if (arrival.routing_key != record.key) {
-    wrong("has the key '" + std::string(arrival.routing_key) + "'");
+    mismatch(fmt::format("has the key '{}'", arrival.routing_key));
   }
   return true;
 }
 
-void Checker::check_repetition(const Queue& queue, const Arrival& arrival, bool again) {
+void Checker::check_repetition(const Queue& queue, const Arrival& arrival, bool duplicate) {
   if (arrival.redelivered) return;
-  if (again) {
+  if (duplicate) {
     fail(Check::kDuplicates, name(arrival.producer, arrival.seq) + in_queue(queue.plan.name));
   } else if (arrival.seq < queue.highest[arrival.producer]) {
-    fail(Check::kOrder, name(arrival.producer, arrival.seq) + in_queue(queue.plan.name) +
-                            " came after message " +
-                            std::to_string(queue.highest[arrival.producer]));
+    fail(Check::kOrder,
+         fmt::format("{}{} came after message {}", name(arrival.producer, arrival.seq),
+                     in_queue(queue.plan.name), queue.highest[arrival.producer]));
   }
 }
 
@@ -179,16 +179,16 @@ void Checker::on_arrival(std::size_t index, const Arrival& arrival) {
   queue.counts.redelivered += arrival.redelivered ? 1 : 0;
   if (!check_content(queue, arrival)) return;
   auto seen = queue.seen[arrival.producer][arrival.seq];
-  const bool again = seen;
-  check_repetition(queue, arrival, again);
+  const bool duplicate = seen;
+  check_repetition(queue, arrival, duplicate);
   queue.highest[arrival.producer] = std::max(queue.highest[arrival.producer], arrival.seq);
-  if (again) {
+  if (duplicate) {
     ++queue.counts.duplicates;
     return;
   }
   seen = true;
   ++queue.counts.consumed;
-  if (!queue.takes[plan_.item(arrival.producer, arrival.seq).record]) {
+  if (!queue.matches[plan_.item(arrival.producer, arrival.seq).record]) {
     fail(Check::kRouting, name(arrival.producer, arrival.seq) + in_queue(queue.plan.name));
   } else if (confirmed_marks_[arrival.producer][arrival.seq]) {
     --queue.awaited;
@@ -225,7 +225,7 @@ void Checker::find_lost(const Queue& queue) {
   for (std::size_t producer = 0; producer < plan_.producers(); ++producer) {
     for (std::uint64_t seq = 1; seq <= plan_.count(producer); ++seq) {
       if (!confirmed_marks_[producer][seq] || queue.seen[producer][seq]) continue;
-      if (!queue.takes[plan_.item(producer, seq).record]) continue;
+      if (!queue.matches[plan_.item(producer, seq).record]) continue;
       fail(Check::kNoneLost, name(producer, seq) + in_queue(queue.plan.name));
     }
   }

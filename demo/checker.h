@@ -13,31 +13,31 @@
 
 namespace segue::demo {
 
-/// What the demo checks.
+/// The properties that the demo verifies.
 enum class Check {
-  kPlacement,   // the queues sit on several nodes
-  kProcesses,   // processes died and came back as planned, and no other way
+  kPlacement,   // the queues are spread over all nodes
+  kProcesses,   // no process exited or restarted unexpectedly
   kConfirmed,   // every message is confirmed, once
   kNoneLost,    // every confirmed message reached every queue whose pattern matches its key
-  kRouting,     // and no other queue
-  kContent,     // bodies and keys are those of the file's records
-  kOrder,       // per producer and queue in publish order, apart from redelivered ones
-  kDuplicates,  // a message came again only flagged redelivered
-  kLeftOver,    // the queues are empty in the end
+  kRouting,     // no message reached a queue that does not match
+  kContent,     // bodies and keys match the file's records
+  kOrder,       // each producer's order is kept, except for redeliveries
+  kDuplicates,  // every duplicate has the redelivered flag
+  kLeftOver,    // the queues are empty at the end
 };
 inline constexpr std::size_t kCheckCount = 9;
 
-/// The check as a sentence.
+/// Returns a one-line description of `check`.
 std::string_view check_text(Check check);
 
-/// What one check found.
+/// The result of one check.
 struct Finding {
   Check check;
   std::uint64_t failures = 0;
-  std::vector<std::string> examples;  // of the failures, the first few
+  std::vector<std::string> examples;  // the first few failures
 };
 
-/// Who a delivered message says it is, and what came.
+/// The identity and content of a delivered message.
 struct Arrival {
   std::uint64_t producer = 0;  // from 0
   std::uint64_t seq = 0;       // from 1
@@ -48,60 +48,61 @@ struct Arrival {
   bool redelivered = false;
 };
 
-/// What one queue had.
+/// Message counters of one queue.
 struct QueueCounts {
-  std::uint64_t routed = 0;       // confirmed messages that belong into it
-  std::uint64_t consumed = 0;     // different messages that came
-  std::uint64_t redelivered = 0;  // deliveries with the flag
-  std::uint64_t duplicates = 0;   // deliveries of what had come before
+  std::uint64_t routed = 0;       // confirmed messages that match its bindings
+  std::uint64_t consumed = 0;     // distinct messages delivered
+  std::uint64_t redelivered = 0;  // deliveries with the redelivered flag
+  std::uint64_t duplicates = 0;   // repeated deliveries
   bool operator==(const QueueCounts&) const = default;
 };
 
-/// Keeps the books of a run: is told what was confirmed and what came, knows from file and plan
-/// what should be, and says at the end what was wrong. No I/O, no clock. One thread.
+/// Compares the confirms and deliveries of a run with those expected from the file and the plan.
+/// Performs no I/O. Not thread-safe.
 class Checker {
  public:
-  /// `file` outlives the checker. `queues` in the order of the indexes that are used below.
+  /// `file` must outlive the checker. Other methods identify a queue by its index in `queues`.
   Checker(const RecordFile& file, const PublishPlan& plan, const std::vector<QueuePlan>& queues);
 
-  /// The broker confirmed the producer's messages first..last.
+  /// Records that the producer's messages first..last were confirmed.
   void on_confirmed(std::size_t producer, std::uint64_t first, std::uint64_t last);
-  /// Some of them reached no queue.
+  /// Records that the messages were confirmed as unroutable.
   void on_unroutable(std::size_t producer, std::uint64_t first, std::uint64_t last);
-  /// The broker refused them.
+  /// Records that the messages were rejected.
   void on_rejected(std::size_t producer, std::uint64_t first, std::uint64_t last,
                    std::string_view why);
-  /// The queue delivered a message.
+  /// Records a delivery from `queue`.
   void on_arrival(std::size_t queue, const Arrival& arrival);
-  /// Something else went wrong.
+  /// Records a failure that the caller detected.
   void fail(Check check, std::string what) { fail_times(1, check, std::move(what)); }
 
   /// Messages confirmed so far.
   std::uint64_t confirmed() const { return confirmed_; }
   /// Messages confirmed or rejected so far.
   std::uint64_t settled() const { return confirmed_ + rejected_; }
-  /// Whether everything is settled, and every confirmed message came wherever it should.
+  /// Returns true once every message is confirmed or rejected and all expected deliveries have
+  /// arrived.
   bool complete() const;
   QueueCounts counts(std::size_t queue) const;
-  /// Of a complete run the queue would have consumed so many.
+  /// Returns the number of messages that `queue` receives in a complete run.
   std::uint64_t expected(std::size_t queue) const { return queues_[queue].expected; }
 
-  /// Every check's finding, in the order of the enum. Whatever is missing by now counts as lost or
-  /// unconfirmed; call once, at the end.
+  /// Returns the result of every check, in enum order. Outstanding messages count as lost or
+  /// unconfirmed, so call this once, at the end.
   std::vector<Finding> finish();
 
  private:
-  /// Bits by producer and seq.
+  /// Flags indexed by producer and sequence number.
   using Marks = std::vector<std::vector<bool>>;
 
   struct Queue {
     QueuePlan plan;
-    std::vector<bool> takes;  // by record
+    std::vector<bool> matches;  // whether each record matches the bindings
     Marks seen;
-    std::vector<std::uint64_t> highest;  // seq that came, by producer
+    std::vector<std::uint64_t> highest;  // highest delivered sequence per producer
     std::uint64_t expected = 0;
     QueueCounts counts;
-    std::uint64_t awaited = 0;  // confirmed, belong here, and did not come yet
+    std::uint64_t awaited = 0;  // confirmed for this queue but not yet delivered
   };
 
   Marks make_marks() const;
@@ -109,11 +110,11 @@ class Checker {
   bool is_planned(std::size_t producer, std::uint64_t first, std::uint64_t last) const;
   bool settle(std::size_t producer, std::uint64_t seq, std::string_view how);
   bool check_content(const Queue& queue, const Arrival& arrival);
-  void check_repetition(const Queue& queue, const Arrival& arrival, bool again);
+  void check_repetition(const Queue& queue, const Arrival& arrival, bool duplicate);
   void find_unconfirmed();
   void find_lost(const Queue& queue);
   std::string name(std::size_t producer, std::uint64_t seq) const;
-  /// "messages 3-7 of producer 1", or as name() when it is one.
+  /// Formats a range like "messages 3-7 of producer 1".
   std::string range_name(std::size_t producer, std::uint64_t first, std::uint64_t last) const;
 
   const RecordFile& file_;

@@ -1,5 +1,7 @@
 #include "demo/consumer.h"
 
+#include <fmt/core.h>
+
 #include "demo/message_identity.h"
 
 namespace segue::demo {
@@ -7,7 +9,7 @@ namespace segue::demo {
 namespace {
 
 constexpr std::uint32_t kPrefetch = 500;
-constexpr std::size_t kMostAtOnce = 500;
+constexpr std::size_t kMaxBatch = 500;
 constexpr std::chrono::milliseconds kWait{100};
 
 }  // namespace
@@ -15,7 +17,7 @@ constexpr std::chrono::milliseconds kWait{100};
 client::Result<std::unique_ptr<QueueConsumer>> QueueConsumer::start(const std::string& router,
                                                                     const std::string& queue,
                                                                     std::size_t index,
-                                                                    Books& books) {
+                                                                    SharedChecker& shared_checker) {
   client::ConnectionOptions options;
   options.routers = {router};
   options.client_name = "demo consumer of " + queue;
@@ -25,16 +27,16 @@ client::Result<std::unique_ptr<QueueConsumer>> QueueConsumer::start(const std::s
   consuming.prefetch = kPrefetch;
   client::Result<client::Consumer> consumer = connection->subscribe(queue, consuming);
   if (!consumer) return consumer.error();
-  return std::unique_ptr<QueueConsumer>(
-      new QueueConsumer(std::move(connection).value(), std::move(consumer).value(), index, books));
+  return std::unique_ptr<QueueConsumer>(new QueueConsumer(
+      std::move(connection).value(), std::move(consumer).value(), index, shared_checker));
 }
 
 QueueConsumer::QueueConsumer(client::Connection connection, client::Consumer consumer,
-                             std::size_t index, Books& books)
+                             std::size_t index, SharedChecker& shared_checker)
     : connection_(std::move(connection)),
       consumer_(std::move(consumer)),
       index_(index),
-      books_(books),
+      checker_(shared_checker),
       thread_([this] { run(); }) {}
 
 QueueConsumer::~QueueConsumer() {
@@ -51,13 +53,14 @@ void QueueConsumer::stop() {
 
 void QueueConsumer::run() {
   while (!stopping_) {
-    const client::Result<client::Deliveries> deliveries = consumer_.next_batch(kMostAtOnce, kWait);
+    const client::Result<client::Deliveries> deliveries = consumer_.next_batch(kMaxBatch, kWait);
     if (deliveries) {
       take(deliveries.value());
     } else if (deliveries.error().code != client::ErrorCode::kTimeout) {
-      return books_.with([&](Checker& checker) {
-        checker.fail(Check::kProcesses, "the consumer of queue '" + consumer_.queue() +
-                                            "' ended: " + deliveries.error().to_string());
+      return checker_.with([&](Checker& checker) {
+        checker.fail(Check::kProcesses,
+                     fmt::format("the consumer of queue '{}' ended: {}", consumer_.queue(),
+                                 deliveries.error().to_string()));
       });
     }
   }
@@ -65,7 +68,7 @@ void QueueConsumer::run() {
 
 void QueueConsumer::take(const client::Deliveries& deliveries) {
   std::vector<Arrival> arrivals;
-  std::vector<client::Delivery> kept;  // what the arrivals' keys belong to
+  std::vector<client::Delivery> kept;  // keeps the arrivals' routing keys alive
   arrivals.reserve(deliveries.size());
   kept.reserve(deliveries.size());
   for (const client::Delivery& delivery : deliveries) {
@@ -74,7 +77,7 @@ void QueueConsumer::take(const client::Deliveries& deliveries) {
   }
   last_ = SystemClock().now();
   if (first_ == TimePoint{}) first_ = last_;
-  books_.with([&](Checker& checker) {
+  checker_.with([&](Checker& checker) {
     for (const Arrival& arrival : arrivals) checker.on_arrival(index_, arrival);
   });
   deliveries.ack();

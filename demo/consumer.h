@@ -6,42 +6,44 @@
 #include <string>
 #include <thread>
 
-#include "demo/books.h"
 #include "common/base/clock.h"
+#include "demo/shared_checker.h"
 #include "segue/client.h"
 
 namespace segue::demo {
 
-/// Consumes one queue with a connection and a thread of its own, tells the books what came, and
-/// acks it. Its owner's thread.
+/// Consumes one queue on its own connection and thread. Records each delivery in the checker and
+/// acknowledges it. Not thread-safe.
 class QueueConsumer {
  public:
-  /// Connects, subscribes and begins. `index` is the queue's in the books, which outlive it.
+  /// Connects and starts consuming. `index` identifies the queue in `shared_checker`, which must
+  /// outlive the consumer.
   static client::Result<std::unique_ptr<QueueConsumer>> start(const std::string& router,
                                                               const std::string& queue,
-                                                              std::size_t index, Books& books);
-  /// As stop().
+                                                              std::size_t index,
+                                                              SharedChecker& shared_checker);
+  /// Calls stop().
   ~QueueConsumer();
   QueueConsumer(const QueueConsumer&) = delete;
   QueueConsumer& operator=(const QueueConsumer&) = delete;
 
-  /// Ends the thread; acks what it took, and gives the rest back.
+  /// Stops the thread and closes the connection. Unprocessed deliveries return to the queue.
   void stop();
-  /// Deliveries that arrived and were not taken yet.
+  /// Returns the number of deliveries received but not yet processed.
   std::size_t buffered() const { return consumer_.buffered(); }
-  /// From the first to the last delivery; after stop().
+  /// Returns the time from the first delivery to the last. Requires stop().
   Duration active() const { return last_ - first_; }
 
  private:
   QueueConsumer(client::Connection connection, client::Consumer consumer, std::size_t index,
-                Books& books);
+                SharedChecker& shared_checker);
   void run();
   void take(const client::Deliveries& deliveries);
 
   client::Connection connection_;
   client::Consumer consumer_;
   const std::size_t index_;
-  Books& books_;
+  SharedChecker& checker_;
   TimePoint first_{};
   TimePoint last_{};
   std::atomic<bool> stopping_{false};

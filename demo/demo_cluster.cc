@@ -1,5 +1,6 @@
 #include "demo/demo_cluster.h"
 
+#include <fmt/core.h>
 #include <signal.h>
 #include <stdlib.h>
 
@@ -34,8 +35,9 @@ Result<std::unique_ptr<DemoDirectory>> DemoDirectory::make() {
   const std::filesystem::path base = std::filesystem::temp_directory_path(error);
   std::string path = ((error ? "/tmp" : base) / "segue-demo.XXXXXX").string();
   if (::mkdtemp(path.data()) == nullptr) {
-    return Status(Code::kIoError, "cannot make a directory " + path + ": " + std::strerror(errno) +
-                                      "; TMPDIR says where else");
+    return Status(Code::kIoError,
+                  fmt::format("cannot create directory {}: {}; set TMPDIR to use another location",
+                              path, std::strerror(errno)));
   }
   return std::unique_ptr<DemoDirectory>(new DemoDirectory(std::move(path)));
 }
@@ -48,12 +50,12 @@ DemoDirectory::~DemoDirectory() {
 
 Result<std::unique_ptr<DemoCluster>> DemoCluster::start(const std::string& directory,
                                                         const std::string& binaries) {
-  ClusterPlan plan;
+  cli::ClusterPlan plan;
   plan.data_dir = directory;
   const std::string socket = directory + "/r1.sock";
   plan.router_endpoint =
-      socket.size() <= kLongestSocketPath ? "ipc://" + socket : free_router_endpoint();
-  const Result<std::string> yaml = cluster_yaml(plan);
+      socket.size() <= kLongestSocketPath ? "ipc://" + socket : cli::free_router_endpoint();
+  const Result<std::string> yaml = cli::cluster_yaml(plan);
   if (!yaml) return yaml.status();
   const std::string config_path = directory + "/cluster.yaml";
   SEGUE_RETURN_IF_ERROR(write_file(config_path, *yaml));
@@ -62,14 +64,15 @@ Result<std::unique_ptr<DemoCluster>> DemoCluster::start(const std::string& direc
   const std::string logs = directory + "/logs";
   std::error_code error;
   std::filesystem::create_directories(logs, error);
-  if (error) return Status(Code::kIoError, "cannot make " + logs + ": " + error.message());
+  if (error)
+    return Status(Code::kIoError, fmt::format("cannot create {}: {}", logs, error.message()));
   std::unique_ptr<DemoCluster> cluster(
       new DemoCluster(*config, {config_path, binaries, logs, /*restart=*/false}));
   SEGUE_RETURN_IF_ERROR(cluster->processes_.start());
   return cluster;
 }
 
-DemoCluster::DemoCluster(const ClusterConfig& config, LocalCluster::Options options)
+DemoCluster::DemoCluster(const ClusterConfig& config, cli::LocalCluster::Options options)
     : router_endpoint_(config.routers.front().endpoint),
       log_directory_(options.log_directory),
       processes_(config, std::move(options)) {
@@ -94,8 +97,9 @@ Status DemoCluster::start_again(const std::string& id) {
 
 std::vector<std::string> DemoCluster::unexpected_deaths() {
   std::vector<std::string> deaths;
-  for (const LocalCluster::Event& event : processes_.poll(SystemClock().now())) {
-    deaths.push_back(event.text + "; its last words:\n" + processes_.log_tail(event.id, kLogLines));
+  for (const cli::LocalCluster::Event& event : processes_.poll(SystemClock().now())) {
+    deaths.push_back(fmt::format("{}; last log lines:\n{}", event.text,
+                                 processes_.log_tail(event.id, kLogLines)));
   }
   return deaths;
 }
@@ -104,7 +108,7 @@ bool DemoCluster::stop() {
   return processes_.stop(kEndTimeout);
 }
 
-bool DemoCluster::serves_everything(client::Connection& connection) {
+bool DemoCluster::is_healthy(client::Connection& connection) {
   connection.admin().set_timeout(std::chrono::seconds(1));
   const auto status = connection.admin().cluster_status();
   if (!status || !status->catalog_available) return false;
@@ -114,7 +118,7 @@ bool DemoCluster::serves_everything(client::Connection& connection) {
                      [](const client::ShardDescription& shard) { return shard.available; });
 }
 
-bool DemoCluster::misses(client::Connection& connection, const std::string& node) {
+bool DemoCluster::is_node_down(client::Connection& connection, const std::string& node) {
   connection.admin().set_timeout(std::chrono::seconds(1));
   const auto status = connection.admin().cluster_status();
   return status && std::any_of(status->nodes.begin(), status->nodes.end(),

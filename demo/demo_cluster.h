@@ -10,8 +10,7 @@
 
 namespace segue::demo {
 
-/// A directory of the demo's own under the system's temporary one; removed with all in it when the
-/// object goes, unless keep() was called.
+/// A temporary directory that is deleted on destruction unless keep() was called.
 class DemoDirectory {
  public:
   static Result<std::unique_ptr<DemoDirectory>> make();
@@ -29,44 +28,43 @@ class DemoDirectory {
   bool kept_ = false;
 };
 
-/// The cluster of a demo: the processes r1, n1, n2 and n3 with all they have in one directory,
-/// which outlives this object. Only ends and starts processes when told. One thread.
+/// Runs router r1 and nodes n1, n2 and n3 in one directory, which must outlive this object. Never
+/// restarts a process automatically. Not thread-safe.
 class DemoCluster {
  public:
   static constexpr const char* kRouter = "r1";
 
-  /// Writes the configuration and starts all processes; `binaries` is where their programs are.
+  /// Writes the configuration and starts all processes from the directory `binaries`.
   static Result<std::unique_ptr<DemoCluster>> start(const std::string& directory,
                                                     const std::string& binaries);
 
   const std::string& router_endpoint() const { return router_endpoint_; }
   std::vector<std::string> node_ids() const;
-  /// Where each process writes its log, as <id>.log.
+  /// Returns the directory that contains each process's <id>.log.
   const std::string& log_directory() const { return log_directory_; }
 
-  /// SIGKILL, and waits for the end.
+  /// Sends SIGKILL and waits for the process to exit.
   Status kill(const std::string& id);
-  /// SIGTERM, and waits for the end.
+  /// Sends SIGTERM and waits for the process to exit.
   Status terminate(const std::string& id);
   Status start_again(const std::string& id);
-  /// Processes that died without being told to: a sentence for each, with the log's last lines.
+  /// Describes each process that exited unexpectedly, including its last log lines.
   std::vector<std::string> unexpected_deaths();
-  /// Stops everything. False: something had to be killed.
+  /// Stops all processes. Returns false if any had to be killed.
   bool stop();
 
-  /// Whether every node is connected and every shard is served, as a router says; waits for its
-  /// answer a second at most.
-  static bool serves_everything(client::Connection& connection);
-  /// Whether the router noticed that the node is gone; waits as above.
-  static bool misses(client::Connection& connection, const std::string& node);
+  /// Returns true if all nodes and shards are available. Blocks for up to a second.
+  static bool is_healthy(client::Connection& connection);
+  /// Returns true if the router reports `node` as disconnected. Blocks for up to a second.
+  static bool is_node_down(client::Connection& connection, const std::string& node);
 
  private:
-  DemoCluster(const ClusterConfig& config, LocalCluster::Options options);
+  DemoCluster(const ClusterConfig& config, cli::LocalCluster::Options options);
 
   std::string router_endpoint_;
   std::string log_directory_;
   std::vector<std::string> node_ids_;
-  LocalCluster processes_;
+  cli::LocalCluster processes_;
 };
 
 }  // namespace segue::demo

@@ -1,7 +1,8 @@
 #include "demo/demo_run.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
-#include <cstdio>
 #include <set>
 
 #include "cli/terminal/exit_codes.h"
@@ -13,23 +14,20 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// The node is away for so long at least, while publishing goes on.
+// The minimum time that the killed node stays down while publishing continues.
 constexpr milliseconds kOutage{1000};
-constexpr milliseconds kLook{20};
-// How far publishing goes, in parts of a hundred, before what comes next: the node dies at 25, and
-// is back before 60 are passed; the router ends at 60, or some more, and 10 are left for
-// afterwards.
-constexpr std::uint64_t kNodeDies = 25;
-constexpr std::uint64_t kNodeIsBack = 60;
-constexpr std::uint64_t kRouterEnds = 90;
-// Unless told otherwise the whole is published in some ten seconds.
+constexpr milliseconds kPollInterval{20};
+// Milestones in percent of all messages. The node is killed at 25. Publishing pauses at 60 until
+// the node is back, and at 90 until the router has restarted.
+constexpr std::uint64_t kKillNodePercent = 25;
+constexpr std::uint64_t kNodeBackPercent = 60;
+constexpr std::uint64_t kRouterBackPercent = 90;
+// The default rate spreads publishing over about this many seconds.
 constexpr std::uint64_t kSeconds = 10;
-constexpr std::uint64_t kLeastRate = 2000;
+constexpr std::uint64_t kMinRate = 2000;
 
 std::string in_seconds(Duration time) {
-  char text[32];
-  std::snprintf(text, sizeof text, "%.1f s", std::chrono::duration<double>(time).count());
-  return text;
+  return fmt::format("{:.1f} s", std::chrono::duration<double>(time).count());
 }
 
 std::string per_second(std::uint64_t count, Duration time) {
@@ -39,24 +37,25 @@ std::string per_second(std::uint64_t count, Duration time) {
 
 }  // namespace
 
-DemoRun::DemoRun(Console& console, const RecordFile& file, DemoOptions options)
+DemoRun::DemoRun(cli::Console& console, const RecordFile& file, DemoOptions options)
     : console_(console),
       file_(file),
       options_(std::move(options)),
       start_(clock_.now()),
       plan_(file.records().size(), options_.producers, options_.messages),
-      books_(file, plan_, queue_plans(file.kind())),
-      rate_(options_.rate > 0 ? options_.rate : std::max(kLeastRate, plan_.total() / kSeconds)) {
+      checker_(file, plan_, queue_plans(file.kind())),
+      rate_(options_.rate > 0 ? options_.rate : std::max(kMinRate, plan_.total() / kSeconds)) {
   for (const QueuePlan& plan : queue_plans(file.kind())) queues_.push_back({plan, 0, {}});
 }
 
 int DemoRun::run(DemoDirectory& directory) {
-  say("the file: " + printable(options_.file_name) + ", " + grouped(file_.records().size()) +
-      (file_.kind() == RecordFile::Kind::kPackages ? " packages, " : " lines, ") +
-      human_bytes(file_.bytes()));
-  const bool whole = start_cluster(directory.path()) && declare_queues() && start_clients() &&
-                     lose_a_node() && restart_the_router() && finish_publishing() &&
-                     wait_for_empty_queues();
+  print_step(fmt::format("the file: {}, {}{}{}", printable(options_.file_name),
+                         grouped(file_.records().size()),
+                         file_.kind() == RecordFile::Kind::kPackages ? " packages, " : " lines, ",
+                         human_bytes(file_.bytes())));
+  const bool completed = start_cluster(directory.path()) && declare_queues() && start_clients() &&
+                         crash_node() && restart_router() && finish_publishing() &&
+                         wait_for_empty_queues();
   if (!pace_) {
     // Nothing was published: there is nothing to report.
     stop_cluster();
@@ -64,19 +63,19 @@ int DemoRun::run(DemoDirectory& directory) {
   }
   stop_clients();
   stop_cluster();
-  // Stopped by hand in the middle: nothing can be said about what was under way.
-  if (exit_code_ == kExitInterrupted) return exit_code_;
+  // After an interrupt, messages in flight would be misreported as lost.
+  if (exit_code_ == cli::kExitInterrupted) return exit_code_;
   const int code = report();
-  if (code != kExitOk || !whole) {
+  if (code != cli::kExitOk || !completed) {
     directory.keep();
-    say("what is left of the cluster, with its logs: " + directory.path());
+    print_step("data and logs kept in " + directory.path());
   }
   return code;
 }
 
 bool DemoRun::start_cluster(const std::string& directory) {
   Result<std::unique_ptr<DemoCluster>> cluster = DemoCluster::start(directory, options_.binaries);
-  if (!cluster) return give_up(kExitRefused, cluster.status().message());
+  if (!cluster) return give_up(cli::kExitRefused, cluster.status().message());
   cluster_ = std::move(cluster).value();
   return wait_until("the cluster to be up", [&] {
     if (!connection_) {
@@ -88,21 +87,21 @@ bool DemoRun::start_cluster(const std::string& directory) {
       if (!connection) return false;
       connection_.emplace(std::move(connection).value());
     }
-    return DemoCluster::serves_everything(*connection_);
+    return DemoCluster::is_healthy(*connection_);
   });
 }
 
 bool DemoRun::declare_queues() {
-  say("a router and " + counted(cluster_->node_ids().size(), "node") +
-      " are up: " + cluster_->router_endpoint());
+  print_step(fmt::format("a router and {} are up: {}", counted(cluster_->node_ids().size(), "node"),
+                         cluster_->router_endpoint()));
   client::Admin& admin = connection_->admin();
   admin.set_timeout(std::chrono::seconds(20));
   client::ExchangeOptions topic;
   topic.type = "topic";
   const client::Status declared = admin.declare_exchange(kExchange, topic);
   if (!declared) {
-    return give_up(kExitRefused, "cannot declare exchange '" + std::string(kExchange) +
-                                     "': " + declared.error().to_string());
+    return give_up(cli::kExitRefused, fmt::format("cannot declare exchange '{}': {}", kExchange,
+                                                  declared.error().to_string()));
   }
   std::set<std::string> nodes;
   for (std::size_t i = 0; i < queues_.size(); ++i) {
@@ -110,11 +109,12 @@ bool DemoRun::declare_queues() {
     nodes.insert(queues_[i].node);
   }
   if (nodes.size() < cluster_->node_ids().size()) {
-    fail(Check::kPlacement, "the queues sit on " + std::to_string(nodes.size()) + " of " +
-                                counted(cluster_->node_ids().size(), "node"));
+    fail(Check::kPlacement, fmt::format("the queues use only {} of {}", nodes.size(),
+                                        counted(cluster_->node_ids().size(), "node")));
   }
-  say(counted(queues_.size(), "queue") + " on " + counted(nodes.size(), "node") +
-      " are bound to the topic exchange '" + kExchange + "'");
+  print_step(fmt::format("{} on {} are bound to the topic exchange '{}'",
+                         counted(queues_.size(), "queue"), counted(nodes.size(), "node"),
+                         kExchange));
   return true;
 }
 
@@ -123,16 +123,17 @@ bool DemoRun::declare_queue(std::size_t index) {
   client::Admin& admin = connection_->admin();
   const client::Result<client::DeclaredQueue> declared = admin.declare_queue(queue.plan.name);
   if (!declared) {
-    return give_up(kExitRefused, "cannot declare queue '" + queue.plan.name +
-                                     "': " + declared.error().to_string());
+    return give_up(cli::kExitRefused, fmt::format("cannot declare queue '{}': {}", queue.plan.name,
+                                                  declared.error().to_string()));
   }
   queue.shard = declared->shard;
   queue.node = declared->node;
   for (const std::string& pattern : queue.plan.patterns) {
     const client::Status bound = admin.bind({kExchange, queue.plan.name, pattern, {}});
     if (bound) continue;
-    return give_up(kExitRefused, "cannot bind queue '" + queue.plan.name + "' by '" + pattern +
-                                     "': " + bound.error().to_string());
+    return give_up(cli::kExitRefused,
+                   fmt::format("cannot bind queue '{}' by '{}': {}", queue.plan.name, pattern,
+                               bound.error().to_string()));
   }
   return true;
 }
@@ -140,40 +141,43 @@ bool DemoRun::declare_queue(std::size_t index) {
 bool DemoRun::start_clients() {
   const std::string& router = cluster_->router_endpoint();
   for (std::size_t i = 0; i < queues_.size(); ++i) {
-    auto consumer = QueueConsumer::start(router, queues_[i].plan.name, i, books_);
+    auto consumer = QueueConsumer::start(router, queues_[i].plan.name, i, checker_);
     if (!consumer) {
-      return give_up(kExitRefused, "cannot consume queue '" + queues_[i].plan.name +
-                                       "': " + consumer.error().to_string());
+      return give_up(cli::kExitRefused,
+                     fmt::format("cannot consume queue '{}': {}", queues_[i].plan.name,
+                                 consumer.error().to_string()));
     }
     consumers_.push_back(std::move(consumer).value());
   }
   publishing_since_ = clock_.now();
   pace_.emplace(rate_, publishing_since_);
-  const ProducerContext context{file_, plan_, books_, *pace_, router, options_.deadline};
+  const ProducerContext context{file_, plan_, checker_, *pace_, router, options_.deadline};
   for (std::size_t i = 0; i < plan_.producers(); ++i) {
     auto producer = Producer::start(context, i);
     if (!producer) {
-      return give_up(kExitRefused, "cannot connect producer " + std::to_string(i + 1) + ": " +
-                                       producer.error().to_string());
+      return give_up(cli::kExitRefused, fmt::format("cannot connect producer {}: {}", i + 1,
+                                                    producer.error().to_string()));
     }
     producers_.push_back(std::move(producer).value());
   }
-  say(std::to_string(plan_.producers()) + " producers publish " +
-      counted(plan_.total(), "message") + " (" + grouped(plan_.passes()) + " passes), " +
-      grouped(rate_) + "/s at first; each queue is consumed");
+  print_step(
+      fmt::format("{} producers publish {} ({} passes), {}/s at first; each queue is consumed",
+                  plan_.producers(), counted(plan_.total(), "message"), grouped(plan_.passes()),
+                  grouped(rate_)));
   return true;
 }
 
 std::string DemoRun::choose_victim() {
   if (!options_.victim.empty()) return options_.victim;
-  // The busiest queue whose node does not hold the one that everything goes into, so that some
-  // messages need not wait for the node's return.
+  // Pick the busiest queue that is not on the catch-all queue's node, so that some messages are
+  // still confirmed during the outage.
   const PlacedQueue* busiest = nullptr;
-  std::uint64_t most = 0;
+  std::uint64_t max_messages = 0;
   for (std::size_t i = 1; i < queues_.size(); ++i) {
-    const auto messages = books_.with([&](const Checker& checker) { return checker.expected(i); });
-    if (queues_[i].node == queues_[0].node || messages <= most) continue;
-    most = messages;
+    const auto messages =
+        checker_.with([&](const Checker& checker) { return checker.expected(i); });
+    if (queues_[i].node == queues_[0].node || messages <= max_messages) continue;
+    max_messages = messages;
     busiest = &queues_[i];
   }
   return busiest != nullptr ? busiest->node : queues_[0].node;
@@ -187,11 +191,11 @@ std::string DemoRun::queues_of(const std::string& node) const {
   return names.empty() ? "no queues" : names;
 }
 
-bool DemoRun::lose_a_node() {
+bool DemoRun::crash_node() {
   const std::uint64_t total = plan_.total();
-  pace_->set_limit(total * kNodeIsBack / 100);
+  pace_->set_limit(total * kNodeBackPercent / 100);
   if (!wait_until("a quarter of the confirms",
-                  [&] { return confirmed() >= total * kNodeDies / 100; })) {
+                  [&] { return confirmed() >= total * kKillNodePercent / 100; })) {
     return false;
   }
   const std::string victim = choose_victim();
@@ -199,34 +203,36 @@ bool DemoRun::lose_a_node() {
   const Status killed = cluster_->kill(victim);
   if (!killed.is_ok()) return fail(Check::kProcesses, killed.message());
   const TimePoint died = clock_.now();
-  say("SIGKILL for node " + victim + " (" + queues_of(victim) + ") after " + grouped(before) +
-      " confirms");
-  // Not before the router knows: what it had sent to the node is then on its way again.
-  if (!wait_until("the router to miss node " + victim, [&] {
-        return clock_.now() >= died + kOutage && DemoCluster::misses(*connection_, victim);
+  print_step(fmt::format("SIGKILL for node {} ({}) after {} confirms", victim, queues_of(victim),
+                         grouped(before)));
+  // Restart the node only after the router has noticed the failure, so that retransmission is
+  // exercised.
+  if (!wait_until("the router to detect the loss of node " + victim, [&] {
+        return clock_.now() >= died + kOutage && DemoCluster::is_node_down(*connection_, victim);
       })) {
     return false;
   }
   const std::uint64_t during = confirmed() - before;
   const Status started = cluster_->start_again(victim);
   if (!started.is_ok()) return fail(Check::kProcesses, started.message());
-  say("node " + victim + " was missed and is started again; in " + in_seconds(clock_.now() - died) +
-      " without it " + counted(during, "message") + " were confirmed");
+  print_step(fmt::format("restarting node {}; during its {} outage, {} were confirmed", victim,
+                         in_seconds(clock_.now() - died), counted(during, "message")));
   const TimePoint back = clock_.now();
-  if (!wait_until("node " + victim + " to serve its shards",
-                  [&] { return DemoCluster::serves_everything(*connection_); })) {
+  if (!wait_until(fmt::format("node {} to serve its shards", victim),
+                  [&] { return DemoCluster::is_healthy(*connection_); })) {
     return false;
   }
-  say("node " + victim + " serves its shards, " + in_seconds(clock_.now() - back) + " later");
+  print_step(
+      fmt::format("node {} serves its shards, {} later", victim, in_seconds(clock_.now() - back)));
   return true;
 }
 
-bool DemoRun::restart_the_router() {
+bool DemoRun::restart_router() {
   const std::uint64_t total = plan_.total();
   const std::string router = DemoCluster::kRouter;
-  pace_->set_limit(total * kRouterEnds / 100);
+  pace_->set_limit(total * kRouterBackPercent / 100);
   if (!wait_until("more than half of the confirms",
-                  [&] { return confirmed() >= total * kNodeIsBack / 100; })) {
+                  [&] { return confirmed() >= total * kNodeBackPercent / 100; })) {
     return false;
   }
   const TimePoint since = clock_.now();
@@ -234,28 +240,28 @@ bool DemoRun::restart_the_router() {
   if (!ended.is_ok()) return fail(Check::kProcesses, ended.message());
   const Status started = cluster_->start_again(router);
   if (!started.is_ok()) return fail(Check::kProcesses, started.message());
-  say("router " + router + " was stopped and is started again");
+  print_step(fmt::format("router {} was stopped and restarted", router));
   const std::uint64_t before = confirmed();
   pace_->set_limit(total);
-  if (!wait_until("router " + router + " to take up its work", [&] {
+  if (!wait_until(fmt::format("router {} to resume", router), [&] {
         const std::uint64_t now = confirmed();
-        return DemoCluster::serves_everything(*connection_) && (now > before || now == total);
+        return DemoCluster::is_healthy(*connection_) && (now > before || now == total);
       })) {
     return false;
   }
-  say("clients are connected again and confirms come, " + in_seconds(clock_.now() - since) +
-      " after it began to stop");
+  print_step(fmt::format("clients reconnected and confirms resumed after {}",
+                         in_seconds(clock_.now() - since)));
   return true;
 }
 
 bool DemoRun::finish_publishing() {
   pace_->lift_rate();
   if (!wait_until("every message to be confirmed and consumed", [&] {
-        return books_.with([](const Checker& checker) { return checker.complete(); });
+        return checker_.with([](const Checker& checker) { return checker.complete(); });
       })) {
     return false;
   }
-  say("everything is confirmed and consumed");
+  print_step("everything is confirmed and consumed");
   return true;
 }
 
@@ -283,10 +289,12 @@ bool DemoRun::wait_for_empty_queues() {
   for (const PlacedQueue& queue : queues_) {
     const auto status = connection_->admin().queue_status(queue.plan.name);
     if (!status) {
-      fail(Check::kLeftOver, "queue '" + queue.plan.name + "': " + status.error().to_string());
+      fail(Check::kLeftOver,
+           fmt::format("queue '{}': {}", queue.plan.name, status.error().to_string()));
     } else if (!status->available || status->ready + status->unacked > 0) {
-      fail(Check::kLeftOver, "queue '" + queue.plan.name + "' has " + grouped(status->ready) +
-                                 " ready and " + grouped(status->unacked) + " unacked messages");
+      fail(Check::kLeftOver,
+           fmt::format("queue '{}' has {} ready and {} unacked messages", queue.plan.name,
+                       grouped(status->ready), grouped(status->unacked)));
     }
   }
   return true;
@@ -305,7 +313,7 @@ void DemoRun::stop_cluster() {
   connection_.reset();
   if (!cluster_) return;
   if (!cluster_->stop()) {
-    fail(Check::kProcesses, "not every process stopped in time in the end");
+    fail(Check::kProcesses, "a process did not shut down in time");
   }
 }
 
@@ -314,90 +322,91 @@ int DemoRun::report() {
   for (std::size_t i = 0; i < queues_.size(); ++i) {
     const PlacedQueue& queue = queues_[i];
     rows.push_back({queue.plan.name, queue.plan.patterns, queue.shard, queue.node,
-                    books_.with([&](const Checker& checker) { return checker.counts(i); }),
+                    checker_.with([&](const Checker& checker) { return checker.counts(i); }),
                     i < consumers_.size() ? consumers_[i]->active() : Duration{0}});
   }
   const std::uint64_t all = confirmed();
   const std::vector<Finding> findings =
-      books_.with([](Checker& checker) { return checker.finish(); });
-  console_.write("\n" + report_table(rows) + "\n" + counted(all, "message") + " confirmed in " +
-                 in_seconds(publishing_time_) + ", " + per_second(all, publishing_time_) + "\n" +
-                 report_findings(findings));
+      checker_.with([](Checker& checker) { return checker.finish(); });
+  console_.write(fmt::format("\n{}\n{} confirmed in {}, {}\n{}", report_table(rows),
+                             counted(all, "message"), in_seconds(publishing_time_),
+                             per_second(all, publishing_time_), report_findings(findings)));
   console_.flush();
-  if (exit_code_ != kExitOk) return exit_code_;
-  return all_passed(findings) ? kExitOk : kExitRefused;
+  if (exit_code_ != cli::kExitOk) return exit_code_;
+  return all_passed(findings) ? cli::kExitOk : cli::kExitRefused;
 }
 
 std::uint64_t DemoRun::confirmed() {
-  return books_.with([](const Checker& checker) { return checker.confirmed(); });
+  return checker_.with([](const Checker& checker) { return checker.confirmed(); });
 }
 
-void DemoRun::tell_progress(const std::string& waiting_for) {
+void DemoRun::show_progress(const std::string& waiting_for) {
   std::uint64_t consumed = 0;
   std::uint64_t expected = 0;
-  books_.with([&](const Checker& checker) {
+  checker_.with([&](const Checker& checker) {
     for (std::size_t i = 0; i < queues_.size(); ++i) {
       consumed += checker.counts(i).consumed;
       expected += checker.expected(i);
     }
   });
-  console_.progress("[" + in_seconds(clock_.now() - start_) + "] confirmed " +
-                    grouped(confirmed()) + " of " + grouped(plan_.total()) + ", consumed " +
-                    grouped(consumed) + " of " + grouped(expected) + "; waiting for " +
-                    waiting_for);
+  console_.progress(fmt::format("[{}] confirmed {} of {}, consumed {} of {}; waiting for {}",
+                                in_seconds(clock_.now() - start_), grouped(confirmed()),
+                                grouped(plan_.total()), grouped(consumed), grouped(expected),
+                                waiting_for));
 }
 
 bool DemoRun::wait_until(const std::string& waiting_for, const std::function<bool()>& done) {
   while (!done()) {
-    if (console_.stop_requested()) return give_up(kExitInterrupted, "interrupted");
+    if (console_.stop_requested()) return give_up(cli::kExitInterrupted, "interrupted");
     const std::vector<std::string> deaths = cluster_->unexpected_deaths();
     for (const std::string& death : deaths) {
-      say(death);
+      print_step(death);
       fail(Check::kProcesses, death.substr(0, death.find('\n')));
     }
-    if (!deaths.empty()) return give_up(kExitRefused, "a process died by itself");
+    if (!deaths.empty()) return give_up(cli::kExitRefused, "a process exited unexpectedly");
     if (clock_.now() - start_ >= options_.deadline) {
-      tell_queues();
-      return give_up(kExitTimeout, "not done within " + in_seconds(options_.deadline) +
-                                       ", waiting for " + waiting_for + " with " +
-                                       grouped(confirmed()) + " of " +
-                                       counted(plan_.total(), "message") +
-                                       " confirmed; --deadline gives it more time");
+      print_queues();
+      return give_up(cli::kExitTimeout,
+                     fmt::format("not done within {}, waiting for {} with {} of {} confirmed; "
+                                 "--deadline gives it more time",
+                                 in_seconds(options_.deadline), waiting_for, grouped(confirmed()),
+                                 counted(plan_.total(), "message")));
     }
-    tell_progress(waiting_for);
-    console_.wait_readable(-1, static_cast<int>(kLook.count()));
+    show_progress(waiting_for);
+    console_.wait_readable(-1, static_cast<int>(kPollInterval.count()));
   }
   return true;
 }
 
-void DemoRun::tell_queues() {
+void DemoRun::print_queues() {
   if (!connection_) return;
   connection_->admin().set_timeout(std::chrono::seconds(2));
   for (std::size_t i = 0; i < consumers_.size(); ++i) {
     const std::string& name = queues_[i].plan.name;
     const auto status = connection_->admin().queue_status(name);
-    say("queue " + name + ": " +
-        (status ? grouped(status->ready) + " ready, " + grouped(status->unacked) + " unacked, " +
-                      counted(status->consumers, "consumer") + ", " +
-                      grouped(status->delivered_total) + " delivered"
-                : status.error().to_string()) +
-        "; " + grouped(consumers_[i]->buffered()) + " arrived and not taken yet");
+    print_step(fmt::format(
+        "queue {}: {}; {} buffered in the client", name,
+        status ? fmt::format("{} ready, {} unacked, {}, {} delivered", grouped(status->ready),
+                             grouped(status->unacked), counted(status->consumers, "consumer"),
+                             grouped(status->delivered_total))
+               : status.error().to_string(),
+        grouped(consumers_[i]->buffered())));
   }
 }
 
 bool DemoRun::give_up(int exit_code, const std::string& why) {
   exit_code_ = exit_code;
-  console_.note("segue: the demo stops early: " + why);
+  console_.note("segue-demo: aborted: " + why);
   return false;
 }
 
 bool DemoRun::fail(Check check, const std::string& what) {
-  books_.with([&](Checker& checker) { checker.fail(check, what); });
+  checker_.with([&](Checker& checker) { checker.fail(check, what); });
   return false;
 }
 
-void DemoRun::say(const std::string& line) {
-  console_.write("[" + in_seconds(clock_.now() - start_) + "] " + line + "\n");
+void DemoRun::print_step(const std::string& line) {
+  console_.write(fmt::format("[{}] {}\n", in_seconds(clock_.now() - start_), line));
   console_.flush();
 }
 

@@ -8,33 +8,32 @@
 #include <string>
 #include <vector>
 
+#include "cli/terminal/console.h"
 #include "demo/consumer.h"
 #include "demo/demo_cluster.h"
 #include "demo/producer.h"
 #include "demo/report.h"
-#include "cli/terminal/console.h"
 
 namespace segue::demo {
 
 struct DemoOptions {
-  std::string file_name;        // for the story
-  std::string binaries;         // where segue-router and segue-node are
-  std::uint64_t messages = 0;   // publish at least so many, in whole passes over the file
-  std::uint64_t producers = 0;  // at least 1
-  std::uint64_t rate = 0;       // messages/s of all producers; 0: total in some ten seconds
-  std::string victim;           // the node to kill; empty: one with busy queues
-  std::chrono::milliseconds deadline{0};  // for everything
+  std::string file_name;                  // for display only
+  std::string binaries;                   // directory of segue-router and segue-node
+  std::uint64_t messages = 0;             // minimum count, rounded up to full passes
+  std::uint64_t producers = 0;            // at least 1
+  std::uint64_t rate = 0;                 // total messages per second; 0 aims for ten seconds
+  std::string victim;                     // the node to kill; empty picks a busy one
+  std::chrono::milliseconds deadline{0};  // time limit for the entire run
 };
 
-/// One demo from the first process to the report: starts a cluster, publishes a file's records into
-/// queues on all nodes while consumers run, kills a node with SIGKILL in the middle and starts it
-/// again, restarts the router, and checks what came. Tells the story on the console. Made for one
-/// run; one thread, beside those of producers and consumers.
+/// Runs the demo once. Starts a cluster and publishes a file's records while consuming them.
+/// Midway, kills and restarts a node and then restarts the router. Finally verifies the deliveries
+/// and prints a report. Not thread-safe.
 class DemoRun {
  public:
-  DemoRun(Console& console, const RecordFile& file, DemoOptions options);
+  DemoRun(cli::Console& console, const RecordFile& file, DemoOptions options);
 
-  /// The exit code: kExitOk when every check passed.
+  /// Returns the exit code, which is cli::kExitOk if every check passed.
   int run(DemoDirectory& directory);
 
  private:
@@ -44,13 +43,13 @@ class DemoRun {
     std::string node;
   };
 
-  // The steps, in order; each false when the run cannot go on, which was told.
+  // The steps, in order. Each reports its error and returns false if the run cannot continue.
   bool start_cluster(const std::string& directory);
   bool declare_queues();
   bool declare_queue(std::size_t index);
   bool start_clients();
-  bool lose_a_node();
-  bool restart_the_router();
+  bool crash_node();
+  bool restart_router();
   bool finish_publishing();
   bool wait_for_empty_queues();
 
@@ -62,26 +61,26 @@ class DemoRun {
   std::string queues_of(const std::string& node) const;
   bool queues_are_empty();
   std::uint64_t confirmed();
-  void tell_progress(const std::string& waiting_for);
-  // Waits until `done`; false when the run is interrupted, out of time, or a process died.
+  void show_progress(const std::string& waiting_for);
+  // Waits until `done` returns true. Returns false on an interrupt, a timeout or a process exit.
   bool wait_until(const std::string& waiting_for, const std::function<bool()>& done);
   bool give_up(int exit_code, const std::string& why);
-  // What the queues are waiting for, when the time is up.
-  void tell_queues();
+  // Prints each queue's counters, to diagnose a timeout.
+  void print_queues();
   bool fail(Check check, const std::string& what);
-  void say(const std::string& line);
+  void print_step(const std::string& line);
 
-  Console& console_;
+  cli::Console& console_;
   const RecordFile& file_;
   const DemoOptions options_;
   const SystemClock clock_;
   const TimePoint start_;
   PublishPlan plan_;
   std::vector<PlacedQueue> queues_;
-  Books books_;
+  SharedChecker checker_;
   std::uint64_t rate_;
   std::unique_ptr<DemoCluster> cluster_;
-  std::optional<client::Connection> connection_;  // the run's own
+  std::optional<client::Connection> connection_;  // for admin requests
   std::optional<Pace> pace_;
   std::vector<std::unique_ptr<QueueConsumer>> consumers_;
   std::vector<std::unique_ptr<Producer>> producers_;

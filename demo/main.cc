@@ -1,72 +1,71 @@
 #include <chrono>
 
-#include "cli/commands/commands.h"
-#include "demo/demo_run.h"
+#include "cli/args/command.h"
 #include "cli/local_cluster/local_cluster.h"
 #include "cli/terminal/exit_codes.h"
+#include "common/net/zmq_socket.h"
+#include "demo/demo_run.h"
 
-namespace segue::cli {
+namespace segue::demo {
 
 namespace {
 
 constexpr const char* kDemoDescription =
-    "Shows the broker at work on a real file, and checks it. Starts a router and three nodes in a\n"
-    "temporary directory, publishes every record of FILE with confirms to a topic exchange, keyed\n"
-    "<section>.<priority>, into queues on all nodes, and consumes them meanwhile. In the middle a\n"
-    "node is killed with SIGKILL and started again, then the router is restarted. In the end "
-    "every\n"
-    "confirmed record must have been consumed from every queue whose pattern matches, in order,\n"
-    "twice only where flagged redelivered, and byte for byte.\n"
-    "\n"
-    "FILE is a Debian package database, by default this machine's; of any other text each line is\n"
-    "a record. It is published several times over if it is small. Exits with 0 when all checks\n"
-    "passed, with 1 when one failed, with 75 when the time was up.\n"
-    "\n"
+    "Starts a router and three nodes in a temporary directory. Publishes every record of FILE to a "
+    "topic exchange, with the routing key <section>.<priority>, and consumes from queues on all "
+    "nodes. Midway, kills a node with SIGKILL, restarts it, and then restarts the router. Verifies "
+    "that every confirmed record reached every matching queue, unchanged and in order, and that "
+    "all duplicates are flagged as redelivered.\n\n"
+    "FILE is a Debian package database, or any text file with one record per line. A small file is "
+    "published several times.\n\n"
+    "Exit codes: 0 all checks passed, 1 a check failed, 75 deadline exceeded.\n\n"
     "Examples:\n"
-    "  segue demo\n"
-    "  segue demo /usr/share/dict/words --messages 100000 --rate 20000\n";
+    "  segue-demo\n"
+    "  segue-demo /usr/share/dict/words --messages 100000 --rate 20000\n";
 
-class DemoCommand final : public Command {
+class DemoCommand final : public cli::Command {
  public:
-  void declare(OptionTable& options) override {
-    options.number(messages_, {"messages", 'm', "N", "publish at least so many (20000)"}, 1,
+  void declare(cli::OptionTable& options) override {
+    options.number(messages_,
+                   {"messages", 'm', "N", "publish at least N messages (default: 20000)"}, 1,
                    100'000'000);
-    options.number(producers_, {"producers", 'p', "N", "how many producers (4)"}, 1, 64);
-    options.number(
-        rate_,
-        {"rate", 0, "N", "messages per second until the router is back (2000, or a tenth of all)"},
-        1, 10'000'000);
-    options.choice(victim_, {"kill", 0, "NODE", "the node to kill (one with busy queues)"},
+    options.number(producers_, {"producers", 'p', "N", "number of producers (default: 4)"}, 1, 64);
+    options.number(rate_,
+                   {"rate", 0, "N",
+                    "messages per second until the router has restarted (default: a tenth of all "
+                    "messages, at least 2000)"},
+                   1, 10'000'000);
+    options.choice(victim_, {"kill", 0, "NODE", "the node to kill (default: one with busy queues)"},
                    {"n1", "n2", "n3"});
-    options.duration(deadline_, {"deadline", 0, "TIME", "give up after this (180s)"});
-    options.flag(keep_, {"keep", 0, "", "keep the data directory also when all is well"});
-    options.positional(file_, {"FILE", "the records (/var/lib/dpkg/status)", false});
+    options.duration(deadline_, {"deadline", 0, "TIME", "time limit for the run (default: 180s)"});
+    options.flag(keep_, {"keep", 0, "", "keep the data directory even on success"});
+    options.positional(file_, {"FILE", "the input file (default: /var/lib/dpkg/status)", false});
   }
 
-  int run(Console& console) override {
-    const Result<demo::RecordFile> file = demo::RecordFile::load(file_);
+  int run(cli::Console& console) override {
+    const Result<RecordFile> file = RecordFile::load(file_);
     if (!file) {
-      console.note("segue: " + file.status().message());
-      return kExitInputOutput;
+      console.note("segue-demo: " + file.status().message());
+      return cli::kExitInputOutput;
     }
-    const Result<std::unique_ptr<demo::DemoDirectory>> directory = demo::DemoDirectory::make();
+    const Result<std::unique_ptr<DemoDirectory>> directory = DemoDirectory::make();
     if (!directory) {
-      console.note("segue: " + directory.status().message());
-      return kExitInputOutput;
+      console.note("segue-demo: " + directory.status().message());
+      return cli::kExitInputOutput;
     }
     if (keep_) {
       directory.value()->keep();
       console.note("data and logs: " + directory.value()->path());
     }
-    demo::DemoOptions options;
+    DemoOptions options;
     options.file_name = file_;
-    options.binaries = own_directory();
+    options.binaries = cli::own_directory();
     options.messages = messages_;
     options.producers = producers_;
     options.rate = rate_.value_or(0);
     options.victim = victim_;
     options.deadline = deadline_;
-    return demo::DemoRun(console, *file, std::move(options)).run(*directory.value());
+    return DemoRun(console, *file, std::move(options)).run(*directory.value());
   }
 
  private:
@@ -81,9 +80,16 @@ class DemoCommand final : public Command {
 
 }  // namespace
 
-CommandEntry demo_command() {
-  return {"demo", "send a real file through a cluster whose processes are killed, and check it",
-          kDemoDescription, [] { return std::make_unique<DemoCommand>(); }};
-}
+}  // namespace segue::demo
 
-}  // namespace segue::cli
+int main(int argc, char** argv) {
+  // Must be created before any thread, so that all threads inherit the signal mask.
+  segue::ShutdownSignals signals;
+  segue::cli::Console console(
+      {.stop = signals.fd(), .take_signal = [&] { return signals.take(); }});
+  const segue::cli::CommandEntry entry{
+      "", "send a real file through a cluster while killing its processes, and verify the result",
+      segue::demo::kDemoDescription, [] { return std::make_unique<segue::demo::DemoCommand>(); }};
+  const std::vector<std::string> arguments(argv + 1, argv + argc);
+  return segue::cli::run_entry("segue-demo", entry, arguments, console);
+}

@@ -4,7 +4,7 @@ namespace segue::demo {
 
 namespace {
 
-// The number minus one; the highest there is, which nothing has, when it is missing or below 1.
+// Converts a 1-based header to a 0-based index. Returns UINT64_MAX if it is missing or invalid.
 std::uint64_t from_zero(const client::Table& headers, const char* name) {
   const auto at = headers.find(name);
   const std::int64_t* number = at == headers.end() ? nullptr : at->second.as<std::int64_t>();
@@ -29,7 +29,7 @@ Arrival read_headers(const client::Table& headers) {
   Arrival arrival;
   arrival.producer = from_zero(headers, "producer");
   arrival.record = from_zero(headers, "record");
-  // A missing one becomes 0, which no message has.
+  // A missing header wraps around to 0, which is not a valid sequence or pass.
   arrival.seq = from_zero(headers, "seq") + 1;
   arrival.pass = from_zero(headers, "pass") + 1;
   return arrival;

@@ -7,16 +7,16 @@
 
 namespace segue::demo {
 
-/// The header of the demo's message: the exchange, the record's key, and who it is as headers
-/// ("producer", "seq", "pass", "record", all counted from 1).
+/// Builds a demo message's header. The headers "producer", "seq", "pass" and "record" identify the
+/// message and are all 1-based.
 client::MessageHeader message_header(const RecordFile& file, const PublishPlan& plan,
                                      std::size_t producer, std::uint64_t seq);
 
-/// What a delivery says about itself. Where its headers do not say it, the numbers are those of no
-/// message. `routing_key` is valid as long as the delivery.
+/// Extracts a delivery's identity. Missing headers yield values that match no planned message. The
+/// result's `routing_key` points into `delivery`.
 Arrival read_arrival(const client::Delivery& delivery);
 
-/// As read_arrival(), of the headers alone.
+/// Like read_arrival(), but fills in only the fields that come from headers.
 Arrival read_headers(const client::Table& headers);
 
 }  // namespace segue::demo

@@ -6,13 +6,13 @@ namespace segue::demo {
 
 namespace {
 
-constexpr std::uint64_t kMostPublished = 16;
-constexpr std::chrono::milliseconds kNap{5};
+constexpr std::uint64_t kMaxGrant = 16;
+constexpr std::chrono::milliseconds kRefillInterval{5};
 
 }  // namespace
 
 std::uint64_t Pace::allowed_locked(TimePoint now) const {
-  if (!rated_) return limit_;
+  if (!rate_limited_) return limit_;
   const auto elapsed = std::chrono::duration_cast<std::chrono::milliseconds>(now - start_).count();
   return std::min(limit_, per_second_ * static_cast<std::uint64_t>(elapsed) / 1000);
 }
@@ -29,11 +29,11 @@ std::uint64_t Pace::take(std::uint64_t wanted) {
     if (stopped_) return 0;
     const std::uint64_t allowed = allowed_locked(clock.now());
     if (allowed > taken_) {
-      const std::uint64_t count = std::min({allowed - taken_, kMostPublished, wanted});
+      const std::uint64_t count = std::min({allowed - taken_, kMaxGrant, wanted});
       taken_ += count;
       return count;
     }
-    changed_.wait_for(lock, kNap);
+    changed_.wait_for(lock, kRefillInterval);
   }
 }
 
@@ -48,7 +48,7 @@ void Pace::set_limit(std::uint64_t messages) {
 void Pace::lift_rate() {
   {
     const std::lock_guard lock(mutex_);
-    rated_ = false;
+    rate_limited_ = false;
   }
   changed_.notify_all();
 }

@@ -8,27 +8,26 @@
 
 namespace segue::demo {
 
-/// How many messages all producers together may have published by now: a rate, so that there is
-/// time for things to happen in the middle, and a limit, so that some are left to publish until
-/// they have happened.
+/// A rate limiter shared by all producers. An adjustable cap on the total ensures that messages
+/// remain to be published during each injected failure.
 ///
-/// Safe from any thread; the lock is what the producers share, and nothing else is done under it.
+/// Thread-safe.
 class Pace {
  public:
-  /// `per_second` at least 1. The time counts from now on.
+  /// Starts the clock at `now`. Requires `per_second` >= 1.
   Pace(std::uint64_t per_second, TimePoint now) : per_second_(per_second), start_(now) {}
 
-  /// Waits until something may be published: how many messages, a few at a time and not more than
-  /// `wanted`, which is not 0; 0 after stop(). What is taken must be published.
+  /// Blocks until publishing is allowed, and returns how many messages (1 to `wanted`) the caller
+  /// must publish. Returns 0 after stop().
   std::uint64_t take(std::uint64_t wanted);
-  /// In all not more than this from now on; at first 0.
+  /// Sets the cap on the total number of messages, which is initially 0.
   void set_limit(std::uint64_t messages);
-  /// As fast as it goes from now on, up to the limit.
+  /// Removes the rate limit. The cap still applies.
   void lift_rate();
-  /// Nothing more is published; wakes all who wait.
+  /// Makes all current and future calls to take() return 0.
   void stop();
 
-  /// How many may be taken at `now` when nobody took any.
+  /// Returns the total number of messages allowed up to `now`.
   std::uint64_t allowed(TimePoint now) const;
 
  private:
@@ -40,7 +39,7 @@ class Pace {
   const TimePoint start_;
   std::uint64_t limit_ = 0;
   std::uint64_t taken_ = 0;
-  bool rated_ = true;
+  bool rate_limited_ = true;
   bool stopped_ = false;
 };
 

@@ -1,5 +1,7 @@
 #include "demo/producer.h"
 
+#include <fmt/core.h>
+
 #include "demo/message_identity.h"
 
 namespace segue::demo {
@@ -8,8 +10,8 @@ client::Result<std::unique_ptr<Producer>> Producer::start(const ProducerContext&
                                                           std::size_t number) {
   client::ConnectionOptions options;
   options.routers = {context.router};
-  options.client_name = "demo producer " + std::to_string(number + 1);
-  options.full_timeout = context.patience;
+  options.client_name = fmt::format("demo producer {}", number + 1);
+  options.full_timeout = context.publish_timeout;
   client::Result<client::Connection> connection = client::Connection::open(std::move(options));
   if (!connection) return connection.error();
   return std::unique_ptr<Producer>(new Producer(context, number, std::move(connection).value()));
@@ -28,7 +30,7 @@ Producer::~Producer() {
 }
 
 void Producer::stop() {
-  // A publish() that waits for room ends with the connection.
+  // Closing the connection unblocks a publish() that is waiting on a full window.
   (void)connection_.close(std::chrono::milliseconds(0));
   if (thread_.joinable()) thread_.join();
 }
@@ -46,18 +48,19 @@ void Producer::run() {
         publisher.publish(message_header(context_.file, context_.plan, number_, seq),
                           context_.file.records()[record].body);
     if (published && published.value() == seq) continue;
-    const std::string what = published ? "got the seq " + std::to_string(published.value())
-                                       : "could not be published: " + published.error().to_string();
-    return context_.books.with([&](Checker& checker) {
-      checker.fail(Check::kConfirmed, "message " + std::to_string(seq) + " of producer " +
-                                          std::to_string(number_ + 1) + " " + what);
+    const std::string what =
+        published ? fmt::format("got the unexpected sequence number {}", published.value())
+                  : "could not be published: " + published.error().to_string();
+    return context_.shared_checker.with([&](Checker& checker) {
+      checker.fail(Check::kConfirmed,
+                   fmt::format("message {} of producer {} {}", seq, number_ + 1, what));
     });
   }
   finished_ = true;
 }
 
 void Producer::on_confirm(const client::ConfirmEvent& event) {
-  context_.books.with([&](Checker& checker) {
+  context_.shared_checker.with([&](Checker& checker) {
     for (const client::SeqRange& range : event.confirmed) {
       checker.on_confirmed(number_, range.first, range.last);
     }

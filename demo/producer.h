@@ -6,40 +6,39 @@
 #include <string>
 #include <thread>
 
-#include "demo/books.h"
 #include "demo/pace.h"
+#include "demo/shared_checker.h"
 #include "segue/client.h"
 
 namespace segue::demo {
 
-/// What the producers of a run share. All of it outlives them.
+/// State shared by all producers. The referenced objects must outlive them.
 struct ProducerContext {
   const RecordFile& file;
   const PublishPlan& plan;
-  Books& books;
+  SharedChecker& shared_checker;
   Pace& pace;
-  std::string router;                     // an endpoint
-  std::chrono::milliseconds patience{0};  // what publish() may wait for room at most
+  std::string router;                            // an endpoint
+  std::chrono::milliseconds publish_timeout{0};  // how long publish() may block on a full window
 };
 
-/// Publishes one producer's share of the records, with a connection and a thread of its own, and
-/// tells the books of confirms. Its owner's thread.
+/// Publishes one share of the records on its own connection and thread, and records the confirms in
+/// the checker. Not thread-safe.
 class Producer {
  public:
-  /// Connects and begins, at the pace.
+  /// Connects and starts publishing.
   static client::Result<std::unique_ptr<Producer>> start(const ProducerContext& context,
                                                          std::size_t number);
-  /// As stop().
+  /// Calls stop().
   ~Producer();
   Producer(const Producer&) = delete;
   Producer& operator=(const Producer&) = delete;
 
-  /// Everything is published; confirms may be open.
+  /// Returns true once all messages are published, though not necessarily confirmed.
   bool finished() const { return finished_; }
-  /// Sessions begun after the first one.
   std::uint64_t reconnects() const { return connection_.reconnects(); }
-  /// Ends the thread and the session, whatever is still open. The pace was stopped before, or
-  /// everything is published.
+  /// Closes the connection without waiting for confirms and joins the thread. Requires finished()
+  /// or a prior Pace::stop().
   void stop();
 
  private:

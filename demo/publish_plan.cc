@@ -4,10 +4,10 @@
 
 namespace segue::demo {
 
-PublishPlan::PublishPlan(std::size_t records, std::size_t producers, std::uint64_t least_messages)
+PublishPlan::PublishPlan(std::size_t records, std::size_t producers, std::uint64_t min_messages)
     : records_(records),
       producers_(std::min(records, producers)),
-      passes_(std::max<std::uint64_t>(1, (least_messages + records - 1) / records)) {}
+      passes_(std::max<std::uint64_t>(1, (min_messages + records - 1) / records)) {}
 
 std::uint64_t PublishPlan::share(std::size_t producer) const {
   return (records_ - producer + producers_ - 1) / producers_;

@@ -5,14 +5,13 @@
 
 namespace segue::demo {
 
-/// Which producer publishes which record when: the records are dealt out to the producers in turn,
-/// and each producer publishes its own, in the file's order, once in every pass. Its messages have
-/// the seqs 1, 2, ... Pure numbers; any thread.
+/// Assigns records to producers round-robin. Each producer publishes its records in file order,
+/// once per pass, with sequence numbers starting at 1. Immutable.
 class PublishPlan {
  public:
-  /// As many whole passes as are needed for `least_messages`, at least one. No more producers than
-  /// records. `records` and `producers` are at least 1.
-  PublishPlan(std::size_t records, std::size_t producers, std::uint64_t least_messages);
+  /// Plans enough full passes to reach `min_messages`, and at least one. Uses at most one producer
+  /// per record. Requires `records` and `producers` >= 1.
+  PublishPlan(std::size_t records, std::size_t producers, std::uint64_t min_messages);
 
   struct Item {
     std::uint64_t pass = 0;  // from 1
@@ -24,13 +23,13 @@ class PublishPlan {
   std::size_t producers() const { return producers_; }
   std::uint64_t passes() const { return passes_; }
   std::uint64_t total() const { return passes_ * records_; }
-  /// How many messages the producer (from 0) publishes.
+  /// Returns the number of messages that `producer` (0-based) publishes.
   std::uint64_t count(std::size_t producer) const { return passes_ * share(producer); }
-  /// What its message `seq`, in [1, count(producer)], is.
+  /// Returns the pass and record of message `seq`. Requires 1 <= seq <= count(producer).
   Item item(std::size_t producer, std::uint64_t seq) const;
 
  private:
-  // Records of one producer.
+  // Returns the number of records assigned to `producer`.
   std::uint64_t share(std::size_t producer) const;
 
   std::size_t records_;

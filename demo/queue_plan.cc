@@ -18,7 +18,7 @@ std::vector<QueuePlan> queue_plans(RecordFile::Kind kind) {
       {"devel", {"devel.*"}},
       {"python", {"python.#"}},
       {"base", {"*.required", "*.important"}},
-      // A package of several of these must come once.
+      // A package that matches several of these patterns must be delivered only once.
       {"utils", {"utils.#", "admin.*", "*.standard", "#.required"}},
   };
 }

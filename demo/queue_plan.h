@@ -15,8 +15,8 @@ struct QueuePlan {
   std::vector<std::string> patterns;
 };
 
-/// The demo's queues for a kind of file. The first takes everything. The names are such that in a
-/// cluster of the default 32 shards and nodes n1, n2 and n3 every node has some.
+/// Returns the queues for a kind of file. The first matches every message. The names are chosen to
+/// cover nodes n1, n2 and n3 with the default 32 shards.
 std::vector<QueuePlan> queue_plans(RecordFile::Kind kind);
 
 }  // namespace segue::demo

@@ -2,6 +2,7 @@
 #include "cli/terminal/table_output.h"
 
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,8 +10,8 @@
 #include <cstring>
 #include <optional>
 
-#include "demo/topic_key.h"
 #include "common/base/checksum.h"
+#include "demo/topic_key.h"
 
 namespace segue::demo {
 
@@ -23,7 +24,7 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(first, text.find_last_not_of(kBlanks) - first + 1);
 }
 
-// Takes the first line off `rest`, its newline included.
+// Removes and returns the first line of `rest`, including its newline.
 std::string_view take_line(std::string_view& rest) {
   const std::size_t newline = rest.find('\n');
   const std::string_view line = rest.substr(0, newline == rest.npos ? newline : newline + 1);
@@ -31,7 +32,7 @@ std::string_view take_line(std::string_view& rest) {
   return line;
 }
 
-// Takes the first paragraph off `rest`, with blank lines before it; empty when only such are left.
+// Removes and returns the first paragraph of `rest`, skipping blank lines. Returns "" at the end.
 std::string_view take_paragraph(std::string_view& rest) {
   std::string_view from = rest;
   while (!rest.empty()) {
@@ -48,11 +49,11 @@ bool equal_ignoring_case(std::string_view a, std::string_view b) {
   return a.size() == b.size() && ::strncasecmp(a.data(), b.data(), a.size()) == 0;
 }
 
-// The first line of a field's value; nothing when the paragraph has no such field.
+// Returns the first line of the field's value, or nullopt if the paragraph lacks the field.
 std::optional<std::string_view> field(std::string_view paragraph, std::string_view name) {
   while (!paragraph.empty()) {
     const std::string_view line = take_line(paragraph);
-    if (line[0] == ' ' || line[0] == '\t') continue;  // goes on with the field before
+    if (line[0] == ' ' || line[0] == '\t') continue;  // a continuation line
     const std::size_t colon = line.find(':');
     if (colon == line.npos || !equal_ignoring_case(trimmed(line.substr(0, colon)), name)) continue;
     return trimmed(line.substr(colon + 1));
@@ -61,7 +62,8 @@ std::optional<std::string_view> field(std::string_view paragraph, std::string_vi
 }
 
 Status io_error(const std::string& action, const std::string& path) {
-  return Status(Code::kIoError, "cannot " + action + " '" + path + "': " + std::strerror(errno));
+  return Status(Code::kIoError,
+                fmt::format("cannot {} '{}': {}", action, path, std::strerror(errno)));
 }
 
 class Descriptor {
@@ -78,13 +80,13 @@ class Descriptor {
   int fd_;
 };
 
-Result<std::string> read_whole(const std::string& path) {
+Result<std::string> read_entire_file(const std::string& path) {
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   if (file.get() < 0) return io_error("open", path);
   struct stat status {};
-  if (::fstat(file.get(), &status) != 0) return io_error("look at", path);
+  if (::fstat(file.get(), &status) != 0) return io_error("stat", path);
   if (S_ISDIR(status.st_mode)) {
-    return Status(Code::kIoError, "'" + path + "' is a directory; give a file");
+    return Status(Code::kIoError, fmt::format("'{}' is a directory, not a file", path));
   }
   constexpr std::size_t kBlock = std::size_t{1} << 20;
   std::string text;
@@ -97,9 +99,8 @@ Result<std::string> read_whole(const std::string& path) {
     if (count < 0) return io_error("read", path);
     if (count == 0) return text;
     if (text.size() > RecordFile::kMaxFileBytes) {
-      return Status(Code::kContentTooLarge, "'" + path + "' has more than " +
-                                                std::to_string(RecordFile::kMaxFileBytes) +
-                                                " bytes; give a smaller file");
+      return Status(Code::kContentTooLarge, fmt::format("'{}' exceeds the limit of {} bytes", path,
+                                                        RecordFile::kMaxFileBytes));
     }
   }
 }
@@ -115,13 +116,13 @@ RecordFile::RecordFile(std::string text)
   std::string_view rest = *text_;
   if (field(take_paragraph(rest), "Package")) {
     kind_ = Kind::kPackages;
-    cut_packages();
+    split_packages();
   } else {
-    cut_lines();
+    split_lines();
   }
 }
 
-void RecordFile::cut_packages() {
+void RecordFile::split_packages() {
   std::string_view rest = *text_;
   for (;;) {
     const std::string_view paragraph = take_paragraph(rest);
@@ -131,7 +132,7 @@ void RecordFile::cut_packages() {
   }
 }
 
-void RecordFile::cut_lines() {
+void RecordFile::split_lines() {
   std::string_view rest = *text_;
   while (!rest.empty()) {
     std::string_view line = take_line(rest);
@@ -147,27 +148,27 @@ void RecordFile::add(std::string_view body, std::string key) {
 
 Result<RecordFile> RecordFile::parse(std::string text, const std::string& name) {
   if (text.empty()) {
-    return Status(Code::kPreconditionFailed, "'" + name + "' is empty: there is nothing to send");
+    return Status(Code::kPreconditionFailed,
+                  fmt::format("'{}' is empty: there is nothing to send", name));
   }
   RecordFile file(std::move(text));
   if (file.records_.size() > kMaxRecords) {
     return Status(Code::kContentTooLarge,
-                  "'" + name + "' has " + counted(file.records_.size(), "record") +
-                      "; the demo takes at most " + std::to_string(kMaxRecords));
+                  fmt::format("'{}' has {}; the demo takes at most {}", name,
+                              counted(file.records_.size(), "record"), kMaxRecords));
   }
   for (std::size_t i = 0; i < file.records_.size(); ++i) {
     const std::size_t size = file.records_[i].body.size();
     if (size <= kMaxRecordBytes) continue;
-    return Status(Code::kContentTooLarge, "record " + std::to_string(i + 1) + " of '" + name +
-                                              "' has " + std::to_string(size) +
-                                              " bytes; a message may have " +
-                                              std::to_string(kMaxRecordBytes));
+    return Status(Code::kContentTooLarge,
+                  fmt::format("record {} of '{}' has {} bytes; the limit is {}", i + 1, name, size,
+                              kMaxRecordBytes));
   }
   return file;
 }
 
 Result<RecordFile> RecordFile::load(const std::string& path) {
-  Result<std::string> text = read_whole(path);
+  Result<std::string> text = read_entire_file(path);
   if (!text) return text.status();
   return parse(std::move(text).value(), path);
 }

@@ -11,35 +11,33 @@
 
 namespace segue::demo {
 
-/// A file that was cut into the demo's records, in the order of the file. Two kinds:
+/// An input file split into records. There are two kinds:
 ///
 ///  - a Debian package database (/var/lib/dpkg/status, or what apt keeps of an archive): paragraphs
 ///    of "Field: value" lines, separated by blank lines. A paragraph is a record, byte for byte
 ///    with the newline of its last line; its key is `<section>.<priority>`, see topic_key.h.
 ///  - anything else: a line, without its newline, is a record; its key is "lines.plain".
 ///
-/// A file is the first kind when its first paragraph has a `Package` field. Immutable once made;
-/// any thread.
+/// A file is a package database if its first paragraph has a `Package` field. Immutable.
 class RecordFile {
  public:
   enum class Kind { kPackages, kLines };
 
   struct Record {
-    std::string_view body;  // of the file's text, valid as long as the RecordFile
+    std::string_view body;  // valid for the lifetime of the RecordFile
     std::string key;
     std::uint64_t hash = 0;  // body_hash(body)
   };
 
-  /// Files and records may not be larger; the latter is what a cluster takes as one message by
-  /// default.
+  /// Input limits. kMaxRecordBytes equals a cluster's default maximum message size.
   static constexpr std::size_t kMaxFileBytes = std::size_t{1} << 30;
   static constexpr std::size_t kMaxRecordBytes = std::size_t{16} << 20;
   static constexpr std::size_t kMaxRecords = 10'000'000;
 
-  /// Reads and cuts a file. IO_ERROR when it is missing, unreadable or a directory;
-  /// PRECONDITION_FAILED when it is empty; CONTENT_TOO_LARGE beyond the bounds above.
+  /// Reads and splits a file. Returns IO_ERROR if it cannot be read, PRECONDITION_FAILED if it is
+  /// empty, and CONTENT_TOO_LARGE if it exceeds the limits above.
   static Result<RecordFile> load(const std::string& path);
-  /// As load(), of a text in memory; `name` is for messages.
+  /// Like load(), for text in memory. `name` appears in error messages.
   static Result<RecordFile> parse(std::string text, const std::string& name);
 
   Kind kind() const { return kind_; }
@@ -50,17 +48,17 @@ class RecordFile {
  private:
   explicit RecordFile(std::string text);
 
-  void cut_packages();
-  void cut_lines();
+  void split_packages();
+  void split_lines();
   void add(std::string_view body, std::string key);
 
-  std::unique_ptr<const std::string> text_;  // its address stays when this object is moved
+  std::unique_ptr<const std::string> text_;  // on the heap, so that views survive a move
   Kind kind_ = Kind::kLines;
   std::vector<Record> records_;
   std::uint64_t bytes_ = 0;
 };
 
-/// What tells bodies apart in the demo's content check.
+/// Returns the hash that the content check uses to compare bodies.
 std::uint64_t body_hash(std::string_view body);
 
 }  // namespace segue::demo

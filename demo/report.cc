@@ -1,5 +1,7 @@
 #include "demo/report.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "cli/terminal/table_output.h"
@@ -23,16 +25,16 @@ std::string rate(std::uint64_t count, std::chrono::nanoseconds time) {
 }  // namespace
 
 std::string report_table(const std::vector<QueueReport>& queues) {
-  constexpr auto kRight = Table::Align::kRight;
-  Table table({{"QUEUE"},
-               {"PATTERNS"},
-               {"SHARD", kRight},
-               {"NODE"},
-               {"CONFIRMED", kRight},
-               {"CONSUMED", kRight},
-               {"REDELIVERED", kRight},
-               {"DUPLICATES", kRight},
-               {"PER SECOND", kRight}});
+  constexpr auto kRight = cli::Table::Align::kRight;
+  cli::Table table({{"QUEUE"},
+                    {"PATTERNS"},
+                    {"SHARD", kRight},
+                    {"NODE"},
+                    {"CONFIRMED", kRight},
+                    {"CONSUMED", kRight},
+                    {"REDELIVERED", kRight},
+                    {"DUPLICATES", kRight},
+                    {"PER SECOND", kRight}});
   for (const QueueReport& queue : queues) {
     table.add({queue.queue, joined(queue.patterns), std::to_string(queue.shard), queue.node,
                grouped(queue.counts.routed), grouped(queue.counts.consumed),
@@ -55,19 +57,18 @@ std::string report_findings(const std::vector<Finding>& findings) {
     out += check_text(finding.check);
     if (finding.failures > 0) {
       ++failed;
-      out += ": " + grouped(finding.failures) + " times";
+      out += fmt::format(": {} times", grouped(finding.failures));
     }
     out += '\n';
     for (const std::string& example : finding.examples)
-      out += "            " + printable(example) + "\n";
+      out += fmt::format("            {}\n", printable(example));
     if (finding.failures > finding.examples.size()) {
-      out +=
-          "            ... and " + grouped(finding.failures - finding.examples.size()) + " more\n";
+      out += fmt::format("            ... and {} more\n",
+                         grouped(finding.failures - finding.examples.size()));
     }
   }
   if (failed == 0) return out + "OK\n";
-  return out + "FAILED: " + std::to_string(failed) + " of " + std::to_string(findings.size()) +
-         " checks\n";
+  return fmt::format("{}FAILED: {} of {} checks\n", out, failed, findings.size());
 }
 
 }  // namespace segue::demo

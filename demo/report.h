@@ -19,10 +19,10 @@ struct QueueReport {
   std::chrono::nanoseconds active{0};  // from the first to the last delivery
 };
 
-/// The table of queues, shards, nodes, counts and rates.
+/// Formats a table of the queues with their placement, counts and rates.
 std::string report_table(const std::vector<QueueReport>& queues);
 
-/// A line for each check, "ok" or "FAILED" with examples, and a last line that begins with "OK" or
+/// Formats one line per check, with examples of failures. The last line starts with "OK" or
 /// "FAILED".
 std::string report_findings(const std::vector<Finding>& findings);
 

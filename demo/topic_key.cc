@@ -1,5 +1,7 @@
 #include "demo/topic_key.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <span>
 
@@ -29,9 +31,9 @@ bool is_word_byte(char c) {
 }  // namespace
 
 std::string topic_word(std::string_view text) {
-  constexpr std::size_t kMostBytes = 100;
+  constexpr std::size_t kMaxBytes = 100;
   if (text.empty()) return "unknown";
-  std::string word(text.substr(0, kMostBytes));
+  std::string word(text.substr(0, kMaxBytes));
   for (char& c : word) {
     if (!is_word_byte(c)) c = '-';
   }
@@ -39,7 +41,7 @@ std::string topic_word(std::string_view text) {
 }
 
 std::string topic_key(std::string_view section, std::string_view priority) {
-  return topic_word(section) + "." + topic_word(priority);
+  return fmt::format("{}.{}", topic_word(section), topic_word(priority));
 }
 
 bool topic_matches(std::string_view pattern, std::string_view key) {

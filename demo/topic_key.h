@@ -6,23 +6,22 @@
 
 namespace segue::demo {
 
-/// The key of what is just a line.
+/// The routing key of records from a plain text file.
 inline constexpr const char* kLineKey = "lines.plain";
 
-/// `text` as one word of a topic key: letters, digits, `_`, `+` and `-` stay, any other byte
-/// becomes a `-` ("contrib/net" is "contrib-net"), at most 100 bytes are taken, and nothing is
-/// "unknown".
+/// Converts `text` to one word of a routing key, at most 100 bytes long. Replaces bytes other than
+/// letters, digits, `_`, `+` and `-` with `-`. Returns "unknown" for empty text.
 std::string topic_word(std::string_view text);
 
-/// "<section>.<priority>", each as a word.
+/// Returns "<section>.<priority>", with topic_word() applied to both parts.
 std::string topic_key(std::string_view section, std::string_view priority);
 
-/// Whether a topic pattern matches a key: words separated by dots, `*` for exactly one word, `#`
-/// for any number. Written for the demo's checks, apart from the broker's own, so that it can tell
-/// when that is wrong.
+/// Returns true if the topic `pattern` matches `key`. Deliberately independent of the broker's
+/// matcher, so that the demo can detect bugs in it.
 bool topic_matches(std::string_view pattern, std::string_view key);
 
-/// Whether one of the patterns matches.
+/// Returns true if any of `patterns` matches `key`.
+
 bool any_topic_matches(const std::vector<std::string>& patterns, std::string_view key);
 
 }  // namespace segue::demo

@@ -32,7 +32,7 @@ class DemoChecker : public testing::Test {
     }
   }
 
-  // The checks that failed, each with the number of its failures.
+  // Returns the number of failures of each failed check.
   std::map<Check, std::uint64_t> failed() {
     std::map<Check, std::uint64_t> failures;
     for (const Finding& finding : checker_.finish()) {
@@ -66,7 +66,7 @@ TEST_F(DemoChecker, FindsNothingInAGoodRun) {
   EXPECT_EQ(failed(), Failures{});
 }
 
-TEST_F(DemoChecker, ItDoesNotMatterWhetherConfirmOrDeliveryComesFirst) {
+TEST_F(DemoChecker, AcceptsConfirmBeforeDelivery) {
   confirm_all();
   EXPECT_FALSE(checker_.complete());
   deliver_all();
@@ -83,7 +83,7 @@ TEST_F(DemoChecker, RedeliveredDuplicatesAreCountedAndAllowed) {
   EXPECT_EQ(failed(), Failures{});
 }
 
-TEST_F(DemoChecker, ARedeliveredMessageMayComeForTheFirstTimeOutOfOrder) {
+TEST_F(DemoChecker, AllowsRedeliveriesOutOfOrder) {
   confirm_all();
   checker_.on_arrival(kAll, arrival(0, 3));
   checker_.on_arrival(kAll, arrival(0, 1, true));
@@ -97,7 +97,7 @@ TEST_F(DemoChecker, ARedeliveredMessageMayComeForTheFirstTimeOutOfOrder) {
   EXPECT_EQ(failed(), Failures{});
 }
 
-TEST_F(DemoChecker, TellsALostMessage) {
+TEST_F(DemoChecker, DetectsALostMessage) {
   confirm_all();
   for (std::uint64_t seq = 1; seq <= 4; ++seq) checker_.on_arrival(kAll, arrival(0, seq));
   checker_.on_arrival(kAll, arrival(1, 1));
@@ -107,14 +107,14 @@ TEST_F(DemoChecker, TellsALostMessage) {
   EXPECT_EQ(failed(), (Failures{{Check::kNoneLost, 1}}));
 }
 
-TEST_F(DemoChecker, TellsAConfirmWithoutAQueue) {
+TEST_F(DemoChecker, DetectsUnroutableMessages) {
   confirm_all();
   deliver_all();
   checker_.on_unroutable(0, 2, 3);
   EXPECT_EQ(failed(), (Failures{{Check::kNoneLost, 2}}));
 }
 
-TEST_F(DemoChecker, TellsWhatWasNotConfirmed) {
+TEST_F(DemoChecker, DetectsUnconfirmedMessages) {
   checker_.on_confirmed(0, 1, 4);
   checker_.on_confirmed(1, 2, 2);
   deliver_all();
@@ -122,7 +122,7 @@ TEST_F(DemoChecker, TellsWhatWasNotConfirmed) {
   EXPECT_EQ(failed(), (Failures{{Check::kConfirmed, 1}}));
 }
 
-TEST_F(DemoChecker, TellsWhatWasRejected) {
+TEST_F(DemoChecker, DetectsRejectedMessages) {
   checker_.on_confirmed(0, 1, 4);
   checker_.on_confirmed(1, 2, 2);
   checker_.on_rejected(1, 1, 1, "QUEUE_FULL");
@@ -132,7 +132,7 @@ TEST_F(DemoChecker, TellsWhatWasRejected) {
   EXPECT_EQ(failed(), (Failures{{Check::kConfirmed, 1}}));
 }
 
-TEST_F(DemoChecker, TellsASecondConfirm) {
+TEST_F(DemoChecker, DetectsASecondConfirm) {
   confirm_all();
   deliver_all();
   checker_.on_confirmed(0, 2, 3);
@@ -140,7 +140,7 @@ TEST_F(DemoChecker, TellsASecondConfirm) {
   EXPECT_EQ(failed(), (Failures{{Check::kConfirmed, 2}}));
 }
 
-TEST_F(DemoChecker, TellsAConfirmOfWhatWasNeverPublished) {
+TEST_F(DemoChecker, DetectsConfirmOfUnpublishedMessage) {
   confirm_all();
   deliver_all();
   checker_.on_confirmed(0, 4, 5);
@@ -149,14 +149,14 @@ TEST_F(DemoChecker, TellsAConfirmOfWhatWasNeverPublished) {
   EXPECT_EQ(failed(), (Failures{{Check::kConfirmed, 3}}));
 }
 
-TEST_F(DemoChecker, TellsAMessageInAQueueWhoseNoPatternMatches) {
+TEST_F(DemoChecker, DetectsMisroutedMessage) {
   confirm_all();
   deliver_all();
   checker_.on_arrival(kLibs, arrival(0, 1));
   EXPECT_EQ(failed(), (Failures{{Check::kRouting, 1}}));
 }
 
-TEST_F(DemoChecker, TellsAWrongBody) {
+TEST_F(DemoChecker, DetectsAWrongBody) {
   confirm_all();
   deliver_all();
   Arrival wrong = arrival(0, 1, true);
@@ -165,7 +165,7 @@ TEST_F(DemoChecker, TellsAWrongBody) {
   EXPECT_EQ(failed(), (Failures{{Check::kContent, 1}}));
 }
 
-TEST_F(DemoChecker, TellsAWrongKey) {
+TEST_F(DemoChecker, DetectsAWrongKey) {
   confirm_all();
   deliver_all();
   Arrival wrong = arrival(0, 1, true);
@@ -174,7 +174,7 @@ TEST_F(DemoChecker, TellsAWrongKey) {
   EXPECT_EQ(failed(), (Failures{{Check::kContent, 1}}));
 }
 
-TEST_F(DemoChecker, TellsAWrongRecordOrPass) {
+TEST_F(DemoChecker, DetectsAWrongRecordOrPass) {
   confirm_all();
   deliver_all();
   Arrival wrong = arrival(0, 1, true);
@@ -186,7 +186,7 @@ TEST_F(DemoChecker, TellsAWrongRecordOrPass) {
   EXPECT_EQ(failed(), (Failures{{Check::kContent, 2}}));
 }
 
-TEST_F(DemoChecker, TellsAMessageThatNobodyPublished) {
+TEST_F(DemoChecker, DetectsDeliveryOfUnpublishedMessage) {
   confirm_all();
   deliver_all();
   Arrival wrong = arrival(0, 1);
@@ -199,7 +199,7 @@ TEST_F(DemoChecker, TellsAMessageThatNobodyPublished) {
   EXPECT_EQ(failed(), (Failures{{Check::kContent, 3}}));
 }
 
-TEST_F(DemoChecker, TellsMessagesOutOfOrder) {
+TEST_F(DemoChecker, DetectsMessagesOutOfOrder) {
   confirm_all();
   checker_.on_arrival(kAll, arrival(0, 1));
   checker_.on_arrival(kAll, arrival(0, 3));
@@ -223,7 +223,7 @@ TEST_F(DemoChecker, ProducersMayOvertakeEachOther) {
   EXPECT_EQ(failed(), Failures{});
 }
 
-TEST_F(DemoChecker, TellsADuplicateWithoutTheFlag) {
+TEST_F(DemoChecker, DetectsADuplicateWithoutTheFlag) {
   confirm_all();
   deliver_all();
   checker_.on_arrival(kAll, arrival(0, 4));
@@ -231,7 +231,7 @@ TEST_F(DemoChecker, TellsADuplicateWithoutTheFlag) {
   EXPECT_EQ(failed(), (Failures{{Check::kDuplicates, 1}}));
 }
 
-TEST_F(DemoChecker, TakesFindingsOfOthersAndKeepsTheFirstExamples) {
+TEST_F(DemoChecker, RecordsExternalFailuresAndKeepsFirstExamples) {
   confirm_all();
   deliver_all();
   for (int i = 0; i < 20; ++i) checker_.fail(Check::kProcesses, "died " + std::to_string(i));

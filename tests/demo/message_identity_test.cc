@@ -5,7 +5,7 @@
 namespace segue::demo {
 namespace {
 
-TEST(DemoMessageIdentity, ComesBackFromTheHeader) {
+TEST(DemoMessageIdentity, RoundTripsThroughHeaders) {
   const RecordFile file =
       RecordFile::parse("Package: a\nSection: net\nPriority: x\n\nPackage: b\n", "test").value();
   const PublishPlan plan(2, 2, 6);
@@ -19,7 +19,7 @@ TEST(DemoMessageIdentity, ComesBackFromTheHeader) {
   EXPECT_EQ(arrival.record, 1u);
 }
 
-TEST(DemoMessageIdentity, ForeignHeadersAreThoseOfNoMessage) {
+TEST(DemoMessageIdentity, InvalidHeadersMatchNoMessage) {
   for (const client::Table& headers :
        {client::Table{}, client::Table{{"producer", "x"}, {"seq", true}},
         client::Table{{"producer", 0}, {"seq", -5}, {"record", 0}, {"pass", 0}}}) {

@@ -22,7 +22,7 @@ TEST(DemoPace, AllowsByRateUpToTheLimit) {
   EXPECT_EQ(pace.allowed(start), 600u);
 }
 
-TEST(DemoPace, GivesOutNoMoreThanTheLimitToAllTogether) {
+TEST(DemoPace, NeverGrantsMoreThanTheLimit) {
   Pace pace(1, SystemClock().now());
   pace.lift_rate();
   pace.set_limit(100);
@@ -38,7 +38,7 @@ TEST(DemoPace, GivesOutNoMoreThanTheLimitToAllTogether) {
   EXPECT_EQ(pace.take(1), 0u);
 }
 
-TEST(DemoPace, StopWakesWhoWaits) {
+TEST(DemoPace, StopWakesWaiters) {
   Pace pace(1000, SystemClock().now());
   std::uint64_t got = 1;
   std::thread waiting([&] { got = pace.take(1); });

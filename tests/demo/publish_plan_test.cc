@@ -5,8 +5,8 @@
 #include <map>
 #include <set>
 
-#include "demo/queue_plan.h"
 #include "common/protocol/sharding.h"
+#include "demo/queue_plan.h"
 
 namespace segue::demo {
 namespace {
@@ -32,7 +32,7 @@ TEST(DemoPublishPlan, EveryRecordIsPublishedOnceInEveryPass) {
   }
 }
 
-TEST(DemoPublishPlan, TakesWholePassesAndNoIdleProducers) {
+TEST(DemoPublishPlan, UsesFullPassesAndNoIdleProducers) {
   EXPECT_EQ(PublishPlan(10, 2, 0).passes(), 1u);
   EXPECT_EQ(PublishPlan(10, 2, 10).passes(), 1u);
   EXPECT_EQ(PublishPlan(10, 2, 11).passes(), 2u);

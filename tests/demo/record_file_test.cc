@@ -27,7 +27,7 @@ RecordFile parse(const std::string& text) {
   return std::move(file).value();
 }
 
-TEST(DemoRecordFile, CutsPackagesByteForByte) {
+TEST(DemoRecordFile, SplitsPackagesByteForByte) {
   const RecordFile file = parse(kTwo);
   EXPECT_EQ(file.kind(), RecordFile::Kind::kPackages);
   ASSERT_EQ(file.records().size(), 2u);
@@ -52,14 +52,14 @@ TEST(DemoRecordFile, TakesAnyNumberOfBlankLinesAndALastLineWithoutNewline) {
   EXPECT_EQ(file.records()[1].body, "Package: b\nSection: x");
 }
 
-TEST(DemoRecordFile, TakesLineEndsOfTheOtherKind) {
+TEST(DemoRecordFile, AcceptsCrLfLineEndings) {
   const RecordFile file = parse("Package: a\r\nSection: s\r\nPriority: p\r\n\r\nPackage: b\r\n");
   ASSERT_EQ(file.records().size(), 2u);
   EXPECT_EQ(file.records()[0].key, "s.p");
   EXPECT_EQ(file.records()[0].body, "Package: a\r\nSection: s\r\nPriority: p\r\n");
 }
 
-TEST(DemoRecordFile, CutsOtherTextIntoLines) {
+TEST(DemoRecordFile, SplitsOtherTextIntoLines) {
   const RecordFile file = parse(std::string("one\n\ntwo\r\n\0x\nlast", 17));
   EXPECT_EQ(file.kind(), RecordFile::Kind::kLines);
   ASSERT_EQ(file.records().size(), 5u);
@@ -84,7 +84,7 @@ TEST(DemoRecordFile, BodiesStayValidWhenItIsMoved) {
   EXPECT_EQ(second.records()[0].hash, body_hash("ab"));
 }
 
-TEST(DemoRecordFile, RefusesWhatIsEmptyMissingOrNoFile) {
+TEST(DemoRecordFile, RejectsEmptyFileMissingFileAndDirectory) {
   const Status empty = RecordFile::parse("", "nothing.txt").status();
   EXPECT_EQ(empty.code(), Code::kPreconditionFailed);
   EXPECT_NE(empty.message().find("nothing.txt"), std::string::npos);

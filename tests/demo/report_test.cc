@@ -27,7 +27,7 @@ TEST(DemoReport, EndsWithOkWhenAllChecksPassed) {
   EXPECT_EQ(text.substr(text.rfind('\n', text.size() - 2) + 1), "OK\n");
 }
 
-TEST(DemoReport, TellsFailedChecksWithExamples) {
+TEST(DemoReport, ListsFailedChecksWithExamples) {
   const std::vector<Finding> findings = {{Check::kConfirmed, 0, {}},
                                          {Check::kNoneLost, 7, {"message 3\x1b", "message 4"}}};
   EXPECT_FALSE(all_passed(findings));

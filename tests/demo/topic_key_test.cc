@@ -5,7 +5,7 @@
 namespace segue::demo {
 namespace {
 
-TEST(DemoTopicKey, MakesOneWordOfAnything) {
+TEST(DemoTopicKey, SanitizesTextIntoOneWord) {
   EXPECT_EQ(topic_word("libs"), "libs");
   EXPECT_EQ(topic_word("contrib/net"), "contrib-net");
   EXPECT_EQ(topic_word("a.b*#c d"), "a-b--c-d");

@@ -7,14 +7,15 @@
 
 namespace segue::demo {
 
-/// The checker, for all threads of a run: producers' confirms, consumers' deliveries and the run
-/// itself meet in it. The lock is taken once for what came together, and never held while waiting.
-class Books {
+/// Shares one Checker between the producer, consumer and main threads. The lock is taken once per
+/// batch and is never held while blocking.
+class SharedChecker {
  public:
-  Books(const RecordFile& file, const PublishPlan& plan, const std::vector<QueuePlan>& queues)
+  SharedChecker(const RecordFile& file, const PublishPlan& plan,
+                const std::vector<QueuePlan>& queues)
       : checker_(file, plan, queues) {}
 
-  /// Calls `work` with the checker; what it returns.
+  /// Calls `work` with the locked checker and returns its result.
   template <typename Work>
   decltype(auto) with(Work&& work) {
     const std::lock_guard lock(mutex_);
