@@ -1,4 +1,4 @@
-// What `segue ... --json` prints has the fields that cli/README.md tells of, and no others.
+// What `segue ... --json` prints has the fields that docs/reference/cli.md tells of, and no others.
 
 #include <gtest/gtest.h>
 
@@ -34,9 +34,9 @@ struct Field {
   Names besides;       // what its row names, too: where the fields of objects within it are told of
 };
 
-/// The table below a heading of cli/README.md.
+/// The table below a heading of docs/reference/cli.md.
 std::map<std::string, Field> documented(const std::string& heading) {
-  std::ifstream in(std::string(SEGUE_SOURCE_DIR) + "/cli/README.md");
+  std::ifstream in(std::string(SEGUE_SOURCE_DIR) + "/docs/reference/cli.md");
   std::map<std::string, Field> fields;
   std::string line;
   bool inside = false;
@@ -48,7 +48,7 @@ std::map<std::string, Field> documented(const std::string& heading) {
       fields[field] = {line.find(" | only ", second) != second, names_in(line.substr(second))};
     }
   }
-  EXPECT_FALSE(fields.empty()) << "cli/README.md has no table below '" << heading << "'";
+  EXPECT_FALSE(fields.empty()) << "docs/reference/cli.md has no table below '" << heading << "'";
   return fields;
 }
 
