@@ -6,7 +6,7 @@
 #include "common/net/zmq_socket.h"
 
 int main(int argc, char** argv) {
-  // Before any thread: SIGINT and SIGTERM become readable, SIGPIPE an error of write().
+  // Must be created before any thread, so that all threads inherit the signal mask.
   segue::ShutdownSignals signals;
   segue::cli::Console console(
       {.in = 0, .out = 1, .error = 2, .stop = signals.fd(), .take_signal = [&] {

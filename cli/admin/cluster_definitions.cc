@@ -9,7 +9,7 @@ namespace segue::cli {
 
 namespace {
 
-/// The virtual hosts that a document is about; `home` is that of a document that names none.
+/// Returns the virtual hosts that `definitions` refers to. `home` is the default virtual host.
 std::set<std::string> vhosts_of(const Definitions& definitions, const std::string& home) {
   std::set<std::string> vhosts;
   if (definitions.vhosts.empty()) vhosts.insert(home);
@@ -22,8 +22,8 @@ std::set<std::string> vhosts_of(const Definitions& definitions, const std::strin
 }  // namespace
 
 VhostSessions::VhostSessions(Console& console, const SessionOptions& options,
-                             client::Connection& own, StallTracker& notes)
-    : console_(console), options_(options), own_(own), notes_(notes), home_(options.home()) {}
+                             client::Connection& own, StallTracker& stalls)
+    : console_(console), options_(options), own_(own), stalls_(stalls), home_(options.home()) {}
 
 client::Connection* VhostSessions::in(const std::string& vhost, int& exit_code) {
   if (vhost == home_) return &own_;
@@ -31,13 +31,13 @@ client::Connection* VhostSessions::in(const std::string& vhost, int& exit_code) 
   if (found != others_.end()) return &found->second;
   SessionOptions options = options_;
   options.vhost = vhost;
-  auto opened = open_session(console_, options, exit_code, {}, notes_);
+  auto opened = open_session(console_, options, exit_code, {}, stalls_);
   if (!opened) return nullptr;
   return &others_.emplace(vhost, std::move(*opened)).first->second;
 }
 
 client::Status add_definitions(client::Connection& connection, const std::string& vhost,
-                               Definitions& to, std::vector<std::string>* unnamed) {
+                               Definitions& to, std::vector<std::string>* server_named) {
   auto exchanges = connection.admin().list_all_exchanges();
   if (!exchanges) return exchanges.error();
   for (const client::ExchangeDescription& exchange : *exchanges) {
@@ -56,7 +56,7 @@ client::Status add_definitions(client::Connection& connection, const std::string
   for (const client::QueueDescription& queue : *queues) {
     if (queue.exclusive) continue;
     if (queue.name.starts_with("amq.")) {
-      if (unnamed != nullptr) unnamed->push_back(queue.name);
+      if (server_named != nullptr) server_named->push_back(queue.name);
       continue;
     }
     v1::QueueDefinition& definition = to.queues[{vhost, queue.name}];
@@ -122,13 +122,13 @@ client::Status add_users(client::Connection& connection, Definitions& to) {
     definition.set_name(user.name);
     definition.set_password_hash(user.password_hash);
     definition.set_administrator(user.administrator);
-    for (const auto& [vhost, may] : user.permissions) {
+    for (const auto& [vhost, patterns] : user.permissions) {
       v1::PermissionDefinition& permission = to.permissions[{vhost, user.name}];
       permission.set_vhost(vhost);
       permission.set_user(user.name);
-      permission.set_configure(may.configure);
-      permission.set_write(may.write);
-      permission.set_read(may.read);
+      permission.set_configure(patterns.configure);
+      permission.set_write(patterns.write);
+      permission.set_read(patterns.read);
     }
   }
   return {};
@@ -138,12 +138,12 @@ std::optional<Definitions> current_definitions(Console& console, VhostSessions& 
                                                const Definitions& wanted, int& exit_code) {
   Definitions current;
   const auto failed = [&](const client::Status& status) {
-    if (!status) exit_code = report(console, "look at what there is", status.error());
+    if (!status) exit_code = report(console, "read the current definitions", status.error());
     return !status;
   };
   if (failed(add_vhosts(sessions.own(), current))) return std::nullopt;
-  const bool of_users = !wanted.users.empty() || !wanted.permissions.empty();
-  if (of_users && failed(add_users(sessions.own(), current))) return std::nullopt;
+  const bool needs_users = !wanted.users.empty() || !wanted.permissions.empty();
+  if (needs_users && failed(add_users(sessions.own(), current))) return std::nullopt;
   for (const std::string& vhost : vhosts_of(wanted, sessions.home())) {
     if (!current.vhosts.contains(vhost)) continue;
     client::Connection* connection = sessions.in(vhost, exit_code);

@@ -10,44 +10,44 @@
 
 namespace segue::cli {
 
-/// A command's sessions in virtual hosts: the one that it has, and others as they are needed. One
-/// thread.
+/// Holds one connection per virtual host, opened on demand. Not thread-safe.
 class VhostSessions {
  public:
-  /// The references outlive this object; `own` is in the virtual host that the options say.
+  /// `own` is the command's connection to the virtual host in `options`. All arguments except
+  /// `options` must outlive this object.
   VhostSessions(Console& console, const SessionOptions& options, client::Connection& own,
-                StallTracker& notes);
+                StallTracker& stalls);
 
   const std::string& home() const { return home_; }
   client::Connection& own() { return own_; }
-  /// Null when it could not be opened, which was told on the console; `exit_code` then says how.
+  /// Returns the connection to `vhost`. On failure, prints the error, sets `exit_code` and returns
+  /// null.
   client::Connection* in(const std::string& vhost, int& exit_code);
 
  private:
   Console& console_;
   SessionOptions options_;
   client::Connection& own_;
-  StallTracker& notes_;
+  StallTracker& stalls_;
   std::string home_;
   std::map<std::string, client::Connection> others_;
 };
 
-/// Adds what the session's virtual host has, as a document has it, but not queues of single
-/// sessions. `unnamed` gets the names of queues that cannot be in a document: nobody but a server
-/// can give them.
+/// Adds the exchanges, queues, bindings and policies of the connection's virtual host to `to`.
+/// Skips exclusive and server-named queues, and appends the names of the latter to `server_named`.
 client::Status add_definitions(client::Connection& connection, const std::string& vhost,
-                               Definitions& to, std::vector<std::string>* unnamed = nullptr);
+                               Definitions& to, std::vector<std::string>* server_named = nullptr);
 v1::PolicyDefinition policy_definition(const client::PolicyDescription& policy,
                                        const std::string& vhost);
-/// Adds the virtual hosts themselves.
+/// Adds the virtual hosts and their limits, but not their contents.
 client::Status add_vhosts(client::Connection& connection, Definitions& to);
 
 /// Adds the users and their permissions.
 client::Status add_users(client::Connection& connection, Definitions& to);
 
-/// What the cluster has in the virtual hosts that the document is about; those that are not there
-/// have nothing. Its users only if the document is about some. Nothing, and the exit code, when
-/// that failed, which was told.
+/// Fetches the current definitions of the virtual hosts that `wanted` refers to. Includes users
+/// only if `wanted` has users or permissions. On failure, prints the error, sets `exit_code` and
+/// returns nullopt.
 std::optional<Definitions> current_definitions(Console& console, VhostSessions& sessions,
                                                const Definitions& wanted, int& exit_code);
 

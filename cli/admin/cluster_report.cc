@@ -1,5 +1,7 @@
 #include "cli/admin/cluster_report.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <map>
 #include <utility>
@@ -24,7 +26,7 @@ std::size_t unavailable_shards(const client::ClusterDescription& cluster) {
 Table router_table(const client::ClusterDescription& cluster) {
   Table table({{"ROUTER"}, {"ENDPOINT"}, {"SESSIONS", Table::Align::kRight}, {"UP"}});
   for (const client::RouterDescription& router : cluster.routers) {
-    // Of the others, this router knows only that they are configured.
+    // A router has no statistics about other routers.
     table.add({router.id, router.endpoint, router.self ? grouped(router.sessions) : "-",
                router.self ? human_duration(in_ms(router.uptime)) : "-"});
   }
@@ -68,33 +70,33 @@ const client::NodeDescription* find_node(const client::ClusterDescription& clust
   return found == cluster.nodes.end() ? nullptr : &*found;
 }
 
-// What is not as it should be, and why publishes wait: a line for each node, and one for all shards
-// of a node that have a reason of their own.
+// Lists blocked nodes, quarantined messages and blocked shards. Groups shards by node and reason,
+// and omits a shard whose reason repeats its node's.
 std::string reasons(const client::ClusterDescription& cluster) {
   std::string out;
   for (const client::NodeDescription& node : cluster.nodes) {
     if (!node.blocked_reason.empty()) {
-      out += "\n" + printable(node.id) + " takes no publishes: " + printable(node.blocked_reason);
+      out += fmt::format("\n{} is blocking publishes: {}", printable(node.id),
+                         printable(node.blocked_reason));
     }
   }
   for (const client::NodeDescription& node : cluster.nodes) {
     if (node.quarantined == 0) continue;
-    out += "\n" + printable(node.id) + " has set aside " +
-           counted(node.quarantined, "damaged message") +
-           " in the file `quarantine` of its data directory";
+    out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
+                       printable(node.id), counted(node.quarantined, "damaged message"));
   }
   std::map<std::pair<std::string, std::string>, std::vector<std::uint32_t>> shards;
   for (const client::ShardDescription& shard : cluster.shards) {
     if (shard.blocked_reason.empty()) continue;
     const client::NodeDescription* node = find_node(cluster, shard.node);
-    const bool said = node != nullptr && !node->blocked_reason.empty() &&
-                      shard.blocked_reason.ends_with(node->blocked_reason);
-    if (!said) shards[{shard.node, shard.blocked_reason}].push_back(shard.shard);
+    const bool already_reported = node != nullptr && !node->blocked_reason.empty() &&
+                                  shard.blocked_reason.ends_with(node->blocked_reason);
+    if (!already_reported) shards[{shard.node, shard.blocked_reason}].push_back(shard.shard);
   }
-  for (const auto& [which, numbers] : shards) {
-    out += "\n" + std::string(numbers.size() == 1 ? "shard " : "shards ") + ranges(numbers) +
-           " of " + printable(which.first) + (numbers.size() == 1 ? " takes" : " take") +
-           " no publishes: " + printable(which.second);
+  for (const auto& [key, numbers] : shards) {
+    out += fmt::format("\npublishes to {} {} on {} are blocked: {}",
+                       numbers.size() == 1 ? "shard" : "shards", ranges(numbers),
+                       printable(key.first), printable(key.second));
   }
   return out.empty() ? out : out + "\n";
 }
@@ -152,24 +154,29 @@ MemberHealth member_health(const client::ClusterDescription& cluster, const std:
     all += (all.empty() ? "" : ", ") + printable(router.id);
     if (router.id != id) continue;
     if (!router.self)
-      return {true, false, "router " + printable(id) + " is not the one that answers"};
-    return {true, true,
-            "router " + printable(id) + " is up for " + human_duration(in_ms(router.uptime))};
+      return {true, false,
+              fmt::format("router {} is not the connected router; select it with --router",
+                          printable(id))};
+    return {
+        true, true,
+        fmt::format("router {} is up for {}", printable(id), human_duration(in_ms(router.uptime)))};
   }
   for (const client::NodeDescription& node : cluster.nodes) {
     all += (all.empty() ? "" : ", ") + printable(node.id);
     if (node.id != id) continue;
     const std::string name = "node " + printable(id);
     if (!node.connected) {
-      return {true, false, name + " is DOWN for " + human_duration(in_ms(node.silent))};
+      return {true, false,
+              fmt::format("{} is DOWN for {}", name, human_duration(in_ms(node.silent)))};
     }
     return {true, true,
-            name + " is up for " + human_duration(in_ms(node.uptime)) +
-                (node.blocked_reason.empty()
-                     ? ""
-                     : "; it takes no publishes: " + printable(node.blocked_reason))};
+            fmt::format("{} is up for {}{}", name, human_duration(in_ms(node.uptime)),
+                        node.blocked_reason.empty()
+                            ? ""
+                            : "; it is blocking publishes: " + printable(node.blocked_reason))};
   }
-  return {false, false, "there is no router or node '" + printable(id) + "'; there are " + all};
+  return {false, false,
+          fmt::format("unknown router or node '{}'; the members are {}", printable(id), all)};
 }
 
 std::string cluster_json(const client::ClusterDescription& cluster) {
@@ -188,13 +195,14 @@ std::string cluster_json(const client::ClusterDescription& cluster) {
 
 std::string cluster_text(const client::ClusterDescription& cluster, bool shards) {
   const std::size_t down = unavailable_shards(cluster);
-  std::string out = "Cluster " + printable(cluster.cluster) + ", version " +
-                    printable(cluster.version) + ", " + counted(cluster.shard_count, "shard") +
-                    (down > 0 ? ", " + grouped(down) + " of them DOWN" : "") + "\nCatalog index " +
-                    grouped(cluster.catalog_index) + ", leader " +
-                    printable(cluster.catalog_leader) +
-                    (cluster.catalog_available ? "" : " (DOWN: nothing can be declared)") + "\n\n";
-  out += router_table(cluster).text() + "\n" + node_table(cluster).text() + reasons(cluster);
+  std::string out = fmt::format(
+      "Cluster {}, version {}, {}{}\nCatalog index {}, leader {}{}\n\n", printable(cluster.cluster),
+      printable(cluster.version), counted(cluster.shard_count, "shard"),
+      down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "",
+      grouped(cluster.catalog_index), printable(cluster.catalog_leader),
+      cluster.catalog_available ? "" : " (DOWN: nothing can be declared)");
+  out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
+                     reasons(cluster));
   if (shards) {
     Table table(
         {{"SHARD", Table::Align::kRight}, {"NODE"}, {"STATE"}, {"QUEUES", Table::Align::kRight}});

@@ -6,21 +6,21 @@
 
 namespace segue::cli {
 
-/// Every node is connected, every shard available, and something can be declared.
+/// Returns true if every node is connected and the catalog and all shards are available.
 bool healthy(const client::ClusterDescription& cluster);
 
-/// How one process of the cluster is.
+/// The health of one router or node.
 struct MemberHealth {
-  bool known = false;  // there is a router or a node with this id
-  bool up = false;     // the router is the one that answered; the node is connected to it
-  std::string text;    // a sentence without its end
+  bool known = false;  // the id names a router or node
+  bool up = false;     // it is the queried router, or a node connected to that router
+  std::string text;    // a one-line description
 };
 MemberHealth member_health(const client::ClusterDescription& cluster, const std::string& id);
 
-/// What `segue status` shows to people; with `shards` a line for each of them.
+/// Formats the output of `segue status`. `shards` adds a row per shard.
 std::string cluster_text(const client::ClusterDescription& cluster, bool shards);
 
-/// What `segue status --json` prints.
+/// Formats the output of `segue status --json`.
 std::string cluster_json(const client::ClusterDescription& cluster);
 
 }  // namespace segue::cli

@@ -1,5 +1,7 @@
 #include "cli/admin/definitions_import.h"
 
+#include <fmt/core.h>
+
 #include <future>
 #include <limits>
 #include <memory>
@@ -13,21 +15,21 @@ namespace segue::cli {
 
 namespace {
 
-/// Requests that may be on their way at a time.
+/// The maximum number of requests in flight.
 constexpr std::size_t kWindow = 500;
 
-template <typename Answer>
-std::function<client::Status()> waiting_for(std::future<Answer> future) {
-  auto answer = std::make_shared<std::future<Answer>>(std::move(future));
-  return [answer]() -> client::Status {
-    const Answer got = answer->get();
+template <typename Reply>
+std::function<client::Status()> waiting_for(std::future<Reply> future) {
+  auto reply = std::make_shared<std::future<Reply>>(std::move(future));
+  return [reply]() -> client::Status {
+    const Reply got = reply->get();
     if (!got) return got.error();
     return {};
   };
 }
 
-/// What comes when all before it is answered: virtual hosts, what is in them, bindings of that,
-/// users (the first of them alone: an administrator), what they may do.
+/// Returns the operation's phase. Each phase completes before the next starts: virtual hosts, their
+/// objects, bindings, administrators (the first user must be one), other users, permissions.
 int phase_of(const v1::CatalogOperation& operation) {
   if (operation.has_declare_vhost()) return 0;
   if (operation.has_set_permission()) return 5;
@@ -35,8 +37,8 @@ int phase_of(const v1::CatalogOperation& operation) {
   return operation.has_bind() ? 2 : 1;
 }
 
-/// Whether the next request will fail as well; else it is a matter of this one object.
-bool ends_all(client::ErrorCode code) {
+/// Returns true if the error would also fail later requests, rather than just this object.
+bool is_fatal_error(client::ErrorCode code) {
   using enum client::ErrorCode;
   switch (code) {
     case kConnectionForced:
@@ -91,10 +93,10 @@ client::Error refusal(std::string text) {
 }  // namespace
 
 void DefinitionsImport::plan(const Definitions& wanted, const Definitions& current) {
-  there_ = catalog_of(current);
+  catalog_ = catalog_of(current);
   for (const auto& [name, vhost] : current.vhosts) vhosts_.insert(name);
   for (DefinedObject& object : objects_of(wanted, sessions_.home())) {
-    Compared compared = compare(object.operation, there_);
+    Compared compared = compare(object.operation, catalog_);
     if (compared.state == Compared::State::kEqual) {
       ++equal_;
     } else {
@@ -110,8 +112,8 @@ bool DefinitionsImport::stopped() const {
 void DefinitionsImport::run(
     const std::function<void(const std::string& object, const std::string& why)>& on_refusal) {
   on_refusal_ = on_refusal;
-  if (options_.dry_run) return rehearse();
-  std::deque<std::pair<const Job*, Answer>> waiting;
+  if (options_.dry_run) return dry_run();
+  std::deque<std::pair<const Job*, Reply>> waiting;
   const auto finish_one = [&] {
     const auto [job, wait] = std::move(waiting.front());
     waiting.pop_front();
@@ -124,28 +126,28 @@ void DefinitionsImport::run(
       while (!waiting.empty()) finish_one();
     }
     if (waiting.size() >= kWindow) finish_one();
-    if (const auto refused = refused_here(job)) {
+    if (const auto refused = check_locally(job)) {
       finished(job, *refused);
-    } else if (auto answer = ask(job)) {
-      waiting.emplace_back(&job, std::move(*answer));
+    } else if (auto reply = send(job)) {
+      waiting.emplace_back(&job, std::move(*reply));
     }
   }
   while (!waiting.empty()) finish_one();
 }
 
-void DefinitionsImport::rehearse() {
+void DefinitionsImport::dry_run() {
   SystemRandom random;
   CatalogRules rules(std::numeric_limits<std::uint32_t>::max(), random);
   v1::CatalogEntry entry;
   entry.add_changes()->mutable_cluster_created()->set_shard_count(1);
   const auto apply = [&] {
-    entry.set_index(there_.index().value + 1);
-    there_.apply(entry);
+    entry.set_index(catalog_.index().value + 1);
+    catalog_.apply(entry);
     entry.Clear();
   };
   apply();
   for (const Job& job : jobs_) {
-    if (const auto refused = refused_here(job)) {
+    if (const auto refused = check_locally(job)) {
       finished(job, *refused);
       continue;
     }
@@ -156,29 +158,30 @@ void DefinitionsImport::rehearse() {
     if (operation.has_declare_queue()) {
       operation.mutable_declare_queue()->set_update(options_.update);
     }
-    CatalogDecision decision = rules.decide(there_, operation);
+    CatalogDecision decision = rules.decide(catalog_, operation);
     for (v1::CatalogChange& change : decision.changes) *entry.add_changes() = std::move(change);
     apply();
     finished(job, decision.status.is_ok() ? client::Status() : refusal(decision.status.message()));
   }
 }
 
-std::optional<client::Error> DefinitionsImport::refused_here(const Job& job) const {
+std::optional<client::Error> DefinitionsImport::check_locally(const Job& job) const {
   const v1::CatalogOperation& operation = job.wanted.operation;
   if (operation.has_declare_vhost()) return std::nullopt;
   if (!operation.has_set_user() && !vhosts_.contains(job.wanted.vhost)) {
-    return refusal("there is no virtual host '" + job.wanted.vhost + "'");
+    return refusal(fmt::format("there is no virtual host '{}'", job.wanted.vhost));
   }
   const bool replaces =
       operation.has_set_policy() || operation.has_set_user() || operation.has_set_permission();
   if (replaces && job.exists() && !options_.update) {
-    return refusal("it is there and different (" + job.difference +
-                   "); give --update to replace it");
+    return refusal(
+        fmt::format("it already exists with different settings ({}); use --update to replace it",
+                    job.difference));
   }
   return std::nullopt;
 }
 
-std::optional<DefinitionsImport::Answer> DefinitionsImport::ask(const Job& job) {
+std::optional<DefinitionsImport::Reply> DefinitionsImport::send(const Job& job) {
   const v1::CatalogOperation& operation = job.wanted.operation;
   if (operation.has_declare_vhost()) {
     const v1::VhostDefinition& vhost = operation.declare_vhost().vhost();
@@ -186,7 +189,7 @@ std::optional<DefinitionsImport::Answer> DefinitionsImport::ask(const Job& job) 
     options.update = job.exists() ? options_.update : operation.declare_vhost().update();
     return waiting_for(sessions_.own().admin().declare_vhost_async(vhost.name(), options));
   }
-  // Once there are users, no other session may begin.
+  // Use the existing connection: once a user exists, new connections must log in.
   if (operation.has_set_user()) {
     const v1::UserChange& user = operation.set_user();
     client::UserOptions options;
@@ -195,9 +198,10 @@ std::optional<DefinitionsImport::Answer> DefinitionsImport::ask(const Job& job) 
     return waiting_for(sessions_.own().admin().set_user_async(user.name(), options));
   }
   if (operation.has_set_permission()) {
-    const v1::PermissionDefinition& may = operation.set_permission();
+    const v1::PermissionDefinition& permission = operation.set_permission();
     return waiting_for(sessions_.own().admin().set_permission_async(
-        may.user(), {may.configure(), may.write(), may.read()}, may.vhost()));
+        permission.user(), {permission.configure(), permission.write(), permission.read()},
+        permission.vhost()));
   }
   int exit_code = 0;
   client::Connection* const connection = sessions_.in(job.wanted.vhost, exit_code);
@@ -227,9 +231,9 @@ std::optional<DefinitionsImport::Answer> DefinitionsImport::ask(const Job& job) 
 
 void DefinitionsImport::finished(const Job& job, const client::Status& status) {
   if (status) {
-    ++(job.exists() ? changed_ : made_);
+    ++(job.exists() ? changed_ : created_);
     if (job.wanted.operation.has_declare_vhost()) vhosts_.insert(job.wanted.vhost);
-  } else if (!ends_all(status.error().code)) {
+  } else if (!is_fatal_error(status.error().code)) {
     refusals_.emplace_back(job.wanted.text, status.error().text);
     on_refusal_(job.wanted.text, status.error().text);
   } else if (!failure_) {

@@ -14,50 +14,50 @@
 
 namespace segue::cli {
 
-/// Asks the cluster for what a document has and it does not: some at a time, virtual hosts first
-/// and bindings last. One thread.
+/// Creates the objects of a definitions file that the cluster lacks. Requests are pipelined in
+/// dependency order. Not thread-safe.
 class DefinitionsImport {
  public:
   struct Options {
-    bool update = false;   // change what is different where that can be done in place
-    bool dry_run = false;  // only find out what the cluster would refuse
+    bool update = false;   // update differing objects in place where possible
+    bool dry_run = false;  // only predict which objects the cluster would refuse
   };
 
   DefinitionsImport(Console& console, VhostSessions& sessions, Options options)
       : console_(console), sessions_(sessions), options_(options) {}
 
-  /// What is to be done about `wanted`, given what is there.
+  /// Determines which objects in `wanted` are missing from `current` or differ from it.
   void plan(const Definitions& wanted, const Definitions& current);
-  /// Does it, until all is answered, nothing more can be done, or the run shall stop. A dry run
-  /// asks the rules that the cluster has, without its own limits (how many queues it may have).
-  /// `on_refusal` is told of each object that the cluster refuses, and why.
+  /// Applies the plan until it completes, a fatal error occurs or the user interrupts. Calls
+  /// `on_refusal` for each refused object. A dry run evaluates the catalog rules locally and
+  /// ignores the cluster's queue limit.
   void run(
       const std::function<void(const std::string& object, const std::string& why)>& on_refusal);
 
   std::size_t equal() const { return equal_; }
-  std::size_t made() const { return made_; }
+  std::size_t created() const { return created_; }
   std::size_t changed() const { return changed_; }
   const std::vector<std::pair<std::string, std::string>>& refusals() const { return refusals_; }
-  /// Neither made nor refused: what was left when something failed.
-  std::size_t not_done() const { return jobs_.size() - made_ - changed_ - refusals_.size(); }
-  /// What failed beside refusals.
+  /// Returns the number of objects left unprocessed by a failure or an interrupt.
+  std::size_t not_done() const { return jobs_.size() - created_ - changed_ - refusals_.size(); }
+  /// Returns the error that aborted the import, if any.
   const std::optional<client::Error>& failure() const { return failure_; }
-  /// Of a session that could not be opened, which was told.
+  /// Returns the exit code if a connection failed to open. The error has already been printed.
   const std::optional<int>& exit_code() const { return exit_code_; }
 
  private:
-  using Answer = std::function<client::Status()>;  // waits for it
+  using Reply = std::function<client::Status()>;  // blocks until the reply arrives
   struct Job {
     DefinedObject wanted;
-    std::string difference;  // from what there is; empty: there is none
+    std::string difference;  // how the existing object differs; empty if it is missing
     bool exists() const { return !difference.empty(); }
   };
 
-  void rehearse();
-  /// Why the cluster is not even asked.
-  std::optional<client::Error> refused_here(const Job& job) const;
-  /// Nothing when it cannot be asked.
-  std::optional<Answer> ask(const Job& job);
+  void dry_run();
+  /// Returns an error if the job can be refused without contacting the cluster.
+  std::optional<client::Error> check_locally(const Job& job) const;
+  /// Sends the job's request. Returns nullopt if its virtual host cannot be reached.
+  std::optional<Reply> send(const Job& job);
   void finished(const Job& job, const client::Status& status);
   bool stopped() const;
 
@@ -65,10 +65,10 @@ class DefinitionsImport {
   VhostSessions& sessions_;
   Options options_;
   std::vector<Job> jobs_;
-  CatalogState there_;
-  std::set<std::string> vhosts_;  // that are there
+  CatalogState catalog_;
+  std::set<std::string> vhosts_;  // existing virtual hosts
   std::size_t equal_ = 0;
-  std::size_t made_ = 0;
+  std::size_t created_ = 0;
   std::size_t changed_ = 0;
   std::vector<std::pair<std::string, std::string>> refusals_;
   std::function<void(const std::string&, const std::string&)> on_refusal_;

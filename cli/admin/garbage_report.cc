@@ -1,5 +1,7 @@
 #include "cli/admin/garbage_report.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdint>
 
@@ -33,7 +35,8 @@ Sum sum_of(const client::QueueSegments& files) {
   return sum;
 }
 
-// As long as the file is large, `#` for what is valid; what is there at all is seen.
+// Draws a bar proportional to the segment's size, with `#` for live data and `.` for garbage.
+// Nonzero amounts are rounded up so that they stay visible.
 std::string bar(const client::SegmentDescription& segment, std::uint64_t largest) {
   if (segment.bytes == 0 || largest == 0) return "";
   const std::uint64_t width = std::max<std::uint64_t>(1, kBarWidth * segment.bytes / largest);
@@ -44,9 +47,9 @@ std::string bar(const client::SegmentDescription& segment, std::uint64_t largest
   return std::string(valid, '#') + std::string(width - valid, '.');
 }
 
-std::string percent(std::uint64_t part, std::uint64_t whole) {
-  if (whole == 0) return "-";
-  return std::to_string((100 * std::min(part, whole) + whole / 2) / whole) + " %";
+std::string percent(std::uint64_t part, std::uint64_t total) {
+  if (total == 0) return "-";
+  return fmt::format("{} %", (100 * std::min(part, total) + total / 2) / total);
 }
 
 std::string expiry_text(const client::SegmentDescription& segment) {
@@ -57,9 +60,9 @@ std::string expiry_text(const client::SegmentDescription& segment) {
 }
 
 std::string pause_text(std::chrono::microseconds time) {
-  if (time.count() < 1000) return std::to_string(time.count()) + " us";
+  if (time.count() < 1000) return fmt::format("{} us", time.count());
   const auto tenths = (time.count() + 50) / 100;
-  return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " ms";
+  return fmt::format("{}.{} ms", tenths / 10, tenths % 10);
 }
 
 std::string scrub_text(const std::vector<client::GarbageDescription>& nodes) {
@@ -68,46 +71,49 @@ std::string scrub_text(const std::vector<client::GarbageDescription>& nodes) {
     if (node.error) continue;
     text += "\n" + printable(node.node);
     if (node.scrub_bytes_per_second == 0) {
-      text += " verifies no files in the background (storage.scrub_bytes_per_second is 0)";
+      text += " has scrubbing disabled (storage.scrub_bytes_per_second is 0)";
       continue;
     }
-    text += " verified " + human_bytes(node.scrubbed_bytes) + " of files, " +
-            human_bytes(node.scrub_bytes_per_second) + "/s at most; ";
-    text += node.scrub_passes == 0
-                ? "no pass over all of them has ended"
-                : "the last pass over all of them ended " +
-                      human_duration(static_cast<std::uint64_t>(node.last_scrub_ago.count())) +
-                      " ago";
-    text += "; " + counted(node.scrub_found, "damaged message") + " found";
+    text += fmt::format(" scrubbed {} at up to {}/s; ", human_bytes(node.scrubbed_bytes),
+                        human_bytes(node.scrub_bytes_per_second));
+    text +=
+        node.scrub_passes == 0
+            ? "no full pass completed yet"
+            : fmt::format("the last full pass finished {} ago",
+                          human_duration(static_cast<std::uint64_t>(node.last_scrub_ago.count())));
+    text += fmt::format("; {} found", counted(node.scrub_found, "damaged message"));
   }
   return text.empty() ? text : text + "\n";
 }
 
 std::string state_text(const QueueGarbage& queue, bool node_paused) {
-  const std::string resume = "collecting its garbage is paused; `segue gc resume";
-  if (queue.paused) return resume + " " + printable(queue.name) + "` goes on";
-  if (node_paused) return resume + "` goes on, since the whole node is paused";
-  if (queue.running) return "its garbage is being collected, as was asked for";
-  return "its garbage is collected once it is beyond its bound; not paused";
+  if (queue.paused) {
+    return fmt::format("garbage collection is paused; run `segue gc resume {}`",
+                       printable(queue.name));
+  }
+  if (node_paused) return "garbage collection is paused on its node; run `segue gc resume`";
+  if (queue.running) return "a manual collection is running";
+  return "garbage is collected automatically; not paused";
 }
 
 }  // namespace
 
 std::string segments_text(const std::string& queue, const client::QueueSegments& files) {
   const Sum sum = sum_of(files);
-  std::string out = "Queue " + printable(queue) + " on node " + printable(files.node) + ": ";
+  std::string out = fmt::format("Queue {} on node {}: ", printable(queue), printable(files.node));
   if (files.segments.empty()) {
-    out += "no files; what it holds, if anything, is in memory and in the node's log\n";
+    out += "no files; any messages are in memory and in the node's write-ahead log\n";
   } else {
-    out += counted(files.segments.size(), "segment") + ", " + human_bytes(sum.bytes) + ", " +
-           percent(sum.valid_bytes, sum.bytes) + " of them valid; " + grouped(sum.valid) + " of " +
-           counted(sum.messages, "message") + " left\n";
+    out +=
+        fmt::format("{}, {}, {} valid; {} of {} left\n", counted(files.segments.size(), "segment"),
+                    human_bytes(sum.bytes), percent(sum.valid_bytes, sum.bytes), grouped(sum.valid),
+                    counted(sum.messages, "message"));
   }
   if (files.paused) {
     out +=
-        "Collecting its garbage is paused; `segue gc resume " + printable(queue) + "` goes on.\n";
+        fmt::format("Garbage collection is paused; run `segue gc resume {}`.\n", printable(queue));
   }
-  if (files.running) out += "Its garbage is being collected, as was asked for.\n";
+  if (files.running) out += "A manual collection is running.\n";
   if (files.segments.empty()) return out;
   constexpr auto kRight = Table::Align::kRight;
   const bool priorities =
@@ -135,7 +141,7 @@ std::string segments_text(const std::string& queue, const client::QueueSegments&
     if (priorities) line.insert(line.begin(), std::to_string(segment.priority));
     table.add(line);
   }
-  return out + "\n" + table.text();
+  return fmt::format("{}\n{}", out, table.text());
 }
 
 std::string segments_json(const std::string& queue, const client::QueueSegments& files) {
@@ -181,7 +187,7 @@ std::string garbage_text(const std::vector<client::GarbageDescription>& nodes,
   std::string errors;
   for (const client::GarbageDescription& node : nodes) {
     if (node.error) {
-      errors += "\n" + printable(node.node) + ": " + printable(node.error->text) + "\n";
+      errors += fmt::format("\n{}: {}\n", printable(node.node), printable(node.error->text));
       table.add({node.node, "-", "-", "-", "-", "-", "-", "-", "-", "-", "-"});
       continue;
     }
@@ -197,7 +203,7 @@ std::string garbage_text(const std::vector<client::GarbageDescription>& nodes,
   if (queue != nullptr) {
     const bool node_paused =
         std::any_of(nodes.begin(), nodes.end(), [](const auto& node) { return node.paused; });
-    out += "\nQueue " + printable(queue->name) + ": " + state_text(*queue, node_paused) + "\n";
+    out += fmt::format("\nQueue {}: {}\n", printable(queue->name), state_text(*queue, node_paused));
   }
   return out;
 }

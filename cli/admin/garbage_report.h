@@ -7,18 +7,18 @@
 
 namespace segue::cli {
 
-/// What is done about one queue's garbage.
+/// The garbage collection state of one queue.
 struct QueueGarbage {
   std::string name;
-  bool paused = false;   // by itself
-  bool running = false;  // as was asked for
+  bool paused = false;   // paused individually, not through its node
+  bool running = false;  // a manual collection is in progress
 };
 
-/// What `segue segments` shows to people: a bar for each file.
+/// Formats the output of `segue segments`, with a usage bar for each segment.
 std::string segments_text(const std::string& queue, const client::QueueSegments& files);
 std::string segments_json(const std::string& queue, const client::QueueSegments& files);
 
-/// What `segue gc` shows to people.
+/// Formats the output of the `segue gc` commands.
 std::string garbage_text(const std::vector<client::GarbageDescription>& nodes,
                          const QueueGarbage* queue = nullptr);
 std::string garbage_json(const std::vector<client::GarbageDescription>& nodes,

@@ -5,7 +5,7 @@
 
 namespace segue::cli {
 
-/// A policy as lists and documents of definitions have it.
+/// Writes `policy` in the JSON form used by `segue policy list` and definitions files.
 void write_policy(JsonWriter& json, const client::PolicyDescription& policy);
 
 }  // namespace segue::cli

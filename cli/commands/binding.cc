@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "cli/commands/commands.h"
@@ -12,57 +14,56 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kCreateHelp =
-    "The key's meaning is the exchange's: direct compares it, topic matches words (`*` one word,\n"
-    "`#` any number of them), for x-consistent-hash it is a weight (1 to 1000), fanout and "
-    "headers\n"
-    "ignore it. For headers the arguments count: a header must have that value, or with NAME "
-    "alone\n"
-    "only be there; all of them, or any with x-match=any. With --to-exchange the messages go on "
-    "to\n"
-    "another exchange in place of a queue. The same binding again changes nothing.\n"
-    "\n"
+    "The meaning of the key depends on the exchange type. A direct exchange requires an exact "
+    "match. A topic exchange matches words: `*` is one word and `#` is zero or more. For "
+    "x-consistent-hash the key is a weight from 1 to 1000. Fanout and headers exchanges ignore "
+    "it.\n\n"
+    "A headers exchange matches on arguments: NAME=VALUE requires that header value, and NAME "
+    "alone requires only that the header exists. All arguments must match unless x-match=any is "
+    "set.\n\n"
+    "Creating an existing binding succeeds and changes nothing.\n\n"
     "Examples:\n"
     "  segue binding create amq.topic orders --key 'order.*.created'\n"
     "  segue binding create logs archive\n"
     "  segue binding create amq.headers pdfs --argument format=pdf --argument signed\n"
     "  segue binding create orders --to-exchange audit --key 'order.#'\n";
 
-// What creating and deleting have in common: which binding.
+// Base class of `binding create` and `binding delete`, which identify a binding in the same way.
 class BindingChange : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) final {
+  void declare_options(OptionTable& options) final {
     options.positional(binding_.exchange,
                        {"EXCHANGE", "the exchange's name", true, OptionTable::Names::kExchanges});
     options.positional(binding_.queue,
                        {"QUEUE", "the queue's name", false, OptionTable::Names::kQueues});
     options.text(binding_.to_exchange,
-                 {"to-exchange", 0, "NAME", "the exchange to lead to, in place of a queue"});
+                 {"to-exchange", 0, "NAME", "route to this exchange instead of a queue"});
     options.offer("to-exchange", OptionTable::Names::kExchanges);
-    options.text(binding_.routing_key, {"key", 'k', "KEY", "the binding key (empty)"});
+    options.text(binding_.routing_key, {"key", 'k', "KEY", "the binding key (default: empty)"});
     options.alias("key", "routing-key");
     options.custom(
         {"argument", 'a', "NAME=VALUE",
-         "an argument; VALUE is a whole number, true, false, or else text; NAME alone is the void "
-         "value; may be given again"},
+         "a binding argument (repeatable); VALUE is an integer, true, false or a string, and NAME "
+         "alone has a void value"},
         [this](std::string_view value) { return add_assignment(binding_.arguments, value); });
     options.repeatable("argument");
   }
 
   Status check(const OptionTable& /*options*/) final {
     if (binding_.queue.empty() != binding_.to_exchange.empty()) return Status::ok();
-    return Status(Code::kInvalidConfig, binding_.queue.empty()
-                                            ? "give a QUEUE, or --to-exchange"
-                                            : "give a QUEUE or --to-exchange, not both");
+    return usage_error(binding_.queue.empty() ? "specify QUEUE or --to-exchange"
+                                              : "specify QUEUE or --to-exchange, not both");
   }
 
   std::string name() const {
     JsonWriter arguments;
     if (!binding_.arguments.empty()) write_table(arguments, binding_.arguments);
     const std::string with = binding_.arguments.empty() ? "" : " and arguments " + arguments.take();
-    return "'" + binding_.exchange + "' to " +
-           (binding_.to_exchange.empty() ? "'" + binding_.queue + "'"
-                                         : "exchange '" + binding_.to_exchange + "'") +
-           " with key '" + binding_.routing_key + "'" + with;
+    return fmt::format("'{}' to {} with key '{}'{}", binding_.exchange,
+                       binding_.to_exchange.empty()
+                           ? fmt::format("'{}'", binding_.queue)
+                           : fmt::format("exchange '{}'", binding_.to_exchange),
+                       binding_.routing_key, with);
   }
 
   client::Binding binding_;
@@ -72,23 +73,23 @@ class BindingCreate final : public BindingChange {
   int run_with(Console& console, client::Connection& connection) override {
     const auto status = connection.admin().bind(binding_);
     if (!status) return report(console, "bind " + name(), status.error());
-    console.write("bound " + printable(name()) + "\n");
+    console.write(fmt::format("bound {}\n", printable(name())));
     return kExitOk;
   }
 };
 
 class BindingDelete final : public BindingChange {
   int run_with(Console& console, client::Connection& connection) override {
-    const bool present = is_there(connection);
+    const bool present = exists(connection);
     const auto status = connection.admin().unbind(binding_);
     if (!status) return report(console, "unbind " + name(), status.error());
-    console.write(present ? "unbound " + printable(name()) + "\n"
-                          : "binding " + printable(name()) + " is not there\n");
+    console.write(present ? fmt::format("unbound {}\n", printable(name()))
+                          : fmt::format("binding {} does not exist\n", printable(name())));
     return kExitOk;
   }
 
-  // Taken for there when that cannot be known.
-  bool is_there(client::Connection& connection) const {
+  // Returns true if the binding exists, or if the lookup fails.
+  bool exists(client::Connection& connection) const {
     const auto bindings = connection.admin().list_all_bindings(binding_.exchange, binding_.queue);
     if (!bindings) return true;
     return std::any_of(bindings->begin(), bindings->end(), [&](const auto& binding) {
@@ -101,9 +102,9 @@ class BindingDelete final : public BindingChange {
 
 class BindingList final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
-    options.text(exchange_, {"exchange", 'e', "NAME", "only of this exchange"});
-    options.text(queue_, {"queue", 'q', "NAME", "only of this queue"});
+  void declare_options(OptionTable& options) override {
+    options.text(exchange_, {"exchange", 'e', "NAME", "list only bindings from this exchange"});
+    options.text(queue_, {"queue", 'q', "NAME", "list only bindings to this queue"});
     options.offer("exchange", OptionTable::Names::kExchanges);
     options.offer("queue", OptionTable::Names::kQueues);
     options.flag(json_, {"json", 0, "", "print a JSON array"});
@@ -157,9 +158,10 @@ CommandEntry binding_list_command() {
 }
 
 CommandEntry binding_delete_command() {
-  return {"binding delete", "take a binding away",
-          "A binding that is not there is told and is no failure.\n\n"
-          "Example:\n  segue binding delete amq.topic orders --key 'order.*.created'\n",
+  return {"binding delete", "delete a binding",
+          "Deleting an unknown binding succeeds and prints a notice.\n\n"
+          "Example:\n"
+          "  segue binding delete amq.topic orders --key 'order.*.created'\n",
           [] { return std::make_unique<BindingDelete>(); }};
 }
 

@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -16,30 +18,17 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kBrowseDescription =
-    "Reads a queue's messages in order, and changes nothing: nothing is delivered or marked, and\n"
-    "consumers go on. Also those are shown that consumers have and have not settled. For each "
-    "message\n"
-    "there is a line with its place (the number that names it in its queue), where it was "
-    "published\n"
-    "to, its size, with --delayed when it is due, its properties as JSON, and a line with its "
-    "body,\n"
-    "unless --headers-only; bytes that do not show stand as \\xNN. With --ndjson a message is one "
-    "line\n"
-    "of JSON, as `segue consume --ndjson` writes them, with its place (and due_ms, milliseconds "
-    "since\n"
-    "1970-01-01 UTC).\n"
-    "\n"
-    "What is published meanwhile may be shown, too. In a queue with priorities the order is that "
-    "of\n"
-    "delivery, from the highest down.\n"
-    "\n"
-    "Exit codes beside the usual ones: 3 when there was nothing to show; 1 also when messages "
-    "cannot\n"
-    "be read, as they are damaged on the node's disk.\n"
-    "\n"
+    "Prints a queue's messages in delivery order without consuming them or affecting consumers. "
+    "Includes unacknowledged messages, and may include messages published while the command "
+    "runs.\n\n"
+    "Each message takes two lines. The first shows its position in the queue, exchange, routing "
+    "key, size, due time (with --delayed) and properties. The second shows the body, with "
+    "unprintable bytes escaped as \\xNN. --ndjson uses the format of `segue consume --ndjson` and "
+    "adds the position (\"place\") and the due time (\"due_ms\", in Unix milliseconds).\n\n"
+    "Exits with 3 if no message matches, and with 1 if some messages are corrupt on disk.\n\n"
     "Examples:\n"
     "  segue browse orders --max 10\n"
-    "  segue browse reminders --delayed      # `segue queue cancel-delayed` takes their places\n"
+    "  segue browse reminders --delayed    # positions for `segue queue cancel-delayed`\n"
     "  segue browse orders-dlq --filter reason=rejected --filter header.tenant=acme\n"
     "  segue browse orders --ndjson | jq -r .properties.message_id\n";
 
@@ -53,16 +42,14 @@ class BrowseCommand final : public SessionCommand {
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(queue_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
-    options.number(max_, {"max", 'n', "N", "show N messages at most"}, 1, UINT64_MAX);
-    options.number(after_, {"after", 0, "PLACE", "only messages behind this place (0)"}, 0,
+    options.number(max_, {"max", 'n', "N", "show at most N messages"}, 1, UINT64_MAX);
+    options.number(after_, {"after", 0, "POSITION", "start after this position (default: 0)"}, 0,
                    UINT64_MAX);
-    options.list(filters_, {"filter", 'f', "EXPR", "only messages like this; may be given again"});
-    options.flag(delayed_, {"delayed", 0, "",
-                            "those whose time to be delivered has not come, in place of the "
-                            "others"});
-    options.flag(headers_only_, {"headers-only", 0, "", "leave the bodies out"});
+    options.list(filters_, {"filter", 'f', "EXPR", "select only matching messages (repeatable)"});
+    options.flag(delayed_, {"delayed", 0, "", "show only delayed messages that are not yet due"});
+    options.flag(headers_only_, {"headers-only", 0, "", "omit the message bodies"});
     options.flag(ndjson_, {"ndjson", 0, "", "write a line of JSON for each message"});
   }
   std::string queue() const override { return queue_; }
@@ -74,53 +61,50 @@ class BrowseCommand final : public SessionCommand {
     while (more && shown < max_) {
       if (console.stop_requested()) return kExitInterrupted;
       const auto messages = reader.next();
-      if (!messages) return report(console, "browse '" + queue_ + "'", messages.error());
+      if (!messages) return report(console, fmt::format("browse '{}'", queue_), messages.error());
       more = !messages->empty();
-      for (const BrowseReader::Placed& placed : *messages) {
-        if (shown == max_ || !filter_.matches(placed.message.header)) continue;
-        if (!console.write(text_of(placed))) return output_failed(console);
+      for (const BrowseReader::Entry& entry : *messages) {
+        if (shown == max_ || !filter_.matches(entry.message.header)) continue;
+        if (!console.write(text_of(entry))) return output_failed(console);
         ++shown;
       }
       if (!console.flush()) return output_failed(console);
     }
-    return ended(console, reader, shown);
+    return finish(console, reader, shown);
   }
 
  private:
-  std::string text_of(const BrowseReader::Placed& placed) const {
-    const client::MessageHeader& header = placed.message.header;
+  std::string text_of(const BrowseReader::Entry& entry) const {
+    const client::MessageHeader& header = entry.message.header;
     if (ndjson_) {
-      BrowsedMessage message{placed.place,
-                             header.exchange,
-                             header.routing_key,
-                             std::nullopt,
-                             placed.message.body.size(),
-                             placed.due_ms};
-      if (!headers_only_) message.body = placed.message.body;
+      BrowsedMessage message{entry.position, header.exchange,           header.routing_key,
+                             std::nullopt,   entry.message.body.size(), entry.due_ms};
+      if (!headers_only_) message.body = entry.message.body;
       return browsed_line(queue_, message, header.properties);
     }
-    std::string text = "#" + std::to_string(placed.place);
+    std::string text = fmt::format("#{}", entry.position);
     if (!header.exchange.empty()) text += "  exchange " + printable(header.exchange);
     text += "  key " + printable(header.routing_key);
-    text += "  " + std::to_string(placed.message.body.size()) + " B";
-    if (placed.due_ms) append_time(text += "  due ", *placed.due_ms);
+    text += fmt::format("  {} B", entry.message.body.size());
+    if (entry.due_ms) append_time(text += "  due ", *entry.due_ms);
     if (!(header.properties == client::Properties())) {
       text += "  " + properties_text(header.properties);
     }
     text += '\n';
-    if (!headers_only_) text += "  " + printable(placed.message.body) + "\n";
+    if (!headers_only_) text += fmt::format("  {}\n", printable(entry.message.body));
     return text;
   }
 
-  int ended(Console& console, const BrowseReader& reader, std::uint64_t shown) const {
+  int finish(Console& console, const BrowseReader& reader, std::uint64_t shown) const {
     if (reader.corrupt() > 0) {
-      console.note("segue: left out: " + counted(reader.corrupt(), "message") +
-                   " that cannot be read, as they are damaged on the node's disk");
+      console.note(fmt::format("segue: skipped {}: corrupt on the node's disk",
+                               counted(reader.corrupt(), "message")));
       return kExitRefused;
     }
     if (shown > 0) return kExitOk;
-    console.note("segue: queue '" + printable(queue_) + "' has no " + (delayed_ ? "delayed " : "") +
-                 (filter_.empty() && after_ == 0 ? "message" : "such message"));
+    console.note(fmt::format("segue: queue '{}' has no {}{}", printable(queue_),
+                             delayed_ ? "delayed " : "",
+                             filter_.empty() && after_ == 0 ? "messages" : "matching messages"));
     return kExitNothing;
   }
 
@@ -137,8 +121,8 @@ class BrowseCommand final : public SessionCommand {
 }  // namespace
 
 CommandEntry browse_command() {
-  return {"browse", "look at a queue's messages without side effects",
-          std::string(kBrowseDescription) + "\n" + kFilterHelp,
+  return {"browse", "show a queue's messages without consuming them",
+          fmt::format("{}\n{}", kBrowseDescription, kFilterHelp),
           [] { return std::make_unique<BrowseCommand>(); }};
 }
 

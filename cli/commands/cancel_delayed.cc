@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 #include <string>
@@ -15,19 +17,20 @@ namespace {
 
 using PositionRange = client::Admin::PositionRange;
 
-/// More go in another request.
-constexpr std::size_t kRangesAtOnce = 10'000;
+/// Longer lists of ranges are split over several requests.
+constexpr std::size_t kMaxRangesPerRequest = 10'000;
 
-Result<PositionRange> parse_places(const std::string& text) {
-  constexpr std::uint64_t kMost = std::numeric_limits<std::int64_t>::max();
+Result<PositionRange> parse_positions(const std::string& text) {
+  constexpr std::uint64_t kMaxPosition = std::numeric_limits<std::int64_t>::max();
   const std::size_t dots = text.find("..");
-  const Result<std::uint64_t> first = parse_number(text.substr(0, dots), 1, kMost);
+  const Result<std::uint64_t> first = parse_number(text.substr(0, dots), 1, kMaxPosition);
   if (!first) return first.status();
   if (dots == std::string::npos) return PositionRange{*first, *first};
-  const Result<std::uint64_t> last = parse_number(text.substr(dots + 2), 1, kMost);
+  const Result<std::uint64_t> last = parse_number(text.substr(dots + 2), 1, kMaxPosition);
   if (!last) return last.status();
   if (*last < *first) {
-    return Status(Code::kInvalidConfig, "'" + text + "': the first place is above the last");
+    return usage_error(
+        fmt::format("invalid range '{}': the first position is greater than the last", text));
   }
   return PositionRange{*first, *last};
 }
@@ -36,23 +39,23 @@ class CancelDelayed final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
     if (all_ == !texts_.empty()) {
-      return Status(Code::kInvalidConfig, "say which: places, or --all");
+      return usage_error("specify either positions or --all");
     }
-    if (all_) places_.push_back({1, std::numeric_limits<std::int64_t>::max()});
+    if (all_) positions_.push_back({1, std::numeric_limits<std::int64_t>::max()});
     for (const std::string& text : texts_) {
-      const Result<PositionRange> range = parse_places(text);
+      const Result<PositionRange> range = parse_positions(text);
       if (!range) return range.status();
-      places_.push_back(*range);
+      positions_.push_back(*range);
     }
     return Status::ok();
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
-    options.positional(texts_, {"PLACE", "which of its delayed messages: a number, or FIRST..LAST",
-                                false, OptionTable::Names::kNone});
-    options.flag(all_, {"all", 0, "", "all that are delayed"});
+    options.positional(texts_, {"POSITION", "a message position, or a range FIRST..LAST", false,
+                                OptionTable::Names::kNone});
+    options.flag(all_, {"all", 0, "", "remove all delayed messages"});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
 
@@ -60,13 +63,14 @@ class CancelDelayed final : public SessionCommand {
 
   int run_with(Console& console, client::Connection& connection) override {
     std::uint64_t cancelled = 0;
-    for (std::size_t at = 0; at < places_.size(); at += kRangesAtOnce) {
-      const std::size_t end = std::min(places_.size(), at + kRangesAtOnce);
+    for (std::size_t at = 0; at < positions_.size(); at += kMaxRangesPerRequest) {
+      const std::size_t end = std::min(positions_.size(), at + kMaxRangesPerRequest);
       const auto count = connection.admin().cancel_delayed(
-          name_, {places_.begin() + static_cast<std::ptrdiff_t>(at),
-                  places_.begin() + static_cast<std::ptrdiff_t>(end)});
+          name_, {positions_.begin() + static_cast<std::ptrdiff_t>(at),
+                  positions_.begin() + static_cast<std::ptrdiff_t>(end)});
       if (!count) {
-        return report(console, "cancel delayed messages of '" + name_ + "'", count.error());
+        return report(console, fmt::format("cancel delayed messages of '{}'", name_),
+                      count.error());
       }
       cancelled += *count;
     }
@@ -75,8 +79,8 @@ class CancelDelayed final : public SessionCommand {
       json.begin_object().field("queue", name_).field("cancelled", cancelled).end_object();
       console.write(json.take() + "\n");
     } else {
-      console.write(counted(cancelled, "delayed message") + " of " + printable(name_) +
-                    " cancelled\n");
+      console.write(fmt::format("{} of {} cancelled\n", counted(cancelled, "delayed message"),
+                                printable(name_)));
     }
     return kExitOk;
   }
@@ -84,7 +88,7 @@ class CancelDelayed final : public SessionCommand {
  private:
   std::string name_;
   std::vector<std::string> texts_;
-  std::vector<PositionRange> places_;
+  std::vector<PositionRange> positions_;
   bool all_ = false;
   bool json_ = false;
 };
@@ -92,9 +96,10 @@ class CancelDelayed final : public SessionCommand {
 }  // namespace
 
 CommandEntry cancel_delayed_command() {
-  return {"queue cancel-delayed", "remove messages whose time to be delivered has not come",
-          "PLACE is the number that `segue browse --delayed` shows. Messages that are not delayed\n"
-          "any more stay, and are no failure; how many went is told.\n\nExamples:\n"
+  return {"queue cancel-delayed", "remove delayed messages that are not yet due",
+          "`segue browse --delayed` shows the positions. Skips messages that are already due. "
+          "Prints the number removed.\n\n"
+          "Examples:\n"
           "  segue queue cancel-delayed reminders 17 20..25\n"
           "  segue queue cancel-delayed reminders --all\n",
           [] { return std::make_unique<CancelDelayed>(); }};

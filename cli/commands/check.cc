@@ -8,30 +8,25 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kCheckDescription =
-    "Verifies everything in the data directory of a node that does not run: identity, log,\n"
-    "checkpoints, the queues' files against each other and their checksums, the catalog. A\n"
-    "directory with the data of several nodes right below, as `segue up` makes it, is checked "
-    "node\n"
-    "by node. Only reads, whatever it finds; refuses while a node runs on the directory. It needs\n"
-    "no cluster: the work is done by the segue-node that lies beside this program.\n"
-    "\n"
-    "With --repair it makes a directory that the node refuses to start on one that it starts on,\n"
-    "with as much as can be kept, and tells in sentences what it does: damaged checkpoints, a log\n"
-    "damaged in its middle or without some of its files, lost indexes, damaged copies, a catalog\n"
-    "that another node leads; and what is lost by it. What is replaced is kept in the folder\n"
-    "repair-<time> of the node's directory. With --dry-run it only tells. If there is a backup, "
-    "weigh\n"
-    "what the rehearsal says against what has changed since the backup.\n"
-    "\n"
-    "A PROBLEM is damage, a loss, or a file that does not belong there. A note tells what a crash\n"
-    "leaves behind: the next start deals with it, and nothing is lost.\n"
-    "\n"
-    "Exit codes: 0 nothing is wrong; 1 problems, or, with --repair, something that it cannot "
-    "repair;\n"
-    "2 repaired, and no message is lost; 4 the node starts, but messages are lost or may be, or\n"
-    "problems are left; 66 there is no such directory, or it may not be read; 71 the disk fails;\n"
-    "73 a node runs on it, or it is no data directory. A rehearsal has the code of the repair.\n"
-    "\n"
+    "Verifies the data directory of a stopped node: its identity, write-ahead log, checkpoints, "
+    "segment files and catalog. If DATA_DIR contains several node directories, as created by "
+    "`segue up`, each is checked. Changes nothing unless --repair is given. Needs segue-node in "
+    "the same directory as this program.\n\n"
+    "A PROBLEM is corruption, data loss or a misplaced file. A note describes a harmless leftover "
+    "of a crash, which the next start cleans up.\n\n"
+    "--repair makes a damaged directory usable again and keeps as much data as possible. It "
+    "handles corrupt checkpoints, corrupt or missing log files, missing indexes, damaged segments "
+    "and a follower's catalog, and reports each step and any loss. Replaced files are kept in "
+    "repair-<time> inside the node's directory. If you have a backup, use --dry-run first to see "
+    "whether repairing or restoring loses less.\n\n"
+    "Exit codes (the same with --dry-run):\n"
+    "   0  no problems\n"
+    "   1  problems found, or --repair cannot fix them\n"
+    "   2  repaired without losing messages\n"
+    "   4  the node can start, but messages may be lost or problems remain\n"
+    "  66  the directory is missing or unreadable\n"
+    "  71  disk error\n"
+    "  73  the node is running, or this is not a data directory\n\n"
     "Examples:\n"
     "  segue check segue-data\n"
     "  segue check /var/lib/segue/n1 --repair --dry-run\n"
@@ -41,18 +36,18 @@ class CheckCommand final : public Command {
  public:
   void declare(OptionTable& options) override {
     options.positional(directory_, {"DATA_DIR", "the data directory", true});
-    options.flag(repair_, {"repair", 0, "", "repair what keeps the node from starting"});
-    options.flag(dry_run_, {"dry-run", 0, "", "with --repair: only tell what it would do"});
+    options.flag(repair_, {"repair", 0, "", "repair damage that prevents the node from starting"});
+    options.flag(dry_run_, {"dry-run", 0, "", "show the repairs without making them"});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
 
   Status check(const OptionTable& /*options*/) override {
     if (!dry_run_ || repair_) return Status::ok();
-    return Status(Code::kInvalidConfig, "--dry-run goes with --repair only");
+    return usage_error("--dry-run requires --repair");
   }
 
   int run(Console& console) override {
-    // A name that begins with '-' is no option.
+    // The "=" form keeps a path that starts with '-' from being parsed as an option.
     std::vector<std::string> arguments{"--check-data=" + directory_};
     if (repair_) arguments.emplace_back("--repair");
     if (dry_run_) arguments.emplace_back("--dry-run");

@@ -4,7 +4,7 @@
 
 namespace segue::cli {
 
-// The commands' entries for the table, one file for each.
+// Each function returns one row of the command table.
 
 CommandEntry up_command();
 CommandEntry status_command();
@@ -27,7 +27,7 @@ CommandEntry vhost_list_command();
 CommandEntry vhost_show_command();
 CommandEntry vhost_delete_command();
 CommandEntry user_create_command();
-/// "user list", and "permission list", which is the same.
+/// Returns the entry for "user list" or its alias "permission list".
 CommandEntry user_list_command(std::string path);
 CommandEntry user_change_command();
 CommandEntry user_delete_command();
@@ -40,7 +40,7 @@ CommandEntry get_command();
 CommandEntry request_command();
 CommandEntry browse_command();
 CommandEntry move_command();
-/// "purge", and "queue purge", which is the same.
+/// Returns the entry for "purge" or its alias "queue purge".
 CommandEntry purge_command(std::string path);
 CommandEntry definitions_export_command();
 CommandEntry definitions_import_command();

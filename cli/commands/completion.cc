@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include "cli/args/completion.h"
 
 #include "cli/commands/commands.h"
@@ -16,8 +18,8 @@ class CompletionCommand final : public Command {
   }
   Status check(const OptionTable& /*options*/) override {
     if (shell_ == "bash" || shell_ == "zsh" || shell_ == "fish") return Status::ok();
-    return Status(Code::kInvalidConfig,
-                  "no completion for '" + shell_.substr(0, 80) + "'; there are: bash, zsh, fish");
+    return usage_error(
+        fmt::format("unsupported shell '{}'; expected bash, zsh or fish", shell_.substr(0, 80)));
   }
   int run(Console& console) override {
     const auto& table = command_table();

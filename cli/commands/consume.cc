@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <charconv>
 #include <chrono>
@@ -24,42 +26,35 @@ namespace {
 using std::chrono::steady_clock;
 
 constexpr const char* kConsumeDescription =
-    "Writes each message's body and a newline to the standard output (with --raw the body alone),\n"
-    "and settles it once it is written. Goes on until Ctrl-C unless --count, --until-empty or\n"
-    "--idle end it.\n"
-    "\n"
-    "With --count exactly that many messages are taken from the queue, never more, and every one "
-    "is\n"
-    "durably settled when the command ends with 0. (So --no-ack makes no difference then.) When "
-    "the\n"
-    "connection breaks, it goes on; a message that comes again counts again, and the exit code is "
-    "75\n"
-    "if not all are known to be settled.\n"
-    "If the output is closed early, what was not written stays in the queue.\n"
-    "\n"
+    "Writes each message body and a newline to standard output, then acknowledges the message. "
+    "Runs until Ctrl-C unless --count, --until-empty or --idle is given. If the output is closed, "
+    "unwritten messages stay in the queue.\n\n"
+    "--count takes exactly N messages and overrides --no-ack. Exit code 0 then means that all "
+    "acknowledgements are durable. After a lost connection the command reconnects, counts "
+    "redelivered messages again, and exits with 75 if any acknowledgement is unconfirmed.\n\n"
     "Examples:\n"
     "  segue consume orders\n"
     "  segue consume lines --count 100 > copy\n"
     "  segue consume images --count 1 --raw > image.png\n"
     "  segue consume orders --until-empty --ndjson | jq .body\n"
-    "  segue consume orders --count 10 --idle 5s       # exit code 3 if fewer came\n";
+    "  segue consume orders --count 10 --idle 5s    # exits with 3 if fewer arrive\n";
 
 class ConsumeCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& options) override {
     if (ack_ && no_ack_) {
-      return Status(Code::kInvalidConfig, "--ack and --no-ack exclude each other");
+      return usage_error("--ack and --no-ack are mutually exclusive");
     }
     if (raw_ && ndjson_) {
-      return Status(Code::kInvalidConfig, "--raw and --ndjson exclude each other");
+      return usage_error("--raw and --ndjson are mutually exclusive");
     }
     if (follow_ && until_empty_) {
-      return Status(Code::kInvalidConfig, "--follow and --until-empty exclude each other");
+      return usage_error("--follow and --until-empty are mutually exclusive");
     }
     idle_given_ = options.given("idle");
     if (options.given("consumer-timeout")) {
       if (consumer_timeout_.count() == 0) {
-        return Status(Code::kInvalidConfig, "--consumer-timeout is 0; it must be 1ms at least");
+        return usage_error("--consumer-timeout must be at least 1ms");
       }
       arguments_["x-consumer-timeout"] = static_cast<std::int64_t>(consumer_timeout_.count());
     }
@@ -67,42 +62,41 @@ class ConsumeCommand final : public SessionCommand {
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(queue_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
     options.number(count_, {"count", 'n', "N", "stop after N messages"}, 0, UINT64_MAX);
-    options.flag(until_empty_, {"until-empty", 0, "", "stop when the queue has nothing more"});
-    options.duration(idle_, {"idle", 0, "TIME",
-                             "stop when nothing came for this long, e.g. 500ms, 30s, 2m (never)"});
+    options.flag(until_empty_, {"until-empty", 0, "", "stop when the queue is empty"});
+    options.duration(idle_,
+                     {"idle", 0, "TIME", "stop if no message arrives for this long, e.g. 30s"});
     options.flag(follow_,
-                 {"follow", 'f', "", "wait for more when the queue is empty (the default)"});
-    options.flag(ack_, {"ack", 0, "", "settle each message once it is written (the default)"});
+                 {"follow", 'f', "", "wait for new messages when the queue is empty (default)"});
+    options.flag(ack_, {"ack", 0, "", "acknowledge each message after writing it (default)"});
     options.flag(no_ack_, {"no-ack", 0, "",
-                           "have the cluster settle it when it is sent: faster, and lost if this "
-                           "command dies"});
-    options.number(prefetch_, {"prefetch", 'p', "N", "unsettled messages at most (5000)"}, 1,
+                           "acknowledge automatically on delivery; faster, but messages can be "
+                           "lost if this command crashes"});
+    options.number(prefetch_,
+                   {"prefetch", 'p', "N", "maximum unacknowledged messages (default: 5000)"}, 1,
                    1'000'000);
     options.flag(exclusive_, {"exclusive", 0, "",
-                              "be the queue's only consumer: refused while there is another"});
-    options.custom({"priority", 0, "N",
-                    "consumers of a higher one are served first, while they have credit (0)"},
-                   [this](std::string_view text) { return set_priority(text); });
-    options.duration(consumer_timeout_,
-                     {"consumer-timeout", 0, "TIME",
-                      "a message that is not settled within this time goes back to the queue, e.g. "
-                      "500ms, 30 or 30s, 2m (the queue's own)"});
-    options.flag(raw_, {"raw", 0, "", "write the bodies' bytes and nothing else: no newlines"});
+                              "consume exclusively; fails if the queue has another consumer"});
+    options.custom(
+        {"priority", 0, "N", "consumer priority; higher priorities are served first (default: 0)"},
+        [this](std::string_view text) { return set_priority(text); });
+    options.duration(consumer_timeout_, {"consumer-timeout", 0, "TIME",
+                                         "requeue messages not acknowledged within this time, e.g. "
+                                         "30s (default: the queue's setting)"});
+    options.flag(raw_, {"raw", 0, "", "write bodies without trailing newlines"});
     options.flag(ndjson_, {"ndjson", 0, "", "write a line of JSON for each message"});
   }
 
-  std::string timeout_limits() const override {
-    return "for a router, and for the queue's node to take the subscription (not for messages: "
-           "--idle)";
+  std::string timeout_help() const override {
+    return "to connect and subscribe (see --idle for messages)";
   }
   std::string queue() const override { return queue_; }
 
   int run_with(Console& console, client::Connection& connection) override {
     if (count_ == std::uint64_t{0}) return check_queue(console, connection);
-    look_at_queue(connection);
+    check_queue_node(connection);
     SettlePlan plan(count_, prefetch_);
     client::ConsumerOptions options;
     options.prefetch = plan.prefetch();
@@ -111,10 +105,11 @@ class ConsumeCommand final : public SessionCommand {
     options.priority = priority_;
     options.arguments = arguments_;
     auto consumer = connection.subscribe(queue_, options);
-    if (!consumer) return report(console, "consume from '" + queue_ + "'", consumer.error());
+    if (!consumer)
+      return report(console, fmt::format("consume from '{}'", queue_), consumer.error());
     const int code = take(console, connection, *consumer, plan);
     console.end_progress();
-    // First no more deliveries, then the settlements that were held back to get no more.
+    // Unsubscribe first, because sending the deferred acks would allow more deliveries.
     consumer->close();
     return settle_held(console, code);
   }
@@ -123,31 +118,30 @@ class ConsumeCommand final : public SessionCommand {
   Status set_priority(std::string_view text) {
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), priority_);
     if (error == std::errc() && end == text.data() + text.size()) return Status::ok();
-    return Status(Code::kInvalidConfig, "expected a whole number of 32 bits, got '" +
-                                            std::string(text.substr(0, 40)) + "'");
+    return usage_error(fmt::format("expected a 32-bit integer, got '{}'", text.substr(0, 40)));
   }
 
-  // With a count more than that may come, and must go back; but the queue of replies takes nothing
-  // back.
+  // --count needs manual acks to limit deliveries. The reply queue supports only no-ack mode.
   bool no_ack() const { return no_ack_ && (!count_ || is_reply_queue(queue_)); }
 
-  // Nothing is wanted, but a queue that is not there is still worth telling.
+  // Handles --count 0, which consumes nothing but still reports a missing queue.
   int check_queue(Console& console, client::Connection& connection) {
     const auto queue = connection.admin().find_queue(queue_);
     return queue ? static_cast<int>(kExitOk)
-                 : report(console, "consume from '" + queue_ + "'", queue.error());
+                 : report(console, fmt::format("consume from '{}'", queue_), queue.error());
   }
 
-  // Now and then while nothing comes: is the queue's node there at all?
-  void look_while_idle(client::Connection& connection) {
+  // Polls the queue's status once a second while idle, to report a node that is down.
+  void poll_queue_status(client::Connection& connection) {
     const auto now = steady_clock::now();
-    if (looking_ && looking_->wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
-      if (const auto status = looking_->get()) notes_.on_queue(*status, now);
-      looking_.reset();
+    if (pending_status_ &&
+        pending_status_->wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
+      if (const auto status = pending_status_->get()) stalls_.on_queue(*status, now);
+      pending_status_.reset();
     }
-    if (looking_ || now - looked_ < std::chrono::seconds(1)) return;
-    looked_ = now;
-    looking_ = connection.admin().queue_status_async(queue_);
+    if (pending_status_ || now - last_poll_ < std::chrono::seconds(1)) return;
+    last_poll_ = now;
+    pending_status_ = connection.admin().queue_status_async(queue_);
   }
 
   int take(Console& console, client::Connection& connection, client::Consumer& consumer,
@@ -165,11 +159,13 @@ class ConsumeCommand final : public SessionCommand {
         continue;
       }
       if (batch.error().code != client::ErrorCode::kTimeout) {
-        return report(console, "consume from '" + queue_ + "'", batch.error());
+        return report(console, fmt::format("consume from '{}'", queue_), batch.error());
       }
-      look_while_idle(connection);
-      if (until_empty_ && is_drained(connection, consumer, queue_)) return ended(console, plan);
-      if (idle_given_ && steady_clock::now() - last_message >= idle_) return ended(console, plan);
+      poll_queue_status(connection);
+      if (until_empty_ && is_drained(connection, consumer, queue_))
+        return finish_early(console, plan);
+      if (idle_given_ && steady_clock::now() - last_message >= idle_)
+        return finish_early(console, plan);
     }
     return kExitOk;
   }
@@ -198,16 +194,16 @@ class ConsumeCommand final : public SessionCommand {
         }
       }
     }
-    // Those that are answered need no place any more.
+    // Drop completed acks to bound memory use.
     while (!acks_.empty() &&
            acks_.front().second.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
-      look_at_first_ack();
+      await_oldest_ack();
     }
   }
 
-  void look_at_first_ack() {
+  void await_oldest_ack() {
     const client::Status settled = acks_.front().second.get();
-    // The command goes on when its session breaks: what was not settled comes again.
+    // A lost connection is not fatal: unacknowledged messages are redelivered.
     const bool broken = !settled && settled.error().code == client::ErrorCode::kDisconnected;
     if (broken) {
       unknown_ += acks_.front().first;
@@ -218,30 +214,31 @@ class ConsumeCommand final : public SessionCommand {
     acks_.pop_front();
   }
 
-  // Every message that was taken is durably settled, or the command fails: they come again. With a
-  // count it also tells when that is not known.
+  // Sends the deferred acks and waits until all acks are durable. Returns a failure code if an ack
+  // failed or, with --count, if its outcome is unknown.
   int settle_held(Console& console, int code) {
     for (const client::Delivery& delivery : held_) acks_.push_back({1, delivery.ack_confirmed()});
-    while (!acks_.empty()) look_at_first_ack();
+    while (!acks_.empty()) await_oldest_ack();
     if (code != kExitOk) return code;
-    if (!first_problem_) return count_ && unknown_ > 0 ? tell_unknown(console) : code;
+    if (!first_problem_) return count_ && unknown_ > 0 ? report_unconfirmed_acks(console) : code;
     return report(console,
-                  "settle " + grouped(unsettled_) + " of the messages taken from '" + queue_ +
-                      "', which come again",
+                  fmt::format("acknowledge {} of the messages from '{}', which will be redelivered",
+                              grouped(unsettled_), queue_),
                   *first_problem_);
   }
 
-  int tell_unknown(Console& console) const {
-    console.note("segue: the connection broke before the cluster had confirmed that " +
-                 grouped(unknown_) + " of the messages taken from '" + printable(queue_) +
-                 "' are settled: those that are not come again");
+  int report_unconfirmed_acks(Console& console) const {
+    console.note(
+        fmt::format("segue: connection lost with {} acknowledgements for '{}' unconfirmed; these "
+                    "messages may be redelivered",
+                    grouped(unknown_), printable(queue_)));
     return kExitTimeout;
   }
 
-  int ended(Console& console, const SettlePlan& plan) const {
+  int finish_early(Console& console, const SettlePlan& plan) const {
     if (!count_) return kExitOk;
-    console.note("segue: " + grouped(plan.taken()) + " of " + counted(*count_, "message") +
-                 " came from '" + printable(queue_) + "'");
+    console.note(fmt::format("segue: received {} of {} from '{}'", grouped(plan.taken()),
+                             counted(*count_, "message"), printable(queue_)));
     return kExitNothing;
   }
 
@@ -263,16 +260,16 @@ class ConsumeCommand final : public SessionCommand {
   std::vector<client::Delivery> held_;
   std::deque<std::pair<std::size_t, std::future<client::Status>>> acks_;
   std::uint64_t unsettled_ = 0;
-  std::uint64_t unknown_ = 0;  // settled or not: their session broke
+  std::uint64_t unknown_ = 0;  // acks whose outcome was lost with the connection
   std::optional<client::Error> first_problem_;
-  std::optional<std::future<client::Result<client::QueueDescription>>> looking_;
-  steady_clock::time_point looked_{};
+  std::optional<std::future<client::Result<client::QueueDescription>>> pending_status_;
+  steady_clock::time_point last_poll_{};
 };
 
 }  // namespace
 
 CommandEntry consume_command() {
-  return {"consume", "write a queue's messages to the standard output", kConsumeDescription,
+  return {"consume", "consume messages and write them to standard output", kConsumeDescription,
           [] { return std::make_unique<ConsumeCommand>(); }};
 }
 

@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
@@ -23,22 +25,21 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kDocument =
-    "The document is JSON or YAML: exchanges, queues, bindings and policies of one virtual host,\n"
-    "or of several with their limits and the cluster's users, but not what a cluster has by "
-    "itself\n"
-    "(the default exchange, amq.*), nor queues of single sessions or with names that a server has\n"
-    "made, nor messages.\n";
+    "A definitions file is JSON or YAML. It describes the exchanges, queues, bindings and policies "
+    "of one virtual host, or of several together with their limits and the cluster's users. It "
+    "omits messages, built-in exchanges (the default exchange and amq.*), exclusive queues and "
+    "server-named queues.\n";
 
 class DefinitionsExport final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
-    options.choice(format_, {"format", 0, "FORMAT", "json or yaml (json)"}, {"json", "yaml"});
-    options.flag(all_vhosts_, {"all-vhosts", 0, "",
-                               "all virtual hosts with their limits, and not only the session's; "
-                               "and the users"});
+  void declare_options(OptionTable& options) override {
+    options.choice(format_, {"format", 0, "FORMAT", "json or yaml (json)"},
+                   {"json", "json or yaml (default: json)"});
+    options.flag(all_vhosts_,
+                 {"all-vhosts", 0, "", "export all virtual hosts, their limits and the users"});
   }
   int run_with(Console& console, client::Connection& connection) override {
-    VhostSessions sessions(console, session_options_, connection, notes_);
+    VhostSessions sessions(console, session_options_, connection, stalls_);
     Definitions definitions;
     std::set<std::string> vhosts{sessions.home()};
     if (all_vhosts_) {
@@ -49,10 +50,10 @@ class DefinitionsExport final : public SessionCommand {
       if (!users && users.error().code != client::ErrorCode::kAccessRefused) {
         return report(console, "list the users", users.error());
       }
-      if (!users) console.note("segue: left out the users: only administrators see them");
+      if (!users) console.note("segue: users were not exported: only administrators can list them");
     } else if (const auto users = connection.admin().list_users({.after = {}, .limit = 1});
                !users || !users->users.empty()) {
-      console.note("segue: left out the cluster's users; --all-vhosts takes them along");
+      console.note("segue: users were not exported; use --all-vhosts to include them");
     }
     for (const std::string& vhost : vhosts) {
       int exit_code = kExitOk;
@@ -62,8 +63,9 @@ class DefinitionsExport final : public SessionCommand {
       const auto added = add_definitions(*in, vhost, definitions, &unnamed);
       if (!added) return report(console, "export the definitions", added.error());
       for (const std::string& name : unnamed) {
-        console.note("segue: left out queue '" + printable(name) +
-                     "' and its bindings: a server made its name, and no other can be given it");
+        console.note(fmt::format(
+            "segue: skipped queue '{}' and its bindings: server-named queues cannot be imported",
+            printable(name)));
       }
     }
     console.write(format_ == "yaml" ? definitions_yaml(definitions)
@@ -76,24 +78,23 @@ class DefinitionsExport final : public SessionCommand {
   bool all_vhosts_ = false;
 };
 
-/// What reads a document has in common.
-class WithDocument : public SessionCommand {
+/// Base class of the commands that read a definitions file.
+class DefinitionsFileCommand : public SessionCommand {
  protected:
   void declare_document(OptionTable& options) {
-    options.positional(path_, {"FILE", "the document (standard input)", false});
-    options.text(from_vhost_,
-                 {"from-vhost", 0, "NAME",
-                  "of a document of RabbitMQ: the virtual host whose objects to take (/)"});
-    options.flag(all_vhosts_, {"all-vhosts", 0, "",
-                               "of a document of RabbitMQ: all virtual hosts, each to the one of "
-                               "its name"});
+    options.positional(path_, {"FILE", "the definitions file (default: standard input)", false});
+    options.text(from_vhost_, {"from-vhost", 0, "NAME",
+                               "for a RabbitMQ export: the virtual host to read (default: /)"});
+    options.flag(all_vhosts_,
+                 {"all-vhosts", 0, "",
+                  "for a RabbitMQ export: read all virtual hosts and keep their names"});
     options.flag(json_, {"json", 0, "", "report as JSON"});
   }
   static Status check_document(const OptionTable& options) {
     if (!options.given("from-vhost") || !options.given("all-vhosts")) return Status::ok();
-    return Status(Code::kInvalidConfig, "--from-vhost and --all-vhosts exclude each other");
+    return usage_error("--from-vhost and --all-vhosts are mutually exclusive");
   }
-  /// Nothing, and the exit code, when it cannot be read.
+  /// Reads the file. On failure, prints the error, sets `exit_code` and returns nullopt.
   std::optional<ReadDefinitions> read(Console& console, const std::string& home, int& exit_code) {
     std::string text;
     auto input = InputFile::open(console, path_, "the definitions");
@@ -122,14 +123,15 @@ class WithDocument : public SessionCommand {
     console.note("segue: " + message);
     return code;
   }
-  /// What a document of another broker has that was not taken as it is.
-  std::size_t tell(Console& console, const ReadDefinitions& read) const {
+  /// Prints the objects of a RabbitMQ export that were adapted or skipped. Returns the number
+  /// skipped.
+  std::size_t print_notes(Console& console, const ReadDefinitions& read) const {
     std::size_t left_out = 0;
     for (const DefinitionNote& note : read.notes) {
       left_out += note.left_out ? 1 : 0;
       if (json_) continue;
-      console.write((note.left_out ? "left out  " : "adapted   ") + note.object + ": " + note.text +
-                    "\n");
+      console.write(fmt::format("{}{}: {}\n", note.left_out ? "left out  " : "adapted   ",
+                                note.object, note.text));
     }
     return left_out;
   }
@@ -156,19 +158,18 @@ class WithDocument : public SessionCommand {
   bool json_ = false;
 };
 
-class DefinitionsImportCommand final : public WithDocument {
+class DefinitionsImportCommand final : public DefinitionsFileCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     declare_document(options);
     options.flag(update_, {"update", 0, "",
-                           "change arguments of queues that exist, as `queue declare --update` "
-                           "does, replace policies, users (passwords too) and permissions, and "
-                           "change limits of virtual hosts"});
-    options.flag(dry_run_, {"dry-run", 0, "",
-                            "change nothing: say what is missing, what is different, "
-                            "and what would be refused"});
-    options.duration(
-        wait_, {"wait", 'w', "TIME", "wait so long for a cluster that is starting, e.g. 60s (0s)"});
+                           "update existing queue arguments, policies, users (including "
+                           "passwords), permissions and virtual host limits"});
+    options.flag(dry_run_,
+                 {"dry-run", 0, "",
+                  "list missing, different and refused objects without changing anything"});
+    options.duration(wait_, {"wait", 'w', "TIME",
+                             "wait this long for the cluster to start, e.g. 60s (default: 0s)"});
   }
   Status check(const OptionTable& options) override {
     session_options_.timeout = std::max(session_options_.timeout, wait_);
@@ -177,29 +178,29 @@ class DefinitionsImportCommand final : public WithDocument {
 
   int run_with(Console& console, client::Connection& connection) override {
     int exit_code = kExitOk;
-    VhostSessions sessions(console, session_options_, connection, notes_);
+    VhostSessions sessions(console, session_options_, connection, stalls_);
     const auto document = read(console, sessions.home(), exit_code);
     if (!document) return exit_code;
     if (!wait_until_up(console, connection)) return kExitInterrupted;
-    const std::size_t left_out = tell(console, *document);
+    const std::size_t left_out = print_notes(console, *document);
     const Definitions& wanted = document->definitions;
     const auto before = current_definitions(console, sessions, wanted, exit_code);
     if (!before) return exit_code;
     DefinitionsImport importing(console, sessions, {update_, dry_run_});
     importing.plan(wanted, *before);
     importing.run([&](const std::string& object, const std::string& why) {
-      if (!json()) console.write("refused   " + object + ": " + printable(why) + "\n");
+      if (!json()) console.write(fmt::format("refused   {}: {}\n", object, printable(why)));
     });
     if (dry_run_) {
-      tell_differences(console, *document, compare_definitions(wanted, *before, sessions.home()),
-                       importing, left_out);
+      print_differences(console, *document, compare_definitions(wanted, *before, sessions.home()),
+                        importing, left_out);
     } else {
       write_report(console, *document, importing, left_out);
     }
     if (!dry_run_ && !wanted.users.empty() && before->users.empty()) {
       const auto users = connection.admin().list_users({.after = {}, .limit = 1});
       if (users && !users->users.empty()) {
-        console.note("segue: the cluster has users now: whoever connects has to log in");
+        console.note("segue: the cluster now has users, so all clients must log in");
       }
     }
     if (importing.exit_code()) return *importing.exit_code();
@@ -209,7 +210,7 @@ class DefinitionsImportCommand final : public WithDocument {
   }
 
  private:
-  /// Until declares can succeed: the catalog has its leader. False: interrupted.
+  /// Waits up to --wait for the catalog leader. Returns false if interrupted.
   bool wait_until_up(Console& console, client::Connection& connection) const {
     const auto end = std::chrono::steady_clock::now() + wait_;
     while (std::chrono::steady_clock::now() < end) {
@@ -220,10 +221,10 @@ class DefinitionsImportCommand final : public WithDocument {
     }
     return true;
   }
-  void tell_differences(Console& console, const ReadDefinitions& document,
-                        DefinitionDifferences differences, const DefinitionsImport& importing,
-                        std::size_t left_out) const {
-    // What would be refused is told as that only.
+  void print_differences(Console& console, const ReadDefinitions& document,
+                         DefinitionDifferences differences, const DefinitionsImport& importing,
+                         std::size_t left_out) const {
+    // List a refused object only once, as refused.
     for (const auto& [object, why] : importing.refusals()) {
       std::erase(differences.missing, object);
       std::erase(differences.different, object);
@@ -240,12 +241,14 @@ class DefinitionsImportCommand final : public WithDocument {
       console.write(json.end_object().take() + "\n");
       return;
     }
-    for (const std::string& line : differences.missing) console.write("+ " + line + "\n");
-    for (const std::string& line : differences.different) console.write("~ " + line + "\n");
-    console.write(grouped(differences.missing.size()) + " missing, " +
-                  grouped(differences.different.size()) + " different, " +
-                  grouped(importing.equal()) + " equal, " + grouped(importing.refusals().size()) +
-                  " would be refused, " + grouped(left_out) + " left out; nothing was changed\n");
+    for (const std::string& line : differences.missing) console.write(fmt::format("+ {}\n", line));
+    for (const std::string& line : differences.different)
+      console.write(fmt::format("~ {}\n", line));
+    console.write(fmt::format(
+        "{} missing, {} different, {} equal, {} would be refused, {} left out; nothing was "
+        "changed\n",
+        grouped(differences.missing.size()), grouped(differences.different.size()),
+        grouped(importing.equal()), grouped(importing.refusals().size()), grouped(left_out)));
   }
   static void write_refusals(JsonWriter& json, const DefinitionsImport& importing) {
     json.key("refusals").begin_array();
@@ -257,17 +260,17 @@ class DefinitionsImportCommand final : public WithDocument {
   void write_report(Console& console, const ReadDefinitions& document,
                     const DefinitionsImport& importing, std::size_t left_out) const {
     if (!json()) {
-      console.write(
-          grouped(importing.made()) + " made, " + grouped(importing.changed()) + " changed, " +
-          grouped(importing.equal()) + " equal, " + grouped(importing.refusals().size()) +
-          " refused, " + grouped(left_out) + " left out" +
-          (importing.not_done() > 0 ? ", " + grouped(importing.not_done()) + " not done" : "") +
-          "\n");
+      console.write(fmt::format(
+          "{} created, {} changed, {} equal, {} refused, {} left out{}\n",
+          grouped(importing.created()), grouped(importing.changed()), grouped(importing.equal()),
+          grouped(importing.refusals().size()), grouped(left_out),
+          importing.not_done() > 0 ? fmt::format(", {} not done", grouped(importing.not_done()))
+                                   : ""));
       return;
     }
     JsonWriter json;
     json.begin_object().field("dry_run", false);
-    json.field("made", std::uint64_t{importing.made()});
+    json.field("made", std::uint64_t{importing.created()});
     json.field("changed", std::uint64_t{importing.changed()});
     json.field("equal", std::uint64_t{importing.equal()});
     json.field("refused", std::uint64_t{importing.refusals().size()});
@@ -281,19 +284,19 @@ class DefinitionsImportCommand final : public WithDocument {
   std::chrono::milliseconds wait_{0};
   bool update_ = false;
   bool dry_run_ = false;
-};  // namespace
+};
 
-class DefinitionsDiff final : public WithDocument {
+class DefinitionsDiff final : public DefinitionsFileCommand {
  protected:
-  void declare_own(OptionTable& options) override { declare_document(options); }
+  void declare_options(OptionTable& options) override { declare_document(options); }
   Status check(const OptionTable& options) override { return check_document(options); }
 
   int run_with(Console& console, client::Connection& connection) override {
     int exit_code = kExitOk;
-    VhostSessions sessions(console, session_options_, connection, notes_);
+    VhostSessions sessions(console, session_options_, connection, stalls_);
     const auto document = read(console, sessions.home(), exit_code);
     if (!document) return exit_code;
-    tell(console, *document);
+    print_notes(console, *document);
     const Definitions& wanted = document->definitions;
     const auto current = current_definitions(console, sessions, wanted, exit_code);
     if (!current) return exit_code;
@@ -310,9 +313,10 @@ class DefinitionsDiff final : public WithDocument {
       return differences.none() ? kExitOk : kExitRefused;
     }
     if (differences.none()) console.write("no difference\n");
-    for (const std::string& line : differences.missing) console.write("+ " + line + "\n");
-    for (const std::string& line : differences.surplus) console.write("- " + line + "\n");
-    for (const std::string& line : differences.different) console.write("~ " + line + "\n");
+    for (const std::string& line : differences.missing) console.write(fmt::format("+ {}\n", line));
+    for (const std::string& line : differences.surplus) console.write(fmt::format("- {}\n", line));
+    for (const std::string& line : differences.different)
+      console.write(fmt::format("~ {}\n", line));
     return differences.none() ? kExitOk : kExitRefused;
   }
 };
@@ -320,7 +324,7 @@ class DefinitionsDiff final : public WithDocument {
 }  // namespace
 
 CommandEntry definitions_export_command() {
-  return {"definitions export", "write down the exchanges, queues, bindings and policies",
+  return {"definitions export", "export exchanges, queues, bindings and policies",
           std::string(kDocument) +
               "\nExample:\n  segue definitions export > definitions.json\n"
               "  segue definitions export --format yaml > definitions.yaml\n"
@@ -329,44 +333,38 @@ CommandEntry definitions_export_command() {
 }
 
 CommandEntry definitions_import_command() {
-  return {
-      "definitions import", "declare what a document of definitions has",
-      std::string(kDocument) +
-          "Virtual hosts of the document are made first; what says no virtual host goes to that "
-          "of\n"
-          "the session (--vhost).\n"
-          "What is there already with equal settings stays as it is, so importing twice does no\n"
-          "harm. What is there with others is refused (but see --update), and\n"
-          "nothing is ever deleted. What is refused is told, and the rest goes on. A cluster "
-          "makes\n"
-          "documents by itself when it starts, if its configuration names them (the key\n"
-          "definitions).\n"
-          "A document that RabbitMQ exported (rabbitmqctl export_definitions, or its\n"
-          "management page) can be imported too: what was adapted and what was left out is\n"
-          "told. With --all-vhosts its users come along, with their passwords.\n"
-          "\n"
-          "Exit codes beside the usual ones: 1 something was refused; 64 the document is wrong.\n"
-          "\n"
-          "Examples:\n"
-          "  segue definitions import definitions.json\n"
-          "  segue definitions import --dry-run < definitions.json\n"
-          "  segue definitions import --wait 60s definitions.yaml\n"
-          "  segue definitions import rabbit.json --from-vhost shop\n"
-          "  segue definitions import rabbit.json --all-vhosts\n",
-      [] { return std::make_unique<DefinitionsImportCommand>(); }};
+  return {"definitions import", "create the objects in a definitions file",
+          std::string(kDocument) +
+              "\n"
+              "Virtual hosts are created first. Objects without a virtual host go to the one "
+              "selected by --vhost. Importing is idempotent and never deletes anything. An "
+              "existing object with different settings is refused unless --update is given; the "
+              "import reports it and continues. To import a file at every cluster start, use the "
+              "`definitions` configuration key.\n\n"
+              "RabbitMQ exports (`rabbitmqctl export_definitions` or the management UI) are also "
+              "accepted. The command lists the objects it adapts or skips. --all-vhosts also "
+              "imports users and their passwords.\n\n"
+              "Exits with 1 if an object was refused, and with 64 if the file is invalid.\n\n"
+              "Examples:\n"
+              "  segue definitions import definitions.json\n"
+              "  segue definitions import --dry-run < definitions.json\n"
+              "  segue definitions import --wait 60s definitions.yaml\n"
+              "  segue definitions import rabbit.json --from-vhost shop\n"
+              "  segue definitions import rabbit.json --all-vhosts\n",
+          [] { return std::make_unique<DefinitionsImportCommand>(); }};
 }
 
 CommandEntry definitions_diff_command() {
-  return {
-      "definitions diff", "compare a document of definitions with the cluster",
-      std::string(kDocument) +
-          "`+` is in the document only, `-` in the cluster only, `~` in both and different. The\n"
-          "virtual hosts that the document has are compared, else that of the session.\n"
-          "\n"
-          "Exit codes beside the usual ones: 0 no difference, 1 some; 64 the document is wrong.\n"
-          "\n"
-          "Example:\n  segue definitions diff definitions.json\n",
-      [] { return std::make_unique<DefinitionsDiff>(); }};
+  return {"definitions diff", "compare a definitions file with the cluster",
+          std::string(kDocument) +
+              "\n"
+              "`+` marks objects only in the file, `-` objects only in the cluster, and `~` "
+              "objects that differ. Compares the virtual hosts named in the file, or the current "
+              "one if it names none.\n\n"
+              "Exit codes: 0 no differences, 1 differences found, 64 invalid file.\n\n"
+              "Example:\n"
+              "  segue definitions diff definitions.json\n",
+          [] { return std::make_unique<DefinitionsDiff>(); }};
 }
 
 }  // namespace segue::cli

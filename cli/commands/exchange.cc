@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include "cli/admin/cluster_definitions.h"
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
@@ -15,24 +17,25 @@ namespace {
 
 class ExchangeDeclare final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the exchange's name"});
-    // Not a choice(): the cluster knows which types there are.
-    options.text(settings_.type, {"type", 't', "TYPE",
-                                  "direct, fanout, topic, headers or x-consistent-hash (direct)"});
+    // The cluster validates the type, so this is not a choice().
+    options.text(settings_.type,
+                 {"type", 't', "TYPE",
+                  "direct, fanout, topic, headers or x-consistent-hash (default: direct)"});
     options.offer("type", {"direct", "fanout", "topic", "headers", "x-consistent-hash"});
-    options.flag(transient_, {"transient", 0, "", "not durable"});
+    options.flag(transient_, {"transient", 0, "", "create a non-durable exchange"});
     options.flag(settings_.auto_delete,
-                 {"auto-delete", 0, "", "delete it when its last binding goes"});
-    options.flag(settings_.internal, {"internal", 0, "", "takes no publishes from clients"});
-    options.text(alternate_, {"alternate", 0, "NAME",
-                              "the exchange that takes what no queue here gets (the argument "
-                              "alternate-exchange)"});
+                 {"auto-delete", 0, "", "delete the exchange when its last binding is removed"});
+    options.flag(settings_.internal, {"internal", 0, "", "reject direct publishes from clients"});
+    options.text(alternate_,
+                 {"alternate", 0, "NAME",
+                  "send unroutable messages to this exchange (sets alternate-exchange)"});
     options.offer("alternate", OptionTable::Names::kExchanges);
     options.custom(
         {"argument", 'a', "NAME=VALUE",
-         "an argument; VALUE is a whole number, true, false, or else text (in double quotes "
-         "always); may be given again"},
+         "an exchange argument (repeatable); VALUE is an integer, true, false or a string; double "
+         "quotes force a string"},
         [this](std::string_view value) { return add_assignment(settings_.arguments, value); });
     options.repeatable("argument");
   }
@@ -40,8 +43,7 @@ class ExchangeDeclare final : public SessionCommand {
   Status check(const OptionTable& options) override {
     if (!options.given("alternate")) return Status::ok();
     if (settings_.arguments.contains("alternate-exchange")) {
-      return Status(Code::kInvalidConfig,
-                    "--alternate and the argument alternate-exchange are the same: give one");
+      return usage_error("specify --alternate or the alternate-exchange argument, not both");
     }
     settings_.arguments["alternate-exchange"] = alternate_;
     return Status::ok();
@@ -51,10 +53,11 @@ class ExchangeDeclare final : public SessionCommand {
     settings_.durable = !transient_;
     const bool present = static_cast<bool>(connection.admin().find_exchange(name_));
     const auto status = connection.admin().declare_exchange(name_, settings_);
-    if (!status) return report(console, "declare exchange '" + name_ + "'", status.error());
-    console.write("exchange " + printable(name_) +
-                  (present ? " was there already, with equal settings" : " created") + " (" +
-                  printable(settings_.type) + ")\n");
+    if (!status)
+      return report(console, fmt::format("declare exchange '{}'", name_), status.error());
+    console.write(fmt::format("exchange {}{} ({})\n", printable(name_),
+                              present ? " already exists with the same settings" : " created",
+                              printable(settings_.type)));
     return kExitOk;
   }
 
@@ -65,13 +68,13 @@ class ExchangeDeclare final : public SessionCommand {
   bool transient_ = false;
 };
 
-/// What is in force as an exchange's alternate exchange.
+/// An exchange's effective alternate exchange and the source of that setting.
 struct Alternate {
   std::string name;  // empty: none
   std::string origin;
 };
 
-/// The exchange's own argument goes before what policies say.
+/// Returns the effective alternate exchange. An exchange argument overrides any policy.
 Alternate alternate_of(const client::ExchangeDescription& exchange, const Policies& policies) {
   const std::string key(kAlternateExchange);
   const auto own = exchange.arguments.find(key);
@@ -79,23 +82,22 @@ Alternate alternate_of(const client::ExchangeDescription& exchange, const Polici
     const auto* name = own->second.as<std::string>();
     return {name == nullptr ? "" : *name, "argument"};
   }
-  const Policies::Value said =
+  const Policies::Value setting =
       policies.value_of(Policies::Target::kExchange, kDefaultVhost, exchange.name, key);
-  if (said.value == nullptr) return {};
-  return {said.value->string_value(), "policy " + std::string(said.policy)};
+  if (setting.value == nullptr) return {};
+  return {setting.value->string_value(), "policy " + std::string(setting.policy)};
 }
 
 class ExchangeList final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
-    options.flag(names_, {"names", 0, "",
-                          "names only, one on a line as `segue queue list --names` has them; not "
-                          "the default exchange's, which is empty"});
+  void declare_options(OptionTable& options) override {
+    options.flag(names_,
+                 {"names", 0, "", "print only names, one per line, omitting the default exchange"});
     options.flag(json_, {"json", 0, "", "print a JSON array"});
   }
   Status check(const OptionTable& options) override {
     if (!options.given("names") || !options.given("json")) return Status::ok();
-    return Status(Code::kInvalidConfig, "--names and --json exclude each other");
+    return usage_error("--names and --json are mutually exclusive");
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -109,7 +111,7 @@ class ExchangeList final : public SessionCommand {
     }
     const auto listed = connection.admin().list_all_policies();
     if (!listed) return report(console, "list the policies", listed.error());
-    Policies policies;  // all of the session's virtual host, whatever its name
+    Policies policies;  // all from one virtual host, so its name does not matter
     for (const client::PolicyDescription& policy : *listed) {
       policies.set(policy_definition(policy, std::string(kDefaultVhost)));
     }
@@ -145,10 +147,11 @@ class ExchangeList final : public SessionCommand {
       const Alternate alternate = alternate_of(exchange, policies);
       JsonWriter json;
       if (!exchange.arguments.empty()) write_table(json, exchange.arguments);
-      table.add({exchange.name.empty() ? "(default)" : exchange.name, exchange.type,
-                 grouped(exchange.bindings), kind,
-                 alternate.name.empty() ? "" : alternate.name + " (" + alternate.origin + ")",
-                 json.take()});
+      table.add(
+          {exchange.name.empty() ? "(default)" : exchange.name, exchange.type,
+           grouped(exchange.bindings), kind,
+           alternate.name.empty() ? "" : fmt::format("{} ({})", alternate.name, alternate.origin),
+           json.take()});
     }
     console.write(table.text());
     return kExitOk;
@@ -161,21 +164,21 @@ class ExchangeList final : public SessionCommand {
 
 class ExchangeDelete final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_,
                        {"NAME", "the exchange's name", true, OptionTable::Names::kExchanges});
-    options.flag(if_unused_, {"if-unused", 0, "", "only without bindings"});
+    options.flag(if_unused_, {"if-unused", 0, "", "fail if the exchange has bindings"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto present = connection.admin().find_exchange(name_);
     if (!present && present.error().code == client::ErrorCode::kNotFound) {
-      console.write("exchange " + printable(name_) + " is not there\n");
+      console.write(fmt::format("exchange {} does not exist\n", printable(name_)));
       return kExitOk;
     }
     const auto status = connection.admin().delete_exchange(name_, if_unused_);
-    if (!status) return report(console, "delete exchange '" + name_ + "'", status.error());
-    console.write("exchange " + printable(name_) + " deleted\n");
+    if (!status) return report(console, fmt::format("delete exchange '{}'", name_), status.error());
+    console.write(fmt::format("exchange {} deleted\n", printable(name_)));
     return kExitOk;
   }
 
@@ -188,19 +191,18 @@ class ExchangeDelete final : public SessionCommand {
 
 CommandEntry exchange_declare_command() {
   return {
-      "exchange declare", "make an exchange",
-      "A message goes to the queues of the bindings that match it:\n"
-      "  direct             the binding key is the message's routing key\n"
-      "  fanout             always\n"
-      "  topic              the binding key is a pattern of words: `*` one word, `#` any number\n"
-      "  headers            the binding's arguments are among the message's headers\n"
-      "  x-consistent-hash  one queue for each routing key, in proportion to the binding keys,\n"
-      "                     which are weights; with the arguments hash-header or hash-property\n"
-      "                     one for each value of that header or property\n"
-      "\n"
-      "Declaring an exchange that exists with the same settings changes nothing and succeeds;\n"
-      "with other settings it fails and says which differ.\n\n"
-      "Examples:\n  segue exchange declare events --type topic\n"
+      "create an exchange", "make an exchange",
+      "The type determines which bindings match a message:\n"
+      "  direct             the binding key equals the routing key\n"
+      "  fanout             every binding matches\n"
+      "  topic              the binding key is a pattern: `*` is one word, `#` is zero or more\n"
+      "  headers            the binding arguments match the message headers\n"
+      "  x-consistent-hash  a hash of the routing key picks one queue; binding keys are weights.\n"
+      "                     Set hash-header or hash-property to hash another value.\n\n"
+      "Declaring an existing exchange succeeds if the settings match. Otherwise it fails and lists "
+      "the differences.\n\n"
+      "Examples:\n"
+      "  segue exchange declare events --type topic\n"
       "  segue exchange declare logs --type fanout --auto-delete\n"
       "  segue exchange declare orders --type direct --alternate unrouted\n"
       "  segue exchange declare work --type x-consistent-hash --argument hash-header=customer\n",
@@ -209,15 +211,18 @@ CommandEntry exchange_declare_command() {
 
 CommandEntry exchange_list_command() {
   return {"exchange list", "list the exchanges",
-          "ALTERNATE is the alternate exchange that is in force, and where it comes from: the\n"
-          "exchange's own argument, or a policy.\n\nExample:\n  segue exchange list --json\n",
+          "ALTERNATE shows the effective alternate exchange and whether an argument or a policy "
+          "set it.\n\n"
+          "Example:\n"
+          "  segue exchange list --json\n",
           [] { return std::make_unique<ExchangeList>(); }};
 }
 
 CommandEntry exchange_delete_command() {
   return {"exchange delete", "delete an exchange and its bindings",
-          "An exchange that is not there is told and is no failure.\n\n"
-          "Example:\n  segue exchange delete events --if-unused\n",
+          "Deleting an unknown exchange succeeds and prints a notice.\n\n"
+          "Example:\n"
+          "  segue exchange delete events --if-unused\n",
           [] { return std::make_unique<ExchangeDelete>(); }};
 }
 

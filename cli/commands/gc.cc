@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <optional>
 #include <utility>
 
@@ -14,46 +16,38 @@ namespace {
 using client::GarbageAction;
 
 constexpr const char* kStatusHelp =
-    "Shows the collection of garbage on the nodes' disks: the debt (garbage in the files of "
-    "queues\n"
-    "that have more than their bound, twice what is valid and gc.min_bytes), what has been "
-    "copied,\n"
-    "reclaimed by copying, and dropped (files without a valid message) since each node started,\n"
-    "the rate of the last second, and for how long the node stalled: did nothing else, to put a\n"
-    "copy in its place. A node is collecting while a queue is copied or waits for it. QUEUES "
-    "PAUSED\n"
-    "are paused by themselves. With QUEUE it shows the queue's node, and whether the queue is "
-    "paused\n"
-    "or being collected. `segue segments QUEUE` shows its files. Below: what the scrubber has\n"
-    "verified of complete files since the node started, and when its last pass over all ended.\n"
-    "\n"
+    "Shows garbage collection (GC) on each node. Totals count from the node's start.\n\n"
+    "  DEBT           garbage in queues above their GC threshold, which is based on twice\n"
+    "                 the live data and gc.min_bytes\n"
+    "  QUEUES PAUSED  queues paused individually\n"
+    "  COPIED         live data rewritten by compaction\n"
+    "  RECLAIMED      space freed by compaction\n"
+    "  DROPPED        space freed by deleting segments with no live messages\n"
+    "  RATE           copy rate over the last second\n"
+    "  STALL          time the node blocked while switching to a compacted segment\n\n"
+    "The lines below the table show the scrubber's progress in verifying segment files. With "
+    "QUEUE, shows only that queue's node and whether the queue is paused or being collected.\n\n"
     "Examples:\n"
     "  segue gc status\n"
     "  segue gc status --json | jq 'map(.debt_bytes) | add'\n";
 
 constexpr const char* kRunHelp =
-    "Collects what garbage there is now, also below the thresholds: every file that is less than\n"
-    "90 % valid is copied, of one queue or of all, at the pace of gc.bytes_per_second. Returns\n"
-    "when that has begun; with --wait, when it is done. Queues that are paused by themselves are "
-    "left\n"
-    "out of a collection of all, and how many there are is told.\n"
-    "\n"
+    "Compacts every segment that is less than 90 % live, regardless of the usual thresholds, at up "
+    "to gc.bytes_per_second. Returns once collection has started, unless --wait is given. Without "
+    "QUEUE, skips individually paused queues and prints their number.\n\n"
     "Examples:\n"
     "  segue gc run orders --wait\n"
     "  segue gc run\n";
 
 constexpr const char* kPauseHelp =
-    "Begins no more copies, of one queue or of all, until `segue gc resume`, or until the node\n"
-    "restarts: for an hour in which the disk is needed for something else. Files without a valid\n"
-    "message are still removed.\n"
-    "\n"
+    "Starts no new compactions until `segue gc resume` or a node restart. Use it to free disk "
+    "bandwidth temporarily. Segments with no live messages are still deleted.\n\n"
     "Examples:\n"
     "  segue gc pause\n"
     "  segue gc pause orders\n";
 
 constexpr const char* kResumeHelp =
-    "Ends a pause, of one queue, or of all and of the nodes.\n"
-    "\n"
+    "Resumes collection for QUEUE. Without QUEUE, resumes all nodes and all queues.\n\n"
     "Examples:\n"
     "  segue gc resume\n"
     "  segue gc resume orders\n";
@@ -66,16 +60,16 @@ class GcCommand final : public SessionCommand {
 
   Status check(const OptionTable& options) override {
     if (!name_.empty() || !options.argument_given("QUEUE")) return Status::ok();
-    // An unset variable of a script, more likely than the wish for all queues.
-    return Status(Code::kInvalidConfig,
-                  "the queue's name is empty; leave QUEUE out for all queues");
+    // An empty name is probably an unset shell variable, so do not treat it as "all queues".
+    return usage_error("the queue's name is empty; omit QUEUE to select all queues");
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
-    options.positional(name_, {"QUEUE", "this queue's only", false, OptionTable::Names::kQueues});
+  void declare_options(OptionTable& options) override {
+    options.positional(name_, {"QUEUE", "the queue's name (default: all queues)", false,
+                               OptionTable::Names::kQueues});
     if (action_ == GarbageAction::kRun) {
-      options.flag(wait_, {"wait", 'w', "", "return when it is done"});
+      options.flag(wait_, {"wait", 'w', "", "wait until collection has finished"});
     }
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
@@ -83,24 +77,26 @@ class GcCommand final : public SessionCommand {
 
   int run_with(Console& console, client::Connection& connection) override {
     auto nodes = connection.admin().collect_garbage(action_, name_);
-    if (!nodes) return report(console, what(), nodes.error());
+    if (!nodes) return report(console, operation(), nodes.error());
     int code = kExitOk;
     if (wait_ && !failed(*nodes)) code = wait(console, connection, *nodes);
     if (code != kExitOk) return code;
     std::optional<QueueGarbage> queue;
     if (!name_.empty()) {
       const auto files = connection.admin().list_segments({.queue = name_, .limit = 1});
-      if (!files) return report(console, what(), files.error());
+      if (!files) return report(console, operation(), files.error());
       queue = QueueGarbage{name_, files->files.paused, files->files.running};
     }
     const QueueGarbage* shown = queue ? &*queue : nullptr;
     console.write(json_ ? garbage_json(*nodes, shown) : garbage_text(*nodes, shown));
-    if (action_ == GarbageAction::kRun && !queue) tell_left_out(console, *nodes);
+    if (action_ == GarbageAction::kRun && !queue) report_paused_queues(console, *nodes);
     return failed(*nodes) ? kExitRefused : kExitOk;
   }
 
  private:
-  std::string what() const { return verb_ + (name_.empty() ? "" : " of queue '" + name_ + "'"); }
+  std::string operation() const {
+    return verb_ + (name_.empty() ? "" : fmt::format(" of queue '{}'", name_));
+  }
   static bool failed(const std::vector<client::GarbageDescription>& nodes) {
     for (const client::GarbageDescription& node : nodes) {
       if (node.error) return true;
@@ -108,17 +104,16 @@ class GcCommand final : public SessionCommand {
     return false;
   }
 
-  static void tell_left_out(Console& console,
-                            const std::vector<client::GarbageDescription>& nodes) {
+  static void report_paused_queues(Console& console,
+                                   const std::vector<client::GarbageDescription>& nodes) {
     std::uint64_t paused = 0;
     for (const client::GarbageDescription& node : nodes) paused += node.paused_queues;
     if (paused == 0) return;
-    console.note("segue: note: left out: " + counted(paused, "queue") +
-                 (paused == 1 ? " that is" : " that are") + " paused by " +
-                 (paused == 1 ? "itself" : "themselves") + "; `segue gc resume` ends all pauses");
+    console.note(fmt::format("segue: note: skipped {}; run `segue gc resume` to resume collection",
+                             counted(paused, "paused queue")));
   }
 
-  // Whether there is nothing left to do; asked again and again.
+  // Refreshes `nodes` and returns true if the requested collection has finished.
   client::Result<bool> is_done(client::Connection& connection,
                                std::vector<client::GarbageDescription>& nodes) const {
     bool done = true;
@@ -127,7 +122,7 @@ class GcCommand final : public SessionCommand {
       if (!files) return files.error();
       done = !files->files.running;
     }
-    // Asked last, so that the numbers are those of the end.
+    // Fetch the statistics last, so that they are final if the collection is done.
     auto now = connection.admin().collect_garbage(GarbageAction::kStatus, name_);
     if (!now) return now.error();
     nodes = std::move(*now);
@@ -145,7 +140,7 @@ class GcCommand final : public SessionCommand {
       const auto done = is_done(connection, nodes);
       if (!done) {
         console.end_progress();
-        return report(console, what(), done.error());
+        return report(console, operation(), done.error());
       }
       if (*done) break;
       std::uint64_t reclaimed = 0;
@@ -174,23 +169,23 @@ CommandEntry entry(const char* path, const char* summary, const char* help, Garb
 }  // namespace
 
 CommandEntry gc_status_command() {
-  return entry("gc status", "show how much garbage is on disk, and what is done about it",
-               kStatusHelp, GarbageAction::kStatus, "look at the collection of garbage");
+  return entry("gc status", "show garbage collection statistics", kStatusHelp,
+               GarbageAction::kStatus, "get the garbage collection status");
 }
 
 CommandEntry gc_run_command() {
   return entry("gc run", "collect garbage now", kRunHelp, GarbageAction::kRun,
-               "collect the garbage");
+               "start garbage collection");
 }
 
 CommandEntry gc_pause_command() {
-  return entry("gc pause", "copy nothing until `segue gc resume`", kPauseHelp,
-               GarbageAction::kPause, "pause the collection of garbage");
+  return entry("gc pause", "pause garbage collection", kPauseHelp, GarbageAction::kPause,
+               "pause garbage collection");
 }
 
 CommandEntry gc_resume_command() {
-  return entry("gc resume", "end a pause", kResumeHelp, GarbageAction::kResume,
-               "resume the collection of garbage");
+  return entry("gc resume", "resume garbage collection", kResumeHelp, GarbageAction::kResume,
+               "resume garbage collection");
 }
 
 }  // namespace segue::cli

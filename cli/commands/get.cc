@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
 #include "cli/messages/message_output.h"
@@ -9,46 +11,46 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kGetDescription =
-    "Takes one message without subscribing, writes its body and a newline, and settles it. Exit\n"
-    "code 3 when the queue has none ready.\n"
-    "\n"
+    "Fetches one message without subscribing, prints its body and a newline, and acknowledges it. "
+    "Exits with 3 if no message is ready.\n\n"
     "Examples:\n"
     "  segue get orders\n"
     "  segue get images --raw > image.png\n"
-    "  segue get orders --requeue --ndjson     # look at the first one, leave it there\n";
+    "  segue get orders --requeue --ndjson    # print the first message and put it back\n";
 
 class GetCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& /*options*/) override {
     if (raw_ && ndjson_) {
-      return Status(Code::kInvalidConfig, "--raw and --ndjson exclude each other");
+      return usage_error("--raw and --ndjson are mutually exclusive");
     }
     if (int{requeue_} + int{reject_} + int{no_ack_} > 1) {
-      return Status(Code::kInvalidConfig, "only one of --no-ack, --requeue and --reject");
+      return usage_error("--no-ack, --requeue and --reject are mutually exclusive");
     }
     return Status::ok();
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(queue_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
-    options.flag(no_ack_,
-                 {"no-ack", 0, "",
-                  "have the cluster settle it when it is sent: it is lost if this command dies"});
-    options.flag(requeue_, {"requeue", 0, "", "put it back to its place"});
-    options.flag(reject_, {"reject", 0, "", "refuse it for good"});
-    options.flag(raw_, {"raw", 0, "", "write the body's bytes and no newline"});
+    options.flag(
+        no_ack_,
+        {"no-ack", 0, "",
+         "acknowledge automatically on delivery; the message is lost if this command crashes"});
+    options.flag(requeue_, {"requeue", 0, "", "return the message to its position in the queue"});
+    options.flag(reject_, {"reject", 0, "", "reject the message without requeuing it"});
+    options.flag(raw_, {"raw", 0, "", "write the body without a trailing newline"});
     options.flag(ndjson_, {"ndjson", 0, "", "write a line of JSON"});
   }
 
   std::string queue() const override { return queue_; }
 
   int run_with(Console& console, client::Connection& connection) override {
-    look_at_queue(connection);
+    check_queue_node(connection);
     const auto got = connection.get(queue_, no_ack_);
     if (!got) return failed(console, connection, got.error());
     if (!got->has_value()) {
-      console.note("segue: queue '" + printable(queue_) + "' has no message ready");
+      console.note(fmt::format("segue: queue '{}' has no message ready", printable(queue_)));
       return kExitNothing;
     }
     const client::Delivery& delivery = **got;
@@ -63,24 +65,24 @@ class GetCommand final : public SessionCommand {
     } else if (reject_) {
       delivery.reject();
     } else if (const client::Status acked = delivery.ack_confirmed().get(); !acked) {
-      return report(console, "settle the message from '" + queue_ + "'", acked.error());
+      return report(console, fmt::format("settle the message from '{}'", queue_), acked.error());
     }
     return kExitOk;
   }
 
  private:
   int failed(Console& console, client::Connection& connection, client::Error error) const {
-    const bool late = error.code == client::ErrorCode::kTimeout;
-    // That nobody answered says little: is the queue's node there?
+    const bool timed_out = error.code == client::ErrorCode::kTimeout;
+    // After a timeout, check whether the queue's node is down to give a more useful error.
     client::Result<client::QueueDescription> status = error;
-    if (late) status = connection.admin().queue_status(queue_);
+    if (timed_out) status = connection.admin().queue_status(queue_);
     if (status && !status->available) {
       error.code = client::ErrorCode::kShardUnavailable;
-      error.text = "shard " + std::to_string(status->shard) + " is unavailable: its node " +
-                   status->node + " does not answer";
+      error.text = fmt::format("shard {} is unavailable: its node {} does not answer",
+                               status->shard, status->node);
     }
-    const int code = report(console, "get from '" + queue_ + "'", error);
-    return late ? static_cast<int>(kExitTimeout) : code;
+    const int code = report(console, fmt::format("get from '{}'", queue_), error);
+    return timed_out ? static_cast<int>(kExitTimeout) : code;
   }
 
   std::string queue_;
@@ -94,7 +96,7 @@ class GetCommand final : public SessionCommand {
 }  // namespace
 
 CommandEntry get_command() {
-  return {"get", "take one message", kGetDescription,
+  return {"get", "fetch one message", kGetDescription,
           [] { return std::make_unique<GetCommand>(); }};
 }
 

@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -17,56 +19,45 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kImportDescription =
-    "Publishes the messages of a stream that `segue export` has written and waits until all are\n"
-    "confirmed: straight to QUEUE, or else to the queue of the name that the stream has, which "
-    "must be\n"
-    "there; or, with --route, to the exchange and with the routing key that each was published "
-    "with.\n"
-    "Properties, headers and bodies are the same as before, but for a delay, which is over; "
-    "without\n"
-    "--route exchange and routing key are those of the new queue. A queue's deduplication window\n"
-    "counts: a message that it remembers is confirmed, and is not there twice.\n"
-    "\n"
-    "A stream that is damaged or cut short is imported up to the damaged block (exit code 74); "
-    "the\n"
-    "message tells the offset and how many messages were imported. Importing again begins anew, "
-    "and\n"
-    "publishes everything once more; --skip N leaves out the first N messages. When the command "
-    "fails\n"
-    "it says which N leads on without a gap.\n"
-    "\n"
-    "Exit codes beside the usual ones: 1 messages were refused, or reached no queue; 64 --skip is\n"
-    "more than the stream has; 74 the stream is damaged, cut short, or none.\n"
-    "\n"
+    "Reads the output of `segue export` from standard input, publishes the messages and waits for "
+    "confirms. The destination queue must exist. Bodies, properties and headers are kept, but "
+    "delays are not applied again. The original exchange and routing key are kept only with "
+    "--route. The queue's deduplication window applies as usual.\n\n"
+    "A corrupt or truncated stream is imported up to the first bad block. Running the command "
+    "again publishes every message again, so after a failure it prints the --skip value that "
+    "resumes without a gap.\n\n"
+    "Exit codes: 1 messages were rejected or unroutable; 64 --skip exceeds the number of messages; "
+    "74 the input is corrupt, truncated or not an export.\n\n"
     "Examples:\n"
     "  segue import < orders.segue\n"
     "  segue import copy < orders.segue\n"
     "  segue import copy --skip 12000 < orders.segue\n";
 
-/// After so many bytes everything is waited for, so that it is known what is there.
-constexpr std::uint64_t kSettleEvery = 16 << 20;
+/// The import waits for all confirms after this many bytes, to advance the resume point.
+constexpr std::uint64_t kConfirmIntervalBytes = 16 << 20;
 
 class ImportCommand final : public SessionCommand {
  public:
   Status check(const OptionTable& options) override {
     if (route_ && options.argument_given("QUEUE")) {
-      return Status(Code::kInvalidConfig, "--route and QUEUE exclude each other");
+      return usage_error("--route and QUEUE are mutually exclusive");
     }
     if (queue_.empty() && options.argument_given("QUEUE")) {
-      return Status(Code::kInvalidConfig,
-                    "the queue's name is empty; leave QUEUE out for the one that the stream names");
+      return usage_error("the queue's name is empty; omit QUEUE to use the exported queue's name");
     }
     return Status::ok();
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
-    options.positional(queue_, {"QUEUE", "the queue to publish to (the one that the stream names)",
-                                false, OptionTable::Names::kQueues});
-    options.flag(route_, {"route", 0, "", "publish as each message was published before"});
-    options.number(skip_, {"skip", 0, "N", "leave out the first N messages"}, 0, UINT64_MAX);
+  void declare_options(OptionTable& options) override {
+    options.positional(
+        queue_, {"QUEUE", "the destination queue (default: the exported queue's name)", false,
+                 OptionTable::Names::kQueues});
+    options.flag(route_,
+                 {"route", 0, "", "publish with each message's original exchange and routing key"});
+    options.number(skip_, {"skip", 0, "N", "skip the first N messages"}, 0, UINT64_MAX);
   }
-  std::string timeout_limits() const override { return "for a router (not for confirms)"; }
+  std::string timeout_help() const override { return "to connect (does not apply to confirms)"; }
   std::string queue() const override { return queue_; }
   client::ConnectionOptions connection_options() const override {
     client::ConnectionOptions options;
@@ -75,7 +66,7 @@ class ImportCommand final : public SessionCommand {
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    auto input = InputFile::open(console, "", "what `segue export` has written");
+    auto input = InputFile::open(console, "", "an export stream");
     if (!input) return fail(console, input.status().message(), kExitInputOutput);
     PublishFeed feed(console, connection);
     int code = read(console, connection, *input, feed);
@@ -83,34 +74,37 @@ class ImportCommand final : public SessionCommand {
     console.end_progress();
     const PublishFeed::Counts counts = feed.counts();
     const bool refused = counts.rejected > 0 || counts.unroutable > 0;
-    if (settled && !refused) safe_ = counts.published;
+    if (settled && !refused) confirmed_prefix_ = counts.published;
     if (refused) {
-      console.note("segue: " + grouped(counts.rejected + counts.unroutable) + " of " +
-                   counted(counts.published, "message") + " were refused, or reached no queue" +
-                   (counts.reason.empty() ? "" : ": " + printable(counts.reason)));
+      console.note(fmt::format("segue: {} of {} were refused, or reached no queue{}",
+                               grouped(counts.rejected + counts.unroutable),
+                               counted(counts.published, "message"),
+                               counts.reason.empty() ? "" : ": " + printable(counts.reason)));
       if (code == kExitOk) code = kExitRefused;
     }
     if (!settled && code == kExitOk) {
       code = console.stop_requested() ? kExitInterrupted : kExitTimeout;
-      console.note("segue: " + counted(counts.open(), "message") + " were not answered");
+      console.note(
+          fmt::format("segue: no confirm received for {}", counted(counts.open(), "message")));
     }
     if (code == kExitOk && skipped_ < skip_) {
       return fail(console,
-                  "--skip " + std::to_string(skip_) +
-                      " leaves out more than the stream has: " + counted(skipped_, "message") +
-                      ". Nothing was imported; is it the right file?",
+                  fmt::format("--skip {} exceeds the {} in the stream; nothing was imported", skip_,
+                              counted(skipped_, "message")),
                   kExitUsage);
     }
     if (code == kExitOk) {
-      console.write("imported " + counted(counts.confirmed, "message") +
-                    (route_ ? std::string() : " into '" + printable(queue_) + "'") + "\n");
+      console.write(
+          fmt::format("imported {}{}\n", counted(counts.confirmed, "message"),
+                      route_ ? std::string() : fmt::format(" into '{}'", printable(queue_))));
       return code;
     }
-    console.note("segue: imported " + counted(safe_, "message") +
-                 (counts.published > safe_ ? ", and perhaps more" : "") +
-                 (skip_ + safe_ == 0
-                      ? std::string()
-                      : "; to go on behind them: --skip " + std::to_string(skip_ + safe_)));
+    console.note(
+        fmt::format("segue: imported {}{}{}", counted(confirmed_prefix_, "message"),
+                    counts.published > confirmed_prefix_ ? ", and perhaps more" : "",
+                    skip_ + confirmed_prefix_ == 0
+                        ? std::string()
+                        : fmt::format("; to resume, use --skip {}", skip_ + confirmed_prefix_)));
     return code;
   }
 
@@ -133,7 +127,7 @@ class ImportCommand final : public SessionCommand {
       int code = kExitOk;
       switch (event->kind) {
         case ExportParser::Kind::kMore:
-          if (ended_) return kExitOk;  // and nothing is behind the end
+          if (ended_) return kExitOk;  // no trailing data followed the end marker
           if (const Status got = input.read(bytes); !got) {
             return fail(console, got.message(), kExitInputOutput);
           }
@@ -148,7 +142,7 @@ class ImportCommand final : public SessionCommand {
           code = publish(console, *event->messages, feed);
           break;
         case ExportParser::Kind::kEnd:
-          // What is behind it must be nothing.
+          // Read once more, so that the parser can reject data after the end marker.
           if (const Status got = input.read(bytes); !got) {
             return fail(console, got.message(), kExitInputOutput);
           }
@@ -165,7 +159,7 @@ class ImportCommand final : public SessionCommand {
     if (queue_.empty()) queue_ = header.queue;
     const auto found = connection.admin().find_queue(queue_);
     if (found) return kExitOk;
-    return report(console, "import into '" + queue_ + "'", found.error());
+    return report(console, fmt::format("import into '{}'", queue_), found.error());
   }
 
   int publish(Console& console, const MessageBatch& messages, PublishFeed& feed) {
@@ -191,16 +185,16 @@ class ImportCommand final : public SessionCommand {
     return settle(feed);
   }
 
-  /// Now and then waits for everything, so that it is known up to where all is there.
+  /// Periodically waits for all confirms and advances the resume point. Returns an exit code.
   int settle(PublishFeed& feed) {
-    if (unsettled_bytes_ < kSettleEvery) return look(feed);
+    if (unsettled_bytes_ < kConfirmIntervalBytes) return check_rejections(feed);
     unsettled_bytes_ = 0;
     if (!feed.wait_for_confirms()) return kExitTimeout;
-    const int code = look(feed);
-    if (code == kExitOk) safe_ = feed.counts().published;
+    const int code = check_rejections(feed);
+    if (code == kExitOk) confirmed_prefix_ = feed.counts().published;
     return code;
   }
-  static int look(const PublishFeed& feed) {
+  static int check_rejections(const PublishFeed& feed) {
     const PublishFeed::Counts counts = feed.counts();
     return counts.rejected > 0 || counts.unroutable > 0 ? kExitRefused : kExitOk;
   }
@@ -208,11 +202,11 @@ class ImportCommand final : public SessionCommand {
   std::vector<client::PreparedHeader> prepare(const MessageBatch& messages) const {
     std::vector<client::PreparedHeader> headers;
     for (const std::string_view bytes : messages.distinct_headers()) {
-      v1::MessageHeader wire;  // the parser has seen that it can be read
+      v1::MessageHeader wire;  // already validated by the parser
       (void)wire.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
       client::MessageHeader header = client::from_wire(wire);
       header.mandatory = false;
-      // They have waited: a stream has none whose time had not come.
+      // Exported messages were already due, so do not delay them again.
       header.properties.delay = {};
       header.properties.deliver_at.reset();
       if (!route_) {
@@ -229,14 +223,15 @@ class ImportCommand final : public SessionCommand {
   std::uint64_t skip_ = 0;
   std::uint64_t skipped_ = 0;
   std::uint64_t unsettled_bytes_ = 0;
-  std::uint64_t safe_ = 0;  // of what was published: all is there
+  std::uint64_t confirmed_prefix_ =
+      0;  // length of the fully confirmed prefix of published messages
   bool ended_ = false;
 };
 
 }  // namespace
 
 CommandEntry import_command() {
-  return {"import", "publish what `segue export` has written", kImportDescription,
+  return {"import", "publish messages written by `segue export`", kImportDescription,
           [] { return std::make_unique<ImportCommand>(); }};
 }
 

@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -15,40 +17,20 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kMoveDescription =
-    "Moves the messages that are in a queue now, or those of them that --filter chooses: to a "
-    "queue,\n"
-    "to an exchange, or, as is meant for dead letters, back to the queue in which they died (as "
-    "their\n"
-    "headers x-last-death-queue and x-death say; with --back-to first, x-first-death-queue).\n"
-    "\n"
-    "No message is lost, whatever ends in between: each is published, and leaves its queue only "
-    "when\n"
-    "the publish was confirmed. A message can be moved twice, when this command, its router or a "
-    "node\n"
-    "dies between the two; a finished command says how many that can be. A message that no queue "
-    "takes,\n"
-    "or that is refused, stays, and is reported. So do those that the filter leaves: they are "
-    "taken too,\n"
-    "and put back to their places in the end without counting as delivered, but flagged "
-    "redelivered.\n"
-    "(If the command is killed they come back, and that counts.) Messages that consumers hold are "
-    "left.\n"
-    "Ctrl-C stops taking more, and finishes what is on its way.\n"
-    "\n"
-    "With --copy the queue stays as it is; what consumers hold is copied, too.\n"
-    "\n"
-    "A message keeps its properties, but for its delay, which is over, and x-deduplication-id,\n"
-    "since it is no repeat. One that goes back loses x-death, x-first-death-* and x-last-death-*:\n"
-    "with them its next death could count as a cycle, and drop it (--keep-headers leaves them).\n"
-    "It comes through the default exchange now; x-original-exchange and x-original-routing-key\n"
-    "tell how it came at first. Elsewhere they stay,\n"
-    "unless --strip-headers. To an exchange it goes with the key with which it\n"
-    "was published at first, as far as x-death tells; an exchange may lead it to several queues.\n"
-    "\n"
-    "Exit codes beside the usual ones: 1 also when a message stayed that should have gone; 3 when "
-    "there\n"
-    "was nothing to move.\n"
-    "\n"
+    "Moves the messages currently in SOURCE to a queue or an exchange. By default, redrives dead "
+    "letters to the queue that dead-lettered them, as recorded in their x-death headers.\n\n"
+    "A message is removed from SOURCE only after its publish is confirmed, so none is lost. If "
+    "this command, the router or a node crashes in between, a message can be duplicated; a "
+    "completed run reports how many may be affected. Ctrl-C finishes the messages in flight.\n\n"
+    "Unroutable, rejected and filtered-out messages return to their positions with the redelivered "
+    "flag set. Their delivery count increases only if this command is killed. Messages held by "
+    "other consumers are not moved, but --copy includes them.\n\n"
+    "Messages keep their properties, except for the delay and x-deduplication-id. A redrive uses "
+    "the default exchange and records the original route in x-original-exchange and "
+    "x-original-routing-key. It also removes x-death, x-first-death-* and x-last-death-*, which "
+    "could otherwise trigger dead-letter cycle detection. With --to-queue or --to-exchange these "
+    "headers are kept unless --strip-headers is given.\n\n"
+    "Exits with 1 if a matching message could not be moved, and with 3 if no message matched.\n\n"
     "Examples:\n"
     "  segue move orders-dlq\n"
     "  segue move orders-dlq --filter reason=rejected --max 100 --rate 20 --dry-run\n"
@@ -64,7 +46,7 @@ class MoveCommand final : public SessionCommand {
     RedrivePlan& plan = options_.plan;
     if (plan.to_queue && plan.to_exchange) return exclude("--to-queue", "--to-exchange");
     if (plan.routing_key && !plan.to_exchange) {
-      return Status(Code::kInvalidConfig, "--routing-key goes with --to-exchange");
+      return usage_error("--routing-key requires --to-exchange");
     }
     const bool elsewhere = plan.to_queue || plan.to_exchange;
     if (elsewhere && options.given("back-to")) {
@@ -72,8 +54,8 @@ class MoveCommand final : public SessionCommand {
     }
     if (keep_ && strip_) return exclude("--keep-headers", "--strip-headers");
     if (plan.to_queue == options_.source) {
-      return Status(Code::kInvalidConfig,
-                    "the messages are in '" + printable(options_.source) + "' already");
+      return usage_error(
+          fmt::format("'{}' is both the source and the destination", printable(options_.source)));
     }
     plan.keep_headers = keep_ || (elsewhere && !strip_);
     plan.back_to_first = back_to_ == "first";
@@ -81,32 +63,36 @@ class MoveCommand final : public SessionCommand {
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     RedrivePlan& plan = options_.plan;
     options.positional(options_.source,
                        {"SOURCE", "the queue's name", true, OptionTable::Names::kQueues});
-    options.text(plan.to_queue, {"to-queue", 'q', "NAME", "to this queue"});
+    options.text(plan.to_queue, {"to-queue", 'q', "NAME", "move to this queue"});
     options.offer("to-queue", OptionTable::Names::kQueues);
-    options.text(plan.to_exchange, {"to-exchange", 'e', "NAME", "to this exchange"});
+    options.text(plan.to_exchange, {"to-exchange", 'e', "NAME", "publish to this exchange"});
     options.offer("to-exchange", OptionTable::Names::kExchanges);
-    options.text(plan.routing_key, {"routing-key", 'k', "KEY",
-                                    "with --to-exchange: the key to publish with (the message's)"});
-    options.choice(back_to_,
-                   {"back-to", 0, "WHICH", "the queue of its last death, or of its first (last)"},
-                   {"last", "first"});
-    options.list(filters_, {"filter", 'f', "EXPR", "only messages like this; may be given again"});
-    options.number(options_.max, {"max", 'n', "N", "N messages at most"}, 1, UINT64_MAX);
-    options.custom({"rate", 0, "N", "N messages in a second at most, e.g. 50 or 50/s"},
+    options.text(plan.routing_key,
+                 {"routing-key", 'k', "KEY",
+                  "the routing key for --to-exchange (default: the message's original key)"});
+    options.choice(
+        back_to_,
+        {"back-to", 0, "WHICH",
+         "redrive to the first or last queue that dead-lettered the message (default: last)"},
+        {"last", "first"});
+    options.list(filters_, {"filter", 'f', "EXPR", "select only matching messages (repeatable)"});
+    options.number(options_.max, {"max", 'n', "N", "move at most N messages"}, 1, UINT64_MAX);
+    options.custom({"rate", 0, "N", "maximum messages per second, e.g. 50 or 50/s"},
                    [this](std::string_view value) {
                      if (value.ends_with("/s")) value.remove_suffix(2);
                      auto rate = parse_number(value, 1, 1'000'000'000);
                      if (rate) options_.rate = *rate;
                      return rate ? Status::ok() : rate.status();
                    });
-    options.flag(options_.copy, {"copy", 0, "", "leave the queue as it is"});
-    options.flag(options_.dry_run, {"dry-run", 0, "", "only say what would go where"});
-    options.flag(keep_, {"keep-headers", 0, "", "leave the headers that tell of deaths"});
-    options.flag(strip_, {"strip-headers", 0, "", "take them off, wherever it goes"});
+    options.flag(options_.copy, {"copy", 0, "", "copy the messages and leave SOURCE unchanged"});
+    options.flag(options_.dry_run,
+                 {"dry-run", 0, "", "print the counts per destination without moving anything"});
+    options.flag(keep_, {"keep-headers", 0, "", "keep the dead-letter headers"});
+    options.flag(strip_, {"strip-headers", 0, "", "remove the dead-letter headers"});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
   std::string queue() const override { return options_.source; }
@@ -117,8 +103,8 @@ class MoveCommand final : public SessionCommand {
     options.full_timeout = std::chrono::milliseconds(200);
     return options;
   }
-  std::string timeout_limits() const override {
-    return "for a router, and for each of its answers (not for confirms: Ctrl-C)";
+  std::string timeout_help() const override {
+    return "to connect and for each reply (does not apply to confirms)";
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -126,13 +112,13 @@ class MoveCommand final : public SessionCommand {
     const client::Status status = mover.run();
     console.end_progress();
     const MessageMover::Counts& counts = mover.counts();
-    if (!status && counts.looked_at == 0) return failed(console, status.error());
+    if (!status && counts.scanned == 0) return failed(console, status.error());
     if (!console.write(json_ ? json_of(counts) : text_of(counts))) return output_failed(console);
     if (!console.flush()) return output_failed(console);
-    tell(console, counts);
+    print_warnings(console, counts);
     if (mover.delayed() > 0) {
-      console.note("segue: not looked at: " + counted(mover.delayed(), "delayed message") +
-                   ", whose time had not come (`segue browse --delayed` shows them)");
+      console.note(fmt::format("segue: skipped {} not yet due; see `segue browse --delayed`",
+                               counted(mover.delayed(), "delayed message")));
     }
     if (!status) return failed(console, status.error());
     if (!counts.all_moved()) return kExitRefused;
@@ -142,7 +128,7 @@ class MoveCommand final : public SessionCommand {
 
  private:
   static Status exclude(const std::string& one, const std::string& other) {
-    return Status(Code::kInvalidConfig, one + " and " + other + " exclude each other");
+    return usage_error(fmt::format("{} and {} are mutually exclusive", one, other));
   }
 
   const char* verb() const { return options_.copy ? "copy" : "move"; }
@@ -152,15 +138,15 @@ class MoveCommand final : public SessionCommand {
   }
 
   int failed(Console& console, const client::Error& error) const {
-    return report(console, std::string(verb()) + " messages of '" + options_.source + "'", error);
+    return report(console, fmt::format("{} messages of '{}'", verb(), options_.source), error);
   }
 
   std::string text_of(const MessageMover::Counts& counts) const {
-    std::string text = std::string(done()) + " " + counted(counts.moved, "message") + " of '" +
-                       printable(options_.source) + "'";
+    std::string text = fmt::format("{} {} of '{}'", done(), counted(counts.moved, "message"),
+                                   printable(options_.source));
     const char* before = ": ";
     for (const auto& [destination, count] : counts.destinations) {
-      text += before + grouped(count) + " to " + destination;
+      text += fmt::format("{}{} to {}", before, grouped(count), destination);
       before = ", ";
     }
     return text + "\n";
@@ -170,7 +156,7 @@ class MoveCommand final : public SessionCommand {
     JsonWriter json;
     json.begin_object().field("queue", options_.source);
     json.field("copy", options_.copy).field("dry_run", options_.dry_run);
-    json.field("looked_at", counts.looked_at).field("moved", counts.moved);
+    json.field("looked_at", counts.scanned).field("moved", counts.moved);
     json.field("unroutable", counts.unroutable).field("refused", counts.refused);
     json.field("without_origin", counts.without_origin);
     json.field("unsure", counts.unsure).field("repeated", counts.repeated);
@@ -181,18 +167,20 @@ class MoveCommand final : public SessionCommand {
     return json.take() + "\n";
   }
 
-  void tell(Console& console, const MessageMover::Counts& counts) const {
-    const auto say = [&](std::uint64_t count, const std::string& what) {
-      if (count > 0) console.note("segue: " + counted(count, "message") + " " + what);
+  void print_warnings(Console& console, const MessageMover::Counts& counts) const {
+    const auto warn = [&](std::uint64_t count, const std::string& what) {
+      if (count > 0) console.note(fmt::format("segue: {} {}", counted(count, "message"), what));
     };
-    say(counts.without_origin,
-        "stayed: they do not say in which queue they died (give --to-queue or --to-exchange)");
-    say(counts.unroutable, "stayed: no queue takes them at their destination");
-    say(counts.refused, "stayed: refused, the first because of " + printable(counts.reason));
-    say(counts.unreadable, "cannot be read, as they are damaged on the node's disk");
-    say(counts.unsure,
-        "may be in the queue still, although they were moved: the connection broke in between");
-    say(counts.repeated, "may have been moved twice: the connection broke in between");
+    warn(counts.without_origin,
+         "not moved: no dead-letter header names the original queue; use --to-queue or "
+         "--to-exchange");
+    warn(counts.unroutable, "not moved: unroutable at the destination");
+    warn(counts.refused, fmt::format("not moved: rejected by the destination; first reason: {}",
+                                     printable(counts.reason)));
+    warn(counts.unreadable, "skipped: corrupt on the node's disk");
+    warn(counts.unsure,
+         "moved but possibly still in the source queue, because the connection was lost");
+    warn(counts.repeated, "may have been moved twice, because the connection was lost");
   }
 
   MessageMover::Options options_;
@@ -206,8 +194,8 @@ class MoveCommand final : public SessionCommand {
 }  // namespace
 
 CommandEntry move_command() {
-  return {"move", "move or copy messages: dead letters back, or a queue's elsewhere",
-          std::string(kMoveDescription) + "\n" + kFilterHelp,
+  return {"move", "move or copy messages, or redrive dead letters",
+          fmt::format("{}\n{}", kMoveDescription, kFilterHelp),
           [] { return std::make_unique<MoveCommand>(); }};
 }
 

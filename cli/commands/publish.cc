@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <cstdint>
 
 #include "cli/commands/commands.h"
@@ -16,29 +18,21 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kPublishDescription =
-    "What is published: --body, or one message for each line (--lines, --ndjson), or else the "
-    "whole\n"
-    "of FILE or the standard input as one message. Where to: --queue, or --exchange with\n"
-    "--routing-key.\n"
-    "\n"
-    "The command always waits until the cluster has confirmed or refused every message, and fails\n"
-    "when one was refused. --confirm prints the counts, and also fails when a message reached no\n"
-    "queue. What it waits for is told on standard error; a message whose node is down is refused\n"
-    "after timeouts.shard_unavailable_timeout (30s unless configured), and the command gives up\n"
-    "(exit code 75) when nothing at all was answered for a minute.\n"
-    "\n"
-    "--lines takes any bytes: lines end at a newline and nothing else. The newline is not part of\n"
-    "the message; `segue consume` writes it again. A last line without one is marked with the\n"
-    "header x-segue-no-newline, so that a file comes back byte for byte.\n"
-    "\n"
-    "--ndjson takes one JSON object on each line, as `segue consume --ndjson` writes them:\n"
+    "Publishes --body, one message per input line (--lines or --ndjson), or by default the whole "
+    "input as one message. Select the destination with --queue, or with --exchange and "
+    "--routing-key.\n\n"
+    "The command always waits for confirms and fails if a message is rejected. Long waits are "
+    "explained on standard error. If a queue's node is down, its messages are rejected after "
+    "timeouts.shard_unavailable_timeout (30s by default). Exits with 75 after a minute without any "
+    "confirm or rejection.\n\n"
+    "--lines splits the input at newlines and preserves all other bytes. A final line without a "
+    "newline gets the header x-segue-no-newline, so `segue consume` reproduces the file "
+    "exactly.\n\n"
+    "--ndjson reads one JSON object per line, in the format of `segue consume --ndjson`:\n"
     "  {\"body\": \"text\", \"routing_key\": \"a.b\", \"properties\": {\"headers\": {\"n\": 1}}}\n"
-    "with body_base64 instead of body for other bytes. --queue, --exchange and --routing-key go "
-    "before\n"
-    "what the line says. At a line that is none of those the command ends (exit code 64): what "
-    "stands\n"
-    "before it is published, nothing from it on.\n"
-    "\n"
+    "Use body_base64 for binary bodies. --queue, --exchange and --routing-key override the JSON "
+    "fields. The command stops at the first invalid line with exit code 64; earlier lines are "
+    "published.\n\n"
     "Examples:\n"
     "  segue publish --queue orders --body 'hello'\n"
     "  segue publish --queue lines --lines < /var/lib/dpkg/status\n"
@@ -53,17 +47,16 @@ class PublishCommand final : public SessionCommand {
     if (options.given("expiration")) header_.properties.expiration = expiration_;
     const int sources = (body_ ? 1 : 0) + (lines_ ? 1 : 0) + (ndjson_ ? 1 : 0);
     if (sources > 1) {
-      return Status(Code::kInvalidConfig, "only one of --body, --lines and --ndjson can be given");
+      return usage_error("only one of --body, --lines and --ndjson can be given");
     }
     if (body_ && !file_.empty()) {
-      return Status(Code::kInvalidConfig, "--body and FILE exclude each other");
+      return usage_error("--body and FILE are mutually exclusive");
     }
     if (queue_ && (options.given("exchange") || options.given("routing-key"))) {
-      return Status(Code::kInvalidConfig,
-                    "--queue excludes --exchange and --routing-key: it names the queue itself");
+      return usage_error("--queue cannot be combined with --exchange or --routing-key");
     }
     if (!queue_ && !options.given("exchange") && !options.given("routing-key") && !ndjson_) {
-      return Status(Code::kInvalidConfig, "say where to: --queue Q, or --exchange E");
+      return usage_error("no destination; specify --queue or --exchange");
     }
     if (queue_) header_.routing_key = *queue_;
     if (queue_ || options.given("exchange")) exchange_override_ = header_.exchange;
@@ -72,50 +65,51 @@ class PublishCommand final : public SessionCommand {
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
-    options.positional(file_, {"FILE", "what to publish; - or none: the standard input", false});
-    options.text(queue_, {"queue", 'q', "NAME", "straight to this queue, without bindings"});
+  void declare_options(OptionTable& options) override {
+    options.positional(file_, {"FILE", "the input file (default or -: standard input)", false});
+    options.text(queue_, {"queue", 'q', "NAME", "publish directly to this queue"});
     options.offer("queue", OptionTable::Names::kQueues);
-    options.text(header_.exchange, {"exchange", 'e', "NAME", "to this exchange (the default one)"});
+    options.text(header_.exchange, {"exchange", 'e', "NAME",
+                                    "publish to this exchange instead of the default exchange"});
     options.offer("exchange", OptionTable::Names::kExchanges);
-    options.text(header_.routing_key, {"routing-key", 'k', "KEY", "with this key (empty)"});
+    options.text(header_.routing_key,
+                 {"routing-key", 'k', "KEY", "the routing key (default: empty)"});
     options.text(body_, {"body", 'b', "TEXT", "publish this text"});
-    options.flag(lines_, {"lines", 'l', "", "a message for each line"});
-    options.flag(ndjson_, {"ndjson", 0, "", "a message for each line of JSON"});
-    options.flag(confirm_, {"confirm", 'c', "",
-                            "print how many were confirmed; fail if one reached no queue"});
-    options.flag(header_.mandatory, {"mandatory", 0, "",
-                                     "have messages returned that no queue "
-                                     "takes; counts as failure"});
+    options.flag(lines_, {"lines", 'l', "", "publish each line as a message"});
+    options.flag(ndjson_, {"ndjson", 0, "", "read one JSON message per line"});
+    options.flag(confirm_,
+                 {"confirm", 'c', "", "print confirm counts, and fail if a message is unroutable"});
+    options.flag(header_.mandatory,
+                 {"mandatory", 0, "",
+                  "set the mandatory flag, and fail if a message is returned as unroutable"});
     options.custom(
         {"header", 0, "NAME=VALUE",
-         "a header; VALUE is a whole number, true, false, or else text (in double "
-         "quotes always); may be given again"},
+         "a header (repeatable); VALUE is an integer, true, false or a string; double quotes force "
+         "a string"},
         [this](std::string_view value) { return add_header(header_.properties.headers, value); });
     options.repeatable("header");
-    options.text(header_.properties.content_type, {"content-type", 0, "TYPE", "e.g. text/plain"});
-    options.number(priority_, {"priority", 0, "N", "for queues with priorities (0)"}, 0, 255);
-    options.duration(expiration_, {"expiration", 0, "TIME",
-                                   "delivered within this time or not at all, e.g. 500ms, 30s, 2h; "
-                                   "a plain number is seconds (never)"});
+    options.text(header_.properties.content_type,
+                 {"content-type", 0, "TYPE", "the MIME type, e.g. text/plain"});
+    options.number(priority_, {"priority", 0, "N", "the message priority, 0 to 255 (default: 0)"},
+                   0, 255);
+    options.duration(expiration_,
+                     {"expiration", 0, "TIME",
+                      "the message's time to live, e.g. 30s or 2h (default: unlimited)"});
     options.duration(header_.properties.delay,
-                     {"delay", 0, "TIME",
-                      "not delivered before so long after it arrived, e.g. 30s, 2h, 1d; a plain "
-                      "number is seconds (none)"});
+                     {"delay", 0, "TIME", "delay delivery by this long, e.g. 30s, 2h or 1d"});
     options.custom({"deliver-at", 0, "TIME",
-                    "not delivered before this time: 2030-01-31T08:00:00Z, or milliseconds since "
-                    "1970 (UTC)"},
+                    "delay delivery until this time: 2030-01-31T08:00:00Z or Unix milliseconds"},
                    [this](std::string_view value) { return set_deliver_at(value); });
     options.text(header_.properties.message_id,
-                 {"message-id", 0, "ID", "a name for the message; the cluster does not go by it"});
-    options.text(header_.properties.group_id,
-                 {"group-id", 0, "ID", "for queues with message groups"});
-    options.text(header_.properties.correlation_id, {"correlation-id", 0, "ID", "for replies"});
+                 {"message-id", 0, "ID", "an application-defined id, which the broker ignores"});
+    options.text(header_.properties.group_id, {"group-id", 0, "ID", "the message group"});
+    options.text(header_.properties.correlation_id,
+                 {"correlation-id", 0, "ID", "an id that matches a reply to its request"});
     options.text(header_.properties.reply_to,
                  {"reply-to", 0, "QUEUE", "the queue that replies go to"});
     options.offer("reply-to", OptionTable::Names::kQueues);
-    options.number(window_, {"window", 'w', "N", "unconfirmed messages at most (10000)"}, 1,
-                   1'000'000);
+    options.number(window_, {"window", 'w', "N", "maximum unconfirmed messages (default: 10000)"},
+                   1, 1'000'000);
   }
 
   client::ConnectionOptions connection_options() const override {
@@ -125,9 +119,7 @@ class PublishCommand final : public SessionCommand {
     return options;
   }
 
-  std::string timeout_limits() const override {
-    return "for a router (not for confirms, see below)";
-  }
+  std::string timeout_help() const override { return "to connect (does not apply to confirms)"; }
   std::string queue() const override { return queue_.value_or(""); }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -137,8 +129,8 @@ class PublishCommand final : public SessionCommand {
     const bool settled = feed.wait_for_confirms();
     console.end_progress();
     const PublishFeed::Counts counts = feed.counts();
-    if (!settled) code = tell_unsettled(console, counts);
-    return tell_counts(console, counts, code);
+    if (!settled) code = report_unconfirmed(console, counts);
+    return report_counts(console, counts, code);
   }
 
  private:
@@ -169,9 +161,9 @@ class PublishCommand final : public SessionCommand {
     if (const auto server = connection.server()) {
       limit = static_cast<std::size_t>(server->max_message_bytes);
     }
-    // A line of JSON says a body of N bytes in at most 6 N of its own, and something more.
+    // JSON escaping expands a body up to sixfold. The extra MiB is for the other fields.
     if (ndjson_) limit = limit * 6 + (std::size_t{1} << 20);
-    if (!lines_ && !ndjson_) return publish_whole(console, feed, *input, limit);
+    if (!lines_ && !ndjson_) return publish_entire_input(console, feed, *input, limit);
     LineSplitter lines(limit);
     const client::PreparedHeader header(header_);
     std::string block;
@@ -186,9 +178,9 @@ class PublishCommand final : public SessionCommand {
         if (code != kExitOk) return code;
       }
       if (const auto number = lines.too_long()) {
-        console.note("segue: " + input_name() + ":" + std::to_string(*number) +
-                     ": the line is longer than " + human_bytes(limit) +
-                     ", the cluster's limit for a message");
+        console.note(fmt::format(
+            "segue: {}:{}: the line is longer than {}, the cluster's limit for a message",
+            input_name(), *number, human_bytes(limit)));
         return kExitRefused;
       }
       const std::size_t total = input->total_bytes();
@@ -204,10 +196,10 @@ class PublishCommand final : public SessionCommand {
       if (line.text.find_first_not_of(" \t\r") == std::string_view::npos) return kExitOk;
       Result<client::Message> message = parse_message(line.text, header_);
       if (!message) {
-        console.note("segue: " + input_name() + ":" + std::to_string(number) + ": " +
-                     printable(message.status().message()));
-        console.note("  published: " + counted(feed.counts().published, "message") +
-                     " before this line; nothing from it on");
+        console.note(fmt::format("segue: {}:{}: {}", input_name(), number,
+                                 printable(message.status().message())));
+        console.note(fmt::format("  published {} before this line, then stopped",
+                                 counted(feed.counts().published, "message")));
         return kExitUsage;
       }
       if (exchange_override_) message->header.exchange = *exchange_override_;
@@ -227,7 +219,8 @@ class PublishCommand final : public SessionCommand {
     return file_.empty() || file_ == "-" ? "standard input" : printable(file_);
   }
 
-  int publish_whole(Console& console, PublishFeed& feed, InputFile& input, std::size_t limit) {
+  int publish_entire_input(Console& console, PublishFeed& feed, InputFile& input,
+                           std::size_t limit) {
     std::string body;
     std::string block;
     do {
@@ -236,8 +229,9 @@ class PublishCommand final : public SessionCommand {
       if (console.stop_requested()) return kExitInterrupted;
       body += block;
       if (body.size() > limit) {
-        console.note("segue: the input is larger than " + human_bytes(limit) +
-                     ", the cluster's limit for a message");
+        console.note(
+            fmt::format("segue: the input is larger than {}, the cluster's limit for a message",
+                        human_bytes(limit)));
         return kExitRefused;
       }
     } while (!block.empty());
@@ -249,35 +243,37 @@ class PublishCommand final : public SessionCommand {
     return kExitInputOutput;
   }
 
-  static int tell_unsettled(Console& console, const PublishFeed::Counts& counts) {
-    console.note("segue: " + grouped(counts.open()) + " of " +
-                 counted(counts.published, "message") + (counts.open() == 1 ? " was" : " were") +
-                 " not confirmed; they may or may not be in their queues");
+  static int report_unconfirmed(Console& console, const PublishFeed::Counts& counts) {
+    console.note(
+        fmt::format("segue: {} of {}{} not confirmed; they may or may not be in their queues",
+                    grouped(counts.open()), counted(counts.published, "message"),
+                    counts.open() == 1 ? " was" : " were"));
     return console.stop_requested() ? kExitInterrupted : kExitTimeout;
   }
 
-  int tell_counts(Console& console, const PublishFeed::Counts& counts, int code) const {
+  int report_counts(Console& console, const PublishFeed::Counts& counts, int code) const {
     if (counts.rejected > 0) {
-      std::string line = "segue: " + grouped(counts.rejected) + " of " +
-                         counted(counts.published, "message") +
-                         (counts.rejected == 1 ? " was" : " were") +
-                         " refused, the first: " + printable(counts.reason);
-      if (!counts.queues.empty()) line += " (queue " + printable(counts.queues) + ")";
+      std::string line =
+          fmt::format("segue: {} of {}{} refused; first reason: {}", grouped(counts.rejected),
+                      counted(counts.published, "message"), counts.rejected == 1 ? " was" : " were",
+                      printable(counts.reason));
+      if (!counts.queues.empty()) line += fmt::format(" (queue {})", printable(counts.queues));
       console.note(line);
       if (code == kExitOk) code = kExitRefused;
     }
     if (counts.unroutable > 0) {
       const bool failure = queue_.has_value() || confirm_ || header_.mandatory;
-      console.note(std::string(failure ? "segue: " : "segue: note: ") + grouped(counts.unroutable) +
-                   " of " + counted(counts.published, "message") + " reached no queue");
+      console.note(fmt::format("{}{} of {} reached no queue", failure ? "segue: " : "segue: note: ",
+                               grouped(counts.unroutable), counted(counts.published, "message")));
       if (queue_)
-        console.note("  is there a queue '" + printable(*queue_) + "'? `segue queue list`");
+        console.note(fmt::format("  check with `segue queue list` that queue '{}' exists",
+                                 printable(*queue_)));
       if (failure && code == kExitOk) code = kExitRefused;
     }
     if (confirm_) {
-      console.write(grouped(counts.published) + " published, " + grouped(counts.confirmed) +
-                    " confirmed, " + grouped(counts.rejected) + " refused, " +
-                    grouped(counts.unroutable) + " unroutable\n");
+      console.write(fmt::format("{} published, {} confirmed, {} refused, {} unroutable\n",
+                                grouped(counts.published), grouped(counts.confirmed),
+                                grouped(counts.rejected), grouped(counts.unroutable)));
     }
     return code;
   }
@@ -286,7 +282,7 @@ class PublishCommand final : public SessionCommand {
   std::optional<std::string> queue_;
   std::optional<std::string> body_;
   client::MessageHeader header_;
-  std::optional<std::string> exchange_override_;  // of what a line of JSON says
+  std::optional<std::string> exchange_override_;  // overrides the field in NDJSON input
   std::optional<std::string> key_override_;
   bool lines_ = false;
   bool ndjson_ = false;

@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <chrono>
 #include <set>
 #include <utility>
@@ -15,23 +17,19 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kDeclareHelp =
-    "Declaring a queue that exists with the same attributes changes nothing and succeeds; with\n"
-    "other attributes it fails and says which differ. With --update, arguments that can be "
-    "changed\n"
-    "become those given here, and those left out are taken away; messages and consumers stay.\n"
-    "\n"
+    "Declaring an existing queue succeeds if the settings match. Otherwise it fails and lists the "
+    "differences. --update replaces all updatable arguments and removes any that you omit; "
+    "messages and consumers are kept. The arguments are documented in "
+    "docs/reference/semantics/.\n\n"
     "Examples:\n"
     "  segue queue declare orders\n"
     "  segue queue declare scratch --transient --auto-delete\n"
-    "  segue queue declare metrics --durability 50     # confirmed when written, synced each 50 "
-    "ms\n"
+    "  segue queue declare metrics --durability 50ms\n"
     "  segue queue declare orders -a x-dead-letter-exchange=dead -a x-delivery-limit=5\n"
-    "  segue queue declare quotes -a x-message-ttl=60000   # each message for a minute at most\n"
-    "  segue queue declare jobs -a x-max-priority=5    # what arguments there are: "
-    "docs/semantics.md\n"
-    "  segue queue declare orders --update -a x-consumer-timeout=60000   # change it in place\n"
-    "  segue queue declare                             # the server makes a name, and it is "
-    "printed\n";
+    "  segue queue declare quotes -a x-message-ttl=60000    # expire messages after a minute\n"
+    "  segue queue declare jobs -a x-max-priority=5\n"
+    "  segue queue declare orders --update -a x-consumer-timeout=60000\n"
+    "  segue queue declare                                  # prints a generated name\n";
 
 void write_queue(JsonWriter& json, const client::QueueDescription& queue) {
   json.begin_object().field("name", queue.name).field("id", queue.id);
@@ -74,19 +72,19 @@ std::string kind_of(const client::QueueDescription& queue) {
   return kind;
 }
 
-/// "x-message-ttl 60000 (policy short)", one for each, with `between` in between.
-std::string in_force(const client::QueueDescription& queue, const char* between) {
+/// Formats each effective setting like "x-message-ttl 60000 (policy short)".
+std::string effective_settings(const client::QueueDescription& queue, const char* separator) {
   std::string text;
   for (const client::EffectiveSetting& setting : queue.effective) {
     JsonWriter value;
     write_value(value, setting.value);
-    text += (text.empty() ? "" : between) + setting.name + " " + value.take() + " (" +
-            setting.origin + ")";
+    text += fmt::format("{}{} {} ({})", text.empty() ? "" : separator, setting.name, value.take(),
+                        setting.origin);
   }
   return text;
 }
 
-/// The policies of which something is in force.
+/// Returns the names of the policies that supply at least one effective setting.
 std::string policies_of(const client::QueueDescription& queue) {
   constexpr std::string_view kPolicy = "policy ";
   std::set<std::string> names;
@@ -102,37 +100,38 @@ class QueueDeclare final : public SessionCommand {
  public:
   Status check(const OptionTable& options) override {
     if (!name_.empty() || !options.argument_given("NAME")) return Status::ok();
-    // An unset variable of a script, more likely than the wish for a name of the server's.
-    return Status(Code::kInvalidConfig,
-                  "the queue's name is empty; leave NAME out, and the server makes a name");
+    // An empty name is probably an unset shell variable, so do not generate a name for it.
+    return usage_error("the queue's name is empty; omit NAME to have the server generate one");
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
-    options.positional(name_, {"NAME", "the queue's name; without one the server makes it", false});
-    options.flag(transient_, {"transient", 0, "", "in memory only; gone when its node restarts"});
-    options.flag(exclusive_, {"exclusive", 0, "",
-                              "for this session only, so deleted when this command ends: of use "
-                              "for trying out"});
-    options.flag(auto_delete_, {"auto-delete", 0, "", "delete it when its last consumer goes"});
-    options.custom({"durability", 0, kDurabilityValue,
-                    "confirm after the sync, or after the write with a sync each MS (1 to 60000) "
-                    "milliseconds (the cluster's)"},
-                   [this](std::string_view value) {
-                     Result<client::Value> parsed = parse_durability(value);
-                     if (parsed) settings_.arguments["x-durability"] = std::move(*parsed);
-                     return parsed.status();
-                   });
+  void declare_options(OptionTable& options) override {
+    options.positional(name_,
+                       {"NAME", "the queue's name (default: generated by the server)", false});
+    options.flag(transient_,
+                 {"transient", 0, "", "keep the queue in memory; a node restart loses it"});
+    options.flag(exclusive_,
+                 {"exclusive", 0, "",
+                  "tie the queue to this connection, so it is deleted when the command exits"});
+    options.flag(auto_delete_,
+                 {"auto-delete", 0, "", "delete the queue when its last consumer unsubscribes"});
+    options.custom(
+        {"durability", 0, kDurabilityValue,
+         "sync confirms after fsync; an interval from 1ms to 60s confirms after the write and "
+         "syncs periodically; a plain number means milliseconds (default: the cluster setting)"},
+        [this](std::string_view value) {
+          Result<client::Value> parsed = parse_durability(value);
+          if (parsed) settings_.arguments["x-durability"] = std::move(*parsed);
+          return parsed.status();
+        });
     options.custom(
         {"argument", 'a', "NAME=VALUE",
-         "another argument; VALUE is a whole number, true, false, or else text (in double quotes "
-         "always); may be given "
-         "again"},
+         "a queue argument (repeatable); VALUE is an integer, true, false or a string; double "
+         "quotes force a string"},
         [this](std::string_view value) { return add_assignment(settings_.arguments, value); });
     options.repeatable("argument");
-    options.flag(update_, {"update", 0, "",
-                           "change the arguments of a queue that exists to these, without losing "
-                           "anything (those that can be changed; see below)"});
+    options.flag(update_,
+                 {"update", 0, "", "replace the updatable arguments of an existing queue"});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
 
@@ -142,7 +141,7 @@ class QueueDeclare final : public SessionCommand {
     settings_.exclusive = exclusive_;
     settings_.auto_delete = auto_delete_;
     const auto queue = connection.admin().declare_queue(name_, settings_);
-    if (!queue) return report(console, "declare queue '" + name_ + "'", queue.error());
+    if (!queue) return report(console, fmt::format("declare queue '{}'", name_), queue.error());
     if (json_) {
       JsonWriter json;
       json.begin_object().field("name", queue->name).field("created", queue->created);
@@ -151,12 +150,12 @@ class QueueDeclare final : public SessionCommand {
       json.field("shard", queue->shard).field("node", queue->node).end_object();
       console.write(json.take() + "\n");
     } else {
-      console.write("queue " + printable(queue->name) +
-                    (queue->created   ? " created"
-                     : queue->updated ? " changed"
-                                      : " was there already") +
-                    ", shard " + std::to_string(queue->shard) + " on node " +
-                    printable(queue->node) + ", " + grouped(queue->ready) + " ready\n");
+      console.write(fmt::format("queue {}{}, shard {} on node {}, {} ready\n",
+                                printable(queue->name),
+                                queue->created   ? " created"
+                                : queue->updated ? " changed"
+                                                 : " already exists",
+                                queue->shard, printable(queue->node), grouped(queue->ready)));
     }
     return kExitOk;
   }
@@ -173,9 +172,11 @@ class QueueDeclare final : public SessionCommand {
 
 class QueueList final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
-    options.positional(prefix_, {"PREFIX", "only queues whose names begin so", false});
-    options.flag(names_, {"names", 0, "", "names only, one on a line (see below); asks no node"});
+  void declare_options(OptionTable& options) override {
+    options.positional(prefix_,
+                       {"PREFIX", "list only queues whose names start with PREFIX", false});
+    options.flag(names_,
+                 {"names", 0, "", "print only names, one per line, without querying the nodes"});
     options.flag(json_, {"json", 0, "", "print a JSON array"});
   }
 
@@ -253,14 +254,14 @@ class QueueList final : public SessionCommand {
 
 class QueueShow final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the queue's name", true, OptionTable::Names::kQueues});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto queue = connection.admin().queue_status(name_);
-    if (!queue) return report(console, "show queue '" + name_ + "'", queue.error());
+    if (!queue) return report(console, fmt::format("show queue '{}'", name_), queue.error());
     JsonWriter json;
     if (json_) {
       write_queue(json, *queue);
@@ -272,10 +273,11 @@ class QueueShow final : public SessionCommand {
     table.add({"kind", kind_of(*queue)});
     table.add({"arguments", queue->arguments.empty() ? "none" : json.take()});
     if (queue->available) {
-      table.add({"in force", queue->effective.empty() ? "no arguments" : in_force(*queue, ", ")});
+      table.add({"effective",
+                 queue->effective.empty() ? "no arguments" : effective_settings(*queue, ", ")});
     }
     table.add({"id", std::to_string(queue->id)});
-    table.add({"shard", std::to_string(queue->shard) + " on node " + queue->node});
+    table.add({"shard", fmt::format("{} on node {}", queue->shard, queue->node)});
     if (queue->available) {
       table.add({"ready", grouped(queue->ready)});
       table.add({"unacked", grouped(queue->unacked)});
@@ -293,9 +295,9 @@ class QueueShow final : public SessionCommand {
       table.add({"dead letters dropped", grouped(queue->dead_letter_dropped)});
       table.add({"deduplicated", grouped(queue->deduplicated_total)});
       table.add({"in the dedupe window", grouped(queue->dedupe_entries)});
-      table.add({"groups at consumers", grouped(queue->groups)});
+      table.add({"assigned groups", grouped(queue->groups)});
     } else {
-      table.add({"counts", "unknown: node " + queue->node + " does not answer"});
+      table.add({"counts", fmt::format("unknown: node {} does not answer", queue->node)});
     }
     console.write(table.text());
     return kExitOk;
@@ -308,10 +310,10 @@ class QueueShow final : public SessionCommand {
 
 class QueueDelete final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(names_, {"NAME", "the queues' names", true, OptionTable::Names::kQueues});
-    options.flag(settings_.if_unused, {"if-unused", 0, "", "only without consumers"});
-    options.flag(settings_.if_empty, {"if-empty", 0, "", "only without messages"});
+    options.flag(settings_.if_unused, {"if-unused", 0, "", "fail if the queue has consumers"});
+    options.flag(settings_.if_empty, {"if-empty", 0, "", "fail if the queue has messages"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
@@ -319,16 +321,16 @@ class QueueDelete final : public SessionCommand {
     for (const std::string& name : names_) {
       const auto present = connection.admin().find_queue(name);
       if (!present && present.error().code == client::ErrorCode::kNotFound) {
-        console.write("queue " + printable(name) + " is not there\n");
+        console.write(fmt::format("queue {} does not exist\n", printable(name)));
         continue;
       }
       const auto messages = connection.admin().delete_queue(name, settings_);
       if (!messages) {
-        code = report(console, "delete queue '" + name + "'", messages.error());
+        code = report(console, fmt::format("delete queue '{}'", name), messages.error());
         continue;
       }
-      console.write("queue " + printable(name) + " deleted with " + counted(*messages, "message") +
-                    "\n");
+      console.write(fmt::format("queue {} deleted with {}\n", printable(name),
+                                counted(*messages, "message")));
     }
     return code;
   }
@@ -340,7 +342,7 @@ class QueueDelete final : public SessionCommand {
 
 class Purge final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
@@ -348,16 +350,17 @@ class Purge final : public SessionCommand {
   std::string queue() const override { return name_; }
 
   int run_with(Console& console, client::Connection& connection) override {
-    look_at_queue(connection);
+    check_queue_node(connection);
     const auto messages = connection.admin().purge_queue(name_);
-    if (!messages) return report(console, "purge queue '" + name_ + "'", messages.error());
+    if (!messages) return report(console, fmt::format("purge queue '{}'", name_), messages.error());
     if (json_) {
       JsonWriter json;
       json.begin_object().field("queue", name_).field("messages", *messages).end_object();
       console.write(json.take() + "\n");
       return kExitOk;
     }
-    console.write(counted(*messages, "message") + " purged from " + printable(name_) + "\n");
+    console.write(
+        fmt::format("{} purged from {}\n", counted(*messages, "message"), printable(name_)));
     return kExitOk;
   }
 
@@ -369,38 +372,43 @@ class Purge final : public SessionCommand {
 }  // namespace
 
 CommandEntry queue_declare_command() {
-  return {"queue declare", "make a queue", kDeclareHelp,
+  return {"queue declare", "create a queue", kDeclareHelp,
           [] { return std::make_unique<QueueDeclare>(); }};
 }
 
 CommandEntry queue_list_command() {
   return {"queue list", "list the queues with their counts",
-          "LEAVING counts dead letters that are still on their way to their exchange.\n"
-          "Counts of queues whose node is down are not known and shown as ?.\n\n"
-          "--names prints names as they are, but for characters that do not show, such as a\n"
-          "newline: each of their bytes is \\x and two hexadecimal digits, and \\\\ a backslash.\n"
-          "A script's `printf %b` makes the name of it.\n\n"
-          "Examples:\n  segue queue list\n  segue queue list bench- --names\n"
+          "LEAVING counts dead letters still being forwarded to their exchange. Counts are shown "
+          "as ? if the queue's node is down.\n\n"
+          "--names escapes unprintable bytes as \\xNN and a backslash as \\\\. Decode a name with "
+          "`printf %b`.\n\n"
+          "Examples:\n"
+          "  segue queue list\n"
+          "  segue queue list bench- --names\n"
           "  segue queue list --json | jq 'map(.ready) | add'\n",
           [] { return std::make_unique<QueueList>(); }};
 }
 
 CommandEntry queue_show_command() {
-  return {"queue show", "show all about one queue", "Example:\n  segue queue show orders --json\n",
+  return {"queue show", "show a queue's settings and counters",
+          "Example:\n  segue queue show orders --json\n",
           [] { return std::make_unique<QueueShow>(); }};
 }
 
 CommandEntry queue_delete_command() {
   return {"queue delete", "delete queues and their messages",
-          "A queue that is not there is told and is no failure.\n\nExamples:\n"
-          "  segue queue delete orders\n  segue queue delete old-1 old-2 --if-empty\n",
+          "Deleting an unknown queue succeeds and prints a notice.\n\n"
+          "Examples:\n"
+          "  segue queue delete orders\n"
+          "  segue queue delete old-1 old-2 --if-empty\n",
           [] { return std::make_unique<QueueDelete>(); }};
 }
 
 CommandEntry purge_command(std::string path) {
   const bool alias = path == "queue purge";
   return {std::move(path), alias ? "the same as purge" : "remove the ready messages of a queue",
-          "Messages that a consumer holds and has not settled stay.\n\nExample:\n"
+          "Messages that are delivered but unacknowledged are kept.\n\n"
+          "Example:\n"
           "  segue purge orders\n",
           [] { return std::make_unique<Purge>(); }};
 }

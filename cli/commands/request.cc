@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <chrono>
 #include <string>
 
@@ -12,16 +14,12 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kRequestDescription =
-    "Publishes a request to a queue, waits for the reply, and writes its body and a newline. "
-    "Nothing\n"
-    "is declared for it: the reply comes through the pseudo queue amq.reply-to. Whoever answers\n"
-    "publishes to the queue that the request's property reply_to names, with its correlation_id.\n"
-    "A request that nobody has taken when the time of --wait is over leaves the queue, too.\n"
-    "\n"
-    "Exit codes beside the usual ones: 1 also when no queue takes the request; 75 when no reply "
-    "came\n"
-    "in time: it may have been done all the same.\n"
-    "\n"
+    "Publishes a request, waits for the reply and prints its body. The reply arrives through the "
+    "pseudo-queue amq.reply-to, so no reply queue is declared. The responder must publish to the "
+    "queue named by reply_to, with the request's correlation_id. By default, an unconsumed request "
+    "expires when --wait elapses.\n\n"
+    "Exits with 1 if the request is unroutable. Exits with 75 on timeout, in which case the "
+    "request may still have been processed.\n\n"
     "Examples:\n"
     "  segue request reverse --body hello\n"
     "  segue request prices --body '{\"item\": 7}' --content-type application/json --wait 2s\n";
@@ -31,39 +29,36 @@ class RequestCommand final : public SessionCommand {
   Status check(const OptionTable& options) override {
     message_.header.properties.expiration = options.given("expiration") ? expiration_ : wait_;
     if (raw_ && ndjson_) {
-      return Status(Code::kInvalidConfig, "--raw and --ndjson exclude each other");
+      return usage_error("--raw and --ndjson are mutually exclusive");
     }
     return Status::ok();
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
-    options.positional(
-        queue_, {"QUEUE", "who answers consumes from it", true, OptionTable::Names::kQueues});
-    options.text(message_.body, {"body", 'b', "TEXT", "the request (empty)"});
+  void declare_options(OptionTable& options) override {
+    options.positional(queue_, {"QUEUE", "the queue that the responder consumes", true,
+                                OptionTable::Names::kQueues});
+    options.text(message_.body, {"body", 'b', "TEXT", "the request body (default: empty)"});
     options.text(message_.header.properties.content_type,
-                 {"content-type", 0, "TYPE", "e.g. text/plain"});
+                 {"content-type", 0, "TYPE", "the MIME type, e.g. text/plain"});
     options.custom({"header", 0, "NAME=VALUE",
-                    "a header; VALUE is a whole number, true, false, or else text (in double "
-                    "quotes always); may be given "
-                    "again"},
+                    "a header (repeatable); VALUE is an integer, true, false or a string; double "
+                    "quotes force a string"},
                    [this](std::string_view value) {
                      return add_header(message_.header.properties.headers, value);
                    });
     options.repeatable("header");
-    options.duration(wait_, {"wait", 'w', "TIME", "how long to wait for the reply (30s)"});
-    options.duration(
-        expiration_,
-        {"expiration", 0, "TIME",
-         "how long the request is worth being answered, e.g. 30s, 2h, 1d (as --wait)"});
-    options.flag(raw_, {"raw", 0, "", "write the body's bytes and no newline"});
+    options.duration(wait_, {"wait", 'w', "TIME", "how long to wait for the reply (default: 30s)"});
+    options.duration(expiration_, {"expiration", 0, "TIME",
+                                   "the request's time to live (default: the value of --wait)"});
+    options.flag(raw_, {"raw", 0, "", "write the body without a trailing newline"});
     options.flag(ndjson_, {"ndjson", 0, "", "write a line of JSON"});
   }
   std::string queue() const override { return queue_; }
-  std::string timeout_limits() const override { return "for a router (not for the reply: --wait)"; }
+  std::string timeout_help() const override { return "to connect (see --wait for the reply)"; }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const std::string what = "ask '" + queue_ + "'";
+    const std::string what = fmt::format("complete the request to '{}'", queue_);
     auto requester = client::Requester::open(connection);
     if (!requester) return report(console, what, requester.error());
     message_.header.routing_key = queue_;
@@ -96,7 +91,7 @@ class RequestCommand final : public SessionCommand {
 }  // namespace
 
 CommandEntry request_command() {
-  return {"request", "ask a queue's consumer, and wait for the reply", kRequestDescription,
+  return {"request", "send a request and wait for the reply", kRequestDescription,
           [] { return std::make_unique<RequestCommand>(); }};
 }
 

@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include "cli/admin/garbage_report.h"
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
@@ -8,23 +10,24 @@ namespace segue::cli {
 namespace {
 
 constexpr const char* kSegmentsDescription =
-    "Shows the files that hold a queue's messages on its node's disk. What is acknowledged is\n"
-    "garbage: a file without a valid message is removed at once, others are copied without their\n"
-    "garbage once the queue has more than its bound, twice what is valid and gc.min_bytes.\n"
-    "Messages that fit into memory are in the node's log only, and in no file here.\n"
-    "\n"
-    "A file is active (messages are added), full (complete, until a checkpoint seals it), sealed,\n"
-    "or being compacted (copied without its garbage) or merged (with its neighbours, into one).\n"
-    "Where messages have a time to live, EXPIRES FROM is a moment before which none of the file's\n"
-    "expires; the first one may do so later.\n"
-    "\n"
+    "Lists the segment files that store a queue's messages. Acknowledged messages are garbage. A "
+    "segment with no live messages is deleted immediately. Other segments are compacted when the "
+    "queue exceeds its GC threshold, which is based on twice the live data and gc.min_bytes. "
+    "Messages that fit in memory may be stored only in the write-ahead log.\n\n"
+    "States:\n"
+    "  active      receiving new messages\n"
+    "  full        complete and waiting for a checkpoint\n"
+    "  sealed      complete and checkpointed\n"
+    "  compacting  being rewritten without its garbage\n"
+    "  merging     being combined with adjacent segments\n\n"
+    "EXPIRES FROM is a lower bound on the expiry time of the segment's messages.\n\n"
     "Examples:\n"
     "  segue segments orders\n"
     "  segue segments orders --json | jq '.bytes - .valid_bytes'\n";
 
 class SegmentsCommand final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"QUEUE", "the queue's name", true, OptionTable::Names::kQueues});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
@@ -32,7 +35,8 @@ class SegmentsCommand final : public SessionCommand {
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto files = connection.admin().list_all_segments(name_);
-    if (!files) return report(console, "list the segments of '" + name_ + "'", files.error());
+    if (!files)
+      return report(console, fmt::format("list the segments of '{}'", name_), files.error());
     console.write(json_ ? segments_json(name_, *files) : segments_text(name_, *files));
     return kExitOk;
   }
@@ -45,8 +49,8 @@ class SegmentsCommand final : public SessionCommand {
 }  // namespace
 
 CommandEntry segments_command() {
-  return {"segments", "show the files of a queue, and how much of them is garbage",
-          kSegmentsDescription, [] { return std::make_unique<SegmentsCommand>(); }};
+  return {"segments", "show a queue's segment files and their garbage", kSegmentsDescription,
+          [] { return std::make_unique<SegmentsCommand>(); }};
 }
 
 }  // namespace segue::cli

@@ -1,4 +1,5 @@
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <sys/file.h>
 #include <unistd.h>
 
@@ -26,32 +27,23 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr const char* kUpDescription =
-    "Runs one router and some nodes on this machine, in the foreground, until Ctrl-C: for trying\n"
-    "out, for development and for tests. Data, logs (logs/ID.log) and the cluster.yaml that is\n"
-    "written for them go to the data directory, and are still there the next time.\n"
-    "\n"
-    "With --config it runs every router and node of that file. Then data goes where the file says\n"
-    "(storage.data_dir, nodes[].data_dir; from this directory if relative), and only the logs go\n"
-    "to --data-dir.\n"
-    "\n"
-    "A process that dies is told and started again, so that one may kill a node and watch; with\n"
-    "--no-restart it stays away. One that dies before all are up ends the whole command with its\n"
-    "exit code, and so does the last that is left when it dies for good. Ctrl-C stops the "
-    "routers,\n"
-    "then the nodes, within some seconds; a second one kills them at once.\n"
-    "\n"
-    "With --definitions the cluster makes what that document has and it has not, before anybody\n"
-    "can use it: the same as the key definitions of a configuration. What is there stays as it "
-    "is,\n"
-    "so this can be done at every start; what is there and different, or refused, is told. A\n"
-    "document that is wrong keeps the cluster from starting.\n"
-    "\n"
+    "Runs one router and several nodes on this machine until Ctrl-C, for development and testing. "
+    "The data directory holds the data, the logs (logs/ID.log) and a generated cluster.yaml, and "
+    "is kept between runs.\n\n"
+    "--config runs every router and node in the file. Data then goes to storage.data_dir or "
+    "nodes[].data_dir, relative to the current directory, and --data-dir holds only the logs.\n\n"
+    "A process that exits is restarted unless --no-restart is given. If one exits during startup, "
+    "or the last one exits permanently, the command exits with that process's code. Ctrl-C stops "
+    "the routers and then the nodes; a second Ctrl-C kills them.\n\n"
+    "--definitions creates any missing objects from the file before the cluster accepts clients. "
+    "Existing objects are unchanged, and differences are reported. An invalid file prevents "
+    "startup.\n\n"
     "Examples:\n"
     "  segue up\n"
     "  segue up --nodes 1 --data-dir /tmp/segue\n"
     "  segue up --config deploy/cluster.example.yaml --definitions definitions.yaml\n";
 
-// Held while a `segue up` uses the data directory.
+// Prevents two `segue up` processes from using the same data directory.
 class DirectoryLock {
  public:
   DirectoryLock() = default;
@@ -65,8 +57,9 @@ class DirectoryLock {
     fd_ = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
     if (fd_ < 0) return Status(Code::kIoError, "cannot write " + path);
     if (::flock(fd_, LOCK_EX | LOCK_NB) == 0) return Status::ok();
-    return Status(Code::kResourceLocked,
-                  "another `segue up` runs on this data directory (" + path + " is locked)");
+    return Status(
+        Code::kResourceLocked,
+        fmt::format("another `segue up` runs on this data directory ({} is locked)", path));
   }
 
  private:
@@ -80,32 +73,32 @@ class UpCommand final : public Command {
     options.text(config_,
                  {"config", 'c', "FILE", "run all routers and nodes of this configuration"});
     options.number(
-        nodes_, {"nodes", 'n', "N", "how many nodes, 1 to 64 (as many as have data, or 3)"}, 1, 64);
-    options.text(data_dir_, {"data-dir", 'd', "DIR",
-                             "data and logs; with --config the logs only ($SEGUE_DATA_DIR, else "
-                             "./segue-data)"});
+        nodes_,
+        {"nodes", 'n', "N", "number of nodes, 1 to 64 (default: as in the existing data, or 3)"}, 1,
+        64);
+    options.text(data_dir_,
+                 {"data-dir", 'd', "DIR",
+                  "directory for data and logs (default: $SEGUE_DATA_DIR or ./segue-data)"});
     options.custom({"endpoint", 'e', "ENDPOINT",
-                    "where the router listens: tcp://host:port, host:port, or ipc://path "
-                    "(tcp://127.0.0.1:5680, or another port if that is taken)"},
+                    "the router's address: tcp://host:port, host:port or ipc://path (default: "
+                    "tcp://127.0.0.1:5680, or a free port if that is in use)"},
                    [this](std::string_view value) {
                      Result<std::string> full = full_endpoint(std::string(value));
                      if (full) endpoint_ = *full;
                      return full.status();
                    });
-    options.text(definitions_,
-                 {"definitions", 0, "FILE",
-                  "a document of what the cluster is to have: made as far as it is missing"});
-    options.flag(no_restart_, {"no-restart", 0, "", "do not start processes again that die"});
-    options.duration(ready_timeout_, {"ready-timeout", 0, "TIME",
-                                      "give up when not all is up after this, e.g. 500ms, 30s, 2m "
-                                      "(60s)"});
+    options.text(definitions_, {"definitions", 0, "FILE",
+                                "create missing objects from this definitions file at startup"});
+    options.flag(no_restart_, {"no-restart", 0, "", "do not restart processes that exit"});
+    options.duration(ready_timeout_,
+                     {"ready-timeout", 0, "TIME",
+                      "fail if the cluster is not ready within this time (default: 60s)"});
   }
 
   Status check(const OptionTable& options) override {
     for (const char* name : {"nodes", "endpoint"}) {
       if (config_ && options.given(name)) {
-        return Status(Code::kInvalidConfig,
-                      std::string("--config says it all: --") + name + " cannot be given with it");
+        return usage_error(fmt::format("--{} cannot be combined with --config", name));
       }
     }
     return Status::ok();
@@ -121,8 +114,8 @@ class UpCommand final : public Command {
     if (definitions_) options.node_arguments = {"--definitions", *definitions_};
     LocalCluster cluster(*config, std::move(options));
     if (config_) {
-      console.note("data: " + directories(*config) + " (by " + *config_ + ")\nlogs: " + data_dir_ +
-                   "/logs");
+      console.note(fmt::format("data: {} (from {})\nlogs: {}/logs", directories(*config), *config_,
+                               data_dir_));
     } else {
       console.note("data and logs: " + data_dir_);
     }
@@ -130,25 +123,25 @@ class UpCommand final : public Command {
     if (!started.is_ok()) return fail(console, started);
     int code = wait_until_ready(console, cluster, *config);
     if (code == kExitOk) {
-      tell_definitions(console, cluster, *config);
-      greet(console, *config, cluster);
-      code = watch(console, cluster);
+      report_definitions(console, cluster, *config);
+      print_ready(console, *config, cluster);
+      code = supervise(console, cluster);
     }
     return stop(console, cluster, *config, code);
   }
 
  private:
-  // What the leader's log says of the documents, which it has made when all is up.
-  void tell_definitions(Console& console, const LocalCluster& cluster,
-                        const ClusterConfig& config) const {
+  // Prints the catalog leader's log lines about the definitions it applied at startup.
+  void report_definitions(Console& console, const LocalCluster& cluster,
+                          const ClusterConfig& config) const {
     if (!definitions_ && config.definitions.empty()) return;
-    constexpr std::size_t kMostLines = 100;
-    std::istringstream lines(cluster.log_tail(config.catalog_leader, kMostLines));
+    constexpr std::size_t kMaxLines = 100;
+    std::istringstream lines(cluster.log_tail(config.catalog_leader, kMaxLines));
     for (std::string line; std::getline(lines, line);) {
       for (const char* event : {"definition_differs", "definition_refused", "definitions_deferred",
                                 "definitions_applied"}) {
         if (line.find(event) != std::string::npos) {
-          console.note(config.catalog_leader + ": " + printable(line));
+          console.note(fmt::format("{}: {}", config.catalog_leader, printable(line)));
         }
       }
     }
@@ -162,19 +155,21 @@ class UpCommand final : public Command {
     return status.code() == Code::kInvalidConfig ? kExitUsage : kExitRefused;
   }
 
-  // A router that cannot listen dies of it, but only after data was made and nodes were started.
+  // Detects an address conflict before any data is created or any node is started.
   static Status endpoints_are_free(const std::vector<std::string>& endpoints) {
     for (const std::string& endpoint : endpoints) {
       const Status status = can_listen(endpoint);
       if (status.is_ok()) continue;
-      return Status(status.code(),
-                    "the router " + status.message() +
-                        "; stop what listens there (another cluster?) or give another endpoint");
+      return Status(
+          status.code(),
+          fmt::format(
+              "the router {}; stop the process that uses this address or choose another endpoint",
+              status.message()));
     }
     return Status::ok();
   }
 
-  // Where the nodes' data is: one directory when they share it, else all.
+  // Lists the nodes' data directories, collapsing them into their shared parent where possible.
   static std::string directories(const ClusterConfig& config) {
     std::set<std::string> all;
     std::error_code error;
@@ -188,13 +183,13 @@ class UpCommand final : public Command {
     return text;
   }
 
-  // The directories, the lock and, without --config, the configuration.
+  // Creates and locks the data directory. Without --config, also generates cluster.yaml.
   Status prepare(DirectoryLock& lock) {
     if (definitions_) SEGUE_RETURN_IF_ERROR(load_definitions(*definitions_).status());
     std::vector<std::string> endpoints;
     if (endpoint_) endpoints.push_back(*endpoint_);
     if (config_) {
-      // Refused before anything is made.
+      // Validate the configuration before creating any files.
       const auto config = load_cluster_config(*config_, process_environment());
       if (!config) return config.status();
       for (const RouterConfig& router : config->routers) endpoints.push_back(router.listen);
@@ -202,13 +197,14 @@ class UpCommand final : public Command {
     std::error_code error;
     data_dir_ = std::filesystem::absolute(data_dir_, error).lexically_normal().string();
     while (data_dir_.size() > 1 && data_dir_.back() == '/') data_dir_.pop_back();
-    // Where there was no directory there is none after a refusal; where there is one, another
-    // `segue up` on it is the better reason.
+    // For a new directory, check the endpoints first so that a failure leaves nothing behind. For
+    // an existing one, lock first, because "already running" is the more useful error.
     const bool fresh = !std::filesystem::exists(data_dir_, error);
     if (fresh) SEGUE_RETURN_IF_ERROR(endpoints_are_free(endpoints));
     std::filesystem::create_directories(data_dir_ + "/logs", error);
     if (error) {
-      return Status(Code::kIoError, "cannot make " + data_dir_ + ": " + error.message());
+      return Status(Code::kIoError,
+                    fmt::format("cannot create {}: {}", data_dir_, error.message()));
     }
     SEGUE_RETURN_IF_ERROR(lock.take(data_dir_ + "/up.lock"));
     if (!fresh) SEGUE_RETURN_IF_ERROR(endpoints_are_free(endpoints));
@@ -220,14 +216,14 @@ class UpCommand final : public Command {
     const auto wanted = static_cast<std::uint32_t>(nodes_.value_or(present > 0 ? present : 3));
     if (wanted < present) {
       return Status(Code::kPreconditionFailed,
-                    data_dir_ + " has data of " + counted(present, "node") + ", and " +
-                        std::to_string(wanted) + " cannot serve it: give --nodes " +
-                        std::to_string(present) + ", another --data-dir, or remove the directory");
+                    fmt::format("{} contains data for {}, but --nodes is {}; use --nodes {} or "
+                                "another --data-dir, or remove the directory",
+                                data_dir_, counted(present, "node"), wanted, present));
     }
     const Result<std::string> yaml =
         cluster_yaml({data_dir_, wanted, endpoint_.value_or(free_router_endpoint()), "sync"});
     if (!yaml) return yaml.status();
-    // The file of the last run stays when this one is refused.
+    // Validate before overwriting the previous run's file.
     SEGUE_RETURN_IF_ERROR(
         parse_cluster_config(*yaml, "the generated cluster.yaml", process_environment()).status());
     config_path_ = data_dir_ + "/cluster.yaml";
@@ -243,64 +239,65 @@ class UpCommand final : public Command {
     const TimePoint deadline = clock.now() + ready_timeout_;
     ClusterReadiness readiness(config);
     while (clock.now() < deadline) {
-      console.progress("starting " + counted(config.nodes.size(), "node") + " and " +
-                       counted(config.routers.size(), "router") + " ...");
+      console.progress(fmt::format("starting {} and {} ...", counted(config.nodes.size(), "node"),
+                                   counted(config.routers.size(), "router")));
       const auto events = cluster.poll(clock.now());
-      if (!events.empty()) return tell_early_death(console, cluster, events.front());
+      if (!events.empty()) return report_startup_failure(console, cluster, events.front());
       if (readiness.check(cluster.members())) {
         console.end_progress();
-        if (readiness.cluster()) tell_idle_nodes(console, *readiness.cluster());
+        if (readiness.cluster()) report_idle_nodes(console, *readiness.cluster());
         login_refused_ = readiness.login_refused();
         if (login_refused_) {
           console.note(
-              "segue: the cluster is for its users, and refuses this login (SEGUE_USER and "
-              "SEGUE_PASSWORD), so only its routers were looked at");
+              "segue: login refused, so only the routers were checked for readiness; set "
+              "SEGUE_USER and SEGUE_PASSWORD");
         }
         return kExitOk;
       }
       if (console.wait_readable(-1, 50) || console.stop_requested()) return kExitInterrupted;
     }
-    console.note("segue: the cluster was not up after " +
-                 human_duration(static_cast<std::uint64_t>(ready_timeout_.count())) +
-                 (readiness.foreign().empty() ? "" : ": " + readiness.foreign()) +
-                 "; the logs are in " + data_dir_ + "/logs");
+    console.note(fmt::format("segue: the cluster was not up after {}{}; the logs are in {}/logs",
+                             human_duration(static_cast<std::uint64_t>(ready_timeout_.count())),
+                             readiness.foreign().empty() ? "" : ": " + readiness.foreign(),
+                             data_dir_));
     for (const LocalCluster::Member& member : cluster.members()) {
-      const std::string complaint = last_complaint(cluster.log_tail(member.id, 20));
-      if (!complaint.empty()) console.note(member.id + ": " + printable(complaint));
+      const std::string problem = last_problem(cluster.log_tail(member.id, 20)).line;
+      if (!problem.empty()) console.note(fmt::format("{}: {}", member.id, printable(problem)));
     }
     return kExitTimeout;
   }
 
-  static int tell_early_death(Console& console, LocalCluster& cluster,
-                              const LocalCluster::Event& event) {
+  static int report_startup_failure(Console& console, LocalCluster& cluster,
+                                    const LocalCluster::Event& event) {
     const std::string tail = cluster.log_tail(event.id, 10);
-    const std::string reason = last_reason(tail);
-    // What else the event says, that it will be started again, does not happen now.
-    console.note("segue: " + event.text.substr(0, event.text.find(';')) +
-                 (reason.empty() ? "" : " (" + printable(reason) + ")") +
-                 ", before everything was up; giving up");
-    if (!tail.empty()) console.note("its last words:\n" + tail);
+    const std::string reason = last_problem(tail).reason;
+    // Drop the "restarting" part of the event text: a failure during startup is final.
+    console.note(fmt::format("segue: {}{} during startup; giving up",
+                             event.text.substr(0, event.text.find(';')),
+                             reason.empty() ? "" : fmt::format(" ({})", printable(reason))));
+    if (!tail.empty()) console.note("last log lines:\n" + tail);
     return code_of(event);
   }
 
-  // What the process exited with says more than a code of ours.
+  // Returns the child's exit code if it has one, because it is more specific than ours.
   static int code_of(const LocalCluster::Event& event) {
     return event.exit_code > 0 ? event.exit_code : kExitRefused;
   }
 
-  // Nodes that hold no shard have nothing to do, which one does not see from outside.
-  static void tell_idle_nodes(Console& console, const client::ClusterDescription& status) {
+  // Warns about nodes that own no shards, which would otherwise go unnoticed.
+  static void report_idle_nodes(Console& console, const client::ClusterDescription& status) {
     const std::vector<std::string> idle = nodes_without_shards(status);
     if (idle.empty()) return;
     std::string names;
     for (const std::string& id : idle) names += (names.empty() ? "" : ", ") + id;
-    console.note("segue: note: " + names + (idle.size() == 1 ? " holds" : " hold") +
-                 " no shards and will store nothing: shards are given to nodes when a cluster's "
-                 "data is made, and stay there; a new data directory spreads them over all " +
-                 std::to_string(status.nodes.size()));
+    console.note(fmt::format(
+        "segue: note: {}{} no shards and will store nothing, because shards are assigned only when "
+        "a cluster is created; use a new data directory to spread them over all {} nodes",
+        names, idle.size() == 1 ? " holds" : " hold", status.nodes.size()));
   }
 
-  void greet(Console& console, const ClusterConfig& config, const LocalCluster& cluster) const {
+  void print_ready(Console& console, const ClusterConfig& config,
+                   const LocalCluster& cluster) const {
     Table table({{"PROCESS"}, {"ENDPOINT"}, {"PID", Table::Align::kRight}, {"LOG"}});
     for (const LocalCluster::Member& member : cluster.members()) {
       const std::string& endpoint = member.is_router ? config.find_router(member.id)->endpoint
@@ -308,9 +305,9 @@ class UpCommand final : public Command {
       table.add({member.id, endpoint, std::to_string(member.pid), member.log});
     }
     const std::string& router = config.routers.front().endpoint;
-    std::string out = table.text() + "\nREADY: clients connect to " + router;
+    std::string out = fmt::format("{}\nREADY: clients connect to {}", table.text(), router);
     if (!endpoint_ && !config_ && router != kDefaultRouter) {
-      out += " (port 5680 is taken: by another cluster?)";
+      out += " (port 5680 is in use)";
     }
     if (login_refused_) {
       console.write(out + "\n\nCtrl-C stops it.\n");
@@ -318,16 +315,16 @@ class UpCommand final : public Command {
       return;
     }
     out += "\n\nTry:\n";
-    if (router != kDefaultRouter) out += "  export SEGUE_ROUTER=" + router + "\n";
+    if (router != kDefaultRouter) out += fmt::format("  export SEGUE_ROUTER={}\n", router);
     const std::string segue = own_directory() + "/segue";
-    out += "  " + segue + " queue declare hello\n";
-    out += "  " + segue + " publish --queue hello --body 'Hello, world'\n";
-    out += "  " + segue + " consume hello --count 1\n\nCtrl-C stops it.\n";
+    out += fmt::format("  {} queue declare hello\n", segue);
+    out += fmt::format("  {} publish --queue hello --body 'Hello, world'\n", segue);
+    out += fmt::format("  {} consume hello --count 1\n\nCtrl-C stops it.\n", segue);
     console.write(out);
     console.flush();
   }
 
-  static int watch(Console& console, LocalCluster& cluster) {
+  static int supervise(Console& console, LocalCluster& cluster) {
     const SystemClock clock;
     while (!console.stop_requested()) {
       std::optional<int> gave_up;
@@ -335,7 +332,7 @@ class UpCommand final : public Command {
         console.note("segue: " + event.text);
         if (event.kind == LocalCluster::Event::Kind::kGaveUp) gave_up = code_of(event);
       }
-      // What still runs goes on: the others' shards are served.
+      // Keep running while any process is left, since the other shards are still available.
       if (gave_up && cluster.none_running()) return *gave_up;
       console.wait_readable(-1, 200);
     }
@@ -348,7 +345,7 @@ class UpCommand final : public Command {
     const bool clean = cluster.stop(config.timeouts.shutdown * 2 + std::chrono::seconds(2),
                                     [&] { return console.stop_again(); });
     if (!clean && console.stop_again()) {
-      console.note("segue: asked again to stop: the processes that still ran were killed");
+      console.note("segue: interrupted again; killed the remaining processes");
     } else if (!clean) {
       console.note("segue: some processes did not stop in time and were killed");
     }

@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -17,16 +19,16 @@ namespace segue::cli {
 
 namespace {
 
-bool has(const std::vector<client::UserDescription>& users, const std::string& name) {
+bool has_user(const std::vector<client::UserDescription>& users, const std::string& name) {
   return std::any_of(users.begin(), users.end(),
                      [&](const client::UserDescription& user) { return user.name == name; });
 }
 
-void tell_permission(Console& console, bool json, const std::string& user, const std::string& vhost,
-                     const std::string& outcome) {
+void print_permission(Console& console, bool json, const std::string& user,
+                      const std::string& vhost, const std::string& outcome) {
   if (!json) {
-    console.write("permission of " + printable(user) + " in virtual host " + printable(vhost) +
-                  ": " + outcome + "\n");
+    console.write(fmt::format("permission of {} in virtual host {}: {}\n", printable(user),
+                              printable(vhost), outcome));
     return;
   }
   JsonWriter writer;
@@ -34,25 +36,27 @@ void tell_permission(Console& console, bool json, const std::string& user, const
   console.write(writer.field("outcome", outcome).end_object().take() + "\n");
 }
 
-/// What commands that make or change a user have in common.
+/// Base class of `user create` and `user change`.
 class UserCommand : public SessionCommand {
  protected:
   void declare_user(OptionTable& options) {
     options.positional(name_, {"NAME", "the user's name"});
-    options.text(password_from_,
-                 {"set-password", 0, "FILE",
-                  "give it the password in the first line of FILE; - is typed, or standard input"});
-    options.flag(json_, {"json", 0, "", "print what became of it as a JSON object"});
+    options.text(
+        password_from_,
+        {"set-password", 0, "FILE",
+         "read the new password from the first line of FILE; - prompts or reads standard input"});
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
-  /// Nothing when it cannot be read, which is told.
+  /// Reads --set-password. On failure, prints the error and returns nullopt.
   std::optional<std::string> read_new_password(Console& console) const {
     auto password = read_password(console, password_from_);
     if (password) return *std::move(password);
     console.note("segue: " + password.status().message());
     return std::nullopt;
   }
-  /// `password`: one that was made up here, and nobody else knows.
-  void tell(Console& console, const std::string& outcome, const std::string& password) const {
+  /// Prints the outcome, and the generated `password` unless it is empty.
+  void print_result(Console& console, const std::string& outcome,
+                    const std::string& password) const {
     if (json_) {
       JsonWriter json;
       json.begin_object().field("user", name_).field("outcome", outcome);
@@ -60,35 +64,36 @@ class UserCommand : public SessionCommand {
       console.write(json.end_object().take() + "\n");
       return;
     }
-    tell_outcome(console, false, "user", name_, outcome);
-    if (!password.empty()) console.write("password: " + password + "\n");
+    print_outcome(console, false, "user", name_, outcome);
+    if (!password.empty()) console.write(fmt::format("password: {}\n", password));
   }
 
-  /// Makes or changes the user and tells so. A password that was made up and that nobody saw would
-  /// lock the user out, and with the first user everybody: then all is as it was.
+  /// Creates or updates the user and prints the outcome. Rolls the change back if a generated
+  /// password cannot be printed, because the user would be locked out.
   int apply(Console& console, client::Connection& connection, const client::UserOptions& user,
-            const std::string& made_up,
+            const std::string& generated,
             const std::optional<client::UserDescription>& before) const {
     const char* const what = before ? "change" : "create";
     const auto status = connection.admin().set_user(name_, user);
     if (!status) {
-      const int code = report(console, std::string(what) + " user '" + name_ + "'", status.error());
-      if (!made_up.empty() && code != kExitRefused) {
-        console.note("  if it was done all the same, the password is " + made_up);
+      const int code = report(console, fmt::format("{} user '{}'", what, name_), status.error());
+      if (!generated.empty() && code != kExitRefused) {
+        console.note(fmt::format(
+            "  if the change was applied despite this error, the password is {}", generated));
       }
       return code;
     }
-    tell(console, before ? "changed" : "created", made_up);
-    if (made_up.empty() || console.flush()) return kExitOk;
-    client::UserOptions back;
+    print_result(console, before ? "changed" : "created", generated);
+    if (generated.empty() || console.flush()) return kExitOk;
+    client::UserOptions previous;
     if (before) {
-      back.password_hash = before->password_hash;
-      back.administrator = before->administrator;
+      previous.password_hash = before->password_hash;
+      previous.administrator = before->administrator;
     }
-    const auto undone =
-        before ? connection.admin().set_user(name_, back) : connection.admin().delete_user(name_);
-    console.note(std::string("segue: the password cannot be written down") +
-                 (undone ? ", so all is as it was before" : ""));
+    const auto undone = before ? connection.admin().set_user(name_, previous)
+                               : connection.admin().delete_user(name_);
+    console.note(std::string("segue: cannot print the generated password") +
+                 (undone ? "; the change was rolled back" : ""));
     return output_failed(console);
   }
 
@@ -99,37 +104,38 @@ class UserCommand : public SessionCommand {
 
 class UserCreate final : public UserCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     declare_user(options);
-    options.flag(administrator_, {"administrator", 0, "", "it may do everything, everywhere"});
+    options.flag(administrator_, {"administrator", 0, "", "grant full access to the cluster"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    std::string made_up;
+    std::string generated;
     client::UserOptions user;
     user.administrator = administrator_;
     if (password_from_.empty()) {
-      made_up = user.password = new_password();
+      generated = user.password = new_password();
     } else if (auto password = read_new_password(console)) {
       user.password = *std::move(password);
     } else {
       return kExitInputOutput;
     }
     const auto users = connection.admin().list_all_users();
-    if (!users) return report(console, "look for user '" + name_ + "'", users.error());
-    if (has(*users, name_)) {
-      console.note("segue: there is a user '" + printable(name_) +
-                   "' already; `segue user change` changes its password");
+    if (!users) return report(console, fmt::format("look up user '{}'", name_), users.error());
+    if (has_user(*users, name_)) {
+      console.note(fmt::format(
+          "segue: user '{}' already exists; use `segue user change` to change the password",
+          printable(name_)));
       return kExitRefused;
     }
-    const int code = apply(console, connection, user, made_up, std::nullopt);
+    const int code = apply(console, connection, user, generated, std::nullopt);
     if (code != kExitOk) return code;
     if (users->empty()) {
       console.note(
-          "segue: this is the first user: from now on whoever connects to the cluster has to log "
-          "in; sessions that there are go on");
+          "segue: this is the first user, so new connections must now log in; existing connections "
+          "stay open");
     } else if (!administrator_) {
-      console.note("segue: it may do nothing yet; see `segue permission set --help`");
+      console.note("segue: the user has no permissions yet; see `segue permission set --help`");
     }
     return kExitOk;
   }
@@ -142,42 +148,41 @@ class UserChange final : public UserCommand {
  public:
   Status check(const OptionTable& options) override {
     if (new_password_ && !password_from_.empty()) {
-      return Status(Code::kInvalidConfig, "--new-password and --set-password exclude each other");
+      return usage_error("--new-password and --set-password are mutually exclusive");
     }
     if (new_password_ || !password_from_.empty() || options.given("administrator")) return {};
-    return Status(Code::kInvalidConfig,
-                  "say what to change: --new-password, --set-password or --administrator");
+    return usage_error("specify --new-password, --set-password or --administrator");
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     declare_user(options);
-    options.flag(new_password_, {"new-password", 0, "", "make up a password, and print it"});
+    options.flag(new_password_, {"new-password", 0, "", "generate and print a new password"});
     options.choice(administrator_,
-                   {"administrator", 0, "yes|no", "whether it may do everything, everywhere"},
+                   {"administrator", 0, "yes|no", "grant or revoke full access to the cluster"},
                    {"yes", "no"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto users = connection.admin().list_all_users();
-    if (!users) return report(console, "look for user '" + name_ + "'", users.error());
+    if (!users) return report(console, fmt::format("look up user '{}'", name_), users.error());
     const auto before = std::find_if(users->begin(), users->end(),
                                      [&](const auto& user) { return user.name == name_; });
     if (before == users->end()) {
-      console.note("segue: there is no user '" + printable(name_) +
-                   "'; `segue user list` shows those that there are");
+      console.note(
+          fmt::format("segue: user '{}' does not exist; see `segue user list`", printable(name_)));
       return kExitRefused;
     }
-    std::string made_up;
+    std::string generated;
     client::UserOptions user;
     if (!administrator_.empty()) user.administrator = administrator_ == "yes";
-    if (new_password_) made_up = user.password = new_password();
+    if (new_password_) generated = user.password = new_password();
     if (!password_from_.empty()) {
       auto password = read_new_password(console);
       if (!password) return kExitInputOutput;
       user.password = *std::move(password);
     }
-    return apply(console, connection, user, made_up, *before);
+    return apply(console, connection, user, generated, *before);
   }
 
  private:
@@ -187,21 +192,21 @@ class UserChange final : public UserCommand {
 
 class UserDelete final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the user's name"});
-    options.flag(json_, {"json", 0, "", "print what became of it as a JSON object"});
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto users = connection.admin().list_all_users();
-    if (!users) return report(console, "look for user '" + name_ + "'", users.error());
+    if (!users) return report(console, fmt::format("look up user '{}'", name_), users.error());
     const auto status = connection.admin().delete_user(name_);
-    if (!status) return report(console, "delete user '" + name_ + "'", status.error());
-    const bool existed = has(*users, name_);
-    tell_outcome(console, json_, "user", name_, existed ? "deleted" : "absent");
+    if (!status) return report(console, fmt::format("delete user '{}'", name_), status.error());
+    const bool existed = has_user(*users, name_);
+    print_outcome(console, json_, "user", name_, existed ? "deleted" : "absent");
     if (existed && users->size() == 1) {
       console.note(
-          "segue: it was the last user: whoever reaches the cluster may do everything in it");
+          "segue: the last user was deleted, so any client now has full access without logging in");
     }
     return kExitOk;
   }
@@ -213,7 +218,7 @@ class UserDelete final : public SessionCommand {
 
 class UserList final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.flag(json_, {"json", 0, "", "print a JSON array"});
   }
 
@@ -228,13 +233,14 @@ class UserList final : public SessionCommand {
     for (const client::UserDescription& user : *users) {
       const std::string administrator = user.administrator ? "yes" : "no";
       if (user.permissions.empty()) table.add({user.name, administrator, "-", "-", "-", "-"});
-      for (const auto& [vhost, may] : user.permissions) {
-        table.add({user.name, administrator, vhost, may.configure, may.write, may.read});
+      for (const auto& [vhost, permission] : user.permissions) {
+        table.add({user.name, administrator, vhost, permission.configure, permission.write,
+                   permission.read});
       }
     }
     console.write(table.text());
     if (users->empty()) {
-      console.note("segue: there are no users: whoever reaches the cluster may do everything");
+      console.note("segue: there are no users, so any client has full access without logging in");
     }
     return kExitOk;
   }
@@ -246,9 +252,9 @@ class UserList final : public SessionCommand {
     for (const client::UserDescription& user : users) {
       json.begin_object().field("name", user.name).field("administrator", user.administrator);
       json.key("permissions").begin_array();
-      for (const auto& [vhost, may] : user.permissions) {
-        json.begin_object().field("vhost", vhost).field("configure", may.configure);
-        json.field("write", may.write).field("read", may.read).end_object();
+      for (const auto& [vhost, permission] : user.permissions) {
+        json.begin_object().field("vhost", vhost).field("configure", permission.configure);
+        json.field("write", permission.write).field("read", permission.read).end_object();
       }
       json.end_array().end_object();
     }
@@ -261,7 +267,9 @@ class UserList final : public SessionCommand {
 class UserHash final : public Command {
  public:
   void declare(OptionTable& options) override {
-    options.positional(path_, {"FILE", "its first line is the password (standard input)", false});
+    options.positional(
+        path_,
+        {"FILE", "a file whose first line is the password (default: standard input)", false});
   }
   int run(Console& console) override {
     const auto password = read_password(console, path_.empty() ? "-" : path_);
@@ -281,50 +289,56 @@ class PermissionSet final : public SessionCommand {
  public:
   Status check(const OptionTable& options) override {
     if (options.given("configure") || options.given("write") || options.given("read")) return {};
-    return Status(Code::kInvalidConfig,
-                  "say what the user may do: --configure, --write or --read with a pattern of "
-                  "names, e.g. --read '.*'");
+    return usage_error(
+        "specify --configure, --write or --read with a name pattern, e.g. --read '.*'");
   }
 
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(user_, {"USER", "the user's name"});
-    options.text(may_.configure, {"configure", 0, "RE", "make and delete such queues, exchanges"});
-    options.text(may_.write, {"write", 0, "RE", "publish to such exchanges and queues"});
-    options.text(may_.read, {"read", 0, "RE", "consume such queues, bind to such exchanges"});
-    options.flag(json_, {"json", 0, "", "print what became of it as a JSON object"});
+    options.text(
+        permission_.configure,
+        {"configure", 0, "RE", "allow creating and deleting matching queues and exchanges"});
+    options.text(permission_.write,
+                 {"write", 0, "RE", "allow publishing to matching exchanges and queues"});
+    options.text(permission_.read,
+                 {"read", 0, "RE",
+                  "allow consuming from matching queues and binding to matching exchanges"});
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto status = connection.admin().set_permission(user_, may_);
-    if (!status) return report(console, "set permissions of '" + user_ + "'", status.error());
-    tell_permission(console, json_, user_, session_options_.home(), "set");
+    const auto status = connection.admin().set_permission(user_, permission_);
+    if (!status)
+      return report(console, fmt::format("set permissions of '{}'", user_), status.error());
+    print_permission(console, json_, user_, session_options_.home(), "set");
     return kExitOk;
   }
 
  private:
   std::string user_;
-  client::Permission may_;
+  client::Permission permission_;
   bool json_ = false;
 };
 
 class PermissionDelete final : public SessionCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(user_, {"USER", "the user's name"});
-    options.flag(json_, {"json", 0, "", "print what became of it as a JSON object"});
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto users = connection.admin().list_all_users();
-    if (!users) return report(console, "look for user '" + user_ + "'", users.error());
+    if (!users) return report(console, fmt::format("look up user '{}'", user_), users.error());
     const std::string vhost = session_options_.home();
     const bool existed = std::any_of(users->begin(), users->end(), [&](const auto& user) {
       return user.name == user_ && user.permissions.contains(vhost);
     });
     const auto status = connection.admin().delete_permission(user_);
-    if (!status) return report(console, "take permissions of '" + user_ + "'", status.error());
-    tell_permission(console, json_, user_, vhost, existed ? "deleted" : "absent");
+    if (!status)
+      return report(console, fmt::format("revoke permissions of '{}'", user_), status.error());
+    print_permission(console, json_, user_, vhost, existed ? "deleted" : "absent");
     return kExitOk;
   }
 
@@ -334,18 +348,18 @@ class PermissionDelete final : public SessionCommand {
 };
 
 constexpr const char* kAboutUsers =
-    "A cluster without users takes whoever reaches it. From the first user on everybody has to "
-    "log\n"
-    "in (--user, --password-file), and may do what permissions say; administrators may do\n"
-    "everything. Only a hash of a password is kept. Commands about users are for administrators.\n";
+    "A cluster without users accepts any client. Once a user exists, every client must log in "
+    "(--user, --password-file) and is limited by its permissions. Administrators have full access, "
+    "and only they can manage users. Passwords are stored as hashes.\n";
 
 }  // namespace
 
 CommandEntry user_create_command() {
-  return {"user create", "make a user that may log in",
+  return {"user create", "create a user",
           std::string(kAboutUsers) +
-              "\nThe first user has to be an administrator. Without --set-password a password is "
-              "made up and\nprinted.\n\n"
+              "\n"
+              "The first user must be an administrator. Without --set-password, a password is "
+              "generated and printed.\n\n"
               "Examples:\n"
               "  segue user create admin --administrator\n"
               "  segue user create shop --set-password shop.txt\n",
@@ -353,8 +367,8 @@ CommandEntry user_create_command() {
 }
 
 CommandEntry user_change_command() {
-  return {"user change", "change a user's password, or what it is",
-          "Sessions that the user has go on.\n\n"
+  return {"user change", "change a user's password or administrator status",
+          "The user's existing connections stay open.\n\n"
           "Examples:\n"
           "  segue user change shop --new-password\n"
           "  segue user change ann --administrator yes\n",
@@ -362,32 +376,36 @@ CommandEntry user_change_command() {
 }
 
 CommandEntry user_list_command(std::string path) {
-  return {std::move(path), "list the users and what they may do",
-          "A line for each virtual host that a user may be in, with patterns of names.\n\n"
-          "Example:\n  segue user list --json\n",
+  return {std::move(path), "list users and their permissions",
+          "Prints one row of permission patterns per user and virtual host.\n\n"
+          "Example:\n"
+          "  segue user list --json\n",
           [] { return std::make_unique<UserList>(); }};
 }
 
 CommandEntry user_delete_command() {
   return {"user delete", "delete a user and its permissions",
-          "Its sessions end at once. One that is not there is told as absent and is no failure. "
-          "Once the\nlast user is gone nobody has to log in.\n\n"
-          "Example:\n  segue user delete shop\n",
+          "Closes the user's connections immediately. Deleting an unknown user succeeds and prints "
+          "\"absent\". Deleting the last user disables authentication.\n\n"
+          "Example:\n"
+          "  segue user delete shop\n",
           [] { return std::make_unique<UserDelete>(); }};
 }
 
 CommandEntry user_hash_command() {
-  return {"user hash", "print what a document of definitions has in the place of a password",
-          "Nothing is sent anywhere. The hash is another one each time.\n\n"
-          "Example:\n  segue user hash < password.txt\n",
+  return {"user hash", "hash a password for a definitions file",
+          "Runs locally. The hash is salted, so it differs on every run.\n\n"
+          "Example:\n"
+          "  segue user hash < password.txt\n",
           [] { return std::make_unique<UserHash>(); }};
 }
 
 CommandEntry permission_set_command() {
-  return {"permission set", "say what a user may do in a virtual host",
-          "Each is a regular expression, found anywhere in a name: ^ and $ bind it to the ends. "
-          "What is\nnot given matches nothing; what was said before is replaced. The default "
-          "exchange is called\namq.default. docs/semantics.md says what needs which permission.\n\n"
+  return {"permission set", "set a user's permissions in a virtual host",
+          "Replaces the user's permissions in the virtual host. Each pattern is a regular "
+          "expression that can match anywhere in a name; anchor it with ^ and $. An omitted "
+          "pattern matches nothing. The default exchange is matched as amq.default. See "
+          "docs/how-to/manage-users.md.\n\n"
           "Examples:\n"
           "  segue permission set shop --configure '' --write '^orders$' --read '^receipts$'\n"
           "  segue permission set ann --vhost test --configure . --write . --read .\n",
@@ -395,9 +413,10 @@ CommandEntry permission_set_command() {
 }
 
 CommandEntry permission_delete_command() {
-  return {"permission delete", "keep a user out of a virtual host",
-          "Its sessions there end at once.\n\n"
-          "Example:\n  segue permission delete ann --vhost test\n",
+  return {"permission delete", "revoke a user's access to a virtual host",
+          "Closes the user's connections to the virtual host immediately.\n\n"
+          "Example:\n"
+          "  segue permission delete ann --vhost test\n",
           [] { return std::make_unique<PermissionDelete>(); }};
 }
 

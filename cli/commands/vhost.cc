@@ -1,3 +1,5 @@
+#include <fmt/core.h>
+
 #include <memory>
 #include <optional>
 #include <string>
@@ -13,7 +15,7 @@ namespace segue::cli {
 
 namespace {
 
-/// The one of the name; nothing if there is none.
+/// Returns the virtual host called `name`, or nullopt if it does not exist.
 client::Result<std::optional<client::VhostDescription>> find_vhost(client::Connection& connection,
                                                                    const std::string& name) {
   const auto vhosts = connection.admin().list_all_vhosts();
@@ -24,9 +26,10 @@ client::Result<std::optional<client::VhostDescription>> find_vhost(client::Conne
   return std::optional<client::VhostDescription>();
 }
 
-constexpr std::uint64_t kMost = std::uint64_t{1} << 62;
+constexpr std::uint64_t kMaxVhostLimit = std::uint64_t{1} << 62;
 
-/// Whatever virtual host is the usual one may be the one that is to be made, or to be deleted.
+/// Always connects to "/", because the configured virtual host may be the one being created or
+/// deleted.
 class VhostCommand : public SessionCommand {
  public:
   int run(Console& console) override {
@@ -37,31 +40,35 @@ class VhostCommand : public SessionCommand {
 
 class VhostCreate final : public VhostCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the virtual host's name"});
-    options.number(settings_.max_queues, {"max-queues", 0, "N", "queues that it may have"}, 0,
-                   kMost);
+    options.number(settings_.max_queues, {"max-queues", 0, "N", "maximum number of queues"}, 0,
+                   kMaxVhostLimit);
     options.number(settings_.max_sessions,
-                   {"max-sessions", 0, "N", "sessions that it may have at each router"}, 0, kMost);
-    options.number(settings_.max_bytes,
-                   {"max-bytes", 0, "N", "bytes of bodies that its queues may have, about"}, 0,
-                   kMost);
-    options.flag(settings_.update, {"update", 0, "",
-                                    "change the limits of one that exists to these; those left "
-                                    "out are taken away"});
-    options.flag(json_, {"json", 0, "", "print what became of it as a JSON object"});
+                   {"max-sessions", 0, "N", "maximum number of sessions per router"}, 0,
+                   kMaxVhostLimit);
+    options.size(settings_.max_bytes,
+                 {"max-bytes", 0, "SIZE",
+                  "approximate limit on the total size of message bodies, e.g. 1GiB"},
+                 0, kMaxVhostLimit);
+    options.flag(settings_.update,
+                 {"update", 0, "",
+                  "replace the limits of an existing virtual host; omitted limits are removed"});
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto before = find_vhost(connection, name_);
-    if (!before) return report(console, "look for virtual host '" + name_ + "'", before.error());
+    if (!before)
+      return report(console, fmt::format("look up virtual host '{}'", name_), before.error());
     const auto status = connection.admin().declare_vhost(name_, settings_);
-    if (!status) return report(console, "create virtual host '" + name_ + "'", status.error());
+    if (!status)
+      return report(console, fmt::format("create virtual host '{}'", name_), status.error());
     const bool equal = *before && (*before)->max_queues == settings_.max_queues &&
                        (*before)->max_sessions == settings_.max_sessions &&
                        (*before)->max_bytes == settings_.max_bytes;
-    tell_outcome(console, json_, "virtual host", name_,
-                 !*before ? "created" : (equal ? "unchanged" : "changed"));
+    print_outcome(console, json_, "virtual host", name_,
+                  !*before ? "created" : (equal ? "unchanged" : "changed"));
     return kExitOk;
   }
 
@@ -73,17 +80,19 @@ class VhostCreate final : public VhostCommand {
 
 class VhostDelete final : public VhostCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the virtual host's name"});
-    options.flag(json_, {"json", 0, "", "print what became of it as a JSON object"});
+    options.flag(json_, {"json", 0, "", "print the outcome as JSON"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto before = find_vhost(connection, name_);
-    if (!before) return report(console, "look for virtual host '" + name_ + "'", before.error());
+    if (!before)
+      return report(console, fmt::format("look up virtual host '{}'", name_), before.error());
     const auto status = connection.admin().delete_vhost(name_);
-    if (!status) return report(console, "delete virtual host '" + name_ + "'", status.error());
-    tell_outcome(console, json_, "virtual host", name_, *before ? "deleted" : "absent");
+    if (!status)
+      return report(console, fmt::format("delete virtual host '{}'", name_), status.error());
+    print_outcome(console, json_, "virtual host", name_, *before ? "deleted" : "absent");
     return kExitOk;
   }
 
@@ -108,19 +117,19 @@ void write(JsonWriter& json, const client::VhostDescription& vhost) {
 
 class VhostShow final : public VhostCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the virtual host's name"});
     options.flag(json_, {"json", 0, "", "print a JSON object"});
   }
 
   int run_with(Console& console, client::Connection& connection) override {
     const auto vhost = find_vhost(connection, name_);
-    if (!vhost) return report(console, "show virtual host '" + name_ + "'", vhost.error());
+    if (!vhost) return report(console, fmt::format("show virtual host '{}'", name_), vhost.error());
     if (!*vhost) {
       client::Error missing;
       missing.code = client::ErrorCode::kNotFound;
-      missing.text = "there is none of this name; see `segue vhost list`";
-      return report(console, "show virtual host '" + name_ + "'", missing);
+      missing.text = "it does not exist; see `segue vhost list`";
+      return report(console, fmt::format("show virtual host '{}'", name_), missing);
     }
     if (json_) {
       JsonWriter json;
@@ -147,7 +156,7 @@ class VhostShow final : public VhostCommand {
 
 class VhostList final : public VhostCommand {
  protected:
-  void declare_own(OptionTable& options) override {
+  void declare_options(OptionTable& options) override {
     options.flag(json_, {"json", 0, "", "print a JSON array"});
   }
 
@@ -186,40 +195,42 @@ class VhostList final : public VhostCommand {
 }  // namespace
 
 CommandEntry vhost_create_command() {
-  return {"vhost create", "make a virtual host: a space of names of its own",
-          "A session is in one virtual host (--vhost, else SEGUE_VHOST, else the configuration\n"
-          "file, else '/', which always exists). One that exists with the same limits stays as it\n"
-          "is. Whether it was created, changed or is unchanged is told. These commands are in '/'\n"
-          "themselves, whatever --vhost says.\n\nExamples:\n  segue "
-          "vhost create shop --max-queues 1000 --max-bytes "
-          "1000000000\n  segue vhost create shop --update --max-queues 2000\n"
+  return {"vhost create", "create a virtual host (a separate namespace)",
+          "Creating an existing virtual host with the same limits changes nothing. Other commands "
+          "select a virtual host with --vhost, SEGUE_VHOST or the configuration file. The default "
+          "is '/', which always exists. The vhost commands themselves ignore --vhost.\n\n"
+          "Examples:\n"
+          "  segue vhost create shop --max-queues 1000 --max-bytes 1GiB\n"
+          "  segue vhost create shop --update --max-queues 2000\n"
           "  segue queue declare orders --vhost shop\n",
           [] { return std::make_unique<VhostCreate>(); }};
 }
 
 CommandEntry vhost_delete_command() {
   return {
-      "vhost delete", "delete a virtual host with all that is in it",
-      "At once its sessions are ended, and nothing can be made in it any more; then its queues\n"
-      "with their messages, exchanges, bindings and policies go, and it is gone. When this\n"
-      "command, or a node, ends before that, the deletion goes on all the same: vhost list\n"
-      "shows it as closing until then, and its name cannot be used. One that is not there is\n"
-      "told as absent and is no failure.\n\n"
-      "Example:\n  segue vhost delete shop\n",
+      "vhost delete", "delete a virtual host and its contents",
+      "Closes the virtual host's connections immediately, then deletes its queues, messages, "
+      "exchanges, bindings and policies. Deletion continues even if this command or a node is "
+      "interrupted. Until it completes, `segue vhost list` shows the state \"closing\" and the "
+      "name cannot be reused. Deleting an unknown virtual host succeeds and prints \"absent\".\n\n"
+      "Example:\n"
+      "  segue vhost delete shop\n",
       [] { return std::make_unique<VhostDelete>(); }};
 }
 
 CommandEntry vhost_show_command() {
-  return {"vhost show", "show a virtual host: what is in it, and its limits",
-          "A limit that it does not have is shown as '-'. Its queues: segue queue list --vhost "
-          "NAME.\n\nExample:\n  segue vhost show shop\n",
+  return {"vhost show", "show a virtual host's usage and limits",
+          "'-' means unlimited. To list the queues, use `segue queue list --vhost NAME`.\n\n"
+          "Example:\n"
+          "  segue vhost show shop\n",
           [] { return std::make_unique<VhostShow>(); }};
 }
 
 CommandEntry vhost_list_command() {
   return {"vhost list", "list the virtual hosts",
-          "STATE is closing while one is being deleted. Sessions are those at the router that\n"
-          "answers.\n\nExample:\n"
+          "STATE is \"closing\" while a virtual host is being deleted. SESSIONS counts only the "
+          "connected router's sessions.\n\n"
+          "Example:\n"
           "  segue vhost list --json\n",
           [] { return std::make_unique<VhostList>(); }};
 }

@@ -1,5 +1,7 @@
 #include "cli/connection/endpoint.h"
 
+#include <fmt/core.h>
+
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -17,18 +19,18 @@ namespace {
 
 constexpr std::size_t kMaxFileBytes = std::size_t{1} << 20;
 
-Status wrong(const std::string& source, const std::string& what) {
-  return Status(Code::kInvalidConfig, source + ": " + what);
+Status invalid_setting(const std::string& source, const std::string& what) {
+  return Status(Code::kInvalidConfig, fmt::format("{}: {}", source, what));
 }
 
 Status add_router(Endpoint& endpoint, std::string text) {
   Result<std::string> full = full_endpoint(std::move(text));
-  if (!full) return wrong(endpoint.source, full.status().message());
+  if (!full) return invalid_setting(endpoint.source, full.status().message());
   endpoint.routers.push_back(*std::move(full));
   return Status::ok();
 }
 
-// "a,b": each of them.
+// Adds each router of a comma-separated list.
 Status add_routers(Endpoint& endpoint, const std::string& text) {
   std::size_t from = 0;
   while (from <= text.size()) {
@@ -45,19 +47,20 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
         std::pair("password", &endpoint.password)}) {
     if (name != setting) continue;
     const auto* text = as_string(value);
-    if (text == nullptr) return wrong(endpoint.source, "\"" + name + "\" must be a string");
+    if (text == nullptr) return invalid_setting(endpoint.source, fmt::format("\"{}\" must be a string", name));
     *target = *text;
     return Status::ok();
   }
   if (name != "routers") {
-    return wrong(endpoint.source,
-                 "no setting \"" + name + "\"; there are: routers, vhost, user, password");
+    return invalid_setting(
+        endpoint.source,
+        fmt::format("unknown setting \"{}\"; expected routers, vhost, user or password", name));
   }
   if (const auto* one = as_string(value)) return add_routers(endpoint, *one);
-  if (!value.is_array()) return wrong(endpoint.source, "\"routers\" must be a list of endpoints");
+  if (!value.is_array()) return invalid_setting(endpoint.source, "\"routers\" must be a list of endpoints");
   for (const JsonValue& item : value) {
     const auto* text = as_string(item);
-    if (text == nullptr) return wrong(endpoint.source, "\"routers\" must be a list of strings");
+    if (text == nullptr) return invalid_setting(endpoint.source, "\"routers\" must be a list of strings");
     SEGUE_RETURN_IF_ERROR(add_router(endpoint, *text));
   }
   return Status::ok();
@@ -65,15 +68,15 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
 
 Status read_file(Endpoint& endpoint, const std::string& text) {
   const Result<JsonValue> json = parse_json(text);
-  if (!json) return wrong(endpoint.source, json.status().message());
-  if (!json->is_object()) return wrong(endpoint.source, "expected a JSON object");
+  if (!json) return invalid_setting(endpoint.source, json.status().message());
+  if (!json->is_object()) return invalid_setting(endpoint.source, "expected a JSON object");
   for (const auto& [name, value] : json->items()) {
     SEGUE_RETURN_IF_ERROR(read_member(endpoint, name, value));
   }
   return Status::ok();
 }
 
-// The file's path, and whether it must be there.
+// Returns the configuration file's path and whether the file must exist.
 std::pair<std::string, bool> config_path(const EndpointLookup& lookup) {
   if (const auto path = lookup.environment("SEGUE_CONFIG")) return {*path, true};
   if (const auto base = lookup.environment("XDG_CONFIG_HOME")) {
@@ -100,7 +103,8 @@ EndpointLookup system_lookup() {
                                                              &std::fclose);
             if (!file) {
               if (errno == ENOENT || errno == ENOTDIR) return std::optional<std::string>();
-              return Status(Code::kIoError, "cannot read " + path + ": " + std::strerror(errno));
+              return Status(Code::kIoError,
+                            fmt::format("cannot read {}: {}", path, std::strerror(errno)));
             }
             std::string text(kMaxFileBytes, '\0');
             text.resize(std::fread(text.data(), 1, text.size(), file.get()));
@@ -118,7 +122,7 @@ Result<Endpoint> choose_endpoint(const std::vector<std::string>& flags,
     endpoint.source = path;
     SEGUE_RETURN_IF_ERROR(read_file(endpoint, **text));
   } else if (required) {
-    return text ? wrong("SEGUE_CONFIG", "there is no file " + path) : text.status();
+    return text ? invalid_setting("SEGUE_CONFIG", "there is no file " + path) : text.status();
   }
   const auto override_with = [&](const char* source) {
     endpoint.routers.clear();

@@ -9,41 +9,40 @@
 
 namespace segue::cli {
 
-/// Where `segue` finds a cluster.
+/// The address and credentials used to connect to a cluster.
 struct Endpoint {
-  std::vector<std::string> routers;  // ZeroMQ endpoints, tried in turn
+  std::vector<std::string> routers;  // ZeroMQ endpoints, tried in order
   std::string vhost;                 // empty: "/"
-  std::string user;                  // who logs in; empty: nobody
+  std::string user;                  // empty for an anonymous connection
   std::string password;
-  std::string source;  // where it was said, for messages: "--router", "SEGUE_ROUTER"
+  std::string source;  // the origin of `routers` for error messages, e.g. "--router"
 };
 
 inline constexpr const char* kDefaultRouter = "tcp://127.0.0.1:5680";
 
-/// What choose_endpoint() asks of the outside: an environment variable, and the text of a file
-/// (nothing when there is no such file).
+/// Gives choose_endpoint() access to environment variables and files, so that tests can fake them.
+/// Both functions return nullopt if the item does not exist.
 struct EndpointLookup {
   std::function<std::optional<std::string>(const char* name)> environment;
   std::function<Result<std::optional<std::string>>(const std::string& path)> read_file;
 };
 
-/// `text` as an endpoint to connect to: "host:port" is taken for "tcp://host:port". The error says
-/// what was expected.
+/// Validates an endpoint and expands "host:port" to "tcp://host:port".
 Result<std::string> full_endpoint(std::string text);
 
-/// The process's environment and files.
+/// Returns a lookup that uses the real environment and file system.
 EndpointLookup system_lookup();
 
-/// The first of these that says something: `flags` (from --router), the variable SEGUE_ROUTER
-/// (comma-separated), the configuration file, tcp://127.0.0.1:5680. The file is SEGUE_CONFIG, else
-/// $XDG_CONFIG_HOME/segue/config.json, else ~/.config/segue/config.json:
+/// Takes the routers from the first source that is set: `flags` (--router), SEGUE_ROUTER
+/// (comma-separated), the configuration file, or kDefaultRouter. The file is $SEGUE_CONFIG,
+/// $XDG_CONFIG_HOME/segue/config.json or ~/.config/segue/config.json:
 ///
 ///     {"routers": ["tcp://10.0.0.1:5680", "tcp://10.0.0.2:5680"], "vhost": "/",
 ///      "user": "ann", "password": "..."}
 ///
-/// The variables SEGUE_VHOST, SEGUE_USER and SEGUE_PASSWORD go before the file's.
+/// SEGUE_VHOST, SEGUE_USER and SEGUE_PASSWORD override the file.
 ///
-/// INVALID_CONFIG names the source and what is wrong. "host:port" is taken for "tcp://host:port".
+/// Returns INVALID_CONFIG, naming the source, if a setting is invalid.
 Result<Endpoint> choose_endpoint(const std::vector<std::string>& flags,
                                  const EndpointLookup& lookup);
 

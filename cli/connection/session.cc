@@ -1,5 +1,6 @@
 #include "cli/connection/session.h"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include "cli/connection/endpoint.h"
@@ -15,14 +16,14 @@ namespace {
 
 using std::chrono::steady_clock;
 
-// A router gives up as well, after as long by default, and can say which node is down.
-constexpr std::chrono::milliseconds kRouterFirst{2000};
+// Added to the request timeout so that the router times out first. Its error names the failed node.
+constexpr std::chrono::milliseconds kTimeoutMargin{2000};
 
 Result<std::string> checked_password(const std::string& source, std::string line) {
-  const Status fine = check_password(line);
-  if (fine) return line;
+  const Status valid = check_password(line);
+  if (valid) return line;
   return Status(Code::kInvalidConfig,
-                source + ": the first line " + fine.message() + ", and no password");
+                fmt::format("{}: invalid password: the first line {}", source, valid.message()));
 }
 
 std::string joined(const std::vector<std::string>& words) {
@@ -47,23 +48,24 @@ int exit_code_of(client::ErrorCode code) {
   }
 }
 
-// What one can do about it; empty when the sentence says it all.
+// Returns advice for `error`, or an empty string if there is none.
 std::string_view hint_of(const client::Error& error) {
   const auto names = [&](const char* what) { return error.text.find(what) != std::string::npos; };
   switch (error.code) {
     case client::ErrorCode::kTimeout:
-      return "whether it was done is not known; `segue status` shows what is up";
+      return "the operation may or may not have completed; check `segue status`";
     case client::ErrorCode::kDisconnected:
       return "is the router up? `segue up` starts a local cluster";
     case client::ErrorCode::kShardUnavailable:
     case client::ErrorCode::kCatalogUnavailable:
       return "`segue status` shows what is not available";
     case client::ErrorCode::kShardBlocked:
-      return "the node is short of memory or disk: consume, or give it more; see `segue status`";
+      return "the node is low on memory or disk; consume messages or add capacity (see `segue "
+             "status`)";
     case client::ErrorCode::kNotFound:
-      // A node may be what is not there.
+      // The missing object may be a node, in which case the hint does not apply.
       if (!names("queue") && !names("exchange")) return {};
-      return "`segue queue list` and `segue exchange list` show what there is";
+      return "check the name with `segue queue list` or `segue exchange list`";
     case client::ErrorCode::kResourceLocked:
       return "the queue is exclusive to another session";
     default:
@@ -74,26 +76,28 @@ std::string_view hint_of(const client::Error& error) {
 }  // namespace
 
 void SessionOptions::declare(OptionTable& options, const std::string& limits) {
-  options.list(routers, {"router", 'r', "ENDPOINT",
-                         "a router: tcp://host:port, host:port or ipc://path; may be given again "
-                         "(SEGUE_ROUTER, else the configuration file, else "
-                         "tcp://127.0.0.1:5680)"});
+  options.list(routers,
+               {"router", 'r', "ENDPOINT",
+                "a router at tcp://host:port, host:port or ipc://path; repeatable (default: "
+                "SEGUE_ROUTER, the configuration file, or tcp://127.0.0.1:5680)"});
   options.text(vhost, {"vhost", 0, "NAME",
-                       "the virtual host (SEGUE_VHOST, else the configuration file, else '/')"});
+                       "the virtual host (default: SEGUE_VHOST, the configuration file, or '/')"});
   options.text(user, {"user", 0, "NAME",
-                      "who logs in, if the cluster has users (SEGUE_USER, else the configuration "
-                      "file)"});
+                      "the user to log in as (default: SEGUE_USER or the configuration file)"});
   options.text(password_file, {"password-file", 0, "FILE",
-                               "a file whose first line is the password (SEGUE_PASSWORD, else the "
-                               "configuration file)"});
+                               "read the password from the first line of FILE (default: "
+                               "SEGUE_PASSWORD or the configuration file)"});
   options.duration(
-      timeout, {"timeout", 0, "TIME",
-                "how long to wait " + limits + ": 500ms, 30s, 2m, or a number of seconds (10s)"});
+      timeout,
+      {"timeout", 0, "TIME",
+       fmt::format(
+           "how long to wait {}, e.g. 500ms or 2m; a plain number means seconds (default: 10s)",
+           limits)});
 }
 
 int report(Console& console, const client::Error& error) {
   std::string line = "segue: " + printable(error.text.empty() ? error.to_string() : error.text);
-  line += " (" + std::string(error.name()) + ")";
+  line += fmt::format(" ({})", error.name());
   console.note(line);
   const std::string_view hint = hint_of(error);
   if (!hint.empty()) console.note("  " + std::string(hint));
@@ -101,37 +105,38 @@ int report(Console& console, const client::Error& error) {
 }
 
 int report(Console& console, const std::string& what, const client::Error& error) {
-  client::Error told = error;
-  told.text = "cannot " + what + ": " + (error.text.empty() ? error.to_string() : error.text);
-  return report(console, told);
+  client::Error detailed = error;
+  detailed.text =
+      fmt::format("cannot {}: {}", what, error.text.empty() ? error.to_string() : error.text);
+  return report(console, detailed);
 }
 
-void watch(client::ConnectionOptions& options, StallTracker& notes) {
-  options.on_attempt_failed = [&notes](const std::string& router, const client::Error& why) {
-    notes.on_attempt_failed(router, why.text, steady_clock::now());
+void track_stalls(client::ConnectionOptions& options, StallTracker& stalls) {
+  options.on_attempt_failed = [&stalls](const std::string& router, const client::Error& why) {
+    stalls.on_attempt_failed(router, why.text, steady_clock::now());
   };
-  options.on_state = [&notes](client::ConnectionState state, const auto&) {
-    if (state == client::ConnectionState::kConnected) notes.on_connected();
-    if (state == client::ConnectionState::kConnecting) notes.on_lost();
+  options.on_state = [&stalls](client::ConnectionState state, const auto&) {
+    if (state == client::ConnectionState::kConnected) stalls.on_connected();
+    if (state == client::ConnectionState::kConnecting) stalls.on_lost();
   };
-  options.on_blocked = [&notes](const client::BlockedState& blocked) {
-    notes.on_blocked(blocked, steady_clock::now());
+  options.on_blocked = [&stalls](const client::BlockedState& blocked) {
+    stalls.on_blocked(blocked, steady_clock::now());
   };
 }
 
 std::string connecting_to(const Endpoint& endpoint) {
-  return "connect to " + joined(endpoint.routers) + " (from " + endpoint.source + ")";
+  return fmt::format("connect to {} (from {})", joined(endpoint.routers), endpoint.source);
 }
 
-client::Error without_repetition(client::Error error, StallTracker& notes) {
-  if (std::string why = notes.why_none_answers(); !why.empty()) error.text = std::move(why);
+client::Error shorten_connect_error(client::Error error, StallTracker& stalls) {
+  if (std::string why = stalls.connection_errors(); !why.empty()) error.text = std::move(why);
   return error;
 }
 
 Result<std::string> read_password(Console& console, const std::string& path) {
   if (path == "-" && ::isatty(console.input()) == 1) {
     const char* const typed = ::getpass("password: ");
-    return checked_password("what was typed", typed == nullptr ? "" : typed);
+    return checked_password("terminal input", typed == nullptr ? "" : typed);
   }
   auto input = InputFile::open(console, path, "the password");
   if (!input) return input.status();
@@ -171,34 +176,36 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
   to.routers = endpoint->routers;
   to.vhost = vhost.value_or(endpoint->vhost);
   to.user = user.value_or(endpoint->user);
-  // Another user's password is none.
-  const bool own = !password_file.empty() || endpoint->user.empty() || to.user == endpoint->user;
-  if (own) to.password = endpoint->password;
+  // Do not send the configured password if --user selects a different user.
+  const bool same_user =
+      !password_file.empty() || endpoint->user.empty() || to.user == endpoint->user;
+  if (same_user) to.password = endpoint->password;
   return *std::move(endpoint);
 }
 
 std::optional<client::Connection> open_session(Console& console, const SessionOptions& options,
                                                int& exit_code, client::ConnectionOptions base,
-                                               StallTracker& notes) {
+                                               StallTracker& stalls) {
   const std::optional<Endpoint> endpoint = options.address(console, base, exit_code);
   if (!endpoint) return std::nullopt;
-  base.client_name = "segue " + std::to_string(::getpid());
+  base.client_name = fmt::format("segue {}", ::getpid());
   base.connect_timeout = options.timeout;
-  base.request_timeout = options.timeout + kRouterFirst;
-  notes.set_routers(base.routers);
-  watch(base, notes);
+  base.request_timeout = options.timeout + kTimeoutMargin;
+  stalls.set_routers(base.routers);
+  track_stalls(base, stalls);
   client::Result<client::Connection> connection = client::Connection::open(std::move(base));
   if (connection) return std::move(connection).value();
-  const client::Error error = without_repetition(connection.error(), notes);
+  const client::Error error = shorten_connect_error(connection.error(), stalls);
   if (error.code == client::ErrorCode::kNotFound) {
-    console.note("segue: cannot use the cluster at " + joined(endpoint->routers) + ": " +
-                 printable(error.text));
-    console.note("  `segue vhost list --vhost /` shows those that there are");
+    console.note(fmt::format("segue: cannot use the cluster at {}: {}", joined(endpoint->routers),
+                             printable(error.text)));
+    console.note("  `segue vhost list --vhost /` lists the virtual hosts");
     exit_code = kExitRefused;
     return std::nullopt;
   }
   if (error.code == client::ErrorCode::kCatalogUnavailable) {
-    console.note("segue: cannot " + connecting_to(*endpoint) + ": " + printable(error.text));
+    console.note(
+        fmt::format("segue: cannot {}: {}", connecting_to(*endpoint), printable(error.text)));
     exit_code = kExitUnavailable;
     return std::nullopt;
   }
@@ -207,26 +214,26 @@ std::optional<client::Connection> open_session(Console& console, const SessionOp
 }
 
 void SessionCommand::declare(OptionTable& options) {
-  declare_own(options);
-  session_options_.declare(options, timeout_limits());
+  declare_options(options);
+  session_options_.declare(options, timeout_help());
 }
 
 int SessionCommand::run(Console& console) {
   int exit_code = kExitOk;
-  notes_.set_queue(queue());
-  std::optional<StallReporter> teller(std::in_place, console, notes_);
+  stalls_.set_queue(queue());
+  std::optional<StallReporter> reporter(std::in_place, console, stalls_);
   std::optional<client::Connection> connection =
-      open_session(console, session_options_, exit_code, connection_options(), notes_);
+      open_session(console, session_options_, exit_code, connection_options(), stalls_);
   if (!connection) return exit_code;
   exit_code = run_with(console, *connection);
-  // What the end of the connection waits for is nobody's business.
-  teller.reset();
+  // Do not report stalls while the connection closes.
+  reporter.reset();
   return exit_code;
 }
 
-void SessionCommand::look_at_queue(client::Connection& connection) {
+void SessionCommand::check_queue_node(client::Connection& connection) {
   if (const auto status = connection.admin().queue_status(queue())) {
-    notes_.on_queue(*status, steady_clock::now() - StallTracker::kWorthTelling);
+    stalls_.on_queue(*status, steady_clock::now() - StallTracker::kReportThreshold);
   }
 }
 

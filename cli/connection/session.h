@@ -12,7 +12,7 @@
 
 namespace segue::cli {
 
-/// The options that every command has which talks to a cluster.
+/// The global options, shared by every command that connects to a cluster.
 struct SessionOptions {
   std::vector<std::string> routers;
   std::optional<std::string> vhost;
@@ -20,61 +20,59 @@ struct SessionOptions {
   std::string password_file;
   std::chrono::milliseconds timeout{std::chrono::seconds(10)};
 
-  /// What --timeout limits is the command's: a half sentence.
-  void declare(OptionTable& options,
-               const std::string& limits = "for a router, and for each of its answers");
-  /// The virtual host that sessions are in.
+  /// Adds the options. `limits` completes the help text of --timeout: "how long to wait ...".
+  void declare(OptionTable& options, const std::string& limits = "to connect and for each reply");
+  /// Returns the selected virtual host.
   std::string home() const;
-  /// Finds out where to connect to, and as whom, and says so in `to`. Nothing when that failed,
-  /// which was told on the console; `exit_code` then says how.
+  /// Resolves the routers and credentials and stores them in `to`. On failure, prints the error,
+  /// sets `exit_code` and returns nullopt.
   std::optional<Endpoint> address(Console& console, client::ConnectionOptions& to,
                                   int& exit_code) const;
 };
 
-/// The first line of a file that has a password; "-" is the standard input, and at a terminal it is
-/// typed unseen. IO_ERROR, or INVALID_CONFIG when it is none that one can log in with.
+/// Reads a password from the first line of `path`. "-" reads standard input, without echo on a
+/// terminal. Returns IO_ERROR, or INVALID_CONFIG if the password is invalid.
 Result<std::string> read_password(Console& console, const std::string& path);
 
-/// Connects as the options, the environment and the configuration file say. Nothing when that
-/// failed, which was told on the console; `exit_code` then says how. `notes` are told what the
-/// connection waits for, and outlive it.
+/// Connects using the options, the environment and the configuration file. On failure, prints the
+/// error, sets `exit_code` and returns nullopt. `stalls` must outlive the connection.
 std::optional<client::Connection> open_session(Console& console, const SessionOptions& options,
                                                int& exit_code, client::ConnectionOptions base,
-                                               StallTracker& notes);
+                                               StallTracker& stalls);
 
-/// Lets the connection tell `notes`, which outlive it, what it waits for.
-void watch(client::ConnectionOptions& options, StallTracker& notes);
-/// "connect to ENDPOINTS (from --router)", for report().
+/// Installs callbacks that report stalls to `stalls`, which must outlive the connection.
+void track_stalls(client::ConnectionOptions& options, StallTracker& stalls);
+/// Returns "connect to ENDPOINTS (from SOURCE)", for use with report().
 std::string connecting_to(const Endpoint& endpoint);
-/// The error of a connection that was not made, with the reason that `notes` know in place of the
-/// library's list, which names the routers again.
-client::Error without_repetition(client::Error error, StallTracker& notes);
+/// Replaces the text of a connection error with the shorter reason from `stalls`, because the
+/// client library's text repeats the list of routers.
+client::Error shorten_connect_error(client::Error error, StallTracker& stalls);
 
-/// Tells the error in a sentence with a hint: the exit code that goes with it.
+/// Prints `error` with a hint and returns the matching exit code.
 int report(Console& console, const client::Error& error);
-/// `what` was being done, e.g. "declare queue 'a'".
+/// Like the above, but names the failed operation, such as "declare queue 'a'".
 int report(Console& console, const std::string& what, const client::Error& error);
 
-/// A command that works with one connection.
+/// Base class of commands that use one connection to a cluster.
 class SessionCommand : public Command {
  public:
   void declare(OptionTable& options) final;
   int run(Console& console) override;
 
  protected:
-  virtual void declare_own(OptionTable& options) = 0;
+  virtual void declare_options(OptionTable& options) = 0;
   virtual int run_with(Console& console, client::Connection& connection) = 0;
-  /// How the connection behaves, beside what the options say.
+  /// Returns command-specific connection settings. The global options are applied on top.
   virtual client::ConnectionOptions connection_options() const { return {}; }
-  /// What --timeout limits, as help says it: "how long to wait ...".
-  virtual std::string timeout_limits() const { return "for a router, and for each of its answers"; }
-  /// The queue that the command is about, for the lines that say what it waits for.
+  /// Completes the help text of --timeout: "how long to wait ...".
+  virtual std::string timeout_help() const { return "to connect and for each reply"; }
+  /// Returns the queue to name in stall messages, if any.
   virtual std::string queue() const { return {}; }
-  /// Looks whether the queue's node is there, so that it can be told if not.
-  void look_at_queue(client::Connection& connection);
+  /// Queries the queue, so that a stall is reported at once if its node is down.
+  void check_queue_node(client::Connection& connection);
 
   SessionOptions session_options_;
-  StallTracker notes_;
+  StallTracker stalls_;
 };
 
 }  // namespace segue::cli

@@ -4,12 +4,12 @@ namespace segue::cli {
 
 namespace {
 
-constexpr std::chrono::milliseconds kLook{100};
+constexpr std::chrono::milliseconds kStallPollInterval{100};
 
 }  // namespace
 
-StallReporter::StallReporter(Console& console, StallTracker& notes)
-    : console_(console), notes_(notes), thread_([this] { run(); }) {}
+StallReporter::StallReporter(Console& console, StallTracker& stalls)
+    : console_(console), stalls_(stalls), thread_([this] { run(); }) {}
 
 StallReporter::~StallReporter() {
   {
@@ -23,8 +23,8 @@ StallReporter::~StallReporter() {
 void StallReporter::run() {
   std::unique_lock lock(mutex_);
   for (bool last = false; !last;) {
-    last = stop_.wait_for(lock, kLook, [&] { return stopping_; });
-    for (const std::string& line : notes_.take(std::chrono::steady_clock::now())) {
+    last = stop_.wait_for(lock, kStallPollInterval, [&] { return stopping_; });
+    for (const std::string& line : stalls_.take(std::chrono::steady_clock::now())) {
       console_.note(line);
     }
   }

@@ -9,12 +9,12 @@
 
 namespace segue::cli {
 
-/// Writes the lines of StallTracker to standard error as they become due, from a thread of its own,
-/// as long as it lives: the command itself may be in a call that waits.
+/// Prints a StallTracker's messages to standard error until destroyed. Uses its own thread, because
+/// the command's thread may be blocked.
 class StallReporter {
  public:
-  /// Both outlive it.
-  StallReporter(Console& console, StallTracker& notes);
+  /// Both arguments must outlive the reporter.
+  StallReporter(Console& console, StallTracker& stalls);
   ~StallReporter();
   StallReporter(const StallReporter&) = delete;
   StallReporter& operator=(const StallReporter&) = delete;
@@ -23,7 +23,7 @@ class StallReporter {
   void run();
 
   Console& console_;
-  StallTracker& notes_;
+  StallTracker& stalls_;
   std::mutex mutex_;
   std::condition_variable stop_;
   bool stopping_ = false;

@@ -1,5 +1,7 @@
 #include "cli/connection/stall_tracker.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -10,25 +12,25 @@ namespace segue::cli {
 void StallTracker::begin(Wait& wait, std::string line, TimePoint now) {
   if (!wait.since) wait.since = now;
   wait.waiting = std::move(line);
-  wait.over.clear();
+  wait.recovered.clear();
 }
 
 void StallTracker::end(Wait& wait, std::string line) {
   if (!wait.since) return;
   wait.since.reset();
   wait.waiting.clear();
-  wait.over = std::move(line);
+  wait.recovered = std::move(line);
 }
 
 void StallTracker::take(Wait& wait, TimePoint now, std::vector<std::string>& lines) {
-  if (wait.since && now - *wait.since >= kWorthTelling && wait.told != wait.waiting) {
-    wait.told = wait.waiting;
+  if (wait.since && now - *wait.since >= kReportThreshold && wait.reported != wait.waiting) {
+    wait.reported = wait.waiting;
     lines.push_back("segue: waiting: " + wait.waiting);
   }
-  if (!wait.over.empty()) {
-    if (!wait.told.empty()) lines.push_back("segue: going on: " + wait.over);
-    wait.over.clear();
-    wait.told.clear();
+  if (!wait.recovered.empty()) {
+    if (!wait.reported.empty()) lines.push_back("segue: resumed: " + wait.recovered);
+    wait.recovered.clear();
+    wait.reported.clear();
   }
 }
 
@@ -39,15 +41,15 @@ void StallTracker::on_attempt_failed(const std::string& router, const std::strin
   if (failed_.size() < routers_.size()) return;
   std::string all;
   for (const std::string& one : routers_) all += (all.empty() ? "" : ", ") + one;
-  // One line however the reason varies.
+  // Report the outage once, even if the reason changes between attempts.
   if (router_.waiting.empty()) {
     begin(router_,
-          "no router answers at " + printable(all) + " (" + printable(why) + "), trying again",
+          fmt::format("no router answers at {} ({}), trying again", printable(all), printable(why)),
           now);
   }
 }
 
-std::string StallTracker::why_none_answers() {
+std::string StallTracker::connection_errors() {
   const std::lock_guard lock(mutex_);
   if (failed_.empty()) return {};
   const std::string& first = failed_.begin()->second;
@@ -55,7 +57,7 @@ std::string StallTracker::why_none_answers() {
   if (std::none_of(failed_.begin(), failed_.end(), other)) return first;
   std::string text;
   for (const auto& [router, why] : failed_) {
-    text += (text.empty() ? "" : "; ") + router + ": " + why;
+    text += fmt::format("{}{}: {}", text.empty() ? "" : "; ", router, why);
   }
   return text;
 }
@@ -63,27 +65,27 @@ std::string StallTracker::why_none_answers() {
 void StallTracker::on_connected() {
   const std::lock_guard lock(mutex_);
   failed_.clear();
-  end(router_, "a router answers");
+  end(router_, "connected to a router");
 }
 
 void StallTracker::on_lost() {
   const std::lock_guard lock(mutex_);
   failed_.clear();
-  // What was blocked is told anew by the next router.
-  end(blocked_, "the connection is made anew");
+  // The next router sends its own blocked state.
+  end(blocked_, "reconnecting");
 }
 
 void StallTracker::on_blocked(const client::BlockedState& blocked, TimePoint now) {
   const std::lock_guard lock(mutex_);
-  if (!blocked.blocked) return end(blocked_, "publishes are taken again");
+  if (!blocked.blocked) return end(blocked_, "publishes are accepted again");
   std::string line = printable(blocked.reason);
   std::string where;
   if (!blocked.shards.empty()) {
     where = (blocked.shards.size() == 1 ? "shard " : "shards ") + ranges(blocked.shards);
   }
   if (!queue_.empty()) where += (where.empty() ? "" : ", ") + ("queue " + printable(queue_));
-  if (!where.empty()) line += " (" + where + ")";
-  line += "; publishes are kept until it takes them";
+  if (!where.empty()) line += fmt::format(" ({})", where);
+  line += "; holding publishes until they are accepted";
   if (blocked.timeout.count() > 0) {
     line += ", at most " + human_duration(static_cast<std::uint64_t>(blocked.timeout.count()));
   }
@@ -92,10 +94,12 @@ void StallTracker::on_blocked(const client::BlockedState& blocked, TimePoint now
 
 void StallTracker::on_queue(const client::QueueDescription& queue, TimePoint now) {
   const std::lock_guard lock(mutex_);
-  if (queue.available) return end(away_, "node " + printable(queue.node) + " is back");
-  begin(away_,
-        "node " + printable(queue.node) + " is down (shard " + std::to_string(queue.shard) +
-            ", queue " + printable(queue.name) + "); its messages are there again when it is back",
+  if (queue.available)
+    return end(node_down_, fmt::format("node {} is back", printable(queue.node)));
+  begin(node_down_,
+        fmt::format(
+            "node {} is down (shard {}, queue {}); its messages are unavailable until it returns",
+            printable(queue.node), queue.shard, printable(queue.name)),
         now);
 }
 
@@ -104,7 +108,7 @@ std::vector<std::string> StallTracker::take(TimePoint now) {
   std::vector<std::string> lines;
   take(router_, now, lines);
   take(blocked_, now, lines);
-  take(away_, now, lines);
+  take(node_down_, now, lines);
   return lines;
 }
 

@@ -11,39 +11,39 @@
 
 namespace segue::cli {
 
-/// What a command waits for, told once for each change and only when it lasts: routers that do not
-/// answer, shards that take no publishes, a queue whose node is away. The connection's thread says
-/// what happens, the command's asks for the lines to show. Any thread.
+/// Tracks why a command is stalled: unreachable routers, blocked shards or a queue whose node is
+/// down. Produces one message when a stall persists and one when it ends. Thread-safe, except for
+/// the setters.
 class StallTracker {
  public:
   using TimePoint = std::chrono::steady_clock::time_point;
-  /// Shorter waits are not worth a line.
-  static constexpr std::chrono::milliseconds kWorthTelling{500};
+  /// Shorter stalls are not reported.
+  static constexpr std::chrono::milliseconds kReportThreshold{500};
 
-  /// All that are tried in turn; before anything happens.
+  /// Sets the routers that the connection tries. Call before connecting.
   void set_routers(std::vector<std::string> routers) { routers_ = std::move(routers); }
-  /// The only queue that matters, for the lines; before anything happens.
+  /// Sets the queue to name in messages. Call before connecting.
   void set_queue(std::string queue) { queue_ = std::move(queue); }
 
   void on_attempt_failed(const std::string& router, const std::string& why, TimePoint now);
   void on_connected();
   void on_lost();
   void on_blocked(const client::BlockedState& blocked, TimePoint now);
-  /// Of the queue; known only while its shard's node answers the router.
+  /// Records whether the queue's node is available.
   void on_queue(const client::QueueDescription& queue, TimePoint now);
 
-  /// Why no router answers: of the last attempt at each. Empty: none has failed.
-  std::string why_none_answers();
-  /// The lines that are due, in order, each once.
+  /// Returns the latest connection error of each router, or "" if none has failed.
+  std::string connection_errors();
+  /// Returns the messages that are due. Each message is returned only once.
   std::vector<std::string> take(TimePoint now);
 
  private:
-  /// One thing to wait for.
+  /// The state of one kind of stall.
   struct Wait {
     std::optional<TimePoint> since;
-    std::string waiting;  // the line that says so
-    std::string over;     // the line that says that it goes on
-    std::string told;     // the line that was told last
+    std::string waiting;    // message while stalled
+    std::string recovered;  // message on recovery
+    std::string reported;   // the last message returned
   };
   static void begin(Wait& wait, std::string line, TimePoint now);
   static void end(Wait& wait, std::string line);
@@ -52,10 +52,10 @@ class StallTracker {
   std::vector<std::string> routers_;
   std::string queue_;
   std::mutex mutex_;
-  std::map<std::string, std::string> failed_;  // why, since a router answered last
+  std::map<std::string, std::string> failed_;  // error per router since the last connection
   Wait router_;
   Wait blocked_;
-  Wait away_;
+  Wait node_down_;
 };
 
 }  // namespace segue::cli

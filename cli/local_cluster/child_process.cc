@@ -1,6 +1,7 @@
 #include "cli/local_cluster/child_process.h"
 
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/prctl.h>
@@ -19,10 +20,10 @@ namespace segue::cli {
 
 namespace {
 
-// Between fork and exec of a process with threads: nothing but system calls.
-[[noreturn]] void become(pid_t parent, const char* program, char* const* arguments, int log) {
+// Runs between fork and exec in a multithreaded program, so it may only make system calls.
+[[noreturn]] void exec_child(pid_t parent, const char* program, char* const* arguments, int log) {
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-  if (::getppid() != parent) ::_exit(127);  // it died before we could ask to be told
+  if (::getppid() != parent) ::_exit(127);  // the parent died before prctl() took effect
   ::setpgid(0, 0);
   sigset_t none;
   sigemptyset(&none);
@@ -39,14 +40,14 @@ namespace {
 }
 
 Status failed(const std::string& what) {
-  return Status(Code::kIoError, what + ": " + std::strerror(errno));
+  return Status(Code::kIoError, fmt::format("{}: {}", what, std::strerror(errno)));
 }
 
 }  // namespace
 
 std::string ChildProcess::End::text() const {
-  if (signal == 0) return "exit code " + std::to_string(exit_code);
-  return "signal " + std::to_string(signal) + " (" + ::strsignal(signal) + ")";
+  if (signal == 0) return fmt::format("exit code {}", exit_code);
+  return fmt::format("signal {} ({})", signal, ::strsignal(signal));
 }
 
 Result<ChildProcess> ChildProcess::start(const Options& options) {
@@ -63,7 +64,7 @@ Result<ChildProcess> ChildProcess::start(const Options& options) {
   arguments.push_back(nullptr);
   const pid_t self = ::getpid();
   const pid_t pid = ::fork();
-  if (pid == 0) become(self, options.program.c_str(), arguments.data(), log);
+  if (pid == 0) exec_child(self, options.program.c_str(), arguments.data(), log);
   if (log >= 0) ::close(log);
   if (pid < 0) return failed("cannot start " + options.program);
   return ChildProcess(pid);
@@ -118,13 +119,13 @@ double ChildProcess::cpu_seconds() const {
 }
 
 std::optional<double> process_cpu_seconds(pid_t pid) {
-  const std::string path = "/proc/" + std::to_string(pid) + "/stat";
+  const std::string path = fmt::format("/proc/{}/stat", pid);
   const std::unique_ptr<FILE, int (*)(FILE*)> file(std::fopen(path.c_str(), "re"), &std::fclose);
   if (!file) return std::nullopt;
   char text[1024];
   const std::size_t size = std::fread(text, 1, sizeof text - 1, file.get());
   text[size] = '\0';
-  // The name in parentheses may have blanks and parentheses itself: count from the last one.
+  // The process name can contain spaces and parentheses, so parse from the last ')'.
   const char* after_name = std::strrchr(text, ')');
   if (after_name == nullptr) return std::nullopt;
   unsigned long user = 0;

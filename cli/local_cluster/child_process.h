@@ -10,15 +10,14 @@
 
 namespace segue::cli {
 
-/// A program that runs for us: in a process group of its own (Ctrl-C on the terminal reaches us
-/// only), and killed when we die, whatever we die of. Killed and waited for when the object goes.
-/// The thread that starts it must live as long. One thread.
+/// A child process in its own process group, so that Ctrl-C reaches only the parent. The child is
+/// killed when this object is destroyed or when the thread that started it exits. Not thread-safe.
 class ChildProcess {
  public:
   struct Options {
     std::string program;  // a path
     std::vector<std::string> arguments;
-    std::string log;  // its output is appended to this file; empty: ours
+    std::string log;  // file to append output to; empty inherits our streams
   };
 
   static Result<ChildProcess> start(const Options& options);
@@ -28,21 +27,21 @@ class ChildProcess {
 
   pid_t pid() const { return pid_; }
   bool running() const { return pid_ > 0 && !ended_; }
-  /// Sends a signal, if it runs.
+  /// Sends a signal if the process is running.
   void signal(int number);
 
   /// How a process ended.
   struct End {
-    int exit_code = -1;  // when it exited by itself
-    int signal = 0;      // when a signal ended it
-    /// "exit code 1", "signal 9 (Killed)".
+    int exit_code = -1;  // set on a normal exit
+    int signal = 0;      // set if killed by a signal
+    /// Returns text such as "exit code 1" or "signal 9 (Killed)".
     std::string text() const;
   };
-  /// Whether it ended; looks without waiting. The same answer ever after.
+  /// Returns the exit status, or nullopt if the process is still running. Does not block.
   std::optional<End> poll();
-  /// As poll(), but waits up to so many milliseconds.
+  /// Like poll(), but waits up to `timeout_ms` for the process to exit.
   std::optional<End> wait(int timeout_ms);
-  /// Seconds of processor time that it has used so far; 0 once it was waited for.
+  /// Returns the CPU time used so far, or 0 once the process has been reaped.
   double cpu_seconds() const;
 
  private:
@@ -52,8 +51,7 @@ class ChildProcess {
   std::optional<End> ended_;
 };
 
-/// Seconds of processor time, user and system, of a process by its /proc/<pid>/stat; nothing when
-/// there is no such process.
+/// Returns a process's user plus system CPU time, or nullopt if the process does not exist.
 std::optional<double> process_cpu_seconds(pid_t pid);
 
 }  // namespace segue::cli

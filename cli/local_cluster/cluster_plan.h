@@ -9,7 +9,7 @@
 
 namespace segue::cli {
 
-/// What a local cluster that nobody wrote a configuration for looks like.
+/// The parameters of a generated configuration for a local cluster.
 struct ClusterPlan {
   std::string data_dir;  // absolute
   std::uint32_t nodes = 3;
@@ -17,18 +17,17 @@ struct ClusterPlan {
   std::string durability = "sync";  // or a number of milliseconds
 };
 
-/// The configuration's text. Nodes listen on ipc sockets in the data directory when its path is
-/// short enough for one, else on free ports of the loopback interface, which may be gone again by
-/// the time that the node binds them.
+/// Generates cluster.yaml. Nodes listen on IPC sockets in the data directory. If that path is too
+/// long, they use free loopback ports, which another process could take before the nodes bind them.
 Result<std::string> cluster_yaml(const ClusterPlan& plan);
 
-/// tcp://127.0.0.1:5680 when that is free, else one with a port that is.
+/// Returns tcp://127.0.0.1:5680, or an endpoint with a free port if 5680 is in use.
 std::string free_router_endpoint();
 
-/// How many directories n1, n2, ... of nodes there are below `data_dir`.
+/// Counts the consecutive node directories n1, n2, ... in `data_dir`.
 std::uint32_t nodes_with_data(const std::string& data_dir);
 
-/// Ids of the nodes to which the cluster has given no shard, in its order.
+/// Returns the ids of the nodes that own no shards.
 std::vector<std::string> nodes_without_shards(const client::ClusterDescription& cluster);
 
 }  // namespace segue::cli

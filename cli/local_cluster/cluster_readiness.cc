@@ -1,5 +1,7 @@
 #include "cli/local_cluster/cluster_readiness.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -50,7 +52,7 @@ bool ClusterReadiness::check_router(Router& router,
   if (!router.connection) {
     auto connection = connect(router.endpoint);
     if (!connection) {
-      // It has the catalog, or it would not know.
+      // A router can refuse a login only after loading the catalog, so count it as ready.
       const bool refused = connection.error().code == client::ErrorCode::kAccessRefused;
       if (refused) login_refused_ = true;
       return refused;
@@ -61,8 +63,9 @@ bool ClusterReadiness::check_router(Router& router,
   if (!cluster) return false;
   const bool own = is_own(*cluster, members, router.id);
   if (!own) {
-    foreign_ = "at " + router.endpoint + " another router answers, of cluster '" +
-               cluster->cluster + "', and not the " + router.id + " that was started";
+    foreign_ =
+        fmt::format("{} is served by another router (cluster '{}'), not by the newly started {}",
+                    router.endpoint, cluster->cluster, router.id);
   }
   const bool ready = own && healthy(*cluster);
   if (&router == &routers_.front()) cluster_ = std::move(*cluster);

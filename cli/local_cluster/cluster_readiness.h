@@ -9,24 +9,24 @@
 
 namespace segue::cli {
 
-/// Whether all of a local cluster serves: each of its routers is asked at its endpoint, and must be
-/// the process that was started, not one of another cluster which has that endpoint. One thread.
+/// Checks whether a local cluster is ready for clients. Also verifies that each router is our child
+/// process, and not another cluster's router on the same endpoint. Not thread-safe.
 class ClusterReadiness {
  public:
   explicit ClusterReadiness(const ClusterConfig& config);
 
-  /// Every router answers and knows every node connected and every shard served. Waits up to a
-  /// second for each answer.
+  /// Returns true if every router reports all nodes and shards available. Waits up to a second per
+  /// reply.
   bool check(const std::vector<LocalCluster::Member>& members);
 
-  /// What the first router said last; nothing if it refuses the login.
+  /// Returns the first router's latest status, or nullopt if it has not sent one.
   const std::optional<client::ClusterDescription>& cluster() const { return cluster_; }
-  /// A router refuses the login, so that what it knows of the others was not looked at.
+  /// Returns true if a router refused the login, so that the nodes could not be checked.
   bool login_refused() const { return login_refused_; }
-  /// A sentence when another process answered at a router's endpoint; else empty.
+  /// Returns an error message if an unrelated router replied, or "" otherwise.
   const std::string& foreign() const { return foreign_; }
 
-  /// Whether the router that answered is this process.
+  /// Returns true if `cluster` was reported by our child process `id`.
   static bool is_own(const client::ClusterDescription& cluster,
                      const std::vector<LocalCluster::Member>& members, const std::string& id);
 

@@ -1,5 +1,6 @@
 #include "cli/local_cluster/listen_check.h"
 
+#include <fmt/core.h>
 #include <netdb.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -17,7 +18,7 @@ namespace {
 constexpr std::string_view kTcp = "tcp://";
 constexpr std::string_view kIpc = "ipc://";
 
-// Binds and listens; what went wrong as an errno.
+// Tries to bind and listen. Returns 0 or an errno value.
 int try_listen(const addrinfo& address) {
   const int fd = ::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (fd < 0) return 0;
@@ -43,7 +44,7 @@ int try_tcp(const std::string& address) {
   if (::getaddrinfo(name, address.c_str() + colon + 1, &hints, &found) != 0) return 0;
   const int error = try_listen(*found);
   ::freeaddrinfo(found);
-  // Others, such as an address that is not this machine's, are the process's own to tell.
+  // Leave other errors, such as a non-local address, for the router to report.
   return error == EADDRINUSE ? error : 0;
 }
 
@@ -60,7 +61,7 @@ int try_ipc(const std::string& path) {
   const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (fd < 0) return 0;
   const bool answered = ::connect(fd, reinterpret_cast<const sockaddr*>(&address), size) == 0 ||
-                        errno == EAGAIN;  // too many that wait to be let in
+                        errno == EAGAIN;  // the listener's backlog is full
   ::close(fd);
   return answered ? EADDRINUSE : 0;
 }
@@ -72,7 +73,8 @@ Status can_listen(const std::string& endpoint) {
   if (endpoint.starts_with(kTcp)) error = try_tcp(endpoint.substr(kTcp.size()));
   if (endpoint.starts_with(kIpc)) error = try_ipc(endpoint.substr(kIpc.size()));
   if (error == 0) return Status::ok();
-  return Status(Code::kResourceError, "cannot listen on " + endpoint + ": " + std::strerror(error));
+  return Status(Code::kResourceError,
+                fmt::format("cannot listen on {}: {}", endpoint, std::strerror(error)));
 }
 
 }  // namespace segue::cli

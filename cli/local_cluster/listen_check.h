@@ -6,10 +6,9 @@
 
 namespace segue::cli {
 
-/// Whether a process could listen on `endpoint` (tcp://host:port, ipc://path, ipc://@name) now,
-/// tried for a moment: RESOURCE_ERROR with a sentence when another one does already, also when it
-/// listens on an ipc path, which a new listener would take away from it. OK when that cannot be
-/// told, such as for a host name that does not resolve: the process will say.
+/// Returns RESOURCE_ERROR if a process already listens on `endpoint` (tcp://host:port, ipc://path
+/// or ipc://@name). This includes IPC paths, which a second listener would silently take over.
+/// Returns OK if the check is inconclusive, for example when the host name does not resolve.
 Status can_listen(const std::string& endpoint);
 
 }  // namespace segue::cli

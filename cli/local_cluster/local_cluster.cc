@@ -1,5 +1,6 @@
 #include "cli/local_cluster/local_cluster.h"
 
+#include <fmt/core.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -7,6 +8,8 @@
 #include <climits>
 #include <filesystem>
 #include <fstream>
+#include <iomanip>
+#include <sstream>
 
 namespace segue::cli {
 
@@ -14,48 +17,39 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// A process that ran this long was well: the next death counts as the first.
-constexpr std::chrono::seconds kWell{30};
-constexpr std::uint32_t kMostFailures = 6;
+// A process that ran for this long has its failure count reset.
+constexpr std::chrono::seconds kStableUptime{30};
+constexpr std::uint32_t kMaxFailures = 6;
 
-// 0.5 s, 1 s, 2 s, ... 8 s.
-Duration pause_after(std::uint32_t failures) {
+// Returns the restart backoff: 0.5 s, 1 s, 2 s, up to 8 s.
+Duration restart_backoff(std::uint32_t failures) {
   return milliseconds(500) * (1u << std::min(failures - 1, 4u));
 }
 
-// What the programs' exit codes say: starting again would end the same way.
-bool hopeless(const ChildProcess::End& end) {
+// Returns true for exit codes that a restart cannot fix, such as a configuration error.
+bool is_permanent_failure(const ChildProcess::End& end) {
   return end.signal == 0 && (end.exit_code == 64 || end.exit_code == 73 || end.exit_code == 78 ||
                              end.exit_code == 127);
 }
 
 }  // namespace
 
-std::string last_reason(const std::string& log) {
-  std::size_t from = std::string::npos;
-  for (const std::string_view key : {"reason=\"", "\"reason\":\""}) {
-    const std::size_t at = log.rfind(key);
-    if (at == std::string::npos) continue;
-    if (from == std::string::npos || at + key.size() > from) from = at + key.size();
-  }
-  if (from == std::string::npos) return {};
-  std::string reason;
-  for (std::size_t at = from; at < log.size() && log[at] != '"' && log[at] != '\n'; ++at) {
-    if (log[at] == '\\' && at + 1 < log.size()) ++at;
-    reason += log[at];
-  }
-  return reason;
-}
-
-std::string last_complaint(const std::string& log) {
-  std::size_t from = std::string::npos;
+LogProblem last_problem(std::string_view log) {
+  std::size_t start = 0;
   for (const std::string_view level :
        {" WARN ", " ERROR ", ",\"level\":\"WARN\"", ",\"level\":\"ERROR\""}) {
-    const std::size_t at = log.rfind(level);
-    if (at != std::string::npos && (from == std::string::npos || at > from)) from = at;
+    if (const std::size_t at = log.rfind(level); at != log.npos) start = std::max(start, at + 1);
   }
-  if (from == std::string::npos) return {};
-  return log.substr(from + 1, log.find('\n', from) - from - 1);
+  LogProblem problem;
+  if (start == 0) return problem;
+  problem.line = log.substr(start, log.find('\n', start) - start);
+  for (const std::string_view key : {"reason=", "\"reason\":"}) {
+    const std::size_t at = problem.line.find(key);
+    if (at == std::string::npos) continue;
+    std::istringstream value(problem.line.substr(at + key.size()));
+    value >> std::quoted(problem.reason);
+  }
+  return problem;
 }
 
 std::string own_directory() {
@@ -80,7 +74,8 @@ void LocalCluster::add(const std::string& id, bool is_router) {
   Slot slot;
   slot.member.id = id;
   slot.member.is_router = is_router;
-  if (!options_.log_directory.empty()) slot.member.log = options_.log_directory + "/" + id + ".log";
+  if (!options_.log_directory.empty())
+    slot.member.log = fmt::format("{}/{}.log", options_.log_directory, id);
   slot.command.program = options_.binaries + (is_router ? "/segue-router" : "/segue-node");
   slot.command.arguments = {"--config", options_.config_path, "--id", id};
   if (!is_router) {
@@ -118,20 +113,20 @@ Status LocalCluster::start() {
 
 void LocalCluster::on_death(Slot& slot, const ChildProcess::End& end, TimePoint now,
                             std::vector<Event>& events) {
-  if (now - slot.started > kWell) slot.failures = 0;
+  if (now - slot.started > kStableUptime) slot.failures = 0;
   ++slot.failures;
   slot.process.reset();
   slot.member.pid = -1;
   const std::string kind = slot.member.is_router ? "router " : "node ";
-  std::string text = kind + slot.member.id + " ended: " + end.text();
-  slot.gave_up = !options_.restart || hopeless(end) || slot.failures >= kMostFailures;
+  std::string text = fmt::format("{}{} ended: {}", kind, slot.member.id, end.text());
+  slot.gave_up = !options_.restart || is_permanent_failure(end) || slot.failures >= kMaxFailures;
   if (!slot.gave_up) {
-    const Duration pause = pause_after(slot.failures);
-    slot.restart_at = now + pause;
-    text += "; starting it again in " +
-            std::to_string(std::chrono::duration_cast<milliseconds>(pause).count()) + " ms";
-  } else if (options_.restart && !hopeless(end)) {
-    text += "; it ended " + std::to_string(slot.failures) + " times in a row, giving up";
+    const Duration backoff = restart_backoff(slot.failures);
+    slot.restart_at = now + backoff;
+    text += fmt::format("; restarting in {} ms",
+                        std::chrono::duration_cast<milliseconds>(backoff).count());
+  } else if (options_.restart && !is_permanent_failure(end)) {
+    text += fmt::format("; giving up after {} consecutive failures", slot.failures);
   }
   events.push_back({slot.gave_up ? Event::Kind::kGaveUp : Event::Kind::kDied, slot.member.id,
                     std::move(text), end.signal == 0 ? end.exit_code : -1});
@@ -148,9 +143,8 @@ std::vector<LocalCluster::Event> LocalCluster::poll(TimePoint now) {
       slot.gave_up = !status.is_ok();
       events.push_back(
           {status.is_ok() ? Event::Kind::kRestarted : Event::Kind::kGaveUp, slot.member.id,
-           status.is_ok()
-               ? slot.member.id + " is started again, pid " + std::to_string(slot.member.pid)
-               : status.message()});
+           status.is_ok() ? fmt::format("{} restarted, pid {}", slot.member.id, slot.member.pid)
+                          : status.message()});
     }
   }
   return events;
@@ -165,12 +159,12 @@ LocalCluster::Slot* LocalCluster::find(const std::string& id) {
 Status LocalCluster::end(const std::string& id, int signal, milliseconds timeout) {
   Slot* slot = find(id);
   if (slot == nullptr || !slot->process || slot->process->poll()) {
-    return Status(Code::kPreconditionFailed, id + " does not run");
+    return Status(Code::kPreconditionFailed, id + " is not running");
   }
   slot->process->signal(signal);
   if (!slot->process->wait(static_cast<int>(timeout.count()))) {
-    return Status(Code::kTimeout, id + " did not end within " + std::to_string(timeout.count()) +
-                                      " ms of signal " + std::to_string(signal));
+    return Status(Code::kTimeout, fmt::format("{} did not end within {} ms of signal {}", id,
+                                              timeout.count(), signal));
   }
   slot->process.reset();
   slot->member.pid = -1;
@@ -181,7 +175,7 @@ Status LocalCluster::end(const std::string& id, int signal, milliseconds timeout
 Status LocalCluster::start_again(const std::string& id) {
   Slot* slot = find(id);
   if (slot == nullptr || slot->process) {
-    return Status(Code::kPreconditionFailed, id + " runs already, or there is no such process");
+    return Status(Code::kPreconditionFailed, id + " is unknown or already running");
   }
   SEGUE_RETURN_IF_ERROR(launch(*slot, SystemClock().now()));
   ++slot->member.restarts;
@@ -196,12 +190,13 @@ void LocalCluster::signal_all(bool routers, int number) {
   }
 }
 
-bool LocalCluster::wait_all(bool routers, TimePoint deadline, const std::function<bool()>& hurry) {
+bool LocalCluster::wait_all(bool routers, TimePoint deadline,
+                            const std::function<bool()>& kill_now) {
   const SystemClock clock;
   for (Slot& slot : slots_) {
     if (slot.member.is_router != routers) continue;
     while (slot.process && !slot.process->wait(50)) {
-      if (clock.now() >= deadline || (hurry && hurry())) return false;
+      if (clock.now() >= deadline || (kill_now && kill_now())) return false;
     }
     slot.process.reset();
     slot.member.pid = -1;
@@ -209,13 +204,13 @@ bool LocalCluster::wait_all(bool routers, TimePoint deadline, const std::functio
   return true;
 }
 
-bool LocalCluster::stop(milliseconds timeout, const std::function<bool()>& hurry) {
+bool LocalCluster::stop(milliseconds timeout, const std::function<bool()>& kill_now) {
   const TimePoint deadline = SystemClock().now() + timeout;
   bool clean = true;
-  // Routers first: they finish what clients still wait for while the nodes are there.
+  // Stop the routers first, so that they can finish pending requests while the nodes are still up.
   for (const bool routers : {true, false}) {
     signal_all(routers, SIGTERM);
-    if (timeout.count() > 0 && clean) clean = wait_all(routers, deadline, hurry);
+    if (timeout.count() > 0 && clean) clean = wait_all(routers, deadline, kill_now);
   }
   for (Slot& slot : slots_) {
     if (slot.process && slot.process->poll()) slot.process.reset();
@@ -239,13 +234,13 @@ bool LocalCluster::none_running() const {
 }
 
 std::string LocalCluster::log_tail(const std::string& id, std::size_t lines) const {
-  constexpr std::streamoff kMost = 16 << 10;
+  constexpr std::streamoff kMaxTailBytes = 16 << 10;
   for (const Slot& slot : slots_) {
     if (slot.member.id != id || slot.member.log.empty()) continue;
     std::ifstream file(slot.member.log, std::ios::binary | std::ios::ate);
     if (!file) return {};
     const std::streamoff size = file.tellg();
-    file.seekg(std::max(slot.log_start, size - kMost));
+    file.seekg(std::max(slot.log_start, size - kMaxTailBytes));
     std::string text((std::istreambuf_iterator<char>(file)), {});
     std::size_t from = text.size();
     for (std::size_t i = 0; i <= lines && from != std::string::npos && from > 0; ++i) {

@@ -6,6 +6,7 @@
 #include <ios>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "cli/local_cluster/child_process.h"
@@ -15,26 +16,26 @@
 
 namespace segue::cli {
 
-/// The routers and nodes of one configuration as child processes of this one: what `segue up` and
-/// the benchmarks run. A child that dies is started again, after a pause that grows with each time.
-/// When this object goes, or this process dies of whatever, they are all gone. One thread.
+/// Runs a configuration's routers and nodes as child processes, and restarts them with exponential
+/// backoff when they exit. The children are killed when this object is destroyed or this process
+/// dies. Not thread-safe.
 class LocalCluster {
  public:
   struct Options {
     std::string config_path;
-    std::string binaries;       // where segue-router and segue-node are
-    std::string log_directory;  // <id>.log of each process goes there
+    std::string binaries;       // directory of segue-router and segue-node
+    std::string log_directory;  // receives one <id>.log per process
     bool restart = true;
-    std::vector<std::string> node_arguments{};  // of each node, beside --config and --id
+    std::vector<std::string> node_arguments{};  // passed in addition to --config and --id
   };
 
-  /// Something that a person would want to know.
+  /// A process exit or restart to report to the user.
   struct Event {
     enum class Kind { kDied, kRestarted, kGaveUp };
     Kind kind;
     std::string id;
-    std::string text;    // a sentence
-    int exit_code = -1;  // of a process that exited by itself
+    std::string text;    // a one-line description
+    int exit_code = -1;  // -1 unless the process exited normally
   };
 
   struct Member {
@@ -45,29 +46,29 @@ class LocalCluster {
     std::uint32_t restarts = 0;
   };
 
-  /// `config` is what stands in options.config_path.
+  /// `config` must be the parsed contents of options.config_path.
   LocalCluster(const ClusterConfig& config, Options options);
   ~LocalCluster();
   LocalCluster(const LocalCluster&) = delete;
   LocalCluster& operator=(const LocalCluster&) = delete;
 
-  /// Starts all, nodes first. On failure those that were started are stopped.
+  /// Starts the nodes and then the routers. On failure, stops the processes already started.
   Status start();
-  /// Looks for children that died, and starts them again when it is time. Call it every some
-  /// hundred milliseconds.
+  /// Reaps exited children and restarts those whose backoff has elapsed. Call it several times a
+  /// second.
   std::vector<Event> poll(TimePoint now);
-  /// Sends a signal to one process and waits for its end, then leaves it alone: poll() says nothing
-  /// of it. TIMEOUT when it did not end in time; PRECONDITION_FAILED when it does not run.
+  /// Signals one process and waits for it to exit. poll() neither reports nor restarts it. Returns
+  /// TIMEOUT if it does not exit in time, or PRECONDITION_FAILED if it is not running.
   Status end(const std::string& id, int signal, std::chrono::milliseconds timeout);
-  /// Starts a process that does not run.
+  /// Restarts a stopped process.
   Status start_again(const std::string& id);
-  /// SIGTERM to the routers, then to the nodes, then SIGKILL to what is still there after
-  /// `timeout`. True: all went by themselves. `hurry` is asked meanwhile whether to kill at once.
-  bool stop(std::chrono::milliseconds timeout, const std::function<bool()>& hurry = {});
+  /// Sends SIGTERM to the routers and then to the nodes. Kills any that remain after `timeout`, or
+  /// as soon as `kill_now` returns true. Returns true if none had to be killed.
+  bool stop(std::chrono::milliseconds timeout, const std::function<bool()>& kill_now = {});
 
   std::vector<Member> members() const;
   bool none_running() const;
-  /// The last lines of a process's log, of those that it wrote since it was started last.
+  /// Returns the last `lines` log lines written since the process last started.
   std::string log_tail(const std::string& id, std::size_t lines) const;
 
  private:
@@ -75,10 +76,10 @@ class LocalCluster {
     Member member;
     ChildProcess::Options command;
     std::optional<ChildProcess> process;
-    std::streamoff log_start = 0;  // what earlier runs wrote ends here
+    std::streamoff log_start = 0;  // log offset at which the current run begins
     TimePoint started;
     TimePoint restart_at;
-    std::uint32_t failures = 0;  // in a row
+    std::uint32_t failures = 0;  // consecutive failures
     bool gave_up = false;
   };
 
@@ -88,19 +89,22 @@ class LocalCluster {
   void on_death(Slot& slot, const ChildProcess::End& end, TimePoint now,
                 std::vector<Event>& events);
   void signal_all(bool routers, int number);
-  bool wait_all(bool routers, TimePoint deadline, const std::function<bool()>& hurry);
+  bool wait_all(bool routers, TimePoint deadline, const std::function<bool()>& kill_now);
 
   Options options_;
   std::vector<Slot> slots_;  // nodes, then routers
 };
 
-/// The last reason that lines of a process's log (text or JSON) give for something; empty if none.
-std::string last_reason(const std::string& log);
+/// A warning or error from a process's log.
+struct LogProblem {
+  std::string line;    // without its timestamp
+  std::string reason;  // the line's "reason" field, if any
+};
 
-/// The last warning or error in lines of a process's log, without its time; empty if none.
-std::string last_complaint(const std::string& log);
+/// Returns the last warning or error in a text or JSON log. The result is empty if there is none.
+LogProblem last_problem(std::string_view log);
 
-/// The directory of the running program: where its siblings are.
+/// Returns the directory of the running executable, which also contains the other Segue programs.
 std::string own_directory();
 
 }  // namespace segue::cli

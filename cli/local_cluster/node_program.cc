@@ -1,5 +1,6 @@
 #include "cli/local_cluster/node_program.h"
 
+#include <fmt/core.h>
 #include <signal.h>
 
 #include <optional>
@@ -13,7 +14,7 @@ namespace segue::cli {
 
 namespace {
 
-constexpr int kNotStarted = 127;  // of a program that cannot be run
+constexpr int kNotStarted = 127;  // the child's exit code when exec fails
 constexpr int kPollMs = 50;
 constexpr int kKillAfterMs = 2000;
 
@@ -36,7 +37,7 @@ int run_node_program(Console& console, std::vector<std::string> arguments) {
     return kExitInterrupted;
   }
   if (end->signal == 0 && end->exit_code != kNotStarted) return end->exit_code;
-  console.note("segue: " + options.program + " failed: " + end->text());
+  console.note(fmt::format("segue: {} failed: {}", options.program, end->text()));
   return end->exit_code == kNotStarted ? kExitInputOutput : kExitInternal;
 }
 

@@ -7,8 +7,8 @@
 
 namespace segue::cli {
 
-/// Runs the segue-node that lies beside this program, for what is done with a node's files, and
-/// waits for it: its exit code. Passes on a request to stop.
+/// Runs segue-node from this program's directory for an offline task, such as a check or a restore,
+/// and returns its exit code. Forwards Ctrl-C as SIGTERM.
 int run_node_program(Console& console, std::vector<std::string> arguments);
 
 }  // namespace segue::cli

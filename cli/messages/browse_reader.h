@@ -9,23 +9,23 @@
 
 namespace segue::cli {
 
-/// Reads a queue's messages in order, without side effects, and says the place of each: the number
-/// that names it in the queue. One thread.
+/// Reads a queue's messages and their positions page by page, without consuming them. Not
+/// thread-safe.
 class BrowseReader {
  public:
-  /// `admin` outlives it. Begins behind the place `after`. `delayed`: reads those whose time to be
-  /// delivered has not come, in place of the others.
+  /// Starts after position `after`. If `delayed` is set, reads only messages that are not yet due.
+  /// `admin` must outlive the reader.
   BrowseReader(client::Admin& admin, std::string queue, std::uint64_t after, bool delayed = false)
       : admin_(admin), queue_(std::move(queue)), after_(after), delayed_(delayed) {}
 
-  struct Placed {
-    std::uint64_t place = 0;
+  struct Entry {
+    std::uint64_t position = 0;
     client::Message message;
-    std::optional<std::int64_t> due_ms;  // of a delayed one, since 1970-01-01 UTC
+    std::optional<std::int64_t> due_ms;  // Unix time; delayed messages only
   };
-  /// The next ones; empty at the end.
-  client::Result<std::vector<Placed>> next();
-  /// Messages so far that cannot be read, as they are damaged on the node's disk.
+  /// Returns the next page, or an empty vector at the end of the queue.
+  client::Result<std::vector<Entry>> next();
+  /// Returns the number of messages skipped so far because they are corrupt on disk.
   std::uint64_t corrupt() const { return corrupt_; }
 
  private:

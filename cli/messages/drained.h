@@ -6,9 +6,9 @@
 
 namespace segue::cli {
 
-/// Whether the queue has nothing more for the consumer: nothing is ready, and nothing that was sent
-/// has not been handed out. (The node's answer comes behind what it sent before.) False if the
-/// queue cannot be asked.
+/// Returns true if the queue has no ready messages and the consumer has none buffered. No delivery
+/// can be in flight, because the status reply follows all earlier deliveries. Returns false if the
+/// query fails.
 inline bool is_drained(client::Connection& connection, const client::Consumer& consumer,
                        const std::string& queue) {
   if (connection.state() != client::ConnectionState::kConnected) return false;

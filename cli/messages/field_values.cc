@@ -1,5 +1,7 @@
 #include "cli/messages/field_values.h"
 
+#include <fmt/core.h>
+
 #include <charconv>
 #include <utility>
 
@@ -11,7 +13,7 @@ namespace segue::cli {
 
 namespace {
 
-Status wrong_value(std::string message) {
+Status invalid_value(std::string message) {
   return Status(Code::kInvalidConfig, std::move(message));
 }
 
@@ -56,10 +58,11 @@ Result<client::Table> table_of(const JsonValue& json) {
 Status add_assignment(client::Table& table, std::string_view text) {
   const std::size_t equals = text.find('=');
   if (equals == 0 || text.empty()) {
-    return wrong_value("expected name=value, got '" + std::string(text.substr(0, 80)) + "'");
+    return invalid_value(fmt::format("expected name=value, got '{}'", text.substr(0, 80)));
   }
   const std::string name(text.substr(0, equals));
-  if (table.contains(name)) return wrong_value("'" + name.substr(0, 80) + "' is given twice");
+  if (table.contains(name))
+    return invalid_value(fmt::format("'{}' is given twice", name.substr(0, 80)));
   if (equals == std::string_view::npos) {
     table[name] = client::Value();
     return Status::ok();

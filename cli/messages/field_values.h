@@ -11,18 +11,18 @@
 
 namespace segue::cli {
 
-/// The client's typed values as JSON (common/protocol/field_json.h).
+/// Write header and argument values as JSON. See common/protocol/field_json.h for the encoding.
 void write_value(JsonWriter& json, const client::Value& value);
 void write_table(JsonWriter& json, const client::Table& table);
 
-/// The way back. Errors say which member is wrong.
+/// Convert JSON to header and argument values. An error names the invalid member.
 Result<client::Value> value_of(const JsonValue& json);
 Result<client::Table> table_of(const JsonValue& json);
 
-/// `name=value` as options give it: a whole number, true or false become that, everything else is
-/// text; `name="12"` keeps a number text.
+/// Parses `name=value` and adds it to `table`. Integers, true and false keep their type. Any other
+/// value, or one in double quotes, is a string.
 Status add_assignment(client::Table& table, std::string_view text);
-/// The same for a message's header: what names it for deduplication is text, also of digits alone.
+/// Like add_assignment(), but always stores the deduplication id as a string.
 Status add_header(client::Table& headers, std::string_view text);
 
 }  // namespace segue::cli

@@ -7,13 +7,12 @@
 
 namespace segue::cli {
 
-/// A header on the last message of a file that does not end with a newline; `segue consume` then
-/// writes none either. So that a file comes back byte for byte.
+/// Marks a file's last line if it has no newline, so that `segue consume` reproduces the file
+/// exactly.
 inline constexpr std::string_view kNoNewlineHeader = "x-segue-no-newline";
 
-/// Cuts a stream of bytes into lines at '\n' and nothing else: a line may have any other bytes,
-/// NUL and CR included, or none. Give it what was read, then take lines until there is none, and so
-/// on. One thread.
+/// Splits a byte stream at '\n'. Lines may be empty and may contain any other byte, including NUL
+/// and CR. After each add(), call next() until it returns nullopt. Not thread-safe.
 class LineSplitter {
  public:
   /// Lines longer than `max_line` bytes are refused.
@@ -24,21 +23,21 @@ class LineSplitter {
     bool ended = true;      // false: the last line, with no '\n' after it
   };
 
-  /// Bytes that were read.
+  /// Appends input.
   void add(std::string_view bytes);
-  /// Nothing more will come: what is left is the last line.
+  /// Marks the end of the input. Any remaining bytes become the last line.
   void finish() { finished_ = true; }
-  /// The next line; nothing when more bytes are needed, or all is taken.
+  /// Returns the next line, or nullopt if no complete line is buffered.
   std::optional<Line> next();
-  /// A line is longer than allowed: its number from 1. next() gives nothing more.
+  /// Returns the 1-based number of the line that exceeded the limit, if any. Splitting stops there.
   std::optional<std::size_t> too_long() const;
-  /// Lines taken.
+  /// Returns the number of lines returned so far.
   std::size_t count() const { return count_; }
 
  private:
   const std::size_t max_line_;
   std::string buffer_;
-  std::size_t begin_ = 0;    // first byte not taken
+  std::size_t begin_ = 0;    // start of the next line
   std::size_t scanned_ = 0;  // no '\n' in [begin_, scanned_)
   std::size_t count_ = 0;
   bool finished_ = false;

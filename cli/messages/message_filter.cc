@@ -1,5 +1,7 @@
 #include "cli/messages/message_filter.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <optional>
@@ -40,7 +42,7 @@ std::string text_of(std::string_view field, std::string_view exchange, std::stri
   return std::to_string(properties.priority);
 }
 
-// A header's value as one would type it.
+// Formats a header value the way a user would type it.
 std::string text_of(const client::Value& value) {
   if (const auto* text = value.as<std::string>()) return *text;
   JsonWriter json;
@@ -51,24 +53,24 @@ std::string text_of(const client::Value& value) {
 }  // namespace
 
 const char* const kFilterHelp =
-    "EXPR chooses messages: header.NAME (there is such a header), !header.NAME, "
-    "header.NAME=VALUE,\n"
-    "header.NAME!=VALUE, and = or != with exchange, routing-key, reason (of the first death),\n"
-    "content-type, content-encoding, correlation-id, reply-to, message-id, group-id, type, "
-    "user-id,\n"
-    "app-id or priority. NAME and VALUE may stand in double quotes; a VALUE in quotes is a text, 3 "
-    "also the\n"
-    "number. With several --filter all must hold.\n";
+    "Filter expressions (a message must match every --filter):\n"
+    "  header.NAME, !header.NAME               the header is present, or absent\n"
+    "  header.NAME=VALUE, header.NAME!=VALUE   compare a header\n"
+    "  FIELD=VALUE, FIELD!=VALUE               compare a field\n"
+    "FIELD is exchange, routing-key, reason (x-first-death-reason), content-type, "
+    "content-encoding, correlation-id, reply-to, message-id, group-id, type, user-id, app-id or "
+    "priority. NAME and VALUE may be double-quoted. A quoted VALUE matches only strings; an "
+    "unquoted 3 also matches the number.\n";
 
 /// Reads one expression from left to right.
 struct MessageFilter::Parser {
   std::string_view text;
   std::size_t at = 0;
 
-  Status wrong(std::size_t where, const std::string& expected) const {
-    return Status(Code::kInvalidConfig, "filter '" + printable(text.substr(0, 200)) +
-                                            "', position " + std::to_string(where + 1) +
-                                            ": expected " + expected);
+  Status syntax_error(std::size_t where, const std::string& expected) const {
+    return Status(Code::kInvalidConfig,
+                  fmt::format("filter '{}', position {}: expected {}",
+                              printable(text.substr(0, 200)), where + 1, expected));
   }
   bool take(std::string_view word) {
     if (!text.substr(at).starts_with(word)) return false;
@@ -83,8 +85,8 @@ struct MessageFilter::Parser {
       out += text[at++];
     }
     if (at == text.size())
-      return wrong(text.size(),
-                   "the quote that ends the one at position " + std::to_string(begin + 1));
+      return syntax_error(text.size(),
+                          fmt::format("a closing quote for the quote at position {}", begin + 1));
     ++at;
     return out;
   }
@@ -93,7 +95,7 @@ struct MessageFilter::Parser {
     const std::size_t end = std::min(text.find('=', at), text.size());
     std::string name(text.substr(at, end - at));
     if (name.ends_with('!')) name.pop_back();
-    if (name.empty()) return wrong(at, "a header's name");
+    if (name.empty()) return syntax_error(at, "a header's name");
     at += name.size();
     return name;
   }
@@ -101,7 +103,7 @@ struct MessageFilter::Parser {
     if (at < text.size() && text[at] == '"') {
       text_only = true;
       Result<std::string> out = quoted();
-      if (out && at != text.size()) return wrong(at, "the end behind the quotes");
+      if (out && at != text.size()) return syntax_error(at, "nothing after the closing quote");
       return out;
     }
     std::string out(text.substr(at));
@@ -124,7 +126,7 @@ struct MessageFilter::Parser {
         return rest.starts_with(field) && (rest.size() == field.size() ||
                                            rest[field.size()] == '=' || rest[field.size()] == '!');
       });
-      if (found == kFields.end()) return wrong(begin, "one of " + known_fields());
+      if (found == kFields.end()) return syntax_error(begin, "one of " + known_fields());
       condition.field = *found;
       at += found->size();
     }
@@ -135,10 +137,10 @@ struct MessageFilter::Parser {
     }
     condition.negated = take("!=");
     if (!condition.negated && !take("=")) {
-      return wrong(
+      return syntax_error(
           at, condition.field == "header" ? "=VALUE, !=VALUE or the end" : "=VALUE or !=VALUE");
     }
-    if (absent) return wrong(0, "no '!' before a comparison: write != in it");
+    if (absent) return syntax_error(0, "!= instead of a leading '!' in a comparison");
     Result<std::string> value_text = value(condition.text_only);
     if (!value_text) return value_text.status();
     condition.value = std::move(*value_text);
@@ -162,9 +164,10 @@ bool MessageFilter::holds(const Condition& condition, std::string_view exchange,
   }
   const auto found = properties.headers.find(condition.field == "reason" ? "x-first-death-reason"
                                                                          : condition.name);
-  const bool there = found != properties.headers.end();
-  if (condition.present) return there != condition.negated;
-  const bool same = there && (!condition.text_only || found->second.as<std::string>() != nullptr) &&
+  const bool exists = found != properties.headers.end();
+  if (condition.present) return exists != condition.negated;
+  const bool same = exists &&
+                    (!condition.text_only || found->second.as<std::string>() != nullptr) &&
                     text_of(found->second) == condition.value;
   return same != condition.negated;
 }

@@ -10,32 +10,23 @@
 
 namespace segue::cli {
 
-/// What `browse`, `move` and `export` choose messages by: conditions, all of which hold.
+/// The --filter conditions of `browse`, `move` and `export`. A message must satisfy all of them.
 ///
-///     header.NAME         there is such a header       !header.NAME   there is none
-///     header.NAME=VALUE   it has this value            ... !=VALUE    it is not there, or has
-///     another FIELD=VALUE, FIELD!=VALUE
-///
-/// FIELD is exchange, routing-key, reason (header x-first-death-reason), or a property:
-/// content-type, content-encoding, correlation-id, reply-to, message-id, type, user-id, app-id,
-/// priority. NAME and VALUE may stand in double quotes, inside which \" and \\ mean " and \. A
-/// value without quotes is compared with how the header's reads (3, true, 1.5, text), one in quotes
-/// with texts only.
+/// The syntax is described in kFilterHelp and docs/reference/cli.md.
 class MessageFilter {
  public:
-  /// INVALID_CONFIG names the expression, the position in it (from 1) and what was expected.
+  /// Adds a condition. Returns INVALID_CONFIG with the 1-based position of a syntax error.
   Status add(std::string_view expression);
   bool empty() const { return conditions_.empty(); }
   bool matches(const client::MessageHeader& header) const;
-  /// The same of a delivery's parts.
   bool matches(std::string_view exchange, std::string_view routing_key,
                const client::Properties& properties) const;
 
  private:
   struct Condition {
     std::string field;     // "header", or a field's name
-    std::string name;      // of the header
-    bool present = false;  // only whether it is there
+    std::string name;      // the header's name
+    bool present = false;  // test only for existence
     bool negated = false;
     bool text_only = false;
     std::string value;
@@ -48,7 +39,7 @@ class MessageFilter {
   std::vector<Condition> conditions_;
 };
 
-/// What help says of expressions; for descriptions of commands.
+/// The description of the filter syntax in --help.
 extern const char* const kFilterHelp;
 
 }  // namespace segue::cli

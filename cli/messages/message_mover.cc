@@ -1,5 +1,7 @@
 #include "cli/messages/message_mover.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -17,8 +19,8 @@ constexpr std::uint64_t kMoveWindow = 2000;
 constexpr std::uint64_t kPageBytes = 1 << 20;
 constexpr milliseconds kSlice{100};
 
-std::string no_room(const std::string& destination) {
-  return destination + " has no room left, and would drop its oldest messages (x-max-length)";
+std::string queue_full_message(const std::string& destination) {
+  return destination + " is full and would drop its oldest messages (x-max-length)";
 }
 
 }  // namespace
@@ -33,7 +35,7 @@ client::Status MessageMover::run() {
   if (!status) return status.error();
   if (!status->available) {
     return client::Error{client::ErrorCode::kShardUnavailable, options_.source,
-                         "its node " + status->node + " is down"};
+                         fmt::format("its node {} is down", status->node)};
   }
   began_ = steady_clock::now();
   limit_ = status->ready;
@@ -52,26 +54,24 @@ client::Status MessageMover::run() {
   return move();
 }
 
-// ---- the queue is emptied
-
 client::Status MessageMover::move() {
   if (limit_ == 0) return {};
   client::ConsumerOptions wanted;
   prefetch_ = options_.rate > 0 ? std::min(kMoveWindow, options_.rate) : kMoveWindow;
   prefetch_ = std::min({prefetch_, limit_, std::max<std::uint64_t>(options_.max, 1)});
   wanted.prefetch = static_cast<std::uint32_t>(prefetch_);
-  // What is held is not late, whatever the queue says.
+  // Override the queue's consumer timeout, so that held messages are not requeued during the move.
   constexpr std::int64_t kTenYearsMs = 315'360'000'000;
   wanted.arguments["x-consumer-timeout"] = kTenYearsMs;
   auto consumer = connection_.subscribe(options_.source, wanted);
   if (!consumer) return consumer.error();
   client::Status status;
   bool drained = false;
-  while (!console_.stop_requested() && looked_ < limit_ && matches_more() && !drained &&
+  while (!console_.stop_requested() && scanned_ < limit_ && matches_more() && !drained &&
          !failure_ && status) {
     status = wait_for_next(*consumer, drained);
   }
-  // First nothing more comes; then what is on its way is waited for; then the rest goes back.
+  // Stop deliveries before releasing the held messages, or they would be delivered to us again.
   consumer->close();
   while (in_flight_ > 0 && !console_.stop_again()) settle_outcomes(kSlice);
   take_acks(true);
@@ -84,7 +84,7 @@ client::Status MessageMover::move() {
 client::Status MessageMover::wait_for_next(client::Consumer& consumer, bool& drained) {
   settle_outcomes(milliseconds(0));
   take_acks(false);
-  show();
+  show_progress();
   const std::uint64_t allowed = allowed_now();
   if (in_flight_ >= kMoveWindow || allowed == 0) {
     settle_outcomes(in_flight_ > 0 ? milliseconds(10) : milliseconds(0));
@@ -92,41 +92,47 @@ client::Status MessageMover::wait_for_next(client::Consumer& consumer, bool& dra
     return {};
   }
   const std::uint64_t want =
-      std::min({allowed, limit_ - looked_, options_.max - counts_.matched, kMoveWindow});
-  auto batch = consumer.next_batch(static_cast<std::size_t>(want), kSlice);
+      std::min({allowed, limit_ - scanned_, options_.max - counts_.matched, kMoveWindow});
+  // A confirm does not wake next_batch(), and further deliveries may depend on the ack that the
+  // confirm triggers. So wait on the mailbox instead while publishes are in flight.
+  auto batch = consumer.next_batch(static_cast<std::size_t>(want),
+                                   in_flight_ > 0 ? milliseconds(0) : kSlice);
   if (batch) {
     take(*batch, consumer);
     return {};
   }
   if (batch.error().code != client::ErrorCode::kTimeout) return batch.error();
-  // Others may have taken the rest. What is not answered yet comes again if the session broke.
-  if (in_flight_ > 0) return {};
+  if (in_flight_ > 0) {
+    settle_outcomes(milliseconds(10));
+    return {};
+  }
+  // Other consumers may have taken the remaining messages.
   drained = is_drained(connection_, consumer, options_.source);
   return {};
 }
 
 void MessageMover::take(const client::Deliveries& deliveries, client::Consumer& consumer) {
   if (deliveries[0].tag() <= last_tag_) {
-    // A new session: all that was not acknowledged comes again.
+    // Delivery tags restart after a reconnect, and all unacknowledged messages are redelivered.
     take_acks(true);
     counts_.repeated += std::exchange(counts_.unsure, 0) + in_flight_;
-    looked_ = counts_.moved - std::min(counts_.moved, counts_.repeated);
-    counts_.matched = looked_;
+    scanned_ = counts_.moved - std::min(counts_.moved, counts_.repeated);
+    counts_.matched = scanned_;
     counts_.unroutable = counts_.refused = counts_.without_origin = 0;
   }
   last_tag_ = deliveries[deliveries.size() - 1].tag();
   auto batch = std::make_shared<Batch>();
   batch->deliveries = deliveries;
-  batch->fates.resize(deliveries.size(), Fate::kOpen);
+  batch->dispositions.resize(deliveries.size(), Disposition::kOpen);
   batch->open = deliveries.size();
   for (std::size_t i = 0; i < deliveries.size(); ++i) {
     const client::Delivery delivery = deliveries[i];
-    ++looked_;
-    ++counts_.looked_at;
+    ++scanned_;
+    ++counts_.scanned;
     if (!matches_more() || failure_ ||
         !options_.filter.matches(delivery.exchange(), delivery.routing_key(),
                                  delivery.properties())) {
-      batch->fates[i] = Fate::kLeft;
+      batch->dispositions[i] = Disposition::kLeft;
       --batch->open;
       continue;
     }
@@ -137,8 +143,8 @@ void MessageMover::take(const client::Deliveries& deliveries, client::Consumer& 
          delivery.body());
   }
   if (batch->open == 0) finish(*batch);
-  // What is held takes no room from what is to come.
-  if (held_.size() + kMoveWindow / 2 > prefetch_ && looked_ < limit_) {
+  // Held messages use up prefetch credit, so raise the prefetch to keep deliveries flowing.
+  if (held_.size() + kMoveWindow / 2 > prefetch_ && scanned_ < limit_) {
     prefetch_ = std::min<std::uint64_t>(held_.size() * 2 + kMoveWindow, UINT32_MAX);
     (void)consumer.set_prefetch(static_cast<std::uint32_t>(prefetch_));
   }
@@ -149,22 +155,22 @@ void MessageMover::send(const std::shared_ptr<Batch>& batch, std::size_t index,
   auto to = redriven(options_.plan, header);
   if (!to) {
     ++counts_.without_origin;
-    batch->fates[index] = Fate::kLeft;
+    batch->dispositions[index] = Disposition::kLeft;
     --batch->open;
     return;
   }
   const std::string destination = destination_name(*to);
-  if (!takes_room(*to, body.size())) {
+  if (!reserve_capacity(*to, body.size())) {
     ++counts_.refused;
-    if (counts_.reason.empty()) counts_.reason = no_room(destination);
-    batch->fates[index] = Fate::kLeft;
+    if (counts_.reason.empty()) counts_.reason = queue_full_message(destination);
+    batch->dispositions[index] = Disposition::kLeft;
     --batch->open;
     return;
   }
   const client::Status sent =
       publish({*std::move(to), std::string(body)}, batch, index, destination);
   if (sent) return;
-  batch->fates[index] = Fate::kLeft;
+  batch->dispositions[index] = Disposition::kLeft;
   --batch->open;
   if (sent.error().code == client::ErrorCode::kClosed) {
     --counts_.matched;  // interrupted
@@ -174,40 +180,40 @@ void MessageMover::send(const std::shared_ptr<Batch>& batch, std::size_t index,
   if (counts_.reason.empty()) counts_.reason = sent.error().to_string();
 }
 
-bool MessageMover::takes_room(const client::MessageHeader& to, std::uint64_t body_bytes) {
+bool MessageMover::reserve_capacity(const client::MessageHeader& to, std::uint64_t body_bytes) {
   if (!to.exchange.empty()) return true;
-  const auto [at, is_new] = rooms_.try_emplace(to.routing_key);
-  Room& room = at->second;
-  const auto lacks = [&] { return room.messages == 0 || room.bytes < body_bytes; };
-  // Its consumers make room.
-  if (is_new || (lacks() && !options_.dry_run && steady_clock::now() >= room.seen + kSlice)) {
-    room = look_for_room(to.routing_key);
+  const auto [at, is_new] = capacities_.try_emplace(to.routing_key);
+  Capacity& capacity = at->second;
+  const auto is_full = [&] { return capacity.messages == 0 || capacity.bytes < body_bytes; };
+  // Query a full queue again periodically, since its consumers free capacity.
+  if (is_new || (is_full() && !options_.dry_run && steady_clock::now() >= capacity.seen + kSlice)) {
+    capacity = query_capacity(to.routing_key);
   }
-  if (lacks()) return false;
-  if (room.messages != UINT64_MAX) --room.messages;
-  if (room.bytes != UINT64_MAX) room.bytes -= body_bytes;
+  if (is_full()) return false;
+  if (capacity.messages != UINT64_MAX) --capacity.messages;
+  if (capacity.bytes != UINT64_MAX) capacity.bytes -= body_bytes;
   return true;
 }
 
-MessageMover::Room MessageMover::look_for_room(const std::string& queue) {
-  Room room;
-  room.seen = steady_clock::now();
+MessageMover::Capacity MessageMover::query_capacity(const std::string& queue) {
+  Capacity capacity;
+  capacity.seen = steady_clock::now();
   const auto status = connection_.admin().queue_status(queue);
-  if (!status || !status->available) return room;  // the publish tells
-  const auto less = [](const std::int64_t limit, std::uint64_t used) {
+  if (!status || !status->available) return capacity;  // the publish will report the error
+  const auto remaining = [](const std::int64_t limit, std::uint64_t used) {
     return static_cast<std::uint64_t>(limit) - std::min(static_cast<std::uint64_t>(limit), used);
   };
   for (const client::EffectiveSetting& setting : status->effective) {
     const auto* number = setting.value.as<std::int64_t>();
     if (setting.name == "x-overflow" && !(setting.value == client::Value("drop-head"))) return {};
     if (setting.name == "x-max-length" && number != nullptr) {
-      room.messages = less(*number, status->ready + in_flight_);
+      capacity.messages = remaining(*number, status->ready + in_flight_);
     }
     if (setting.name == "x-max-length-bytes" && number != nullptr) {
-      room.bytes = less(*number, status->bytes);
+      capacity.bytes = remaining(*number, status->bytes);
     }
   }
-  return room;
+  return capacity;
 }
 
 client::Status MessageMover::publish(const client::Message& message,
@@ -218,7 +224,7 @@ client::Status MessageMover::publish(const client::Message& message,
         message, [mailbox = mailbox_, batch, index, destination](const auto& result) {
           const std::lock_guard lock(mailbox->mutex);
           mailbox->outcomes.push_back({batch, index, destination, result});
-          mailbox->some.notify_one();
+          mailbox->not_empty.notify_one();
         });
     if (seq) {
       ++in_flight_;
@@ -232,19 +238,17 @@ client::Status MessageMover::publish(const client::Message& message,
   }
 }
 
-// ---- what became of it
-
 void MessageMover::settle_outcomes(milliseconds wait) {
   std::vector<Outcome> outcomes;
   {
     std::unique_lock lock(mailbox_->mutex);
     if (wait.count() > 0) {
-      mailbox_->some.wait_for(lock, wait, [&] { return !mailbox_->outcomes.empty(); });
+      mailbox_->not_empty.wait_for(lock, wait, [&] { return !mailbox_->outcomes.empty(); });
     }
     outcomes.swap(mailbox_->outcomes);
   }
   for (const Outcome& outcome : outcomes) note_outcome(outcome);
-  show();
+  show_progress();
 }
 
 void MessageMover::note_outcome(const Outcome& outcome) {
@@ -259,21 +263,21 @@ void MessageMover::note_outcome(const Outcome& outcome) {
     ++counts_.refused;
     if (counts_.reason.empty()) counts_.reason = outcome.result.error().to_string();
   }
-  outcome.batch->fates[outcome.index] = moved ? Fate::kMoved : Fate::kLeft;
+  outcome.batch->dispositions[outcome.index] = moved ? Disposition::kMoved : Disposition::kLeft;
   if (--outcome.batch->open == 0) finish(*outcome.batch);
 }
 
 void MessageMover::finish(const Batch& batch) {
   if (batch.deliveries.empty()) return;
-  const auto moved =
-      static_cast<std::uint64_t>(std::count(batch.fates.begin(), batch.fates.end(), Fate::kMoved));
-  if (moved == batch.fates.size()) {
+  const auto moved = static_cast<std::uint64_t>(
+      std::count(batch.dispositions.begin(), batch.dispositions.end(), Disposition::kMoved));
+  if (moved == batch.dispositions.size()) {
     acks_.emplace_back(moved, batch.deliveries.ack_confirmed());
     return;
   }
-  for (std::size_t i = 0; i < batch.fates.size(); ++i) {
+  for (std::size_t i = 0; i < batch.dispositions.size(); ++i) {
     const client::Delivery delivery = batch.deliveries[i];
-    if (batch.fates[i] == Fate::kMoved) {
+    if (batch.dispositions[i] == Disposition::kMoved) {
       acks_.emplace_back(1, delivery.ack_confirmed());
     } else {
       held_.add(delivery);
@@ -289,13 +293,11 @@ void MessageMover::take_acks(bool all) {
   }
 }
 
-// ---- the queue stays as it is
-
 client::Status MessageMover::copy() {
   std::uint64_t after = 0;
   bool more = true;
   client::Status status;
-  while (more && counts_.looked_at < limit_ && matches_more() && status &&
+  while (more && counts_.scanned < limit_ && matches_more() && status &&
          !console_.stop_requested()) {
     const auto page = connection_.admin().browse(options_.source, after, kPageBytes);
     if (!page) {
@@ -303,12 +305,12 @@ client::Status MessageMover::copy() {
       break;
     }
     auto batch = std::make_shared<Batch>();
-    batch->fates.resize(page->messages.size(), Fate::kOpen);
-    batch->open = page->messages.size() + 1;  // it is never finished: there is nothing to settle
+    batch->dispositions.resize(page->messages.size(), Disposition::kOpen);
+    batch->open = page->messages.size() + 1;  // never reaches zero: a copy has nothing to ack
     for (std::size_t i = 0; i < page->messages.size(); ++i) {
       const client::Message& message = page->messages[i];
-      if (counts_.looked_at == limit_ || !matches_more() || console_.stop_requested()) break;
-      ++counts_.looked_at;
+      if (counts_.scanned == limit_ || !matches_more() || console_.stop_requested()) break;
+      ++counts_.scanned;
       if (!options_.filter.matches(message.header)) continue;
       while (!options_.dry_run && (in_flight_ >= kMoveWindow || allowed_now() == 0) &&
              !console_.stop_requested()) {
@@ -319,9 +321,9 @@ client::Status MessageMover::copy() {
       if (!options_.dry_run) {
         send(batch, i, message.header, message.body);
       } else if (const auto to = redriven(options_.plan, message.header);
-                 to && !takes_room(*to, message.body.size())) {
+                 to && !reserve_capacity(*to, message.body.size())) {
         ++counts_.refused;
-        if (counts_.reason.empty()) counts_.reason = no_room(destination_name(*to));
+        if (counts_.reason.empty()) counts_.reason = queue_full_message(destination_name(*to));
       } else if (to) {
         ++counts_.moved;
         ++counts_.destinations[destination_name(*to)];
@@ -332,13 +334,13 @@ client::Status MessageMover::copy() {
     counts_.unreadable += page->corrupt;
     more = page->more && page->through > after;
     after = page->through;
-    show();
+    show_progress();
   }
   while (in_flight_ > 0 && !console_.stop_again()) settle_outcomes(kSlice);
   return status;
 }
 
-// Messages that may be sent now without exceeding the rate.
+// Returns how many messages may be sent now without exceeding the rate limit.
 std::uint64_t MessageMover::allowed_now() {
   if (options_.rate == 0) return UINT64_MAX;
   const std::chrono::duration<double> passed = steady_clock::now() - began_;
@@ -348,11 +350,11 @@ std::uint64_t MessageMover::allowed_now() {
   return due > sent ? due - sent : 0;
 }
 
-void MessageMover::show() {
+void MessageMover::show_progress() {
   if (!console_.error_is_terminal()) return;
-  console_.progress(grouped(counts_.moved) + (options_.copy ? " copied, " : " moved, ") +
-                    grouped(counts_.looked_at) + " of " + counted(limit_, "message") +
-                    " looked at");
+  console_.progress(fmt::format("{}{}{} of {} scanned", grouped(counts_.moved),
+                                options_.copy ? " copied, " : " moved, ", grouped(counts_.scanned),
+                                counted(limit_, "message")));
 }
 
 }  // namespace segue::cli

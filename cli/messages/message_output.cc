@@ -8,8 +8,8 @@ namespace segue::cli {
 bool has_no_newline(const client::Properties& properties) {
   const auto header = properties.headers.find(std::string(kNoNewlineHeader));
   if (header == properties.headers.end()) return false;
-  const auto* truth = header->second.as<bool>();
-  return truth != nullptr && *truth;
+  const auto* flag = header->second.as<bool>();
+  return flag != nullptr && *flag;
 }
 
 std::string line_text(const client::Delivery& delivery) {

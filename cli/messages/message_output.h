@@ -6,10 +6,10 @@
 
 namespace segue::cli {
 
-/// Whether a message ends its line itself: the last line of a file without a newline at its end.
+/// Returns true if the message is marked with kNoNewlineHeader.
 bool has_no_newline(const client::Properties& properties);
 
-/// The body, and the newline that `publish --lines` took away.
+/// Returns the body followed by the newline that `publish --lines` removed.
 std::string line_text(const client::Delivery& delivery);
 
 /// How `consume` and `get` write messages.
@@ -21,7 +21,7 @@ enum class OutputForm {
 std::string message_text(OutputForm form, const std::string& queue,
                          const client::Delivery& delivery);
 
-/// The line of JSON (ndjson.h) of a message that came from `queue`.
+/// Formats a delivery from `queue` as one line of JSON. See ndjson.h.
 std::string ndjson_text(const std::string& queue, const client::Delivery& delivery);
 
 }  // namespace segue::cli

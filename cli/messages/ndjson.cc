@@ -1,5 +1,7 @@
 #include "cli/messages/ndjson.h"
 
+#include <fmt/core.h>
+
 #include <limits>
 #include <nlohmann/json.hpp>
 
@@ -36,7 +38,7 @@ constexpr TextProperty kTexts[] = {
 
 Status read_text(std::string& to, const std::string& name, const JsonValue& value) {
   const auto* text = as_string(value);
-  if (text == nullptr) return wrong_line("\"" + name + "\" must be a string");
+  if (text == nullptr) return wrong_line(fmt::format("\"{}\" must be a string", name));
   to = *text;
   return Status::ok();
 }
@@ -45,8 +47,7 @@ Result<std::int64_t> read_number(const std::string& name, const JsonValue& value
                                  std::int64_t max) {
   const auto* number = as_integer(value);
   if (number == nullptr || *number < min || *number > max) {
-    return wrong_line("\"" + name + "\" must be a whole number from " + std::to_string(min) +
-                      " to " + std::to_string(max));
+    return wrong_line(fmt::format("\"{}\" must be an integer from {} to {}", name, min, max));
   }
   return *number;
 }
@@ -55,7 +56,7 @@ Status read_property(client::Properties& to, const std::string& name, const Json
   for (const TextProperty& text : kTexts) {
     if (text.name == name) return read_text(to.*text.member, name, value);
   }
-  constexpr std::int64_t kLongest = std::numeric_limits<std::int64_t>::max() / 1'000'000;
+  constexpr std::int64_t kMaxMilliseconds = std::numeric_limits<std::int64_t>::max() / 1'000'000;
   if (name == "headers") {
     Result<client::Table> headers = table_of(value);
     if (!headers) return wrong_line("\"headers\": " + headers.status().message());
@@ -69,30 +70,32 @@ Status read_property(client::Properties& to, const std::string& name, const Json
     return Status::ok();
   }
   if (name == "expiration_ms") {
-    const Result<std::int64_t> number = read_number(name, value, 0, kLongest);
+    const Result<std::int64_t> number = read_number(name, value, 0, kMaxMilliseconds);
     if (number) to.expiration = std::chrono::milliseconds(*number);
     return number.status();
   }
   if (name == "timestamp_ms") {
-    const Result<std::int64_t> number = read_number(name, value, -kLongest, kLongest);
+    const Result<std::int64_t> number =
+        read_number(name, value, -kMaxMilliseconds, kMaxMilliseconds);
     if (number) to.timestamp = client::Timestamp(std::chrono::milliseconds(*number));
     return number.status();
   }
   if (name == "delay_ms") {
-    const Result<std::int64_t> number = read_number(name, value, 0, kLongest);
+    const Result<std::int64_t> number = read_number(name, value, 0, kMaxMilliseconds);
     if (number) to.delay = std::chrono::milliseconds(*number);
     return number.status();
   }
   if (name == "deliver_at_ms") {
-    const Result<std::int64_t> number = read_number(name, value, 1, kLongest);
+    const Result<std::int64_t> number = read_number(name, value, 1, kMaxMilliseconds);
     if (number) to.deliver_at = client::Timestamp(std::chrono::milliseconds(*number));
     return number.status();
   }
   std::string known;
   for (const TextProperty& text : kTexts) known += std::string(text.name) + ", ";
   return wrong_line(
-      "no property \"" + name + "\"; there are: " + known +
-      "headers, delivery_mode, priority, expiration_ms, timestamp_ms, delay_ms, deliver_at_ms");
+      fmt::format("unknown property \"{}\"; expected one of {}headers, delivery_mode, priority, "
+                  "expiration_ms, timestamp_ms, delay_ms, deliver_at_ms",
+                  name, known));
 }
 
 Status read_properties(client::Properties& to, const JsonValue& value) {
@@ -128,12 +131,13 @@ Status read_member(client::Message& to, const std::string& name, const JsonValue
     if (name == ignored) return Status::ok();
   }
   return wrong_line(
-      "no member \"" + name +
-      "\"; there are: body, body_base64, exchange, routing_key, mandatory, properties");
+      fmt::format("unknown member \"{}\"; expected one of body, body_base64, exchange, "
+                  "routing_key, mandatory, properties",
+                  name));
 }
 
-// Of a message that was delivered the wait is over: published again, it shall not wait again.
-enum class Delay : std::uint8_t { kShown, kOver };
+// A delivered message omits its delay, so that republishing it does not delay it again.
+enum class Delay : std::uint8_t { kShown, kOmitted };
 
 void write_properties(JsonWriter& json, const client::Properties& properties, Delay delay) {
   json.begin_object();
@@ -176,9 +180,10 @@ Result<client::Message> parse_message(std::string_view line,
                                       const client::MessageHeader& defaults) {
   const Result<JsonValue> json = parse_json(line);
   if (!json) return json.status();
-  if (!json->is_object()) return wrong_line("expected an object, got " + describe_type(*json));
+  if (!json->is_object())
+    return wrong_line("expected an object, got " + describe_type(*json));
   if ((find_member(*json, "body") == nullptr) == (find_member(*json, "body_base64") == nullptr)) {
-    return wrong_line("one of \"body\" and \"body_base64\" must be there");
+    return wrong_line("exactly one of \"body\" and \"body_base64\" is required");
   }
   client::Message message{defaults, {}};
   for (const auto& [name, value] : json->items()) {
@@ -196,7 +201,7 @@ std::string message_line(const std::string& queue, const DeliveredMessage& messa
   json.field("delivery_count", message.delivery_count);
   if (!(properties == client::Properties())) {
     json.key("properties");
-    write_properties(json, properties, Delay::kOver);
+    write_properties(json, properties, Delay::kOmitted);
   }
   write_body(json, message.body);
   json.end_object();
@@ -206,7 +211,7 @@ std::string message_line(const std::string& queue, const DeliveredMessage& messa
 std::string browsed_line(const std::string& queue, const BrowsedMessage& message,
                          const client::Properties& properties) {
   JsonWriter json;
-  json.begin_object().field("queue", queue).field("place", message.place);
+  json.begin_object().field("queue", queue).field("place", message.position);
   json.field("exchange", message.exchange).field("routing_key", message.routing_key);
   if (!(properties == client::Properties())) {
     json.key("properties");

@@ -10,22 +10,21 @@
 
 namespace segue::cli {
 
-/// One message on one line of JSON, for `publish --ndjson` and `consume --ndjson`; what the latter
-/// writes the former reads:
+/// The line format that `consume --ndjson` writes and `publish --ndjson` reads:
 ///
 ///     {"body": "text", "exchange": "", "routing_key": "orders",
 ///      "properties": {"content_type": "text/plain", "headers": {"n": 1}, "priority": 3,
 ///                     "expiration_ms": 60000, "timestamp_ms": 1700000000000,
 ///                     "delay_ms": 5000, "group_id": "customer 7", ...}}
 ///
-/// A body that is not UTF-8 is "body_base64" instead. A delivery has "queue", "redelivered" and
-/// "delivery_count" too, which publishing ignores, and no delay, which is over.
+/// A body that is not UTF-8 uses "body_base64" instead. Deliveries omit the delay and add "queue",
+/// "redelivered" and "delivery_count", which publishing ignores.
 
-/// Reads a message; exchange, key and mandatory not given are those of `defaults`. INVALID_CONFIG
-/// says which member is wrong; a member that does not exist is refused.
+/// Parses one line, taking omitted fields from `defaults`. Returns INVALID_CONFIG for an invalid or
+/// unknown member.
 Result<client::Message> parse_message(std::string_view line, const client::MessageHeader& defaults);
 
-/// What a delivery says beside its properties. Views of it.
+/// A non-owning view of a delivery, without its properties.
 struct DeliveredMessage {
   std::string_view exchange;
   std::string_view routing_key;
@@ -33,24 +32,24 @@ struct DeliveredMessage {
   bool redelivered = false;
   std::uint32_t delivery_count = 0;
 };
-/// The line for a message that came from `queue`, with its newline.
+/// Formats a delivery from `queue` as a JSON line, including the newline.
 std::string message_line(const std::string& queue, const DeliveredMessage& message,
                          const client::Properties& properties);
 
-/// A message that was looked at in its queue.
+/// A non-owning view of a browsed message.
 struct BrowsedMessage {
-  std::uint64_t place = 0;
+  std::uint64_t position = 0;
   std::string_view exchange;
   std::string_view routing_key;
-  /// Left out of the line: nothing.
+  /// nullopt omits the body from the output.
   std::optional<std::string_view> body;
   std::uint64_t body_bytes = 0;
-  std::optional<std::int64_t> due_ms;  // of a delayed one
+  std::optional<std::int64_t> due_ms;  // delayed messages only
 };
-/// The line for it, with its newline; "place", "due_ms" and "body_bytes" are ignored by publishing.
+/// Formats a browsed message as a JSON line. Publishing ignores "place", "due_ms" and "body_bytes".
 std::string browsed_line(const std::string& queue, const BrowsedMessage& message,
                          const client::Properties& properties);
-/// Those that are set, as "properties" in a line.
+/// Formats the properties that are set as a JSON object.
 std::string properties_text(const client::Properties& properties);
 
 }  // namespace segue::cli

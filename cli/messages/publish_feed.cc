@@ -1,5 +1,7 @@
 #include "cli/messages/publish_feed.h"
 
+#include <fmt/core.h>
+
 #include "cli/terminal/table_output.h"
 
 namespace segue::cli {
@@ -8,7 +10,7 @@ namespace {
 
 using std::chrono::steady_clock;
 
-// How long a call may wait before it looks for Ctrl-C again.
+// The interval at which blocking calls check for Ctrl-C.
 constexpr std::chrono::milliseconds kFeedSlice{200};
 constexpr std::chrono::seconds kNoProgress{60};
 
@@ -92,17 +94,17 @@ PublishFeed::Counts PublishFeed::counts() const {
   return counts_;
 }
 
-void PublishFeed::show_progress(int share) {
+void PublishFeed::show_progress(int percent_read) {
   if (!console_.error_is_terminal()) return;
   const auto now = steady_clock::now();
   if (now - last_shown_ < std::chrono::milliseconds(100)) return;
   last_shown_ = now;
   const Counts now_counts = counts();
-  std::string line =
-      grouped(now_counts.published) + " published, " + grouped(now_counts.confirmed) + " confirmed";
-  if (share >= 0) line += " (" + std::to_string(share) + " %)";
+  std::string line = fmt::format("{} published, {} confirmed", grouped(now_counts.published),
+                                 grouped(now_counts.confirmed));
+  if (percent_read >= 0) line += fmt::format(" ({} %)", percent_read);
   const client::BlockedState blocked = connection_.blocked();
-  if (blocked.blocked) line += "; held back: " + printable(blocked.reason);
+  if (blocked.blocked) line += "; blocked: " + printable(blocked.reason);
   if (connection_.state() == client::ConnectionState::kConnecting) line += "; reconnecting";
   console_.progress(line);
 }

@@ -10,23 +10,22 @@
 
 namespace segue::cli {
 
-/// Publishes messages one after the other for a command: waits while the window is full (and stops
-/// waiting on Ctrl-C), counts what becomes of them, shows progress. Used by one thread; the counts
-/// come from the connection's.
+/// Publishes a stream of messages, counts their outcomes and shows progress. Blocks while the
+/// publish window is full, until Ctrl-C. Not thread-safe.
 class PublishFeed {
  public:
-  /// Both outlive the feed.
+  /// Both arguments must outlive the feed.
   PublishFeed(Console& console, client::Connection& connection);
   ~PublishFeed();
   PublishFeed(const PublishFeed&) = delete;
   PublishFeed& operator=(const PublishFeed&) = delete;
 
-  /// Nothing: published. Otherwise why not; CLOSED when the run shall stop.
+  /// Publishes one message. Returns CLOSED if interrupted while waiting for the window.
   client::Status publish(const client::PreparedHeader& header, std::string_view body);
   client::Status publish(client::Message message);
 
-  /// Waits until all that was published is settled, as long as there is any progress within a
-  /// minute. False: it is not, because of that or of Ctrl-C.
+  /// Waits until every message is confirmed or rejected. Returns false on Ctrl-C or after a minute
+  /// without progress.
   bool wait_for_confirms();
 
   struct Counts {
@@ -34,7 +33,7 @@ class PublishFeed {
     std::uint64_t confirmed = 0;
     std::uint64_t rejected = 0;
     std::uint64_t unroutable = 0;
-    /// The first rejection.
+    /// Details of the first rejection.
     std::string reason;
     std::string queues;
     client::ErrorCode code = client::ErrorCode::kInternalError;
@@ -43,8 +42,9 @@ class PublishFeed {
     std::uint64_t open() const { return published - confirmed - rejected; }
   };
   Counts counts() const;
-  /// Shows how far it is, at most ten times a second. `share` of the input in percent, or negative.
-  void show_progress(int share);
+  /// Updates the progress line, at most ten times a second. `percent_read` is the percentage of the
+  /// input read, or negative if unknown.
+  void show_progress(int percent_read);
 
  private:
   template <typename Attempt>
@@ -53,7 +53,7 @@ class PublishFeed {
 
   Console& console_;
   client::Connection& connection_;
-  mutable std::mutex mutex_;  // the counts: told on the connection's thread
+  mutable std::mutex mutex_;  // guards counts_, which the connection's thread updates
   Counts counts_;
   std::chrono::steady_clock::time_point last_shown_;
 };

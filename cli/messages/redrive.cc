@@ -1,5 +1,7 @@
 #include "cli/messages/redrive.h"
 
+#include <fmt/core.h>
+
 #include "cli/terminal/table_output.h"
 
 namespace segue::cli {
@@ -11,14 +13,14 @@ const std::string* text_in(const client::Table& table, const std::string& name) 
   return found == table.end() ? nullptr : found->second.as<std::string>();
 }
 
-// The entries of x-death, the latest death first; null if there are none.
+// Returns the x-death entries, newest first, or null if there are none.
 const client::Array* deaths_in(const client::Table& headers) {
   const auto found = headers.find("x-death");
   const auto* deaths = found == headers.end() ? nullptr : found->second.as<client::Array>();
   return deaths == nullptr || deaths->empty() ? nullptr : deaths;
 }
 
-// The entry of that queue and, unless it is null, for that reason; null if there is none.
+// Returns the x-death entry for `queue` and `reason`, or null. A null `reason` matches any.
 const client::Table* death_in(const client::Table& headers, const std::string& queue,
                               const std::string* reason) {
   const client::Array* const deaths = deaths_in(headers);
@@ -34,8 +36,8 @@ const client::Table* death_in(const client::Table& headers, const std::string& q
   return nullptr;
 }
 
-// The entry of the death that x-first-death-queue and x-first-death-reason tell of: a queue where
-// it died again stands before others. Else the last one.
+// Returns the x-death entry of the first dead-lettering. Prefers the x-first-death-* headers to the
+// array order, because a repeated dead-lettering moves its entry to the front.
 const client::Table* first_death(const client::Table& headers) {
   const std::string* queue = text_in(headers, "x-first-death-queue");
   const std::string* reason = text_in(headers, "x-first-death-reason");
@@ -52,8 +54,8 @@ const std::string* routing_key_in(const client::Table& death) {
   return keys == nullptr || keys->empty() ? nullptr : keys->front().as<std::string>();
 }
 
-// Where the message came from when it was published, which is what consumers of the queue may go
-// by: now it comes through the default exchange, with the queue's name as its key.
+// Saves the original exchange and routing key in headers. Consumers may depend on them, and a
+// redrive through the default exchange overwrites both.
 void keep_origin(const std::string& queue, client::Table& headers) {
   const client::Table* const death = death_in(headers, queue, nullptr);
   const std::string* exchange = death == nullptr ? nullptr : text_in(*death, "exchange");
@@ -90,7 +92,7 @@ std::optional<client::MessageHeader> redriven(const RedrivePlan& plan,
   client::MessageHeader to = header;
   to.mandatory = true;
   to.exchange.clear();
-  // It has waited for its time already.
+  // The delay has already elapsed.
   to.properties.delay = {};
   to.properties.deliver_at.reset();
   if (plan.to_exchange) {
@@ -113,15 +115,14 @@ std::optional<client::MessageHeader> redriven(const RedrivePlan& plan,
     keep_origin(to.routing_key, to.properties.headers);
     strip_deaths(to.properties.headers);
   }
-  // It is no repeat. A window that remembers the id would swallow the message and confirm it, and
-  // then it would be gone.
+  // A deduplication window that remembers this id would confirm the message but discard it.
   to.properties.headers.erase("x-deduplication-id");
   return to;
 }
 
 std::string destination_name(const client::MessageHeader& header) {
-  if (header.exchange.empty()) return "queue '" + printable(header.routing_key) + "'";
-  return "exchange '" + printable(header.exchange) + "'";
+  if (header.exchange.empty()) return fmt::format("queue '{}'", printable(header.routing_key));
+  return fmt::format("exchange '{}'", printable(header.exchange));
 }
 
 }  // namespace segue::cli

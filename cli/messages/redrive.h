@@ -10,30 +10,28 @@ namespace segue::cli {
 
 /// Where `segue move` publishes a message, and with which headers.
 struct RedrivePlan {
-  /// Neither: back to the queue in which it died, the last one or the first one.
+  /// If neither is set, the message returns to the last (or first) queue that dead-lettered it.
   std::optional<std::string> to_queue;
   std::optional<std::string> to_exchange;
   bool back_to_first = false;
-  /// With `to_exchange`; not given: the key with which the message was published at first, as
-  /// x-death says it, else the one that it has.
+  /// The key for `to_exchange`. Defaults to the original key from x-death, or else the current key.
   std::optional<std::string> routing_key;
-  /// The headers that tell of deaths stay. Of a message that goes back they are taken off: with
-  /// them its next death could count as a cycle, and drop it.
+  /// Keeps the dead-letter headers on a redrive. They are normally removed, because they could make
+  /// the next dead-lettering look like a cycle and drop the message.
   bool keep_headers = false;
 };
 
-/// The queue of the latest death, or of the first one that x-death or x-first-death-queue know;
-/// nothing if the message tells of none.
+/// Returns the first or last queue that dead-lettered the message, or nullopt if no header names
+/// one.
 std::optional<std::string> death_queue(const client::Properties& properties, bool first);
 
-/// The header to publish a message with that has `header`: all its properties but its delay and
-/// its x-deduplication-id, mandatory. One that goes back tells in x-original-exchange and
-/// x-original-routing-key how it came to that queue at first. Nothing if it shall go back and does
-/// not say where it died.
+/// Returns the header for republishing a message. Sets the mandatory flag and removes the delay and
+/// x-deduplication-id. A redrive records the original route in x-original-exchange and
+/// x-original-routing-key. Returns nullopt for a redrive if the original queue is unknown.
 std::optional<client::MessageHeader> redriven(const RedrivePlan& plan,
                                               const client::MessageHeader& header);
 
-/// For people: "queue 'a'", "exchange 'b'".
+/// Returns a display name such as "queue 'a'" or "exchange 'b'".
 std::string destination_name(const client::MessageHeader& header);
 
 }  // namespace segue::cli

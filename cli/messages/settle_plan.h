@@ -6,9 +6,9 @@
 
 namespace segue::cli {
 
-/// Decides which settlements to hold back so that the broker never sends more messages than are
-/// wanted: it sends at most what was settled plus the prefetch, so no more than `count - prefetch`
-/// may be settled before the subscription ends. Without a count nothing is held back. No I/O.
+/// Defers acknowledgements so that the broker delivers no more than `count` messages. The broker
+/// sends up to `prefetch` messages beyond those acknowledged, so at most `count - prefetch` may be
+/// acknowledged before unsubscribing. Without a count, nothing is deferred.
 class SettlePlan {
  public:
   SettlePlan(std::optional<std::uint64_t> count, std::uint64_t prefetch)
@@ -17,17 +17,17 @@ class SettlePlan {
   std::uint32_t prefetch() const { return static_cast<std::uint32_t>(prefetch_); }
   std::uint64_t taken() const { return taken_; }
   bool complete() const { return count_ && taken_ >= *count_; }
-  /// Messages to ask for next, at most.
+  /// Returns the maximum size of the next batch.
   std::size_t want() const {
     constexpr std::uint64_t kBatch = 4096;
     return static_cast<std::size_t>(count_ ? std::min(kBatch, *count_ - taken_) : kBatch);
   }
-  /// So many messages came and were written: the number of them that may be settled now; the
-  /// rest when the subscription has ended.
+  /// Records `messages` more deliveries and returns how many of them may be acknowledged now. The
+  /// caller acknowledges the others after unsubscribing.
   std::size_t take(std::size_t messages) {
     taken_ += messages;
-    const std::uint64_t may = count_ ? *count_ - prefetch_ : UINT64_MAX;
-    const auto now = std::min<std::uint64_t>(messages, may - settled_);
+    const std::uint64_t ack_limit = count_ ? *count_ - prefetch_ : UINT64_MAX;
+    const auto now = std::min<std::uint64_t>(messages, ack_limit - settled_);
     settled_ += now;
     return static_cast<std::size_t>(now);
   }

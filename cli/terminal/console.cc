@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::size_t kBufferBytes = std::size_t{64} << 10;
 
-// 0, or the errno that stopped it.
+// Writes all of `bytes`. Returns 0 or an errno value.
 int write_all(int fd, std::string_view bytes) {
   while (!bytes.empty()) {
     const ssize_t done = ::write(fd, bytes.data(), bytes.size());
@@ -74,7 +74,7 @@ bool Console::flush() {
 
 bool Console::sync() {
   if (!flush()) return false;
-  // A pipe cannot be synced, and need not be.
+  // Ignore other errors: fsync fails on pipes and terminals, which need no sync.
   if (::fsync(streams_.out) != 0 && (errno == EIO || errno == ENOSPC || errno == EDQUOT)) {
     output_errno_ = errno;
   }

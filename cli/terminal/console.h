@@ -9,55 +9,54 @@
 
 namespace segue::cli {
 
-/// The streams of one run of the tool, and what the environment says. Descriptors, not FILEs: bytes
-/// pass as they are, and a closed output is noticed. One thread, but for note().
+/// The standard streams and the interrupt state of a command. Uses file descriptors directly, so
+/// that output is binary-safe and write errors are detected. Only note() is thread-safe.
 class Console {
  public:
   struct Streams {
     int in = 0;
     int out = 1;
     int error = 2;
-    /// Becomes readable when the run shall end (ShutdownSignals); -1: never.
+    /// Becomes readable on SIGINT or SIGTERM (see ShutdownSignals). -1 disables interrupts.
     int stop = -1;
-    /// Takes one signal off `stop`: its number, 0 when there is none.
+    /// Consumes one signal from `stop` and returns its number, or 0 if none is pending.
     std::function<int()> take_signal;
   };
 
   explicit Console(Streams streams);
-  /// Writes what is buffered, as far as that is possible.
+  /// Flushes buffered output, ignoring errors.
   ~Console();
   Console(const Console&) = delete;
   Console& operator=(const Console&) = delete;
 
-  /// Buffers output for standard output; sends it when there is much. False: it cannot be written
-  /// (any more), see output_closed().
+  /// Writes to standard output through a buffer. Returns false once any write has failed.
   bool write(std::string_view bytes);
   bool flush();
-  /// Sends it, and waits until it is on the disk if standard output is a file.
+  /// Flushes the output and, if it is a file, syncs it to disk.
   bool sync();
-  /// The reader of standard output went away.
+  /// Returns true once a write to standard output has failed.
   bool output_closed() const { return output_errno_ != 0; }
-  /// Why nothing can be written: an errno, 0 while all is well. EPIPE: nobody reads it.
+  /// Returns the errno of the failed write, or 0.
   int output_error() const { return output_errno_; }
 
-  /// A line for people, to standard error: "segue: ..." is up to the caller. From any thread.
+  /// Writes a line to standard error. The caller adds any "segue: " prefix. Thread-safe.
   void note(std::string_view line);
-  /// Shows how far a long piece of work is, in place, on a terminal; nothing elsewhere.
+  /// Replaces the progress line. Does nothing unless standard error is a terminal.
   void progress(std::string_view line);
-  /// Wipes the progress line.
+  /// Clears the progress line.
   void end_progress();
   bool output_is_terminal() const { return output_is_terminal_; }
   bool error_is_terminal() const { return error_is_terminal_; }
-  /// Columns of the terminal; 0 when the output is none.
+  /// Returns the terminal's width, or 0 if the output is not a terminal.
   std::size_t columns() const;
 
   int input() const { return streams_.in; }
-  /// Whether the run shall end; looks without waiting.
+  /// Returns true once an interrupt has arrived. Does not block.
   bool stop_requested();
-  /// Whether it was asked to end again since stop_requested() first said so.
+  /// Returns true once a second interrupt has arrived.
   bool stop_again();
-  /// Waits until `fd` (-1: none) is readable: true; false when the run shall end or `timeout_ms` is
-  /// over (negative: never).
+  /// Waits until `fd` is readable. Returns false on an interrupt or a timeout. An `fd` of -1 makes
+  /// this an interruptible sleep. A negative `timeout_ms` means no timeout.
   bool wait_readable(int fd, int timeout_ms);
 
  private:
@@ -69,13 +68,13 @@ class Console {
   int output_errno_ = 0;
   bool output_is_terminal_;
   bool error_is_terminal_;
-  std::mutex error_mutex_;  // standard error, and the progress line on it
+  std::mutex error_mutex_;  // guards standard error and progress_shown_
   bool progress_shown_ = false;
   bool stopped_ = false;
   bool stopped_again_ = false;
 };
 
-/// An environment variable; nothing when it is not set or empty.
+/// Returns an environment variable, or nullopt if it is unset or empty.
 std::optional<std::string> environment(const char* name);
 
 }  // namespace segue::cli

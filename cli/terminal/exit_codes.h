@@ -2,19 +2,19 @@
 
 namespace segue::cli {
 
-/// What `segue` exits with. Scripts rely on these; docs/operations.md lists them.
+/// The exit codes of `segue`. Scripts rely on them; see docs/reference/cli.md.
 enum ExitCode : int {
   kExitOk = 0,
   kExitRefused = 1,       // the cluster refused the operation, or it failed
-  kExitNothing = 3,       // nothing was there: `get` on an empty queue, `consume` ended too early
-  kExitUsage = 64,        // wrong arguments or configuration
-  kExitUnavailable = 69,  // no router answers
+  kExitNothing = 3,       // no messages, or fewer than requested
+  kExitUsage = 64,        // invalid arguments or configuration
+  kExitUnavailable = 69,  // no router is reachable
   kExitInternal = 70,
-  kExitDataDirectory = 73,  // another `segue up` runs on it
+  kExitDataDirectory = 73,  // the data directory is in use
   kExitInputOutput = 74,    // a file cannot be read or written
-  kExitTimeout = 75,        // no answer in time; whether it was done is not known
-  kExitInterrupted = 130,   // by Ctrl-C or SIGTERM, before the work was done
-  kExitOutputClosed = 141   // whoever read the output went away
+  kExitTimeout = 75,        // timed out; the outcome is unknown
+  kExitInterrupted = 130,   // interrupted by Ctrl-C or SIGTERM
+  kExitOutputClosed = 141   // broken pipe on standard output
 };
 
 }  // namespace segue::cli

@@ -1,6 +1,7 @@
 #include "cli/terminal/input_file.h"
 
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -40,13 +41,14 @@ Result<InputFile> InputFile::open(Console& console, const std::string& path,
                                   const std::string& content) {
   if (path.empty() || path == "-") {
     if (::isatty(console.input()) == 1) {
-      console.note("segue: reading " + content + " from the terminal until Ctrl-D");
+      console.note(fmt::format("segue: reading {} from the terminal until Ctrl-D", content));
     }
     return InputFile(console, console.input(), false, "the input");
   }
-  // A pipe that nobody writes yet is waited for in read(), where a signal ends it.
+  // O_NONBLOCK defers waiting for a FIFO's writer to read(), where Ctrl-C can interrupt it.
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-  if (fd < 0) return Status(Code::kIoError, "cannot read " + path + ": " + std::strerror(errno));
+  if (fd < 0)
+    return Status(Code::kIoError, fmt::format("cannot read {}: {}", path, std::strerror(errno)));
   return InputFile(console, fd, true, path);
 }
 
@@ -54,7 +56,7 @@ Status InputFile::read(std::string& block) {
   block.clear();
   ssize_t size = 0;
   do {
-    // A regular file is always ready; what is waited for is a pipe or a terminal.
+    // Only pipes and terminals block here. A regular file is always readable.
     if (!console_->wait_readable(fd_, -1)) {
       block.clear();
       return Status::ok();
@@ -64,7 +66,7 @@ Status InputFile::read(std::string& block) {
   } while (size < 0 && (errno == EINTR || errno == EAGAIN));
   if (size < 0) {
     block.clear();
-    return Status(Code::kIoError, "cannot read " + name_ + ": " + std::strerror(errno));
+    return Status(Code::kIoError, fmt::format("cannot read {}: {}", name_, std::strerror(errno)));
   }
   block.resize(static_cast<std::size_t>(size));
   bytes_read_ += block.size();

@@ -11,18 +11,18 @@ namespace segue::cli {
 /// Standard input or a file, read in blocks by one thread.
 class InputFile {
  public:
-  /// An empty path or "-": the console's standard input; if that is a terminal, a note says that
-  /// `content` is read from it. IO_ERROR names the file and the reason.
+  /// Opens `path`, or standard input if `path` is empty or "-". On a terminal, prints a prompt that
+  /// names `content`. Returns IO_ERROR on failure.
   static Result<InputFile> open(Console& console, const std::string& path,
                                 const std::string& content);
   ~InputFile();
   InputFile(InputFile&& other) noexcept;
   InputFile& operator=(InputFile&&) = delete;
 
-  /// Replaces `block` by the next bytes, up to 256 KiB; empty at the end, and when the run shall
-  /// stop (the console knows). Waits for them.
+  /// Blocks until input is available and replaces `block` with up to 256 KiB. Leaves `block` empty
+  /// at the end of the input or on an interrupt.
   Status read(std::string& block);
-  /// Bytes read so far, and the size of a regular file (0 otherwise): for progress.
+  /// Progress counters. total_bytes() is 0 unless the input is a regular file.
   std::size_t bytes_read() const { return bytes_read_; }
   std::size_t total_bytes() const { return total_bytes_; }
 

@@ -1,5 +1,7 @@
 #include "cli/terminal/outcome.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "cli/terminal/console.h"
@@ -8,10 +10,10 @@
 
 namespace segue::cli {
 
-void tell_outcome(Console& console, bool json, const std::string& kind, const std::string& name,
-                  const std::string& outcome) {
+void print_outcome(Console& console, bool json, const std::string& kind, const std::string& name,
+                   const std::string& outcome) {
   if (!json) {
-    console.write(kind + " " + printable(name) + ": " + outcome + "\n");
+    console.write(fmt::format("{} {}: {}\n", kind, printable(name), outcome));
     return;
   }
   std::string key = kind;

@@ -1,8 +1,9 @@
 #include "cli/terminal/table_output.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
-#include <cstdio>
 
 #include "common/base/check.h"
 
@@ -69,13 +70,11 @@ std::string human_duration(std::uint64_t milliseconds) {
   const std::uint64_t seconds = milliseconds / 1000;
   const auto two = [](std::uint64_t large, const char* unit, std::uint64_t small,
                       const char* small_unit) {
-    std::string text = std::to_string(large);
-    text.append(unit);
-    if (small > 0) text.append(" ").append(std::to_string(small)).append(small_unit);
-    return text;
+    return small > 0 ? fmt::format("{}{} {}{}", large, unit, small, small_unit)
+                     : fmt::format("{}{}", large, unit);
   };
-  if (seconds == 0) return std::to_string(milliseconds) + "ms";
-  if (seconds < 60) return std::to_string(seconds) + "s";
+  if (seconds == 0) return fmt::format("{}ms", milliseconds);
+  if (seconds < 60) return fmt::format("{}s", seconds);
   if (seconds < 3600) return two(seconds / 60, "m", seconds % 60, "s");
   if (seconds < 86400) return two(seconds / 3600, "h", seconds % 3600 / 60, "m");
   return two(seconds / 86400, "d", seconds % 86400 / 3600, "h");
@@ -93,9 +92,7 @@ std::string name_line(std::string_view name) {
       out += bytes;
     } else {
       for (const char byte : bytes) {
-        char escape[8];
-        std::snprintf(escape, sizeof escape, "\\x%02x", static_cast<unsigned char>(byte));
-        out += escape;
+        out += fmt::format("\\x{:02x}", static_cast<unsigned char>(byte));
       }
     }
   }

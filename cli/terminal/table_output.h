@@ -11,9 +11,8 @@
 
 namespace segue::cli {
 
-/// A table for people: columns as wide as their widest cell, numbers to the right. Control
-/// characters and bytes that are not UTF-8 are shown as escapes, so that a name cannot play with
-/// the terminal. One thread.
+/// A text table with aligned columns. Escapes control characters and invalid UTF-8, so that a
+/// hostile name cannot inject terminal commands. Not thread-safe.
 class Table {
  public:
   enum class Align { kLeft, kRight };
@@ -24,10 +23,10 @@ class Table {
 
   explicit Table(std::vector<Column> columns) : columns_(std::move(columns)) {}
 
-  /// As many cells as there are columns.
+  /// Appends a row. Requires one cell per column.
   void add(std::vector<std::string> cells);
   bool empty() const { return rows_.empty(); }
-  /// Title line and rows, each ended by a newline, no blanks at the ends of lines.
+  /// Returns the header and the rows, one per line, without trailing spaces.
   std::string text() const;
 
  private:
@@ -35,14 +34,14 @@ class Table {
   std::vector<std::vector<std::string>> rows_;
 };
 
-/// "1, 4-7" of rising numbers.
+/// Formats ascending numbers as ranges, such as "1, 4-7".
 std::string ranges(const std::vector<std::uint32_t>& numbers);
-/// "2d 3h", "4m 10s", "850ms".
+/// Formats a duration like "2d 3h", "4m 10s" or "850ms".
 std::string human_duration(std::uint64_t milliseconds);
-/// `name` for scripts, which tell any two names apart: as it is, but a backslash as two, and each
-/// byte of a character that does not show as \xNN. The shell's `printf %b` undoes it.
+/// Escapes `name` reversibly for scripts: doubles backslashes and writes unprintable bytes as \xNN.
+/// The shell's `printf %b` decodes it.
 std::string name_line(std::string_view name);
-/// Columns that `text` takes on a terminal: its characters.
+/// Returns the width of `text` on a terminal, counting one column per code point.
 std::size_t display_width(std::string_view text);
 
 }  // namespace segue::cli

@@ -1,5 +1,7 @@
 #include "cli/terminal/time_text.h"
 
+#include <fmt/core.h>
+
 #include <charconv>
 #include <cstdint>
 #include <string>
@@ -9,15 +11,16 @@ namespace segue::cli {
 namespace {
 
 using std::chrono::milliseconds;
-using Moment = std::chrono::sys_time<milliseconds>;
+using UtcTime = std::chrono::sys_time<milliseconds>;
 
-/// Up to the year 9999, so that no sum of it and a delay is out of range.
+/// The end of the year 9999. The limit keeps a time plus a delay from overflowing.
 constexpr std::int64_t kLatestMs = 253'402'300'799'999;
 
-Status no_time(std::string_view text) {
-  return Status(Code::kInvalidConfig, "'" + std::string(text) +
-                                          "' is no time; write it as 2030-01-31T08:00:00Z, or as "
-                                          "milliseconds since 1970 (UTC)");
+Status invalid_time(std::string_view text) {
+  return Status(
+      Code::kInvalidConfig,
+      fmt::format("invalid time '{}'; expected the form 2030-01-31T08:00:00Z or Unix milliseconds",
+                  text));
 }
 
 bool read_number(std::string_view& text, std::size_t digits, int* number) {
@@ -46,7 +49,7 @@ bool read_fraction(std::string_view& text, int* ms) {
   return scale < 100;
 }
 
-bool read_moment(std::string_view text, Moment* moment) {
+bool read_utc_time(std::string_view text, UtcTime* time) {
   int year = 0;
   int month = 0;
   int day = 0;
@@ -65,24 +68,24 @@ bool read_moment(std::string_view text, Moment* moment) {
                                          std::chrono::month(static_cast<unsigned>(month)),
                                          std::chrono::day(static_cast<unsigned>(day))};
   if (!date.ok()) return false;
-  *moment = std::chrono::sys_days(date) + std::chrono::hours(hour) + std::chrono::minutes(minute) +
-            std::chrono::seconds(second) + milliseconds(ms);
+  *time = std::chrono::sys_days(date) + std::chrono::hours(hour) + std::chrono::minutes(minute) +
+          std::chrono::seconds(second) + milliseconds(ms);
   return true;
 }
 
 }  // namespace
 
-Result<Moment> parse_time(std::string_view text) {
-  Moment moment;
+Result<UtcTime> parse_time(std::string_view text) {
+  UtcTime time;
   std::int64_t ms = 0;
   const char* const end = text.data() + text.size();
   const auto [stopped, error] = std::from_chars(text.data(), end, ms);
   if (error == std::errc() && stopped == end) {
-    if (ms < 1 || ms > kLatestMs) return no_time(text);
-    return Moment(milliseconds(ms));
+    if (ms < 1 || ms > kLatestMs) return invalid_time(text);
+    return UtcTime(milliseconds(ms));
   }
-  if (!read_moment(text, &moment) || moment <= Moment()) return no_time(text);
-  return moment;
+  if (!read_utc_time(text, &time) || time <= UtcTime()) return invalid_time(text);
+  return time;
 }
 
 }  // namespace segue::cli

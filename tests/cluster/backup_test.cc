@@ -226,7 +226,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
   const std::string router = cluster.endpoint("r1");
   const Ran before = segue({"backup", "--status", "-r", router});
   EXPECT_EQ(before.code, 0) << before.err;
-  EXPECT_EQ(before.out, "node n1: no backup since its start\n");
+  EXPECT_EQ(before.out, "node n1: no backup since the node started\n");
 
   const std::string target = cluster.directory() + "/backup";
   {

@@ -65,7 +65,7 @@ TEST_F(DamagedData, AnExportThatRemovesSaysWhatItDidNotGet) {
   start_node();
   Process process("segue", {"export", "q", "--remove", "-r", cluster_.endpoint("r1")});
   EXPECT_EQ(process.wait(kLong), 1) << process.stderr_text();
-  EXPECT_NE(process.stderr_text().find("left out: 1 message"), std::string::npos)
+  EXPECT_NE(process.stderr_text().find("skipped 1 message"), std::string::npos)
       << process.stderr_text();
   EXPECT_EQ(ready(), 0u);
 }

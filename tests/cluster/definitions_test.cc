@@ -74,9 +74,9 @@ TEST_F(DefinitionsCommand, AClustersDefinitionsMakeAnotherClusterAlike) {
   for (int times = 0; times < 2; ++times) {
     const Ran imported = run({"import"}, exported.out);
     EXPECT_EQ(imported.code, 0) << imported.out << imported.error;
-    EXPECT_NE(
-        imported.out.find(times == 0 ? "3 made, 0 changed, 0 equal" : "0 made, 0 changed, 3 equal"),
-        std::string::npos)
+    EXPECT_NE(imported.out.find(times == 0 ? "3 created, 0 changed, 0 equal"
+                                           : "0 created, 0 changed, 3 equal"),
+              std::string::npos)
         << imported.out;
   }
   ASSERT_TRUE(connection.admin().delete_queue("other"));
@@ -141,7 +141,7 @@ TEST_F(DefinitionsCommand, WhatCannotBeIsToldAndTheRestIsThere) {
   EXPECT_EQ(run({"import", "--dry-run", "--update"}, changed).code, 0);
   const Ran updated = run({"import", "--update"}, changed);
   EXPECT_EQ(updated.code, 0) << updated.out;
-  EXPECT_NE(updated.out.find("0 made, 1 changed, 0 equal, 0 refused"), std::string::npos)
+  EXPECT_NE(updated.out.find("0 created, 1 changed, 0 equal, 0 refused"), std::string::npos)
       << updated.out;
   cluster_.kill("n1");  // the catalog's leader
   const Ran stopped = run({"import", "--timeout", "2s"},
@@ -202,10 +202,10 @@ TEST_F(DefinitionsCommand, AllVirtualHostsGoIntoOneDocumentAndComeBack) {
     ASSERT_TRUE(connection.admin().delete_vhost("more"));
     const Ran imported = run({"import"}, exported.out);
     EXPECT_EQ(imported.code, 0) << imported.out << imported.error;
-    EXPECT_NE(imported.out.find("5 made, 0 changed, 3 equal, 0 refused"), std::string::npos)
+    EXPECT_NE(imported.out.find("5 created, 0 changed, 3 equal, 0 refused"), std::string::npos)
         << imported.out;
     EXPECT_EQ(run({"export", "--all-vhosts", "--format", format}).out, exported.out);
-    EXPECT_NE(run({"import"}, exported.out).out.find("0 made, 0 changed, 8 equal"),
+    EXPECT_NE(run({"import"}, exported.out).out.find("0 created, 0 changed, 8 equal"),
               std::string::npos);
   }
 }
@@ -228,7 +228,7 @@ TEST_F(DefinitionsCommand, AFullVirtualHostRefusesWhatIsTooMuchAndTheRestIsThere
             std::string::npos)
       << imported.out;
   EXPECT_NE(imported.out.find("there is no virtual host 'nowhere'"), std::string::npos);
-  EXPECT_NE(imported.out.find("5 made, 0 changed, 0 equal, 4 refused, 0 left out\n"),
+  EXPECT_NE(imported.out.find("5 created, 0 changed, 0 equal, 4 refused, 0 left out\n"),
             std::string::npos)
       << imported.out;
   const Ran report = run({"import", "--json"}, document);
@@ -250,7 +250,7 @@ TEST_F(DefinitionsCommand, OfRabbitMqOneVirtualHostOrAll) {
   EXPECT_NE(imported.out.find("adapted   exchange 'later' of virtual host 'shop': "),
             std::string::npos)
       << imported.out;
-  EXPECT_NE(imported.out.find("3 made, 0 changed, 2 equal"), std::string::npos) << imported.out;
+  EXPECT_NE(imported.out.find("3 created, 0 changed, 2 equal"), std::string::npos) << imported.out;
   EXPECT_EQ(run({"diff", "--all-vhosts"}, document).code, 0);
 }
 
@@ -298,8 +298,9 @@ TEST_F(DefinitionsCommand, ConsumeTellsOfMessagesThatItSettledTooLate) {
          std::chrono::steady_clock::now() < deadline) {
   }
   EXPECT_EQ(consume.wait(), 1);
-  EXPECT_NE(consume.stderr_text().find("settle"), std::string::npos) << consume.stderr_text();
-  EXPECT_NE(consume.stderr_text().find("come again"), std::string::npos) << consume.stderr_text();
+  EXPECT_NE(consume.stderr_text().find("acknowledge"), std::string::npos) << consume.stderr_text();
+  EXPECT_NE(consume.stderr_text().find("be redelivered"), std::string::npos)
+      << consume.stderr_text();
 }
 
 }  // namespace

@@ -99,7 +99,8 @@ TEST(SegueConsume, WithACountFailsWhenMessagesThatItTookComeAgain) {
   const auto code = consume.wait();
   ASSERT_TRUE(code.has_value());
   EXPECT_NE(*code, 0);
-  EXPECT_NE(consume.stderr_text().find("come again"), std::string::npos) << consume.stderr_text();
+  EXPECT_NE(consume.stderr_text().find("be redelivered"), std::string::npos)
+      << consume.stderr_text();
 }
 
 TEST_F(SegueTool, TakesNoMoreThanTheCountAndLeavesTheRestUntouched) {
@@ -116,7 +117,7 @@ TEST_F(SegueTool, TakesNoMoreThanTheCountAndLeavesTheRestUntouched) {
   EXPECT_EQ(rest.out.substr(0, 4), "4\n5\n");
   const Ran none = run({"consume", "q", "--count", "2", "--idle", "100ms"});
   EXPECT_EQ(none.code, 3);
-  EXPECT_EQ(none.err, "segue: 0 of 2 messages came from 'q'\n");
+  EXPECT_EQ(none.err, "segue: received 0 of 2 messages from 'q'\n");
 }
 
 TEST_F(SegueTool, GivesAWholeBodyBackByteForByte) {
@@ -132,12 +133,12 @@ TEST_F(SegueTool, GivesAWholeBodyBackByteForByte) {
 TEST_F(SegueTool, SaysWhetherItMadeOrTookAwayAnything) {
   EXPECT_EQ(run({"exchange", "declare", "e"}).out, "exchange e created (direct)\n");
   EXPECT_EQ(run({"exchange", "declare", "e"}).out,
-            "exchange e was there already, with equal settings (direct)\n");
+            "exchange e already exists with the same settings (direct)\n");
   EXPECT_EQ(run({"exchange", "declare", "e", "--type", "fanout"}).code, 1);
   EXPECT_EQ(run({"exchange", "delete", "e"}).out, "exchange e deleted\n");
-  EXPECT_EQ(run({"exchange", "delete", "e"}).out, "exchange e is not there\n");
+  EXPECT_EQ(run({"exchange", "delete", "e"}).out, "exchange e does not exist\n");
   const Ran gone = run({"queue", "delete", "q"});
-  EXPECT_EQ(gone.out, "queue q is not there\n");
+  EXPECT_EQ(gone.out, "queue q does not exist\n");
   EXPECT_EQ(gone.code, 0);
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   ASSERT_EQ(run({"publish", "--queue", "q", "--body", "1"}).code, 0);
@@ -158,7 +159,7 @@ TEST_F(SegueTool, SaysWhatItWaitsForAndWhenItGoesOn) {
   EXPECT_TRUE(publish.wait_for_stderr("segue: waiting: node n1 is not reachable"))
       << publish.stderr_text();
   EXPECT_TRUE(
-      publish.wait_for_stderr("queue q); publishes are kept until it takes them, at most "
+      publish.wait_for_stderr("queue q); holding publishes until they are accepted, at most "
                               "30s"))
       << publish.stderr_text();
   Process consume("segue", {"consume", "q", "--count", "1", "--timeout", "60s"}, {use});
@@ -175,7 +176,8 @@ TEST_F(SegueTool, SaysWhatItWaitsForAndWhenItGoesOn) {
       again.wait_for_stderr("segue: waiting: no router answers at " + cluster.endpoint("r1")))
       << again.stderr_text();
   cluster.start("r1");
-  EXPECT_TRUE(again.wait_for_stderr("segue: going on: a router answers")) << again.stderr_text();
+  EXPECT_TRUE(again.wait_for_stderr("segue: resumed: connected to a router"))
+      << again.stderr_text();
   EXPECT_EQ(again.wait(), 0);
 }
 
@@ -218,6 +220,13 @@ TEST_F(SegueTool, CompletesQueueNamesQuotedAndExpandsNone) {
   EXPECT_FALSE(std::filesystem::exists(trap));
 }
 
+TEST_F(SegueTool, AcceptsGlobalOptionsFirstAndSizesWithUnits) {
+  ASSERT_EQ(run({"--timeout", "30s", "vhost", "create", "shop", "--max-bytes", "1GiB"}).code, 0);
+  EXPECT_NE(run({"vhost", "show", "shop", "--json"}).out.find("1073741824"), std::string::npos);
+  ASSERT_EQ(run({"--vhost", "shop", "queue", "declare", "q", "--durability", "1s"}).code, 0);
+  EXPECT_EQ(run({"queue", "list", "--names", "--vhost", "shop"}).out, "q\n");
+}
+
 TEST_F(SegueTool, CompletesExchangesAndTheirTypes) {
   EXPECT_EQ(complete("publish --exchange amq.to"), "1|amq.topic");
   EXPECT_EQ(complete("publish -e amq.to"), "1|amq.topic");
@@ -257,11 +266,11 @@ TEST_F(SegueTool, TellsThatABindingIsNotThere) {
   ASSERT_EQ(run({"binding", "create", "amq.topic", "q", "--key", "a"}).code, 0);
   const Ran other = run({"binding", "delete", "amq.topic", "q", "--key", "b"});
   EXPECT_EQ(other.code, 0);
-  EXPECT_EQ(other.out, "binding 'amq.topic' to 'q' with key 'b' is not there\n");
+  EXPECT_EQ(other.out, "binding 'amq.topic' to 'q' with key 'b' does not exist\n");
   EXPECT_EQ(run({"binding", "delete", "amq.topic", "q", "--key", "a"}).out,
             "unbound 'amq.topic' to 'q' with key 'a'\n");
   EXPECT_EQ(run({"binding", "delete", "amq.topic", "q", "--key", "a"}).out,
-            "binding 'amq.topic' to 'q' with key 'a' is not there\n");
+            "binding 'amq.topic' to 'q' with key 'a' does not exist\n");
 }
 
 TEST_F(SegueTool, RefusesWholeNumbersThatDoNotFitInNdjson) {
@@ -284,7 +293,7 @@ TEST_F(SegueTool, PublishesWhatStandsBeforeABadLineAndNamesIt) {
   const Ran wrong = run({"publish", "--queue", "q", "--ndjson", file});
   EXPECT_EQ(wrong.code, 64);
   EXPECT_EQ(wrong.err.find("segue: " + file + ":3: "), 0u) << wrong.err;
-  EXPECT_NE(wrong.err.find("published: 2 messages before this line; nothing from it on"),
+  EXPECT_NE(wrong.err.find("published 2 messages before this line, then stopped"),
             std::string::npos)
       << wrong.err;
   EXPECT_EQ(run({"consume", "q", "--until-empty"}).out, "x\nx\n");
@@ -359,15 +368,15 @@ TEST_F(SegueTool, UpTakesHostAndPortAndLeavesNothingBehindWhenItIsRefused) {
   Process up("segue", {"up", "--nodes", "1", "--data-dir", data, "-e", endpoint.substr(6)});
   EXPECT_EQ(up.wait(), 69) << up.stderr_text();
   EXPECT_EQ(up.stderr_text(), "segue: the router cannot listen on " + endpoint +
-                                  ": Address already in use; stop what listens there (another "
-                                  "cluster?) or give another endpoint\n");
+                                  ": Address already in use; stop the process that uses this "
+                                  "address or choose another endpoint\n");
   EXPECT_FALSE(std::filesystem::exists(data));
 }
 
 TEST_F(SegueTool, RefusesWhatCannotBeMeant) {
   const Ran unnamed = run({"queue", "declare", ""});
   EXPECT_EQ(unnamed.code, 64);
-  EXPECT_NE(unnamed.err.find("leave NAME out"), std::string::npos) << unnamed.err;
+  EXPECT_NE(unnamed.err.find("omit NAME"), std::string::npos) << unnamed.err;
   const Ran nothing = run({"bench", "--seconds", "0"});
   EXPECT_EQ(nothing.code, 64);
   EXPECT_NE(nothing.err.find("--seconds"), std::string::npos) << nothing.err;
@@ -381,7 +390,7 @@ TEST_F(SegueTool, TellsOfOneMember) {
   }
   const Ran unknown = run({"status", "--member", "n9"});
   EXPECT_EQ(unknown.code, 64);
-  EXPECT_EQ(unknown.err, "segue: there is no router or node 'n9'; there are r1, n1\n");
+  EXPECT_EQ(unknown.err, "segue: unknown router or node 'n9'; the members are r1, n1\n");
 }
 
 TEST_F(SegueTool, TellsHowManyMessagesWerePurged) {
@@ -392,9 +401,9 @@ TEST_F(SegueTool, TellsHowManyMessagesWerePurged) {
 
 TEST_F(SegueTool, TellsWhichCollectionsArePaused) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
-  EXPECT_NE(run({"gc", "status", "q"}).out.find("Queue q: its garbage is collected once"),
+  EXPECT_NE(run({"gc", "status", "q"}).out.find("Queue q: garbage is collected automatically"),
             std::string::npos);
-  EXPECT_NE(run({"gc", "pause", "q"}).out.find("paused; `segue gc resume q` goes on"),
+  EXPECT_NE(run({"gc", "pause", "q"}).out.find("paused; run `segue gc resume q`"),
             std::string::npos);
   const Ran status = run({"gc", "status", "q", "--json"});
   EXPECT_NE(status.out.find("\"queue\":\"q\",\"queue_paused\":true,\"queue_running\":false"),
@@ -403,8 +412,7 @@ TEST_F(SegueTool, TellsWhichCollectionsArePaused) {
   EXPECT_NE(run({"gc", "status", "--json"}).out.find("\"paused_queues\":1"), std::string::npos);
   const Ran all = run({"gc", "run", "--wait"});
   EXPECT_EQ(all.code, 0);
-  EXPECT_NE(all.err.find("left out: 1 queue that is paused by itself"), std::string::npos)
-      << all.err;
+  EXPECT_NE(all.err.find("skipped 1 paused queue"), std::string::npos) << all.err;
   EXPECT_NE(run({"gc", "resume", "q"}).out.find("not paused"), std::string::npos);
 }
 
@@ -444,7 +452,7 @@ TEST_F(SegueTool, CopiesMessagesAsNdjsonWithTheirProperties) {
   EXPECT_EQ(wrong.code, 64);
   EXPECT_EQ(wrong.err,
             "segue: standard input:1: \"body\" must be a string\n"
-            "  published: 0 messages before this line; nothing from it on\n");
+            "  published 0 messages before this line, then stopped\n");
 }
 
 TEST_F(SegueTool, RefusesInASentenceAndWithItsExitCode) {
@@ -483,7 +491,7 @@ TEST_F(SegueTool, SaysAtOnceThatAKilledNodeIsDown) {
   EXPECT_NE(down.out.find("leader n1 (DOWN: nothing can be declared)"), std::string::npos)
       << down.out;
   EXPECT_NE(down.out.find("n1    DOWN for "), std::string::npos) << down.out;
-  EXPECT_NE(down.out.find(" of n1 take no publishes: node n1 is not reachable"), std::string::npos)
+  EXPECT_NE(down.out.find(" on n1 are blocked: node n1 is not reachable"), std::string::npos)
       << down.out;
 }
 

@@ -34,7 +34,8 @@ TEST_F(SegueUp, IsNotReadyWhenAnotherClusterAnswersAtItsEndpoint) {
   Process up("segue", {"up", "-c", file, "-d", logs(), "--ready-timeout", "1s"});
   EXPECT_EQ(up.wait(), 75) << up.stderr_text();
   EXPECT_EQ(up.stdout_text(), "");
-  EXPECT_NE(up.stderr_text().find("another router answers"), std::string::npos) << up.stderr_text();
+  EXPECT_NE(up.stderr_text().find("is served by another router"), std::string::npos)
+      << up.stderr_text();
 }
 
 TEST_F(SegueUp, MakesWhatADocumentHasAndTellsWhatIsDifferent) {

@@ -55,7 +55,7 @@ TEST_F(Move, Line32AQueueThatWouldDropMessagesGetsNoMoreThanItHasRoomFor) {
   EXPECT_EQ(rehearsal.code, 1) << rehearsal.out;
   const Ran moved = segue({"move", "many", "--to-queue", "few"});
   EXPECT_EQ(moved.code, 1) << moved.out;
-  EXPECT_NE(moved.err.find("has no room left"), std::string::npos) << moved.err;
+  EXPECT_NE(moved.err.find("is full and would drop"), std::string::npos) << moved.err;
   EXPECT_EQ(take("few"), (std::vector<std::string>{"0", "1", "2"}));
   EXPECT_EQ(admin().queue_status("many").value().ready, 17u);
 }
@@ -122,7 +122,7 @@ TEST_F(Move, Line32CopiesToAnExchangeWithTheFirstKeyAndLeavesTheQueue) {
   const Ran copied = segue({"move", "work-dlq", "--to-exchange", "topics", "--copy"});
   EXPECT_EQ(copied.code, 1) << copied.err;  // nobody wants the second one
   EXPECT_EQ(copied.out, "copied 1 message of 'work-dlq': 1 to exchange 'topics'\n");
-  EXPECT_NE(copied.err.find("1 message stayed: no queue takes"), std::string::npos) << copied.err;
+  EXPECT_NE(copied.err.find("1 message not moved: unroutable"), std::string::npos) << copied.err;
   EXPECT_EQ(admin().queue_status("work-dlq").value().ready, 2u);
   const Delivery copy = next_of("eu");
   EXPECT_EQ(copy.body(), "1");
@@ -136,10 +136,11 @@ TEST_F(Move, Line32WhatNoQueueTakesOrComesFromNowhereStays) {
   ASSERT_NO_FATAL_FAILURE(publish_numbers("q", 3));
   const Ran back = segue({"move", "q"});
   EXPECT_EQ(back.code, 1);
-  EXPECT_NE(back.err.find("3 messages stayed: they do not say"), std::string::npos) << back.err;
+  EXPECT_NE(back.err.find("3 messages not moved: no dead-letter header"), std::string::npos)
+      << back.err;
   const Ran unroutable = segue({"move", "q", "--to-exchange", "nowhere"});
   EXPECT_EQ(unroutable.code, 1);
-  EXPECT_NE(unroutable.err.find("3 messages stayed: no queue"), std::string::npos)
+  EXPECT_NE(unroutable.err.find("3 messages not moved: unroutable"), std::string::npos)
       << unroutable.err;
   const Ran missing = segue({"move", "q", "--to-exchange", "missing"});
   EXPECT_EQ(missing.code, 1);

@@ -15,30 +15,30 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-/// One router, and two nodes with the even and the odd ones of eight shards.
+/// Returns a healthy cluster with one router, two nodes and eight shards.
 client::ClusterDescription cluster() {
-  client::ClusterDescription made;
-  made.cluster = "c";
-  made.version = "1";
-  made.shard_count = 8;
-  made.catalog_leader = "n1";
-  made.catalog_available = true;
-  made.link_heartbeat = seconds(1);
-  made.routers.push_back({.id = "r1", .endpoint = "ipc://r1", .self = true});
+  client::ClusterDescription result;
+  result.cluster = "c";
+  result.version = "1";
+  result.shard_count = 8;
+  result.catalog_leader = "n1";
+  result.catalog_available = true;
+  result.link_heartbeat = seconds(1);
+  result.routers.push_back({.id = "r1", .endpoint = "ipc://r1", .self = true});
   for (const char* id : {"n1", "n2"}) {
-    made.nodes.push_back({.id = id, .endpoint = {}, .connected = true, .shards = 4});
+    result.nodes.push_back({.id = id, .endpoint = {}, .connected = true, .shards = 4});
   }
   for (std::uint32_t i = 0; i < 8; ++i) {
-    made.shards.push_back({.shard = i, .node = i < 3 || i == 7 ? "n1" : "n2", .available = true});
+    result.shards.push_back({.shard = i, .node = i < 3 || i == 7 ? "n1" : "n2", .available = true});
   }
-  return made;
+  return result;
 }
 
 bool has(const std::string& text, const std::string& part) {
   return text.find(part) != std::string::npos;
 }
 
-TEST(ClusterText, GroupsTheShardsOfADeadNodeAndSaysSinceWhen) {
+TEST(ClusterText, GroupsShardsOfDownNodeAndShowsDowntime) {
   client::ClusterDescription dead = cluster();
   dead.nodes[0].connected = false;
   dead.nodes[0].silent = seconds(12);
@@ -52,12 +52,13 @@ TEST(ClusterText, GroupsTheShardsOfADeadNodeAndSaysSinceWhen) {
   EXPECT_TRUE(has(text, "8 shards, 4 of them DOWN")) << text;
   EXPECT_TRUE(has(text, "leader n1 (DOWN: nothing can be declared)")) << text;
   EXPECT_TRUE(has(text, "n1    DOWN for 12s")) << text;
-  EXPECT_TRUE(has(text, "\nshards 0-2, 7 of n1 take no publishes: node n1 is not reachable\n"))
+  EXPECT_TRUE(
+      has(text, "\npublishes to shards 0-2, 7 on n1 are blocked: node n1 is not reachable\n"))
       << text;
   EXPECT_FALSE(healthy(dead));
 }
 
-TEST(ClusterText, SaysHowOldCountsAreOnceTheyAreOlderThanAHeartbeat) {
+TEST(ClusterText, ShowsAgeOfCountsWhenHeartbeatIsOverdue) {
   client::ClusterDescription old = cluster();
   old.nodes[0].silent = milliseconds(900);
   old.nodes[1].silent = milliseconds(1900);
@@ -66,20 +67,20 @@ TEST(ClusterText, SaysHowOldCountsAreOnceTheyAreOlderThanAHeartbeat) {
   EXPECT_TRUE(has(text, "n2    up, silent for 1s  ")) << text;
 }
 
-TEST(ClusterText, SaysANodesReasonOnceAndOneShardInTheSingular) {
+TEST(ClusterText, ShowsNodeReasonOnceAndUsesSingularForOneShard) {
   client::ClusterDescription blocked = cluster();
   blocked.shard_count = 1;
   blocked.nodes[0].blocked_reason = "memory";
-  blocked.shards[1].blocked_reason = "node n1 takes no publishes: memory";
+  blocked.shards[1].blocked_reason = "node n1 is blocking publishes: memory";
   blocked.shards[4].blocked_reason = "held";
   const std::string text = cluster_text(blocked, false);
   EXPECT_TRUE(has(text, "1 shard\n")) << text;
-  EXPECT_TRUE(
-      has(text, "\n\nn1 takes no publishes: memory\nshard 4 of n2 takes no publishes: held\n"))
+  EXPECT_TRUE(has(
+      text, "\n\nn1 is blocking publishes: memory\npublishes to shard 4 on n2 are blocked: held\n"))
       << text;
 }
 
-TEST(ClusterJson, HasWhatTheTableHas) {
+TEST(ClusterJson, ContainsTheTableFields) {
   client::ClusterDescription given = cluster();
   given.nodes[1].silent = milliseconds(1900);
   given.nodes[1].pid = 77;
@@ -90,7 +91,7 @@ TEST(ClusterJson, HasWhatTheTableHas) {
   EXPECT_TRUE(has(text, "\"catalog_leader\":\"n1\"")) << text;
 }
 
-TEST(ClusterCpu, CountsOnlyProcessesOfThisMachineAndByTheirOwnWord) {
+TEST(ClusterCpu, CountsOnlyLocalProcesses) {
   client::ClusterDescription given = cluster();
   const auto own = static_cast<std::uint32_t>(::getpid());
   given.nodes[0].pid = own;
@@ -103,18 +104,18 @@ TEST(ClusterCpu, CountsOnlyProcessesOfThisMachineAndByTheirOwnWord) {
   EXPECT_EQ(cluster_cpu_seconds(processes).count("n1"), 1u);
 }
 
-TEST(ClusterText, TellsOfDamagedMessagesThatWereSetAside) {
+TEST(ClusterText, ReportsQuarantinedMessages) {
   client::ClusterDescription cluster;
   cluster.nodes.push_back({"n1", "tcp://b:1"});
-  EXPECT_EQ(cluster_text(cluster, false).find("set aside"), std::string::npos);
+  EXPECT_EQ(cluster_text(cluster, false).find("quarantined"), std::string::npos);
   cluster.nodes[0].quarantined = 3;
   EXPECT_NE(cluster_text(cluster, false)
-                .find("\nn1 has set aside 3 damaged messages in the file `quarantine`"),
+                .find("\nn1 has quarantined 3 damaged messages in the file `quarantine`"),
             std::string::npos);
   EXPECT_NE(cluster_json(cluster).find("\"quarantined\":3"), std::string::npos);
 }
 
-TEST(MemberHealth, TellsOfOneProcessWhateverTheOthersAre) {
+TEST(MemberHealth, IsIndependentOfOtherMembers) {
   client::ClusterDescription cluster;
   cluster.routers.push_back({"r1", "tcp://a:1"});
   cluster.routers.push_back({"r2", "tcp://a:2"});

@@ -14,6 +14,7 @@
 #include "cli/local_cluster/listen_check.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/machine.h"
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 
 namespace segue::cli {
@@ -22,15 +23,15 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-/// A directory with programs of our own in place of segue-node and segue-router.
+/// A directory of shell scripts that stand in for segue-node and segue-router.
 class FakeBinaries {
  public:
   void script(const std::string& name, const std::string& text) {
     const std::string path = directory.write(name, "#!/bin/sh\n" + text + "\n");
     ::chmod(path.c_str(), 0755);
   }
-  // Waits for SIGTERM, and then says so.
-  void obedient(const std::string& name) {
+  // Writes a script that runs until SIGTERM and then prints "stopped".
+  void well_behaved(const std::string& name) {
     script(name,
            "trap 'echo stopped; exit 0' TERM\necho \"started $*\"\n"
            "while :; do sleep 0.05 & wait $!; done");
@@ -43,14 +44,9 @@ class FakeBinaries {
     std::ifstream file(directory.path() + "/" + id + ".log");
     return std::string(std::istreambuf_iterator<char>(file), {});
   }
-  // Until the log has the text, for at most ten seconds.
+  // Waits until the log of process `id` contains `text`.
   bool wait_for_log(const std::string& id, const std::string& text) const {
-    const auto deadline = std::chrono::steady_clock::now() + seconds(10);
-    while (std::chrono::steady_clock::now() < deadline) {
-      if (log(id).find(text) != std::string::npos) return true;
-      std::this_thread::yield();
-    }
-    return false;
+    return eventually([&] { return log(id).find(text) != std::string::npos; });
   }
 
   TempDir directory;
@@ -63,23 +59,22 @@ ClusterConfig one_of_each() {
   return config;
 }
 
-// Polls until an event of the kind comes, for at most ten seconds.
+// Polls until an event of `kind` occurs. Returns nullopt on timeout.
 std::optional<LocalCluster::Event> wait_for(LocalCluster& cluster, LocalCluster::Event::Kind kind) {
-  const SystemClock clock;
-  const TimePoint deadline = clock.now() + seconds(10);
-  while (clock.now() < deadline) {
-    for (const LocalCluster::Event& event : cluster.poll(clock.now())) {
-      if (event.kind == kind) return event;
+  std::optional<LocalCluster::Event> found;
+  const bool occurred = eventually([&] {
+    for (const LocalCluster::Event& event : cluster.poll(SystemClock().now())) {
+      if (!found && event.kind == kind) found = event;
     }
-    std::this_thread::yield();
-  }
-  return std::nullopt;
+    return found.has_value();
+  });
+  return occurred ? found : std::nullopt;
 }
 
 TEST(LocalCluster, RunsEveryProcessWithItsIdAndStopsThem) {
   FakeBinaries fake;
-  fake.obedient("segue-node");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-node");
+  fake.well_behaved("segue-router");
   LocalCluster cluster(one_of_each(), fake.options());
   ASSERT_TRUE(cluster.start().is_ok());
   EXPECT_TRUE(fake.wait_for_log(
@@ -91,10 +86,10 @@ TEST(LocalCluster, RunsEveryProcessWithItsIdAndStopsThem) {
   EXPECT_NE(fake.log("r1").find("stopped"), std::string::npos);
 }
 
-TEST(LocalCluster, StartsAProcessAgainThatWasKilled) {
+TEST(LocalCluster, RestartsKilledProcess) {
   FakeBinaries fake;
-  fake.obedient("segue-node");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-node");
+  fake.well_behaved("segue-router");
   LocalCluster cluster(one_of_each(), fake.options());
   ASSERT_TRUE(cluster.start().is_ok());
   const pid_t before = cluster.members()[0].pid;
@@ -102,16 +97,16 @@ TEST(LocalCluster, StartsAProcessAgainThatWasKilled) {
   const auto died = wait_for(cluster, LocalCluster::Event::Kind::kDied);
   ASSERT_TRUE(died.has_value());
   EXPECT_EQ(died->id, "n1");
-  EXPECT_EQ(died->text, "node n1 ended: signal 9 (Killed); starting it again in 500 ms");
+  EXPECT_EQ(died->text, "node n1 ended: signal 9 (Killed); restarting in 500 ms");
   ASSERT_TRUE(wait_for(cluster, LocalCluster::Event::Kind::kRestarted).has_value());
   EXPECT_EQ(cluster.members()[0].restarts, 1u);
   EXPECT_NE(cluster.members()[0].pid, before);
 }
 
-TEST(LocalCluster, LeavesADeadProcessAloneWhenToldSo) {
+TEST(LocalCluster, DoesNotRestartWhenDisabled) {
   FakeBinaries fake;
-  fake.obedient("segue-node");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-node");
+  fake.well_behaved("segue-router");
   LocalCluster cluster(one_of_each(), fake.options(false));
   ASSERT_TRUE(cluster.start().is_ok());
   ::kill(cluster.members()[1].pid, SIGKILL);
@@ -121,10 +116,10 @@ TEST(LocalCluster, LeavesADeadProcessAloneWhenToldSo) {
   EXPECT_FALSE(cluster.none_running());
 }
 
-TEST(LocalCluster, EndsOneProcessWhenToldAndStartsItAgainWhenTold) {
+TEST(LocalCluster, StopsAndRestartsOneProcessOnRequest) {
   FakeBinaries fake;
-  fake.obedient("segue-node");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-node");
+  fake.well_behaved("segue-router");
   LocalCluster cluster(one_of_each(), fake.options());
   ASSERT_TRUE(cluster.start().is_ok());
   EXPECT_EQ(cluster.start_again("n1").code(), Code::kPreconditionFailed);
@@ -143,20 +138,20 @@ TEST(LocalCluster, EndsOneProcessWhenToldAndStartsItAgainWhenTold) {
   EXPECT_EQ(cluster.end("none", SIGTERM, seconds(10)).code(), Code::kPreconditionFailed);
 }
 
-TEST(LocalCluster, SaysWhenAProcessDoesNotEnd) {
+TEST(LocalCluster, TimesOutWhenProcessIgnoresSignal) {
   FakeBinaries fake;
   fake.script("segue-node", "trap '' TERM\necho ready\nwhile :; do sleep 0.05; done");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-router");
   LocalCluster cluster(one_of_each(), fake.options());
   ASSERT_TRUE(cluster.start().is_ok());
   ASSERT_TRUE(fake.wait_for_log("n1", "ready"));
   EXPECT_EQ(cluster.end("n1", SIGTERM, milliseconds(100)).code(), Code::kTimeout);
 }
 
-TEST(LocalCluster, DoesNotRepeatWhatCannotWork) {
+TEST(LocalCluster, DoesNotRestartAfterConfigurationError) {
   FakeBinaries fake;
   fake.script("segue-node", "echo 'the key is wrong'; exit 64");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-router");
   LocalCluster cluster(one_of_each(), fake.options());
   ASSERT_TRUE(cluster.start().is_ok());
   const auto gone = wait_for(cluster, LocalCluster::Event::Kind::kGaveUp);
@@ -165,10 +160,10 @@ TEST(LocalCluster, DoesNotRepeatWhatCannotWork) {
   EXPECT_EQ(cluster.log_tail("n1", 5), "the key is wrong\n");
 }
 
-TEST(LocalCluster, KillsWhatDoesNotStop) {
+TEST(LocalCluster, KillsProcessThatIgnoresSigterm) {
   FakeBinaries fake;
   fake.script("segue-node", "trap '' TERM\necho ready\nwhile :; do sleep 0.05; done");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-router");
   LocalCluster cluster(one_of_each(), fake.options());
   ASSERT_TRUE(cluster.start().is_ok());
   ASSERT_TRUE(fake.wait_for_log("n1", "ready"));
@@ -178,9 +173,9 @@ TEST(LocalCluster, KillsWhatDoesNotStop) {
   EXPECT_EQ(errno, ESRCH);
 }
 
-TEST(LocalCluster, SaysWhichProgramIsMissing) {
+TEST(LocalCluster, ReportsMissingProgram) {
   FakeBinaries fake;
-  fake.obedient("segue-node");
+  fake.well_behaved("segue-node");
   LocalCluster cluster(one_of_each(), fake.options());
   const Status status = cluster.start();
   ASSERT_FALSE(status.is_ok());
@@ -189,10 +184,10 @@ TEST(LocalCluster, SaysWhichProgramIsMissing) {
   EXPECT_TRUE(cluster.none_running());
 }
 
-TEST(LocalCluster, GivesTheLastLinesOfALog) {
+TEST(LocalCluster, ReturnsLogTail) {
   FakeBinaries fake;
   fake.script("segue-node", "for i in 1 2 3 4 5; do echo line $i; done; exit 64");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-router");
   LocalCluster cluster(one_of_each(), fake.options());
   ASSERT_TRUE(cluster.start().is_ok());
   ASSERT_TRUE(wait_for(cluster, LocalCluster::Event::Kind::kGaveUp).has_value());
@@ -203,10 +198,10 @@ TEST(LocalCluster, GivesTheLastLinesOfALog) {
   EXPECT_EQ(cluster.log_tail("n1", 2), "");
 }
 
-TEST(LocalCluster, LeavesOutWhatAnEarlierRunWroteAndTellsTheExitCode) {
+TEST(LocalCluster, OmitsEarlierRunsFromLogTailAndReportsExitCode) {
   FakeBinaries fake;
   fake.script("segue-node", "echo line of $$; exit 73");
-  fake.obedient("segue-router");
+  fake.well_behaved("segue-router");
   fake.directory.write("n1.log", "line of an earlier run\n");
   LocalCluster cluster(one_of_each(), fake.options());
   ASSERT_TRUE(cluster.start().is_ok());
@@ -217,23 +212,25 @@ TEST(LocalCluster, LeavesOutWhatAnEarlierRunWroteAndTellsTheExitCode) {
   EXPECT_EQ(cluster.log_tail("n1", 10), "line of " + std::to_string(pid) + "\n");
 }
 
-TEST(LocalCluster, FindsTheLastReasonOfALog) {
-  EXPECT_EQ(last_reason("a reason=\"first\"\nb reason=\"the \\\"second\\\"\" c=d\nend\n"),
-            "the \"second\"");
-  EXPECT_EQ(last_reason("{\"event\":\"e\",\"reason\":\"json\"}\n"), "json");
-  EXPECT_EQ(last_reason("reason=\"cut"), "cut");
-  EXPECT_EQ(last_reason("nothing"), "");
+TEST(LocalCluster, ExtractsReasonOfLastProblem) {
+  EXPECT_EQ(
+      last_problem("a WARN reason=\"first\"\nb ERROR reason=\"the \\\"second\\\"\" c=d\nend\n")
+          .reason,
+      "the \"second\"");
+  EXPECT_EQ(last_problem(R"({"time":"t","level":"ERROR","reason":"json"})").reason, "json");
+  EXPECT_EQ(last_problem("t ERROR reason=\"cut").reason, "cut");
+  EXPECT_EQ(last_problem("t ERROR nothing").reason, "");
 }
 
-TEST(LocalCluster, FindsTheLastComplaintOfALog) {
-  EXPECT_EQ(last_complaint("t1 WARN event=a\nt2 ERROR event=b advice=c\nt3 INFO event=d\n"),
+TEST(LocalCluster, FindsLastWarningOrError) {
+  EXPECT_EQ(last_problem("t1 WARN event=a\nt2 ERROR event=b advice=c\nt3 INFO event=d\n").line,
             "ERROR event=b advice=c");
-  EXPECT_EQ(last_complaint("{\"time\":\"t\",\"level\":\"WARN\",\"event\":\"e\"}\n"),
+  EXPECT_EQ(last_problem("{\"time\":\"t\",\"level\":\"WARN\",\"event\":\"e\"}\n").line,
             "\"level\":\"WARN\",\"event\":\"e\"}");
-  EXPECT_EQ(last_complaint("t3 INFO event=d\n"), "");
+  EXPECT_EQ(last_problem("t3 INFO event=d\n").line, "");
 }
 
-TEST(ClusterReadiness, KnowsItsOwnRouterByItsProcess) {
+TEST(ClusterReadiness, IdentifiesOwnRouterByPid) {
   client::ClusterDescription cluster;
   cluster.routers.push_back({"r1", "tcp://a:1"});
   cluster.routers.push_back({"r2", "tcp://a:2"});
@@ -249,7 +246,7 @@ TEST(ClusterReadiness, KnowsItsOwnRouterByItsProcess) {
   EXPECT_FALSE(ClusterReadiness::is_own(cluster, members, "r2"));
 }
 
-TEST(ListenCheck, RefusesAnEndpointAtWhichSomethingListens) {
+TEST(ListenCheck, RejectsEndpointInUse) {
   const TempDir directory;
   ZmqContext context;
   ZmqSocket taken(context, ZmqSocket::Kind::kRouter, {});
@@ -264,18 +261,18 @@ TEST(ListenCheck, RefusesAnEndpointAtWhichSomethingListens) {
     ASSERT_TRUE(socket.bind(ipc).is_ok());
     EXPECT_FALSE(can_listen(ipc).is_ok()) << ipc;
   }
-  // A file that nobody listens at any more.
+  // A stale socket file has no listener.
   EXPECT_TRUE(can_listen("ipc://" + directory.write("old", "")).is_ok());
   EXPECT_TRUE(can_listen("tcp://127.0.0.1:0").is_ok());
   EXPECT_TRUE(can_listen("tcp://no such host:80").is_ok());
 }
 
-TEST(ChildProcess, CountsProcessorTime) {
+TEST(ChildProcess, ReportsCpuTime) {
   EXPECT_TRUE(process_cpu_seconds(::getpid()).has_value());
   EXPECT_FALSE(process_cpu_seconds(0).has_value());
 }
 
-TEST(ClusterPlan, IsAConfigurationThatLoads) {
+TEST(ClusterPlan, GeneratesValidConfiguration) {
   const TempDir directory;
   for (const char* durability : {"sync", "50"}) {
     const Result<std::string> yaml =
@@ -291,7 +288,7 @@ TEST(ClusterPlan, IsAConfigurationThatLoads) {
   }
 }
 
-TEST(ClusterPlan, TakesPortsWhenThePathIsTooLongForASocket) {
+TEST(ClusterPlan, UsesTcpWhenSocketPathIsTooLong) {
   const std::string deep = "/" + std::string(120, 'x') + "/$HOME \"q\"";
   const Result<std::string> yaml = cluster_yaml({deep, 2, "tcp://127.0.0.1:5680", "sync"});
   ASSERT_TRUE(yaml.is_ok());

@@ -9,11 +9,11 @@
 namespace segue::cli {
 namespace {
 
-struct Cut {
+struct SplitResult {
   std::vector<std::string> lines;
   bool last_ended = true;
 
-  // As `segue consume` puts them together again.
+  // Joins the lines the way `segue consume` does.
   std::string joined() const {
     std::string text;
     for (std::size_t i = 0; i < lines.size(); ++i) {
@@ -24,10 +24,10 @@ struct Cut {
   }
 };
 
-// Cuts `text`, given to the splitter in blocks of `block` bytes.
-Cut cut(const std::string& text, std::size_t block = 1 << 20) {
+// Splits `text`, feeding it to the splitter in blocks of `block` bytes.
+SplitResult split(const std::string& text, std::size_t block = 1 << 20) {
   LineSplitter splitter(std::size_t{4} << 20);
-  Cut result;
+  SplitResult result;
   const auto take = [&] {
     while (const auto line = splitter.next()) {
       result.lines.emplace_back(line->text);
@@ -44,42 +44,42 @@ Cut cut(const std::string& text, std::size_t block = 1 << 20) {
   return result;
 }
 
-TEST(LineSplitter, CutsAtNewlines) {
-  EXPECT_EQ(cut("a\nb\n").lines, (std::vector<std::string>{"a", "b"}));
+TEST(LineSplitter, SplitsAtNewlines) {
+  EXPECT_EQ(split("a\nb\n").lines, (std::vector<std::string>{"a", "b"}));
 }
 
-TEST(LineSplitter, GivesNothingForAnEmptyFile) {
-  EXPECT_TRUE(cut("").lines.empty());
+TEST(LineSplitter, ReturnsNoLinesForEmptyInput) {
+  EXPECT_TRUE(split("").lines.empty());
 }
 
 TEST(LineSplitter, KeepsEmptyLines) {
-  EXPECT_EQ(cut("\n\n\na\n\n").lines, (std::vector<std::string>{"", "", "", "a", ""}));
+  EXPECT_EQ(split("\n\n\na\n\n").lines, (std::vector<std::string>{"", "", "", "a", ""}));
 }
 
-TEST(LineSplitter, TellsALastLineWithoutNewline) {
-  const Cut result = cut("a\nb");
+TEST(LineSplitter, FlagsLastLineWithoutNewline) {
+  const SplitResult result = split("a\nb");
   EXPECT_EQ(result.lines, (std::vector<std::string>{"a", "b"}));
   EXPECT_FALSE(result.last_ended);
 }
 
-TEST(LineSplitter, KeepsEveryOtherByte) {
+TEST(LineSplitter, PreservesAllOtherBytes) {
   std::string all;
   for (int byte = 0; byte < 256; ++byte) {
     if (byte != '\n') all += static_cast<char>(byte);
   }
-  EXPECT_EQ(cut(all + "\n" + "\r\n" + std::string(3, '\0') + "\n").lines,
+  EXPECT_EQ(split(all + "\n" + "\r\n" + std::string(3, '\0') + "\n").lines,
             (std::vector<std::string>{all, "\r", std::string(3, '\0')}));
 }
 
 TEST(LineSplitter, TakesLinesOfAMebibyteInSmallBlocks) {
   const std::string line(std::size_t{1} << 20, 'x');
-  const Cut result = cut(line + "\n" + line + "\n", 4096);
+  const SplitResult result = split(line + "\n" + line + "\n", 4096);
   ASSERT_EQ(result.lines.size(), 2u);
   EXPECT_EQ(result.lines[0], line);
   EXPECT_EQ(result.lines[1], line);
 }
 
-TEST(LineSplitter, RefusesALongerLineThanAllowedAndNamesIt) {
+TEST(LineSplitter, RejectsOverlongLineAndReportsItsNumber) {
   LineSplitter splitter(4);
   splitter.add("abcd\nabcde\nx\n");
   EXPECT_TRUE(splitter.next().has_value());
@@ -95,11 +95,11 @@ TEST(LineSplitter, RefusesALongLineBeforeItsEndIsSeen) {
   EXPECT_EQ(splitter.too_long(), std::size_t{1});
 }
 
-RC_GTEST_PROP(LineSplitter, GivesBackWhateverItWasGiven, ()) {
+RC_GTEST_PROP(LineSplitter, RoundTripsAnyInput, ()) {
   const auto text = *rc::gen::container<std::string>(
       rc::gen::element('a', 'b', '\n', '\r', '\0', static_cast<char>(0xFF)));
   const auto block = *rc::gen::inRange<std::size_t>(1, 9);
-  const Cut result = cut(text, block);
+  const SplitResult result = split(text, block);
   RC_ASSERT(result.joined() == text);
 }
 

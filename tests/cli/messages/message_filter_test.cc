@@ -8,14 +8,14 @@ namespace segue::cli {
 namespace {
 
 client::MessageHeader header() {
-  client::MessageHeader made;
-  made.exchange = "shop";
-  made.routing_key = "order.eu";
-  made.properties.content_type = "text/plain";
-  made.properties.priority = 4;
-  made.properties.headers = {{"n", 3},        {"s", "3"},   {"yes", true},
-                             {"a=b", "q\"t"}, {"a.b", "x"}, {"x-first-death-reason", "expired"}};
-  return made;
+  client::MessageHeader result;
+  result.exchange = "shop";
+  result.routing_key = "order.eu";
+  result.properties.content_type = "text/plain";
+  result.properties.priority = 4;
+  result.properties.headers = {{"n", 3},        {"s", "3"},   {"yes", true},
+                               {"a=b", "q\"t"}, {"a.b", "x"}, {"x-first-death-reason", "expired"}};
+  return result;
 }
 
 bool matches(const std::string& expression) {
@@ -50,7 +50,7 @@ TEST(MessageFilter, NeedsAllConditions) {
   EXPECT_FALSE(filter.matches(header()));
 }
 
-TEST(MessageFilter, SaysWhereAnExpressionIsWrong) {
+TEST(MessageFilter, ReportsPositionOfSyntaxError) {
   const auto error_of = [](const std::string& expression) {
     MessageFilter filter;
     return filter.add(expression).message();
@@ -58,13 +58,14 @@ TEST(MessageFilter, SaysWhereAnExpressionIsWrong) {
   EXPECT_EQ(error_of("routing-key"),
             "filter 'routing-key', position 12: expected =VALUE or !=VALUE");
   EXPECT_EQ(error_of("header.=1"), "filter 'header.=1', position 8: expected a header's name");
-  EXPECT_EQ(error_of("header.\"a"),
-            "filter 'header.\"a', position 10: expected the quote that ends the one at position 8");
+  EXPECT_EQ(
+      error_of("header.\"a"),
+      "filter 'header.\"a', position 10: expected a closing quote for the quote at position 8");
   EXPECT_EQ(error_of("header.a=\"b\"c"),
-            "filter 'header.a=\"b\"c', position 13: expected the end behind the quotes");
+            "filter 'header.a=\"b\"c', position 13: expected nothing after the closing quote");
   EXPECT_NE(error_of("size=3").find("position 1: expected one of header.NAME, exchange"),
             std::string::npos);
-  EXPECT_NE(error_of("!exchange=a").find("write != in it"), std::string::npos);
+  EXPECT_NE(error_of("!exchange=a").find("!= instead of a leading '!'"), std::string::npos);
   EXPECT_NE(error_of("").find("position 1"), std::string::npos);
   EXPECT_NE(error_of("exchanges=1").find("position 1"), std::string::npos);
 }

@@ -33,7 +33,7 @@ TEST(Ndjson, ReadsAMessage) {
   EXPECT_EQ(message->header.properties.headers.at("n"), client::Value(1));
 }
 
-TEST(Ndjson, ReadsWhatItWrites) {
+TEST(Ndjson, RoundTripsAMessage) {
   client::Properties properties;
   properties.message_id = "m1";
   properties.delivery_mode = 2;
@@ -54,7 +54,7 @@ TEST(Ndjson, ReadsWhatItWrites) {
   EXPECT_EQ(message->header.properties, properties);
 }
 
-TEST(Ndjson, TheDelayOfWhatWasDeliveredIsOver) {
+TEST(Ndjson, OmitsDelayOfDeliveredMessage) {
   client::Properties properties;
   properties.delay = std::chrono::milliseconds(1500);
   properties.deliver_at = client::Timestamp(std::chrono::milliseconds(1'700'000'000'000));
@@ -64,7 +64,7 @@ TEST(Ndjson, TheDelayOfWhatWasDeliveredIsOver) {
   EXPECT_EQ(delivered->header.properties.delay.count(), 0);
   EXPECT_FALSE(delivered->header.properties.deliver_at);
   EXPECT_EQ(delivered->header.properties.group_id, "customer 7");
-  // Looked at while it waits, it has one.
+  // A browsed message keeps its delay.
   const auto browsed = parse_message(browsed_line("q", {1, "", "q", "b", 1, 2000}, properties), {});
   ASSERT_TRUE(browsed.is_ok()) << browsed.status().message();
   EXPECT_EQ(browsed->header.properties, properties);
@@ -76,14 +76,15 @@ TEST(Ndjson, WritesTextBodiesAsText) {
             "\"delivery_count\":0,\"body\":\"hi \\\"you\\\"\"}\n");
 }
 
-TEST(Ndjson, SaysWhichMemberIsWrong) {
+TEST(Ndjson, NamesInvalidMember) {
   EXPECT_NE(line_error("[]").find("expected an object"), std::string::npos);
   EXPECT_NE(line_error("{}").find("\"body\""), std::string::npos);
   EXPECT_NE(line_error(R"({"body": "a", "body_base64": "YQ=="})").find("one of"),
             std::string::npos);
   EXPECT_NE(line_error(R"({"body": 1})").find("\"body\" must be a string"), std::string::npos);
   EXPECT_NE(line_error(R"({"body_base64": "?"})").find("base64"), std::string::npos);
-  EXPECT_NE(line_error(R"({"body": "", "key": "x"})").find("no member \"key\""), std::string::npos);
+  EXPECT_NE(line_error(R"({"body": "", "key": "x"})").find("unknown member \"key\""),
+            std::string::npos);
   EXPECT_NE(line_error(R"({"body": "", "mandatory": 1})").find("true or false"), std::string::npos);
   EXPECT_NE(line_error(R"({"body": "", "properties": {"priority": 256}})").find("0 to 255"),
             std::string::npos);

@@ -28,7 +28,7 @@ TEST(SettlePlan, IsCompleteAtOnceForACountOfZero) {
 }
 
 // A broker that sends as much as the prefetch allows: it must send exactly `count` messages.
-RC_GTEST_PROP(SettlePlan, GetsExactlyTheCountFromAGenerousBroker, ()) {
+RC_GTEST_PROP(SettlePlan, ReceivesExactlyCountWhenBrokerFillsPrefetch, ()) {
   const auto count = *rc::gen::inRange<std::uint64_t>(1, 300);
   const auto prefetch = *rc::gen::inRange<std::uint64_t>(1, 100);
   SettlePlan plan(count, prefetch);
@@ -37,7 +37,7 @@ RC_GTEST_PROP(SettlePlan, GetsExactlyTheCountFromAGenerousBroker, ()) {
   while (!plan.complete()) {
     sent = settled + plan.prefetch();
     RC_ASSERT(sent <= count);
-    RC_ASSERT(sent > plan.taken());  // or it would wait for ever
+    RC_ASSERT(sent > plan.taken());  // otherwise the consumer would wait forever
     const auto arrived = *rc::gen::inRange<std::uint64_t>(1, sent - plan.taken() + 1);
     settled += plan.take(std::min<std::uint64_t>(arrived, plan.want()));
   }

@@ -10,8 +10,8 @@
 
 namespace segue::cli {
 
-/// A console whose output and errors go to memory, and whose input is a text, or a file that it
-/// closes.
+/// A console that captures output and errors in memory. Its input is a string, or a file descriptor
+/// that it takes ownership of.
 class CapturedConsole {
  public:
   explicit CapturedConsole(const std::string& input = {})

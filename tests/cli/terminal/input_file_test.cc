@@ -36,7 +36,7 @@ TEST(InputFile, NamesTheFileItCannotRead) {
   EXPECT_EQ(directory->read(block).code(), Code::kIoError);
 }
 
-TEST(InputFile, SaysThatItReadsFromATerminalAndHowThatEnds) {
+TEST(InputFile, PromptsWhenReadingFromTerminal) {
   const int keyboard = ::posix_openpt(O_RDWR | O_NOCTTY | O_CLOEXEC);
   ASSERT_GE(keyboard, 0);
   ASSERT_EQ(::grantpt(keyboard), 0);

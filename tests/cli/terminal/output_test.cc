@@ -41,7 +41,7 @@ TEST(Human, CountsInTheSingularAndThePlural) {
   EXPECT_EQ(counted(2000, "message"), "2,000 messages");
 }
 
-TEST(Human, WritesNumbersThatFollowEachOtherAsRanges) {
+TEST(Human, FormatsConsecutiveNumbersAsRanges) {
   EXPECT_EQ(ranges({}), "");
   EXPECT_EQ(ranges({3}), "3");
   EXPECT_EQ(ranges({1, 4, 5, 6, 7, 9, 10}), "1, 4-7, 9, 10");
@@ -153,7 +153,7 @@ TEST(Base64, RefusesWhatIsNone) {
   }
 }
 
-TEST(TableOutput, WritesNamesSoThatNoTwoAreAlike) {
+TEST(TableOutput, EscapesNamesUnambiguously) {
   EXPECT_EQ(name_line("plain name, ü"), "plain name, ü");
   EXPECT_EQ(name_line("a\nb"), "a\\x0ab");
   EXPECT_EQ(name_line("a\\x0ab"), "a\\\\x0ab");

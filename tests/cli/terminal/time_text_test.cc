@@ -17,7 +17,7 @@ TEST(TimeText, ReadsDatesAndMilliseconds) {
   EXPECT_EQ(ms_of("1700000000123"), 1'700'000'000'123);
 }
 
-TEST(TimeText, RefusesWhatIsNoTime) {
+TEST(TimeText, RejectsInvalidTimes) {
   for (const char* text :
        {"", "0", "-5", "tomorrow", "2026-02-30T00:00:00Z", "2026-13-01T00:00:00Z",
         "2026-12-01T24:00:00Z", "2026-12-01", "2026-12-01T08:00:00+01:00", "2026-12-01T08:00:00.Z",
