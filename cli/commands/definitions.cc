@@ -33,8 +33,8 @@ constexpr const char* kDocument =
 class DefinitionsExport final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
-    options.choice(format_, {"format", 0, "FORMAT", "json or yaml (json)"},
-                   {"json", "json or yaml (default: json)"});
+    options.choice(format_, {"format", 0, "FORMAT", "json or yaml (default: json)"},
+                   {"json", "yaml"});
     options.flag(all_vhosts_,
                  {"all-vhosts", 0, "", "export all virtual hosts, their limits and the users"});
   }

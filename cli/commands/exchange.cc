@@ -191,7 +191,7 @@ class ExchangeDelete final : public SessionCommand {
 
 CommandEntry exchange_declare_command() {
   return {
-      "create an exchange", "make an exchange",
+      "exchange declare", "create an exchange",
       "The type determines which bindings match a message:\n"
       "  direct             the binding key equals the routing key\n"
       "  fanout             every binding matches\n"
