@@ -8,7 +8,7 @@ add_executable(segment_store segment_store.cc)
 target_link_libraries(segment_store PRIVATE segue_storage segue_options)
 
 # gc_pauses: for how long collecting a queue's garbage stops everything else, in process.
-add_executable(gc_pauses gc_pauses.cc pauses/textbook_queue.cc)
+add_executable(gc_pauses gc_pauses.cc pauses/stop_the_world_queue.cc)
 target_link_libraries(gc_pauses PRIVATE segue_storage segue_cli_core segue_options)
 
 # embedded_queue: a queue in process, without a broker.

@@ -5,12 +5,12 @@
 
 namespace segue::bench {
 
-/// The directory for a program's data, its first argument.
+/// Adds the required first argument: the directory for the benchmark's data.
 inline void add_directory(CLI::App& app, std::string& directory, const char* help) {
   app.add_option("DIRECTORY", directory, help)->required()->type_name("");
 }
 
-/// A positive number that may be given behind it; `target` has what it is without.
+/// Adds an optional positive integer argument. The current value of `target` is the default.
 template <typename Number>
 void add_number(CLI::App& app, const char* name, Number& target, const char* help) {
   app.add_option(name, target, help)

@@ -1,5 +1,4 @@
-// What the client library itself costs: publishes and deliveries against a router in memory that
-// does nothing but answer. No sockets, so that only the library is measured.
+// Measures the CPU cost of the client library alone, using an in-memory router and no sockets.
 //
 //   client_bench [SECONDS]
 
@@ -20,9 +19,9 @@ namespace {
 
 /// Confirms every publish, answers every request, and keeps a consumer supplied. All calls come
 /// from the client's I/O thread.
-class AnsweringTransport final : public RouterTransport {
+class InMemoryRouter final : public RouterTransport {
  public:
-  explicit AnsweringTransport(Wakeup& wakeup) : wakeup_(wakeup) {}
+  explicit InMemoryRouter(Wakeup& wakeup) : wakeup_(wakeup) {}
 
   segue::Status connect(const std::string&) override { return segue::Status::ok(); }
   void disconnect() override {}
@@ -108,18 +107,18 @@ double seconds_of(clockid_t clock) {
   return static_cast<double>(now.tv_sec) + static_cast<double>(now.tv_nsec) * 1e-9;
 }
 
-/// Time since it was made: on the wall, of this thread, of the process.
+/// Measures wall-clock time, thread CPU time and process CPU time since construction.
 struct Stopwatch {
   double wall = seconds_of(CLOCK_MONOTONIC);
   double thread = seconds_of(CLOCK_THREAD_CPUTIME_ID);
   double process = seconds_of(CLOCK_PROCESS_CPUTIME_ID);
 
-  void report(const char* what, std::uint64_t messages) const {
+  void report(const char* label, std::uint64_t messages) const {
     const double count = static_cast<double>(messages);
-    const double took = seconds_of(CLOCK_MONOTONIC) - wall;
+    const double elapsed = seconds_of(CLOCK_MONOTONIC) - wall;
     const double own = seconds_of(CLOCK_THREAD_CPUTIME_ID) - thread;
     const double all = seconds_of(CLOCK_PROCESS_CPUTIME_ID) - process;
-    std::printf("%-34s %11.0f/s   caller %6.0f ns   I/O thread %6.0f ns\n", what, count / took,
+    std::printf("%-34s %11.0f/s   caller %6.0f ns   I/O thread %6.0f ns\n", label, count / elapsed,
                 own / count * 1e9, (all - own) / count * 1e9);
   }
 };
@@ -128,11 +127,11 @@ Connection connect(std::size_t window) {
   ConnectionOptions options;
   options.max_in_flight_messages = window;
   auto connection = ConnectionCore::open(
-      options, [](Wakeup& wakeup) { return std::make_unique<AnsweringTransport>(wakeup); });
+      options, [](Wakeup& wakeup) { return std::make_unique<InMemoryRouter>(wakeup); });
   return *std::move(connection);
 }
 
-void bench_publish(const char* what, std::size_t size, double seconds, bool as_message_header) {
+void bench_publish(const char* label, std::size_t size, double seconds, bool as_message_header) {
   Connection connection = connect(1'000);
   MessageHeader header;
   header.routing_key = "q";
@@ -148,7 +147,7 @@ void bench_publish(const char* what, std::size_t size, double seconds, bool as_m
     }
   }
   if (!connection.publisher().wait_for_confirms()) std::abort();
-  watch.report(what, count);
+  watch.report(label, count);
 }
 
 void bench_consume(double seconds) {

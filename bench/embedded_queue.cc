@@ -1,11 +1,11 @@
-// What a SegmentedQueue does in process, on one thread.
+// Measures the single-threaded throughput of the embedded SegmentedQueue.
 //
 //     embedded_queue DIRECTORY [--none|--interval|--every-call] [--bytes N] [--messages N]
 //                              [--batch N] [--memory MIB] [--single] [--cached|--past-cache]
 //
-// Adds all messages, then polls all; one line of figures for each. --batch: messages per call
-// (default 1,000); --single: one per call, offer() and poll(); --cached, --past-cache: files of
-// messages go through the page cache, or do not. The directory is made, and removed at the end.
+// Adds all messages, polls them all, and prints one line per phase. --batch sets the messages per
+// call (default 1,000). --single uses offer() and poll() instead of the batch calls. --cached and
+// --past-cache turn the page cache on or off for segment files. DIRECTORY is deleted afterwards.
 
 #include <sys/resource.h>
 
@@ -47,16 +47,16 @@ double cpu_seconds() {
 
 /// Prints how long `work` took for each message.
 template <typename Work>
-void measure(const char* what, const Load& load, Work work) {
+void measure(const char* label, const Load& load, Work work) {
   const double cpu = cpu_seconds();
   const auto begin = std::chrono::steady_clock::now();
   work();
-  const double took =
+  const double elapsed =
       std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
   const auto count = static_cast<double>(load.messages);
-  std::printf("%s %zu B: %.0f messages/s, %.0f MB/s, %.0f ns and %.0f ns of CPU each\n", what,
-              load.bytes, count / took, count * static_cast<double>(load.bytes) / took / 1e6,
-              took / count * 1e9, (cpu_seconds() - cpu) / count * 1e9);
+  std::printf("%s %zu B: %.0f messages/s, %.0f MB/s, %.0f ns and %.0f ns of CPU each\n", label,
+              load.bytes, count / elapsed, count * static_cast<double>(load.bytes) / elapsed / 1e6,
+              elapsed / count * 1e9, (cpu_seconds() - cpu) / count * 1e9);
   std::fflush(stdout);
 }
 
@@ -146,12 +146,13 @@ int main(int argc, char** argv) {
     } else if (!argument.starts_with("-")) {
       load.queue.directory = argument;
     } else {
-      load.batch = 0;  // an unknown option: how it is used
+      load.batch = 0;  // an unknown option prints the usage
     }
   }
   if (load.queue.directory.empty() || load.batch == 0) {
     std::fprintf(stderr,
-                 "usage: embedded_queue DIRECTORY [options], see the source's first lines\n");
+                 "usage: embedded_queue DIRECTORY [--none|--interval|--every-call] [--bytes N] "
+                 "[--messages N] [--batch N] [--memory MIB] [--single] [--cached|--past-cache]\n");
     return 2;
   }
   if (load.messages == 0) load.messages = load.bytes < 100 ? 50'000'000 : 2'000'000;

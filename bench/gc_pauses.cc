@@ -1,11 +1,9 @@
-// For how long nothing else can be done while a queue's garbage is collected, against the size of
-// its files, and how long a publish takes to be confirmed meanwhile: with Segue's collector, at its
-// default pace, beside the textbook's (one data file for a queue; what is valid is copied into a
-// new one under the queue's lock, which then takes its place).
+// Measures reactor pauses and confirm latency during garbage collection, for growing queue sizes.
+// The baseline is our own stop-the-world collector in pauses/, not another product.
 //
 //     gc_pauses DIRECTORY [LARGEST_MIB [BODY_BYTES]]     (default 1024, 1024)
 //
-// Prints two Markdown tables. The directory is made, and removed at the end.
+// Prints two Markdown tables. DIRECTORY is deleted afterwards.
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -17,7 +15,7 @@
 
 #include "bench/arguments.h"
 #include "bench/pauses/steady_publishes.h"
-#include "bench/pauses/textbook_queue.h"
+#include "bench/pauses/stop_the_world_queue.h"
 #include "common/protocol/message_batch.h"
 #include "storage/api/disk_data_center.h"
 #include "storage/io/posix_file_system.h"
@@ -27,12 +25,12 @@ namespace {
 
 constexpr std::uint32_t kPerBatch = 512;
 constexpr std::uint64_t kMib = 1 << 20;
-constexpr int kSettledInATurn = 1000;
+constexpr int kAcksPerIteration = 1000;
 const QueueId kQueue{1};
 const ShardId kShard{0};
-// Each with a log of its own.
-const ShardId kPublishedBefore{1};
-const ShardId kPublishedMeanwhile{2};
+// Each phase publishes to its own shard, so that its log indexes start at 1.
+const ShardId kShardBeforeGc{1};
+const ShardId kShardDuringGc{2};
 
 using bench::SteadyPublishes;
 using Clock = std::chrono::steady_clock;
@@ -41,7 +39,7 @@ double microseconds_since(Clock::time_point begin) {
   return std::chrono::duration<double, std::micro>(Clock::now() - begin).count();
 }
 
-// Two messages of three are acknowledged.
+// Selects two out of every three messages for acknowledgement.
 bool acknowledged(std::uint64_t sequence) {
   return sequence % 3 != 0;
 }
@@ -53,20 +51,20 @@ void check(const Status& status) {
 }
 
 struct Figures {
-  double longest_pause_us = 0;  // of a turn of the reactor
+  double longest_pause_us = 0;  // longest reactor loop iteration
   double longest_install_us = 0;
   double total_seconds = 0;
   std::uint64_t copied_bytes = 0;
   std::uint64_t left_bytes = 0;
 };
 
-/// Of a publish's confirm, p99.9.
+/// The p99.9 confirm latency before and during garbage collection.
 struct Latencies {
-  double before_us = 0;  // while garbage lies there
-  double meanwhile_us = 0;
+  double before_us = 0;
+  double during_us = 0;
 };
 
-/// The node's reactor, with nothing else to do than to look after the disk.
+/// Drives a DiskDataCenter as a node's reactor would.
 class Store {
  public:
   Store(const std::string& directory, std::size_t body_bytes) : body_bytes_(body_bytes) {
@@ -94,27 +92,27 @@ class Store {
         ++ended;
       });
       ++begun;
-      while (begun > ended + 32) turn();
+      while (begun > ended + 32) run_iteration();
     }
-    while (ended < begun) turn();
+    while (ended < begun) run_iteration();
     checkpoint();
     for (std::uint64_t s = 1; s <= messages; ++s) {
       if (acknowledged(s)) disk_->settle(kQueue, Sequence{s}, Sequence{s});
     }
   }
 
-  /// Only publishes, for a while. Returns p99.9 of the time to the confirm, in microseconds.
+  /// Publishes with GC paused. Returns the p99.9 confirm latency in microseconds.
   double publish() {
     SteadyPublishes publishes;
     while (!publishes.long_enough() || !publishes.all_confirmed()) {
-      if (!publishes.long_enough()) begin_due(kPublishedBefore, publishes);
-      take_confirms(kPublishedBefore, publishes);
-      rest();
+      if (!publishes.long_enough()) begin_due(kShardBeforeGc, publishes);
+      take_confirms(kShardBeforeGc, publishes);
+      sleep_briefly();
     }
     return publishes.p999_us();
   }
 
-  /// Meanwhile a consumer acknowledges half of what is left, and a publisher goes on.
+  /// Runs GC while publishing and while acknowledging half of the remaining messages.
   Figures collect(std::uint64_t messages, double& publish_us) {
     check(disk_->collect(GcCommand::kResume, std::nullopt));
     check(disk_->collect(GcCommand::kRun, std::nullopt));
@@ -124,23 +122,23 @@ class Store {
     const auto begin = Clock::now();
     bool collected = false;
     while (!collected || !publishes.long_enough() || !publishes.all_confirmed()) {
-      if (!collected || !publishes.long_enough()) begin_due(kPublishedMeanwhile, publishes);
-      const auto turn_begin = Clock::now();
-      take_confirms(kPublishedMeanwhile, publishes);
+      if (!collected || !publishes.long_enough()) begin_due(kShardDuringGc, publishes);
+      const auto iteration_start = Clock::now();
+      take_confirms(kShardDuringGc, publishes);
       if (!collected) {
         figures.longest_pause_us =
-            std::max(figures.longest_pause_us, microseconds_since(turn_begin));
+            std::max(figures.longest_pause_us, microseconds_since(iteration_start));
       }
       for (const ShardId shard : disk_->take_wanted_checkpoints()) begin_checkpoint(shard);
       if (!collected && !disk_->stats().gc.running && checkpoints_ == 0) {
         collected = true;
         figures.total_seconds = microseconds_since(begin) / 1e6;
       }
-      for (int i = 0; i < kSettledInATurn && !collected && consumed < messages / 2; ++i) {
+      for (int i = 0; i < kAcksPerIteration && !collected && consumed < messages / 2; ++i) {
         ++consumed;
         disk_->settle(kQueue, Sequence{consumed}, Sequence{consumed});
       }
-      rest();
+      sleep_briefly();
     }
     publish_us = publishes.p999_us();
     figures.longest_install_us =
@@ -175,11 +173,11 @@ class Store {
       if (committed.shard == log) publishes.confirmed(committed.up_to.value);
     }
   }
-  void turn() {
+  void run_iteration() {
     disk_->poll();
-    rest();
+    sleep_briefly();
   }
-  static void rest() { std::this_thread::sleep_for(std::chrono::microseconds(50)); }
+  static void sleep_briefly() { std::this_thread::sleep_for(std::chrono::microseconds(50)); }
   void begin_checkpoint(ShardId shard) {
     ++checkpoints_;
     disk_->checkpoint(shard, LogIndex{1}, "state", [this](const Status& done) {
@@ -189,7 +187,7 @@ class Store {
   }
   void checkpoint() {
     begin_checkpoint(kShard);
-    while (checkpoints_ > 0) turn();
+    while (checkpoints_ > 0) run_iteration();
   }
 
   const std::size_t body_bytes_;
@@ -199,8 +197,9 @@ class Store {
   int checkpoints_ = 0;
 };
 
-/// Publishes for a while, and until `over`. Returns p99.9 of the time it took, in microseconds.
-double publish(bench::TextbookQueue& queue, const std::atomic<bool>& over) {
+/// Publishes until `over` is set and enough samples exist. Returns the p99.9 latency in
+/// microseconds.
+double publish(bench::StopTheWorldQueue& queue, const std::atomic<bool>& over) {
   SteadyPublishes publishes;
   while (!over || !publishes.long_enough()) {
     std::this_thread::sleep_until(publishes.next_due());
@@ -212,10 +211,10 @@ double publish(bench::TextbookQueue& queue, const std::atomic<bool>& over) {
   return publishes.p999_us();
 }
 
-/// Returns the textbook's pause, in microseconds: all of its collecting, since the lock is held.
-double collect_as_the_textbook(const std::string& directory, std::uint64_t messages,
-                               std::size_t body_bytes, Latencies& latencies) {
-  const auto queue = bench::TextbookQueue::create(directory, messages, body_bytes);
+/// Runs the baseline collector. Returns how long it held the queue's lock, in microseconds.
+double collect_baseline(const std::string& directory, std::uint64_t messages,
+                        std::size_t body_bytes, Latencies& latencies) {
+  const auto queue = bench::StopTheWorldQueue::create(directory, messages, body_bytes);
   check(queue.status());
   std::atomic<bool> over{true};
   latencies.before_us = publish(**queue, over);
@@ -227,28 +226,27 @@ double collect_as_the_textbook(const std::string& directory, std::uint64_t messa
     pause_us = *pause;
     over = true;
   });
-  latencies.meanwhile_us = publish(**queue, over);
+  latencies.during_us = publish(**queue, over);
   collector.join();
   return pause_us;
 }
 
-std::string latency_row(std::uint64_t mib, const Latencies& ours, const Latencies& textbook) {
+std::string latency_row(std::uint64_t mib, const Latencies& ours, const Latencies& baseline) {
   char row[200];
   std::snprintf(row, sizeof row, "| %llu MiB | %.1f ms | %.1f ms | %.1f ms | %.1f ms |\n",
-                static_cast<unsigned long long>(mib), ours.before_us / 1000,
-                ours.meanwhile_us / 1000, textbook.before_us / 1000, textbook.meanwhile_us / 1000);
+                static_cast<unsigned long long>(mib), ours.before_us / 1000, ours.during_us / 1000,
+                baseline.before_us / 1000, baseline.during_us / 1000);
   return row;
 }
 
 void run(const std::string& directory, std::uint64_t largest_mib, std::size_t body_bytes) {
   std::filesystem::create_directories(directory);
   std::printf(
-      "| files of the queue | longest turn | of it to put a copy in place | collected in | copied "
-      "| left | the textbook's pause "
-      "|\n| --- | --- | --- | --- | --- | --- | --- |\n");
+      "| queue size | longest pause | longest segment swap | GC duration | copied | remaining | "
+      "stop-the-world pause |\n| --- | --- | --- | --- | --- | --- | --- |\n");
   std::string latencies =
-      "\n| files of the queue | publish to confirm, p99.9 | while it is collected | the textbook's "
-      "| while it is collected |\n| --- | --- | --- | --- | --- |\n";
+      "\n| queue size | confirm p99.9 | during GC | stop-the-world p99.9 | during its GC |\n| --- "
+      "| --- | --- | --- | --- |\n";
   for (std::uint64_t mib = 1; mib <= largest_mib; mib *= 4) {
     const std::uint64_t messages =
         std::max<std::uint64_t>(1, mib * kMib / body_bytes / kPerBatch) * kPerBatch;
@@ -258,18 +256,18 @@ void run(const std::string& directory, std::uint64_t largest_mib, std::size_t bo
       Store store(directory + "/node", body_bytes);
       store.fill(messages);
       our_latencies.before_us = store.publish();
-      ours = store.collect(messages, our_latencies.meanwhile_us);
+      ours = store.collect(messages, our_latencies.during_us);
     }
     std::filesystem::remove_all(directory + "/node");
-    Latencies textbook;
-    const double pause_us = collect_as_the_textbook(directory, messages, body_bytes, textbook);
+    Latencies baseline;
+    const double pause_us = collect_baseline(directory, messages, body_bytes, baseline);
     std::printf("| %llu MiB | %.0f us | %.0f us | %.3f s | %.1f MiB | %.1f MiB | %.1f ms |\n",
                 static_cast<unsigned long long>(mib), ours.longest_pause_us,
                 ours.longest_install_us, ours.total_seconds,
                 static_cast<double>(ours.copied_bytes) / kMib,
                 static_cast<double>(ours.left_bytes) / kMib, pause_us / 1000);
     std::fflush(stdout);
-    latencies += latency_row(mib, our_latencies, textbook);
+    latencies += latency_row(mib, our_latencies, baseline);
   }
   std::printf("%s", latencies.c_str());
   std::filesystem::remove_all(directory);
@@ -283,16 +281,14 @@ int main(int argc, char** argv) {
   std::uint64_t largest_mib = 1024;
   std::size_t body_bytes = 1024;
   CLI::App app(
-      "Measures for how long a node does nothing else while a queue's garbage is collected, and "
-      "how "
-      "long a publish takes to be confirmed meanwhile, beside a textbook's collector. Prints two "
-      "Markdown tables, with a line for queues of 1 MiB, 4 MiB, 16 MiB and so on.");
+      "Measures reactor pauses and confirm latency during garbage collection, compared with a "
+      "simple stop-the-world collector. Prints two Markdown tables for queues of 1 MiB, 4 MiB, 16 "
+      "MiB and so on.");
   segue::bench::add_directory(
       app, directory,
-      "Where the queues' files go, on the disk that is to be measured. Made if it is "
-      "missing, and removed at the end with all that is in it");
-  segue::bench::add_number(app, "LARGEST_MIB", largest_mib, "Files of the largest queue, in MiB");
-  segue::bench::add_number(app, "BODY_BYTES", body_bytes, "Bytes of a message's body");
+      "Scratch directory on the disk to measure. It is deleted afterwards, with all its contents");
+  segue::bench::add_number(app, "LARGEST_MIB", largest_mib, "Size of the largest queue, in MiB");
+  segue::bench::add_number(app, "BODY_BYTES", body_bytes, "Message body size in bytes");
   CLI11_PARSE(app, argc, argv);
   segue::storage::run(directory, largest_mib, body_bytes);
   return 0;

@@ -1,6 +1,5 @@
-// What this machine gives to a client, a router and a node in a row that do nothing but what no
-// broker can do without: carry the bytes, read and rebuild the header, write and sync, confirm.
-// The broker's figures are put beside these. bench/README.md says how.
+// Measures an upper bound for the broker on this machine. A minimal client, router and node only
+// transfer the messages, rebuild their headers, sync them to disk and confirm them.
 
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -32,8 +31,8 @@ struct Settings {
 };
 
 void declare(cli::OptionTable& options, Settings& settings) {
-  options.size(settings.load.size, {"size", 's', "BYTES", "bytes of a body (1024)"}, 0, 1u << 20);
-  options.number(settings.load.batch, {"batch", 'b', "N", "messages in a frame (64)"}, 1, 65536);
+  options.size(settings.load.size, {"size", 's', "BYTES", "message body size (1024)"}, 0, 1u << 20);
+  options.number(settings.load.batch, {"batch", 'b', "N", "messages per frame (64)"}, 1, 65536);
   options.number(settings.load.window, {"window", 'w', "N", "unconfirmed messages (1000)"}, 1,
                  1u << 20);
   options.number(settings.load.count, {"count", 'n', "N", "messages; 0: until --seconds (0)"}, 0,
@@ -41,16 +40,15 @@ void declare(cli::OptionTable& options, Settings& settings) {
   options.number(settings.load.rate,
                  {"rate", 'r', "N", "messages per second, one in a frame; 0: no limit (0)"}, 0,
                  1'000'000);
-  options.duration(settings.load.duration, {"seconds", 0, "TIME", "how long (5s)"});
+  options.duration(settings.load.duration, {"seconds", 0, "TIME", "duration (5s)"});
   options.choice(settings.transport, {"transport", 't', "KIND", "tcp or ipc (tcp)"},
                  {"tcp", "ipc"});
-  options.text(settings.directory,
-               {"dir", 'd', "PATH", "where the file is written; the disk to measure (.)"});
+  options.text(settings.directory, {"dir", 'd', "PATH", "directory on the disk to measure (.)"});
   options.size(settings.file_bytes, {"file-size", 0, "BYTES", "size of the file (256MiB)"},
                1u << 20, 1ull << 34);
-  options.flag(settings.buffered, {"buffered", 0, "", "through the page cache, not O_DIRECT"});
+  options.flag(settings.buffered, {"buffered", 0, "", "use the page cache instead of O_DIRECT"});
   options.flag(settings.json, {"json", 0, "", "print JSON only"});
-  options.flag(settings.help, {"help", 'h', "", "this text"});
+  options.flag(settings.help, {"help", 'h', "", "print this help"});
 }
 
 /// A forked stage of the pipeline.
@@ -59,10 +57,10 @@ struct Stage {
   std::string endpoint;
 };
 
-// The child dies with this process, whatever happens to it.
+// Forks a stage. The kernel kills the child if this process exits.
 Result<Stage> start_stage(const std::function<int(const Listening&)>& run) {
   int ends[2];
-  if (::pipe(ends) != 0) return Status(Code::kIoError, "cannot make a pipe");
+  if (::pipe(ends) != 0) return Status(Code::kIoError, "cannot create a pipe");
   const pid_t pid = ::fork();
   if (pid < 0) return Status(Code::kIoError, "cannot fork");
   if (pid == 0) {

@@ -1,6 +1,5 @@
-// A backlog larger than the memory, through the node's queues and the real disk data center, in
-// one process: publishes it as fast as it is taken, then consumes it. Says rates and the highest
-// resident memory.
+// Publishes and then consumes a backlog larger than memory, through MemoryDataCenter and the real
+// DiskDataCenter in one process. Prints the rates and the peak resident memory.
 //
 //     queue_backlog DIRECTORY [MESSAGES [BYTES [MEMORY_MIB]]]     (default 1000000, 1024, 512)
 #include <chrono>
@@ -102,7 +101,7 @@ class Backlog {
         ++sent;
         if (output_.refused != refused) break;
       }
-      turn();
+      run_iteration();
     }
     end("published", batches * kBatch);
     std::printf("refused batches %llu (%s)\n", static_cast<unsigned long long>(output_.refused),
@@ -119,7 +118,7 @@ class Backlog {
     std::uint64_t settled = 0;
     begin();
     while (settled < count) {
-      turn();
+      run_iteration();
       if (output_.delivered == settled) continue;
       v1::PeerSettle settle;
       settle.set_consumer(1);
@@ -137,7 +136,7 @@ class Backlog {
     bool done = false;
     begin();
     host_->begin_shutdown([&] { done = true; });
-    while (!done) turn();
+    while (!done) run_iteration();
     end("shutdown", 1);
   }
 
@@ -146,17 +145,17 @@ class Backlog {
     started_ = clock_.now();
     cpu_ = std::clock();
   }
-  void end(const char* what, std::uint64_t messages) {
+  void end(const char* label, std::uint64_t messages) {
     const double seconds = std::chrono::duration<double>(clock_.now() - started_).count();
     std::printf("%s %llu in %.2f s: %.0f/s, %.2f CPU s of all threads, highest resident %.0f MiB\n",
-                what, static_cast<unsigned long long>(messages), seconds,
+                label, static_cast<unsigned long long>(messages), seconds,
                 static_cast<double>(messages) / seconds,
                 static_cast<double>(std::clock() - cpu_) / CLOCKS_PER_SEC,
                 static_cast<double>(peak_) / (1 << 20));
     std::fflush(stdout);
   }
 
-  void turn() {
+  void run_iteration() {
     const TimePoint now = clock_.now();
     bool more = commits();
     if (now >= next_tick_) {
@@ -201,14 +200,13 @@ int main(int argc, char** argv) {
   std::uint32_t bytes = 1024;
   std::uint64_t memory_mib = 512;
   CLI::App app(
-      "Publishes a backlog to one queue of a node as fast as it is taken, then consumes it, all in "
-      "this process. Prints the rates, the processor time and the highest resident memory.");
-  segue::bench::add_directory(
-      app, directory,
-      "Where the node's data goes, on the disk that is to be measured: empty, or not "
-      "there yet. It stays; remove it yourself");
-  segue::bench::add_number(app, "MESSAGES", messages, "Messages of the backlog");
-  segue::bench::add_number(app, "BYTES", bytes, "Bytes of a message's body");
+      "Publishes a backlog to one queue of an in-process node, then consumes it. Prints the rates, "
+      "the CPU time and the peak resident memory.");
+  segue::bench::add_directory(app, directory,
+                              "Data directory on the disk to measure. It must be empty or missing, "
+                              "and is not deleted afterwards");
+  segue::bench::add_number(app, "MESSAGES", messages, "Number of messages");
+  segue::bench::add_number(app, "BYTES", bytes, "Message body size in bytes");
   segue::bench::add_number(app, "MEMORY_MIB", memory_mib, "The node's memory limit, in MiB");
   CLI11_PARSE(app, argc, argv);
   const std::uint64_t memory_limit = memory_mib << 20;

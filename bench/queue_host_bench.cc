@@ -1,5 +1,4 @@
-// What the node's queues cost by themselves: messages through MemoryDataCenter over a disk data
-// center that commits at once and keeps nothing. In batches as a router sends them.
+// Measures the CPU cost of MemoryDataCenter alone, with a fake disk that commits immediately.
 #include <benchmark/benchmark.h>
 
 #include <memory>
@@ -13,7 +12,7 @@
 namespace segue::node {
 namespace {
 
-/// Takes everything and keeps nothing; commits at the next poll.
+/// Discards every record and reports it as committed on the next poll.
 class NoDisk final : public storage::DiskDataCenter {
  public:
   Status append(storage::LogRecord record) override {
@@ -76,7 +75,7 @@ class NoDisk final : public storage::DiskDataCenter {
   std::vector<storage::Committed> committed_;
 };
 
-/// Counts what comes, and settles deliveries as a consumer that keeps up.
+/// Counts confirms and deliveries.
 class CountingOutput final : public PeerOutput {
  public:
   void confirm(PeerId, v1::ShardConfirm confirm) override {
@@ -123,7 +122,7 @@ struct Bench {
     host.on_consumer_command(PeerId{1}, command);
   }
 
-  void turn() {
+  void run_iteration() {
     host.end_turn({}, 1);
     disk.flush();
     for (const storage::Committed& committed : disk.poll()) {
@@ -132,7 +131,7 @@ struct Bench {
   }
 
   void publish_batch(std::uint32_t messages) {
-    // As it comes from the socket: a buffer of its own.
+    // Each batch gets its own buffer, as it would when read from a socket.
     host.on_publish(PeerId{1}, publish, SharedBytes::from(std::string(publish.body_bytes(), 'x')));
     publish.set_first_seq(publish.first_seq() + messages);
     publish.set_settled_below(publish.first_seq() > 1000 ? publish.first_seq() - 1000 : 0);
@@ -166,22 +165,21 @@ void report(benchmark::State& state, std::int64_t messages) {
       static_cast<double>(messages), benchmark::Counter::kIsRate | benchmark::Counter::kInvert);
 }
 
-/// Batches of `range(0)` messages of `range(1)` bytes, published and confirmed; the backlog is
-/// purged now and then.
+/// Publishes batches of `range(0)` messages of `range(1)` bytes, and purges the queue periodically.
 void publish(benchmark::State& state) {
   const auto messages = static_cast<std::uint32_t>(state.range(0));
   Bench bench(messages, static_cast<std::uint32_t>(state.range(1)), false);
   std::int64_t done = 0;
   for (auto _ : state) {
     bench.publish_batch(messages);
-    bench.turn();
+    bench.run_iteration();
     done += messages;
     if (done % (messages * 4096) == 0) {
       v1::QueueRequest purge;
       purge.set_queue_id(1);
       purge.mutable_purge();
       bench.host.on_queue_request(PeerId{1}, purge);
-      bench.turn();
+      bench.run_iteration();
     }
   }
   if (bench.output.confirms != static_cast<std::uint64_t>(state.iterations())) {
@@ -190,18 +188,18 @@ void publish(benchmark::State& state) {
   report(state, done);
 }
 
-/// The same with a consumer that settles everything.
+/// Like publish(), with a consumer that acknowledges every message.
 void publish_deliver_settle(benchmark::State& state) {
   const auto messages = static_cast<std::uint32_t>(state.range(0));
   Bench bench(messages, static_cast<std::uint32_t>(state.range(1)), true);
   std::int64_t done = 0;
   for (auto _ : state) {
     bench.publish_batch(messages);
-    bench.turn();
+    bench.run_iteration();
     bench.settle_all();
     done += messages;
   }
-  for (int i = 0; i < 5; ++i) bench.turn();
+  for (int i = 0; i < 5; ++i) bench.run_iteration();
   if (bench.output.delivered != static_cast<std::uint64_t>(done)) {
     state.SkipWithError("not everything was delivered");
   }

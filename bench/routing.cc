@@ -1,10 +1,10 @@
-// What routing costs: matches per second of each exchange type with 1, 1,000 and 100,000 bindings,
-// and the time to compile them.
+// Measures matches per second and compile time for each exchange type with 1, 1,000 and 100,000
+// bindings.
 //
-//     routing [SECONDS]     for each figure (default 1)
+//     routing [SECONDS]     duration of each measurement (default 1)
 //
-// One thread, in process. The keys are taken in turn out of 4,096; each message goes to one or two
-// queues, but with fanout to all. "cold" keys were not seen before: nothing is remembered of them.
+// Runs on one thread and cycles through 4,096 keys. "cold" keys are unique, so they always miss the
+// match cache. They also match fewer queues, so the warm and cold rows are not comparable.
 
 #include <chrono>
 #include <cstdio>
@@ -22,8 +22,8 @@ constexpr std::size_t kMessages = 4096;
 
 struct Load {
   const char* type;
-  const char* what;
-  /// Of binding or message number i of `count`.
+  const char* variant;
+  /// Generate the key of binding `i`, and of message `i` for an exchange with `count` bindings.
   std::string (*binding_key)(std::uint64_t i);
   std::string (*message_key)(std::uint64_t i, std::uint64_t count);
   bool headers = false;
@@ -33,7 +33,7 @@ std::string text(std::uint64_t i) {
   return std::to_string(i);
 }
 
-// Three words: region, customer, what.
+// Topic keys have the form region.customer.event.
 std::string pattern(std::uint64_t i) {
   const std::string customer = "c" + text(i / 2);
   return i % 2 == 0 ? "*." + customer + ".created" : "eu." + customer + ".#";
@@ -42,8 +42,8 @@ std::string topic(std::uint64_t i, std::uint64_t count) {
   return "eu.c" + text(i * 7919 % (count / 2 + 1)) + ".created";
 }
 std::string cold_topic(std::uint64_t i, std::uint64_t count) {
-  static std::uint64_t never = 0;
-  return topic(i, count) + "." + text(++never);
+  static std::uint64_t unique_suffix = 0;
+  return topic(i, count) + "." + text(++unique_suffix);
 }
 
 const Load kLoads[] = {
@@ -87,13 +87,13 @@ void measure(const Load& load, std::uint64_t count, double seconds) {
   router->match({"k", properties}, targets);
   const double compiled = seconds_since(begin);
 
-  const bool cold = std::string_view(load.what) == "cold";
+  const bool cold = std::string_view(load.variant) == "cold";
   std::vector<std::string> keys;
   std::vector<v1::Properties> headers(load.headers ? kMessages : 1);
   std::uint64_t matches = 0;
   std::uint64_t queues = 0;
-  double took = 0;
-  while (took < seconds) {
+  double elapsed = 0;
+  while (elapsed < seconds) {
     if (keys.empty() || cold) {
       keys.clear();
       for (std::uint64_t i = 0; i < kMessages; ++i) {
@@ -106,12 +106,12 @@ void measure(const Load& load, std::uint64_t count, double seconds) {
       router->match({keys[i], headers[load.headers ? i : 0]}, targets);
       queues += targets.size();
     }
-    took += seconds_since(start);
+    elapsed += seconds_since(start);
     matches += kMessages;
   }
-  std::printf("| %s%s%s | %llu | %.0f | %.2f | %.3f |\n", load.type, *load.what != 0 ? ", " : "",
-              load.what, static_cast<unsigned long long>(count),
-              static_cast<double>(matches) / took,
+  std::printf("| %s%s%s | %llu | %.0f | %.2f | %.3f |\n", load.type, *load.variant != 0 ? ", " : "",
+              load.variant, static_cast<unsigned long long>(count),
+              static_cast<double>(matches) / elapsed,
               static_cast<double>(queues) / static_cast<double>(matches), compiled);
   std::fflush(stdout);
 }

@@ -1,9 +1,9 @@
-// How fast segments are stored, loaded and checkpointed, and what they cost in memory.
+// Measures the speed and memory use of storing, loading and checkpointing segments.
 //
 //     segment_store DIRECTORY [MESSAGES [BYTES]]     (default 1000000 of 1024 bytes)
 //     segment_store DIRECTORY queues COUNT           one message in each of COUNT queues
 //
-// Prints one line per figure. The directory is made, and removed at the end.
+// Prints one line per measurement. DIRECTORY is deleted afterwards.
 
 #include <sys/resource.h>
 #include <unistd.h>
@@ -109,17 +109,17 @@ void store_messages(Store& store, std::uint64_t messages, std::size_t body_bytes
     if (++started > ended + 64) store.wait_for(ended, started - 32);
   }
   store.wait_for(ended, started);
-  const double took = seconds_since(begin);
+  const double elapsed = seconds_since(begin);
   const auto count = static_cast<double>(messages);
-  std::printf("store: %.0f messages/s, %.0f MB/s, %.2f us CPU per message\n", count / took,
-              count * static_cast<double>(body_bytes) / took / 1e6,
+  std::printf("store: %.0f messages/s, %.0f MB/s, %.2f us CPU per message\n", count / elapsed,
+              count * static_cast<double>(body_bytes) / elapsed / 1e6,
               (cpu_seconds() - cpu) / count * 1e6);
 }
 
 void load_messages(Store& store, std::size_t body_bytes) {
   const auto begin = std::chrono::steady_clock::now();
   const double cpu = cpu_seconds();
-  std::uint64_t loaded = 0, asked = 0, answered = 0, batches = 0;
+  std::uint64_t loaded = 0, requested = 0, completed = 0, batches = 0;
   Sequence from{1};
   const Sequence last = store.segments.stored(QueueId{1}).last_stored;
   while (from <= last) {
@@ -127,15 +127,15 @@ void load_messages(Store& store, std::size_t body_bytes) {
       for (const MessageRun& run : result->runs) loaded += run.count;
       batches += result->runs.size();
       from = result->scanned_through.next();
-      ++answered;
+      ++completed;
     });
-    store.wait_for(answered, ++asked);
+    store.wait_for(completed, ++requested);
   }
-  const double took = seconds_since(begin);
+  const double elapsed = seconds_since(begin);
   const auto count = static_cast<double>(loaded);
   std::printf(
       "load: %.0f messages/s, %.0f MB/s, %.2f us CPU per message, %.0f messages per batch\n",
-      count / took, count * static_cast<double>(body_bytes) / took / 1e6,
+      count / elapsed, count * static_cast<double>(body_bytes) / elapsed / 1e6,
       (cpu_seconds() - cpu) / count * 1e6, count / static_cast<double>(batches));
 }
 
@@ -145,7 +145,7 @@ void settle_messages(Store& store, std::uint64_t messages) {
     store.segments.settle(QueueId{1}, Sequence{s}, Sequence{s});
   }
   std::printf(
-      "settle every second, one by one: %.0f messages/s, tables now %.0f bytes per million\n",
+      "settle every other message singly: %.0f messages/s, tables now %.0f bytes per million\n",
       static_cast<double>(messages) / 2 / seconds_since(begin),
       static_cast<double>(store.segments.memory_bytes()) / static_cast<double>(messages) * 1e6);
   store.checkpoint();

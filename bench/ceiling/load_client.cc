@@ -15,7 +15,7 @@ namespace segue::bench {
 
 namespace {
 
-constexpr auto kSilence = std::chrono::seconds(10);
+constexpr auto kConfirmTimeout = std::chrono::seconds(10);
 
 class LoadClient {
  public:
@@ -44,8 +44,8 @@ class LoadClient {
       if (!sending && confirmed_ == sent_) break;
       const bool sent = sending && send(now);
       if (any || sent) continue;
-      if (confirmed_ < sent_ && now - last_progress_ > kSilence) {
-        return Status(Code::kTimeout, "no confirm came back for 10 s");
+      if (confirmed_ < sent_ && now - last_progress_ > kConfirmTimeout) {
+        return Status(Code::kTimeout, "no confirm received for 10 s");
       }
       if (confirmed_ == sent_) last_progress_ = now;
       wait(poller, sending);
@@ -72,7 +72,7 @@ class LoadClient {
   bool send(TimePoint now) {
     std::uint64_t count = std::min(load_.batch, load_.window - (sent_ - confirmed_));
     if (load_.count > 0) count = std::min(count, load_.count - sent_);
-    // A part of a batch would only make more frames of the same work.
+    // Wait until a full batch fits into the window: partial batches only add frames.
     if (count < std::min(load_.batch, load_.window) && confirmed_ < sent_ && load_.rate == 0) {
       return false;
     }
@@ -105,15 +105,15 @@ class LoadClient {
     WireMessage message;
     while (socket_.receive(message)) {
       any = true;
-      answer_.Clear();
+      reply_.Clear();
       const auto size = static_cast<int>(message.header.size());
-      if (!answer_.ParseFromArray(message.header.data(), size)) continue;
-      for (const v1::Range& range : answer_.confirm().confirmed()) confirm(range.last(), now);
+      if (!reply_.ParseFromArray(message.header.data(), size)) continue;
+      for (const v1::Range& range : reply_.confirm().confirmed()) confirm(range.last(), now);
     }
     return any;
   }
 
-  // The pipeline keeps the order, so the last of a range stands for all before it.
+  // The pipeline preserves order, so a confirm also covers all earlier messages.
   void confirm(std::uint64_t last, TimePoint now) {
     while (!in_flight_.empty() && in_flight_.front().last_seq <= last) {
       const Sent& sent = in_flight_.front();
@@ -124,7 +124,7 @@ class LoadClient {
     }
   }
 
-  // The poller counts in milliseconds; a timer of the kernel wakes it to the point.
+  // The poller's timeout has millisecond resolution, so a timerfd provides the exact wake-up time.
   void wait(Poller& poller, bool sending) {
     if (sending && load_.rate > 0) {
       const auto at = due(sent_).time_since_epoch().count();
@@ -144,7 +144,7 @@ class LoadClient {
   int timer_;
   SharedBytes body_;
   v1::ClientFrame frame_;
-  v1::RouterFrame answer_;
+  v1::RouterFrame reply_;
   std::deque<Sent> in_flight_;
   LoadResult result_;
   TimePoint start_;

@@ -9,24 +9,24 @@
 
 namespace segue::bench {
 
-/// What the first process of the pipeline sends.
+/// The workload that the pipeline's client publishes.
 struct Load {
-  std::uint64_t size = 1024;    // bytes of a body
-  std::uint64_t batch = 64;     // messages in a frame; 1 with a rate
-  std::uint64_t window = 1000;  // messages without a confirm, at most
-  std::uint64_t count = 0;      // messages in all; 0: until `duration` is over
-  std::uint64_t rate = 0;       // messages per second; 0: as fast as the window lets
+  std::uint64_t size = 1024;    // bytes per message body
+  std::uint64_t batch = 64;     // messages per frame; 1 if `rate` is set
+  std::uint64_t window = 1000;  // maximum number of unconfirmed messages
+  std::uint64_t count = 0;      // total messages; 0 publishes for `duration`
+  std::uint64_t rate = 0;       // messages per second; 0 means unlimited
   std::chrono::milliseconds duration{5000};
 };
 
 struct LoadResult {
   std::uint64_t confirmed = 0;
   double seconds = 0;                // from the first publish to the last confirm
-  cli::LatencyHistogram latency_ns;  // with a rate: from the intended send time
+  cli::LatencyHistogram latency_ns;  // measured from the intended send time if a rate is set
 };
 
-/// Publishes to `router` and waits for every confirm, then sends Close. TIMEOUT when nothing came
-/// back for ten seconds.
+/// Publishes to `router`, waits for every confirm and sends Close. Returns TIMEOUT if no confirm
+/// arrives for ten seconds.
 Result<LoadResult> run_load(const std::string& router, const Load& load);
 
 }  // namespace segue::bench

@@ -13,7 +13,7 @@ namespace segue::bench {
 
 namespace {
 
-/// A batch on its way to the file, and back as a confirm.
+/// A received batch that has not been confirmed yet.
 struct Entry {
   SharedBytes header;
   SharedBytes bodies;
@@ -21,7 +21,7 @@ struct Entry {
   std::uint64_t count = 0;
 };
 
-/// Writes what the socket loop hands over; whatever waits when a sync ends is the next group.
+/// Group commit thread. Batches that arrive during one sync are written and synced together next.
 class GroupWriter {
  public:
   GroupWriter(SyncFile file, Wakeup& done) : file_(std::move(file)), done_(done) {
@@ -72,24 +72,24 @@ class GroupWriter {
   }
 
   void write(const std::vector<Entry>& group) {
-    std::vector<std::string_view> pieces;
+    std::vector<std::string_view> chunks;
     std::size_t bytes = 0;
     for (const Entry& entry : group) {
       const std::size_t size = entry.header.size() + entry.bodies.size();
       if (bytes + size > SyncFile::kMaxGroup) {
-        sync(pieces);
-        pieces.clear();
+        sync(chunks);
+        chunks.clear();
         bytes = 0;
       }
-      pieces.push_back(entry.header.view());
-      pieces.push_back(entry.bodies.view());
+      chunks.push_back(entry.header.view());
+      chunks.push_back(entry.bodies.view());
       bytes += size;
     }
-    sync(pieces);
+    sync(chunks);
   }
 
-  void sync(const std::vector<std::string_view>& pieces) {
-    const Status status = file_.write_group(pieces);
+  void sync(const std::vector<std::string_view>& chunks) {
+    const Status status = file_.write_group(chunks);
     if (!status.is_ok()) {
       std::fprintf(stderr, "pipeline_ceiling: %s\n", status.to_string().c_str());
       std::_Exit(1);
@@ -151,7 +151,7 @@ class Node {
     return true;
   }
 
-  // One frame for a whole group.
+  // Confirms all batches of a group commit in one frame.
   void confirm() {
     v1::RouterFrame frame;
     frame.mutable_link()->set_epoch(2);

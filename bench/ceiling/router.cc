@@ -31,11 +31,11 @@ class Router {
       WireMessage message;
       while (back_.receive(message)) {
         any = true;
-        confirm_back(message);
+        forward_confirm(message);
       }
       while (front_.receive(message)) {
         any = true;
-        pass_on(message);
+        forward_publish(message);
       }
       if (!any) poller.wait(std::chrono::seconds(1));
     }
@@ -43,7 +43,7 @@ class Router {
   }
 
  private:
-  void pass_on(WireMessage& message) {
+  void forward_publish(WireMessage& message) {
     in_.Clear();
     if (!in_.ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) return;
     client_ = message.peer;
@@ -54,7 +54,8 @@ class Router {
       const v1::Publish& from = in_.publish();
       v1::Publish& to = *out_.mutable_publish();
       to.set_first_seq(from.first_seq());
-      // As a broker has to: the batch for one node is put together from parts of those that came.
+      // Rebuild the batch field by field, as a real router must when it splits a batch across
+      // nodes.
       for (const v1::MessageHeader& header : from.batch().headers()) {
         *to.mutable_batch()->add_headers() = header;
       }
@@ -69,15 +70,15 @@ class Router {
     back_.send("", out_.SerializeAsString(), {std::move(message.bodies)}, out_.has_publish());
   }
 
-  void confirm_back(const WireMessage& message) {
-    answer_.Clear();
-    if (!answer_.ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
+  void forward_confirm(const WireMessage& message) {
+    reply_.Clear();
+    if (!reply_.ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
       return;
     }
     confirm_.Clear();
     confirm_.mutable_link()->set_epoch(1);
-    confirm_.mutable_link()->set_sequence(++answered_);
-    for (const v1::Range& range : answer_.confirm().confirmed()) {
+    confirm_.mutable_link()->set_sequence(++replies_);
+    for (const v1::Range& range : reply_.confirm().confirmed()) {
       *confirm_.mutable_confirm()->add_confirmed() = range;
     }
     front_.send(client_, confirm_.SerializeAsString());
@@ -90,10 +91,10 @@ class Router {
   std::string client_;
   v1::ClientFrame in_;
   v1::ClientFrame out_;
-  v1::RouterFrame answer_;
+  v1::RouterFrame reply_;
   v1::RouterFrame confirm_;
   std::uint64_t sent_ = 0;
-  std::uint64_t answered_ = 0;
+  std::uint64_t replies_ = 0;
   bool closed_ = false;
 };
 

@@ -7,15 +7,15 @@
 
 namespace segue::bench {
 
-/// Told the endpoint that a stage listens on, once it does.
+/// Called with a stage's endpoint once the stage is listening.
 using Listening = std::function<void(const std::string& endpoint)>;
 
-/// The middle process: parses every frame's header, builds it anew, and passes it on with the
-/// bodies untouched; confirms go back the same way. Returns after a Close came through.
+/// Runs the router stage until a Close frame arrives. It parses and rebuilds each frame header, and
+/// forwards the bodies unchanged. Returns the process exit code.
 int run_router(const std::string& listen, const std::string& node, const Listening& listening);
 
-/// The last process: a socket loop, and a thread that writes and syncs whatever has gathered as one
-/// group, then hands back the confirms. Returns after a Close came.
+/// Runs the node stage until a Close frame arrives. It writes batches to `file` with group commit
+/// and confirms them after the sync. Returns the process exit code.
 int run_node(const std::string& listen, SyncFile file, const Listening& listening);
 
 }  // namespace segue::bench

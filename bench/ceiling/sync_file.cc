@@ -50,7 +50,7 @@ SyncFile::SyncFile(SyncFile&& other) noexcept
       bytes_(other.bytes_),
       mode_(other.mode_),
       buffer_(std::exchange(other.buffer_, nullptr)),
-      at_(other.at_) {}
+      offset_(other.offset_) {}
 
 SyncFile::~SyncFile() {
   if (fd_ >= 0) {
@@ -80,43 +80,43 @@ Result<SyncFile> SyncFile::create(const std::string& path, std::uint64_t bytes, 
   return file;
 }
 
-Status SyncFile::write_group(const std::vector<std::string_view>& pieces) {
+Status SyncFile::write_group(const std::vector<std::string_view>& chunks) {
   std::size_t bytes = 0;
-  for (const std::string_view piece : pieces) bytes += piece.size();
+  for (const std::string_view chunk : chunks) bytes += chunk.size();
   SEGUE_CHECK(bytes <= kMaxGroup);
-  if (at_ + round_up(bytes) > bytes_) at_ = 0;
-  SEGUE_RETURN_IF_ERROR(mode_ == Mode::kDirect ? write_direct(pieces, bytes)
-                                               : write_buffered(pieces, bytes));
+  if (offset_ + round_up(bytes) > bytes_) offset_ = 0;
+  SEGUE_RETURN_IF_ERROR(mode_ == Mode::kDirect ? write_direct(chunks, bytes)
+                                               : write_buffered(chunks, bytes));
   if (::fdatasync(fd_) != 0) return failed("sync", path_);
   return Status::ok();
 }
 
-Status SyncFile::write_direct(const std::vector<std::string_view>& pieces, std::size_t bytes) {
+Status SyncFile::write_direct(const std::vector<std::string_view>& chunks, std::size_t bytes) {
   char* to = buffer_;
-  for (const std::string_view piece : pieces) {
-    std::memcpy(to, piece.data(), piece.size());
-    to += piece.size();
+  for (const std::string_view chunk : chunks) {
+    std::memcpy(to, chunk.data(), chunk.size());
+    to += chunk.size();
   }
   const std::size_t size = round_up(bytes);
-  SEGUE_RETURN_IF_ERROR(write_all(fd_, buffer_, size, at_, path_));
-  at_ += size;
+  SEGUE_RETURN_IF_ERROR(write_all(fd_, buffer_, size, offset_, path_));
+  offset_ += size;
   return Status::ok();
 }
 
-Status SyncFile::write_buffered(const std::vector<std::string_view>& pieces, std::size_t bytes) {
-  constexpr std::size_t kPieces = 512;
+Status SyncFile::write_buffered(const std::vector<std::string_view>& chunks, std::size_t bytes) {
+  constexpr std::size_t kMaxChunksPerWrite = 512;
   std::vector<iovec> vectors;
-  for (std::size_t from = 0; from < pieces.size(); from += kPieces) {
+  for (std::size_t from = 0; from < chunks.size(); from += kMaxChunksPerWrite) {
     vectors.clear();
     std::size_t expected = 0;
-    for (std::size_t i = from; i < std::min(pieces.size(), from + kPieces); ++i) {
-      vectors.push_back({const_cast<char*>(pieces[i].data()), pieces[i].size()});
-      expected += pieces[i].size();
+    for (std::size_t i = from; i < std::min(chunks.size(), from + kMaxChunksPerWrite); ++i) {
+      vectors.push_back({const_cast<char*>(chunks[i].data()), chunks[i].size()});
+      expected += chunks[i].size();
     }
-    const ssize_t done =
-        ::pwritev(fd_, vectors.data(), static_cast<int>(vectors.size()), static_cast<off_t>(at_));
+    const ssize_t done = ::pwritev(fd_, vectors.data(), static_cast<int>(vectors.size()),
+                                   static_cast<off_t>(offset_));
     if (done != static_cast<ssize_t>(expected)) return failed("write", path_);
-    at_ += expected;
+    offset_ += expected;
   }
   (void)bytes;
   return Status::ok();

@@ -9,9 +9,8 @@
 
 namespace segue::bench {
 
-/// A file whose every block was written once and synced, and which is then written round and round:
-/// a sync has only data to wait for, no metadata. What a write-ahead log can hope for at best.
-/// Removed when closed. One thread.
+/// A preallocated file that is overwritten as a ring, so a sync never has to write metadata. This
+/// is the best case for a write-ahead log. The destructor deletes the file. Not thread-safe.
 class SyncFile {
  public:
   enum class Mode {
@@ -19,29 +18,29 @@ class SyncFile {
     kDirect,    // O_DIRECT from an aligned buffer, fdatasync
   };
 
-  /// Largest number of bytes that one write_group() takes.
+  /// Maximum number of bytes per write_group() call.
   static constexpr std::size_t kMaxGroup = 4u << 20;
 
-  /// Makes and fills the file.
+  /// Creates the file and writes every block once.
   static Result<SyncFile> create(const std::string& path, std::uint64_t bytes, Mode mode);
   ~SyncFile();
   SyncFile(SyncFile&& other) noexcept;
   SyncFile& operator=(SyncFile&&) = delete;
 
-  /// Writes the pieces back to back and syncs. Together at most kMaxGroup.
-  Status write_group(const std::vector<std::string_view>& pieces);
+  /// Writes `chunks` contiguously and syncs. Requires a total size of at most kMaxGroup.
+  Status write_group(const std::vector<std::string_view>& chunks);
 
  private:
   SyncFile(std::string path, int fd, std::uint64_t bytes, Mode mode, char* buffer);
-  Status write_direct(const std::vector<std::string_view>& pieces, std::size_t bytes);
-  Status write_buffered(const std::vector<std::string_view>& pieces, std::size_t bytes);
+  Status write_direct(const std::vector<std::string_view>& chunks, std::size_t bytes);
+  Status write_buffered(const std::vector<std::string_view>& chunks, std::size_t bytes);
 
   std::string path_;
   int fd_;
   std::uint64_t bytes_;
   Mode mode_;
-  char* buffer_;  // kMaxGroup + a block, aligned
-  std::uint64_t at_ = 0;
+  char* buffer_;  // block-aligned; holds kMaxGroup bytes plus one block
+  std::uint64_t offset_ = 0;
 };
 
 }  // namespace segue::bench

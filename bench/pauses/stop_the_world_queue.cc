@@ -1,4 +1,4 @@
-#include "bench/pauses/textbook_queue.h"
+#include "bench/pauses/stop_the_world_queue.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -13,7 +13,7 @@
 namespace segue::bench {
 namespace {
 
-constexpr std::uint64_t kAtOnce = 512;  // messages read and written
+constexpr std::uint64_t kBatchMessages = 512;  // per read or write call
 constexpr std::size_t kHeaderBytes = 32;
 
 Status io_error(const std::string& what) {
@@ -22,7 +22,7 @@ Status io_error(const std::string& what) {
 
 Result<int> open_new(const std::string& path) {
   const int file = ::open(path.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (file < 0) return io_error("cannot make " + path);
+  if (file < 0) return io_error("cannot create " + path);
   return file;
 }
 
@@ -41,44 +41,45 @@ Status sync(int file) {
 
 }  // namespace
 
-TextbookQueue::TextbookQueue(const std::string& directory, std::size_t record_bytes)
+StopTheWorldQueue::StopTheWorldQueue(const std::string& directory, std::size_t record_bytes)
     : path_(directory + "/queue.data"), record_bytes_(record_bytes) {}
 
-TextbookQueue::~TextbookQueue() {
+StopTheWorldQueue::~StopTheWorldQueue() {
   if (file_ < 0) return;
   ::close(file_);
   ::unlink(path_.c_str());
 }
 
-Result<std::unique_ptr<TextbookQueue>> TextbookQueue::create(const std::string& directory,
-                                                             std::uint64_t messages,
-                                                             std::size_t body_bytes) {
-  std::unique_ptr<TextbookQueue> queue(new TextbookQueue(directory, kHeaderBytes + body_bytes));
+Result<std::unique_ptr<StopTheWorldQueue>> StopTheWorldQueue::create(const std::string& directory,
+                                                                     std::uint64_t messages,
+                                                                     std::size_t body_bytes) {
+  std::unique_ptr<StopTheWorldQueue> queue(
+      new StopTheWorldQueue(directory, kHeaderBytes + body_bytes));
   const auto file = open_new(queue->path_);
   if (!file) return file.status();
   queue->file_ = *file;
   for (std::uint64_t left = messages; left > 0;) {
-    const std::uint64_t some = std::min(left, kAtOnce);
-    SEGUE_RETURN_IF_ERROR(queue->add(some));
-    left -= some;
+    const std::uint64_t count = std::min(left, kBatchMessages);
+    SEGUE_RETURN_IF_ERROR(queue->add(count));
+    left -= count;
   }
   SEGUE_RETURN_IF_ERROR(sync(queue->file_));
   return queue;
 }
 
-Status TextbookQueue::add(std::uint64_t messages) {
+Status StopTheWorldQueue::add(std::uint64_t messages) {
   SEGUE_RETURN_IF_ERROR(write_all(file_, std::vector<char>(messages * record_bytes_, 'b')));
   messages_ += messages;
   return Status::ok();
 }
 
-Status TextbookQueue::publish(std::uint64_t messages) {
+Status StopTheWorldQueue::publish(std::uint64_t messages) {
   const std::lock_guard hold(mutex_);
   SEGUE_RETURN_IF_ERROR(add(messages));
   return sync(file_);
 }
 
-Result<double> TextbookQueue::collect(bool (*acknowledged)(std::uint64_t number)) {
+Result<double> StopTheWorldQueue::collect(bool (*acknowledged)(std::uint64_t number)) {
   const std::lock_guard hold(mutex_);
   const auto began = std::chrono::steady_clock::now();
   const std::string copy_path = path_ + ".copy";
@@ -88,7 +89,7 @@ Result<double> TextbookQueue::collect(bool (*acknowledged)(std::uint64_t number)
   const Status synced = copied ? sync(*copy) : copied.status();
   if (!synced || std::rename(copy_path.c_str(), path_.c_str()) != 0) {
     ::close(*copy);
-    return synced ? io_error("the copy could not be put in place") : synced;
+    return synced ? io_error("cannot rename " + copy_path) : synced;
   }
   ::close(file_);
   file_ = *copy;
@@ -97,14 +98,14 @@ Result<double> TextbookQueue::collect(bool (*acknowledged)(std::uint64_t number)
       .count();
 }
 
-Result<std::uint64_t> TextbookQueue::copy_valid(int to,
-                                                bool (*acknowledged)(std::uint64_t number)) const {
-  std::vector<char> read(kAtOnce * record_bytes_);
+Result<std::uint64_t> StopTheWorldQueue::copy_valid(
+    int to, bool (*acknowledged)(std::uint64_t number)) const {
+  std::vector<char> read(kBatchMessages * record_bytes_);
   std::vector<char> valid;
   std::uint64_t copied = 0;
   for (std::uint64_t number = 1; number <= messages_;) {
-    const std::uint64_t some = std::min(messages_ - number + 1, kAtOnce);
-    const std::size_t bytes = some * record_bytes_;
+    const std::uint64_t count = std::min(messages_ - number + 1, kBatchMessages);
+    const std::size_t bytes = count * record_bytes_;
     const auto offset = static_cast<off_t>((number - 1) * record_bytes_);
     if (::pread(file_, read.data(), bytes, offset) != static_cast<ssize_t>(bytes)) {
       return io_error("a read failed");
