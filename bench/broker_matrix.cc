@@ -1,199 +1,156 @@
-// Measures the broker over a matrix of loads, each run beside the bare pipeline's, and prints
-// Markdown tables. `./dev bench` runs it and puts them into bench/RESULTS.md.
+// Runs benchmarks against real router and node processes and prints a Markdown report.
 
+#include <fmt/core.h>
 #include <unistd.h>
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
-#include <cstdio>
 #include <fstream>
-#include <iterator>
 #include <thread>
 
-#include "bench/matrix/budgets.h"
-#include "bench/matrix/checkpoints.h"
-#include "bench/matrix/churn.h"
-#include "bench/matrix/delayed.h"
-#include "bench/matrix/drain.h"
-#include "bench/matrix/expiry.h"
-#include "bench/matrix/garbage.h"
-#include "bench/matrix/measurement.h"
-#include "bench/matrix/patterns.h"
-#include "bench/matrix/policies.h"
-#include "bench/matrix/runner.h"
-#include "cli/args/options.h"
+#include "bench/matrix/benchmarks.h"
+#include "bench/matrix/test_bed.h"
 #include "cli/local_cluster/local_cluster.h"
+#include "common/text/number_format.h"
 
 namespace segue::bench {
 namespace {
 
-constexpr const char* kBegin = "<!-- figures: begin -->\n";
-constexpr const char* kEnd = "<!-- figures: end -->\n";
-constexpr std::uint64_t kQueues = 100'000;
-constexpr std::uint64_t kBacklog = 10'000'000;
-constexpr std::uint64_t kGarbage = 1'000'000;
-constexpr std::uint64_t kChurn = 200'000;
-constexpr std::uint64_t kPatterns = 200'000;
-constexpr std::uint64_t kExpiry = 1'000'000;
-constexpr std::uint64_t kDelayed = 5'000'000;
-constexpr std::uint64_t kDrain = 1'000'000;
-
-struct Settings {
-  std::uint64_t runs = 5;
-  std::uint64_t seconds = 5;
-  std::string only;
-  std::string directory = ".";
-  std::string results;
-  std::string title;
-  std::string budget;
-  std::uint64_t count = 0;
-  std::uint64_t bytes = 1024;
-  bool list = false;
-  bool help = false;
+struct Benchmark {
+  const char* name;
+  Status (*measure)(const BenchmarkOptions&, Results&);
+  std::uint64_t default_count;
+  const char* description;  // {0} is the count, {1} the seconds and {2} the body size
 };
 
-void declare(cli::OptionTable& options, Settings& settings) {
-  options.number(settings.runs, {"runs", 'r', "N", "runs of each scenario (5)"}, 1, 100);
-  options.number(settings.seconds, {"seconds", 's', "N", "seconds of each run (5)"}, 1, 600);
-  options.text(settings.only, {"only", 0, "TEXT", "only scenarios whose names have this in them"});
-  options.text(settings.directory,
-               {"dir", 'd', "PATH", "where the data goes: the disk to measure (.)"});
-  options.text(settings.results,
-               {"results", 0, "FILE", "put the tables between the marks in this file"});
-  options.text(settings.title, {"title", 0, "TEXT", "a line above the tables"});
-  options.choice(
-      settings.budget,
-      {"budget", 0,
-       "queues|backlog|drain|garbage|churn|patterns|checkpoints|expiry|policies|delayed",
-       "instead of the matrix: 100,000 queues on one node, or 10 million messages of 1 "
-       "KiB in one queue (11 GiB of disk); memory, kill -9, recovery. Or how fast 1 million are "
-       "consumed from disk, and from memory; or latencies while the garbage of a queue of 1 "
-       "million messages of 1 KiB is collected; or "
-       "what a queue's files take while random ones of "
-       "200,000 messages are acknowledged at full speed; or what they take once most of 200,000 "
-       "are gone, by patterns; or latencies with and without "
-       "checkpoints; or how late 1 million messages leave a queue that expire in any "
-       "order; or latencies while a policy of 10,000 queues changes; or how late 5 million delayed "
-       "messages come"},
-      {"queues", "backlog", "drain", "garbage", "churn", "patterns", "checkpoints", "expiry",
-       "policies", "delayed"});
-  options.number(settings.count, {"count", 'n', "N", "with --budget: another number of them"}, 1,
-                 1'000'000'000);
-  options.number(settings.bytes, {"bytes", 'b', "N", "with --budget backlog: bytes of each (1024)"},
-                 8, 1u << 20);
-  options.flag(settings.list, {"list", 'l', "", "list the scenarios"});
-  options.flag(settings.help, {"help", 'h', "", "this text"});
+constexpr Benchmark kBenchmarks[] = {
+    {"throughput", measure_throughput, 0,
+     "One producer publishes for {1} s with up to 1,000 unconfirmed messages and identical "
+     "headers.\nEvery confirm follows a sync. \"End to end\" adds a consumer that acknowledges "
+     "each message."},
+    {"latency", measure_latency, 0,
+     "Confirm latency of 1 KiB messages at 1,000/s, for {1} s just after the node starts."},
+    {"drain", measure_drain, 1'000'000,
+     "Consumes a backlog of {0} messages of 1 KiB, from disk and from memory."},
+    {"garbage", measure_garbage, 1'000'000,
+     "Latency at half the maximum throughput while GC compacts another queue.\nThat queue has {0} "
+     "messages of 1 KiB, two thirds of them acknowledged."},
+    {"queues", measure_queues, 100'000,
+     "Declares and lists {0} queues on one node, then kills and restarts the node."},
+    {"backlog", measure_backlog, 10'000'000,
+     "Publishes {0} messages of {2} B to one queue, kills and restarts the node, and consumes "
+     "them."},
+    {"checkpoints", measure_checkpoints, 0,
+     "Latency at half the maximum throughput, without checkpoints and with one per 256 MiB of "
+     "WAL."},
+    {"churn", measure_churn, 200'000,
+     "Disk use at full load while a consumer holds {0} messages and acknowledges them in random "
+     "order.\nThe bound is twice the live bytes plus 4 MiB."},
+    {"patterns", measure_patterns, 200'000,
+     "Disk use after most of {0} messages of 1 KiB are removed in different patterns.\nThe bound "
+     "is twice the live bytes plus 4 MiB."},
+    {"expiry", measure_expiry, 1'000'000,
+     "Expires {0} messages of 1 KiB with random TTLs from a queue on disk."},
+    {"policies", measure_policies, 10'000,
+     "Latency at 2,000 messages/s while a policy on {0} other queues changes twice a second."},
+    {"delayed", measure_delayed, 5'000'000,
+     "Delays {0} messages of 100 B by up to an hour, restarts the node, and consumes for a "
+     "minute."},
+};
+
+struct Settings {
+  std::vector<std::string> names = {"throughput", "latency", "drain", "garbage", "queues"};
+  int rounds = 5;
+  std::string title;
+  std::string output;
+  BenchmarkOptions options;
+};
+
+std::string describe(const Benchmark& benchmark, const BenchmarkOptions& options) {
+  const std::uint64_t count = options.count != 0 ? options.count : benchmark.default_count;
+  return fmt::format(fmt::runtime(benchmark.description), grouped(count), options.seconds,
+                     options.bytes);
 }
 
-std::string processor() {
+std::string cpu_model() {
   std::ifstream file("/proc/cpuinfo");
-  std::string line;
-  while (std::getline(file, line)) {
-    if (line.rfind("model name", 0) == 0) return line.substr(line.find(':') + 2);
+  for (std::string line; std::getline(file, line);) {
+    if (line.starts_with("model name")) return line.substr(line.find(':') + 2);
   }
-  return "unknown processor";
+  return "unknown CPU";
 }
 
-// Puts `text` between the marks of the file.
-Status put_into(const std::string& path, const std::string& text) {
-  std::ifstream in(path, std::ios::binary);
-  std::string content(std::istreambuf_iterator<char>(in), {});
-  const std::size_t begin = content.find(kBegin);
-  const std::size_t end = content.find(kEnd);
-  if (!in || begin == std::string::npos || end == std::string::npos || end < begin) {
-    return Status(Code::kIoError, path + " cannot be read or has no marks '" +
-                                      std::string(kBegin, std::string(kBegin).size() - 1) + "'");
-  }
-  const std::size_t from = begin + std::string(kBegin).size();
-  content.replace(from, end - from, text);
-  std::ofstream out(path, std::ios::binary | std::ios::trunc);
-  out << content;
-  out.close();
-  return out ? Status::ok() : Status(Code::kIoError, "cannot write " + path);
+Status write_file(const std::string& path, const std::string& text) {
+  std::ofstream file(path);
+  file << text << std::flush;
+  return file ? Status::ok() : Status(Code::kIoError, "cannot write " + path);
 }
 
-int fail(const Status& status) {
-  std::fprintf(stderr, "broker_matrix: %s\n", status.message().c_str());
-  return 1;
-}
-
-void show_progress(const std::string& line) {
-  std::fprintf(stderr, "==> %s\n", line.c_str());
-}
-
-int run_budget(const Settings& settings, const std::string& directory) {
-  BudgetOptions options;
-  options.binaries = cli::own_directory();
-  options.directory = directory;
-  options.progress = show_progress;
-  struct Budget {
-    const char* name;
-    std::uint64_t count;
-    Result<std::string> (*measure)(const BudgetOptions&);
-  };
-  constexpr Budget kBudgets[] = {
-      {"queues", kQueues, measure_queues},       {"backlog", kBacklog, measure_backlog},
-      {"garbage", kGarbage, measure_garbage},    {"churn", kChurn, measure_churn},
-      {"patterns", kPatterns, measure_patterns}, {"checkpoints", 0, measure_checkpoints},
-      {"expiry", kExpiry, measure_expiry},       {"policies", 10'000, measure_policies},
-      {"delayed", kDelayed, measure_delayed},    {"drain", kDrain, measure_drain}};
-  const Budget& budget =
-      *std::find_if(std::begin(kBudgets), std::end(kBudgets),
-                    [&](const Budget& one) { return settings.budget == one.name; });
-  options.count = settings.count != 0 ? settings.count : budget.count;
-  options.bytes = settings.bytes;
-  const Result<std::string> text = budget.measure(options);
-  ::rmdir(directory.c_str());
-  if (!text) return fail(text.status());
-  std::printf("%s", text->c_str());
-  return 0;
-}
-
-int run(std::span<const std::string> arguments) {
-  Settings settings;
-  cli::OptionTable options;
-  declare(options, settings);
-  const Status parsed = options.parse(arguments);
-  if (!parsed.is_ok()) {
-    fail(parsed);
-    return 64;
-  }
-  if (settings.help) {
-    std::printf("Usage: broker_matrix%s\n\n%s", options.usage().c_str(), options.help().c_str());
-    return 0;
-  }
-  RunnerOptions runner;
-  runner.binaries = cli::own_directory();
-  runner.directory = settings.directory + "/segue-bench." + std::to_string(::getpid());
-  runner.runs = static_cast<unsigned>(settings.runs);
-  runner.progress = show_progress;
-  if (!settings.budget.empty()) return run_budget(settings, runner.directory);
-  std::vector<Measurements> all;
-  for (const Scenario& scenario : scenarios(static_cast<unsigned>(settings.seconds))) {
-    if (scenario.name.find(settings.only) == std::string::npos) continue;
-    if (settings.list) {
-      std::printf("%s\n", scenario.name.c_str());
-      continue;
+Status run(const Settings& settings) {
+  const ScratchDirectory scratch(
+      fmt::format("{}/segue-bench.{}", settings.options.directory, ::getpid()));
+  Report report{settings.title,
+                fmt::format("{}, {} cores", cpu_model(), std::thread::hardware_concurrency()),
+                {}};
+  for (const Benchmark& benchmark : kBenchmarks) {
+    report.benchmarks.push_back({benchmark.name, describe(benchmark, settings.options), {}});
+    const auto selects = [&](const std::string& name) {
+      return name == benchmark.name || name == "all";
+    };
+    if (std::ranges::none_of(settings.names, selects)) continue;
+    BenchmarkOptions options = settings.options;
+    options.binaries = cli::own_directory();
+    options.directory = scratch.path();
+    if (options.count == 0) options.count = benchmark.default_count;
+    options.progress = [](const std::string& step) { fmt::print(stderr, "    {}\n", step); };
+    for (int round = 1; round <= settings.rounds; ++round) {
+      fmt::print(stderr, "==> {}, round {} of {}\n", benchmark.name, round, settings.rounds);
+      SEGUE_RETURN_IF_ERROR(benchmark.measure(options, report.benchmarks.back()));
     }
-    Result<Measurements> measured = run_scenario(scenario, runner);
-    if (!measured) return fail(measured.status());
-    all.push_back(std::move(*measured));
   }
-  ::rmdir(runner.directory.c_str());
-  if (settings.list) return 0;
-  std::string text = settings.title.empty() ? "" : settings.title + "\n\n";
-  text += processor() + ", " + std::to_string(std::thread::hardware_concurrency()) + " cores; " +
-          std::to_string(settings.runs) + " runs of " + std::to_string(settings.seconds) +
-          " s each.\n\n" + results_markdown(all);
-  std::printf("%s", text.c_str());
-  if (settings.results.empty()) return 0;
-  const Status put = put_into(settings.results, "\n" + text + "\n");
-  return put.is_ok() ? 0 : fail(put);
+  const std::string markdown = report_to_markdown(report);
+  fmt::print("{}", markdown);
+  if (settings.output.empty()) return Status::ok();
+  SEGUE_RETURN_IF_ERROR(write_file(settings.output + "/results.json", report_to_json(report)));
+  return write_file(settings.output + "/RESULTS.md", markdown);
 }
 
 }  // namespace
 }  // namespace segue::bench
 
 int main(int argc, char** argv) {
-  const std::vector<std::string> arguments(argv + 1, argv + argc);
-  return segue::bench::run(arguments);
+  using namespace segue::bench;
+  Settings settings;
+  BenchmarkOptions& options = settings.options;
+  options.directory = "build/bench";
+  std::vector<std::string> names = {"all"};
+  std::string footer = "Benchmarks:\n";
+  for (const Benchmark& benchmark : kBenchmarks) {
+    names.emplace_back(benchmark.name);
+    footer += fmt::format("\n{}\n{}\n", benchmark.name, describe(benchmark, options));
+  }
+
+  CLI::App app("Runs benchmarks against a local cluster and prints a Markdown report.");
+  app.footer(footer)->option_defaults()->always_capture_default();
+  app.add_option("BENCHMARK", settings.names, "Benchmarks to run, or 'all'")
+      ->check(CLI::IsMember(names).description(""));
+  app.add_option("-r,--rounds", settings.rounds, "Rounds per benchmark")->check(CLI::Range(1, 100));
+  app.add_option("-s,--seconds", options.seconds, "Duration of each throughput and latency run")
+      ->check(CLI::Range(1, 600));
+  app.add_option("-n,--count", options.count,
+                 "Number of messages or queues; 0 uses the benchmark's default");
+  app.add_option("-b,--bytes", options.bytes, "Body size for the backlog benchmark")
+      ->check(CLI::Range(8, 1 << 20));
+  app.add_option("-d,--dir", options.directory, "Directory on the disk to measure");
+  app.add_option("--baseline", options.baseline,
+                 "Compare throughput with the programs in this directory")
+      ->check(CLI::ExistingDirectory);
+  app.add_option("--output", settings.output, "Write results.json and RESULTS.md to this directory")
+      ->check(CLI::ExistingDirectory);
+  app.add_option("--title", settings.title, "Line that identifies the run in the report");
+  CLI11_PARSE(app, argc, argv);
+
+  const segue::Status status = run(settings);
+  if (!status.is_ok()) fmt::print(stderr, "error: {}\n", status.message());
+  return status.is_ok() ? 0 : 1;
 }

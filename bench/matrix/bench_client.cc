@@ -1,5 +1,6 @@
 #include "bench/matrix/bench_client.h"
 
+#include <fmt/core.h>
 #include <signal.h>
 
 #include <chrono>
@@ -8,17 +9,17 @@
 
 namespace segue::bench {
 
-Status failed(const std::string& what, const client::Error& error) {
-  return Status(Code::kInternalError, what + ": " + error.to_string());
+Status failed(const std::string& action, const client::Error& error) {
+  return Status(Code::kInternalError, action + ": " + error.to_string());
 }
 
 Result<client::Connection> connect(const TestBed& bed) {
   client::ConnectionOptions options;
   options.routers = {bed.router()};
   options.client_name = "bench";
-  options.connect_timeout = kPatience;
-  options.request_timeout = kPatience;
-  options.full_timeout = kPatience;
+  options.connect_timeout = kStepTimeout;
+  options.request_timeout = kStepTimeout;
+  options.full_timeout = kStepTimeout;
   options.max_in_flight_messages = 20'000;
   auto connection = client::Connection::open(std::move(options));
   if (!connection) return failed("connect", connection.error());
@@ -39,13 +40,13 @@ Status restart_node(TestBed& bed) {
 
 Result<client::QueueDescription> wait_available(client::Connection& connection,
                                                 const std::string& queue) {
-  const auto deadline = std::chrono::steady_clock::now() + kPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kStepTimeout;
   while (std::chrono::steady_clock::now() < deadline) {
     const auto status = connection.admin().queue_status(queue);
     if (status && status->available) return *status;
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
-  return Status(Code::kTimeout, "queue " + queue + " does not come back");
+  return Status(Code::kTimeout, fmt::format("queue {} is still unavailable", queue));
 }
 
 }  // namespace segue::bench

@@ -11,23 +11,23 @@
 
 namespace segue::bench {
 
-/// How long a part of a measurement may take that nothing is known to limit.
-inline constexpr std::chrono::seconds kPatience{300};
+/// Timeout for every step of a benchmark. Only a broken run reaches it.
+inline constexpr std::chrono::seconds kStepTimeout{300};
 
-/// A connection that waits as long as kPatience for everything, with a window of 20,000 messages.
+/// Connects to the test bed's router with a publish window of 20,000 messages.
 Result<client::Connection> connect(const TestBed& bed);
 
-/// The process of its node.
+/// Returns the process id of the test bed's node.
 pid_t node_pid(TestBed& bed);
 
-/// Kills its node (SIGKILL) and starts it again. Returns once it runs, not once it is ready.
+/// Kills the node with SIGKILL and starts it again. Does not wait until it is ready.
 Status restart_node(TestBed& bed);
 
-/// Waits until the node gives the counts of the queue.
+/// Waits until the queue's node serves it, and returns the queue's status.
 Result<client::QueueDescription> wait_available(client::Connection& connection,
                                                 const std::string& queue);
 
-/// INTERNAL_ERROR: `what` did not work, and why.
-Status failed(const std::string& what, const client::Error& error);
+/// Wraps a client error in an INTERNAL_ERROR that names the failed `action`.
+Status failed(const std::string& action, const client::Error& error);
 
 }  // namespace segue::bench

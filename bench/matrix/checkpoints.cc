@@ -1,5 +1,3 @@
-#include "bench/matrix/checkpoints.h"
-
 #include <chrono>
 #include <filesystem>
 #include <string>
@@ -7,6 +5,7 @@
 #include <vector>
 
 #include "bench/matrix/bench_client.h"
+#include "bench/matrix/benchmarks.h"
 #include "bench/matrix/latency_rounds.h"
 #include "bench/matrix/test_bed.h"
 #include "segue/client.h"
@@ -17,8 +16,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int kRounds = 3;
-/// More than a run writes; the log of both runs goes into files that exist before.
+/// Exceeds the bytes written in one run, so that the run never waits for a new WAL file.
 constexpr std::uint64_t kPreparedBytes = 4ull << 30;
 constexpr const char* kWithout =
     "  checkpoint_wal_bytes: 64GiB\n  checkpoint_interval: 24h\n  wal_reserve_bytes: 4GiB\n";
@@ -35,18 +33,18 @@ std::uint64_t log_bytes(const std::string& directory) {
 }
 
 Status wait_until_prepared(const std::string& directory) {
-  const auto deadline = std::chrono::steady_clock::now() + kPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kStepTimeout;
   while (log_bytes(directory) < kPreparedBytes) {
     if (std::chrono::steady_clock::now() > deadline) {
-      return Status(Code::kInternalError, directory + ": the log's files are not prepared");
+      return Status(Code::kTimeout, directory + ": the WAL files were not preallocated in time");
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
   }
   return {};
 }
 
-/// Latencies at half the full rate, which is found first if it is 0.
-Result<Latencies> measure(const BudgetOptions& options, const char* storage, bool prepared,
+/// Measures latencies at `rate`. If `rate` is 0, first sets it to half of the maximum throughput.
+Result<Latencies> measure(const BenchmarkOptions& options, const char* storage, bool prepared,
                           double& rate) {
   auto started = TestBed::start(options.directory + "/checkpoints", options.binaries, storage);
   if (!started) return started.status();
@@ -55,7 +53,7 @@ Result<Latencies> measure(const BudgetOptions& options, const char* storage, boo
   if (!connected) return connected.status();
   if (prepared) SEGUE_RETURN_IF_ERROR(wait_until_prepared(bed.directory()));
   if (!prepared) {
-    // Also fills and recycles the log's files.
+    // This run also preallocates the WAL files.
     const auto full = run_latency_load(bed, 0);
     if (!full) return full.status();
     if (rate == 0) rate = full->publish_per_s() / 2;
@@ -67,19 +65,15 @@ Result<Latencies> measure(const BudgetOptions& options, const char* storage, boo
 
 }  // namespace
 
-Result<std::string> measure_checkpoints(const BudgetOptions& options) {
-  std::vector<LatencyRound> rounds;
-  for (int i = 0; i < kRounds; ++i) {
-    LatencyRound round;
-    auto busy = measure(options, kWith, false, round.rate);
-    if (!busy) return busy.status();
-    auto quiet = measure(options, kWithout, true, round.rate);
-    if (!quiet) return quiet.status();
-    round.busy = std::move(*busy);
-    round.quiet = std::move(*quiet);
-    rounds.push_back(std::move(round));
-  }
-  return latency_table(rounds, "no checkpoint", "one each 256 MiB of the log");
+Status measure_checkpoints(const BenchmarkOptions& options, Results& results) {
+  double rate = 0;
+  const auto busy = measure(options, kWith, false, rate);
+  if (!busy) return busy.status();
+  const auto quiet = measure(options, kWithout, true, rate);
+  if (!quiet) return quiet.status();
+  results.record("offered load, messages/s", rate);
+  record_latencies(results, "checkpoints", *quiet, *busy, at_most(1.5));
+  return Status::ok();
 }
 
 }  // namespace segue::bench

@@ -1,10 +1,7 @@
-#include "bench/matrix/churn.h"
-
 #include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <cstdio>
 #include <optional>
 #include <random>
 #include <thread>
@@ -12,6 +9,7 @@
 #include <vector>
 
 #include "bench/matrix/bench_client.h"
+#include "bench/matrix/benchmarks.h"
 #include "bench/matrix/test_bed.h"
 #include "segue/client.h"
 
@@ -24,22 +22,21 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr seconds kRun{60};
-constexpr int kParts = 6;
 constexpr std::size_t kBodyBytes = 1024;
 constexpr std::uint64_t kSlackBytes = 4ull << 20;
 constexpr char kQueue[] = "churn";
 
-/// A queue's files at one moment.
+/// The size of a queue's segment files at one moment.
 struct Sample {
   std::uint64_t file_bytes = 0;
   std::uint64_t valid_bytes = 0;
-  std::uint64_t beyond() const {
+  std::uint64_t excess() const {
     const std::uint64_t bound = 2 * valid_bytes + kSlackBytes;
     return file_bytes > bound ? file_bytes - bound : 0;
   }
 };
 
-/// Publishes until it is stopped, on a thread and a connection of its own.
+/// Publishes on its own thread and connection until stopped.
 class Source {
  public:
   explicit Source(client::Connection connection)
@@ -66,7 +63,7 @@ class Source {
       }
       ++published_;
     }
-    const auto confirmed = connection_.publisher().wait_for_confirms(kPatience);
+    const auto confirmed = connection_.publisher().wait_for_confirms(kStepTimeout);
     if (!confirmed) status_ = failed("publish", confirmed.error());
   }
 
@@ -77,26 +74,26 @@ class Source {
   std::thread thread_;
 };
 
-/// Holds `most` messages; for each that comes, a random one goes.
+/// Holds `capacity` unacknowledged messages, and acknowledges a random one for each new delivery.
 class Holder {
  public:
-  explicit Holder(std::uint64_t most) : most_(most) {}
+  explicit Holder(std::uint64_t capacity) : capacity_(capacity) {}
 
   void take(client::Delivery delivery) {
-    if (held_.size() < most_) {
+    if (held_.size() < capacity_) {
       held_.push_back(std::move(delivery));
       return;
     }
     std::uniform_int_distribution<std::size_t> any(0, held_.size() - 1);
-    client::Delivery& goes = held_[any(random_)];
-    goes.ack();
-    goes = std::move(delivery);
+    client::Delivery& victim = held_[any(random_)];
+    victim.ack();
+    victim = std::move(delivery);
     ++acked_;
   }
   std::uint64_t acked() const { return acked_; }
 
  private:
-  const std::size_t most_;
+  const std::size_t capacity_;
   std::mt19937_64 random_{1};
   std::vector<client::Delivery> held_;
   std::uint64_t acked_ = 0;
@@ -118,7 +115,7 @@ struct Run {
   std::uint64_t published = 0;
   std::uint64_t acked = 0;
   Sample after;
-  double idle_seconds = 0;  // until the bound was kept
+  double idle_seconds = 0;  // from the end of the load until disk use is within its bound
   client::GarbageDescription garbage;
 };
 
@@ -130,14 +127,14 @@ Status churn(Run& run, client::Connection& connection, Source& source, std::uint
   Holder holder(held);
   const auto began = Clock::now();
   auto next_sample = began + seconds(1);
-  const auto take = [&](milliseconds patience) -> Status {
-    auto batch = consumer->next_batch(1000, patience);
+  const auto take = [&](milliseconds timeout) -> Status {
+    auto batch = consumer->next_batch(1000, timeout);
     if (!batch) return failed("consume", batch.error());
     for (client::Delivery delivery : *batch) holder.take(std::move(delivery));
     return Status::ok();
   };
   while (Clock::now() < began + kRun) {
-    SEGUE_RETURN_IF_ERROR(take(kPatience));
+    SEGUE_RETURN_IF_ERROR(take(kStepTimeout));
     if (Clock::now() < next_sample) continue;
     next_sample += seconds(1);
     auto now = sample(connection.admin());
@@ -147,65 +144,28 @@ Status churn(Run& run, client::Connection& connection, Source& source, std::uint
   run.published = source.published();
   run.acked = holder.acked();
   SEGUE_RETURN_IF_ERROR(source.stop());
-  // What is held stays so.
+  // The held messages stay unacknowledged while GC catches up.
   const auto ended = Clock::now();
   do {
     auto now = sample(connection.admin());
     if (!now) return now.status();
     run.after = *now;
     run.idle_seconds = std::chrono::duration<double>(Clock::now() - ended).count();
-    if (Clock::now() > ended + kPatience) {
-      return Status(Code::kInternalError, "the queue's files stay beyond their bound");
+    if (Clock::now() > ended + kStepTimeout) {
+      return Status(Code::kInternalError, "disk use did not return to its bound");
     }
     while (consumer->next_batch(1000, milliseconds(100))) {
     }
-  } while (run.after.beyond() > 0);
+  } while (run.after.excess() > 0);
   const auto garbage = connection.admin().collect_garbage(client::GarbageAction::kStatus);
-  if (!garbage) return failed("ask", garbage.error());
+  if (!garbage) return failed("get GC status", garbage.error());
   run.garbage = garbage->at(0);
   return Status::ok();
 }
 
-std::string table(const Run& run, std::uint64_t held) {
-  const double mib = 1 << 20;
-  std::string text =
-      "| part of the run | valid, MiB | files, MiB (largest) | beyond the bound, MiB (largest) |\n"
-      "| --- | --- | --- | --- |\n";
-  char row[400];
-  for (int part = 0; part < kParts; ++part) {
-    Sample most;
-    std::uint64_t beyond = 0;
-    const std::size_t from = run.samples.size() * static_cast<std::size_t>(part) / kParts;
-    const std::size_t to = run.samples.size() * static_cast<std::size_t>(part + 1) / kParts;
-    for (std::size_t i = from; i < to; ++i) {
-      if (run.samples[i].file_bytes > most.file_bytes) most = run.samples[i];
-      beyond = std::max(beyond, run.samples[i].beyond());
-    }
-    std::snprintf(row, sizeof row, "| %d of %d | %.0f | %.0f | %.0f |\n", part + 1, kParts,
-                  static_cast<double>(most.valid_bytes) / mib,
-                  static_cast<double>(most.file_bytes) / mib, static_cast<double>(beyond) / mib);
-    text += row;
-  }
-  const double seconds_run = static_cast<double>(kRun.count());
-  std::snprintf(
-      row, sizeof row,
-      "| idle after %.1f s | %.0f | %.0f | 0 |\n\n%.0f published/s and %.0f acknowledged/s "
-      "of 1 KiB for %.0f s, %llu held; %.0f MiB copied, %.0f MiB given back by that, "
-      "%.0f MiB by removing whole files; longest pause %lld us.\n",
-      run.idle_seconds, static_cast<double>(run.after.valid_bytes) / mib,
-      static_cast<double>(run.after.file_bytes) / mib,
-      static_cast<double>(run.published) / seconds_run,
-      static_cast<double>(run.acked) / seconds_run, seconds_run,
-      static_cast<unsigned long long>(held), static_cast<double>(run.garbage.copied_bytes) / mib,
-      static_cast<double>(run.garbage.reclaimed_bytes) / mib,
-      static_cast<double>(run.garbage.dropped_bytes) / mib,
-      static_cast<long long>(run.garbage.longest_pause.count()));
-  return text + row;
-}
-
 }  // namespace
 
-Result<std::string> measure_churn(const BudgetOptions& options) {
+Status measure_churn(const BenchmarkOptions& options, Results& results) {
   auto started = TestBed::start(options.directory + "/churn", options.binaries);
   if (!started) return started.status();
   auto consuming = connect(**started);
@@ -218,7 +178,20 @@ Result<std::string> measure_churn(const BudgetOptions& options) {
   Run run;
   Source source(std::move(*publishing));
   SEGUE_RETURN_IF_ERROR(churn(run, *consuming, source, options.count));
-  return table(run, options.count);
+  std::uint64_t peak_excess[2] = {};
+  for (std::size_t i = 0; i < run.samples.size(); ++i) {
+    std::uint64_t& peak = peak_excess[2 * i / run.samples.size()];
+    peak = std::max(peak, run.samples[i].excess());
+  }
+  results.record("published/s", static_cast<double>(run.published) / kRun.count());
+  results.record("acknowledged/s", static_cast<double>(run.acked) / kRun.count());
+  results.record("peak disk use above the bound, first half, MiB", peak_excess[0] / kMib);
+  results.record("peak disk use above the bound, second half, MiB", peak_excess[1] / kMib);
+  results.record("time to reach the bound after the load, s", run.idle_seconds);
+  results.record("copied, MiB", run.garbage.copied_bytes / kMib);
+  results.record("reclaimed, MiB",
+                 (run.garbage.reclaimed_bytes + run.garbage.dropped_bytes) / kMib);
+  return Status::ok();
 }
 
 }  // namespace segue::bench

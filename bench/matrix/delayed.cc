@@ -1,8 +1,7 @@
-#include "bench/matrix/delayed.h"
+#include <fmt/core.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstdio>
 #include <cstring>
 #include <random>
 #include <thread>
@@ -11,6 +10,7 @@
 #include <vector>
 
 #include "bench/matrix/bench_client.h"
+#include "bench/matrix/benchmarks.h"
 #include "bench/matrix/process_memory.h"
 #include "bench/matrix/test_bed.h"
 #include "segue/client.h"
@@ -25,7 +25,7 @@ using std::chrono::seconds;
 
 constexpr char kQueue[] = "delayed";
 constexpr std::size_t kBodyBytes = 100;
-constexpr std::int64_t kSpanMs = 3'600'000;  // in which they come, in any order
+constexpr std::int64_t kSpanMs = 3'600'000;  // due times are spread randomly over this interval
 constexpr seconds kSampled{60};
 
 std::int64_t wall_ms() {
@@ -34,7 +34,7 @@ std::int64_t wall_ms() {
       .count();
 }
 
-/// A body says which message it is, and when it is due.
+/// The start of each message body: the message's number and due time.
 struct Body {
   std::uint64_t number = 0;
   std::int64_t due_ms = 0;
@@ -50,12 +50,12 @@ Status publish_all(client::Connection& connection, std::uint64_t count, std::int
     const auto taken = connection.publisher().publish(std::move(message));
     if (!taken) return failed("publish", taken.error());
   }
-  const auto confirmed = connection.publisher().wait_for_confirms(kPatience);
+  const auto confirmed = connection.publisher().wait_for_confirms(kStepTimeout);
   if (!confirmed) return failed("publish", confirmed.error());
   return Status::ok();
 }
 
-/// How late each message came, in milliseconds.
+/// Consumes for kSampled and returns each message's lateness in milliseconds.
 Result<std::vector<std::int64_t>> consume(client::Connection& connection, std::int64_t first_ms) {
   auto consumer = connection.subscribe(kQueue);
   if (!consumer) return failed("subscribe", consumer.error());
@@ -72,21 +72,21 @@ Result<std::vector<std::int64_t>> consume(client::Connection& connection, std::i
       late.push_back(now - body.due_ms);
       const bool wrong = now < body.due_ms || body.due_ms < last_due;
       if (wrong || !seen.insert(body.number).second) {
-        return Status(Code::kInternalError,
-                      "message " + std::to_string(body.number) +
-                          " came too early, twice, or out of the order of times");
+        return Status(
+            Code::kInternalError,
+            fmt::format("message {} was delivered early, twice or out of order", body.number));
       }
       last_due = body.due_ms;
     }
     batch->ack();
   }
-  if (late.empty()) return Status(Code::kTimeout, "no message came");
+  if (late.empty()) return Status(Code::kTimeout, "no message was delivered");
   return late;
 }
 
 }  // namespace
 
-Result<std::string> measure_delayed(const BudgetOptions& options) {
+Status measure_delayed(const BenchmarkOptions& options, Results& results) {
   auto started = TestBed::start(options.directory + "/delayed", options.binaries);
   if (!started) return started.status();
   TestBed& bed = **started;
@@ -97,7 +97,7 @@ Result<std::string> measure_delayed(const BudgetOptions& options) {
   if (!declared) return failed("declare", declared.error());
 
   options.progress("publishing " + std::to_string(options.count) + " messages");
-  // Publishing takes a while: a message is published before the first is due.
+  // Leave enough time to publish every message before the first one is due.
   const std::int64_t first_ms = wall_ms() + 30'000 + static_cast<std::int64_t>(options.count / 15);
   const auto begin = Clock::now();
   SEGUE_RETURN_IF_ERROR(publish_all(connection, options.count, first_ms));
@@ -111,37 +111,23 @@ Result<std::string> measure_delayed(const BudgetOptions& options) {
   const double recovery = std::chrono::duration<double>(Clock::now() - killed).count();
   if (wall_ms() > first_ms) return Status(Code::kTimeout, "publishing took too long");
   if (status->delayed != options.count || status->ready != 0) {
-    return Status(Code::kInternalError, std::to_string(status->delayed) + " are delayed");
+    return Status(Code::kInternalError, fmt::format("only {} of {} messages are delayed",
+                                                    status->delayed, options.count));
   }
-  options.progress("they come");
+  options.progress("consuming messages as they become due");
   while (wall_ms() < first_ms - 100) std::this_thread::sleep_for(milliseconds(20));
   auto late = consume(connection, first_ms);
   if (!late) return late.status();
   const ProcessMemory after = memory_of(node_pid(bed));
   std::sort(late->begin(), late->end());
-  char text[1200];
-  std::snprintf(
-      text, sizeof text,
-      "| %llu x 100 B, each to be delivered at a time of its own, in one queue | figure |\n"
-      "| --- | --- |\n"
-      "| published | %.0f/s |\n"
-      "| the node's resident memory then; at its peak | %.0f MiB; %.0f MiB |\n"
-      "| back after kill -9, all of them delayed | %.2f s |\n"
-      "| came in the first %lld s, in the order of their times, none before its | %zu |\n"
-      "| late at a consumer, median | %lld ms |\n"
-      "| the same, 99 of 100 | %lld ms |\n"
-      "| the same, worst | %lld ms |\n"
-      "| the node's resident memory then; at its peak since the kill -9 | %.0f MiB; %.0f "
-      "MiB |\n",
-      static_cast<unsigned long long>(options.count),
-      static_cast<double>(options.count) / publishing,
-      static_cast<double>(filled.resident_kib) / 1024, static_cast<double>(filled.peak_kib) / 1024,
-      recovery, static_cast<long long>(kSampled.count()), late->size(),
-      static_cast<long long>((*late)[late->size() / 2]),
-      static_cast<long long>((*late)[late->size() * 99 / 100]),
-      static_cast<long long>(late->back()), static_cast<double>(after.resident_kib) / 1024,
-      static_cast<double>(after.peak_kib) / 1024);
-  return std::string(text);
+  results.record("published/s", options.count / publishing);
+  results.record("peak memory while publishing, MiB", filled.peak_kib / 1024.0);
+  results.record("recovery after kill -9, s", recovery);
+  results.record("lateness p50, ms", (*late)[late->size() / 2]);
+  results.record("lateness p99, ms", (*late)[late->size() * 99 / 100]);
+  results.record("maximum lateness, ms", late->back());
+  results.record("peak memory after recovery, MiB", after.peak_kib / 1024.0);
+  return Status::ok();
 }
 
 }  // namespace segue::bench

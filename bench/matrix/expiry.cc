@@ -1,14 +1,14 @@
-#include "bench/matrix/expiry.h"
+#include <fmt/core.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstdio>
 #include <random>
 #include <thread>
 #include <utility>
 #include <vector>
 
 #include "bench/matrix/bench_client.h"
+#include "bench/matrix/benchmarks.h"
 #include "bench/matrix/process_memory.h"
 #include "bench/matrix/test_bed.h"
 #include "segue/client.h"
@@ -23,20 +23,20 @@ using std::chrono::seconds;
 
 constexpr char kQueue[] = "expiry";
 constexpr std::size_t kBodyBytes = 1024;
-constexpr milliseconds kSpan{60'000};  // in which they expire, in any order
-constexpr milliseconds kLead{45'000};  // from the first publish to the first that expires
-constexpr milliseconds kBetweenSamples{250};
+constexpr milliseconds kSpan{60'000};  // expiry times are spread randomly over this interval
+constexpr milliseconds kLead{45'000};  // from the first publish to the first expiry
+constexpr milliseconds kSampleInterval{250};
 constexpr std::uint64_t kSlackBytes = 4ull << 20;
 
 struct Sample {
-  Clock::time_point asked;
-  Clock::time_point answered;
+  Clock::time_point requested;
+  Clock::time_point replied;
   std::uint64_t ready = 0;
   std::uint64_t file_bytes = 0;
   std::uint64_t valid_bytes = 0;
 };
 
-/// When each is due at the earliest: from before it was published.
+/// Publishes `count` messages and fills `due` with their earliest possible expiry times, sorted.
 Status publish_all(client::Connection& connection, std::uint64_t count,
                    std::vector<Clock::time_point>& due) {
   std::mt19937_64 random(1);
@@ -54,7 +54,7 @@ Status publish_all(client::Connection& connection, std::uint64_t count,
     const auto taken = connection.publisher().publish(std::move(message));
     if (!taken) return failed("publish", taken.error());
   }
-  const auto confirmed = connection.publisher().wait_for_confirms(kPatience);
+  const auto confirmed = connection.publisher().wait_for_confirms(kStepTimeout);
   if (!confirmed) return failed("publish", confirmed.error());
   std::sort(due.begin(), due.end());
   return Status::ok();
@@ -62,10 +62,10 @@ Status publish_all(client::Connection& connection, std::uint64_t count,
 
 Result<Sample> sample(client::Admin& admin) {
   Sample now;
-  now.asked = Clock::now();
+  now.requested = Clock::now();
   const auto status = admin.queue_status(kQueue);
-  now.answered = Clock::now();
-  if (!status) return failed("ask for the queue", status.error());
+  now.replied = Clock::now();
+  if (!status) return failed("get queue status", status.error());
   now.ready = status->ready;
   const auto listed = admin.list_all_segments(kQueue);
   if (!listed) return failed("list segments", listed.error());
@@ -76,16 +76,16 @@ Result<Sample> sample(client::Admin& admin) {
   return now;
 }
 
-/// How long after its time the message was still there that the sample has too many, in seconds.
+/// Returns how long the oldest expired message still in the queue is overdue, in seconds.
 double lateness(const Sample& sample, const std::vector<Clock::time_point>& due) {
   const std::uint64_t gone = due.size() - std::min<std::uint64_t>(sample.ready, due.size());
   if (gone == due.size()) return 0;
-  return std::max(0.0, std::chrono::duration<double>(sample.asked - due[gone]).count());
+  return std::max(0.0, std::chrono::duration<double>(sample.requested - due[gone]).count());
 }
 
 }  // namespace
 
-Result<std::string> measure_expiry(const BudgetOptions& options) {
+Status measure_expiry(const BenchmarkOptions& options, Results& results) {
   auto started = TestBed::start(options.directory + "/expiry", options.binaries);
   if (!started) return started.status();
   TestBed& bed = **started;
@@ -105,57 +105,41 @@ Result<std::string> measure_expiry(const BudgetOptions& options) {
   SEGUE_RETURN_IF_ERROR(restart_node(bed));
   const auto back = wait_available(connection, kQueue);
   if (!back) return back.status();
-  options.progress("they expire");
+  options.progress("waiting for the messages to expire");
 
   std::vector<double> late;
-  double beyond = 0;
-  double most_files = 0;
+  double peak_excess = 0;
+  double peak_file_bytes = 0;
   for (std::uint64_t left = 1; left > 0;) {
     auto now = sample(connection.admin());
     if (!now) return now.status();
     left = now->ready;
     const auto not_due = static_cast<std::uint64_t>(
-        due.end() - std::upper_bound(due.begin(), due.end(), now->answered));
+        due.end() - std::upper_bound(due.begin(), due.end(), now->replied));
     if (now->ready < not_due) {
       return Status(Code::kInternalError,
-                    std::to_string(not_due - now->ready) + " messages went before their time");
+                    fmt::format("{} messages expired early", not_due - now->ready));
     }
-    if (now->asked > due.front() && now->asked < due.back()) late.push_back(lateness(*now, due));
-    if (now->asked > due.back() + kPatience) {
-      return Status(Code::kTimeout, std::to_string(left) + " messages stay");
+    if (now->requested > due.front() && now->requested < due.back())
+      late.push_back(lateness(*now, due));
+    if (now->requested > due.back() + kStepTimeout) {
+      return Status(Code::kTimeout, fmt::format("{} messages did not expire", left));
     }
     const double bound = 2.0 * static_cast<double>(now->valid_bytes) + kSlackBytes;
-    beyond = std::max(beyond, static_cast<double>(now->file_bytes) - bound);
-    most_files = std::max(most_files, static_cast<double>(now->file_bytes));
-    std::this_thread::sleep_for(kBetweenSamples);
+    peak_excess = std::max(peak_excess, static_cast<double>(now->file_bytes) - bound);
+    peak_file_bytes = std::max(peak_file_bytes, static_cast<double>(now->file_bytes));
+    std::this_thread::sleep_for(kSampleInterval);
   }
-  const double over =
-      std::max(0.0, std::chrono::duration<double>(Clock::now() - due.back()).count());
   const ProcessMemory after = memory_of(node_pid(bed));
-  if (late.empty()) return Status(Code::kInternalError, "there was no time to look");
-  std::sort(late.begin(), late.end());
-  char text[1200];
-  const double mib = 1 << 20;
-  std::snprintf(text, sizeof text,
-                "| %llu x 1 KiB, each with a time to live of its own, in one queue | figure |\n"
-                "| --- | --- |\n"
-                "| published | %.0f/s |\n"
-                "| the node's peak resident memory meanwhile | %.0f MiB |\n"
-                "| then kill -9; they expire in any order within | %lld s |\n"
-                "| the last one to go was late by, median of %zu samples | %.2f s |\n"
-                "| the same, worst sample | %.2f s |\n"
-                "| gone after the last one's time | %.2f s |\n"
-                "| went before their time | 0 |\n"
-                "| largest files | %.0f MiB |\n"
-                "| files beyond twice the valid bytes and 4 MiB, at most | %.0f MiB |\n"
-                "| peak resident memory of recovery and expiry | %.0f MiB |\n",
-                static_cast<unsigned long long>(options.count),
-                static_cast<double>(options.count) / publishing,
-                static_cast<double>(filled.peak_kib) / 1024,
-                static_cast<long long>(kSpan.count() / 1000), late.size(), late[late.size() / 2],
-                late.back(), over, most_files / mib, std::max(0.0, beyond) / mib,
-                static_cast<double>(after.peak_kib) / 1024);
-  return std::string(text);
+  if (late.empty()) return Status(Code::kInternalError, "no sample was taken during expiry");
+  results.record("published/s", options.count / publishing);
+  results.record("peak memory while publishing, MiB", filled.peak_kib / 1024.0);
+  results.record("median expiry lateness, s", median(late));
+  results.record("maximum expiry lateness, s", std::ranges::max(late), at_most(1));
+  results.record("peak disk use, MiB", peak_file_bytes / kMib);
+  results.record("peak disk use above the bound, MiB", peak_excess / kMib);
+  results.record("peak memory after recovery, MiB", after.peak_kib / 1024.0);
+  return Status::ok();
 }
 
 }  // namespace segue::bench

@@ -1,7 +1,7 @@
 #include "bench/matrix/latency_rounds.h"
 
-#include <algorithm>
-#include <cstdio>
+#include <fmt/core.h>
+
 #include <iterator>
 
 #include "bench/matrix/bench_client.h"
@@ -20,13 +20,6 @@ std::vector<double> quantiles(const cli::LatencyHistogram& histogram) {
     values.push_back(static_cast<double>(histogram.quantile(quantile)) / 1000);
   }
   return values;
-}
-
-std::string row(const std::string& name, double quiet, double busy, double ratio) {
-  char text[160];
-  std::snprintf(text, sizeof text, "| %s | %.0f | %.0f | %.2f |\n", name.c_str(), quiet, busy,
-                ratio);
-  return text;
 }
 
 }  // namespace
@@ -49,30 +42,17 @@ Result<Latencies> latencies_at(const TestBed& bed, std::uint64_t rate) {
   return Latencies{quantiles(report->confirm_ns), quantiles(report->end_to_end_ns)};
 }
 
-double median(std::vector<double> values) {
-  std::sort(values.begin(), values.end());
-  return values[values.size() / 2];
-}
-
-std::string latency_table(const std::vector<LatencyRound>& rounds, const std::string& quiet,
-                          const std::string& busy) {
-  char rate[96];
-  std::snprintf(rate, sizeof rate, "| 1 KiB at %.0f/s, half of what it can do, us | ",
-                median_of(rounds, [](const LatencyRound& round) { return round.rate; }));
-  std::string text = rate + quiet + " | " + busy + " | ratio |\n| --- | --- | --- | --- |\n";
-  const std::vector<double> Latencies::*const kinds[] = {&Latencies::confirm,
-                                                         &Latencies::end_to_end};
-  for (const auto kind : kinds) {
-    for (std::size_t i = 0; i < std::size(kQuantiles); ++i) {
-      text += row(std::string(kind == kinds[0] ? "confirm " : "publish to delivery ") + kNames[i],
-                  median_of(rounds, [&](const LatencyRound& r) { return (r.quiet.*kind)[i]; }),
-                  median_of(rounds, [&](const LatencyRound& r) { return (r.busy.*kind)[i]; }),
-                  median_of(rounds, [&](const LatencyRound& r) {
-                    return (r.busy.*kind)[i] / (r.quiet.*kind)[i];
-                  }));
+void record_latencies(Results& results, const std::string& activity, const Latencies& quiet,
+                      const Latencies& busy, Target target) {
+  const auto record = [&](const char* kind, const auto& without, const auto& with) {
+    for (std::size_t i = 0; i < std::size(kNames); ++i) {
+      results.record(fmt::format("{} {} without {}, us", kind, kNames[i], activity), without[i]);
+      results.record(fmt::format("{} {} with {}, us", kind, kNames[i], activity), with[i]);
     }
-  }
-  return text;
+    results.record(fmt::format("{} p99.9 ratio", kind), with.back() / without.back(), target);
+  };
+  record("confirm", quiet.confirm, busy.confirm);
+  record("delivery", quiet.end_to_end, busy.end_to_end);
 }
 
 }  // namespace segue::bench

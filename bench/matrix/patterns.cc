@@ -1,11 +1,9 @@
-#include "bench/matrix/patterns.h"
-
+#include <fmt/core.h>
 #include <signal.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <cstdio>
 #include <cstring>
 #include <optional>
 #include <thread>
@@ -13,6 +11,7 @@
 #include <vector>
 
 #include "bench/matrix/bench_client.h"
+#include "bench/matrix/benchmarks.h"
 #include "bench/matrix/test_bed.h"
 #include "segue/client.h"
 
@@ -27,13 +26,13 @@ using std::chrono::seconds;
 constexpr char kQueue[] = "patterns";
 constexpr std::size_t kBodyBytes = 1024;
 constexpr std::uint64_t kSlackBytes = 4ull << 20;
-constexpr milliseconds kBetweenSamples{20};
-constexpr seconds kStill{2};  // without a change: nothing is collected any more
-// Of messages that expire: the first does when all are in files, and the last so much later.
+constexpr milliseconds kSampleInterval{20};
+constexpr seconds kIdleTime{2};  // GC counts as idle after this long without a change
+// Expiry starts after all messages have been flushed to segment files.
 constexpr milliseconds kFirstExpiry{15'000};
 constexpr milliseconds kExpirySpan{10'000};
 
-/// The same for a number each time, and without a pattern.
+/// Hashes `number` to a reproducible pseudo-random value.
 std::uint64_t mixed(std::uint64_t number) {
   return (number * 0x9E37'79B9'7F4A'7C15ull) >> 40;
 }
@@ -44,20 +43,20 @@ bool nine_of_ten(std::uint64_t number) {
 
 struct Pattern {
   const char* name;
-  bool (*goes)(std::uint64_t number);
-  int storms = 0;  // everything is delivered and comes back so many times before
+  bool (*is_removed)(std::uint64_t number);
+  int requeue_rounds = 0;  // how often every message is delivered and requeued first
   int priorities = 1;
-  bool expires = false;  // what goes does so by itself
+  bool expires = false;  // messages are removed by TTL instead of acknowledgement
 };
 
 constexpr Pattern kPatterns[] = {
-    {"all but one in 1,000", [](std::uint64_t number) { return number % 1000 != 0; }},
-    {"every second", [](std::uint64_t number) { return number % 2 != 0; }},
-    {"all but the first", [](std::uint64_t number) { return number != 0; }},
-    {"90 % at random", nine_of_ten},
-    {"the same, after all were requeued three times", nine_of_ten, 3},
-    {"the same, of 10 priorities", nine_of_ten, 0, 10},
-    {"90 % expire, in any order", nine_of_ten, 0, 1, true}};
+    {"keep 1 in 1,000", [](std::uint64_t number) { return number % 1000 != 0; }},
+    {"keep every other", [](std::uint64_t number) { return number % 2 != 0; }},
+    {"keep the first", [](std::uint64_t number) { return number != 0; }},
+    {"keep a random 10 %", nine_of_ten},
+    {"keep 10 % after three requeues", nine_of_ten, 3},
+    {"keep 10 % with 10 priorities", nine_of_ten, 0, 10},
+    {"expire a random 90 %", nine_of_ten, 0, 1, true}};
 
 struct Sample {
   std::uint64_t file_bytes = 0;
@@ -87,7 +86,7 @@ Result<Sample> sample(client::Admin& admin) {
     sample.valid += segment.valid;
   }
   const auto garbage = admin.collect_garbage(client::GarbageAction::kStatus);
-  if (!garbage) return failed("ask", garbage.error());
+  if (!garbage) return failed("get GC status", garbage.error());
   const client::GarbageDescription& node = garbage->at(0);
   sample.copied_bytes = node.copied_bytes;
   sample.reclaimed_bytes = node.reclaimed_bytes;
@@ -96,7 +95,7 @@ Result<Sample> sample(client::Admin& admin) {
   return sample;
 }
 
-/// Of messages that expire: when the last one is due is returned.
+/// Publishes `count` messages. Returns the time by which all messages with a TTL have expired.
 Result<Clock::time_point> publish_all(client::Connection& connection, const Pattern& pattern,
                                       std::uint64_t count) {
   const auto began = Clock::now();
@@ -107,17 +106,18 @@ Result<Clock::time_point> publish_all(client::Connection& connection, const Patt
       message.header.properties.priority =
           static_cast<std::uint32_t>(i % static_cast<std::uint64_t>(pattern.priorities));
     }
-    if (pattern.expires && pattern.goes(i)) {
+    if (pattern.expires && pattern.is_removed(i)) {
       const auto span = static_cast<std::uint64_t>(kExpirySpan.count());
       message.header.properties.expiration = kFirstExpiry + milliseconds(mixed(i + count) % span);
     }
     const auto taken = connection.publisher().publish(std::move(message));
     if (!taken) return failed("publish", taken.error());
   }
-  const auto confirmed = connection.publisher().wait_for_confirms(kPatience);
+  const auto confirmed = connection.publisher().wait_for_confirms(kStepTimeout);
   if (!confirmed) return failed("publish", confirmed.error());
   if (pattern.expires && Clock::now() > began + kFirstExpiry / 2) {
-    return Status(Code::kTimeout, "publishing takes too long: messages expire meanwhile");
+    return Status(Code::kTimeout,
+                  "publishing was too slow: messages would expire before the measurement");
   }
   return Clock::now() + kFirstExpiry + kExpirySpan;
 }
@@ -134,7 +134,7 @@ Result<client::Consumer> subscribe(client::Connection& connection) {
 template <typename Take>
 Status take_all(client::Consumer& consumer, std::uint64_t count, Take take) {
   for (std::uint64_t taken = 0; taken < count;) {
-    auto batch = consumer.next_batch(1000, kPatience);
+    auto batch = consumer.next_batch(1000, kStepTimeout);
     if (!batch) return failed("consume after " + std::to_string(taken), batch.error());
     for (client::Delivery delivery : *batch) {
       take(std::move(delivery));
@@ -144,8 +144,8 @@ Status take_all(client::Consumer& consumer, std::uint64_t count, Take take) {
   return Status::ok();
 }
 
-/// Everything is delivered and given back, the last one first.
-Status storm(const TestBed& bed, std::uint64_t count) {
+/// Receives every message and requeues them in reverse order.
+Status requeue_all(const TestBed& bed, std::uint64_t count) {
   auto connection = connect(bed);
   if (!connection) return connection.status();
   auto consumer = subscribe(*connection);
@@ -155,41 +155,41 @@ Status storm(const TestBed& bed, std::uint64_t count) {
   SEGUE_RETURN_IF_ERROR(take_all(
       *consumer, count, [&](client::Delivery delivery) { held.push_back(std::move(delivery)); }));
   for (auto at = held.rbegin(); at != held.rend(); ++at) at->requeue();
-  // It comes again, and goes back by itself with the connection.
+  // Closing the connection requeues the redelivered messages.
   return take_all(*consumer, count, [](const client::Delivery&) {});
 }
 
-/// Acknowledges what the pattern says; the consumer keeps the rest.
+/// Acknowledges the messages that the pattern selects. The others stay unacknowledged.
 Status acknowledge(client::Consumer& consumer, const Pattern& pattern, std::uint64_t count) {
   std::optional<client::Delivery> last;
   SEGUE_RETURN_IF_ERROR(take_all(consumer, count, [&](client::Delivery delivery) {
     std::uint64_t number = 0;
     std::memcpy(&number, delivery.body().data(), sizeof number);
-    if (!pattern.goes(number)) return;
+    if (!pattern.is_removed(number)) return;
     if (last) last->ack();
     last = std::move(delivery);
   }));
   if (!last) return Status(Code::kInternalError, "there are too few messages for the pattern");
-  const client::Status settled = last->ack_confirmed().get();  // so are all before it
+  const client::Status settled = last->ack_confirmed().get();  // also covers the earlier acks
   return settled ? Status::ok() : failed("settle", settled.error());
 }
 
-/// Until nothing changes any more.
+/// Waits until GC is idle and the queue's files have stopped changing.
 Status wait_idle(client::Admin& admin, Clock::time_point began, Outcome& outcome) {
   auto changed = began;
-  while (Clock::now() < changed + kStill) {
-    std::this_thread::sleep_for(kBetweenSamples);
+  while (Clock::now() < changed + kIdleTime) {
+    std::this_thread::sleep_for(kSampleInterval);
     const auto now = sample(admin);
     if (!now) return now.status();
     if (now->collecting || !(*now == outcome.after)) changed = Clock::now();
     outcome.after = *now;
-    if (changed > began + kPatience) return Status(Code::kTimeout, "collecting does not end");
+    if (changed > began + kStepTimeout) return Status(Code::kTimeout, "GC did not finish");
   }
   outcome.idle_seconds = std::chrono::duration<double>(changed - began).count();
   return Status::ok();
 }
 
-Result<Outcome> run(const Pattern& pattern, const BudgetOptions& options) {
+Result<Outcome> run(const Pattern& pattern, const BenchmarkOptions& options) {
   auto started = TestBed::start(options.directory + "/patterns", options.binaries);
   if (!started) return started.status();
   TestBed& bed = **started;
@@ -202,7 +202,8 @@ Result<Outcome> run(const Pattern& pattern, const BudgetOptions& options) {
   if (!declared) return failed("declare", declared.error());
   const auto last_expiry = publish_all(connection, pattern, options.count);
   if (!last_expiry) return last_expiry.status();
-  // What is acknowledged in memory makes no garbage: a node that stops puts all of it into files.
+  // A clean restart flushes all messages to segments. Acknowledging them in memory would create no
+  // garbage.
   SEGUE_RETURN_IF_ERROR(bed.cluster().end("n1", SIGTERM, seconds(60)));
   SEGUE_RETURN_IF_ERROR(bed.cluster().start_again("n1"));
   const auto back = wait_available(connection, kQueue);
@@ -213,11 +214,11 @@ Result<Outcome> run(const Pattern& pattern, const BudgetOptions& options) {
   if (!filled) return filled.status();
   outcome.filled = *filled;
   if (outcome.filled.valid != options.count) {
-    return Status(Code::kInternalError,
-                  std::to_string(outcome.filled.valid) + " messages are in files, not all");
+    return Status(Code::kInternalError, fmt::format("only {} of {} messages are in segment files",
+                                                    outcome.filled.valid, options.count));
   }
-  for (int i = 0; i < pattern.storms; ++i) {
-    SEGUE_RETURN_IF_ERROR(storm(bed, options.count));
+  for (int i = 0; i < pattern.requeue_rounds; ++i) {
+    SEGUE_RETURN_IF_ERROR(requeue_all(bed, options.count));
   }
   std::optional<client::Consumer> consumer;
   if (pattern.expires) {
@@ -230,53 +231,35 @@ Result<Outcome> run(const Pattern& pattern, const BudgetOptions& options) {
   }
   SEGUE_RETURN_IF_ERROR(wait_idle(connection.admin(), Clock::now(), outcome));
   std::uint64_t left = 0;
-  for (std::uint64_t i = 0; i < options.count; ++i) left += pattern.goes(i) ? 0 : 1;
+  for (std::uint64_t i = 0; i < options.count; ++i) left += pattern.is_removed(i) ? 0 : 1;
   if (outcome.after.valid == left) return outcome;
-  return Status(Code::kInternalError, std::string(pattern.name) + ": " +
-                                          std::to_string(outcome.after.valid) +
-                                          " messages are left, and not " + std::to_string(left));
+  return Status(Code::kInternalError, fmt::format("{}: expected {} remaining messages, found {}",
+                                                  pattern.name, left, outcome.after.valid));
 }
 
-std::string row(const Pattern& pattern, const Outcome& outcome) {
-  const auto mib = [](std::uint64_t bytes) { return static_cast<double>(bytes) / (1 << 20); };
+void record(Results& results, const Pattern& pattern, const Outcome& outcome) {
   const Sample& after = outcome.after;
   const std::uint64_t copied = after.copied_bytes - outcome.filled.copied_bytes;
   const std::uint64_t reclaimed = after.reclaimed_bytes - outcome.filled.reclaimed_bytes;
-  char ratio[32] = "-";  // nothing had to be copied
-  if (copied > 0) {
-    std::snprintf(ratio, sizeof ratio, "%.2f",
-                  static_cast<double>(copied) / static_cast<double>(std::max(reclaimed, 1ul)));
-  }
-  char text[400];
-  std::snprintf(
-      text, sizeof text, "| %s | %llu | %.1f | %.1f | %s | %.1f | %.1f | %s | %.1f | %.1f s |\n",
-      pattern.name, static_cast<unsigned long long>(after.valid), mib(after.valid_bytes),
-      mib(after.file_bytes), after.file_bytes <= 2 * after.valid_bytes + kSlackBytes ? "yes" : "NO",
-      mib(copied), mib(reclaimed), ratio, mib(after.dropped_bytes - outcome.filled.dropped_bytes),
-      outcome.idle_seconds);
-  return text;
+  const std::string name = pattern.name;
+  results.record(name + ": disk use, MiB", after.file_bytes / kMib);
+  results.record(name + ": ratio of disk use to the bound",
+                 after.file_bytes / (2.0 * after.valid_bytes + kSlackBytes), at_most(1));
+  results.record(name + ": bytes copied per byte reclaimed",
+                 copied / std::max<double>(reclaimed, 1), at_most(2));
+  results.record(name + ": time until GC is idle, s", outcome.idle_seconds);
 }
 
 }  // namespace
 
-Result<std::string> measure_patterns(const BudgetOptions& options) {
-  std::string text =
-      "| of " + std::to_string(options.count) +
-      " x 1 KiB go | left | valid, MiB | files, MiB | at most twice that and 4 MiB | copied, MiB | "
-      "given back by that, MiB | ratio | given back as whole files, MiB | idle after |\n"
-      "| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n";
+Status measure_patterns(const BenchmarkOptions& options, Results& results) {
   for (const Pattern& pattern : kPatterns) {
     options.progress(pattern.name);
     const auto outcome = run(pattern, options);
     if (!outcome) return outcome.status();
-    text += row(pattern, *outcome);
+    record(results, pattern, *outcome);
   }
-  return text +
-         "\nThe aim for copied bytes is twice those given back. For scale: with all but one in "
-         "1,000 "
-         "of 200,000 such messages acknowledged, RabbitMQ 3.10 keeps 234 MiB (classic queue) or "
-         "270 "
-         "MiB (quorum queue).\n";
+  return Status::ok();
 }
 
 }  // namespace segue::bench

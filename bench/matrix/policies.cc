@@ -1,9 +1,6 @@
-#include "bench/matrix/policies.h"
-
 #include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <cstdio>
 #include <deque>
 #include <future>
 #include <optional>
@@ -11,6 +8,7 @@
 #include <vector>
 
 #include "bench/matrix/bench_client.h"
+#include "bench/matrix/benchmarks.h"
 #include "bench/matrix/latency_rounds.h"
 #include "bench/matrix/test_bed.h"
 #include "segue/client.h"
@@ -22,10 +20,9 @@ namespace {
 using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 
-constexpr int kRounds = 3;
-constexpr std::uint64_t kRate = 2'000;  // messages in a second
-constexpr milliseconds kBetweenChanges{500};
-constexpr std::size_t kWindow = 500;  // declares on their way
+constexpr std::uint64_t kRate = 2'000;  // messages per second
+constexpr milliseconds kChangeInterval{500};
+constexpr std::size_t kWindow = 500;  // declares in flight
 
 Status declare_queues(client::Connection& connection, std::uint64_t count) {
   std::deque<std::future<client::Result<client::DeclaredQueue>>> open;
@@ -41,7 +38,7 @@ Status declare_queues(client::Connection& connection, std::uint64_t count) {
   return Status::ok();
 }
 
-/// Sets, replaces and deletes a policy of all queues until it is told to stop.
+/// Repeatedly sets, replaces and deletes a policy that matches all queues, until stopped.
 class Changes {
  public:
   explicit Changes(client::Connection& connection)
@@ -51,7 +48,7 @@ class Changes {
     stopping_ = true;
     if (thread_.joinable()) thread_.join();
   }
-  /// After stop().
+  /// Read these results only after stop().
   std::vector<double> milliseconds_each;
   std::optional<client::Error> error;
 
@@ -66,30 +63,18 @@ class Changes {
       if (!done) error = done.error();
       milliseconds_each.push_back(
           std::chrono::duration<double, std::milli>(Clock::now() - begin).count());
-      std::this_thread::sleep_for(kBetweenChanges);
+      std::this_thread::sleep_for(kChangeInterval);
     }
   }
 
   client::Connection& connection_;
   std::atomic<bool> stopping_ = false;
-  std::thread thread_;  // the last: it uses the others
+  std::thread thread_;  // declared last because it uses the other members
 };
-
-void add_rows(std::string& text, const std::vector<LatencyRound>& rounds,
-              std::vector<double> Latencies::*kind, const char* what) {
-  constexpr const char* kNames[] = {"p50", "p99", "p99.9"};
-  for (std::size_t i = 0; i < std::size(kNames); ++i) {
-    char row[160];
-    std::snprintf(row, sizeof row, "| %s %s, us | %.0f | %.0f |\n", what, kNames[i],
-                  median_of(rounds, [&](const LatencyRound& r) { return (r.quiet.*kind)[i]; }),
-                  median_of(rounds, [&](const LatencyRound& r) { return (r.busy.*kind)[i]; }));
-    text += row;
-  }
-}
 
 }  // namespace
 
-Result<std::string> measure_policies(const BudgetOptions& options) {
+Status measure_policies(const BenchmarkOptions& options, Results& results) {
   auto started = TestBed::start(options.directory + "/policies", options.binaries);
   if (!started) return started.status();
   TestBed& bed = **started;
@@ -97,34 +82,17 @@ Result<std::string> measure_policies(const BudgetOptions& options) {
   if (!connected) return connected.status();
   options.progress("declaring " + std::to_string(options.count) + " queues");
   SEGUE_RETURN_IF_ERROR(declare_queues(*connected, options.count));
-  std::vector<LatencyRound> rounds;
-  std::vector<double> changes;
-  for (int i = 0; i < kRounds; ++i) {
-    options.progress("round " + std::to_string(i + 1) + ": alone");
-    auto quiet = latencies_at(bed, kRate);
-    if (!quiet) return quiet.status();
-    options.progress("round " + std::to_string(i + 1) + ": while policies change");
-    Changes changing(*connected);
-    auto busy = latencies_at(bed, kRate);
-    changing.stop();
-    if (!busy) return busy.status();
-    if (changing.error) return failed("change the policy", *changing.error);
-    changes.insert(changes.end(), changing.milliseconds_each.begin(),
-                   changing.milliseconds_each.end());
-    rounds.push_back({static_cast<double>(kRate), std::move(*quiet), std::move(*busy)});
-  }
-  std::sort(changes.begin(), changes.end());
-  std::string text = "| 1 KiB at 2,000/s through one queue beside " +
-                     std::to_string(options.count) +
-                     " others | alone | while a policy of those changes twice a second |\n"
-                     "| --- | --- | --- |\n";
-  add_rows(text, rounds, &Latencies::confirm, "confirm");
-  add_rows(text, rounds, &Latencies::end_to_end, "publish to delivery");
-  char row[160];
-  std::snprintf(row, sizeof row,
-                "| a change is answered, median and slowest of %zu | | %.1f ms, %.1f ms |\n",
-                changes.size(), changes[changes.size() / 2], changes.back());
-  return text + row;
+  const auto quiet = latencies_at(bed, kRate);
+  if (!quiet) return quiet.status();
+  Changes changing(*connected);
+  const auto busy = latencies_at(bed, kRate);
+  changing.stop();
+  if (!busy) return busy.status();
+  if (changing.error) return failed("change the policy", *changing.error);
+  record_latencies(results, "policy changes", *quiet, *busy);
+  results.record("median policy change, ms", median(changing.milliseconds_each));
+  results.record("slowest policy change, ms", std::ranges::max(changing.milliseconds_each));
+  return Status::ok();
 }
 
 }  // namespace segue::bench

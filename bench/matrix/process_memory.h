@@ -6,10 +6,10 @@
 
 namespace segue::bench {
 
-/// What the system says of a running process; zeros when there is none.
+/// Memory and descriptor use from /proc. All fields are zero if the process does not exist.
 struct ProcessMemory {
   std::uint64_t resident_kib = 0;
-  std::uint64_t peak_kib = 0;  // the most that was ever resident
+  std::uint64_t peak_kib = 0;  // peak resident memory
   std::uint64_t anonymous_kib = 0;
   std::uint64_t descriptors = 0;
 };

@@ -8,7 +8,7 @@
 
 namespace segue::bench {
 
-/// A directory that is gone with all in it when this object goes.
+/// Creates a directory, and deletes it recursively on destruction.
 class ScratchDirectory {
  public:
   explicit ScratchDirectory(std::string path);
@@ -21,13 +21,12 @@ class ScratchDirectory {
   std::string path_;
 };
 
-/// A router r1 and a node n1 of their own, with durability sync and an empty data directory, which
-/// goes with them. One thread.
+/// A cluster of one router (r1) and one node (n1) with durability sync and a temporary data
+/// directory. Not thread-safe.
 class TestBed {
  public:
-  /// `binaries`: where segue-router and segue-node are; `storage`: more of that key, in lines
-  /// indented by two. Returns
-  /// once both run, not once they are ready.
+  /// Starts the programs found in the directory `binaries`, without waiting until they are ready.
+  /// `storage` is YAML that is appended to the configuration's `storage` section.
   static Result<std::unique_ptr<TestBed>> start(const std::string& directory,
                                                 const std::string& binaries,
                                                 const std::string& storage = "");

@@ -1,8 +1,7 @@
-#include "bench/matrix/budgets.h"
+#include <fmt/core.h>
 
 #include <algorithm>
 #include <chrono>
-#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <deque>
@@ -10,6 +9,7 @@
 #include <thread>
 
 #include "bench/matrix/bench_client.h"
+#include "bench/matrix/benchmarks.h"
 #include "bench/matrix/process_memory.h"
 #include "bench/matrix/test_bed.h"
 #include "segue/client.h"
@@ -21,8 +21,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr std::size_t kRequestsOnTheWay = 1000;  // limits.max_requests_in_flight is 1024
-constexpr milliseconds kPause{5};
+constexpr std::size_t kMaxRequestsInFlight = 1000;  // limits.max_requests_in_flight is 1024
 
 class Stopwatch {
  public:
@@ -34,15 +33,8 @@ class Stopwatch {
   std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
 };
 
-template <typename... Values>
-std::string line(const char* format, Values... values) {
-  char text[256];
-  std::snprintf(text, sizeof text, format, values...);
-  return std::string("| ") + text + " |\n";
-}
-
-// Memory that was only of use to what was just done goes back within a moment.
-ProcessMemory settled_memory(TestBed& bed) {
+// Waits until the node has returned its temporary memory to the system, then measures it.
+ProcessMemory stable_memory(TestBed& bed) {
   ProcessMemory last = memory_of(node_pid(bed));
   for (int i = 0; i < 50; ++i) {
     std::this_thread::sleep_for(milliseconds(100));
@@ -55,9 +47,7 @@ ProcessMemory settled_memory(TestBed& bed) {
 }
 
 std::string queue_name(std::uint64_t number) {
-  char name[32];
-  std::snprintf(name, sizeof name, "queue-%08llu", static_cast<unsigned long long>(number));
-  return name;
+  return fmt::format("queue-{:08}", number);
 }
 
 Status declare_all(client::Connection& connection, std::uint64_t count) {
@@ -68,23 +58,23 @@ Status declare_all(client::Connection& connection, std::uint64_t count) {
     return declared ? Status::ok() : failed("declare", declared.error());
   };
   for (std::uint64_t i = 0; i < count; ++i) {
-    if (open.size() >= kRequestsOnTheWay) SEGUE_RETURN_IF_ERROR(take());
+    if (open.size() >= kMaxRequestsInFlight) SEGUE_RETURN_IF_ERROR(take());
     open.push_back(connection.admin().declare_queue_async(queue_name(i)));
   }
   while (!open.empty()) SEGUE_RETURN_IF_ERROR(take());
   return Status::ok();
 }
 
-// Every queue is listed and its node answers for it.
+// Checks that all `count` queues are listed and available.
 Status list_all(client::Connection& connection, std::uint64_t count) {
   const auto queues = connection.admin().list_all_queues();
   if (!queues) return failed("list", queues.error());
   std::uint64_t available = 0;
   for (const auto& queue : queues.value()) available += queue.available ? 1 : 0;
   if (queues.value().size() == count && available == count) return Status::ok();
-  return Status(Code::kCorruption, std::to_string(queues.value().size()) + " of " +
-                                       std::to_string(count) + " queues are listed, " +
-                                       std::to_string(available) + " of them available");
+  return Status(Code::kCorruption,
+                fmt::format("expected {} queues, but {} are listed and {} are available", count,
+                            queues.value().size(), available));
 }
 
 double per_queue(const ProcessMemory& after, const ProcessMemory& before, std::uint64_t count) {
@@ -92,9 +82,9 @@ double per_queue(const ProcessMemory& after, const ProcessMemory& before, std::u
          static_cast<double>(count);
 }
 
-// Publishes bodies that begin with their number.
+// Publishes messages whose bodies start with their sequence number.
 Status publish_all(client::Connection& connection, const std::string& queue,
-                   const BudgetOptions& options) {
+                   const BenchmarkOptions& options) {
   const auto header = client::PreparedHeader::to_queue(queue);
   std::string body(options.bytes, 'x');
   for (std::uint64_t i = 0; i < options.count; ++i) {
@@ -103,25 +93,26 @@ Status publish_all(client::Connection& connection, const std::string& queue,
     if (!published) return failed("publish", published.error());
     if (i % 1'000'000 == 0) options.progress(std::to_string(i) + " published");
   }
-  const auto confirmed = connection.publisher().wait_for_confirms(kPatience);
+  const auto confirmed = connection.publisher().wait_for_confirms(kStepTimeout);
   return confirmed ? Status::ok() : failed("publish", confirmed.error());
 }
 
-Status drain_all(client::Consumer& consumer, const BudgetOptions& options, double& first_seconds) {
+Status drain_all(client::Consumer& consumer, const BenchmarkOptions& options,
+                 double& first_seconds) {
   const Stopwatch watch;
   std::uint64_t next = 0;
   while (next < options.count) {
-    const auto batch = consumer.next_batch(1000, kPatience);
+    const auto batch = consumer.next_batch(1000, kStepTimeout);
     if (next == 0) first_seconds = watch.seconds();
     if (!batch) return failed("consume after " + std::to_string(next), batch.error());
     for (std::size_t i = 0; i < batch.value().size(); ++i, ++next) {
       std::uint64_t number = 0;
       const std::string_view body = batch.value().body(i);
-      if (body.size() != options.bytes) return Status(Code::kCorruption, "a body of another size");
+      if (body.size() != options.bytes) return Status(Code::kCorruption, "wrong body size");
       std::memcpy(&number, body.data(), sizeof number);
       if (number != next) {
-        return Status(Code::kCorruption, "message " + std::to_string(number) + " came instead of " +
-                                             std::to_string(next));
+        return Status(Code::kCorruption,
+                      fmt::format("expected message {}, received {}", next, number));
       }
       if (next % 1'000'000 == 0) options.progress(std::to_string(next) + " consumed");
     }
@@ -130,8 +121,8 @@ Status drain_all(client::Consumer& consumer, const BudgetOptions& options, doubl
   return Status::ok();
 }
 
-/// A number that the node gave with `log_replayed` when it started last; 0 if it did not.
-double said_of_log(TestBed& bed, const std::string& field) {
+/// Returns a numeric field of the node's latest `log_replayed` event, or 0 if it is missing.
+double replay_statistic(TestBed& bed, const std::string& field) {
   const std::string log = bed.cluster().log_tail("n1", 100);
   const std::size_t at = log.find(" " + field + "=", log.rfind("log_replayed"));
   return at == std::string::npos ? 0 : std::atof(log.c_str() + at + field.size() + 2);
@@ -139,24 +130,24 @@ double said_of_log(TestBed& bed, const std::string& field) {
 
 }  // namespace
 
-Result<std::string> measure_queues(const BudgetOptions& options) {
+Status measure_queues(const BenchmarkOptions& options, Results& results) {
   auto started = TestBed::start(options.directory + "/queues", options.binaries);
   if (!started) return started.status();
   TestBed& bed = **started;
   auto connected = connect(bed);
   if (!connected) return connected.status();
   client::Connection& connection = *connected;
-  // What the first queue costs is not the queue's.
+  // Exclude one-time allocations from the cost per queue.
   SEGUE_RETURN_IF_ERROR(declare_all(connection, 1));
   auto first = wait_available(connection, queue_name(0));
   if (!first) return first.status();
-  const ProcessMemory before = settled_memory(bed);
+  const ProcessMemory before = stable_memory(bed);
 
   options.progress("declaring " + std::to_string(options.count) + " queues");
   const Stopwatch declaring;
   SEGUE_RETURN_IF_ERROR(declare_all(connection, options.count));
   const double declare_seconds = declaring.seconds();
-  const ProcessMemory after = settled_memory(bed);
+  const ProcessMemory after = stable_memory(bed);
   options.progress("listing");
   const Stopwatch listing;
   SEGUE_RETURN_IF_ERROR(list_all(connection, options.count));
@@ -169,23 +160,21 @@ Result<std::string> measure_queues(const BudgetOptions& options) {
   if (!last) return last.status();
   const double recover_seconds = recovering.seconds();
   SEGUE_RETURN_IF_ERROR(list_all(connection, options.count));
-  const ProcessMemory recovered = settled_memory(bed);
+  const ProcessMemory recovered = stable_memory(bed);
 
   const auto count = static_cast<double>(options.count);
-  return "| " + std::to_string(options.count) + " queues on one node | figure |\n| --- | --- |\n" +
-         line("declared, pipelined | %.0f/s", count / declare_seconds) +
-         line("listed, with counts | %.2f s", list_seconds) +
-         line("back after kill -9 | %.2f s", recover_seconds) +
-         line("resident memory for each | %.2f KiB", per_queue(after, before, options.count)) +
-         line("the same after the restart | %.2f KiB",
-              per_queue(recovered, before, options.count)) +
-         line("descriptors of the node before, after, restarted | %llu, %llu, %llu",
-              static_cast<unsigned long long>(before.descriptors),
-              static_cast<unsigned long long>(after.descriptors),
-              static_cast<unsigned long long>(recovered.descriptors));
+  results.record("declares/s", count / declare_seconds, at_least(5000));
+  results.record("time to list all queues, s", list_seconds);
+  results.record("recovery after kill -9, s", recover_seconds);
+  results.record("memory per queue, KiB", per_queue(after, before, options.count), at_most(4));
+  results.record("memory per queue after recovery, KiB",
+                 per_queue(recovered, before, options.count), at_most(4));
+  results.record("open descriptors with one queue", before.descriptors);
+  results.record("open descriptors with all queues", after.descriptors);
+  return Status::ok();
 }
 
-Result<std::string> measure_backlog(const BudgetOptions& options) {
+Status measure_backlog(const BenchmarkOptions& options, Results& results) {
   auto started = TestBed::start(options.directory + "/backlog", options.binaries);
   if (!started) return started.status();
   TestBed& bed = **started;
@@ -208,13 +197,13 @@ Result<std::string> measure_backlog(const BudgetOptions& options) {
   if (!status) return status.status();
   const double recover_seconds = recovering.seconds();
   if (status->ready != options.count) {
-    return Status(Code::kCorruption, "after the restart " + std::to_string(status->ready) + " of " +
-                                         std::to_string(options.count) + " messages are ready");
+    return Status(Code::kCorruption,
+                  fmt::format("only {} of {} messages are ready after the restart", status->ready,
+                              options.count));
   }
   const ProcessMemory recovered = memory_of(node_pid(bed));
-  const double log_mb = said_of_log(bed, "log_bytes") / 1e6;
-  const double verify_seconds = said_of_log(bed, "verify_milliseconds") / 1000;
-  const double log_seconds = std::max(said_of_log(bed, "log_milliseconds"), 1.0) / 1000;
+  const double log_mb = replay_statistic(bed, "log_bytes") / 1e6;
+  const double log_seconds = std::max(replay_statistic(bed, "log_milliseconds"), 1.0) / 1000;
 
   client::ConsumerOptions wanted;
   wanted.prefetch = 10'000;
@@ -227,18 +216,15 @@ Result<std::string> measure_backlog(const BudgetOptions& options) {
   const ProcessMemory drained = memory_of(node_pid(bed));
 
   const auto count = static_cast<double>(options.count);
-  const auto mib = [](std::uint64_t kib) { return static_cast<double>(kib) / 1024; };
-  return "| " + std::to_string(options.count) + " x " + std::to_string(options.bytes) +
-         " B in one queue | figure |\n| --- | --- |\n" +
-         line("published | %.0f/s", count / publish_seconds) +
-         line("the node's peak resident memory meanwhile | %.0f MiB", mib(filled.peak_kib)) +
-         line("back after kill -9 | %.2f s", recover_seconds) +
-         line("of it the log, verified and replayed | %.0f MB in %.2f + %.2f s: %.0f MB/s", log_mb,
-              verify_seconds, log_seconds - verify_seconds, log_mb / log_seconds) +
-         line("first delivery then | %.3f s later", first_seconds) +
-         line("peak resident memory of recovery | %.0f MiB", mib(recovered.peak_kib)) +
-         line("drained, in order | %.0f/s", count / drain_seconds) +
-         line("peak resident memory of recovery and draining | %.0f MiB", mib(drained.peak_kib));
+  results.record("published/s", count / publish_seconds);
+  results.record("peak memory while publishing, MiB", filled.peak_kib / 1024.0, at_most(512));
+  results.record("recovery after kill -9, s", recover_seconds);
+  results.record("WAL verification and replay, MB/s", log_mb / log_seconds, at_least(500));
+  results.record("peak memory during recovery, MiB", recovered.peak_kib / 1024.0, at_most(512));
+  results.record("time to first delivery, s", first_seconds);
+  results.record("consumed/s", count / drain_seconds);
+  results.record("peak memory while consuming, MiB", drained.peak_kib / 1024.0, at_most(512));
+  return Status::ok();
 }
 
 }  // namespace segue::bench
