@@ -10,6 +10,10 @@
 namespace segue::bench {
 
 inline constexpr double kMib = 1 << 20;
+inline constexpr char kQueue[] = "bench";
+inline constexpr std::size_t kBodyBytes = 1024;
+/// GC bounds the disk use of a queue to twice its live bytes plus this slack.
+inline constexpr std::uint64_t kSlackBytes = 4ull << 20;
 
 struct BenchmarkOptions {
   std::string binaries;        // directory of the programs under test

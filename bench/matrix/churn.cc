@@ -22,9 +22,6 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr seconds kRun{60};
-constexpr std::size_t kBodyBytes = 1024;
-constexpr std::uint64_t kSlackBytes = 4ull << 20;
-constexpr char kQueue[] = "churn";
 
 /// The size of a queue's segment files at one moment.
 struct Sample {

@@ -23,8 +23,7 @@ using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr char kQueue[] = "delayed";
-constexpr std::size_t kBodyBytes = 100;
+constexpr std::size_t kDelayedBodyBytes = 100;
 constexpr std::int64_t kSpanMs = 3'600'000;  // due times are spread randomly over this interval
 constexpr seconds kSampled{60};
 
@@ -44,7 +43,8 @@ Status publish_all(client::Connection& connection, std::uint64_t count, std::int
   std::mt19937_64 random(1);
   for (std::uint64_t i = 0; i < count; ++i) {
     const Body body{i, first_ms + static_cast<std::int64_t>(random() % kSpanMs)};
-    client::Message message = client::Message::to_queue(kQueue, std::string(kBodyBytes, 'x'));
+    client::Message message =
+        client::Message::to_queue(kQueue, std::string(kDelayedBodyBytes, 'x'));
     std::memcpy(message.body.data(), &body, sizeof body);
     message.header.properties.deliver_at = client::Timestamp(milliseconds(body.due_ms));
     const auto taken = connection.publisher().publish(std::move(message));

@@ -21,14 +21,11 @@ using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr char kQueue[] = "expiry";
-constexpr std::size_t kBodyBytes = 1024;
 constexpr milliseconds kSpan{60'000};  // expiry times are spread randomly over this interval
 constexpr milliseconds kLead{45'000};  // from the first publish to the first expiry
 constexpr milliseconds kSampleInterval{250};
-constexpr std::uint64_t kSlackBytes = 4ull << 20;
 
-struct Sample {
+struct ExpirySample {
   Clock::time_point requested;
   Clock::time_point replied;
   std::uint64_t ready = 0;
@@ -60,8 +57,8 @@ Status publish_all(client::Connection& connection, std::uint64_t count,
   return Status::ok();
 }
 
-Result<Sample> sample(client::Admin& admin) {
-  Sample now;
+Result<ExpirySample> expiry_sample(client::Admin& admin) {
+  ExpirySample now;
   now.requested = Clock::now();
   const auto status = admin.queue_status(kQueue);
   now.replied = Clock::now();
@@ -77,10 +74,10 @@ Result<Sample> sample(client::Admin& admin) {
 }
 
 /// Returns how long the oldest expired message still in the queue is overdue, in seconds.
-double lateness(const Sample& sample, const std::vector<Clock::time_point>& due) {
-  const std::uint64_t gone = due.size() - std::min<std::uint64_t>(sample.ready, due.size());
+double lateness(const ExpirySample& expiry_sample, const std::vector<Clock::time_point>& due) {
+  const std::uint64_t gone = due.size() - std::min<std::uint64_t>(expiry_sample.ready, due.size());
   if (gone == due.size()) return 0;
-  return std::max(0.0, std::chrono::duration<double>(sample.requested - due[gone]).count());
+  return std::max(0.0, std::chrono::duration<double>(expiry_sample.requested - due[gone]).count());
 }
 
 }  // namespace
@@ -111,7 +108,7 @@ Status measure_expiry(const BenchmarkOptions& options, Results& results) {
   double peak_excess = 0;
   double peak_file_bytes = 0;
   for (std::uint64_t left = 1; left > 0;) {
-    auto now = sample(connection.admin());
+    auto now = expiry_sample(connection.admin());
     if (!now) return now.status();
     left = now->ready;
     const auto not_due = static_cast<std::uint64_t>(

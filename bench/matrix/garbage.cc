@@ -13,8 +13,6 @@ namespace segue::bench {
 
 namespace {
 
-constexpr std::size_t kBodyBytes = 1024;
-
 // Pauses GC, fills the queue and acknowledges two out of every three messages.
 Status make_garbage(client::Connection& connection, const std::string& queue, std::uint64_t count) {
   const auto paused = connection.admin().collect_garbage(client::GarbageAction::kPause);

@@ -23,10 +23,7 @@ using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr char kQueue[] = "patterns";
-constexpr std::size_t kBodyBytes = 1024;
-constexpr std::uint64_t kSlackBytes = 4ull << 20;
-constexpr milliseconds kSampleInterval{20};
+constexpr milliseconds kGcPollInterval{20};
 constexpr seconds kIdleTime{2};  // GC counts as idle after this long without a change
 // Expiry starts after all messages have been flushed to segment files.
 constexpr milliseconds kFirstExpiry{15'000};
@@ -58,7 +55,7 @@ constexpr Pattern kPatterns[] = {
     {"keep 10 % with 10 priorities", nine_of_ten, 0, 10},
     {"expire a random 90 %", nine_of_ten, 0, 1, true}};
 
-struct Sample {
+struct GcSample {
   std::uint64_t file_bytes = 0;
   std::uint64_t valid_bytes = 0;
   std::uint64_t valid = 0;
@@ -67,32 +64,32 @@ struct Sample {
   std::uint64_t dropped_bytes = 0;
   bool collecting = false;
 
-  bool operator==(const Sample&) const = default;
+  bool operator==(const GcSample&) const = default;
 };
 
 struct Outcome {
-  Sample filled;
-  Sample after;
+  GcSample filled;
+  GcSample after;
   double idle_seconds = 0;  // from the last acknowledgement or expiry
 };
 
-Result<Sample> sample(client::Admin& admin) {
+Result<GcSample> gc_sample(client::Admin& admin) {
   const auto listed = admin.list_all_segments(kQueue);
   if (!listed) return failed("list segments", listed.error());
-  Sample sample;
+  GcSample gc_sample;
   for (const auto& segment : listed->segments) {
-    sample.file_bytes += segment.bytes;
-    sample.valid_bytes += segment.valid_bytes;
-    sample.valid += segment.valid;
+    gc_sample.file_bytes += segment.bytes;
+    gc_sample.valid_bytes += segment.valid_bytes;
+    gc_sample.valid += segment.valid;
   }
   const auto garbage = admin.collect_garbage(client::GarbageAction::kStatus);
   if (!garbage) return failed("get GC status", garbage.error());
   const client::GarbageDescription& node = garbage->at(0);
-  sample.copied_bytes = node.copied_bytes;
-  sample.reclaimed_bytes = node.reclaimed_bytes;
-  sample.dropped_bytes = node.dropped_bytes;
-  sample.collecting = node.waiting_queues > 0 || node.running;
-  return sample;
+  gc_sample.copied_bytes = node.copied_bytes;
+  gc_sample.reclaimed_bytes = node.reclaimed_bytes;
+  gc_sample.dropped_bytes = node.dropped_bytes;
+  gc_sample.collecting = node.waiting_queues > 0 || node.running;
+  return gc_sample;
 }
 
 /// Publishes `count` messages. Returns the time by which all messages with a TTL have expired.
@@ -178,8 +175,8 @@ Status acknowledge(client::Consumer& consumer, const Pattern& pattern, std::uint
 Status wait_idle(client::Admin& admin, Clock::time_point began, Outcome& outcome) {
   auto changed = began;
   while (Clock::now() < changed + kIdleTime) {
-    std::this_thread::sleep_for(kSampleInterval);
-    const auto now = sample(admin);
+    std::this_thread::sleep_for(kGcPollInterval);
+    const auto now = gc_sample(admin);
     if (!now) return now.status();
     if (now->collecting || !(*now == outcome.after)) changed = Clock::now();
     outcome.after = *now;
@@ -210,7 +207,7 @@ Result<Outcome> run(const Pattern& pattern, const BenchmarkOptions& options) {
   if (!back) return back.status();
 
   Outcome outcome;
-  const auto filled = sample(connection.admin());
+  const auto filled = gc_sample(connection.admin());
   if (!filled) return filled.status();
   outcome.filled = *filled;
   if (outcome.filled.valid != options.count) {
@@ -238,7 +235,7 @@ Result<Outcome> run(const Pattern& pattern, const BenchmarkOptions& options) {
 }
 
 void record(Results& results, const Pattern& pattern, const Outcome& outcome) {
-  const Sample& after = outcome.after;
+  const GcSample& after = outcome.after;
   const std::uint64_t copied = after.copied_bytes - outcome.filled.copied_bytes;
   const std::uint64_t reclaimed = after.reclaimed_bytes - outcome.filled.reclaimed_bytes;
   const std::string name = pattern.name;
