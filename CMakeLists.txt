@@ -2,22 +2,26 @@ cmake_minimum_required(VERSION 3.23)
 project(segue VERSION 0.1.0 LANGUAGES CXX)
 
 option(SEGUE_TESTS "Build the tests" ON)
-option(SEGUE_BENCH "Build the benchmarks" ON)
+option(SEGUE_BENCH "Define the benchmark targets" ON)
 option(SEGUE_FUZZ "Build the fuzz targets (needs Clang)" OFF)
 set(SEGUE_SANITIZE "" CACHE STRING "Sanitizers, as for -fsanitize=")
+# Most compile time goes into headers and templates, which a unity build processes once per batch.
+option(CMAKE_UNITY_BUILD "Compile source files in batches" ON)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 48 CACHE STRING "Source files per batch")
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
-set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -fno-omit-frame-pointer")
-set(CMAKE_CXX_FLAGS_DEBUG "-O1 -g1 -fno-omit-frame-pointer")
+set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -DNDEBUG")
+# Relative source paths let checkouts and the container build share one compiler cache.
+add_compile_options(-fno-omit-frame-pointer -ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 
 find_program(SEGUE_CCACHE ccache)
 if(SEGUE_CCACHE)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}
-      CCACHE_NOHASHDIR=1 CCACHE_SLOPPINESS=pch_defines,time_macros ${SEGUE_CCACHE})
+      CCACHE_NOHASHDIR=1 ${SEGUE_CCACHE})
 endif()
 if(SEGUE_SANITIZE)
   add_compile_options(-fsanitize=${SEGUE_SANITIZE} -fno-sanitize-recover=all)
@@ -35,15 +39,17 @@ pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 
-# Every target of ours is compiled with these; third-party headers are system headers.
+# Compiler options for all of Segue's own code.
 add_library(segue_options INTERFACE)
 target_include_directories(segue_options INTERFACE $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}>)
 target_compile_definitions(segue_options INTERFACE SEGUE_VERSION="${PROJECT_VERSION}")
 target_compile_options(segue_options INTERFACE -Wall -Wextra -Wshadow -Wnon-virtual-dtor -Woverloaded-virtual)
 if(NOT SEGUE_SANITIZE)
-  # Not with sanitizers: what GCC says of bounds and of values not set follows the optimised flow, and instrumented code
-  # leads it astray.
+  # Sanitizer instrumentation causes false bounds and initialization warnings in GCC.
   target_compile_options(segue_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:-Werror>)
+endif()
+if(SEGUE_FUZZ)
+  target_compile_options(segue_options INTERFACE -fsanitize=fuzzer-no-link)
 endif()
 
 include(cmake/segue.cmake)
@@ -55,10 +61,11 @@ add_subdirectory(node)
 add_subdirectory(router)
 add_subdirectory(client)
 add_subdirectory(cli)
+add_subdirectory(demo)
 if(SEGUE_TESTS)
   enable_testing()
   add_subdirectory(tests)
 endif()
 if(SEGUE_BENCH)
-  add_subdirectory(bench)
+  add_subdirectory(bench EXCLUDE_FROM_ALL)
 endif()

@@ -1,5 +1,5 @@
-segue_library(segue_client $<BUILD_INTERFACE:segue_common>)
-# Programs outside link what the library is made of, but see none of its headers.
+segue_library(segue_client LIBRARIES $<BUILD_INTERFACE:segue_common>)
+# Applications link segue_common but do not see its internal headers.
 target_link_libraries(segue_client PRIVATE segue_common)
 target_include_directories(segue_client PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)

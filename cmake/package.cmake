@@ -1,5 +1,5 @@
-# segue_install(COMPONENT TARGET): cmake --install <build> --component COMPONENT puts the library,
-# its public headers and what find_package(Segue) needs in place.
+# segue_install(COMPONENT TARGET) makes `cmake --install <build> --component COMPONENT` install the
+# library, its public headers and the files for find_package(Segue).
 include(CMakePackageConfigHelpers)
 set(SEGUE_PACKAGE_DIR lib/cmake/Segue)
 configure_package_config_file(${CMAKE_SOURCE_DIR}/cmake/SegueConfig.cmake.in
@@ -8,7 +8,7 @@ configure_package_config_file(${CMAKE_SOURCE_DIR}/cmake/SegueConfig.cmake.in
 write_basic_package_version_file(${CMAKE_BINARY_DIR}/SegueConfigVersion.cmake
                                  COMPATIBILITY SameMajorVersion)
 
-# What the libraries are made of: a component of its own, that the others install with them.
+# Defines the component "common", which every other component installs as a dependency.
 function(segue_install_common)
   install(TARGETS segue_common segue_proto EXPORT SegueCommonTargets ARCHIVE DESTINATION lib
           COMPONENT common)

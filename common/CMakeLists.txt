@@ -1,7 +1,7 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
 set(layers base text process protocol config net catalog routing rules definitions)
 
-# The wire contract, generated into <build>/common/proto; included as "segue/v1/<file>.pb.h".
+# Generates the protocol classes, which are included as "segue/v1/<file>.pb.h".
 file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/proto/segue/v1/*.proto)
 set(proto_out ${CMAKE_CURRENT_BINARY_DIR}/proto)
 set(proto_sources)
@@ -15,19 +15,23 @@ foreach(proto ${protos})
   list(APPEND proto_sources ${proto_out}/segue/v1/${stem}.pb.cc)
 endforeach()
 add_library(segue_proto STATIC ${proto_sources})
+# The generated files define conflicting static names.
+set_target_properties(segue_proto PROPERTIES UNITY_BUILD OFF)
 target_include_directories(segue_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${proto_out}>)
 target_link_libraries(segue_proto PUBLIC protobuf::libprotobuf)
 if(SEGUE_SANITIZE MATCHES "thread")
-  # Protobuf's headers, laid out as the installed library is: see the header there.
+  # Keeps class layouts compatible with the uninstrumented libprotobuf.
   target_include_directories(segue_proto SYSTEM BEFORE PUBLIC $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/cmake/tsan>)
 endif()
 
-segue_library(segue_common segue_proto PkgConfig::ZMQ PkgConfig::XXHASH PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp spdlog::spdlog
-              Threads::Threads)
+segue_library(segue_common
+  LIBRARIES segue_proto PkgConfig::ZMQ PkgConfig::XXHASH PkgConfig::RE2 PkgConfig::SODIUM yaml-cpp spdlog::spdlog
+            Threads::Threads
+  COLD text process config catalog rules definitions)
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
-  set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_PRECOMPILE_HEADERS ON SKIP_UNITY_BUILD_INCLUSION ON)
+  set_source_files_properties(base/checksum_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2" SKIP_UNITY_BUILD_INCLUSION ON)
 endif()
-# The few headers that public ones of the libraries above include.
+# Public headers shared by the client and storage libraries.
 target_include_directories(segue_common PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 segue_install_common()

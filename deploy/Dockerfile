@@ -14,8 +14,8 @@ COPY node node
 COPY router router
 COPY client client
 COPY cli cli
-# A compiler cache mounted at /ccache, such as a developer's own, saves most of the time (it tells
-# languages apart).
+COPY demo demo
+# Mount a compiler cache at /ccache to speed up the build. ccache hashes LANG, so pass the same value.
 ENV CCACHE_DIR=/ccache
 ARG LANG
 RUN cmake -S . -B build/release -G Ninja -DCMAKE_BUILD_TYPE=RelWithDebInfo -DSEGUE_TESTS=OFF -DSEGUE_BENCH=OFF \
@@ -32,6 +32,6 @@ COPY --from=build /out/ /usr/local/bin/
 COPY deploy/cluster.yaml /etc/segue/cluster.yaml
 USER segue
 VOLUME /var/lib/segue
-# Clients reach the router on 5680, peers the nodes on 7101.
+# Routers listen on 5680 and nodes on 7101.
 EXPOSE 5680 7101
 CMD ["segue", "--help"]

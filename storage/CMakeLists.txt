@@ -2,7 +2,7 @@
 set(layers io api directory wal catalog segment store checkpoint gc recovery backup
            engine check repair embedded)
 
-segue_library(segue_storage segue_common SQLite::SQLite3)
+segue_library(segue_storage LIBRARIES segue_common SQLite::SQLite3 COLD directory catalog backup check repair)
 target_include_directories(segue_storage PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 target_compile_features(segue_storage PUBLIC cxx_std_20)

@@ -3,69 +3,80 @@ find_package(rapidcheck REQUIRED)
 include(GoogleTest)
 
 add_library(segue_test_options INTERFACE)
-target_link_libraries(segue_test_options INTERFACE segue_options GTest::gtest_main GTest::gmock rapidcheck)
+target_link_libraries(segue_test_options INTERFACE GTest::gtest_main GTest::gmock rapidcheck)
 set(sanitized 0)
 if(SEGUE_SANITIZE)
   set(sanitized 1)
 endif()
-target_compile_definitions(segue_test_options INTERFACE SEGUE_SANITIZED=${sanitized})
+target_compile_definitions(segue_test_options INTERFACE SEGUE_SANITIZED=${sanitized}
+  SEGUE_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}" SEGUE_SOURCE_DIR="${CMAKE_SOURCE_DIR}"
+  SEGUE_FAILING_SYNC="$<TARGET_FILE:segue_failing_sync>" SEGUE_FAILING_READS="$<TARGET_FILE:segue_failing_reads>")
 if(SEGUE_SANITIZE MATCHES "undefined")
-  # Checks that the address sanitizer all but makes too; the code under test keeps them.
-  target_compile_options(segue_test_options INTERFACE -fno-sanitize=null,alignment,vptr,object-size)
+  # These checks are slow to compile and overlap with AddressSanitizer. The code under test keeps them.
+  target_compile_options(segue_test_options INTERFACE -fno-sanitize=null,alignment,vptr,object-size,fuzzer-no-link)
 endif()
 
-# segue_tests(FOLDER <deps>...): one test program of every *_test.cc of the folder.
-function(segue_tests folder)
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cc
-       ${CMAKE_CURRENT_SOURCE_DIR}/fakes/${folder}/*.cc)
-  list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
-  if(sources)
-    add_executable(segue_${folder}_tests ${sources})
-    target_link_libraries(segue_${folder}_tests PRIVATE ${ARGN} segue_test_options)
-    segue_precompile(segue_${folder}_tests tests)
-    target_compile_definitions(segue_${folder}_tests PRIVATE
-      SEGUE_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}" SEGUE_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-    # The tests' own code is most of what a build compiles: half the time without optimisation. The code under test
-    # keeps it; and so do the tests whose fakes work through millions of bytes.
-    if(NOT folder STREQUAL "storage")
-      target_compile_options(segue_${folder}_tests PRIVATE -O0)
-    endif()
-    gtest_discover_tests(segue_${folder}_tests TEST_PREFIX ${folder}/ DISCOVERY_MODE PRE_TEST
-      PROPERTIES TIMEOUT 900)
-  endif()
-endfunction()
-
-segue_tests(common segue_common)
-segue_tests(storage segue_storage)
-segue_tests(node segue_node_core)
-segue_tests(router segue_router_core)
-segue_tests(client segue_client)
-include(client/install/test.cmake)
-include(storage/install/test.cmake)
-segue_tests(cli segue_cli_core)
-segue_tests(cluster segue_client)
+# Tests preload these libraries into a node to inject disk errors.
 add_library(segue_failing_sync MODULE fakes/failing_sync.cc)
 add_library(segue_failing_reads MODULE fakes/failing_reads.cc)
-add_dependencies(segue_cluster_tests segue_failing_sync segue_failing_reads)
-target_compile_definitions(segue_cluster_tests PRIVATE SEGUE_FAILING_SYNC="$<TARGET_FILE:segue_failing_sync>"
-  SEGUE_FAILING_READS="$<TARGET_FILE:segue_failing_reads>")
-segue_tests(semantics segue_client)
-add_dependencies(segue_semantics_tests segue_failing_sync)
-target_compile_definitions(segue_semantics_tests PRIVATE SEGUE_FAILING_SYNC="$<TARGET_FILE:segue_failing_sync>")
-segue_tests(guide segue_client)
-# The programs of the guide are linked with the library as it was built.
-set(flags)
-if(SEGUE_SANITIZE)
-  set(flags -fsanitize=${SEGUE_SANITIZE})
-endif()
-target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMPILER}" SEGUE_CXX_FLAGS="${flags}")
-segue_tests(conformance segue_client)
-foreach(program segue-node segue-router segue)
-  if(TARGET ${program})
-    add_dependencies(segue_cluster_tests ${program})
-    add_dependencies(segue_semantics_tests ${program})
-    add_dependencies(segue_guide_tests ${program})
-    add_dependencies(segue_conformance_tests ${program})
+
+# segue_tests(NAME LIBRARIES library... [SOURCES pattern...] [OPTIMIZE] [PROCESSES])
+#
+# Builds segue_NAME_tests from SOURCES, by default from all sources below the folder NAME. Test code is
+# compiled without optimization unless OPTIMIZE is given. PROCESSES marks tests that run Segue's programs.
+function(segue_tests name)
+  cmake_parse_arguments(arg "OPTIMIZE;PROCESSES" "" "LIBRARIES;SOURCES" ${ARGN})
+  if(NOT arg_SOURCES)
+    set(arg_SOURCES ${name}/*.cc)
   endif()
+  set(target segue_${name}_tests)
+  add_executable(${target})
+  foreach(pattern ${arg_SOURCES})
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${pattern})
+    if(NOT sources)
+      message(FATAL_ERROR "no test source matches tests/${pattern}")
+    endif()
+    target_sources(${target} PRIVATE ${sources})
+  endforeach()
+  target_link_libraries(${target} PRIVATE ${arg_LIBRARIES} segue_options segue_test_options)
+  target_compile_options(${target} PRIVATE $<$<NOT:$<CONFIG:Debug>>:$<IF:$<BOOL:${arg_OPTIMIZE}>,-O1,-O0>>)
+  if(arg_PROCESSES)
+    add_dependencies(${target} segue segue-node segue-router segue_failing_sync segue_failing_reads)
+  endif()
+  gtest_discover_tests(${target} TEST_PREFIX ${name}/ DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60)
+endfunction()
+
+segue_tests(common LIBRARIES segue_common)
+segue_tests(storage LIBRARIES segue_storage OPTIMIZE)
+segue_tests(node LIBRARIES segue_node_core)
+segue_tests(router LIBRARIES segue_router_core)
+segue_tests(client LIBRARIES segue_client)
+segue_tests(cli LIBRARIES segue_cli_core)
+segue_tests(demo LIBRARIES segue_demo_core)
+segue_tests(bench LIBRARIES segue_common)
+target_sources(segue_bench_tests PRIVATE ../bench/matrix/report.cc)
+foreach(name cluster semantics conformance guide)
+  segue_tests(${name} LIBRARIES segue_client PROCESSES)
 endforeach()
+add_dependencies(segue_cluster_tests segue-demo)
+# The tutorial's example programs must be compiled like the library that they link.
+target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMPILER}"
+  SEGUE_CXX_FLAGS="$<${sanitized}:-fsanitize=${SEGUE_SANITIZE}>")
+
+# CI runs only the "smoke" selection under the sanitizers. `./dev soak` runs the rest.
+if(SEGUE_SANITIZE MATCHES "thread")
+  # Code that shares data between threads.
+  segue_tests(smoke LIBRARIES segue_storage segue_client
+    SOURCES client/publisher_test.cc client/consumer_test.cc client/connection_test.cc
+            storage/background_thread_test.cc storage/file_releaser_test.cc storage/wal_writer_test.cc
+            storage/segment_prefetcher_test.cc storage/file_disk_data_center_test.cc storage/segmented_queue_test.cc)
+elseif(SEGUE_SANITIZE)
+  # Code that parses untrusted input, and random workloads that exercise object lifetimes.
+  segue_tests(smoke LIBRARIES segue_node_core segue_router_core
+    SOURCES router/*hostile*.cc router/publish_model_test.cc node/*hostile*.cc node/*_property_test.cc
+            storage/compactor_test.cc storage/file_disk_data_center_test.cc)
+else()
+  include(client/install/test.cmake)
+  include(storage/install/test.cmake)
+endif()
 add_subdirectory(fuzz)

@@ -1,11 +1,7 @@
-# The installed client package works for a project outside.
-set(flags "")
-if(SEGUE_SANITIZE)
-  set(flags "-fsanitize=${SEGUE_SANITIZE}")
-endif()
-add_test(NAME client/Install.PackageWorksForAProjectOutside
+# Checks that an external project can use the installed client package.
+add_test(NAME client/Install.ExternalProjectCanUseThePackage
   COMMAND ${CMAKE_COMMAND} -DBUILD_DIR=${CMAKE_BINARY_DIR}
     -DWORK_DIR=${CMAKE_CURRENT_BINARY_DIR}/client_install -DCXX_COMPILER=${CMAKE_CXX_COMPILER}
-    -DLAUNCHER=${SEGUE_CCACHE} -DCXX_FLAGS=${flags} -DEXAMPLES_DIR=${CMAKE_SOURCE_DIR}/client/examples
+    -DLAUNCHER=${SEGUE_CCACHE} -DEXAMPLES_DIR=${CMAKE_SOURCE_DIR}/client/examples
     -P ${CMAKE_CURRENT_LIST_DIR}/run.cmake)
-set_tests_properties(client/Install.PackageWorksForAProjectOutside PROPERTIES TIMEOUT 600)
+set_tests_properties(client/Install.ExternalProjectCanUseThePackage PROPERTIES TIMEOUT 600)

@@ -1,4 +1,4 @@
-# A program of somebody else: knows nothing but the installed package.
+# An external project that uses only the installed package.
 cmake_minimum_required(VERSION 3.23)
 project(segue_storage_install_test LANGUAGES CXX)
 
@@ -8,7 +8,7 @@ add_executable(embedded_queue ${EXAMPLES_DIR}/embedded_queue.cc)
 target_link_libraries(embedded_queue PRIVATE Segue::storage)
 target_compile_options(embedded_queue PRIVATE -Wall -Wextra -Werror)
 
-# Each public header stands alone.
+# Each public header must compile on its own.
 file(GLOB headers RELATIVE ${HEADERS_DIR} ${HEADERS_DIR}/segue/*.h)
 foreach(header ${headers})
   string(MAKE_C_IDENTIFIER ${header} name)

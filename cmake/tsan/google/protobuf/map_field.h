@@ -1,10 +1,9 @@
-// Read before Protobuf's header of this name, under the thread sanitizer. For that, theirs gives
-// MapFieldBase two members more. The installed libprotobuf, built without, does not know of them:
-// its code would write over other members, in every message with a map. So the header is read as
-// the library was built.
+// Wraps Protobuf's header of the same name in ThreadSanitizer builds. That header adds two members
+// to MapFieldBase under the sanitizer, which breaks binary compatibility with the installed
+// libprotobuf. Hiding the sanitizer macro keeps the two layouts equal.
 #pragma once
 
-// The standard library keeps what it does for the sanitizer.
+// Include these first, so that they keep their sanitizer annotations.
 #include <memory>
 #include <string>
 
