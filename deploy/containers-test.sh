@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the image, starts deploy/compose.yaml, publishes and consumes from a client container, kills a
-# node's container in the middle, brings it back, and checks that nothing confirmed was lost.
+# node's container under load, restarts it, and checks that nothing confirmed was lost.
 #
 # Runs on podman, as root, without a registry: the base image is made with debootstrap under the name
 # that the Dockerfile's FROM uses. Called by `./dev containers`.
@@ -27,7 +27,7 @@ work=$(mktemp -d)
 say() { printf '== %s\n' "$*"; }
 fail() { printf 'FAILED: %s\n' "$*" >&2; exit 1; }
 
-# A machine in a container of its own often lacks systemd and a journal; these settings need neither.
+# These settings let podman run on hosts without systemd or journald.
 if [ -z "${CONTAINERS_CONF:-}" ]; then
   cat >"$work/containers.conf" <<'CONF'
 [containers]
@@ -72,10 +72,10 @@ if [ ${#packages[@]} -gt 0 ]; then
 fi
 
 if ! podman image exists "$base_image"; then
-  say "making the base image with debootstrap"
+  say "creating the base image with debootstrap"
   debootstrap --variant=minbase bookworm "$work/base" >"$work/debootstrap.log" 2>&1 ||
     { tail -n 20 "$work/debootstrap.log" >&2; fail "debootstrap did not finish"; }
-  # The host's own settings for package downloads hold inside too.
+  # Use the host's APT download settings inside the image.
   apt-config dump | grep '^Acquire::' | grep -v 'Languages\|GzipIndexes' >"$work/base/etc/apt/apt.conf.d/90host" || true
   tar -C "$work/base" -c . | podman import - "$base_image" >/dev/null
   rm -rf "$work/base"
@@ -96,14 +96,14 @@ user=$(podman image inspect segue:latest --format '{{.Config.User}}')
 [ "$user" = segue ] || fail "the image runs as '$user', not as segue"
 
 say "starting one router and three nodes"
-# As it stands, but without the fixed port on the host and without building again.
+# Remove the fixed host port, so that the test cannot conflict with a running cluster.
 sed -e '/ports:/d' deploy/compose.yaml >"$work/compose.yaml"
 compose up -d --no-build >"$work/up.log" 2>&1 || { cat "$work/up.log" >&2; fail "compose up"; }
 network=$(podman network ls --format '{{.Name}}' | grep "^${project}" | head -n 1)
 
-# A container has another address after each start, and the name server of podman 4's networks is silent
-# for a minute after some of them: each container is told who is where.
-tell_addresses() {
+# A restarted container gets a new address, and podman 4's DNS server may then stop responding for a
+# minute. Write the current addresses to /etc/hosts in every container instead.
+update_hosts_files() {
   local service address
   echo '127.0.0.1 localhost' >"$work/hosts"
   for service in r1 n1 n2 n3; do
@@ -115,7 +115,7 @@ tell_addresses() {
     podman exec -i -u 0 "$(container "$service")" sh -c 'cat >/etc/hosts' <"$work/hosts" || true
   done
 }
-tell_addresses
+update_hosts_files
 
 client() {
   local router
@@ -147,19 +147,19 @@ podman kill --signal KILL "$(container n2)" >/dev/null
 podman exec "$(container n1)" segue status --member n1 >/dev/null || fail "the health check of n1 while n2 is down"
 sleep 2
 podman start "$(container n2)" >/dev/null
-tell_addresses
+update_hosts_files
 for i in "${!publishers[@]}"; do
   wait "${publishers[$i]}" || { cat "$work/${queues[$i]}.publish" >&2; fail "publishing to ${queues[$i]}"; }
 done
 
-say "killing n1 and n3, bringing them back, consuming everything"
+say "killing n1 and n3, restarting them, consuming everything"
 podman kill --signal KILL "$(container n1)" "$(container n3)" >/dev/null
 podman start "$(container n1)" "$(container n3)" >/dev/null
-tell_addresses
+update_hosts_files
 wait_until_up
 for queue in "${queues[@]}"; do
   client timeout 120 segue consume "$queue" --count "$count" --ack >"$work/$queue.out" || fail "consuming $queue"
-  cmp "$work/$queue.in" "$work/$queue.out" || fail "$queue: what came back is not what was confirmed"
+  cmp "$work/$queue.in" "$work/$queue.out" || fail "$queue: the consumed messages differ from the confirmed ones"
   printf '%-10s %d lines confirmed, %d consumed, equal\n' "$queue" "$count" "$(wc -l <"$work/$queue.out")"
 done
 podman exec "$(container r1)" segue status >/dev/null || fail "segue status in the router's container"

@@ -17,7 +17,7 @@ for word in "$@"; do
     --quiet) quiet=true ;;
     build) packages+=("${group_build[@]}") ;;
     test) packages+=("${group_test[@]}") ;;
-    *) die "no group of packages '$word'" "one of: build test" ;;
+    *) die "unknown package group '$word'" "one of: build test" ;;
   esac
 done
 
@@ -37,7 +37,7 @@ say "installing ${#missing[@]} Debian packages: ${missing[*]}"
 as_root=()
 if [ "$(id -u)" -ne 0 ]; then
   command -v sudo >/dev/null ||
-    die "packages are missing and there is no sudo" "as root: apt-get install ${missing[*]}"
+    die "packages are missing and sudo is not installed" "as root: apt-get install ${missing[*]}"
   as_root=(sudo)
 fi
 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get update -qq

@@ -1,26 +1,25 @@
-# What the scripts behind ./dev share. Sourced, with the tree's root as the working directory.
+# Functions shared by the scripts behind ./dev. Source this file from the repository root.
 # shellcheck shell=bash
 
 jobs=${SEGUE_JOBS:-$(nproc)}
 
 say() { printf '==> %s\n' "$*" >&2; }
 
-# die SENTENCE [HINT]
+# die MESSAGE [HINT]: prints an error and exits with code 1.
 die() {
   printf 'dev: %s\n' "$1" >&2
   [ $# -gt 1 ] && printf '     %s\n' "$2" >&2
   exit 1
 }
 
-# usage_error SENTENCE: for a command line that cannot be meant: the sentence, what usage() of the
-# calling script prints, exit code 64.
+# usage_error MESSAGE: prints the message and the calling script's usage(), and exits with code 64.
 usage_error() {
   printf 'dev: %s\n\n' "$1" >&2
   usage >&2
   exit 64
 }
 
-# The C++ files under version control or new, NUL-separated.
+# Lists all tracked and new C++ files, separated by NUL.
 cpp_files() { git ls-files -z --cached --others --exclude-standard -- '*.cc' '*.h'; }
 
 shell_files() {
@@ -28,8 +27,8 @@ shell_files() {
   git ls-files -z --cached --others --exclude-standard -- '*.sh'
 }
 
-# Runs ninja with its status line on a terminal; elsewhere (CI) a line every 20 seconds and, when it
-# fails, what the compiler said. The whole output is in build/<preset>/build.log.
+# Runs ninja. Without a terminal, prints only a progress line every 20 seconds and any errors, and
+# writes the full output to build/<preset>/build.log.
 run_ninja() {
   local preset=$1
   shift
@@ -49,22 +48,22 @@ run_ninja() {
   done
   wait "$ninja" || status=$?
   if [ "$status" -ne 0 ]; then
-    # As text whatever is in it: compilers quote what they read.
+    # -a is needed because compiler messages can quote binary data.
     grep -av '^\[[0-9/]*\]' "$log" | tail -n 200 >&2
-    printf 'dev: build of %s failed; the whole log is %s\n' "$preset" "$log" >&2
+    printf 'dev: build of %s failed; the full log is %s\n' "$preset" "$log" >&2
   fi
   return "$status"
 }
 
-# build PRESET [TARGET...]: one at a time in a build directory. What ninja starts inherits the lock, so
-# that it stands as long as anything still builds.
+# build PRESET [TARGET...]: configures and builds while holding the build directory's lock. Compilers
+# inherit the lock, so it is released only when the last one exits.
 build() {
   local preset=$1 lock status=0
-  is_preset "$preset" || die "no preset '$preset'" "one of: release debug asan tsan"
+  is_preset "$preset" || die "unknown preset '$preset'" "one of: release debug separate asan tsan"
   mkdir -p "build/$preset"
   exec {lock}>"build/$preset/dev.lock"
   if ! flock --nonblock "$lock"; then
-    say "another ./dev builds $preset in this tree; waiting for it"
+    say "another ./dev is building $preset in this tree; waiting for it"
     flock "$lock"
   fi
   build_locked "$@" || status=$?

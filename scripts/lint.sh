@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Formatting, shell scripts and clang-tidy's findings. See usage() below.
+# Runs the static checks. See usage() below.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
@@ -9,8 +9,8 @@ usage() {
   cat <<'END'
 Usage: ./dev lint [--style-only] [FILE...]
 
-Formatting (clang-format), shell scripts (shellcheck) and, without --style-only, clang-tidy over the
-given files (default: every .cc outside tests/).
+Checks formatting (clang-format), include layering and shell scripts (shellcheck). Unless --style-only
+is given, also runs clang-tidy on each FILE, or on every .cc file outside tests/.
 END
 }
 
@@ -23,31 +23,32 @@ for word in "$@"; do
       usage
       exit 0
       ;;
-    -*) usage_error "lint has no option '$word'" ;;
+    -*) usage_error "lint: unknown option '$word'" ;;
     *) files+=("$word") ;;
   esac
 done
 for file in "${files[@]}"; do
-  [ -f "$file" ] || usage_error "lint: there is no file '$file'"
+  [ -f "$file" ] || usage_error "lint: no such file: '$file'"
 done
 
 scripts/deps.sh --quiet test
 failed=0
 
-cpp_files | xargs -0 -r -n 50 clang-format --dry-run --Werror || {
-  say "formatting differs: ./dev fmt puts it right"
+cpp_files | xargs -0 -r -P "$jobs" -n 50 clang-format --dry-run --Werror || {
+  say "some files are not formatted; run ./dev fmt"
   failed=1
 }
 shell_files | xargs -0 shellcheck -x || failed=1
+scripts/check_layers.sh || failed=1
 
 if ! $style_only; then
   scripts/deps.sh --quiet build
-  build release
+  build separate segue_proto
   if [ ${#files[@]} -eq 0 ]; then
     mapfile -t files < <(git ls-files -- '*.cc' ':!tests/*')
   fi
   say "clang-tidy over ${#files[@]} files"
   printf '%s\0' "${files[@]}" |
-    xargs -0 -P "$jobs" -n 1 clang-tidy --quiet -p build/release || failed=1
+    xargs -0 -P "$jobs" -n 1 clang-tidy --quiet -p build/separate || failed=1
 fi
 exit "$failed"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# All checks of the tree. See usage() below.
+# Runs the test phases and prints how long each step took. See usage() below.
+# shellcheck disable=SC2317  # the phase functions are called by name
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=scripts/lib.sh
@@ -7,215 +8,207 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 usage() {
   cat <<'END'
-Usage: ./dev test [OPTIONS]
+Usage: ./dev test [OPTION...] [PHASE...]
 
-Without options, in this order:
-  style    formatting (clang-format) and shell scripts (shellcheck)
-  release  build everything, run every test
-  asan     the same under the address and undefined-behaviour sanitizers
-  tsan     what has threads or processes, under the thread sanitizer
-  fuzz     each fuzz target over its corpus, then some seconds of new inputs
+Default phases:
+  style       check formatting, include layering and shell scripts
+  release     run every test in the release build
 
-  --quick            style and release only
-  --preset NAME      only this part (style, release, asan, tsan, fuzz); may be repeated
-  --only REGEX       only tests whose name matches (ctest -R), e.g. 'storage/Wal'
-  --crash-rounds N   rounds of the crash test in release (default 50)
-  --fuzz-seconds N   seconds for each fuzz target (default 8)
-  --fail-fast        stop at the first part that fails
+Additional phases of .ci/run:
+  asan-smoke  run selected tests under AddressSanitizer and UndefinedBehaviorSanitizer
+  fuzz        run each fuzz target on its corpus, then on new inputs
+  tsan-smoke  run selected tests under ThreadSanitizer
+  containers  build the container image and test the compose topology
 
-Exit code: 0 when every part passed, 1 otherwise. SEGUE_JOBS sets the parallelism.
+Phases of ./dev soak, which also fuzzes for 60 seconds per target:
+  crash       run the crash tests with many more rounds
+  asan        run every test under AddressSanitizer and UndefinedBehaviorSanitizer
+  tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
+  separate    compile each file separately, including the benchmarks, to find missing includes
+  tidy        run clang-tidy
+
+Options:
+  --only REGEX      run only the tests whose names match, for example 'storage/Wal'
+  --fuzz-seconds N  time per fuzz target (default 5)
+  --no-skips        fail if a release test is skipped, for example because it needs root
+  --fail-fast       stop after the first failed phase
+
+Exits with 0 if every phase passed, and 1 otherwise. SEGUE_JOBS sets the number of parallel jobs.
 END
 }
 
-parts=()
 only=
-rounds=${SEGUE_CRASH_ROUNDS:-50}
-fuzz_seconds=8
+fuzz_seconds=5
+no_skips=false
 fail_fast=false
-while [ $# -gt 0 ]; do
-  case $1 in
-    --quick) parts=(style release) ;;
-    --preset | --only | --crash-rounds | --fuzz-seconds)
-      [ $# -gt 1 ] || usage_error "test: $1 needs a value"
-      case $1 in
-        --preset) parts+=("$2") ;;
-        --only) only=$2 ;;
-        --crash-rounds) rounds=$2 ;;
-        --fuzz-seconds) fuzz_seconds=$2 ;;
-      esac
-      shift
-      ;;
-    --fail-fast) fail_fast=true ;;
-    -h | --help)
-      usage
-      exit 0
-      ;;
-    *) usage_error "test has no option '$1'" ;;
-  esac
-  shift
-done
-for number in "$rounds" "$fuzz_seconds"; do
-  [[ $number =~ ^[0-9]{1,9}$ ]] || usage_error "test: '$number' is not a number"
-done
-for part in "${parts[@]}"; do
-  case $part in
-    style | release | asan | tsan | fuzz) ;;
-    *) usage_error "test has no part '$part'" ;;
-  esac
-done
-if [ ${#parts[@]} -eq 0 ]; then
-  parts=(style release asan tsan fuzz)
-  # Only some of the tests: no need for what has none.
-  [ -n "$only" ] && parts=(release asan tsan)
-fi
+summary=
 
-# run_ctest PRESET [ctest options...]
-run_ctest() {
-  local preset=$1
+# step NAME COMMAND...: runs the command and adds its result and duration to the summary.
+step() {
+  local name=$1 start=$SECONDS result=passed
   shift
-  # Half of the tests wait for processes that they have started.
-  local options=(--test-dir "build/$preset" --output-on-failure -j "$((jobs * 2))" --timeout 300
-    --no-tests=error)
-  [ -t 1 ] && options+=(--progress)
-  [ -n "$only" ] && options+=(-R "$only")
-  local log=build/$preset/ctest.log status=0
-  if [ -t 1 ]; then
-    ctest "${options[@]}" "$@" || status=$?
-  else
-    # Passed tests are left out of the log; they are in build/<preset>/ctest.log.
-    { ctest "${options[@]}" "$@" 2>&1 || status=$?; } > >(tee "$log" |
-      grep -Ev '^ *Start +[0-9]+:|^ *[0-9]+/[0-9]+ Test .* Passed ')
-    wait $! || true  # the filter has written everything
-  fi
+  say "$name"
+  "$@" || result=FAILED
+  summary+=$(printf '\n%-20s %-8s %8d' "$name" "$result" $((SECONDS - start)))
+  [ "$result" = passed ]
+}
+
+# run_ctest PRESET [CTEST_OPTION...]: prints failures, progress and the slowest tests. The full output
+# is written to build/<preset>/ctest.log.
+run_ctest() {
+  local dir=build/$1 status=0
+  shift
+  # Many tests mostly wait for other processes, so run two per core.
+  ctest --test-dir "$dir" --output-on-failure -j $((jobs * 2)) --timeout 600 --no-tests=error \
+    "$@" ${only:+-R "$only"} 2>&1 | tee "$dir/ctest.log" |
+    sed -uE '/^ *Start +[0-9]+:/d; /^ *[0-9]+00\//b; / Test .* Passed /d' || status=$?
+  echo 'Slowest tests:'
+  awk '$2 == "Test" && $NF == "sec" { printf "%8.1f s  %s\n", $(NF - 1), $4 }' "$dir/ctest.log" |
+    sort -rn | sed -n 1,15p
   return "$status"
 }
 
-part_style() { scripts/lint.sh --style-only; }
-
-# enough_crash_points: how many losses of power the storage recovered from in the release part; a failure if there were few.
-enough_crash_points() {
-  local points
-  points=$(awk '/^crash points: / { sum += $3 } END { print sum + 0 }' build/release/Testing/Temporary/LastTest.log)
-  say "storage recovered from $points losses of power"
-  [ -n "$only" ] || [ "$points" -ge 100000 ]
-}
-
-part_release() {
-  scripts/deps.sh --quiet build || return 1
-  build release && SEGUE_CRASH_ROUNDS=$rounds run_ctest release && enough_crash_points
-}
-
-# run_sanitized PRESET [ctest options...]: run_ctest, and a failure for every report of a sanitizer, also
-# of a process that a test started and killed, or whose end nobody looked at.
+# run_sanitized PRESET [CTEST_OPTION...]: like run_ctest, but also fails on sanitizer reports from child
+# processes whose exit code no test checks.
 run_sanitized() {
-  local preset=$1 status=0
-  local reports=$PWD/build/$preset/reports
+  local reports=$PWD/build/$1/reports report status=0
+  local logging=log_exe_name=1:log_path=$reports/report
   rm -rf "$reports"
   mkdir -p "$reports"
-  # Rounds under sanitizers look for errors on the way, not for rare interleavings.
-  SEGUE_CRASH_ROUNDS=$((rounds / 10 + 1)) \
-    ASAN_OPTIONS=detect_stack_use_after_return=1:log_exe_name=1:log_path=$reports/report \
-    UBSAN_OPTIONS=print_stacktrace=1:log_exe_name=1:log_path=$reports/report \
-    TSAN_OPTIONS="suppressions=$PWD/tests/tsan.supp:ignore_noninstrumented_modules=1:log_exe_name=1:log_path=$reports/report" \
+  SEGUE_CRASH_ROUNDS=6 \
+    ASAN_OPTIONS=detect_stack_use_after_return=1:$logging \
+    UBSAN_OPTIONS=print_stacktrace=1:$logging \
+    TSAN_OPTIONS=suppressions=$PWD/tests/tsan.supp:ignore_noninstrumented_modules=1:$logging \
     run_ctest "$@" || status=$?
-  local report
   for report in "$reports"/*; do
     [ -e "$report" ] || continue
-    say "a sanitizer's report: $report"
+    say "sanitizer report: $report"
     head -n 80 "$report" >&2
     status=1
   done
   return "$status"
 }
 
-part_asan() {
-  scripts/deps.sh --quiet build test || return 1
-  build asan && run_sanitized asan
-}
-
-part_tsan() {
-  scripts/deps.sh --quiet build || return 1
-  # The cores of node and router have no threads; their processes run in the tests of the cluster.
-  local folders=(common storage client cli cluster)
-  local targets=("${folders[@]/#/segue_}")
-  build tsan segue segue-router segue-node "${targets[@]/%/_tests}" || return 1
-  local names
-  names=$(IFS='|' && printf '%s' "${folders[*]}")
-  # Recovery from every damage there is takes minutes here, and is one thread's work.
-  local filter=(-R "^($names)/" -E '^storage/((WalRecovery|SegmentRecovery|SegmentGcCrash|RepairShardsInterrupted)\.|Share/SegmentGcCrash)')
-  [ -n "$only" ] && filter=()
-  run_sanitized tsan "${filter[@]}"
-}
-
-# fuzz_one TARGET: the target over its corpus, then new inputs for a while. What leads to new code is kept in
-# build/asan/corpus, where the next run goes on.
-fuzz_one() {
-  local target=$1 name corpus kept
-  name=$(basename "$target")
-  corpus=tests/fuzz/corpus/${name%_fuzz}
-  kept=build/asan/corpus/${name%_fuzz}
-  mkdir -p "$kept"
-  local seeds=()
-  [ -d "$corpus" ] && seeds=("$corpus")
-  if "$target" -max_total_time="$fuzz_seconds" -timeout=10 -rss_limit_mb=2048 -verbosity=0 \
-    -artifact_prefix="build/asan/artifacts/$name-" "$kept" "${seeds[@]}" \
-    >"build/asan/$name.log" 2>&1; then
-    say "fuzz $name: nothing found"
-    return 0
+# run_release [CTEST_OPTION...]: like run_ctest, and also checks for skips and lost crash coverage.
+run_release() {
+  run_ctest release "$@" || return 1
+  if $no_skips && grep -q '\*\*\*Skipped' build/release/ctest.log; then
+    say 'some tests were skipped, and --no-skips is set'
+    return 1
   fi
-  say "fuzz $name FAILED; the input is in build/asan/artifacts"
-  tail -n 60 "build/asan/$name.log" >&2
+  [ -z "$only" ] || return 0
+  awk -v min_sites=2000 -v min_images=10000 '
+    /^crash sites: / { sites += $3; images += $NF }
+    END {
+      printf "Simulated power failures: %d crash sites (minimum %d), ", sites, min_sites
+      printf "%d distinct disk images (minimum %d)\n", images, min_images
+      exit sites < min_sites || images < min_images
+    }' build/release/Testing/Temporary/LastTest.log
+}
+
+# fuzz_target NAME SECONDS: inputs that reach new code are kept in build/asan/corpus for the next run.
+fuzz_target() {
+  local name=$1 dir=build/asan
+  mkdir -p "$dir/corpus/$name" "$dir/artifacts"
+  "$dir/bin/${name}_fuzz" -max_total_time="$2" -timeout=10 -rss_limit_mb=2048 -verbosity=0 \
+    -artifact_prefix="$dir/artifacts/$name-" "$dir/corpus/$name" "tests/fuzz/corpus/$name" \
+    >"$dir/${name}_fuzz.log" 2>&1 && return
+  tail -n 60 "$dir/${name}_fuzz.log" >&2
+  echo "fuzz target $name FAILED; the input is in $dir/artifacts" >&2
   return 1
 }
 
-part_fuzz() {
-  scripts/deps.sh --quiet build test || return 1
-  # Their libraries are those of the tests.
-  build asan segue_fuzz || return 1
-  local target running=0 failed=0
-  mkdir -p build/asan/artifacts
-  for target in build/asan/bin/*_fuzz; do
-    if [ "$running" -ge "$jobs" ]; then
-      wait -n || failed=1
-      running=$((running - 1))
-    fi
-    fuzz_one "$target" &
-    running=$((running + 1))
-  done
-  while [ "$running" -gt 0 ]; do
-    wait -n || failed=1
-    running=$((running - 1))
-  done
-  return "$failed"
+run_fuzzers() {
+  export -f fuzz_target
+  basename -s _fuzz.cc tests/fuzz/*_fuzz.cc | xargs -P "$jobs" -I{} bash -c "fuzz_target {} $fuzz_seconds"
 }
 
-names=()
-results=()
-seconds=()
-failed=0
-for part in "${parts[@]}"; do
-  say "$part"
-  start=$SECONDS
-  result=passed
-  # A function called in a condition runs without `set -e`: the parts return their failures.
-  case $part in
-    style) part_style ;;
-    release) part_release ;;
-    asan) part_asan ;;
-    tsan) part_tsan ;;
-    fuzz) part_fuzz ;;
-  esac || {
-    result=FAILED
-    failed=1
-  }
-  names+=("$part")
-  results+=("$result")
-  seconds+=($((SECONDS - start)))
-  if [ "$failed" -ne 0 ] && $fail_fast; then break; fi
+check_benchmark_help() {
+  local program
+  for program in gc_pauses queue_backlog; do
+    "build/separate/bin/$program" --help | grep 'Usage: .*DIRECTORY' || return 1
+  done
+}
+
+phase_style() { step style scripts/lint.sh --style-only; }
+phase_tidy() { step clang-tidy scripts/lint.sh; }
+phase_containers() { step containers deploy/containers-test.sh; }
+
+phase_release() {
+  step 'build programs' build release segue segue-router segue-node &&
+    step 'build tests' build release &&
+    step 'release tests' run_release
+}
+
+phase_crash() {
+  step 'build release' build release &&
+    SEGUE_SOAK=1 SEGUE_CRASH_ROUNDS=200 step 'long crash tests' run_release -R '^storage/|Crash'
+}
+
+smoke_tests() {
+  step "build $1-smoke" build "$1" segue_smoke_tests &&
+    step "$1-smoke tests" run_sanitized "$1" -R '^smoke/'
+}
+phase_asan-smoke() { smoke_tests asan; }
+phase_tsan-smoke() { smoke_tests tsan; }
+
+phase_fuzz() { step 'build fuzzers' build asan segue_fuzz && step fuzzing run_fuzzers; }
+phase_asan() { step 'build asan' build asan && step 'asan tests' run_sanitized asan -E '^smoke/'; }
+
+phase_tsan() {
+  # The node and router cores are single-threaded; the cluster tests cover their processes. The
+  # excluded recovery sweeps are single-threaded too, and very slow under ThreadSanitizer.
+  step 'build tsan' build tsan segue_{common,storage,client,cli,demo,cluster}_tests &&
+    step 'tsan tests' run_sanitized tsan -R '^(common|storage|client|cli|demo|cluster)/' \
+      -E '/(WalRecovery|SegmentRecovery|SegmentGcCrash|RepairShardsInterrupted)'
+}
+
+phase_separate() {
+  step 'build separate' build separate all segue_benchmarks && step 'benchmark help' check_benchmark_help
+}
+
+phases=()
+while [ $# -gt 0 ]; do
+  case $1 in
+    --only)
+      [ $# -gt 1 ] || usage_error 'test: --only needs a regular expression'
+      only=$2
+      shift
+      ;;
+    --fuzz-seconds)
+      [[ ${2:-} =~ ^[1-9][0-9]{0,8}$ ]] || usage_error 'test: --fuzz-seconds needs a positive integer'
+      fuzz_seconds=$2
+      shift
+      ;;
+    --no-skips) no_skips=true ;;
+    --fail-fast) fail_fast=true ;;
+    -h | --help)
+      usage
+      exit 0
+      ;;
+    soak)
+      phases+=(crash asan fuzz tsan separate tidy)
+      fuzz_seconds=60
+      ;;
+    *)
+      declare -F "phase_$1" >/dev/null || usage_error "test: unknown phase or option '$1'"
+      phases+=("$1")
+      ;;
+  esac
+  shift
+done
+[ ${#phases[@]} -gt 0 ] || phases=(style release)
+
+step packages scripts/deps.sh --quiet build test
+result=passed
+for phase in "${phases[@]}"; do
+  # `set -e` does not apply inside this call, so each phase returns its failure explicitly.
+  "phase_$phase" && continue
+  result=FAILED
+  if $fail_fast; then break; fi
 done
 
-printf '\n%-10s %-8s %8s\n' part result seconds
-for i in "${!names[@]}"; do
-  printf '%-10s %-8s %8d\n' "${names[$i]}" "${results[$i]}" "${seconds[$i]}"
-done
-exit "$failed"
+ccache --show-stats
+printf '\n%-20s %-8s %8s%s\n' step result seconds "$summary"
+printf '%-20s %-8s %8d\n' total "$result" "$SECONDS"
+[ "$result" = passed ]
