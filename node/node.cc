@@ -114,7 +114,7 @@ Status Node::open_disk() {
   options.cluster = config.cluster;
   options.node_id = self_.id;
   options.shard_count = config.shards;
-  options.lock_patience = kDirectoryLockTimeout;
+  options.lock_timeout = kDirectoryLockTimeout;
   options.wal_file_bytes = config.storage.wal_file_bytes;
   options.segment_bytes = config.storage.segment_bytes;
   options.wal_reserve_bytes = config.storage.wal_reserve_bytes;
@@ -157,7 +157,7 @@ Status Node::open_disk() {
     return static_cast<std::uint64_t>(
         std::chrono::duration_cast<std::chrono::milliseconds>(duration).count());
   };
-  const storage::LogReadings& log = opened->log;
+  const storage::LogRecoveryTimes& log = opened->log;
   const Duration reading = log.verifying + log.replaying;
   environment_.log.info(
       "log_replayed",

@@ -121,7 +121,7 @@ void DeadLetterStream::begin_load(NumberRange range) {
 void DeadLetterStream::finish_load(const storage::LoadedMessages& loaded) {
   loading_ = false;
   loaded_ = loaded.runs;
-  must_stay_ = loaded.not_set_aside;
+  must_stay_ = loaded.not_quarantined;
   const std::uint64_t through =
       std::clamp(loaded.scanned_through.value, load_range_.first, load_range_.last);
   loaded_range_ = NumberRange{load_range_.first, through};

@@ -242,7 +242,7 @@ void DelayScheduler::discard_corrupt(HostedQueue& hosted, const storage::LoadedM
   for (const Sequence sequence : loaded.corrupt) {
     if (hosted.queue.is_away(sequence)) continue;
     lost.push_back({sequence.value, sequence.value});
-    const auto& kept = loaded.not_set_aside;
+    const auto& kept = loaded.not_quarantined;
     if (std::find(kept.begin(), kept.end(), sequence) != kept.end()) continue;
     ++removed;
     shards_.of(hosted).depart(hosted, lost.back(), Departure::kDamaged);
@@ -280,7 +280,7 @@ void DelayScheduler::scan_disk(QueueId id, Lane& lane) {
   scan.from = schedule.horizon();
   scan.below = schedule.below();
   scan.first = lane.scanned_through.next();
-  scan.most = DelaySchedule::kMost;
+  scan.max_messages = DelaySchedule::kMost;
   disk_.find_due(id, scan, [this, id](const storage::FoundDue& found) { scanned(id, found); });
 }
 

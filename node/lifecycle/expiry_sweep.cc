@@ -90,8 +90,8 @@ storage::ExpiryScan ExpirySweep::scan_of(const Cursor& cursor, const HostedQueue
   scan.rule = hosted.queue.expiry();
   scan.now_ms = clock_.wall_ms;
   scan.from = cursor.from;
-  scan.again_first = Sequence{std::max<std::uint64_t>(cursor.rescan.first, 1)};
-  scan.again_last = Sequence{cursor.rescan.last};
+  scan.rescan_first = Sequence{std::max<std::uint64_t>(cursor.rescan.first, 1)};
+  scan.rescan_last = Sequence{cursor.rescan.last};
   scan.max_ranges = kMaxExpiredRanges;
   return scan;
 }

@@ -77,17 +77,17 @@ void ReadAhead::finished(QueueId id, const Queue::LoadPlan& plan,
   }
   failed_.erase(id);
   const auto lost = hosted->queue.finish_load(plan, memory_.tracked(*result));
-  if (!lost.empty()) discard_unreadable(*hosted, lost, result->not_set_aside);
+  if (!lost.empty()) discard_unreadable(*hosted, lost, result->not_quarantined);
   queues_.wake(*hosted);
   if (hosted->has_takers()) consider(*hosted);
 }
 
 void ReadAhead::discard_unreadable(HostedQueue& hosted, const std::vector<NumberRange>& lost,
-                                   const std::vector<Sequence>& not_set_aside) {
+                                   const std::vector<Sequence>& not_quarantined) {
   RangeSet removed;
   for (const NumberRange& range : lost) removed.add(range);
   const std::uint64_t messages = removed.count();
-  for (const Sequence sequence : not_set_aside) removed.remove({sequence.value, sequence.value});
+  for (const Sequence sequence : not_quarantined) removed.remove({sequence.value, sequence.value});
   log_.error("messages_lost", {{"queue", hosted.queue.name()},
                                {"queue_id", hosted.queue.id()},
                                {"messages", messages},

@@ -43,7 +43,7 @@ class ReadAhead {
   /// Logs unreadable messages and removes them permanently, so they neither reappear after a
   /// restart nor pin a segment. Corrupt messages that could not be quarantined stay on disk.
   void discard_unreadable(HostedQueue& hosted, const std::vector<NumberRange>& lost,
-                          const std::vector<Sequence>& not_set_aside);
+                          const std::vector<Sequence>& not_quarantined);
 
   storage::DiskDataCenter& disk_;
   QueueTable& queues_;

@@ -10,6 +10,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/ids.h"
+#include "common/base/random.h"
 #include "common/base/status.h"
 #include "storage/api/disk_log.h"
 #include "storage/api/disk_maintenance.h"
@@ -17,7 +18,6 @@
 #include "storage/api/log_record.h"
 #include "storage/api/message_store.h"
 #include "storage/api/scrub_options.h"
-#include "common/base/random.h"
 
 namespace segue {
 class Logger;
@@ -74,7 +74,7 @@ struct DiskOptions {
   std::uint32_t shard_count = 32;
   /// How long to wait for the directory lock. A process that was just killed holds the lock until
   /// the kernel has cleaned it up.
-  std::chrono::milliseconds lock_patience{0};
+  std::chrono::milliseconds lock_timeout{0};
   std::uint64_t wal_file_bytes = 64ull << 20;
   std::uint64_t segment_bytes = 64ull << 20;
   std::uint64_t wal_reserve_bytes = 64ull << 20;  // reserved for records that drain queues
@@ -114,7 +114,7 @@ class FileSystem;
 
 /// Time spent on the log at startup. The log is read twice: from disk to verify it before anything
 /// is modified, then mostly from the page cache to replay it.
-struct LogReadings {
+struct LogRecoveryTimes {
   std::uint64_t bytes = 0;  // used bytes of the WAL files that contain records
   Duration verifying{0};
   Duration replaying{0};
@@ -126,7 +126,7 @@ struct OpenedDisk {
   std::vector<RecoveredShard> shards;
   /// The highest index of each shard's log, its checkpoint included.
   std::vector<Committed> log_ends;
-  LogReadings log;
+  LogRecoveryTimes log;
 };
 
 /// Creates the data directory if necessary, locks it, checks its identity and recovers it.

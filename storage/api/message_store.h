@@ -28,7 +28,7 @@ struct LoadedMessages {
   std::vector<MessageRun> runs;   // in order; only messages still valid when the read finished
   std::vector<Sequence> corrupt;  // messages left out of `runs` because of a checksum mismatch
   /// Corrupt messages that could not be quarantined. Settling them destroys the only copy.
-  std::vector<Sequence> not_set_aside = {};
+  std::vector<Sequence> not_quarantined = {};
   Sequence scanned_through;  // every valid message up to here is in `runs` or `corrupt`
 };
 
@@ -39,8 +39,8 @@ struct ExpiryScan {
   Sequence from;
   /// A range to rescan, because it may hold expired messages that could not be removed earlier. The
   /// range is empty by default.
-  Sequence again_first{1};
-  Sequence again_last;
+  Sequence rescan_first{1};
+  Sequence rescan_last;
   std::size_t max_ranges = 8192;  // approximate limit on the ranges returned by one call
 };
 
@@ -65,7 +65,7 @@ struct DueScan {
   DueMessage from;   // inclusive lower bound
   DueMessage below;  // exclusive upper bound
   Sequence first{1};
-  std::size_t most = 100'000;
+  std::size_t max_messages = 100'000;
 };
 
 struct FoundDue {

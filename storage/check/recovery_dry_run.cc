@@ -13,7 +13,7 @@ namespace segue::storage {
 Status dry_run_recovery(FileSystem& files, const std::string& directory) {
   auto identity = DataDirectory::read_identity(files, directory);
   if (!identity.is_ok()) return identity.status();
-  OverlayFileSystem overlay(files, OverlayFileSystem::Locks::kCallerHas);
+  OverlayFileSystem overlay(files, OverlayFileSystem::Locks::kHeldByCaller);
   DiskOptions options;
   options.directory = directory;
   options.cluster = identity->cluster;

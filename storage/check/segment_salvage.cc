@@ -180,7 +180,7 @@ Result<std::vector<bool>> find_intact(FileSystem& files, QueueId queue,
 
 Result<std::uint64_t> count_unlogged(FileSystem& files, QueueId id, const std::string& directory,
                                      Sequence above, const LogContent::Queue* in_log) {
-  auto names = list_if_there(files, directory);
+  auto names = list_if_exists(files, directory);
   if (!names.is_ok()) return names.status();
   const auto logged = [&](Sequence sequence) {
     return in_log != nullptr &&

@@ -37,7 +37,7 @@ Result<OpenedDisk> FileDiskDataCenter::open(FileSystem& files, DiskOptions optio
                                             const ShardsReady& shards_ready, const Replay& replay) {
   auto directory = DataDirectory::open(
       files, options.directory, Identity{options.cluster, options.node_id, options.shard_count},
-      options.lock_patience);
+      options.lock_timeout);
   if (!directory.is_ok()) return directory.status();
   auto disk = std::unique_ptr<FileDiskDataCenter>(new FileDiskDataCenter(
       files, with_defaults(std::move(options)), std::move(executor), std::move(*directory)));

@@ -31,7 +31,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   prefetch.reset();  // prefetching would compete with verification for the disk
   if (!shards.is_ok()) return shards.status();
   VerifiedLog verified;
-  LogReadings readings;
+  LogRecoveryTimes readings;
   const TimePoint verifying = now();
   auto log = verify_log(*shards, verified);
   if (!log.is_ok()) return log.status();

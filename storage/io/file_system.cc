@@ -8,7 +8,7 @@ std::string parent_of(const std::string& path) {
   return slash == 0 ? "/" : path.substr(0, slash);
 }
 
-Result<std::vector<std::string>> list_if_there(FileSystem& files, const std::string& path) {
+Result<std::vector<std::string>> list_if_exists(FileSystem& files, const std::string& path) {
   auto names = files.list(path);
   if (!names.is_ok() && names.status().code() == Code::kNotFound) return std::vector<std::string>();
   return names;

@@ -86,7 +86,7 @@ class FileSystem {
 /// Returns the directory that contains `path`, or "." if `path` has no slash.
 std::string parent_of(const std::string& path);
 /// Like FileSystem::list(), but returns an empty list if the directory does not exist.
-Result<std::vector<std::string>> list_if_there(FileSystem& files, const std::string& path);
+Result<std::vector<std::string>> list_if_exists(FileSystem& files, const std::string& path);
 /// Returns `size` bytes at `offset`, or fewer at the end of the file.
 Result<std::string> read_bytes(File& file, std::uint64_t offset, std::size_t size);
 

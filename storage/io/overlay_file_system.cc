@@ -256,7 +256,7 @@ Result<std::uint64_t> OverlayFileSystem::free_bytes(const std::string& path) {
 }
 
 Result<std::unique_ptr<FileLock>> OverlayFileSystem::lock(const std::string& path) {
-  if (locks_ == Locks::kCallerHas) return std::make_unique<FileLock>();
+  if (locks_ == Locks::kHeldByCaller) return std::make_unique<FileLock>();
   return base_.lock(path);
 }
 

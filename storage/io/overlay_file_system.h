@@ -20,8 +20,8 @@ namespace segue::storage {
 class OverlayFileSystem final : public FileSystem {
  public:
   enum class Locks {
-    kTaken,      // lock() locks the file in the base file system
-    kCallerHas,  // the caller already holds the locks, so lock() does nothing
+    kTaken,         // lock() locks the file in the base file system
+    kHeldByCaller,  // the caller already holds the locks, so lock() does nothing
   };
   /// `base` must outlive this object.
   explicit OverlayFileSystem(FileSystem& base, Locks locks = Locks::kTaken)

@@ -37,7 +37,7 @@ bool contains(const std::vector<std::string>& names, const std::string& name) {
 Result<std::vector<RecoveredShard>> SegmentRecovery::run() {
   std::vector<RecoveredShard> shards;
   const std::string root = context_.root + "/shards";
-  auto names = list_if_there(context_.files, root);
+  auto names = list_if_exists(context_.files, root);
   if (!names.is_ok()) return names.status();
   for (const std::string& name : *names) {
     const auto shard = shard_of_directory_name(name);
@@ -68,7 +68,7 @@ Status SegmentRecovery::recover_shard(ShardId shard, const std::string& director
   }
   RecoveredShard recovered{shard, checkpoint.applied, checkpoint.state, {}};
   const std::string queues = directory + "/queues";
-  auto names = list_if_there(context_.files, queues);
+  auto names = list_if_exists(context_.files, queues);
   if (!names.is_ok()) return names.status();
   std::set<std::string> listed;
   for (const CheckpointQueue& queue : checkpoint.queues) {
@@ -87,7 +87,7 @@ Status SegmentRecovery::recover_queue(const std::string& parent, const Checkpoin
                                       RecoveredShard& recovered) {
   auto files =
       std::make_shared<QueueFiles>(listed.id, recovered.shard, parent + "/" + listed.directory);
-  auto names = list_if_there(context_.files, files->directory);
+  auto names = list_if_exists(context_.files, files->directory);
   if (!names.is_ok()) return names.status();
   files->created = !names->empty();
   auto copies = find_copies(context_, listed.id, files->directory, *names, listed.segments);
@@ -315,7 +315,7 @@ void SegmentRecovery::remove_file(const std::string& path, const char* reason) {
 }
 
 void SegmentRecovery::remove_directory(const std::string& path) {
-  const auto names = list_if_there(context_.files, path);
+  const auto names = list_if_exists(context_.files, path);
   if (names.is_ok()) {
     for (const std::string& name : *names) (void)context_.files.remove(path + "/" + name);
   }

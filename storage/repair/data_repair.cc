@@ -49,7 +49,7 @@ class DataRepair {
 
   /// Runs the repair on an overlay, and refuses it if a node would still fail to start.
   Status try_in_memory() {
-    OverlayFileSystem overlay(files_, OverlayFileSystem::Locks::kCallerHas);
+    OverlayFileSystem overlay(files_, OverlayFileSystem::Locks::kHeldByCaller);
     const auto totals = repair(overlay, {});
     if (totals.status().code() == Code::kCorruption) {
       refuse(locked_.root, totals.status().message() + ". Nothing was changed");

@@ -74,7 +74,7 @@ Status QueueSalvage::check_no_overlap(const Segments& segments) const {
 }
 
 Result<QueueSalvage::Segments> QueueSalvage::read_segments() {
-  auto names = list_if_there(context_.files(), directory_);
+  auto names = list_if_exists(context_.files(), directory_);
   if (!names.is_ok()) return names.status();
   Segments segments;
   for (const std::string& file : *names) {
@@ -264,7 +264,7 @@ Status QueueSalvage::move_aside(SegmentName name) {
 }
 
 Status QueueSalvage::move_unused_aside() {
-  auto names = list_if_there(context_.files(), directory_);
+  auto names = list_if_exists(context_.files(), directory_);
   if (!names.is_ok()) return names.status();
   std::set<std::string> needed{"queue_stat"};
   for (const CheckpointSegment& segment : found_.segments) {

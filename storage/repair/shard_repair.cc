@@ -63,7 +63,7 @@ std::string no_files_text(const CatalogQueues* catalog, ShardId shard) {
 }  // namespace
 
 Result<std::vector<std::string>> ShardRepair::queue_directories() {
-  auto names = list_if_there(context_.files(), directory_ + "/queues");
+  auto names = list_if_exists(context_.files(), directory_ + "/queues");
   if (!names.is_ok()) return names.status();
   std::erase_if(*names, [](const std::string& name) { return !queue_of_directory_name(name); });
   return names;
@@ -71,7 +71,7 @@ Result<std::vector<std::string>> ShardRepair::queue_directories() {
 
 /// Saves entries of `queues/` that are not queue directories, since startup would delete them.
 Status ShardRepair::move_unknown_files_aside() {
-  auto names = list_if_there(context_.files(), directory_ + "/queues");
+  auto names = list_if_exists(context_.files(), directory_ + "/queues");
   if (!names.is_ok()) return names.status();
   for (const std::string& name : *names) {
     if (queue_of_directory_name(name)) continue;
@@ -216,7 +216,7 @@ Status ShardRepair::repair_queue(CheckpointQueue& queue, bool& changed) {
 
 Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& directory,
                                   bool& changed) {
-  auto names = list_if_there(context_.files(), directory);
+  auto names = list_if_exists(context_.files(), directory);
   if (!names.is_ok()) return names.status();
   for (const std::string& file : *names) {
     if (!context_.files().exists(directory + "/" + file)) continue;  // moved by an earlier step

@@ -117,7 +117,7 @@ class WalRecordCopier {
 }  // namespace
 
 Status WalSalvage::find_groups(LogFile& file, WalSurvey& survey) {
-  auto reader = WalReader::open_cut(files_, file.path, file.number, node_hash_);
+  auto reader = WalReader::open_damaged(files_, file.path, file.number, node_hash_);
   if (!reader.is_ok()) {
     if (reader.status().code() != Code::kCorruption) return reader.status();
     survey.unreadable.push_back(file.path);
@@ -203,7 +203,7 @@ Result<WalSurvey> WalSalvage::survey(const std::map<ShardId, LogIndex>& applied,
 Status WalSalvage::each_record(const std::function<Status(const ReplayedRecord&)>& take) {
   for (const LogFile& file : log_) {
     if (file.groups.empty()) continue;
-    auto reader = WalReader::open_cut(files_, file.path, file.number, node_hash_);
+    auto reader = WalReader::open_damaged(files_, file.path, file.number, node_hash_);
     if (!reader.is_ok()) return reader.status();
     for (const GroupPosition& position : file.groups) {
       auto group = (*reader)->group_at(position.offset);

@@ -41,7 +41,7 @@ SegmentTable::Iterator SegmentTable::next_expired(const ExpiryScan& scan) const 
     const Segment& segment = **at;
     if (segment.written == 0 || segment.validity.valid() == 0) continue;
     if (segment.sequences.at(segment.written - 1) < scan.from) continue;
-    const bool again = segment.first <= scan.again_last && segment.last() >= scan.again_first;
+    const bool again = segment.first <= scan.rescan_last && segment.last() >= scan.rescan_first;
     if (again || segment.expiry.due(scan.rule) <= scan.now_ms) return at;
   }
   return at;

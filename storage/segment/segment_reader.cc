@@ -62,7 +62,7 @@ Result<ReadMessages> SegmentReader::read(QueueFiles& queue, const std::string& n
   last_end_ = wanted->back().end;
   if (!damaged.empty()) {
     for (QuarantineRecord& record : damaged) record.queue_name = name;
-    read.not_set_aside = quarantine_.set_aside(damaged);
+    read.not_quarantined = quarantine_.set_aside(damaged);
   }
   return read;
 }

@@ -24,8 +24,8 @@ namespace segue::storage {
 struct ReadMessages {
   std::vector<MessageRun> runs;
   std::vector<Sequence> corrupt;
-  std::vector<Sequence> not_set_aside;  // the corrupt messages that could not be quarantined
-  bool index_rebuilt = false;           // if set, the on-disk flags may be out of date
+  std::vector<Sequence> not_quarantined;  // the corrupt messages that could not be quarantined
+  bool index_rebuilt = false;             // if set, the on-disk flags may be out of date
 };
 
 /// Reads and verifies messages from segment files. Background thread only.

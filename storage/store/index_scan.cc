@@ -13,7 +13,8 @@ bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
     if (!needs_index()) return std::vector<IndexEntry>(count);
     auto opened = open_files.open(*files, plan.segment);
     if (!opened.is_ok()) return opened.status();
-    return reader.entries(*files, **opened, {plan.segment, plan.end, plan.records_end}, first, count, index_rebuilt);
+    return reader.entries(*files, **opened, {plan.segment, plan.end, plan.records_end}, first,
+                          count, index_rebuilt);
   }();
   status = entries.status();
   if (!status.is_ok()) return true;
@@ -46,14 +47,14 @@ bool DueIndexScan::visit(std::uint32_t /*ordinal*/, const IndexEntry& entry) {
   const DueMessage message{ExpiryRule().due(entry.arrived_ms, entry.expiration_ms),
                            plan.segment.first.next(entry.sequence_offset)};
   if (message >= request.from && message < request.below) found.messages.push_back(message);
-  if (found.messages.size() >= 2 * request.most) finish();
+  if (found.messages.size() >= 2 * request.max_messages) finish();
   return true;
 }
 
 void DueIndexScan::finish() {
   std::vector<DueMessage>& messages = found.messages;
-  if (messages.size() <= request.most) return;
-  const auto end = messages.begin() + static_cast<std::ptrdiff_t>(request.most);
+  if (messages.size() <= request.max_messages) return;
+  const auto end = messages.begin() + static_cast<std::ptrdiff_t>(request.max_messages);
   std::nth_element(messages.begin(), end, messages.end());
   request.below = *end;
   messages.erase(end, messages.end());

@@ -42,7 +42,7 @@ Status not_found(QueueId id) {
 /// Moves the messages in `read` to `to`, except any that were settled during the read.
 void keep_valid(const SegmentTable& table, const SegmentLoad& plan, ReadMessages& read,
                 LoadedMessages& to) {
-  to.not_set_aside = std::move(read.not_set_aside);
+  to.not_quarantined = std::move(read.not_quarantined);
   if (table.all_valid(plan)) {  // the common case
     to.runs = std::move(read.runs);
     to.corrupt = std::move(read.corrupt);

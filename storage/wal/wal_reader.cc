@@ -29,9 +29,10 @@ Result<std::unique_ptr<WalReader>> WalReader::open(FileSystem& files, const std:
                             path, reader->size_, reader->size_ + reader->missing_bytes_));
 }
 
-Result<std::unique_ptr<WalReader>> WalReader::open_cut(FileSystem& files, const std::string& path,
-                                                       std::uint64_t number,
-                                                       std::uint64_t node_hash) {
+Result<std::unique_ptr<WalReader>> WalReader::open_damaged(FileSystem& files,
+                                                           const std::string& path,
+                                                           std::uint64_t number,
+                                                           std::uint64_t node_hash) {
   std::unique_ptr<WalReader> reader(new WalReader(path, number));
   SEGUE_RETURN_IF_ERROR(
       reader->open_file(files, WalReading::kPastCache, [raw = reader.get()](const BadBlocks&) {

@@ -48,8 +48,9 @@ class WalReader {
                                                  WalReading reading = WalReading::kPastCache);
   /// Like open(), but tolerates truncation and bad sectors. See missing_bytes() and
   /// has_bad_blocks().
-  static Result<std::unique_ptr<WalReader>> open_cut(FileSystem& files, const std::string& path,
-                                                     std::uint64_t number, std::uint64_t node_hash);
+  static Result<std::unique_ptr<WalReader>> open_damaged(FileSystem& files, const std::string& path,
+                                                         std::uint64_t number,
+                                                         std::uint64_t node_hash);
 
   /// Returns the group at `offset`, or nullopt if there is no intact group. The view is valid until
   /// the next call.

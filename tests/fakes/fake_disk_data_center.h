@@ -41,7 +41,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
   /// Messages whose records load() reports as corrupt.
   std::set<std::pair<QueueId, Sequence>> corrupt;
   /// The corrupt messages that load() fails to quarantine.
-  std::set<std::pair<QueueId, Sequence>> not_set_aside;
+  std::set<std::pair<QueueId, Sequence>> not_quarantined;
   std::uint64_t free_bytes = 1ull << 40;
   std::uint64_t history_of_catalog = 0;
 
@@ -471,7 +471,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
       bytes += std::max<std::size_t>(1, entry.batch->body_size(entry.message));
       if (corrupt.contains({id, sequence})) {
         loaded.corrupt.push_back(sequence);
-        if (not_set_aside.contains({id, sequence})) loaded.not_set_aside.push_back(sequence);
+        if (not_quarantined.contains({id, sequence})) loaded.not_quarantined.push_back(sequence);
       } else if (extends(loaded.runs, sequence, entry)) {
         ++loaded.runs.back().count;
       } else {

@@ -255,7 +255,7 @@ TEST_F(Pressure, CorruptMessageStaysOnDiskIfQuarantineFails) {
   const auto stored = disk.stored_sequences(QueueId{1});
   const Sequence bad = stored[stored.size() / 2];
   disk.corrupt.insert({QueueId{1}, bad});
-  disk.not_set_aside = disk.corrupt;
+  disk.not_quarantined = disk.corrupt;
   EXPECT_EQ(drain().size(), 15'999u);
   EXPECT_EQ(status(1).ready(), 0u);
   unsubscribe(1, true);

@@ -159,7 +159,7 @@ TEST_F(SegmentScrubberTest, QuarantinesADamagedMessageOnceAndLeavesItInItsQueue)
   EXPECT_EQ(harness_.store().stored(kQueue).messages, 200u);
   const auto loaded = harness_.get(kQueue, 20, 20);
   EXPECT_EQ(loaded->corrupt, std::vector<Sequence>{Sequence{20}});
-  EXPECT_TRUE(loaded->not_set_aside.empty());
+  EXPECT_TRUE(loaded->not_quarantined.empty());
 }
 
 TEST_F(SegmentScrubberTest, LogsADamagedHeaderOrFooter) {

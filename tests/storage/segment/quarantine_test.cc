@@ -174,8 +174,8 @@ TEST(QuarantineStore, ReportsMessagesThatCouldNotBeQuarantined) {
   files.fail_path("quarantine", FaultyFileSystem::kOpen, Code::kIoError, 1);
   const auto loaded = harness.get(kQueue, 1);
   EXPECT_EQ(loaded->corrupt, (std::vector<Sequence>{Sequence{4}, Sequence{8}}));
-  EXPECT_EQ(loaded->not_set_aside, loaded->corrupt);
-  EXPECT_TRUE(harness.get(kQueue, 1)->not_set_aside.empty());
+  EXPECT_EQ(loaded->not_quarantined, loaded->corrupt);
+  EXPECT_TRUE(harness.get(kQueue, 1)->not_quarantined.empty());
   EXPECT_EQ(content(files).size(), 2u);
 }
 

@@ -139,8 +139,8 @@ TEST(SegmentExpiry, ScansOnlySegmentsThatAreDue) {
   // Messages already reported as expired trigger no further scan unless a rescan is requested.
   EXPECT_FALSE(due(harness, scan_at(1100)));
   ExpiryScan again = scan_at(1100);
-  again.again_first = Sequence{3};
-  again.again_last = Sequence{4};
+  again.rescan_first = Sequence{3};
+  again.rescan_last = Sequence{4};
   EXPECT_TRUE(due(harness, again));
   EXPECT_EQ(expired(harness, again), first_ten);
   harness.settle(kQueue, 1, 10);
@@ -271,7 +271,7 @@ TEST(SegmentExpiry, MatchesAModelUnderRandomOperations) {
           ExpiryScan scan = scan_at(now, ttl);
           scan.max_ranges = 1 + below(5);
           // Sometimes request a full rescan, as after a requeue.
-          scan.again_last = Sequence{below(4) == 0 ? next : 0};
+          scan.rescan_last = Sequence{below(4) == 0 ? next : 0};
           std::vector<std::uint64_t> expected;
           for (const auto& [sequence, message] : model) {
             if (scan.rule.due(message.arrived, message.own) <= now) expected.push_back(sequence);

@@ -48,7 +48,7 @@ std::vector<DueMessage> find_due(StoreHarness& harness, DueScan scan) {
     harness.store().find_due(kLane, scan, [&](FoundDue result) { found = std::move(result); });
     harness.poll_until([&] { return found.has_value(); });
     EXPECT_TRUE(found->damage.is_ok()) << found->damage.to_string();
-    EXPECT_LE(found->messages.size(), scan.most);
+    EXPECT_LE(found->messages.size(), scan.max_messages);
     all.insert(all.end(), found->messages.begin(), found->messages.end());
     more = found->more;
     scan.first = found->scanned_through.next();
@@ -57,11 +57,11 @@ std::vector<DueMessage> find_due(StoreHarness& harness, DueScan scan) {
   return all;
 }
 
-DueScan between(DueMessage from, DueMessage below, std::size_t most = 1000) {
+DueScan between(DueMessage from, DueMessage below, std::size_t max_messages = 1000) {
   DueScan scan;
   scan.from = from;
   scan.below = below;
-  scan.most = most;
+  scan.max_messages = max_messages;
   return scan;
 }
 
