@@ -10,7 +10,7 @@
 #include "node/dead_letter/dead_letter_links.h"
 #include "node/host/memory_data_center.h"
 #include "node/peer/link_server.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/disk_log.h"
 
 namespace segue::node {
 
@@ -20,7 +20,7 @@ namespace segue::node {
 class Reactor {
  public:
   struct Parts {
-    storage::DiskDataCenter& disk;
+    storage::DiskLog& disk;
     MemoryDataCenter& memory;
     NodeCatalog& catalog;
     DeadLetterLinks& dead_letters;

@@ -15,7 +15,7 @@ constexpr std::size_t kMaxWaitingChanges = 200'000;
 }  // namespace
 
 CatalogFile::CatalogFile(std::unique_ptr<storage::CatalogDb> db, const CatalogState& state,
-                         storage::DiskDataCenter& disk, Logger& log, Durable durable)
+                         storage::DiskMaintenance& disk, Logger& log, Durable durable)
     : db_(std::move(db)), state_(state), disk_(disk), log_(log), durable_(std::move(durable)) {}
 
 void CatalogFile::add(const v1::CatalogEntry& entry) {

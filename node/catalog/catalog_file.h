@@ -8,7 +8,7 @@
 #include "common/base/clock.h"
 #include "common/catalog/catalog_state.h"
 #include "common/process/logging.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/disk_maintenance.h"
 #include "storage/catalog/catalog_db.h"
 
 namespace segue::node {
@@ -24,7 +24,7 @@ class CatalogFile {
 
   /// `state` is the catalog that entries are applied to. The references must outlive this object.
   CatalogFile(std::unique_ptr<storage::CatalogDb> db, const CatalogState& state,
-              storage::DiskDataCenter& disk, Logger& log, Durable durable);
+              storage::DiskMaintenance& disk, Logger& log, Durable durable);
 
   /// Queues an applied entry for writing.
   void add(const v1::CatalogEntry& entry);
@@ -42,7 +42,7 @@ class CatalogFile {
 
   const std::shared_ptr<storage::CatalogDb> db_;
   const CatalogState& state_;
-  storage::DiskDataCenter& disk_;
+  storage::DiskMaintenance& disk_;
   Logger& log_;
   Durable durable_;
   std::vector<v1::CatalogEntry> waiting_;

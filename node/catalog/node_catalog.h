@@ -17,6 +17,7 @@
 #include "node/catalog/stale_leader_detector.h"
 #include "node/host/memory_data_center.h"
 #include "node/log/local_log.h"
+#include "storage/api/disk_data_center.h"
 
 namespace segue::node {
 

@@ -49,7 +49,7 @@ std::string producer_of(const Queue& queue, std::uint64_t incarnation) {
 
 }  // namespace
 
-DeadLetterForwarder::DeadLetterForwarder(const Options& options, storage::DiskDataCenter& disk,
+DeadLetterForwarder::DeadLetterForwarder(const Options& options, storage::MessageStore& disk,
                                          QueueTable& queues, ShardTable& shards,
                                          MemoryBudget& memory, const LoopTime& clock, Logger& log)
     : options_(options),

@@ -15,7 +15,7 @@
 #include "node/queue/queue_table.h"
 #include "node/shard/shard_table.h"
 #include "segue/v1/types.pb.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -35,7 +35,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   };
 
   /// The references must outlive this object.
-  DeadLetterForwarder(const Options& options, storage::DiskDataCenter& disk, QueueTable& queues,
+  DeadLetterForwarder(const Options& options, storage::MessageStore& disk, QueueTable& queues,
                       ShardTable& shards, MemoryBudget& memory, const LoopTime& clock, Logger& log);
   ~DeadLetterForwarder() override;
 
@@ -126,7 +126,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   DeadLetterStream* complete_batch(std::uint64_t batch_id, Batch& batch);
 
   const Options options_;
-  storage::DiskDataCenter& disk_;
+  storage::MessageStore& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;

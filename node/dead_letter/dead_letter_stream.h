@@ -11,7 +11,7 @@
 #include "common/protocol/message_batch.h"
 #include "node/queue/dead_letters.h"
 #include "node/queue/queue.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 

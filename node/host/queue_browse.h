@@ -7,7 +7,7 @@
 #include "node/peer/peer_output.h"
 #include "node/queue/queue_table.h"
 #include "segue/v1/peer.pb.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -17,7 +17,7 @@ namespace segue::node {
 class QueueBrowse {
  public:
   /// The references must outlive this object and its pending disk reads.
-  QueueBrowse(storage::DiskDataCenter& disk, QueueTable& queues, PeerOutput& output,
+  QueueBrowse(storage::MessageStore& disk, QueueTable& queues, PeerOutput& output,
               const LoopTime& clock)
       : disk_(disk), queues_(queues), output_(output), clock_(clock) {}
 
@@ -47,7 +47,7 @@ class QueueBrowse {
             bool more);
   void fail(const Page& page, const Status& status);
 
-  storage::DiskDataCenter& disk_;
+  storage::MessageStore& disk_;
   QueueTable& queues_;
   PeerOutput& output_;
   const LoopTime& clock_;

@@ -14,7 +14,7 @@
 #include "node/queue/queue_table.h"
 #include "node/shard/admission_control.h"
 #include "node/shard/shard_table.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -28,7 +28,7 @@ class DelayScheduler {
     std::uint64_t batch_bytes = 512 << 10;  // max body bytes per log record
   };
   /// The references must outlive this object and its pending disk reads.
-  DelayScheduler(Options options, storage::DiskDataCenter& disk, QueueTable& queues,
+  DelayScheduler(Options options, storage::MessageStore& disk, QueueTable& queues,
                  ShardTable& shards, MemoryBudget& memory, const AdmissionControl& gate,
                  const LoopTime& clock, Logger& log)
       : options_(options),
@@ -87,7 +87,7 @@ class DelayScheduler {
   void scanned(QueueId id, const storage::FoundDue& found);
 
   const Options options_;
-  storage::DiskDataCenter& disk_;
+  storage::MessageStore& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;

@@ -7,7 +7,7 @@
 #include "common/base/loop_time.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/shard_table.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -17,7 +17,7 @@ namespace segue::node {
 class ExpirySweep {
  public:
   /// The references must outlive this object and its pending disk reads.
-  ExpirySweep(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards,
+  ExpirySweep(storage::MessageStore& disk, QueueTable& queues, ShardTable& shards,
               const LoopTime& clock)
       : disk_(disk), queues_(queues), shards_(shards), clock_(clock) {}
 
@@ -46,7 +46,7 @@ class ExpirySweep {
   void forget_if_idle(HostedQueue& hosted);
   void end_if_done();
 
-  storage::DiskDataCenter& disk_;
+  storage::MessageStore& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   const LoopTime& clock_;

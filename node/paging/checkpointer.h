@@ -14,7 +14,7 @@
 #include "node/paging/queue_flusher.h"
 #include "node/shard/admission_control.h"
 #include "node/shard/shard_table.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/disk_maintenance.h"
 
 namespace segue::node {
 
@@ -30,7 +30,7 @@ class Checkpointer {
   };
 
   /// The references must outlive this object and its pending checkpoints.
-  Checkpointer(const Options& options, storage::DiskDataCenter& disk, QueueTable& queues,
+  Checkpointer(const Options& options, storage::DiskMaintenance& disk, QueueTable& queues,
                ShardTable& shards, QueueFlusher& flusher, AdmissionControl& gate,
                const LoopTime& clock, Logger& log)
       : options_(options),
@@ -70,7 +70,7 @@ class Checkpointer {
   void finished(ShardId shard, LogIndex applied, const Status& status);
 
   const Options options_;
-  storage::DiskDataCenter& disk_;
+  storage::DiskMaintenance& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   QueueFlusher& flusher_;

@@ -9,7 +9,7 @@
 #include "node/base/memory_budget.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/admission_control.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -19,7 +19,7 @@ namespace segue::node {
 class QueueFlusher {
  public:
   /// The references must outlive this object and its pending writes.
-  QueueFlusher(storage::DiskDataCenter& disk, QueueTable& queues, const MemoryBudget& memory,
+  QueueFlusher(storage::MessageStore& disk, QueueTable& queues, const MemoryBudget& memory,
                AdmissionControl& gate, const LoopTime& clock, Logger& log)
       : disk_(disk), queues_(queues), memory_(memory), gate_(gate), clock_(clock), log_(log) {}
 
@@ -35,7 +35,7 @@ class QueueFlusher {
   void start(HostedQueue& hosted);
   void finished(QueueId id, std::uint64_t bytes, const Status& status);
 
-  storage::DiskDataCenter& disk_;
+  storage::MessageStore& disk_;
   QueueTable& queues_;
   const MemoryBudget& memory_;
   AdmissionControl& gate_;

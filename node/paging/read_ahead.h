@@ -9,7 +9,7 @@
 #include "node/base/memory_budget.h"
 #include "node/queue/queue_table.h"
 #include "node/shard/shard_table.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -19,7 +19,7 @@ namespace segue::node {
 class ReadAhead {
  public:
   /// The references must outlive this object and its pending disk reads.
-  ReadAhead(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards,
+  ReadAhead(storage::MessageStore& disk, QueueTable& queues, ShardTable& shards,
             MemoryBudget& memory, Logger& log)
       : disk_(disk), queues_(queues), shards_(shards), memory_(memory), log_(log) {}
 
@@ -45,7 +45,7 @@ class ReadAhead {
   void discard_unreadable(HostedQueue& hosted, const std::vector<NumberRange>& lost,
                           const std::vector<Sequence>& not_quarantined);
 
-  storage::DiskDataCenter& disk_;
+  storage::MessageStore& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
   MemoryBudget& memory_;

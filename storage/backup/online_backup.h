@@ -8,7 +8,7 @@
 
 #include "common/base/clock.h"
 #include "common/process/logging.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/disk_maintenance.h"
 #include "storage/backup/backup_copy.h"
 #include "storage/backup/backup_manifest.h"
 #include "storage/io/background_thread.h"
