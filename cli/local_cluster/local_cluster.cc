@@ -35,20 +35,21 @@ bool is_permanent_failure(const ChildProcess::End& end) {
 }  // namespace
 
 LogProblem last_problem(std::string_view log) {
-  std::size_t start = 0;
-  for (const std::string_view level :
-       {" WARN ", " ERROR ", ",\"level\":\"WARN\"", ",\"level\":\"ERROR\""}) {
-    if (const std::size_t at = log.rfind(level); at != log.npos) start = std::max(start, at + 1);
-  }
+  // Returns the rest of the line from the last occurrence of any marker.
+  const auto from_last = [log](std::initializer_list<std::string_view> markers) {
+    std::string_view rest;
+    for (const std::string_view marker : markers) {
+      const std::size_t at = log.rfind(marker);
+      if (at != log.npos && (rest.empty() || log.size() - at < rest.size())) rest = log.substr(at);
+    }
+    return std::string(rest.substr(0, rest.find('\n')));
+  };
   LogProblem problem;
-  if (start == 0) return problem;
-  problem.line = log.substr(start, log.find('\n', start) - start);
-  for (const std::string_view key : {"reason=", "\"reason\":"}) {
-    const std::size_t at = problem.line.find(key);
-    if (at == std::string::npos) continue;
-    std::istringstream value(problem.line.substr(at + key.size()));
-    value >> std::quoted(problem.reason);
-  }
+  problem.line =
+      from_last({" WARN ", " ERROR ", ",\"level\":\"WARN\"", ",\"level\":\"ERROR\""}).erase(0, 1);
+  const std::string field = from_last({"reason=\"", "\"reason\":\""});
+  std::istringstream value(field.substr(field.find_first_of("=:") + 1));
+  value >> std::quoted(problem.reason);
   return problem;
 }
 

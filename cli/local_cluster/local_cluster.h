@@ -98,7 +98,7 @@ class LocalCluster {
 /// A warning or error from a process's log.
 struct LogProblem {
   std::string line;    // without its timestamp
-  std::string reason;  // the line's "reason" field, if any
+  std::string reason;  // the last "reason" field, which may be on an earlier line
 };
 
 /// Returns the last warning or error in a text or JSON log. The result is empty if there is none.
