@@ -127,11 +127,12 @@ Status NodeRepair::repair_catalog() {
     return {};
   }
   if (log_ends_.noted() == WalMarks{}) {
-    context_.report_unresolved(path,
+    context_.report_unresolved(
+        path,
         fmt::format(
             "{}. The node's role is unknown because log_ends is also missing or corrupt. On a "
             "follower, move catalog.db away to fetch the catalog again. On the catalog leader: {}",
-                 damage.message(), kCopyCatalog));
+            damage.message(), kCopyCatalog));
     return {};
   }
   context_.report_step(
