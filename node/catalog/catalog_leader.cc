@@ -326,7 +326,7 @@ Status CatalogLeader::propose() {
   batch_.entry.set_index(index.value);
   Proposal proposal;
   proposal.command = batch_.entry.SerializeAsString();
-  proposal.drains = only_deletes(batch_.entry);
+  proposal.uses_reserve = only_deletes(batch_.entry);
   Result<LogIndex> proposed = log_.propose(std::move(proposal));
   if (!proposed.is_ok()) return proposed.status();
   SEGUE_CHECK(proposed.value() == index);

@@ -30,7 +30,7 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   /// Removes queues that no longer exist and re-adds the others, which may have changed.
   void on_reset() override;
 
-  bool behind() const override { return remaining_ > 0; }
+  bool has_stale_queues() const override { return remaining_ > 0; }
   void catch_up(QueueId queue) override;
   void describe(QueueId queue, v1::QueueDescription& to) const override;
   /// Applies changed policies to the next few queues. Call once per loop iteration.

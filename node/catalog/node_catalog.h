@@ -78,7 +78,7 @@ class NodeCatalog {
   void on_tick(TimePoint now);
   /// Returns true if work is pending, so the loop must not sleep.
   bool wants_turn() const {
-    return (queues_.has_value() && queues_->behind()) ||
+    return (queues_.has_value() && queues_->has_stale_queues()) ||
            (leader_.has_value() && leader_->wants_turn()) ||
            (definitions_.has_value() && definitions_->wants_turn());
   }

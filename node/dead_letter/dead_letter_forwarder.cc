@@ -64,10 +64,10 @@ DeadLetterForwarder::~DeadLetterForwarder() = default;
 
 // ---- Scheduling
 
-DeadLetterStream& DeadLetterForwarder::stream_of(const HostedQueue& hosted) {
-  auto& stream = streams_[hosted.queue.id()];
+DeadLetterStream& DeadLetterForwarder::stream_of(const Lane& lane) {
+  auto& stream = streams_[lane.queue.id()];
   if (!stream)
-    stream = std::make_unique<DeadLetterStream>(producer_of(hosted.queue, options_.incarnation));
+    stream = std::make_unique<DeadLetterStream>(producer_of(lane.queue, options_.incarnation));
   return *stream;
 }
 
@@ -83,9 +83,8 @@ void DeadLetterForwarder::wake_all() {
 void DeadLetterForwarder::on_tick() {
   for (auto at = streams_.begin(); at != streams_.end();) {
     DeadLetterStream& stream = *at->second;
-    const HostedQueue* hosted = queues_.find(at->first);
-    const bool idle =
-        hosted == nullptr || (hosted->queue.dead().empty() && !stream.has_in_flight());
+    const Lane* lane = queues_.find(at->first);
+    const bool idle = lane == nullptr || (lane->queue.dead().empty() && !stream.has_in_flight());
     if (idle && !stream.queued && !stream.loading() && stream.batches() == 0) {
       at = streams_.erase(at);
       continue;
@@ -103,15 +102,15 @@ void DeadLetterForwarder::on_reachable() {
 
 void DeadLetterForwarder::end_turn() {
   if (transport_ == nullptr) return;
-  for (HostedQueue* hosted : queues_.dead().take_all()) {
-    wake(hosted->queue.id(), stream_of(*hosted));
+  for (Lane* lane : queues_.dead().take_all()) {
+    wake(lane->queue.id(), stream_of(*lane));
   }
   send_budget_ = kDeadLettersPerIteration;
   for (const QueueId id : std::exchange(queued_, {})) {
     const auto stream = streams_.find(id);
     if (stream == streams_.end()) continue;
     stream->second->queued = false;
-    if (HostedQueue* hosted = queues_.find(id)) pump(*hosted, *stream->second);
+    if (Lane* lane = queues_.find(id)) pump(*lane, *stream->second);
   }
 }
 
@@ -128,12 +127,12 @@ bool DeadLetterForwarder::has_room(const DeadLetterStream& stream) const {
          bytes_ + unsent < max_in_flight_bytes();
 }
 
-void DeadLetterForwarder::pump(HostedQueue& hosted, DeadLetterStream& stream) {
+void DeadLetterForwarder::pump(Lane& lane, DeadLetterStream& stream) {
   if (clock_.now < stream.paused_until) return;
   if (stream.blocked_on && !available(*stream.blocked_on) && clock_.now < stream.recheck_at) return;
   stream.blocked_on.reset();
   rewritten_ = {};
-  Queue& queue = hosted.queue;
+  Queue& queue = lane.queue;
   while (!stream.loading() && has_room(stream)) {
     const auto range = stream.next(queue.dead());
     if (!range) break;
@@ -144,17 +143,17 @@ void DeadLetterForwarder::pump(HostedQueue& hosted, DeadLetterStream& stream) {
       break;
     }
     if (found == DeadLetterStream::Found::kMissing) {
-      discard_unreadable(hosted, stream, *range);
-    } else if (send_run(hosted, stream, *range, run) == ForwardResult::kBlocked) {
+      discard_unreadable(lane, stream, *range);
+    } else if (send_run(lane, stream, *range, run) == ForwardResult::kBlocked) {
       break;
     }
   }
-  send_parts(hosted, stream);
+  send_parts(lane, stream);
   rewritten_ = {};
   if (send_budget_ == 0) wake(queue.id(), stream);
 }
 
-DeadLetterForwarder::ForwardResult DeadLetterForwarder::send_run(HostedQueue& hosted,
+DeadLetterForwarder::ForwardResult DeadLetterForwarder::send_run(Lane& lane,
                                                                  DeadLetterStream& stream,
                                                                  const DeadLetters::Range& range,
                                                                  const MessageRun& run) {
@@ -163,20 +162,20 @@ DeadLetterForwarder::ForwardResult DeadLetterForwarder::send_run(HostedQueue& ho
     const Sequence sequence = run.first.next(i);
     if (i > 0) {
       // Stop if the send window ends within this run.
-      const auto next = stream.next(hosted.queue.dead());
+      const auto next = stream.next(lane.queue.dead());
       if (!next || next->first_number != number) return ForwardResult::kProgress;
     }
-    rewrite(hosted, range, run, run.begin + i);
+    rewrite(lane, range, run, run.begin + i);
     --send_budget_;
     if (rewritten_.targets.empty()) {
-      if (drop(hosted, stream, number, sequence, range.time_ms) == ForwardResult::kBlocked) {
+      if (drop(lane, stream, number, sequence, range.time_ms) == ForwardResult::kBlocked) {
         return ForwardResult::kBlocked;
       }
       continue;
     }
     if (!targets_available(stream)) return ForwardResult::kBlocked;
     stream.sent(number, sequence, static_cast<std::uint32_t>(rewritten_.targets.size()));
-    add_to_parts(hosted, stream, run, run.begin + i, number);
+    add_to_parts(lane, stream, run, run.begin + i, number);
   }
   return ForwardResult::kProgress;
 }
@@ -192,7 +191,7 @@ bool DeadLetterForwarder::targets_available(DeadLetterStream& stream) {
   return true;
 }
 
-void DeadLetterForwarder::rewrite(const HostedQueue& hosted, const DeadLetters::Range& range,
+void DeadLetterForwarder::rewrite(const Lane& lane, const DeadLetters::Range& range,
                                   const MessageRun& run, std::uint32_t position) {
   const std::uint32_t number = run.batch->header_number(position);
   if (rewritten_.batch == run.batch && rewritten_.header_number == number &&
@@ -203,9 +202,9 @@ void DeadLetterForwarder::rewrite(const HostedQueue& hosted, const DeadLetters::
   v1::MessageHeader header;
   const std::string_view bytes = run.batch->header(position);
   rewritten_.readable = header.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
-  const auto& to = hosted.settings.dead_letters;
+  const auto& to = lane.queue_settings().dead_letters;
   if (!rewritten_.readable || to == nullptr) return;
-  add_death({hosted.queue.name(), range.reason, range.time_ms}, header);
+  add_death({lane.queue_name(), range.reason, range.time_ms}, header);
   header.set_exchange(to->exchange);
   if (to->routing_key) header.set_routing_key(*to->routing_key);
   header.set_mandatory(false);
@@ -217,8 +216,7 @@ void DeadLetterForwarder::rewrite(const HostedQueue& hosted, const DeadLetters::
   rewritten_.header = header.SerializeAsString();
 }
 
-DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(HostedQueue& hosted,
-                                                             DeadLetterStream& stream,
+DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(Lane& lane, DeadLetterStream& stream,
                                                              std::uint64_t number,
                                                              Sequence sequence,
                                                              std::int64_t died_ms) {
@@ -232,9 +230,9 @@ DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(HostedQueue& hosted
     return ForwardResult::kBlocked;
   }
   stream.unroutable = number + 1;
-  hosted.queue.count_dead_dropped();
+  ++lane.queue.stats().dead_dropped;
   stream.skip(number);
-  settle(hosted, sequence);
+  settle(lane, sequence);
   return ForwardResult::kProgress;
 }
 
@@ -246,16 +244,15 @@ bool DeadLetterForwarder::available(ShardId shard) {
   return found->second.batches == 0 && clock_.now >= found->second.retry_at;
 }
 
-void DeadLetterForwarder::add_to_parts(HostedQueue& hosted, DeadLetterStream& stream,
-                                       const MessageRun& run, std::uint32_t position,
-                                       std::uint64_t number) {
+void DeadLetterForwarder::add_to_parts(Lane& lane, DeadLetterStream& stream, const MessageRun& run,
+                                       std::uint32_t position, std::uint64_t number) {
   const SharedBytes body = run.batch->body_run(position, 1);
   // This overestimates: the batch stores a header shared by adjacent messages only once.
   const std::uint64_t bytes = body.size() + rewritten_.header.size() + kMessageBytes;
   for (const DeadLetterTarget& target : rewritten_.targets) {
     Part& part = parts_[target.queue];
     if (!part.numbers.empty() && part.bytes + bytes > options_.batch_bytes) {
-      send_part(hosted, stream, target.queue, part);
+      send_part(lane, stream, target.queue, part);
       part = {};
     }
     part.shard = target.shard;
@@ -266,14 +263,14 @@ void DeadLetterForwarder::add_to_parts(HostedQueue& hosted, DeadLetterStream& st
   }
 }
 
-void DeadLetterForwarder::send_parts(HostedQueue& hosted, DeadLetterStream& stream) {
-  for (auto& [target, part] : parts_) send_part(hosted, stream, target, part);
+void DeadLetterForwarder::send_parts(Lane& lane, DeadLetterStream& stream) {
+  for (auto& [target, part] : parts_) send_part(lane, stream, target, part);
   parts_.clear();
 }
 
-void DeadLetterForwarder::send_part(HostedQueue& hosted, DeadLetterStream& stream, QueueId target,
+void DeadLetterForwarder::send_part(Lane& lane, DeadLetterStream& stream, QueueId target,
                                     Part& part) {
-  const Queue& queue = hosted.queue;
+  const Queue& queue = lane.queue;
   const auto lowest = queue.dead().from_number(0);
   const std::uint64_t settled_below =
       std::min(lowest ? lowest->first_number : part.numbers.front(), part.numbers.front());
@@ -303,8 +300,9 @@ void DeadLetterForwarder::send_part(HostedQueue& hosted, DeadLetterStream& strea
   transport_->publish(std::move(publish), std::move(built.bodies), part.min_catalog_index);
 }
 
-void DeadLetterForwarder::settle(HostedQueue& hosted, Sequence sequence) {
-  shards_.of(hosted).depart(hosted, {sequence.value, sequence.value}, Departure::kForwarded);
+void DeadLetterForwarder::settle(Lane& lane, Sequence sequence) {
+  shards_.of(lane).settler.remove(lane, {sequence.value, sequence.value},
+                                  RemovalReason::kForwarded);
 }
 
 // ---- Replies
@@ -330,13 +328,13 @@ void DeadLetterForwarder::on_stored(std::uint64_t batch_id) {
   DeadLetterStream* stream = complete_batch(batch_id, batch);
   if (batch.numbers.empty()) return;
   flows_[batch.shard].backoff = kMinForwardBackoff;
-  HostedQueue* hosted = queues_.find(batch.queue);
-  if (stream == nullptr || hosted == nullptr) return;
+  Lane* lane = queues_.find(batch.queue);
+  if (stream == nullptr || lane == nullptr) return;
   stream->grow_window();
   stream->backoff = Duration{};
   for (const std::uint64_t number : batch.numbers) {
     Sequence sequence;
-    if (stream->stored(number, &sequence)) settle(*hosted, sequence);
+    if (stream->stored(number, &sequence)) settle(*lane, sequence);
   }
 }
 
@@ -401,19 +399,19 @@ void DeadLetterForwarder::loaded(QueueId id, const Result<storage::LoadedMessage
   log_.error("queue_read_failed", {{"queue_id", id}, {"reason", result.status()}});
 }
 
-void DeadLetterForwarder::discard_unreadable(HostedQueue& hosted, DeadLetterStream& stream,
+void DeadLetterForwarder::discard_unreadable(Lane& lane, DeadLetterStream& stream,
                                              const DeadLetters::Range& range) {
   const Sequence sequence{range.sequences.first};
   log_.error("messages_lost",
-             {{"queue", hosted.queue.name()},
-              {"queue_id", hosted.queue.id()},
+             {{"queue", lane.queue_name()},
+              {"queue_id", lane.queue.id()},
               {"messages", 1},
               {"from", sequence},
               {"through", sequence},
               {"reason", "a dead letter awaiting forwarding could not be read from disk"}});
   stream.skip(range.first_number);
   if (stream.must_stay(sequence)) return;
-  shards_.of(hosted).depart(hosted, {sequence.value, sequence.value}, Departure::kDamaged);
+  shards_.of(lane).settler.remove(lane, {sequence.value, sequence.value}, RemovalReason::kDamaged);
 }
 
 }  // namespace segue::node

@@ -96,31 +96,30 @@ class DeadLetterForwarder final : public DeadLetterListener {
   };
   enum class ForwardResult : std::uint8_t { kProgress, kBlocked };
 
-  DeadLetterStream& stream_of(const HostedQueue& hosted);
+  DeadLetterStream& stream_of(const Lane& lane);
   void wake(QueueId queue, DeadLetterStream& stream);
   void wake_all();
   std::uint64_t max_in_flight_bytes() const;
   bool has_room(const DeadLetterStream& stream) const;
-  void pump(HostedQueue& hosted, DeadLetterStream& stream);
+  void pump(Lane& lane, DeadLetterStream& stream);
   void load(const Queue& queue, DeadLetterStream& stream, const DeadLetters::Range& range);
   void loaded(QueueId id, const Result<storage::LoadedMessages>& result);
-  void discard_unreadable(HostedQueue& hosted, DeadLetterStream& stream,
-                          const DeadLetters::Range& range);
-  ForwardResult send_run(HostedQueue& hosted, DeadLetterStream& stream,
-                         const DeadLetters::Range& range, const MessageRun& run);
-  void rewrite(const HostedQueue& hosted, const DeadLetters::Range& range, const MessageRun& run,
+  void discard_unreadable(Lane& lane, DeadLetterStream& stream, const DeadLetters::Range& range);
+  ForwardResult send_run(Lane& lane, DeadLetterStream& stream, const DeadLetters::Range& range,
+                         const MessageRun& run);
+  void rewrite(const Lane& lane, const DeadLetters::Range& range, const MessageRun& run,
                std::uint32_t position);
-  ForwardResult drop(HostedQueue& hosted, DeadLetterStream& stream, std::uint64_t number,
-                     Sequence sequence, std::int64_t died_ms);
+  ForwardResult drop(Lane& lane, DeadLetterStream& stream, std::uint64_t number, Sequence sequence,
+                     std::int64_t died_ms);
   bool available(ShardId shard);
   /// Returns true if all target shards of the current message are available. Otherwise blocks
   /// `stream` on the first unavailable one.
   bool targets_available(DeadLetterStream& stream);
-  void add_to_parts(HostedQueue& hosted, DeadLetterStream& stream, const MessageRun& run,
+  void add_to_parts(Lane& lane, DeadLetterStream& stream, const MessageRun& run,
                     std::uint32_t position, std::uint64_t number);
-  void send_parts(HostedQueue& hosted, DeadLetterStream& stream);
-  void send_part(HostedQueue& hosted, DeadLetterStream& stream, QueueId target, Part& part);
-  void settle(HostedQueue& hosted, Sequence sequence);
+  void send_parts(Lane& lane, DeadLetterStream& stream);
+  void send_part(Lane& lane, DeadLetterStream& stream, QueueId target, Part& part);
+  void settle(Lane& lane, Sequence sequence);
   /// Moves an in-flight batch into `batch`. Returns its stream, or null if the stream has since
   /// been rewound or removed.
   DeadLetterStream* complete_batch(std::uint64_t batch_id, Batch& batch);

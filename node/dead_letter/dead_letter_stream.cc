@@ -80,7 +80,7 @@ void DeadLetterStream::batch_answered(std::uint64_t bytes) {
 
 DeadLetterStream::Found DeadLetterStream::find(const Queue& queue, NumberRange range,
                                                MessageRun* run) const {
-  if (auto here = queue.find_in_memory(range)) {
+  if (auto here = queue.window().find_in_memory(range)) {
     *run = *std::move(here);
     return Found::kHere;
   }
@@ -93,12 +93,12 @@ DeadLetterStream::Found DeadLetterStream::find(const Queue& queue, NumberRange r
   }
   const bool scanned =
       loaded_range_ && loaded_range_->first <= range.first && range.first <= loaded_range_->last;
-  const bool written = range.first <= queue.written_through().value;
+  const bool written = range.first <= queue.window().written_through().value;
   return written && !scanned ? Found::kLoading : Found::kMissing;
 }
 
 NumberRange DeadLetterStream::plan_load(const Queue& queue, const DeadLetters::Range& range) {
-  const std::uint64_t written = queue.written_through().value;
+  const std::uint64_t written = queue.window().written_through().value;
   NumberRange plan = range.sequences;
   auto last = std::optional<DeadLetters::Range>(range);
   // Extend the load to later dead letters that are stored nearby.

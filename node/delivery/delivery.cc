@@ -48,9 +48,9 @@ bool Delivery::serve(HostedQueue& hosted) {
     }
   }
   send_frames();
-  HostedQueue& lane = hosted.front_lane();
-  if (queue_messages_ > 0) shards_.of(lane).propose_mark(lane);
-  if (hosted.has_takers()) read_ahead_.consider(lane);
+  Lane& lane = hosted.front_lane();
+  if (queue_messages_ > 0) shards_.of(lane).leader.propose_mark(lane);
+  if (hosted.has_waiting_readers()) read_ahead_.consider(lane);
   iteration_messages_ += queue_messages_;
   iteration_bytes_ += queue_bytes_;
   return more;
@@ -71,10 +71,10 @@ std::uint64_t Delivery::slice_for(HostedQueue& hosted) {
 bool Delivery::serve_slice(HostedQueue& hosted) {
   ConsumerRing& ring = hosted.readers->ring;
   Consumer& consumer = *ring.front();
-  HostedQueue& lane = hosted.front_lane();
+  Lane& lane = hosted.front_lane();
   const std::uint64_t limit = std::min(slice_, kQueueMessages - queue_messages_);
-  Queue::Next next = shards_.of(lane).next(lane, static_cast<std::uint32_t>(limit));
-  if (next.wait == Queue::Wait::kMark) shards_.of(lane).propose_mark(lane);
+  Queue::Next next = shards_.of(lane).settler.next(lane, static_cast<std::uint32_t>(limit));
+  if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
   // This priority lane is empty, so continue with the next lower one.
   if (next.wait == Queue::Wait::kEmpty && &lane != &hosted) return true;
   if (next.wait != Queue::Wait::kNothing) return false;
@@ -96,19 +96,20 @@ void Delivery::suspend(HostedQueue& hosted, Consumer& consumer) {
   slice_ = slice_for(hosted);
 }
 
-void Delivery::deliver_run(HostedQueue& hosted, Consumer& consumer, const MessageRun& run) {
-  Queue& queue = hosted.queue;
+void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run) {
+  Queue& queue = lane.queue;
   const std::uint64_t number = consumer.deliver(queue.id(), run, !consumer.no_ack());
   frame_of(consumer).add(number, queue, run);
   queue.take(run);
   queue_messages_ += run.count;
   queue_bytes_ += run.body_bytes();
   if (!consumer.no_ack()) {
-    subscriptions_.lease(consumer, hosted, {number, number + run.count - 1});
+    subscriptions_.lease(consumer, lane, {number, number + run.count - 1});
   } else {
     queue.end_unacked(run.count);
-    queue.count_settled(run.count);
-    shards_.of(hosted).depart(hosted, {run.first.value, run.last().value}, Departure::kAcked);
+    queue.stats().settled += run.count;
+    shards_.of(lane).settler.remove(lane, {run.first.value, run.last().value},
+                                    RemovalReason::kAcked);
   }
 }
 

@@ -49,7 +49,7 @@ class Delivery {
   bool serve_group_slice(HostedQueue& hosted, Consumer& consumer);
   bool has_room() const;
   void suspend(HostedQueue& hosted, Consumer& consumer);
-  void deliver_run(HostedQueue& hosted, Consumer& consumer, const MessageRun& run);
+  void deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run);
   DeliveryFrame& frame_of(Consumer& consumer);
   void send_frames();
 

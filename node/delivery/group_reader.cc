@@ -60,9 +60,9 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
     keys_.clear();
     // Previously skipped messages are older than unscanned ones, so try them first.
     if (const Sequence known = groups.first_for(consumer); known > Sequence{0}) {
-      Next found{shard.next_at(hosted, known, groups.alike(known, limit)), &consumer};
+      Next found{shard.settler.next_at(hosted, known, groups.run_length(known, limit)), &consumer};
       if (found.next.wait == Queue::Wait::kEmpty) {
-        groups.leave({known.value, known.value});  // the message was discarded as corrupt
+        groups.on_removed({known.value, known.value});  // the message was discarded as corrupt
         continue;
       }
       if (found.next.wait != Queue::Wait::kNothing) return found;
@@ -71,7 +71,7 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
       return found;
     }
     if (groups.is_full()) return {};
-    Next found{shard.next(hosted, kGroupScanMessages)};
+    Next found{shard.settler.next(hosted, kGroupScanMessages)};
     MessageRun& run = found.next.run;
     if (found.next.wait != Queue::Wait::kNothing) return found;
     keys_.push_back(MessageGroups::key_of(run.batch->header(run.begin)));
@@ -83,10 +83,10 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
       return found;
     }
     truncate_to_recipient(hosted, found, consumer, mode);
-    hosted.queue.set_aside(run);
+    hosted.queue.skip(run);
     for (std::uint32_t i = 0; i < run.count; ++i) groups.hold(keys_[i], run.first.next(i));
     // The owners of the skipped groups may have credit for these messages.
-    if (mode == Mode::kGet) shard.wake(hosted);
+    if (mode == Mode::kGet) shard.settler.wake(hosted);
   }
 }
 

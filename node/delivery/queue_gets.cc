@@ -25,18 +25,18 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hoste
 }
 
 bool QueueGets::serve(HostedQueue& hosted) {
-  if (hosted.coming_back > 0) return false;
+  if (hosted.pending_requeues > 0) return false;
   while (hosted.readers && !hosted.readers->gets.empty()) {
     const WaitingGet get = hosted.readers->gets.front();
     // The peer may have disconnected or closed the session while the get was pending.
     Consumer* consumer = subscriptions_.find(get.peer, get.consumer);
     if (consumer != nullptr) {
-      HostedQueue& lane = hosted.front_lane();
+      Lane& lane = hosted.front_lane();
       const Queue::Next next = this->next(lane, *consumer);
       // This priority lane is empty, so continue with the next lower one.
       if (next.wait == Queue::Wait::kEmpty && &lane != &hosted) continue;
       if (next.wait == Queue::Wait::kDisk) read_ahead_.consider(lane);
-      if (next.wait == Queue::Wait::kMark) shards_.of(lane).propose_mark(lane);
+      if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
       if (next.wait == Queue::Wait::kDisk || next.wait == Queue::Wait::kMark) return false;
       deliver(get, *consumer, lane, next.run);
     }
@@ -46,11 +46,12 @@ bool QueueGets::serve(HostedQueue& hosted) {
   return true;
 }
 
-Queue::Next QueueGets::next(HostedQueue& lane, Consumer& consumer) {
-  return lane.groups ? group_reader_.next_for_get(lane, consumer) : shards_.of(lane).next(lane, 1);
+Queue::Next QueueGets::next(Lane& lane, Consumer& consumer) {
+  return lane.groups ? group_reader_.next_for_get(*lane.parent, consumer)
+                     : shards_.of(lane).settler.next(lane, 1);
 }
 
-void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, HostedQueue& lane,
+void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
                         const MessageRun& run) {
   v1::QueueReply reply;
   reply.set_request_id(get.request_id);
@@ -64,15 +65,16 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, HostedQueue& 
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);
     queue.take(run);
-    if (!get.no_ack && lane.groups) group_reader_.on_delivered(lane, consumer, run);
+    if (!get.no_ack && lane.groups) group_reader_.on_delivered(*lane.parent, consumer, run);
     if (!get.no_ack) subscriptions_.lease(consumer, lane, {number, number});
     if (get.no_ack) {
       queue.end_unacked(1);
-      queue.count_settled(1);
-      shards_.of(lane).depart(lane, {run.first.value, run.first.value}, Departure::kAcked);
+      queue.stats().settled += 1;
+      shards_.of(lane).settler.remove(lane, {run.first.value, run.first.value},
+                                      RemovalReason::kAcked);
     }
   }
-  reply.set_remaining(lane.of_whole().ready());
+  reply.set_remaining(lane.parent->ready());
   output_.queue_reply(get.peer, std::move(reply), std::move(bodies));
 }
 
@@ -81,8 +83,8 @@ void QueueGets::end_gets_of(HostedQueue& hosted) {
   for (const WaitingGet& get : std::exchange(hosted.readers->gets, {})) {
     v1::QueueReply reply;
     reply.set_request_id(get.request_id);
-    *reply.mutable_error() = status_error(Code::kNotFound, hosted.queue.display_name(),
-                                          "queue " + hosted.queue.display_name() + " was deleted");
+    *reply.mutable_error() = status_error(Code::kNotFound, hosted.display_name(),
+                                          "queue " + hosted.display_name() + " was deleted");
     output_.queue_reply(get.peer, std::move(reply), {});
   }
 }

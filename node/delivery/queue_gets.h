@@ -31,9 +31,8 @@ class QueueGets {
   void end_gets_of(HostedQueue& hosted);
 
  private:
-  Queue::Next next(HostedQueue& lane, Consumer& consumer);
-  void deliver(const WaitingGet& get, Consumer& consumer, HostedQueue& hosted,
-               const MessageRun& run);
+  Queue::Next next(Lane& lane, Consumer& consumer);
+  void deliver(const WaitingGet& get, Consumer& consumer, Lane& lane, const MessageRun& run);
 
   ShardTable& shards_;
   Subscriptions& subscriptions_;

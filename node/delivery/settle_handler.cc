@@ -41,7 +41,7 @@ void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
   }
   work.delivered = consumer->next_number() - 1;
   std::size_t initial_budget = kImmediateSettleRanges;
-  if (consumer->works().empty() && advance(*consumer, work, initial_budget)) {
+  if (consumer->tasks().empty() && advance(*consumer, work, initial_budget)) {
     return subscriptions_.after_change(*consumer);
   }
   const auto remainder = std::make_shared<Work>(std::move(work));
@@ -54,7 +54,7 @@ bool SettleHandler::advance(Consumer& consumer, Work& work, std::size_t& budget)
   for (; work.next < work.tags.size(); ++work.next) {
     if (budget > 0 && settle_next(consumer, work, budget)) continue;
     if (work.confirm_id == 0 || !work.sync) return false;
-    for (Shard* shard : work.shards) shard->sync_departures();
+    for (Shard* shard : work.shards) shard->settler.sync_removals();
     return false;
   }
   subscriptions_.end_requeue(work.paused);
@@ -101,7 +101,7 @@ void SettleHandler::take(Consumer& consumer, NumberRange numbers, Work& work, st
   std::vector<Unacked::Run> runs;
   work.settled += subscriptions_.take(consumer, numbers, budget, runs);
   settle_runs(runs, work);
-  consumer.trim_leases();
+  consumer.trim_ack_deadlines();
 }
 
 bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
@@ -111,8 +111,8 @@ bool SettleHandler::extend(Consumer& consumer, NumberRange numbers, Work& work,
   for (const Unacked::Numbered& part : parts) {
     work.settled += part.numbers.count();
     work.extended = part.numbers.last;
-    const HostedQueue* hosted = queues_.find(part.queue);
-    if (hosted != nullptr) subscriptions_.lease(consumer, *hosted, part.numbers);
+    const Lane* lane = queues_.find(part.queue);
+    if (lane != nullptr) subscriptions_.lease(consumer, *lane, part.numbers);
   }
   const bool all = parts.size() < budget || work.extended == numbers.last;
   budget -= std::max<std::size_t>(parts.size(), 1);
@@ -128,26 +128,27 @@ void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& wor
   // A release needs no log record: a restart makes all unsettled messages ready anyway.
   if (tags.outcome == v1::OUTCOME_RELEASE) return subscriptions_.release(runs, work.paused);
   for (const Unacked::Run& run : runs) {
-    HostedQueue* hosted = queues_.find(run.queue);
-    if (hosted == nullptr) continue;
-    Shard& shard = shards_.of(*hosted);
+    Lane* lane = queues_.find(run.queue);
+    if (lane == nullptr) continue;
+    Shard& shard = shards_.of(*lane);
     if (tags.outcome != v1::OUTCOME_REQUEUE) {
-      hosted->queue.end_unacked(run.count);
-      hosted->queue.count_settled(run.count);
-      shard.depart(*hosted, run.sequences(),
-                   tags.outcome == v1::OUTCOME_ACK ? Departure::kAcked : Departure::kRejected);
+      lane->queue.end_unacked(run.count);
+      lane->queue.stats().settled += run.count;
+      shard.settler.remove(
+          *lane, run.sequences(),
+          tags.outcome == v1::OUTCOME_ACK ? RemovalReason::kAcked : RemovalReason::kRejected);
     }
-    if (!hosted->queue.durable()) continue;
+    if (!lane->queue.durable()) continue;
     if (std::find(work.shards.begin(), work.shards.end(), &shard) == work.shards.end()) {
       work.shards.push_back(&shard);
     }
-    work.sync = work.sync || hosted->queue.durability() == QueueDurability::kSync;
+    work.sync = work.sync || lane->queue.durability() == QueueDurability::kSync;
   }
 }
 
 void SettleHandler::reply(const Work& work) {
   if (work.confirm_id == 0 && work.error.empty()) return;
-  auto answer = std::make_shared<EventAnswer>();
+  auto answer = std::make_shared<DeferredEvent>();
   answer->peer = work.peer;
   answer->event.set_consumer(work.consumer);
   v1::SettleOk& ok = *answer->event.mutable_settle_ok();
@@ -158,8 +159,8 @@ void SettleHandler::reply(const Work& work) {
   if (work.shards.empty() || work.confirm_id == 0) {
     return output_.consumer_event(work.peer, std::move(answer->event));
   }
-  answer->waits_for = static_cast<std::uint32_t>(work.shards.size());
-  for (Shard* shard : work.shards) shard->answer_after_departures(answer, work.sync);
+  answer->pending_shards = static_cast<std::uint32_t>(work.shards.size());
+  for (Shard* shard : work.shards) shard->settler.reply_after_removals(answer, work.sync);
 }
 
 }  // namespace segue::node

@@ -9,10 +9,10 @@
 namespace segue::node {
 
 void Subscriptions::add_task(Consumer& consumer, IncrementalTaskQueue::Piece work) {
-  consumer.works().push_back(std::move(work));
+  consumer.tasks().push_back(std::move(work));
   if (!busy_consumers_.try_emplace(&consumer, consumer.shared_from_this()).second) return;
   tasks_.add([this, &consumer](std::size_t& budget) {
-    for (auto& works = consumer.works(); !works.empty(); works.pop_front()) {
+    for (auto& works = consumer.tasks(); !works.empty(); works.pop_front()) {
       if (!works.front()(budget)) return false;
     }
     const auto kept = busy_consumers_.extract(&consumer);
@@ -24,10 +24,10 @@ void Subscriptions::add_task(Consumer& consumer, IncrementalTaskQueue::Piece wor
 std::uint64_t Subscriptions::take(Consumer& consumer, NumberRange numbers, std::size_t& budget,
                                   std::vector<Unacked::Run>& taken) {
   Unacked& unacked = consumer.unacked();
-  const HostedQueue* hosted = unacked.empty() ? nullptr : queues_.find(unacked.first_queue());
+  const Lane* lane = unacked.empty() ? nullptr : queues_.find(unacked.first_queue());
   // With message groups the cost is per message rather than per range.
-  const bool groups = hosted != nullptr && hosted->groups;
-  Unacked::Most limit{budget};
+  const bool groups = lane != nullptr && lane->groups;
+  Unacked::Limit limit{budget};
   if (groups) limit.messages = budget;
   const std::size_t before = taken.size();
   const std::uint64_t messages = unacked.take(numbers, taken, limit);
@@ -67,39 +67,39 @@ void Subscriptions::requeue_all(Consumer& consumer) {
   requeue_unsettled_ranges(consumer, {{1, consumer.next_number()}}, false);
 }
 
-HostedQueue* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {
-  HostedQueue* hosted = queues_.find(queue);
-  if (hosted == nullptr) return nullptr;
-  HostedQueue& whole = hosted->of_whole();
-  if (queues.insert(whole.queue.id()).second) ++whole.coming_back;
-  return hosted;
+Lane* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {
+  Lane* lane = queues_.find(queue);
+  if (lane == nullptr) return nullptr;
+  HostedQueue& parent = *lane->parent;
+  if (queues.insert(parent.queue.id()).second) ++parent.pending_requeues;
+  return lane;
 }
 
 void Subscriptions::requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
                             PausedQueues& queues) {
   for (const Unacked::Run& run : runs) {
-    HostedQueue* hosted = begin_requeue(run.queue, queues);
-    if (hosted == nullptr) continue;
-    hosted->queue.end_unacked(run.count);
-    shards_.of(*hosted).requeue(*hosted, run.sequences(), backoff_ms);
+    Lane* lane = begin_requeue(run.queue, queues);
+    if (lane == nullptr) continue;
+    lane->queue.end_unacked(run.count);
+    shards_.of(*lane).settler.requeue(*lane, run.sequences(), backoff_ms);
   }
 }
 
 void Subscriptions::release(const std::vector<Unacked::Run>& runs, PausedQueues& queues) {
   for (const Unacked::Run& run : runs) {
-    HostedQueue* hosted = begin_requeue(run.queue, queues);
-    if (hosted == nullptr) continue;
-    hosted->queue.end_unacked(run.count);
-    shards_.of(*hosted).release(*hosted, run.sequences());
+    Lane* lane = begin_requeue(run.queue, queues);
+    if (lane == nullptr) continue;
+    lane->queue.end_unacked(run.count);
+    shards_.of(*lane).settler.release(*lane, run.sequences());
   }
 }
 
 void Subscriptions::end_requeue(const PausedQueues& queues) {
   for (const QueueId id : queues) {
-    HostedQueue* whole = queues_.find(id);
-    if (whole == nullptr) continue;
-    --whole->coming_back;
-    queues_.wake(*whole);
+    HostedQueue* parent = queues_.find_queue(id);
+    if (parent == nullptr) continue;
+    --parent->pending_requeues;
+    queues_.wake(*parent);
   }
 }
 

@@ -97,7 +97,7 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
                   "subscribe: consumer number 0 is not allowed");
   }
   HostedQueue* hosted = queues_.find_queue(QueueId{terms.queue_id()});
-  if (hosted == nullptr || !hosted->queue.defined() || hosted->deleting) {
+  if (hosted == nullptr || !hosted->defined || hosted->deleting) {
     return refuse(
         peer, number, Code::kNotFound, std::to_string(terms.queue_id()),
         fmt::format("subscribe: no queue with id {} on this node; it was deleted or never declared",
@@ -108,18 +108,17 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
                   fmt::format("subscribe: consumer {} is in use", number));
   }
   if (std::string refusal = refusal_of(*hosted, terms); !refusal.empty()) {
-    return refuse(peer, number, Code::kAccessRefused, hosted->queue.display_name(),
-                  std::move(refusal));
+    return refuse(peer, number, Code::kAccessRefused, hosted->display_name(), std::move(refusal));
   }
   auto owned = std::make_shared<Consumer>(peer, number);
   Consumer& consumer = *owned;
   Peer& of = peer_of(peer);
   of.consumers[number] = std::move(owned);
   consumer.subscribe(*hosted, terms);
-  consumer.share(of.budget, terms.session());
+  consumer.attach_budget(of.budget, terms.session());
   QueueReaders& readers = hosted->make_readers();
   readers.add(consumer, hosted->settings.single_active_consumer);
-  if (hosted->queue.auto_delete()) shards_.of(*hosted).note_consumer(*hosted);
+  if (hosted->auto_delete) shards_.of(*hosted).leader.note_consumer(*hosted);
   if (readers.serves(consumer)) readers.ring.offer(consumer);
   v1::ConsumerEvent event;
   event.set_consumer(number);
@@ -134,7 +133,7 @@ void Subscriptions::after_change(Consumer& consumer) {
     if (consumer.has_credit()) {
       consumer.end_wait();
       hosted->readers->ring.offer(consumer);
-      if (hosted->groups) hosted->groups->offered(consumer);
+      if (hosted->groups) hosted->groups->on_credit(consumer);
       queues_.wake(*hosted);
     } else {
       hosted->readers->ring.withdraw(consumer);
@@ -171,20 +170,20 @@ void Subscriptions::forget(Consumer& consumer) {
   peer->second.consumers.erase(found);
 }
 
-void Subscriptions::lease(Consumer& consumer, const HostedQueue& hosted, NumberRange numbers) {
-  const Duration time = consumer.ack_timeout(hosted.settings.consumer_timeout);
-  if (time > Duration::zero()) consumer.lease(leases_, numbers, clock_.now + time);
+void Subscriptions::lease(Consumer& consumer, const Lane& lane, NumberRange numbers) {
+  const Duration time = consumer.ack_timeout(lane.queue_settings().consumer_timeout);
+  if (time > Duration::zero()) consumer.set_ack_deadline(leases_, numbers, clock_.now + time);
 }
 
 // Applies to every holder of unsettled messages, including cancelled consumers and gets.
 void Subscriptions::restart_deadlines(Consumer& consumer) {
   if (consumer.ack_timeout(Duration::zero()) > Duration::zero()) return;  // its own timeout wins
   for (const Unacked::Numbered& part : consumer.unacked().find({1, consumer.next_number()})) {
-    const HostedQueue* hosted = queues_.find(part.queue);
-    if (hosted == nullptr || !retimed_.contains(hosted->of_whole().queue.id())) continue;
-    const Duration time = hosted->settings.consumer_timeout;
+    const Lane* lane = queues_.find(part.queue);
+    if (lane == nullptr || !retimed_.contains(lane->parent->queue.id())) continue;
+    const Duration time = lane->queue_settings().consumer_timeout;
     const bool ends = time > Duration::zero();
-    consumer.lease(leases_, part.numbers, ends ? clock_.now + time : TimePoint::max());
+    consumer.set_ack_deadline(leases_, part.numbers, ends ? clock_.now + time : TimePoint::max());
   }
 }
 
@@ -203,9 +202,9 @@ void Subscriptions::on_tick() {
 }
 
 void Subscriptions::log_timeout(const Consumer& consumer, QueueId queue, std::uint64_t messages) {
-  const HostedQueue* hosted = queues_.find(queue);
+  const Lane* lane = queues_.find(queue);
   log_.warn("consumer_timeout",
-            {{"queue", hosted == nullptr ? std::string() : hosted->queue.display_name()},
+            {{"queue", lane == nullptr ? std::string() : lane->display_name()},
              {"consumer", consumer.number()},
              {"messages", messages},
              {"reason", "not settled within x-consumer-timeout; the messages were requeued"}});
@@ -213,7 +212,7 @@ void Subscriptions::log_timeout(const Consumer& consumer, QueueId queue, std::ui
 
 std::string Subscriptions::refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms) {
   if (!hosted.has_consumers()) return {};
-  const std::string queue = "queue " + hosted.queue.display_name();
+  const std::string queue = "queue " + hosted.display_name();
   if (hosted.readers->consumers.begin()->second->exclusive()) {
     return queue + " has an exclusive consumer; retry after that consumer is cancelled";
   }
@@ -226,12 +225,12 @@ void Subscriptions::leave_queue(Consumer& consumer, bool peer_lost) {
   HostedQueue* hosted = consumer.queue();
   if (hosted == nullptr) return;
   hosted->readers->ring.withdraw(consumer);
-  if (hosted->groups) hosted->groups->gone(consumer);
+  if (hosted->groups) hosted->groups->on_stopped(consumer);
   hosted->readers->remove(consumer);
   consumer.stop();
   if (!hosted->has_consumers()) {
     unused_.touch(*hosted);
-    if (hosted->queue.auto_delete()) auto_delete_.last_consumer_gone(*hosted, peer_lost);
+    if (hosted->auto_delete) auto_delete_.last_consumer_gone(*hosted, peer_lost);
   }
   hosted->drop_readers_if_unused();
 }
@@ -274,9 +273,9 @@ void Subscriptions::end_consumers_of(HostedQueue& hosted) {
     Peer& peer = peer_of(key.first);
     std::vector<Unacked::Run> lost_with_the_queue;
     consumer->unacked().take_all(lost_with_the_queue);
-    consumer->stop_for_good();
-    refuse(key.first, key.second, Code::kNotFound, hosted.queue.display_name(),
-           "queue " + hosted.queue.display_name() + " was deleted");
+    consumer->on_queue_deleted();
+    refuse(key.first, key.second, Code::kNotFound, hosted.display_name(),
+           "queue " + hosted.display_name() + " was deleted");
     peer.gone.push_back(key.second);
     if (peer.gone.size() > kMaxOrphanedConsumers) {
       const auto oldest = peer.consumers.find(peer.gone.front());

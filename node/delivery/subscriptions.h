@@ -65,7 +65,7 @@ class Subscriptions {
   Consumer* find_for_gets(PeerId peer, std::uint64_t number);
   /// Starts or restarts the acknowledgement timeout of these deliveries, if the consumer or queue
   /// has one.
-  void lease(Consumer& consumer, const HostedQueue& hosted, NumberRange numbers);
+  void lease(Consumer& consumer, const Lane& lane, NumberRange numbers);
   /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
   /// changed.
   void retime(const HostedQueue& hosted) { retimed_.insert(hosted.queue.id()); }
@@ -126,7 +126,7 @@ class Subscriptions {
   void requeue_all(Consumer& consumer);
   /// Pauses the queue and adds it to `queues`. Returns the queue or lane, or null if it was
   /// deleted.
-  HostedQueue* begin_requeue(QueueId queue, PausedQueues& queues);
+  Lane* begin_requeue(QueueId queue, PausedQueues& queues);
   /// Returns why exclusivity forbids the subscription, or an empty string if it is allowed.
   static std::string refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms);
   void forget(Consumer& consumer);

@@ -24,6 +24,7 @@
 #include "node/lifecycle/delay_scheduler.h"
 #include "node/lifecycle/expiry_sweep.h"
 #include "node/lifecycle/max_length_enforcer.h"
+#include "node/log/local_log.h"
 #include "node/paging/checkpointer.h"
 #include "node/paging/queue_flusher.h"
 #include "node/paging/read_ahead.h"
@@ -46,7 +47,7 @@ struct DiskBackedParts {
                   QueueTable& queues, const LoopTime& clock, storage::MissingMessages& missing,
                   AutoDelete& auto_delete, UnusedQueues& unused)
       : disk(disk_center),
-        context{disk, queues, output, log, memory, gate, clock, missing, in_turn},
+        context{disk, queues, output, log, memory, gate, clock, missing, unflushed},
         read_ahead(disk, queues, shards, memory, log),
         flusher(disk, queues, memory, gate, clock, log),
         spiller(queues, memory, flusher, read_ahead, clock),
@@ -68,7 +69,7 @@ struct DiskBackedParts {
         length(disk, queues, shards) {}
 
   storage::DiskDataCenter& disk;
-  std::vector<Shard*> in_turn;
+  std::vector<ShardSettler*> unflushed;
   ShardContext context;
   ShardTable shards;
   ReadAhead read_ahead;
@@ -130,12 +131,18 @@ struct MemoryDataCenter::Parts {
     Shard* found = open().shards.find(id);
     if (found != nullptr) return *found;
     Shard& created = open().shards.find_or_add(id, open().context);
-    if (started) created.start(LogIndex{0});
+    if (started) start_shard(created, LogIndex{0});
     return created;
+  }
+  void start_shard(Shard& recovered, LogIndex end) {
+    ShardStateMachine& machine = recovered.state;
+    machine.finish_replay(end);
+    recovered.leader.start(
+        std::make_unique<LocalLog>(open().disk, machine.id(), machine.applied()));
   }
   // Applies any pending policy change first, so that later requests always observe it.
   void catch_up(QueueId queue) {
-    if (policies != nullptr && policies->behind()) policies->catch_up(queue);
+    if (policies != nullptr && policies->has_stale_queues()) policies->catch_up(queue);
   }
   // Waits for the catalog to load, because a stale one could misroute dead letters.
   void start_dead_letters() {
@@ -144,7 +151,7 @@ struct MemoryDataCenter::Parts {
   }
   QueueDurability durability_of(const v1::QueueDefinition& definition) const;
   void release_due_retries() {
-    if (retry_task_queued || queues.resting().empty()) return;
+    if (retry_task_queued || queues.in_backoff().empty()) return;
     retry_task_queued = true;
     open().tasks.add([this](std::size_t& budget) {
       release_due_retries(budget);
@@ -153,13 +160,13 @@ struct MemoryDataCenter::Parts {
     });
   }
   void release_due_retries(std::size_t& budget) {
-    std::vector<HostedQueue*> finished;
-    for (std::size_t i = 0; i < queues.resting().size() && budget > 0; ++i) {
-      HostedQueue& hosted = queues.resting()[i];
-      open().shards.of(hosted).end_rest(hosted, budget);
-      if (hosted.queue.resting() == 0) finished.push_back(&hosted);
+    std::vector<Lane*> finished;
+    for (std::size_t i = 0; i < queues.in_backoff().size() && budget > 0; ++i) {
+      Lane& lane = queues.in_backoff()[i];
+      open().shards.of(lane).settler.end_backoff(lane, budget);
+      if (lane.queue.in_backoff() == 0) finished.push_back(&lane);
     }
-    for (HostedQueue* hosted : finished) queues.resting().remove(*hosted);
+    for (Lane* lane : finished) queues.in_backoff().remove(*lane);
   }
   // Logs when publishing becomes blocked or unblocked, but not when only the reason changes.
   void log_gate() {
@@ -203,13 +210,13 @@ Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
       parts.clock, parts.missing, parts.auto_delete, parts.unused);
   for (const storage::RecoveredShard& shard : shards) {
     if (shard.shard == kCatalogShard) continue;
-    SEGUE_RETURN_IF_ERROR(parts.shard(shard.shard).restore(shard));
+    SEGUE_RETURN_IF_ERROR(parts.shard(shard.shard).state.restore(shard));
   }
   return {};
 }
 
 Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
-  return parts_->shard(record.shard).replay(record);
+  return parts_->shard(record.shard).state.replay(record);
 }
 
 void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, TimePoint now,
@@ -222,7 +229,7 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
     ends[end.shard] = end.up_to;
     parts.shard(end.shard);
   }
-  for (const auto& [id, shard] : parts.open().shards.all()) shard->start(ends[id]);
+  for (const auto& [id, shard] : parts.open().shards.all()) parts.start_shard(*shard, ends[id]);
   parts.started = true;
   parts.gate.check_disk(parts.open().disk.stats(), now);
   parts.open().subscriptions.start();
@@ -233,12 +240,14 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
 void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   Parts& parts = *parts_;
   const ShardId shard{static_cast<std::uint16_t>(definition.shard())};
-  Shard& leader = parts.shard(shard);
-  HostedQueue& hosted = leader.add_queue(QueueId{definition.id()});
-  const bool first_time = !hosted.queue.defined();
+  const QueueId id{definition.id()};
+  if (id.value >= kQueueIdLimit) return;  // a lane id, which the catalog never assigns
+  ShardStateMachine& machine = parts.shard(shard).state;
+  HostedQueue& hosted = *machine.add_lane(id).as_queue();
+  const bool first_time = !hosted.defined;
   const QueueSettings before = std::exchange(hosted.settings, settings_of(definition));
-  leader.define(hosted, definition.name(), parts.durability_of(definition),
-                definition.auto_delete(), parts.queues.totals_of(definition.vhost()));
+  machine.define(hosted, definition.name(), parts.durability_of(definition),
+                 definition.auto_delete(), parts.queues.totals_of(definition.vhost()));
   parts.unused.touch(hosted);
   if (hosted.settings.consumer_timeout != before.consumer_timeout && hosted.unacked() > 0) {
     parts.open().subscriptions.retime(hosted);
@@ -248,11 +257,13 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
 
 void MemoryDataCenter::remove_queue(QueueId id) {
   Parts& parts = *parts_;
-  HostedQueue* hosted = parts.queues.find(id);
-  if (hosted == nullptr) return;
-  parts.open().gets.end_gets_of(*hosted);
-  parts.open().subscriptions.end_consumers_of(*hosted);
-  parts.open().shards.of(*hosted).remove_queue(*hosted);
+  Lane* lane = parts.queues.find(id);
+  if (lane == nullptr) return;
+  if (HostedQueue* queue = lane->as_queue()) {
+    parts.open().gets.end_gets_of(*queue);
+    parts.open().subscriptions.end_consumers_of(*queue);
+  }
+  parts.open().shards.of(*lane).leader.delete_lane(*lane);
 }
 
 void MemoryDataCenter::follow_policies(PolicySource& policies) {
@@ -262,20 +273,20 @@ void MemoryDataCenter::follow_policies(PolicySource& policies) {
 
 QueueId MemoryDataCenter::highest_queue() const {
   QueueId highest{0};
-  for (const auto& [id, hosted] : parts_->queues.all())
-    highest = std::max(highest, queue_of_lane(id));
+  for (const Lane* lane : parts_->queues.all_lanes())
+    highest = std::max(highest, queue_of_lane(lane->queue.id()));
   return highest;
 }
 
 void MemoryDataCenter::report_lost_messages() {
   storage::MissingMessages missing = std::exchange(parts_->missing, {});
   for (const storage::MissingMessages::Loss& loss : missing.losses()) {
-    const HostedQueue* hosted = parts_->queues.find(loss.queue);
+    const Lane* lane = parts_->queues.find(loss.queue);
     // Missing files are expected for transient and deleted queues.
-    if (hosted == nullptr || !hosted->queue.defined() || !hosted->queue.durable()) continue;
+    if (lane == nullptr || !lane->defined || !lane->queue.durable()) continue;
     parts_->log.error(
         "messages_lost",
-        {{"queue", hosted->queue.name()},
+        {{"queue", lane->queue_name()},
          {"queue_id", loss.queue},
          {"messages", loss.messages},
          {"files", loss.files},
@@ -292,8 +303,8 @@ void MemoryDataCenter::report_lost_messages() {
 void MemoryDataCenter::end_of_catalog_load() {
   report_lost_messages();
   std::vector<QueueId> orphans;
-  for (const auto& [id, hosted] : parts_->queues.all()) {
-    if (!hosted->queue.defined()) orphans.push_back(id);
+  for (const Lane* lane : parts_->queues.all_lanes()) {
+    if (!lane->defined) orphans.push_back(lane->queue.id());
   }
   for (const QueueId id : orphans) {
     parts_->log.info("queue_dropped", {{"queue_id", id}, {"reason", "not in the catalog"}});
@@ -330,7 +341,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
     parts.catch_up(QueueId{target.queue_id()});
   }
   if (shard != nullptr && !parts.gate.closed() && !refused_before) {
-    shard->publish(peer, publish, std::move(bodies));
+    shard->publisher.publish(peer, publish, std::move(bodies));
     if (parts.gate.closed()) parts.refusing.insert(route);  // the log had no space for it
     return;
   }
@@ -375,7 +386,7 @@ void MemoryDataCenter::on_peer_lost(PeerId peer) {
 // ---- Event loop
 
 void MemoryDataCenter::on_committed(ShardId shard, LogIndex up_to) {
-  if (Shard* found = parts_->open().shards.find(shard)) found->on_committed(up_to);
+  if (Shard* found = parts_->open().shards.find(shard)) found->leader.on_committed(up_to);
 }
 
 void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
@@ -395,7 +406,10 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.checkpointer.on_tick();
   open.dead_letters.on_tick();
   parts.release_due_retries();
-  for (const auto& [id, shard] : open.shards.all()) shard->on_tick();
+  for (const auto& [id, shard] : open.shards.all()) {
+    shard->leader.on_tick();
+    shard->settler.on_tick();
+  }
 }
 
 void MemoryDataCenter::end_turn(TimePoint now, std::int64_t wall_ms) {
@@ -412,7 +426,7 @@ void MemoryDataCenter::end_turn(TimePoint now, std::int64_t wall_ms) {
     open.length.end_turn();
   }
   open.dead_letters.end_turn();
-  for (Shard* shard : std::exchange(open.in_turn, {})) shard->end_turn();
+  for (ShardSettler* settler : std::exchange(open.unflushed, {})) settler->flush();
   open.spiller.end_turn();
   open.checkpointer.step();
   open.flusher.step();
@@ -427,7 +441,7 @@ bool MemoryDataCenter::wants_turn() const {
   const DiskBackedParts& open = *parts_->with_disk;
   const bool drops =
       parts_->catalog_loaded && (!parts_->queues.over_length().empty() || open.expiry.wants_turn());
-  return drops || !parts_->queues.ready().empty() || !open.in_turn.empty() ||
+  return drops || !parts_->queues.ready().empty() || !open.unflushed.empty() ||
          open.checkpointer.wants_turn() || open.subscriptions.wants_turn() ||
          open.tasks.wants_turn() || open.delays.wants_turn() || open.dead_letters.wants_turn();
 }

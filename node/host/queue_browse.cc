@@ -41,7 +41,7 @@ std::vector<MessageRun> page_prefix(const std::vector<MessageRun>& runs, std::ui
 /// Returns `runs` without expired messages and pending dead letters.
 std::vector<MessageRun> visible_runs(const Queue& queue, const std::vector<MessageRun>& runs,
                                      std::int64_t now_ms) {
-  return queue.without_dead(queue.without_expired(runs, now_ms));
+  return queue.dead().without_dead(queue.expiry().without_expired(runs, now_ms));
 }
 
 }  // namespace
@@ -62,14 +62,14 @@ void QueueBrowse::on_browse(PeerId peer, std::uint64_t request_id, const HostedQ
     page.queue = lane_id(hosted.queue.id(), static_cast<std::uint8_t>(lanes - before));
     page.lanes_before = before;
     page.more_lanes = before < lanes;
-    if (const HostedQueue* lane = queues_.find(page.queue)) return read(page, lane->queue);
+    if (const Lane* lane = queues_.find(page.queue)) return read(page, lane->queue);
     page.after = Sequence{0};
   }
   send(page, {}, browse.after(), false);
 }
 
 void QueueBrowse::read(const Page& page, const Queue& queue) {
-  const Sequence written = queue.written_through();
+  const Sequence written = queue.window().written_through();
   if (page.after >= written) return read_memory(page, queue);
   disk_.load(page.queue, page.after.next(), written, page.max_bytes,
              [this, page, written](const Result<storage::LoadedMessages>& result) {
@@ -79,12 +79,12 @@ void QueueBrowse::read(const Page& page, const Queue& queue) {
 
 void QueueBrowse::loaded(Page page, Sequence wanted,
                          const Result<storage::LoadedMessages>& result) {
-  const HostedQueue* const hosted = queues_.find(page.queue);
-  if (hosted == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
+  const Lane* const lane = queues_.find(page.queue);
+  if (lane == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
   if (!result.is_ok()) return fail(page, result.status());
   const Sequence through = std::min(result->scanned_through, wanted);
-  const auto runs = visible_runs(hosted->queue, result->runs, clock_.wall_ms);
-  if (!runs.empty()) return finish_page(page, runs, through, hosted->queue, result->corrupt);
+  const auto runs = visible_runs(lane->queue, result->runs, clock_.wall_ms);
+  if (!runs.empty()) return finish_page(page, runs, through, lane->queue, result->corrupt);
   page.corrupt += result->corrupt.size();
   // This chunk had nothing to show, so read the next. Requiring progress prevents an endless loop.
   if (through <= page.after) {
@@ -97,7 +97,7 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
                 page.after.value)));
   }
   page.after = through;
-  read(page, hosted->queue);
+  read(page, lane->queue);
 }
 
 void QueueBrowse::read_memory(const Page& page, const Queue& queue) {
@@ -106,9 +106,9 @@ void QueueBrowse::read_memory(const Page& page, const Queue& queue) {
   // Scan chunk by chunk until one has messages to show.
   do {
     runs.clear();
-    through = std::max(through, queue.collect(through, page.max_bytes, runs));
+    through = std::max(through, queue.window().collect(through, page.max_bytes, runs));
     runs = visible_runs(queue, runs, clock_.wall_ms);
-  } while (runs.empty() && through < queue.applied_through());
+  } while (runs.empty() && through < queue.window().applied_through());
   finish_page(page, runs, through, queue);
 }
 
@@ -120,7 +120,7 @@ void QueueBrowse::finish_page(Page page, const std::vector<MessageRun>& runs, Se
   // Corrupt messages after this page are counted on a later page.
   page.corrupt += static_cast<std::uint64_t>(
       std::count_if(corrupt.begin(), corrupt.end(), [&](Sequence at) { return at <= through; }));
-  const bool more_here = through < queue.applied_through();
+  const bool more_here = through < queue.window().applied_through();
   const std::uint64_t position = kept.empty() && page.more_lanes && !more_here
                                      ? (page.lanes_before + 1) << kLanesShift
                                      : page.lanes_before << kLanesShift | through.value;

@@ -100,7 +100,7 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     add_vhost_bytes(request.vhost_bytes(), *reply.mutable_vhost_bytes());
     return output_.queue_reply(peer, std::move(reply), {});
   }
-  if (hosted == nullptr || !hosted->queue.defined()) {
+  if (hosted == nullptr || !hosted->defined) {
     const std::string id = std::to_string(request.queue_id());
     *reply.mutable_error() = status_error(
         Code::kNotFound, id,
@@ -128,13 +128,12 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
       list_segments(*hosted, request.list_segments(), reply);
       break;
     case v1::QueueRequest::kCollectGarbage:
-      collect_garbage(request.collect_garbage(), hosted->queue.id(), hosted->queue.display_name(),
-                      reply);
+      collect_garbage(request.collect_garbage(), hosted->queue.id(), hosted->display_name(), reply);
       break;
     case v1::QueueRequest::kBackup:
     case v1::QueueRequest::kVhostBytes:
     case v1::QueueRequest::KIND_NOT_SET:
-      *reply.mutable_error() = status_error(Code::kNotImplemented, hosted->queue.display_name(),
+      *reply.mutable_error() = status_error(Code::kNotImplemented, hosted->display_name(),
                                             "this node does not support the queue request type");
       break;
   }
@@ -144,13 +143,13 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
 /// A purge in progress. It covers the messages that were ready or in retry backoff when it began;
 /// they are already undeliverable and are removed incrementally.
 struct QueueRequests::Purge {
-  struct Lane {
+  struct LaneRanges {
     QueueId id;
     RangeSet leaving;
   };
   PeerId peer;
   QueueId queue;
-  std::vector<Lane> lanes;
+  std::vector<LaneRanges> lanes;
   v1::QueueReply reply{};
   bool logged = false;
 };
@@ -158,12 +157,12 @@ struct QueueRequests::Purge {
 void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& hosted) {
   const auto purge = std::make_shared<Purge>(Purge{peer, hosted.queue.id(), {}});
   std::uint64_t purged = 0;
-  hosted.each_lane([&](HostedQueue& lane) {
+  hosted.each_lane([&](Lane& lane) {
     // Make messages in retry backoff ready, so that they are purged too.
     std::size_t all = std::numeric_limits<std::size_t>::max();
-    lane.queue.end_rest(std::numeric_limits<std::int64_t>::max(), all);
+    lane.queue.end_backoff(std::numeric_limits<std::int64_t>::max(), all);
     Queue::ReadyRanges taken = lane.queue.take_all_ready();
-    lane.queue.count_settled(taken.count);
+    lane.queue.stats().settled += taken.count;
     purged += taken.count;
     purge->logged = purge->logged || (lane.queue.durable() && !taken.ranges.empty());
     purge->lanes.push_back({lane.queue.id(), std::move(taken.ranges)});
@@ -175,21 +174,21 @@ void QueueRequests::purge(PeerId peer, std::uint64_t request_id, HostedQueue& ho
 
 /// Continues a purge. Returns true when it is complete and the reply is scheduled.
 bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
-  for (Purge::Lane& part : purge.lanes) {
-    HostedQueue* lane = queues_.find(part.id);
+  for (Purge::LaneRanges& part : purge.lanes) {
+    Lane* lane = queues_.find(part.id);
     for (; !part.leaving.empty(); --budget) {
       if (budget == 0) return false;
       const NumberRange range = part.leaving.front();
       part.leaving.remove(range);
-      if (lane != nullptr) shards_.of(*lane).depart(*lane, range, Departure::kPurged);
+      if (lane != nullptr) shards_.of(*lane).settler.remove(*lane, range, RemovalReason::kPurged);
     }
   }
-  HostedQueue* hosted = queues_.find(purge.queue);
+  HostedQueue* hosted = queues_.find_queue(purge.queue);
   if (hosted != nullptr) describe(*hosted, *purge.reply.mutable_queue());
   if (hosted != nullptr && purge.logged) {
     const bool sync = hosted->queue.durability() == QueueDurability::kSync;
-    shards_.of(*hosted).answer_after_departures(QueueAnswer{purge.peer, std::move(purge.reply)},
-                                                sync);
+    shards_.of(*hosted).settler.reply_after_removals(
+        DeferredQueueReply{purge.peer, std::move(purge.reply)}, sync);
   } else {
     output_.queue_reply(purge.peer, std::move(purge.reply), {});
   }
@@ -198,19 +197,19 @@ bool QueueRequests::advance_purge(Purge& purge, std::size_t& budget) {
 
 void QueueRequests::cancel_delayed(PeerId peer, const v1::QueueRequest& request,
                                    HostedQueue& hosted) {
-  QueueAnswer answer{peer, {}};
+  DeferredQueueReply answer{peer, {}};
   answer.reply.set_request_id(request.request_id());
   std::uint64_t cancelled = 0;
   Shard& shard = shards_.of(hosted);
   for (const v1::Range& places : request.cancel_delayed().places()) {
     if (hosted.delay_lane == nullptr || places.first() > places.last()) continue;
-    cancelled += shard.cancel_delayed(*hosted.delay_lane, {places.first(), places.last()});
+    cancelled += shard.settler.cancel_delayed(*hosted.delay_lane, {places.first(), places.last()});
   }
   answer.reply.set_purged(cancelled);
   describe(hosted, *answer.reply.mutable_queue());
   if (hosted.queue.durable() && cancelled > 0) {
     const bool sync = hosted.queue.durability() == QueueDurability::kSync;
-    shard.answer_after_departures(std::move(answer), sync);
+    shard.settler.reply_after_removals(std::move(answer), sync);
   } else {
     output_.queue_reply(peer, std::move(answer.reply), {});
   }
@@ -218,7 +217,7 @@ void QueueRequests::cancel_delayed(PeerId peer, const v1::QueueRequest& request,
 
 void QueueRequests::check_delete(const v1::QueueDelete& conditions, HostedQueue& hosted,
                                  v1::QueueReply& reply) {
-  const std::string name = hosted.queue.display_name();
+  const std::string name = hosted.display_name();
   const std::uint64_t ready = hosted.ready();
   const std::uint64_t unacked = hosted.unacked();
   const std::uint64_t dead = hosted.dead();
@@ -247,15 +246,15 @@ void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegme
                                 ? kMaxSegmentsPerPage
                                 : std::min<std::size_t>(wanted.limit(), kMaxSegmentsPerPage);
   v1::ListSegmentsOk& list = *reply.mutable_segments();
-  std::vector<const HostedQueue*> lanes;
-  hosted.each_lane([&](const HostedQueue& lane) { lanes.push_back(&lane); });
+  std::vector<const Lane*> lanes;
+  hosted.each_lane([&](const Lane& lane) { lanes.push_back(&lane); });
   for (auto lane = lanes.rbegin(); lane != lanes.rend() && !list.more(); ++lane) {
     const QueueId id = (*lane)->queue.id();
     const std::uint64_t priority = priority_of_lane(id);
     if (priority < wanted.priority()) continue;
     const Sequence after{priority == wanted.priority() ? wanted.after() : 0};
     const std::size_t room = limit - static_cast<std::size_t>(list.segments_size());
-    auto found = disk_.segments(id, after, room + 1, (*lane)->queue.expiry());
+    auto found = disk_.segments(id, after, room + 1, (*lane)->queue.expiry().rule());
     list.set_more(found.size() > room);
     if (list.more()) found.pop_back();
     for (const storage::StoredSegment& segment : found) {
@@ -264,7 +263,7 @@ void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegme
       description.set_priority(static_cast<std::uint32_t>(priority));
     }
   }
-  for (const HostedQueue* lane : lanes) {
+  for (const Lane* lane : lanes) {
     const storage::QueueGc collecting = disk_.collecting(lane->queue.id());
     list.set_paused(list.paused() || collecting.paused);
     list.set_running(list.running() || collecting.running);
@@ -272,10 +271,10 @@ void QueueRequests::list_segments(const HostedQueue& hosted, const v1::ListSegme
 }
 
 Status QueueRequests::collect(storage::GcCommand command, std::optional<QueueId> queue) {
-  const HostedQueue* hosted = queue ? queues_.find(*queue) : nullptr;
+  const HostedQueue* hosted = queue ? queues_.find_queue(*queue) : nullptr;
   if (hosted == nullptr) return disk_.collect(command, queue);
   Status result;
-  hosted->each_lane([&](const HostedQueue& lane) {
+  hosted->each_lane([&](const Lane& lane) {
     const Status status = disk_.collect(command, lane.queue.id());
     if (!status) result = status;
   });
@@ -367,11 +366,11 @@ void QueueRequests::add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytes
 
 void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& description) const {
   const Queue& queue = hosted.queue;
-  description.set_name(queue.name());
+  description.set_name(hosted.name);
   description.set_id(queue.id().value);
   description.set_shard(queue.shard().value);
   description.set_durable(queue.durable());
-  description.set_auto_delete(queue.auto_delete());
+  description.set_auto_delete(hosted.auto_delete);
   description.set_available(true);
   description.set_consumers(hosted.consumer_count());
   if (hosted.dedupe) {
@@ -380,30 +379,31 @@ void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& de
     description.set_dedupe_bytes(hosted.dedupe->bytes());
   }
   if (hosted.groups) description.set_groups(hosted.groups->owned());
-  hosted.each_lane([&](const HostedQueue& lane) { add_counts(lane.queue, description); });
+  hosted.each_lane([&](const Lane& lane) { add_counts(lane.queue, description); });
   description.set_delayed(hosted.delayed());
   if (hosted.delay_lane != nullptr) add_sizes(hosted.delay_lane->queue, description);
 }
 
 void QueueRequests::add_sizes(const Queue& lane, v1::QueueDescription& description) const {
   const storage::StoredQueue stored = disk_.stored(lane.id());
-  description.set_bytes(description.bytes() + stored.body_bytes + lane.unstored_bytes());
+  description.set_bytes(description.bytes() + stored.body_bytes + lane.window().unstored_bytes());
   description.set_disk_bytes(description.disk_bytes() + stored.disk_bytes);
-  description.set_memory_bytes(description.memory_bytes() + lane.memory_bytes());
+  description.set_memory_bytes(description.memory_bytes() +
+                               lane.window().messages().memory_bytes());
 }
 
 void QueueRequests::add_counts(const Queue& lane, v1::QueueDescription& description) const {
   add_sizes(lane, description);
   description.set_ready(description.ready() + lane.ready());
   description.set_unacked(description.unacked() + lane.unacked());
-  description.set_enqueued_total(description.enqueued_total() + lane.enqueued_total());
-  description.set_delivered_total(description.delivered_total() + lane.delivered_total());
-  description.set_settled_total(description.settled_total() + lane.settled_total());
+  description.set_enqueued_total(description.enqueued_total() + lane.stats().enqueued);
+  description.set_delivered_total(description.delivered_total() + lane.stats().delivered);
+  description.set_settled_total(description.settled_total() + lane.stats().settled);
   description.set_dead_lettering(description.dead_lettering() + lane.dead().count());
   description.set_dead_letter_dropped(description.dead_letter_dropped() +
-                                      lane.dead_dropped_total());
-  description.set_expired_total(description.expired_total() + lane.expired_total());
-  description.set_dropped_total(description.dropped_total() + lane.dropped_total());
+                                      lane.stats().dead_dropped);
+  description.set_expired_total(description.expired_total() + lane.stats().expired);
+  description.set_dropped_total(description.dropped_total() + lane.stats().dropped);
 }
 
 }  // namespace segue::node

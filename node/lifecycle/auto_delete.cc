@@ -35,11 +35,11 @@ void AutoDelete::on_tick() {
   }
   for (const QueueId queue : expired) {
     grace_.erase(queue);
-    HostedQueue* hosted = queues_.find(queue);
+    HostedQueue* hosted = queues_.find_queue(queue);
     if (hosted != nullptr && !hosted->has_consumers()) last_consumer_gone(*hosted, false);
   }
   for (auto at = retry_at_.begin(); at != retry_at_.end();) {
-    if (queues_.find(at->first) == nullptr) {
+    if (queues_.find_queue(at->first) == nullptr) {
       at = retry_at_.erase(at);
       continue;
     }

@@ -63,7 +63,7 @@ void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
   log_.warn("deduplication_windows_full",
             {{"bytes", total},
              {"limit", memory_.ids_limit()},
-             {"largest", largest.front()->queue.display_name()},
+             {"largest", largest.front()->display_name()},
              {"advice",
               "the oldest ids are being evicted early; raise the node's memory_limit or lower "
               "x-deduplication-max on its queues"}});

@@ -50,7 +50,7 @@ class DelayScheduler {
  private:
   using Due = storage::DueMessage;
   /// Scheduling state of a non-empty delay lane.
-  struct Lane {
+  struct LaneState {
     std::map<Sequence, MessageRun> loaded;  // one message each
     std::set<Sequence> loading;
     Due prefetched_through;  // last schedule entry considered for prefetching
@@ -64,26 +64,25 @@ class DelayScheduler {
     MessageBatchPtr batch;
   };
 
-  void step(HostedQueue& hosted, Lane& lane);
-  void set_timer(QueueId id, Lane& lane, std::int64_t wake_ms);
+  void step(Lane& lane, LaneState& state);
+  void set_timer(QueueId id, LaneState& state, std::int64_t wake_ms);
   /// Returns the wall-clock time of the next step(), or 0 if a commit or disk read will trigger it.
-  std::int64_t next_step(const HostedQueue& hosted, const Lane& lane) const;
+  std::int64_t next_step(const Lane& lane, const LaneState& state) const;
   void forget(QueueId id);
 
-  void fire(HostedQueue& hosted, Lane& lane);
-  std::optional<Gathered> gather(HostedQueue& hosted, Lane& lane);
+  void fire(Lane& lane, LaneState& state);
+  std::optional<Gathered> gather(Lane& lane, LaneState& state);
   /// Returns the message if it is in memory or has been prefetched.
-  std::optional<MessageRun> find(const HostedQueue& hosted, const Lane& lane,
-                                 Sequence sequence) const;
-  bool is_still_delayed(const HostedQueue& hosted, Sequence sequence) const;
+  std::optional<MessageRun> find(const Lane& lane, const LaneState& state, Sequence sequence) const;
+  bool is_still_delayed(const Lane& lane, Sequence sequence) const;
 
-  void read_ahead(HostedQueue& hosted, Lane& lane);
-  void load(QueueId id, Lane& lane, const std::vector<Sequence>& sequences);
+  void read_ahead(Lane& lane, LaneState& state);
+  void load(QueueId id, LaneState& state, const std::vector<Sequence>& sequences);
   void loaded(QueueId id, NumberRange wanted, const Result<storage::LoadedMessages>& result);
-  void discard_corrupt(HostedQueue& hosted, const storage::LoadedMessages& loaded);
+  void discard_corrupt(Lane& lane, const storage::LoadedMessages& loaded);
 
-  void begin_scan(HostedQueue& hosted, Lane& lane);
-  void scan_disk(QueueId id, Lane& lane);
+  void begin_scan(Lane& lane, LaneState& state);
+  void scan_disk(QueueId id, LaneState& state);
   void scanned(QueueId id, const storage::FoundDue& found);
 
   const Options options_;
@@ -94,7 +93,7 @@ class DelayScheduler {
   const AdmissionControl& gate_;
   const LoopTime& clock_;
   Logger& log_;
-  std::unordered_map<QueueId, Lane> lanes_;
+  std::unordered_map<QueueId, LaneState> lanes_;
   std::set<std::pair<std::int64_t, QueueId>> timers_;
   std::size_t loads_ = 0;
   bool more_ = false;

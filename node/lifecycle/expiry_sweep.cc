@@ -32,18 +32,18 @@ void ExpirySweep::on_tick() {
 void ExpirySweep::begin() {
   sweeping_ = true;
   cost_ns_ = 0;
-  std::vector<HostedQueue*> idle;
+  std::vector<Lane*> idle;
   for (std::size_t i = 0; i < queues_.expiring().size(); ++i) {
-    HostedQueue& hosted = queues_.expiring()[i];
-    if (!hosted.queue.defined()) continue;  // its time to live is not known yet
-    if (hosted.queue.ready() == 0) {
-      idle.push_back(&hosted);
+    Lane& lane = queues_.expiring()[i];
+    if (!lane.defined) continue;  // its time to live is not known yet
+    if (lane.queue.ready() == 0) {
+      idle.push_back(&lane);
     } else {
-      cursors_.push_back({hosted.queue.id()});
+      cursors_.push_back({lane.queue.id()});
     }
   }
   cost_ns_ += queues_.expiring().size() * kQueueNs;
-  for (HostedQueue* hosted : idle) queues_.expiring().remove(*hosted);
+  for (Lane* lane : idle) queues_.expiring().remove(*lane);
   end_if_done();
 }
 
@@ -52,9 +52,9 @@ bool ExpirySweep::waits_for_disk() const {
 }
 
 void ExpirySweep::end_turn() {
-  for (HostedQueue* hosted : queues_.at_once().take_all()) {
-    hosted->queue.end_at_once();
-    cursors_.push_back({hosted->queue.id()});
+  for (Lane* lane : queues_.zero_ttl().take_all()) {
+    lane->queue.expiry().end_zero_ttl_grace(lane->queue.window().end());
+    cursors_.push_back({lane->queue.id()});
   }
   if (cursors_.empty()) return;
   const std::uint64_t before = cost_ns_;
@@ -62,32 +62,33 @@ void ExpirySweep::end_turn() {
     if (waits_for_disk()) break;
     const Cursor cursor = cursors_.front();
     cursors_.pop_front();
-    HostedQueue* hosted = queues_.find(cursor.queue);
-    if (hosted == nullptr) continue;
+    Lane* lane = queues_.find(cursor.queue);
+    if (lane == nullptr) continue;
     if (cursor.on_disk) {
-      scan_disk(cursor, *hosted);
+      scan_disk(cursor, *lane);
     } else {
-      scan_memory(cursor, *hosted);
+      scan_memory(cursor, *lane);
     }
   }
   end_if_done();
 }
 
-void ExpirySweep::scan_memory(Cursor cursor, HostedQueue& hosted) {
-  const auto found = hosted.queue.find_expired(cursor.from, clock_.wall_ms, kMaxExpiredRanges);
-  cost_ns_ += kQueueNs + found.looked_at * kMemoryScanNs;
-  shards_.of(hosted).expire(hosted, found.ranges);
+void ExpirySweep::scan_memory(Cursor cursor, Lane& lane) {
+  const auto found = lane.queue.window().messages().find_expired(cursor.from, lane.queue.expiry(),
+                                                                 clock_.wall_ms, kMaxExpiredRanges);
+  cost_ns_ += kQueueNs + found.examined * kMemoryScanNs;
+  shards_.of(lane).settler.expire(lane, found.ranges);
   if (found.more) {
     cursor.from = found.scanned_through.next();
   } else {
-    cursor = {cursor.queue, Sequence{1}, true, hosted.queue.take_again()};
+    cursor = {cursor.queue, Sequence{1}, true, lane.queue.expiry().take_rescan_range()};
   }
   cursors_.push_front(cursor);
 }
 
-storage::ExpiryScan ExpirySweep::scan_of(const Cursor& cursor, const HostedQueue& hosted) const {
+storage::ExpiryScan ExpirySweep::scan_of(const Cursor& cursor, const Lane& lane) const {
   storage::ExpiryScan scan;
-  scan.rule = hosted.queue.expiry();
+  scan.rule = lane.queue.expiry().rule();
   scan.now_ms = clock_.wall_ms;
   scan.from = cursor.from;
   scan.rescan_first = Sequence{std::max<std::uint64_t>(cursor.rescan.first, 1)};
@@ -96,14 +97,14 @@ storage::ExpiryScan ExpirySweep::scan_of(const Cursor& cursor, const HostedQueue
   return scan;
 }
 
-void ExpirySweep::scan_disk(Cursor cursor, HostedQueue& hosted) {
-  const storage::ExpiryScan scan = scan_of(cursor, hosted);
-  const bool full = hosted.queue.leaving_ranges() >= kMaxUncommittedExpired;
+void ExpirySweep::scan_disk(Cursor cursor, Lane& lane) {
+  const storage::ExpiryScan scan = scan_of(cursor, lane);
+  const bool full = lane.queue.pending_removal_ranges() >= kMaxUncommittedExpired;
   if (full || !disk_.has_expired(cursor.queue, scan)) {
     if (full) {
-      hosted.queue.look_again(cursor.rescan);
+      lane.queue.expiry().schedule_rescan(cursor.rescan);
     } else {
-      forget_if_idle(hosted);
+      forget_if_idle(lane);
     }
     return;
   }
@@ -115,11 +116,11 @@ void ExpirySweep::scan_disk(Cursor cursor, HostedQueue& hosted) {
 
 void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMessages>& result) {
   --scans_;
-  HostedQueue* hosted = queues_.find(cursor.queue);
-  if (hosted != nullptr && !result.is_ok()) hosted->queue.look_again(cursor.rescan);
-  if (hosted != nullptr && result.is_ok()) {
+  Lane* lane = queues_.find(cursor.queue);
+  if (lane != nullptr && !result.is_ok()) lane->queue.expiry().schedule_rescan(cursor.rescan);
+  if (lane != nullptr && result.is_ok()) {
     cost_ns_ += result->looked_at * kDiskScanNs;
-    shards_.of(*hosted).expire(*hosted, result->ranges);
+    shards_.of(*lane).settler.expire(*lane, result->ranges);
     if (result->more) {
       cursor.from = result->scanned_through.next();
       cursors_.push_front(cursor);
@@ -128,13 +129,14 @@ void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMe
   end_if_done();
 }
 
-void ExpirySweep::forget_if_idle(HostedQueue& hosted) {
+void ExpirySweep::forget_if_idle(Lane& lane) {
   // Unacknowledged messages may be requeued and expire then.
-  if (hosted.queue.expiry().ttl_ms >= 0 || hosted.queue.unacked() > 0) return;
-  storage::ExpiryScan ever = scan_of({hosted.queue.id()}, hosted);
+  if (lane.queue.expiry().rule().ttl_ms >= 0 || lane.queue.unacked() > 0) return;
+  storage::ExpiryScan ever = scan_of({lane.queue.id()}, lane);
   ever.now_ms = kNever - 1;
-  if (disk_.has_expired(hosted.queue.id(), ever)) return;
-  if (!hosted.queue.settle_whether_any_expires()) queues_.expiring().remove(hosted);
+  if (disk_.has_expired(lane.queue.id(), ever)) return;
+  lane.queue.expiry().set_has_message_ttl(lane.queue.window().messages().has_message_ttl());
+  if (!lane.queue.expiry().may_expire()) queues_.expiring().remove(lane);
 }
 
 void ExpirySweep::end_if_done() {

@@ -38,12 +38,12 @@ class ExpirySweep {
 
   bool waits_for_disk() const;
   void begin();
-  void scan_memory(Cursor cursor, HostedQueue& hosted);
-  void scan_disk(Cursor cursor, HostedQueue& hosted);
+  void scan_memory(Cursor cursor, Lane& lane);
+  void scan_disk(Cursor cursor, Lane& lane);
   void on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMessages>& result);
-  storage::ExpiryScan scan_of(const Cursor& cursor, const HostedQueue& hosted) const;
+  storage::ExpiryScan scan_of(const Cursor& cursor, const Lane& lane) const;
   /// Stops sweeping the queue if none of its messages can expire.
-  void forget_if_idle(HostedQueue& hosted);
+  void forget_if_idle(Lane& lane);
   void end_if_done();
 
   storage::MessageStore& disk_;

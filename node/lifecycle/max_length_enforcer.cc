@@ -11,7 +11,7 @@ void MaxLengthEnforcer::end_turn() {
   HostedQueue* unfinished = nullptr;
   for (HostedQueue* hosted : queues_.over_length().take_all()) {
     // Skip a queue that is paused for a requeue: its excess may be delivered once it resumes.
-    if (budget == 0 || hosted->coming_back > 0) {
+    if (budget == 0 || hosted->pending_requeues > 0) {
       queues_.over_length().add(*hosted);
       continue;
     }
@@ -27,7 +27,7 @@ void MaxLengthEnforcer::drop_head(HostedQueue& hosted, std::size_t& budget) {
   const QueueLimits& limits = hosted.settings.limits;
   for (; budget > 0 && hosted.is_over_length(); --budget) {
     // Drop from the lowest priority first.
-    HostedQueue* lane = &hosted;
+    Lane* lane = &hosted;
     for (auto at = hosted.lanes.rbegin(); lane->queue.ready() == 0; ++at) {
       if (at == hosted.lanes.rend()) return;
       lane = *at;
@@ -39,7 +39,7 @@ void MaxLengthEnforcer::drop_head(HostedQueue& hosted, std::size_t& budget) {
         lane->queue.take_head(over_count ? ready - limits.messages : kAny,
                               over_count ? kAny : hosted.ready_bytes() - limits.body_bytes, disk_);
     if (!dropped) return;
-    shards_.of(*lane).depart(*lane, *dropped, Departure::kMaxlen);
+    shards_.of(*lane).settler.remove(*lane, *dropped, RemovalReason::kMaxlen);
   }
 }
 

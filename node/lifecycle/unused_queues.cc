@@ -27,7 +27,7 @@ void UnusedQueues::on_tick() {
   while (!order_.empty() && order_.begin()->first <= clock_.now) {
     const QueueId id = order_.begin()->second;
     forget(id);
-    HostedQueue* hosted = queues_.find(id);
+    HostedQueue* hosted = queues_.find_queue(id);
     if (hosted == nullptr || hosted->deleting) continue;
     if (hosted->has_consumers()) {
       touch(*hosted);  // the timer restarts again when the last consumer leaves

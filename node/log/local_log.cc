@@ -12,7 +12,7 @@ Result<LogIndex> LocalLog::propose(Proposal proposal) {
   record.command = std::move(proposal.command);
   record.bodies = std::move(proposal.bodies);
   record.sync = proposal.sync;
-  record.uses_reserve = proposal.drains;
+  record.uses_reserve = proposal.uses_reserve;
   SEGUE_RETURN_IF_ERROR(disk_.append(std::move(record)));
   last_ = last_.next();
   return last_;

@@ -5,11 +5,11 @@
 
 namespace segue::node {
 
-/// The log of a shard with a single copy: the node's write-ahead log. Committed is durable there,
-/// or written, as the proposal asks.
+/// The log of an unreplicated shard, kept in the node's write-ahead log. A command commits when it
+/// is synced or written there, as its proposal specifies.
 class LocalLog final : public ReplicatedLog {
  public:
-  /// `end`: the index of the shard's last record. `disk` outlives the log.
+  /// `end` is the index of the shard's last record. `disk` must outlive the log.
   LocalLog(storage::DiskDataCenter& disk, ShardId shard, LogIndex end)
       : disk_(disk), shard_(shard), last_(end) {}
 

@@ -4,7 +4,7 @@
 
 namespace segue::node {
 
-void note_in_log(const ShardCommand& command, storage::MissingMessages& missing) {
+void track_replayed_command(const ShardCommand& command, storage::MissingMessages& missing) {
   if (const auto* enqueue = std::get_if<EnqueueCommand>(&command)) {
     for (const EnqueueTarget& target : enqueue->targets) {
       const std::uint32_t count = target.count(*enqueue->batch);

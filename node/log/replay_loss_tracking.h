@@ -5,8 +5,8 @@
 
 namespace segue::node {
 
-/// Tells `missing` what a command of a shard's log says of its messages: that the log has them,
-/// that they were settled, or that their queue was deleted.
-void note_in_log(const ShardCommand& command, storage::MissingMessages& missing);
+/// Removes from `missing` the messages that a replayed command accounts for. A message in a missing
+/// segment file is not lost if the log contains it, settles it or deletes its queue.
+void track_replayed_command(const ShardCommand& command, storage::MissingMessages& missing);
 
 }  // namespace segue::node

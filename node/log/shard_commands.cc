@@ -1,5 +1,7 @@
 #include "node/log/shard_commands.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <limits>
 #include <utility>
@@ -11,10 +13,10 @@ namespace segue::node {
 
 namespace {
 
-constexpr std::uint64_t kHighest = std::numeric_limits<std::uint64_t>::max() - 1;
+constexpr std::uint64_t kMaxLoggedNumber = std::numeric_limits<std::uint64_t>::max() - 1;
 
 Status bad_command(const std::string& text) {
-  return Status(Code::kCorruption, "shard command: " + text);
+  return Status(Code::kCorruption, fmt::format("shard command: {}", text));
 }
 
 template <typename Ranges>
@@ -31,19 +33,18 @@ template <typename Ranges>
 Status read_ranges(const Ranges& from, std::vector<NumberRange>* ranges) {
   ranges->reserve(static_cast<std::size_t>(from.size()));
   for (const v1::Range& range : from) {
-    if (range.first() > range.last() || range.last() > kHighest) {
-      return bad_command("range " + std::to_string(range.first()) + ".." +
-                         std::to_string(range.last()));
+    if (range.first() > range.last() || range.last() > kMaxLoggedNumber) {
+      return bad_command(fmt::format("invalid range {}..{}", range.first(), range.last()));
     }
     ranges->push_back({range.first(), range.last()});
   }
   return {};
 }
 
-void write_queue(const QueueRanges& queue, v1::QueueSequences& place) {
-  place.set_queue_id(queue.queue.value);
-  write_ranges(queue.sequences, place.mutable_sequences());
-  place.set_rest_until_ms(queue.rest_until_ms);
+void write_queue(const QueueRanges& queue, v1::QueueSequences& out) {
+  out.set_queue_id(queue.queue.value);
+  write_ranges(queue.sequences, out.mutable_sequences());
+  out.set_rest_until_ms(queue.retry_at_ms);
 }
 
 void write(const EnqueueCommand& command, v1::ShardCommand& out) {
@@ -57,16 +58,16 @@ void write(const EnqueueCommand& command, v1::ShardCommand& out) {
   to.set_settled_below(command.settled_below);
   write_ranges(command.seqs, to.mutable_seqs());
   for (const EnqueueTarget& target : command.targets) {
-    v1::EnqueueTarget& place = *to.add_targets();
-    place.set_queue_id(target.queue.value);
-    place.set_first_sequence(target.first.value);
-    place.mutable_messages()->Add(target.places.begin(), target.places.end());
-    place.set_delivery_mark(target.mark.value);
+    v1::EnqueueTarget& entry = *to.add_targets();
+    entry.set_queue_id(target.queue.value);
+    entry.set_first_sequence(target.first.value);
+    entry.mutable_messages()->Add(target.positions.begin(), target.positions.end());
+    entry.set_delivery_mark(target.mark.value);
     if (target.dedupe.any()) {
-      place.set_dedupe_window_ms(target.dedupe.window_ms);
-      place.set_dedupe_max(target.dedupe.max_entries);
+      entry.set_dedupe_window_ms(target.dedupe.window_ms);
+      entry.set_dedupe_max(target.dedupe.max_entries);
     }
-    place.set_first_dead_number(target.first_dead_number);
+    entry.set_first_dead_number(target.first_dead_number);
   }
   if (!command.batch) return;
   const SharedBytes& batch = command.batch->serialized();
@@ -80,12 +81,12 @@ void write_queues(const std::vector<QueueRanges>& queues, Proto& to) {
 
 Status read_queue(const v1::QueueSequences& from, QueueRanges* queue) {
   queue->queue = QueueId{from.queue_id()};
-  queue->rest_until_ms = from.rest_until_ms();
-  if (queue->rest_until_ms < 0)
-    return bad_command("a rest until " + std::to_string(from.rest_until_ms()));
+  queue->retry_at_ms = from.rest_until_ms();
+  if (queue->retry_at_ms < 0)
+    return bad_command(fmt::format("negative retry time {}", queue->retry_at_ms));
   SEGUE_RETURN_IF_ERROR(read_ranges(from.sequences(), &queue->sequences));
   for (const NumberRange& range : queue->sequences) {
-    if (range.first == 0) return bad_command("sequence 0");
+    if (range.first == 0) return bad_command("invalid message sequence 0");
   }
   return {};
 }
@@ -103,10 +104,10 @@ void write(const DeadLetterCommand& command, v1::DeadLetterCommand& to) {
   to.set_time_ms(command.time_ms);
   to.set_reason(command.reason);
   for (const DeadRanges& queue : command.queues) {
-    v1::DeadSequences& place = *to.add_queues();
-    place.set_queue_id(queue.queue.value);
-    place.set_first_number(queue.first_number);
-    write_ranges(queue.sequences, place.mutable_sequences());
+    v1::DeadSequences& entry = *to.add_queues();
+    entry.set_queue_id(queue.queue.value);
+    entry.set_first_number(queue.first_number);
+    write_ranges(queue.sequences, entry.mutable_sequences());
   }
 }
 
@@ -115,19 +116,20 @@ Result<ShardCommand> read_dead_letters(const v1::DeadLetterCommand& from) {
   command.time_ms = from.time_ms();
   command.reason = from.reason();
   if (from.reason() < v1::DEAD_REASON_REJECTED || from.reason() > v1::DEAD_REASON_DELIVERY_LIMIT) {
-    return bad_command("dead letters for the reason " + std::to_string(from.reason()));
+    return bad_command(
+        fmt::format("unknown dead-letter reason {}", static_cast<int>(from.reason())));
   }
   for (const v1::DeadSequences& queue : from.queues()) {
     command.queues.push_back({QueueId{queue.queue_id()}, queue.first_number(), {}});
     DeadRanges& dead = command.queues.back();
     SEGUE_RETURN_IF_ERROR(read_ranges(queue.sequences(), &dead.sequences));
-    std::uint64_t room = kHighest - std::min(queue.first_number(), kHighest);
+    std::uint64_t room = kMaxLoggedNumber - std::min(queue.first_number(), kMaxLoggedNumber);
     for (const NumberRange& range : dead.sequences) {
-      if (range.first == 0) return bad_command("sequence 0");
-      if (range.count() > room) return bad_command("dead-letter numbers that are too high");
+      if (range.first == 0) return bad_command("invalid message sequence 0");
+      if (range.count() > room) return bad_command("dead-letter numbers overflow");
       room -= range.count();
     }
-    if (queue.first_number() == 0) return bad_command("dead-letter number 0");
+    if (queue.first_number() == 0) return bad_command("invalid dead-letter number 0");
   }
   return ShardCommand(std::move(command));
 }
@@ -137,24 +139,24 @@ Status read_target(const v1::EnqueueTarget& from, std::uint32_t count, EnqueueTa
   to->first = Sequence{from.first_sequence()};
   to->mark = Sequence{from.delivery_mark()};
   if (from.dedupe_window_ms() < 0 || from.dedupe_window_ms() > kMaxExpirationMs) {
-    return bad_command("a deduplication window of " + std::to_string(from.dedupe_window_ms()) +
-                       " ms");
+    return bad_command(
+        fmt::format("invalid deduplication window of {} ms", from.dedupe_window_ms()));
   }
   to->dedupe = {from.dedupe_window_ms(), from.dedupe_max()};
-  to->places.assign(from.messages().begin(), from.messages().end());
+  to->positions.assign(from.messages().begin(), from.messages().end());
   to->first_dead_number = from.first_dead_number();
-  if (to->first_dead_number > kHighest - count)
-    return bad_command("dead-letter numbers that are too high");
-  if (from.first_sequence() == 0 || from.first_sequence() > kHighest - count) {
-    return bad_command("first sequence " + std::to_string(from.first_sequence()));
+  if (to->first_dead_number > kMaxLoggedNumber - count)
+    return bad_command("dead-letter numbers overflow");
+  if (from.first_sequence() == 0 || from.first_sequence() > kMaxLoggedNumber - count) {
+    return bad_command(fmt::format("invalid first sequence {}", from.first_sequence()));
   }
   std::uint32_t lowest = 0;
-  for (const std::uint32_t place : to->places) {
-    if (place < lowest || place >= count) {
-      return bad_command("place " + std::to_string(place) + " in a batch of " +
-                         std::to_string(count));
+  for (const std::uint32_t position : to->positions) {
+    if (position < lowest || position >= count) {
+      return bad_command(
+          fmt::format("position {} is out of order or outside the batch of {}", position, count));
     }
-    lowest = place + 1;
+    lowest = position + 1;
   }
   return {};
 }
@@ -214,7 +216,7 @@ Result<ShardCommand> decode_command(const SharedBytes& command, SharedBytes bodi
     case v1::ShardCommand::kDelayEnd: {
       QueueRanges taken;
       SEGUE_RETURN_IF_ERROR(read_queue(from.delay_end().from(), &taken));
-      if (taken.sequences.empty()) return bad_command("the end of a delay of no message");
+      if (taken.sequences.empty()) return bad_command("delay-end command lists no messages");
       return read_enqueue(*from.mutable_delay_end()->mutable_enqueue(), std::move(bodies),
                           std::move(taken));
     }
@@ -241,7 +243,7 @@ Result<ShardCommand> decode_command(const SharedBytes& command, SharedBytes bodi
     case v1::ShardCommand::KIND_NOT_SET:
       break;
   }
-  return bad_command("of a kind that this version does not know");
+  return bad_command("unknown command type; it may have been written by a newer Segue");
 }
 
 }  // namespace segue::node

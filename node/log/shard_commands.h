@@ -14,37 +14,37 @@
 
 namespace segue::node {
 
-// The commands of a shard's log (common/proto/segue/v1/shard_log.proto), decoded: what a shard
-// proposes and what it applies, live and at a replay.
+// The decoded commands of a shard's log. See common/proto/segue/v1/shard_log.proto for the
+// encoding.
 
 struct EnqueueTarget {
   QueueId queue;
   Sequence first;
-  std::vector<std::uint32_t> places;    // in the batch; empty: every message
-  Sequence mark;                        // 0: none
-  DedupeLimits dedupe{};                // of the window where the messages' ids are; none: in none
-  std::uint64_t first_dead_number = 0;  // not 0: dead letters from the beginning
+  std::vector<std::uint32_t> positions;  // indexes into the batch; empty means all
+  Sequence mark;                         // new delivery mark, or 0
+  DedupeLimits dedupe{};                 // limits of the window that records the ids, if any
+  std::uint64_t first_dead_number = 0;   // if not 0, the messages are enqueued as dead letters
 
   std::uint32_t count(const MessageBatch& batch) const {
-    return places.empty() ? batch.count() : static_cast<std::uint32_t>(places.size());
+    return positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
   }
 };
 
 struct QueueRanges {
   QueueId queue;
   std::vector<NumberRange> sequences;
-  std::int64_t rest_until_ms = 0;  // of a requeue; 0: ready at once
+  std::int64_t retry_at_ms = 0;  // requeues only: end of the backoff, or 0 for none
 };
 
 struct EnqueueCommand {
   std::int64_t time_ms = 0;
-  std::string producer_id;  // empty: no dedupe
+  std::string producer_id;  // empty disables producer deduplication
   std::uint64_t producer_session = 0;
   std::uint64_t settled_below = 0;
   std::vector<NumberRange> seqs;
   std::vector<EnqueueTarget> targets;
-  MessageBatchPtr batch;  // null only without targets: the seqs are noted
-  /// Not empty: their delay is over, and these leave that delay lane.
+  MessageBatchPtr batch;  // null if there are no targets and only `seqs` is recorded
+  /// If not empty, the due messages that this command moves out of a delay lane.
   QueueRanges taken{};
 };
 
@@ -63,12 +63,12 @@ struct DeleteQueueCommand {
 struct DeliveryMarkCommand {
   QueueId queue;
   Sequence mark;
-  bool had_consumer = false;  // of an auto-delete queue
+  bool had_consumer = false;  // records that an auto-delete queue has had a consumer
 };
 
 struct DeadRanges {
   QueueId queue;
-  std::uint64_t first_number = 0;  // the others follow by one each, in the order of the ranges
+  std::uint64_t first_number = 0;  // the messages are numbered consecutively from here
   std::vector<NumberRange> sequences;
 };
 
@@ -81,10 +81,10 @@ struct DeadLetterCommand {
 using ShardCommand = std::variant<EnqueueCommand, SettleCommand, RequeueCommand, DeleteQueueCommand,
                                   DeliveryMarkCommand, DeadLetterCommand>;
 
-/// The command's bytes for the log; an enqueue's bodies follow it there.
+/// Serializes `command` for the log. The result excludes message bodies.
 std::string encode_command(const ShardCommand& command);
-/// The command, checked so that applying it trips nothing: ranges in order, places in the batch.
-/// CORRUPTION says what is wrong.
+/// Parses and validates a command, so that it is safe to apply. Returns CORRUPTION if it is
+/// invalid.
 Result<ShardCommand> decode_command(const SharedBytes& command, SharedBytes bodies);
 
 }  // namespace segue::node

@@ -28,7 +28,7 @@ void Checkpointer::on_tick() {
   if (clock_.now < next_age_check_) return;
   next_age_check_ = clock_.now + std::min<Duration>(std::chrono::seconds(1), options_.interval);
   for (const auto& [id, shard] : shards_.all()) {
-    if (shard->applied() <= shard->checkpointed()) {
+    if (shard->state.applied() <= shard->state.checkpointed()) {
       changed_since_.erase(id);
       continue;
     }
@@ -41,7 +41,7 @@ void Checkpointer::on_tick() {
 
 void Checkpointer::add_changed_shards() {
   for (const auto& [id, shard] : shards_.all()) {
-    if (shard->applied() > shard->checkpointed()) todo_.push_back(id);
+    if (shard->state.applied() > shard->state.checkpointed()) todo_.push_back(id);
   }
 }
 
@@ -51,13 +51,15 @@ void Checkpointer::step() {
     Shard* shard = shards_.find(todo_.front());
     todo_.pop_front();
     if (shard == nullptr) continue;
-    if (forced_.erase(shard->id()) > 0 || shard->applied() > shard->checkpointed()) begin(*shard);
+    if (forced_.erase(shard->state.id()) > 0 ||
+        shard->state.applied() > shard->state.checkpointed())
+      begin(shard->state);
   }
   if (current_ && !current_->writing) {
     auto& stores = current_->stores;
     while (!stores.empty()) {
-      const HostedQueue* hosted = queues_.find(stores.back().first);
-      if (hosted != nullptr && !hosted->queue.is_written(stores.back().second)) break;
+      const Lane* lane = queues_.find(stores.back().first);
+      if (lane != nullptr && !lane->queue.window().is_written(stores.back().second)) break;
       stores.pop_back();
     }
     if (stores.empty()) {
@@ -72,20 +74,20 @@ void Checkpointer::step() {
   }
 }
 
-void Checkpointer::begin(Shard& shard) {
+void Checkpointer::begin(ShardStateMachine& shard) {
   current_.emplace();
   current_->shard = shard.id();
   current_->applied = shard.applied();
-  current_->state = shard.state_blob();
-  Shard::UnstoredList& unstored = shard.unstored();
+  current_->state = shard.snapshot();
+  auto& unstored = shard.unstored();
   for (std::size_t i = unstored.size(); i-- > 0;) {
-    HostedQueue& hosted = unstored[i];
-    const Sequence through = hosted.queue.applied_through();
-    if (hosted.queue.is_written(through)) {
-      unstored.remove(hosted);
+    Lane& lane = unstored[i];
+    const Sequence through = lane.queue.window().applied_through();
+    if (lane.queue.window().is_written(through)) {
+      unstored.remove(lane);
     } else {
-      current_->stores.emplace_back(hosted.queue.id(), through);
-      flusher_.request_flush(hosted, through);
+      current_->stores.emplace_back(lane.queue.id(), through);
+      flusher_.request_flush(lane, through);
     }
   }
 }
@@ -100,7 +102,7 @@ void Checkpointer::write() {
 void Checkpointer::finished(ShardId id, LogIndex applied, const Status& status) {
   current_.reset();
   if (status) {
-    if (Shard* shard = shards_.find(id)) shard->set_checkpointed(applied);
+    if (Shard* shard = shards_.find(id)) shard->state.set_checkpointed(applied);
     changed_since_.erase(id);
     return;
   }

@@ -65,7 +65,7 @@ class Checkpointer {
   };
 
   void add_changed_shards();
-  void begin(Shard& shard);
+  void begin(ShardStateMachine& shard);
   void write();
   void finished(ShardId shard, LogIndex applied, const Status& status);
 

@@ -14,10 +14,10 @@ constexpr Duration kFlushRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
-void QueueFlusher::request_flush(HostedQueue& hosted, Sequence through) {
-  const auto [at, added] = wanted_.emplace(hosted.queue.id(), through);
+void QueueFlusher::request_flush(Lane& lane, Sequence through) {
+  const auto [at, added] = wanted_.emplace(lane.queue.id(), through);
   at->second = std::max(at->second, through);
-  if (added && !hosted.queue.storing()) waiting_.push_back(hosted.queue.id());
+  if (added && !lane.queue.window().storing()) waiting_.push_back(lane.queue.id());
 }
 
 void QueueFlusher::step() {
@@ -26,18 +26,18 @@ void QueueFlusher::step() {
   while (!waiting_.empty() && bytes_in_flight_ < limit) {
     const QueueId id = waiting_.front();
     waiting_.pop_front();
-    HostedQueue* hosted = queues_.find(id);
-    if (hosted == nullptr || hosted->queue.is_written(wanted_[id])) {
+    Lane* lane = queues_.find(id);
+    if (lane == nullptr || lane->queue.window().is_written(wanted_[id])) {
       wanted_.erase(id);
     } else {
-      start(*hosted);
+      start(*lane);
     }
   }
 }
 
-void QueueFlusher::start(HostedQueue& hosted) {
-  Queue& queue = hosted.queue;
-  std::vector<MessageRun> runs = queue.begin_store(kStoreBytes);
+void QueueFlusher::start(Lane& lane) {
+  Queue& queue = lane.queue;
+  std::vector<MessageRun> runs = queue.window().begin_store(kStoreBytes, queue.expiry());
   if (runs.empty()) {
     // All unwritten messages have been settled in the meantime.
     wanted_.erase(queue.id());
@@ -53,16 +53,16 @@ void QueueFlusher::start(HostedQueue& hosted) {
 
 void QueueFlusher::finished(QueueId id, std::uint64_t bytes, const Status& status) {
   bytes_in_flight_ -= bytes;
-  HostedQueue* hosted = queues_.find(id);
-  if (hosted == nullptr) {
+  Lane* lane = queues_.find(id);
+  if (lane == nullptr) {
     wanted_.erase(id);
     return step();
   }
-  hosted->queue.finish_store(status.is_ok());
+  lane->queue.window().finish_store(status.is_ok());
   if (!status) {
     paused_until_ = clock_.now + kFlushRetryDelay;
-    gate_.no_space("queue " + hosted->queue.display_name(), clock_.now);
-    log_.error("queue_store_failed", {{"queue", hosted->queue.display_name()}, {"reason", status}});
+    gate_.no_space("queue " + lane->display_name(), clock_.now);
+    log_.error("queue_store_failed", {{"queue", lane->display_name()}, {"reason", status}});
   }
   const auto wanted = wanted_.find(id);
   if (wanted != wanted_.end()) waiting_.push_back(id);

@@ -24,7 +24,7 @@ class QueueFlusher {
       : disk_(disk), queues_(queues), memory_(memory), gate_(gate), clock_(clock), log_(log) {}
 
   /// Schedules a flush of the queue's messages up to `through`. is_written() reports completion.
-  void request_flush(HostedQueue& hosted, Sequence through);
+  void request_flush(Lane& lane, Sequence through);
   /// Starts writes up to the in-flight limit. Call once per loop iteration.
   void step();
   std::uint64_t bytes_in_flight() const { return bytes_in_flight_; }
@@ -32,7 +32,7 @@ class QueueFlusher {
   bool paused() const { return clock_.now < paused_until_; }
 
  private:
-  void start(HostedQueue& hosted);
+  void start(Lane& lane);
   void finished(QueueId id, std::uint64_t bytes, const Status& status);
 
   storage::MessageStore& disk_;

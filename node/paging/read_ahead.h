@@ -24,7 +24,7 @@ class ReadAhead {
       : disk_(disk), queues_(queues), shards_(shards), memory_(memory), log_(log) {}
 
   /// Starts a read if the queue's window has room. Call after delivering from the queue.
-  void consider(HostedQueue& hosted);
+  void consider(Lane& lane);
   /// Returns the max bytes that one queue may prefetch.
   std::uint64_t window() const;
   /// Starts reads that were deferred for lack of memory.
@@ -35,14 +35,14 @@ class ReadAhead {
  private:
   /// Returns true if the queue may read despite low memory: it has nothing to deliver and no other
   /// read is in flight.
-  bool may_read_on_low_memory(const HostedQueue& hosted) const;
+  bool may_read_on_low_memory(const Lane& lane) const;
   /// Starts at most one deferred read, choosing queues round-robin.
   void resume_one();
   void finished(QueueId id, const Queue::LoadPlan& plan,
                 const Result<storage::LoadedMessages>& result);
   /// Logs unreadable messages and removes them permanently, so they neither reappear after a
   /// restart nor pin a segment. Corrupt messages that could not be quarantined stay on disk.
-  void discard_unreadable(HostedQueue& hosted, const std::vector<NumberRange>& lost,
+  void discard_unreadable(Lane& lane, const std::vector<NumberRange>& lost,
                           const std::vector<Sequence>& not_quarantined);
 
   storage::MessageStore& disk_;

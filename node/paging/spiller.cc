@@ -23,13 +23,14 @@ void Spiller::end_turn() {
   spill();
 }
 
-std::vector<HostedQueue*> Spiller::largest() const {
-  QueueTable::MemoryList& list = queues_.in_memory();
-  std::vector<HostedQueue*> queues;
+std::vector<Lane*> Spiller::largest() const {
+  auto& list = queues_.in_memory();
+  std::vector<Lane*> queues;
   queues.reserve(list.size());
   for (std::size_t i = 0; i < list.size(); ++i) queues.push_back(&list[i]);
-  const auto larger = [](const HostedQueue* one, const HostedQueue* other) {
-    return one->queue.memory_bytes() > other->queue.memory_bytes();
+  const auto larger = [](const Lane* one, const Lane* other) {
+    return one->queue.window().messages().memory_bytes() >
+           other->queue.window().messages().memory_bytes();
   };
   const std::size_t wanted =
       std::min(std::max(kMinSpillCandidates, queues.size() / 8), queues.size());
@@ -44,35 +45,35 @@ void Spiller::spill() {
   const std::uint64_t window = read_ahead_.window();
   std::uint64_t freed = 0;
   std::uint64_t flushing = flusher_.bytes_in_flight();  // evictable once written
-  const std::vector<HostedQueue*> queues = largest();
-  for (HostedQueue* hosted : queues) {
+  const std::vector<Lane*> queues = largest();
+  for (Lane* lane : queues) {
     if (freed + flushing >= surplus) return;
-    freed += hosted->queue.evict_window(window);
-    if (hosted->queue.has_unstored()) {
-      flushing += hosted->queue.unstored_bytes();
-      flusher_.request_flush(*hosted, hosted->queue.applied_through());
+    freed += lane->queue.window().evict_after(lane->queue.cursor(), window);
+    if (lane->queue.window().has_unstored()) {
+      flushing += lane->queue.window().unstored_bytes();
+      flusher_.request_flush(*lane, lane->queue.window().applied_through());
     }
   }
-  for (HostedQueue* hosted : queues) {
+  for (Lane* lane : queues) {
     if (freed + flushing >= surplus) return;
-    freed += hosted->queue.evict_delivered();
+    freed += lane->queue.window().evict_before(lane->queue.cursor());
   }
-  for (HostedQueue* hosted : queues) {
+  for (Lane* lane : queues) {
     if (freed + flushing >= surplus) return;
-    freed += hosted->queue.evict_window(0);
+    freed += lane->queue.window().evict_after(lane->queue.cursor(), 0);
   }
 }
 
 void Spiller::on_tick() {
-  QueueTable::MemoryList& list = queues_.in_memory();
+  auto& list = queues_.in_memory();
   for (std::size_t i = 0; i < kIdleQueuesPerTick && !list.empty(); ++i) {
     if (swept_ >= list.size()) swept_ = 0;
-    HostedQueue& hosted = list[swept_];
-    hosted.queue.release_if_idle();
-    if (hosted.queue.has_memory()) {
+    Lane& lane = list[swept_];
+    lane.queue.release_if_idle();
+    if (lane.queue.has_memory()) {
       ++swept_;
     } else {
-      list.remove(hosted);  // another queue moves into this slot
+      list.remove(lane);  // another queue moves into this slot
     }
     if (swept_ == 0 && i > 0) break;
   }

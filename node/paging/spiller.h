@@ -20,8 +20,11 @@ class Spiller {
   /// The references must outlive this object.
   Spiller(QueueTable& queues, const MemoryBudget& memory, QueueFlusher& flusher,
           const ReadAhead& read_ahead, const LoopTime& clock)
-      : queues_(queues), memory_(memory),
-        flusher_(flusher), read_ahead_(read_ahead), clock_(clock) {}
+      : queues_(queues),
+        memory_(memory),
+        flusher_(flusher),
+        read_ahead_(read_ahead),
+        clock_(clock) {}
 
   /// Spills if memory use is above the threshold. Call once per loop iteration.
   void end_turn();
@@ -35,7 +38,7 @@ class Spiller {
 
  private:
   void spill();
-  std::vector<HostedQueue*> largest() const;
+  std::vector<Lane*> largest() const;
 
   QueueTable& queues_;
   const MemoryBudget& memory_;

@@ -6,33 +6,33 @@
 namespace segue::node {
 
 void AckDeadlines::set(Consumer& consumer, NumberRange numbers, TimePoint until) {
-  Leases& leases = consumers_[&consumer];
-  leases.earliest = std::min(leases.earliest, until);
-  if (!leases.by_first.empty()) {
-    auto& [first, last_one] = *leases.by_first.rbegin();
-    if (last_one.last + 1 == numbers.first && last_one.until == until) {
-      last_one.last = numbers.last;
+  Deadlines& deadlines = consumers_[&consumer];
+  deadlines.earliest = std::min(deadlines.earliest, until);
+  if (!deadlines.by_first.empty()) {
+    auto& [first, newest] = *deadlines.by_first.rbegin();
+    if (newest.last + 1 == numbers.first && newest.until == until) {
+      newest.last = numbers.last;
       return;
     }
-    if (last_one.last >= numbers.first) cut_out(leases, numbers);
+    if (newest.last >= numbers.first) erase_range(deadlines, numbers);
   }
-  leases.by_first[numbers.first] = {numbers.last, until};
+  deadlines.by_first[numbers.first] = {numbers.last, until};
 }
 
-void AckDeadlines::cut_out(Leases& leases, NumberRange numbers) {
-  auto at = leases.by_first.upper_bound(numbers.first);
-  if (at != leases.by_first.begin()) --at;
-  while (at != leases.by_first.end() && at->first <= numbers.last) {
+void AckDeadlines::erase_range(Deadlines& deadlines, NumberRange numbers) {
+  auto at = deadlines.by_first.upper_bound(numbers.first);
+  if (at != deadlines.by_first.begin()) --at;
+  while (at != deadlines.by_first.end() && at->first <= numbers.last) {
     const std::uint64_t first = at->first;
-    const Lease lease = at->second;
-    if (lease.last < numbers.first) {
+    const Deadline deadline = at->second;
+    if (deadline.last < numbers.first) {
       ++at;
       continue;
     }
-    at = leases.by_first.erase(at);
-    if (first < numbers.first) leases.by_first[first] = {numbers.first - 1, lease.until};
-    if (lease.last > numbers.last) {
-      leases.by_first[numbers.last + 1] = lease;
+    at = deadlines.by_first.erase(at);
+    if (first < numbers.first) deadlines.by_first[first] = {numbers.first - 1, deadline.until};
+    if (deadline.last > numbers.last) {
+      deadlines.by_first[numbers.last + 1] = deadline;
       break;
     }
   }
@@ -55,23 +55,23 @@ void AckDeadlines::forget(Consumer& consumer) {
 std::vector<AckDeadlines::Due> AckDeadlines::take_due(TimePoint now) {
   std::vector<Due> all;
   for (auto entry = consumers_.begin(); entry != consumers_.end();) {
-    Leases& leases = entry->second;
-    if (leases.earliest > now) {
+    Deadlines& deadlines = entry->second;
+    if (deadlines.earliest > now) {
       ++entry;
       continue;
     }
     Due due{entry->first, {}};
-    leases.earliest = TimePoint::max();
-    for (auto at = leases.by_first.begin(); at != leases.by_first.end();) {
+    deadlines.earliest = TimePoint::max();
+    for (auto at = deadlines.by_first.begin(); at != deadlines.by_first.end();) {
       if (at->second.until > now) {
-        leases.earliest = std::min(leases.earliest, at->second.until);
+        deadlines.earliest = std::min(deadlines.earliest, at->second.until);
         ++at;
         continue;
       }
       due.numbers.push_back({at->first, at->second.last});
-      at = leases.by_first.erase(at);
+      at = deadlines.by_first.erase(at);
     }
-    entry = leases.by_first.empty() ? consumers_.erase(entry) : std::next(entry);
+    entry = deadlines.by_first.empty() ? consumers_.erase(entry) : std::next(entry);
     if (!due.numbers.empty()) all.push_back(std::move(due));
   }
   return all;

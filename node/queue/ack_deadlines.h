@@ -12,38 +12,38 @@ namespace segue::node {
 
 class Consumer;
 
-/// Until when deliveries have to be settled, of consumers whose queue (or who themselves) set a
-/// time for it. Knows delivery numbers only: those that were settled meanwhile are the consumer's
-/// to know. Reactor's thread.
+/// Tracks acknowledgement deadlines by consumer and delivery number. Deliveries settled out of
+/// order are not removed, so callers must check results against the consumer's Unacked. Reactor
+/// thread only.
 class AckDeadlines {
  public:
-  /// Deliveries `numbers` of the consumer are due at `until`, whatever they were before.
+  /// Sets the deadline of the deliveries `numbers`, replacing any earlier setting.
   void set(Consumer& consumer, NumberRange numbers, TimePoint until);
-  /// Everything below `number` was settled.
+  /// Drops the ranges that lie entirely below `number`.
   void settled_below(Consumer& consumer, std::uint64_t number);
-  /// The consumer ends.
+  /// Drops all deadlines of `consumer`.
   void forget(Consumer& consumer);
 
   struct Due {
     Consumer* consumer = nullptr;
     std::vector<NumberRange> numbers;
   };
-  /// What is due, and leaves the book.
+  /// Removes and returns the deliveries whose deadline has passed.
   std::vector<Due> take_due(TimePoint now);
   bool empty() const { return consumers_.empty(); }
 
  private:
-  struct Lease {
+  struct Deadline {
     std::uint64_t last = 0;
     TimePoint until;
   };
-  struct Leases {
-    std::map<std::uint64_t, Lease> by_first;  // none overlap
-    TimePoint earliest = TimePoint::max();    // none is due before
+  struct Deadlines {
+    std::map<std::uint64_t, Deadline> by_first;  // disjoint ranges, keyed by first delivery number
+    TimePoint earliest = TimePoint::max();       // lower bound of all deadlines
   };
-  static void cut_out(Leases& leases, NumberRange numbers);
+  static void erase_range(Deadlines& deadlines, NumberRange numbers);
 
-  std::unordered_map<Consumer*, Leases> consumers_;
+  std::unordered_map<Consumer*, Deadlines> consumers_;
 };
 
 }  // namespace segue::node

@@ -11,7 +11,7 @@ namespace segue::node {
 
 namespace {
 
-/// What a message without a body still costs its receiver.
+/// Bytes charged per message in addition to its body, so that empty messages use credit too.
 constexpr std::uint64_t kMessageOverhead = 64;
 
 }  // namespace
@@ -31,34 +31,34 @@ std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, st
   return low;
 }
 
-void Consumer::subscribe(HostedQueue& queue, const v1::Subscribe& terms) {
+void Consumer::subscribe(HostedQueue& queue, const v1::Subscribe& request) {
   queue_ = &queue;
-  no_ack_ = terms.no_ack();
-  exclusive_ = terms.exclusive();
-  priority_ = terms.priority();
-  window_bytes_ = terms.window_bytes();
+  no_ack_ = request.no_ack();
+  exclusive_ = request.exclusive();
+  priority_ = request.priority();
+  window_bytes_ = request.window_bytes();
   ack_timeout_ = std::chrono::milliseconds(std::min<std::uint64_t>(
-      terms.ack_timeout_ms(), static_cast<std::uint64_t>(kMaxExpirationMs)));
-  set_prefetch(terms.prefetch_count(), terms.prefetch_bytes());
+      request.ack_timeout_ms(), static_cast<std::uint64_t>(kMaxExpirationMs)));
+  set_prefetch(request.prefetch_count(), request.prefetch_bytes());
 }
 
 Consumer::~Consumer() {
-  if (leases_ != nullptr) leases_->forget(*this);
+  if (deadlines_ != nullptr) deadlines_->forget(*this);
   end_wait();
   release(window_.bytes());
   if (budget_ != nullptr) budget_->leave(session_);
 }
 
-void Consumer::share(std::shared_ptr<LinkBudget> budget, std::uint64_t session) {
+void Consumer::attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session) {
   budget_ = std::move(budget);
   session_ = session;
   budget_session_ = &budget_->join(session);
 }
 
-void Consumer::stop_for_good() {
+void Consumer::on_queue_deleted() {
   stop();
   queue_gone_ = true;
-  // The router has forgotten it: nobody will say that these were received.
+  // The router has dropped this consumer and will never report these bytes as received.
   release(window_.bytes());
   window_.clear();
 }
@@ -75,13 +75,13 @@ void Consumer::received(std::uint64_t number) {
 
 void Consumer::wait_for_room() {
   if (budget_ == nullptr || waits_for_room_ || !has_own_credit()) return;
-  waiting_place_ = budget_->add_waiting(*this);
+  wait_position_ = budget_->add_waiting(*this);
   waits_for_room_ = true;
 }
 
 void Consumer::end_wait() {
   if (!waits_for_room_) return;
-  budget_->remove_waiting(waiting_place_);
+  budget_->remove_waiting(wait_position_);
   waits_for_room_ = false;
 }
 
@@ -120,13 +120,13 @@ std::uint32_t Consumer::admits(const MessageRun& run) const {
     const std::uint64_t used = unacked_.bytes();
     const std::uint64_t room = prefetch_bytes_ > used ? prefetch_bytes_ - used : 0;
     count = messages_within(run, count, room, 0);
-    // A message larger than the whole prefetch comes when nothing else is out.
+    // A message larger than the prefetch limit is delivered once nothing else is unacknowledged.
     if (count == 0 && unacked_.empty()) count = 1;
   }
   return count;
 }
 
-std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool keep) {
+std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs_ack) {
   const std::uint64_t first = next_number_;
   next_number_ += run.count;
   const std::uint64_t bytes = run.body_bytes();
@@ -135,7 +135,7 @@ std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool keep)
     window_.add(next_number_ - 1, cost);
     if (budget_ != nullptr) budget_->add(*budget_session_, cost);
   }
-  if (!keep) return first;
+  if (!needs_ack) return first;
   if (prefetch_bytes_ == 0) {
     unacked_.add(first, {queue, run.first, run.count, bytes}, false);
     return first;

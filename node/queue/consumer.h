@@ -18,28 +18,28 @@ namespace segue::node {
 
 struct HostedQueue;
 
-/// How many messages from the run's beginning have at most `limit` bytes together, each counted
-/// with `overhead` more; 0 when the first is too large.
+/// Returns the length of the longest prefix of `run`, up to `max_count`, that fits in `limit`
+/// bytes. Each message counts as its body size plus `overhead`.
 std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, std::uint64_t limit,
                               std::uint64_t overhead = 0);
 
-/// Bytes that were delivered and have not left the router's buffers. Counted by delivery, not by
-/// message: a delivery is off when its last message is.
+/// Counts delivered bytes that are still buffered on the way to the client. A run's bytes are
+/// released together, when its last message is received.
 class DeliveryWindow {
  public:
   void add(std::uint64_t last_number, std::uint64_t bytes) {
-    on_the_way_.push_back({last_number, bytes});
+    in_flight_.push_back({last_number, bytes});
     bytes_ += bytes;
   }
-  /// Everything up to this number has been received.
+  /// Releases the deliveries up to and including `number`.
   void received(std::uint64_t number) {
-    while (!on_the_way_.empty() && on_the_way_.front().last_number <= number) {
-      bytes_ -= on_the_way_.front().bytes;
-      on_the_way_.pop_front();
+    while (!in_flight_.empty() && in_flight_.front().last_number <= number) {
+      bytes_ -= in_flight_.front().bytes;
+      in_flight_.pop_front();
     }
   }
   void clear() {
-    on_the_way_.clear();
+    in_flight_.clear();
     bytes_ = 0;
   }
   std::uint64_t bytes() const { return bytes_; }
@@ -49,12 +49,12 @@ class DeliveryWindow {
     std::uint64_t last_number;
     std::uint64_t bytes;
   };
-  std::deque<Sent> on_the_way_;
+  std::deque<Sent> in_flight_;
   std::uint64_t bytes_ = 0;
 };
 
-/// One subscription of a peer, or the number under which one session's gets are settled. Counts
-/// credit; knows neither queue order nor the log. Reactor's thread.
+/// A peer's subscription, or the pseudo-consumer that holds one session's unacknowledged gets.
+/// Tracks credit and unacknowledged deliveries. Reactor thread only.
 class Consumer : public std::enable_shared_from_this<Consumer> {
  public:
   Consumer(PeerId peer, std::uint64_t number) : peer_(peer), number_(number) {}
@@ -65,65 +65,68 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   PeerId peer() const { return peer_; }
   std::uint64_t number() const { return number_; }
 
-  void subscribe(HostedQueue& queue, const v1::Subscribe& terms);
-  /// What is on the way to it counts there too, for a session of its router; before the first
-  /// delivery.
-  void share(std::shared_ptr<LinkBudget> budget, std::uint64_t session);
+  void subscribe(HostedQueue& queue, const v1::Subscribe& request);
+  /// Charges in-flight deliveries to `session` in the router's link budget as well. Must be called
+  /// before the first delivery.
+  void attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session);
   void set_prefetch(std::uint32_t count, std::uint64_t bytes) {
     prefetch_count_ = count;
     prefetch_bytes_ = bytes;
   }
-  /// The queue it consumes; null for gets, and after stop().
+  /// Returns the subscribed queue, or null for gets and after stop().
   HostedQueue* queue() const { return queue_; }
-  /// No more deliveries; what was delivered can still be settled.
+  /// Stops deliveries. Outstanding deliveries can still be settled.
   void stop() {
     queue_ = nullptr;
     stopped_ = true;
     end_wait();
   }
   bool stopped() const { return stopped_; }
-  /// Its queue is gone, and with it what was to be settled: settling that is no error.
-  void stop_for_good();
+  /// Stops the consumer because its queue was deleted. Late settlements are then not errors.
+  void on_queue_deleted();
   bool queue_gone() const { return queue_gone_; }
-  /// The queue in whose line it stands, also when it was cancelled; null: in none.
+  /// Returns the single-active-consumer queue whose QueueReaders::line holds this consumer, or
+  /// null. A cancelled consumer can still be in the line.
   HostedQueue* in_line_of() const { return in_line_of_; }
   bool for_gets() const { return queue_ == nullptr && !stopped_; }
   bool no_ack() const { return no_ack_; }
   std::int32_t priority() const { return priority_; }
   bool exclusive() const { return exclusive_; }
 
-  /// Whether it may be given anything at all.
+  /// Returns true if the prefetch limits and byte budgets allow another delivery.
   bool has_credit() const;
-  /// How many messages from the run's beginning it may be given now.
+  /// Returns how many messages from the start of `run` fit in the current credit.
   std::uint32_t admits(const MessageRun& run) const;
-  /// Gives out the run's delivery numbers; the first one. `keep`: it will be settled.
-  std::uint64_t deliver(QueueId queue, const MessageRun& run, bool keep);
+  /// Assigns delivery numbers to `run` and returns the first. If `needs_ack`, tracks the messages
+  /// as unacknowledged.
+  std::uint64_t deliver(QueueId queue, const MessageRun& run, bool needs_ack);
 
   std::uint64_t next_number() const { return next_number_; }
   Unacked& unacked() { return unacked_; }
   const Unacked& unacked() const { return unacked_; }
-  /// What is to be done with them, one after the other (Subscriptions::work_on()).
-  std::list<IncrementalTaskQueue::Piece>& works() { return works_; }
-  /// Everything up to this number has been received.
+  /// Returns the pending settle and requeue tasks, which run one at a time, in order.
+  std::list<IncrementalTaskQueue::Piece>& tasks() { return tasks_; }
+  /// Restores window credit for the deliveries up to and including `number`.
   void received(std::uint64_t number);
 
-  /// How long it has for a delivery of a queue that says `of_queue`; 0: for ever.
-  Duration ack_timeout(Duration of_queue) const {
-    return ack_timeout_ > Duration::zero() ? ack_timeout_ : of_queue;
+  /// Returns the consumer's own acknowledgement timeout, or else `queue_timeout`. 0 means none.
+  Duration ack_timeout(Duration queue_timeout) const {
+    return ack_timeout_ > Duration::zero() ? ack_timeout_ : queue_timeout;
   }
-  /// Deliveries have to be settled by then; the book outlives the consumer.
-  void lease(AckDeadlines& book, NumberRange numbers, TimePoint until) {
-    leases_ = &book;
-    book.set(*this, numbers, until);
+  /// Sets the acknowledgement deadline of `numbers`. `deadlines` must outlive the consumer.
+  void set_ack_deadline(AckDeadlines& deadlines, NumberRange numbers, TimePoint until) {
+    deadlines_ = &deadlines;
+    deadlines.set(*this, numbers, until);
   }
-  /// After deliveries were settled.
-  void trim_leases() {
-    if (leases_ != nullptr) leases_->settled_below(*this, unacked_.lowest(next_number_));
+  /// Drops the deadlines below the oldest unacknowledged delivery.
+  void trim_ack_deadlines() {
+    if (deadlines_ != nullptr) deadlines_->settled_below(*this, unacked_.lowest(next_number_));
   }
 
-  /// It waits in its queue's ring for its turn.
+  /// Returns true if the consumer is in its queue's ConsumerRing.
   bool in_ring() const { return in_ring_; }
-  /// It is not in its queue's ring. If that is for lack of room in the budget, it is in line there.
+  /// Joins the link budget's wait list if that budget alone blocks deliveries. Call this when the
+  /// consumer leaves the ring.
   void wait_for_room();
   void end_wait();
 
@@ -147,19 +150,19 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t window_bytes_ = 0;
   std::uint64_t next_number_ = 1;
   Unacked unacked_;
-  std::list<IncrementalTaskQueue::Piece> works_;
+  std::list<IncrementalTaskQueue::Piece> tasks_;
   DeliveryWindow window_;
   Duration ack_timeout_{};
-  AckDeadlines* leases_ = nullptr;  // if it ever had one
+  AckDeadlines* deadlines_ = nullptr;  // null until the first deadline is set
   std::shared_ptr<LinkBudget> budget_;
   LinkBudget::Session* budget_session_ = nullptr;
   std::uint64_t session_ = 0;
   bool waits_for_room_ = false;
-  std::list<Consumer*>::iterator waiting_place_{};
-  HostedQueue* in_line_of_ = nullptr;  // a queue with a single active consumer; null: none
-  std::uint64_t place_in_line_ = 0;
+  std::list<Consumer*>::iterator wait_position_{};
+  HostedQueue* in_line_of_ = nullptr;
+  std::uint64_t line_position_ = 0;
   bool in_ring_ = false;
-  std::list<Consumer*>::iterator ring_place_{};
+  std::list<Consumer*>::iterator ring_position_{};
 };
 
 }  // namespace segue::node

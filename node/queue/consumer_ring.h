@@ -10,26 +10,25 @@
 
 namespace segue::node {
 
-/// The consumers of one queue that have free credit, in the order in which they are served: higher
-/// priority first, within one priority in turn. Each step costs the same however many there are.
-/// Reactor's thread.
+/// The consumers of one queue that have credit, in serving order: highest priority first, and
+/// round-robin within a priority. No operation scans the consumers. Reactor thread only.
 class ConsumerRing {
  public:
-  /// The consumer has credit: it is served after those of its priority that wait already.
+  /// Adds `consumer` after the others of its priority, unless it is already present.
   void offer(Consumer& consumer);
-  /// The consumer has no credit, or goes.
+  /// Removes `consumer` if it is present.
   void withdraw(Consumer& consumer);
-  /// Whose turn it is; null when nobody has credit.
+  /// Returns the next consumer to serve, or null if none has credit.
   Consumer* front() const { return groups_.empty() ? nullptr : groups_.begin()->second.front(); }
-  /// How many wait with the first one's priority.
+  /// Returns the number of consumers at the highest priority.
   std::size_t front_group_size() const {
     return groups_.empty() ? 0 : groups_.begin()->second.size();
   }
-  /// The first one goes behind the others of its priority.
+  /// Moves the front consumer to the back of its priority group.
   void rotate();
 
  private:
-  std::map<std::int32_t, std::list<Consumer*>, std::greater<>> groups_;  // none is empty
+  std::map<std::int32_t, std::list<Consumer*>, std::greater<>> groups_;  // no empty lists
 };
 
 }  // namespace segue::node

@@ -6,7 +6,7 @@ namespace segue::node {
 
 namespace {
 
-/// The part of the range with these sequences, which lie in it.
+/// Returns the part of `range` that covers `sequences`, which must lie inside it.
 DeadLetters::Range part_of(const DeadLetters::Range& range, NumberRange sequences) {
   DeadLetters::Range part = range;
   part.first_number += sequences.first - range.sequences.first;
@@ -66,12 +66,31 @@ void DeadLetters::remove(NumberRange sequences) {
     by_number_.erase(range.first_number);
     at = by_sequence_.erase(at);
     count_ -= range.sequences.count();
-    const NumberRange whole = range.sequences;
-    if (whole.first < sequences.first) {
-      insert(part_of(range, {whole.first, sequences.first - 1}));
+    const NumberRange original = range.sequences;
+    if (original.first < sequences.first) {
+      insert(part_of(range, {original.first, sequences.first - 1}));
     }
-    if (whole.last > sequences.last) insert(part_of(range, {sequences.last + 1, whole.last}));
+    if (original.last > sequences.last) insert(part_of(range, {sequences.last + 1, original.last}));
   }
+}
+
+std::vector<MessageRun> DeadLetters::without_dead(const std::vector<MessageRun>& runs) const {
+  if (empty()) return runs;
+  std::vector<MessageRun> kept;
+  for (const MessageRun& run : runs) {
+    for (std::uint32_t at = 0; at < run.count;) {
+      const std::uint64_t sequence = run.first.value + at;
+      const std::uint64_t remaining = run.count - at;
+      NumberRange dead_range;
+      const bool any = find_from(sequence, &dead_range);
+      const std::uint64_t alive =
+          any ? std::min(remaining, std::max(dead_range.first, sequence) - sequence) : remaining;
+      if (alive > 0) kept.push_back(run.part(at, static_cast<std::uint32_t>(alive)));
+      at += static_cast<std::uint32_t>(
+          alive == remaining ? remaining : std::min(remaining, dead_range.last + 1 - sequence));
+    }
+  }
+  return kept;
 }
 
 const char* dead_reason_name(v1::DeadReason reason) {

@@ -3,18 +3,20 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <vector>
 
 #include "common/base/range_set.h"
+#include "common/protocol/message_batch.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {
 
-/// A queue's dead messages: those that wait to be published to its dead-letter exchange. Each has a
-/// number of its own beside its sequence, rising in the order in which they died. Kept as ranges
-/// that died together, so that a million of them cost one entry. Reactor's thread.
+/// The messages of a lane that are waiting to be published to the dead-letter exchange. Each gets a
+/// dead-letter number, which increases in the order they were dead-lettered. Stored as ranges, so a
+/// mass expiry costs one entry. Reactor thread only.
 class DeadLetters {
  public:
-  /// Messages with consecutive sequences and numbers that died at once.
+  /// Messages with consecutive sequences and numbers that were dead-lettered together.
   struct Range {
     NumberRange sequences;
     std::uint64_t first_number = 0;
@@ -25,19 +27,20 @@ class DeadLetters {
   };
 
   bool empty() const { return by_sequence_.empty(); }
-  /// How many messages.
+  /// Returns the number of messages.
   std::uint64_t count() const { return count_; }
 
-  /// Those of the range that are dead already stay as they are. The numbers are new.
+  /// Adds `range`, skipping messages that are already dead. Requires unused dead-letter numbers.
   void add(const Range& range);
-  /// Forgets what there is of these sequences.
   void remove(NumberRange sequences);
 
-  /// Messages from this number on, the lowest numbers first; nothing if there is none.
+  /// Returns the first range of dead letters numbered `number` or higher, if any.
   std::optional<Range> from_number(std::uint64_t number) const;
-  /// The range of dead sequences that holds `sequence`, or the next above it; false if there is
-  /// none. Neighbouring ranges are not joined.
+  /// Finds the range that contains `sequence`, or else the next one. Returns false if there is
+  /// none. Adjacent ranges are not merged.
   bool find_from(std::uint64_t sequence, NumberRange* found) const;
+  /// Returns `runs` with the dead letters left out.
+  std::vector<MessageRun> without_dead(const std::vector<MessageRun>& runs) const;
   bool contains(std::uint64_t sequence) const {
     NumberRange found;
     return find_from(sequence, &found) && found.first <= sequence;
@@ -54,7 +57,7 @@ class DeadLetters {
   std::uint64_t count_ = 0;
 };
 
-/// "rejected", "expired", "maxlen", "delivery_limit": as headers name it.
+/// Returns the reason as written in headers: "rejected", "expired", "maxlen" or "delivery_limit".
 const char* dead_reason_name(v1::DeadReason reason);
 
 }  // namespace segue::node

@@ -7,15 +7,15 @@
 namespace segue::node {
 
 void DelaySchedule::clear() {
-  near_.clear();
+  entries_.clear();
   horizon_ = kEnd;
-  void_ = true;
+  scan_stale_ = true;
 }
 
 void DelaySchedule::forget() {
-  near_.clear();
+  entries_.clear();
   horizon_ = {};
-  void_ = true;
+  scan_stale_ = true;
 }
 
 void DelaySchedule::add(Due due) {
@@ -23,19 +23,19 @@ void DelaySchedule::add(Due due) {
     if (scanning_) offer(due);
     return;
   }
-  near_.insert(due);
-  if (near_.size() <= most_) return;
-  // Several at once, so that not each one that comes costs another.
-  const auto first_out =
-      std::prev(near_.end(), static_cast<std::ptrdiff_t>(std::max<std::size_t>(most_ / 4, 1)));
-  horizon_ = *first_out;
-  near_.erase(first_out, near_.end());
-  void_ = true;
+  entries_.insert(due);
+  if (entries_.size() <= capacity_) return;
+  // Evict a quarter at a time, so that not every add() has to move the horizon.
+  const auto first_evicted = std::prev(
+      entries_.end(), static_cast<std::ptrdiff_t>(std::max<std::size_t>(capacity_ / 4, 1)));
+  horizon_ = *first_evicted;
+  entries_.erase(first_evicted, entries_.end());
+  scan_stale_ = true;
 }
 
 void DelaySchedule::begin_scan() {
   scanning_ = true;
-  void_ = false;
+  scan_stale_ = false;
   below_ = kEnd;
   offered_.clear();
 }
@@ -43,11 +43,11 @@ void DelaySchedule::begin_scan() {
 void DelaySchedule::offer(Due due) {
   if (due < horizon_ || due >= below_) return;
   offered_.push_back(due);
-  if (offered_.size() >= 2 * most_) keep_first();
+  if (offered_.size() >= 2 * capacity_) keep_earliest();
 }
 
-void DelaySchedule::keep_first() {
-  const std::size_t room = std::max<std::size_t>(most_ / 4 * 3, 1);
+void DelaySchedule::keep_earliest() {
+  const std::size_t room = std::max<std::size_t>(capacity_ / 4 * 3, 1);
   if (offered_.size() <= room) return;
   const auto end = offered_.begin() + static_cast<std::ptrdiff_t>(room);
   std::nth_element(offered_.begin(), end, offered_.end());
@@ -57,9 +57,9 @@ void DelaySchedule::keep_first() {
 }
 
 void DelaySchedule::end_scan() {
-  keep_first();
-  if (!void_) {
-    near_.insert(offered_.begin(), offered_.end());
+  keep_earliest();
+  if (!scan_stale_) {
+    entries_.insert(offered_.begin(), offered_.end());
     horizon_ = below_;
   }
   abandon_scan();

@@ -10,60 +10,61 @@
 
 namespace segue::node {
 
-/// When the messages of a delay lane are due, as far as memory should hold it: all that are due
-/// before the horizon. Those from the horizon on are only in the lane; a scan of the lane finds the
-/// next ones when these run low. Knows nothing of disks, clocks, or which messages are still there:
-/// who asks it checks that. Reactor's thread.
+/// A bounded in-memory index of the messages in a delay lane, ordered by due time. It holds every
+/// message due before the horizon. When it runs low, a scan of the lane refills it and advances the
+/// horizon. Entries can be stale, so callers must check that a message still exists. Reactor thread
+/// only.
 class DelaySchedule {
  public:
   using Due = storage::DueMessage;
-  static constexpr std::size_t kMost = 100'000;
+  static constexpr std::size_t kDefaultCapacity = 100'000;
   static constexpr Due kEnd{std::numeric_limits<std::int64_t>::max(),
                             Sequence{std::numeric_limits<std::uint64_t>::max()}};
 
-  /// Keeps about `most` of them.
-  explicit DelaySchedule(std::size_t most = kMost) : most_(most) {}
+  /// Keeps about `capacity` entries.
+  explicit DelaySchedule(std::size_t capacity = kDefaultCapacity) : capacity_(capacity) {}
 
-  /// The lane has no messages.
+  /// Resets the schedule for an empty lane.
   void clear();
-  /// The lane has messages that were not add()ed.
+  /// Discards all entries and requests a scan. Use this when the lane has unindexed messages.
   void forget();
-  /// A message came into the lane, or stays there.
+  /// Records a message in the lane. One at or after the horizon is left for a scan to find.
   void add(Due due);
-  /// It is not there any more.
-  void remove(Due due) { near_.erase(due); }
+  void remove(Due due) { entries_.erase(due); }
 
-  /// The first message; null if none is known before the horizon.
-  const Due* first() const { return near_.empty() ? nullptr : &*near_.begin(); }
-  /// The first message behind `due`.
+  /// Returns the earliest entry, or null if there is none before the horizon.
+  const Due* first() const { return entries_.empty() ? nullptr : &*entries_.begin(); }
+  /// Returns the entry after `due`, or null.
   const Due* after(Due due) const {
-    const auto at = near_.upper_bound(due);
-    return at == near_.end() ? nullptr : &*at;
+    const auto at = entries_.upper_bound(due);
+    return at == entries_.end() ? nullptr : &*at;
   }
 
-  /// Whether a scan would be good now.
-  bool wants_scan() const { return !scanning_ && horizon_ < kEnd && near_.size() <= most_ / 4; }
-  /// A scan begins: every message of the lane from horizon() to below() that is in it now is to be
-  /// offered, and those that are added meanwhile are taken care of.
+  /// Returns true if the schedule is running low and the lane may have more messages.
+  bool wants_scan() const {
+    return !scanning_ && horizon_ < kEnd && entries_.size() <= capacity_ / 4;
+  }
+  /// Starts a scan. The caller must offer() every existing message from horizon() up to below().
+  /// Messages added during the scan are offered automatically.
   void begin_scan();
   bool scanning() const { return scanning_; }
   Due horizon() const { return horizon_; }
   Due below() const { return below_; }
   void offer(Due due);
   void end_scan();
-  /// Nothing of it counts.
+  /// Ends the scan and discards its results.
   void abandon_scan();
 
-  std::size_t size() const { return near_.size(); }
+  std::size_t size() const { return entries_.size(); }
 
  private:
-  void keep_first();
+  void keep_earliest();
 
-  const std::size_t most_;
-  std::set<Due> near_;
+  const std::size_t capacity_;
+  std::set<Due> entries_;
   Due horizon_ = kEnd;
   bool scanning_ = false;
-  bool void_ = false;  // the horizon was lowered during the scan
+  bool scan_stale_ = false;  // the horizon changed during the scan
   std::vector<Due> offered_;
   Due below_ = kEnd;
 };

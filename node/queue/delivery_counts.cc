@@ -19,7 +19,7 @@ bool DeliveryCounts::any_in(NumberRange range) const {
   return after != spans_.begin() && std::prev(after)->second.last >= range.first;
 }
 
-void DeliveryCounts::cut_before(std::uint64_t sequence) {
+void DeliveryCounts::split_at(std::uint64_t sequence) {
   const auto after = spans_.lower_bound(sequence);
   if (after == spans_.begin()) return;
   Span& span = std::prev(after)->second;
@@ -29,9 +29,9 @@ void DeliveryCounts::cut_before(std::uint64_t sequence) {
 }
 
 void DeliveryCounts::increment(NumberRange range) {
-  cut_before(range.first);
-  cut_before(range.last + 1);
-  std::uint64_t next = range.first;  // the lowest one not yet done
+  split_at(range.first);
+  split_at(range.last + 1);
+  std::uint64_t next = range.first;  // the lowest sequence not yet incremented
   auto at = spans_.lower_bound(range.first);
   while (next <= range.last) {
     if (at == spans_.end() || at->first > next) {
@@ -45,20 +45,20 @@ void DeliveryCounts::increment(NumberRange range) {
       ++at;
     }
   }
-  join_around(range);
+  merge_around(range);
 }
 
 void DeliveryCounts::decrement(NumberRange range) {
-  cut_before(range.first);
-  cut_before(range.last + 1);
+  split_at(range.first);
+  split_at(range.last + 1);
   auto at = spans_.lower_bound(range.first);
   while (at != spans_.end() && at->first <= range.last) {
     at = --at->second.count == 0 ? spans_.erase(at) : std::next(at);
   }
-  join_around(range);
+  merge_around(range);
 }
 
-void DeliveryCounts::join_around(NumberRange range) {
+void DeliveryCounts::merge_around(NumberRange range) {
   auto at = spans_.lower_bound(range.first);
   if (at != spans_.begin()) --at;
   while (at != spans_.end()) {
@@ -75,8 +75,8 @@ void DeliveryCounts::join_around(NumberRange range) {
 
 void DeliveryCounts::erase(NumberRange range) {
   if (!any_in(range)) return;
-  cut_before(range.first);
-  cut_before(range.last + 1);
+  split_at(range.first);
+  split_at(range.last + 1);
   spans_.erase(spans_.lower_bound(range.first), spans_.upper_bound(range.last));
 }
 

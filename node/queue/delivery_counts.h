@@ -7,9 +7,8 @@
 
 namespace segue::node {
 
-/// How many deliveries of a message ended without an ack, for the messages where any did. Kept as
-/// ranges of sequences with equal counts, so that a million messages that came back together cost
-/// one entry.
+/// Counts, per message, the deliveries that ended without an acknowledgement. Adjacent messages
+/// with equal counts share one entry, so a mass requeue uses little memory.
 class DeliveryCounts {
  public:
   struct Span {
@@ -19,23 +18,21 @@ class DeliveryCounts {
   using Map = std::map<std::uint64_t, Span>;  // by first sequence
 
   bool empty() const { return spans_.empty(); }
-  /// 0 for a message that has none.
+  /// Returns the count of a message, or 0 if it has no entry.
   std::uint32_t of(std::uint64_t sequence) const;
   bool any_in(NumberRange range) const;
-  /// One more for each message of the range.
   void increment(NumberRange range);
-  /// One less for each message of the range; each has one at least.
+  /// Subtracts one from the count of each message in `range` that has an entry.
   void decrement(NumberRange range);
-  /// Sets the count of a range that has none yet.
+  /// Sets the count of `range`. Requires that none of its messages has an entry.
   void set(NumberRange range, std::uint32_t count) { spans_[range.first] = {range.last, count}; }
-  /// Forgets the messages of the range.
   void erase(NumberRange range);
   const Map& spans() const { return spans_; }
 
  private:
-  /// Makes a span begin at `sequence` if one holds it and the one before.
-  void cut_before(std::uint64_t sequence);
-  void join_around(NumberRange range);
+  /// Splits the span that contains `sequence`, if any, so that a span starts there.
+  void split_at(std::uint64_t sequence);
+  void merge_around(NumberRange range);
 
   Map spans_;
 };

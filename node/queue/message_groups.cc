@@ -11,13 +11,13 @@ namespace segue::node {
 
 namespace {
 
-/// What is remembered of one message, about.
-constexpr std::uint64_t kKnownBytes = 160;
+/// The estimated memory cost of tracking one message.
+constexpr std::uint64_t kBytesPerTrackedMessage = 160;
 
 }  // namespace
 
 MessageGroups::~MessageGroups() {
-  memory_.remove(known_.size() * kKnownBytes);
+  memory_.remove(tracked_.size() * kBytesPerTrackedMessage);
 }
 
 MessageGroups::Key MessageGroups::key_of(std::string_view header) {
@@ -37,14 +37,14 @@ MessageGroups::Group& MessageGroups::group_of(Key key) {
   return group;
 }
 
-void MessageGroups::add(std::uint64_t sequence, Group& group, bool out) {
-  known_.emplace_hint(known_.end(), sequence, Known{&group, out});
-  memory_.add(kKnownBytes);
+void MessageGroups::add(std::uint64_t sequence, Group& group, bool unacked) {
+  tracked_.emplace_hint(tracked_.end(), sequence, Tracked{&group, unacked});
+  memory_.add(kBytesPerTrackedMessage);
 }
 
-MessageGroups::KnownMap::iterator MessageGroups::remove(KnownMap::iterator at) {
-  memory_.remove(kKnownBytes);
-  return known_.erase(at);
+MessageGroups::TrackedMap::iterator MessageGroups::remove(TrackedMap::iterator at) {
+  memory_.remove(kBytesPerTrackedMessage);
+  return tracked_.erase(at);
 }
 
 void MessageGroups::hold(Key key, Sequence sequence) {
@@ -57,38 +57,38 @@ void MessageGroups::hold(Key key, Sequence sequence) {
 
 void MessageGroups::deliver(Consumer& consumer, Key key, Sequence sequence) {
   if (key == kNoGroup) {
-    if (!alone_.empty()) alone_.remove({sequence.value, sequence.value});
+    if (!ungrouped_.empty()) ungrouped_.remove({sequence.value, sequence.value});
     return;
   }
   Group& group = group_of(key);
-  const auto known = known_.find(sequence.value);
-  if (known == known_.end()) {
+  const auto tracked = tracked_.find(sequence.value);
+  if (tracked == tracked_.end()) {
     add(sequence.value, group, true);
   } else {
-    SEGUE_CHECK(known->second.group == &group && !known->second.out);
-    known->second.out = true;
+    SEGUE_CHECK(tracked->second.group == &group && !tracked->second.unacked);
+    tracked->second.unacked = true;
     group.held.erase(sequence.value);
     --held_;
   }
   SEGUE_CHECK(group.owner == nullptr || group.owner == &consumer);
   if (group.owner == nullptr) ++owned_;
   group.owner = &consumer;
-  ++group.out;
+  ++group.unacked;
   if (group.listed_at != 0) list(group);
 }
 
 void MessageGroups::end_delivery(Group& group) {
-  if (--group.out > 0) return;
+  if (--group.unacked > 0) return;
   group.owner = nullptr;
   --owned_;
 }
 
-bool MessageGroups::leave(NumberRange sequences) {
-  bool changed = !alone_.empty() && alone_.remove(sequences) > 0;
-  auto at = known_.lower_bound(sequences.first);
-  while (at != known_.end() && at->first <= sequences.last) {
+bool MessageGroups::on_removed(NumberRange sequences) {
+  bool changed = !ungrouped_.empty() && ungrouped_.remove(sequences) > 0;
+  auto at = tracked_.lower_bound(sequences.first);
+  while (at != tracked_.end() && at->first <= sequences.last) {
     Group& group = *at->second.group;
-    if (at->second.out) {
+    if (at->second.unacked) {
       end_delivery(group);
     } else {
       group.held.erase(at->first);
@@ -101,45 +101,47 @@ bool MessageGroups::leave(NumberRange sequences) {
   return changed;
 }
 
-void MessageGroups::come_back(NumberRange sequences) {
+void MessageGroups::on_requeued(NumberRange sequences) {
   std::uint64_t next = sequences.first;
-  auto at = known_.lower_bound(sequences.first);
-  for (; at != known_.end() && at->first <= sequences.last; ++at) {
-    if (at->first > next) alone_.add({next, at->first - 1});
+  auto at = tracked_.lower_bound(sequences.first);
+  for (; at != tracked_.end() && at->first <= sequences.last; ++at) {
+    if (at->first > next) ungrouped_.add({next, at->first - 1});
     next = at->first + 1;
-    if (!at->second.out) continue;
+    if (!at->second.unacked) continue;
     Group& group = *at->second.group;
-    at->second.out = false;
+    at->second.unacked = false;
     group.held.insert(at->first);
     ++held_;
     end_delivery(group);
     list(group);
   }
-  if (next <= sequences.last) alone_.add({next, sequences.last});
+  if (next <= sequences.last) ungrouped_.add({next, sequences.last});
 }
 
 Sequence MessageGroups::first_for(const Consumer& consumer) const {
-  std::uint64_t first = alone_.empty() ? 0 : alone_.front().first;
+  std::uint64_t first = ungrouped_.empty() ? 0 : ungrouped_.front().first;
   for (const Consumer* const owner : {static_cast<const Consumer*>(nullptr), &consumer}) {
     const auto ready = ready_.find(owner);
     if (ready == ready_.end()) continue;
-    const std::uint64_t here = ready->second.begin()->first;
-    if (first == 0 || here < first) first = here;
+    const std::uint64_t candidate = ready->second.begin()->first;
+    if (first == 0 || candidate < first) first = candidate;
   }
   return Sequence{first};
 }
 
-std::uint32_t MessageGroups::alike(Sequence first, std::uint32_t most) const {
+std::uint32_t MessageGroups::run_length(Sequence first, std::uint32_t max_count) const {
   NumberRange range;
-  if (!alone_.empty() && alone_.find_from(first.value, &range) && range.first <= first.value) {
-    return static_cast<std::uint32_t>(std::min<std::uint64_t>(most, range.last - first.value + 1));
+  if (!ungrouped_.empty() && ungrouped_.find_from(first.value, &range) &&
+      range.first <= first.value) {
+    return static_cast<std::uint32_t>(
+        std::min<std::uint64_t>(max_count, range.last - first.value + 1));
   }
-  auto at = known_.find(first.value);
-  if (at == known_.end()) return 0;
+  auto at = tracked_.find(first.value);
+  if (at == tracked_.end()) return 0;
   const Group* const group = at->second.group;
   std::uint32_t count = 0;
-  while (count < most && at != known_.end() && at->first == first.value + count &&
-         at->second.group == group && !at->second.out) {
+  while (count < max_count && at != tracked_.end() && at->first == first.value + count &&
+         at->second.group == group && !at->second.unacked) {
     ++count;
     ++at;
   }
@@ -147,20 +149,20 @@ std::uint32_t MessageGroups::alike(Sequence first, std::uint32_t most) const {
 }
 
 MessageGroups::Key MessageGroups::key_at(Sequence sequence) const {
-  const auto known = known_.find(sequence.value);
-  return known == known_.end() ? kNoGroup : known->second.group->key;
+  const auto tracked = tracked_.find(sequence.value);
+  return tracked == tracked_.end() ? kNoGroup : tracked->second.group->key;
 }
 
 void MessageGroups::list(Group& group) {
   unlist(group);
   if (group.held.empty()) {
-    if (group.out == 0) groups_.erase(Key{group.key});
+    if (group.unacked == 0) groups_.erase(Key{group.key});
     return;
   }
   group.listed_at = *group.held.begin();
   group.listed_for = group.owner;
   ready_[group.owner][group.listed_at] = &group;
-  if (group.owner != nullptr && group.owner->in_ring()) offered(*group.owner);
+  if (group.owner != nullptr && group.owner->in_ring()) on_credit(*group.owner);
 }
 
 void MessageGroups::unlist(Group& group) {
@@ -171,19 +173,19 @@ void MessageGroups::unlist(Group& group) {
   group.listed_at = 0;
 }
 
-void MessageGroups::offered(Consumer& consumer) {
-  if (waits_for(consumer)) eager_[{consumer.peer(), consumer.number()}] = &consumer;
+void MessageGroups::on_credit(Consumer& consumer) {
+  if (has_held_for(consumer)) runnable_[{consumer.peer(), consumer.number()}] = &consumer;
 }
 
-void MessageGroups::gone(const Consumer& consumer) {
-  eager_.erase({consumer.peer(), consumer.number()});
+void MessageGroups::on_stopped(const Consumer& consumer) {
+  runnable_.erase({consumer.peer(), consumer.number()});
 }
 
-std::vector<Consumer*> MessageGroups::take_eager() {
-  std::vector<Consumer*> eager;
-  if (eager_.empty()) return eager;
-  for (const auto& [number, consumer] : std::exchange(eager_, {})) eager.push_back(consumer);
-  return eager;
+std::vector<Consumer*> MessageGroups::take_runnable() {
+  std::vector<Consumer*> runnable;
+  if (runnable_.empty()) return runnable;
+  for (const auto& [number, consumer] : std::exchange(runnable_, {})) runnable.push_back(consumer);
+  return runnable;
 }
 
 }  // namespace segue::node

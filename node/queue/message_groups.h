@@ -18,20 +18,20 @@ namespace segue::node {
 
 class Consumer;
 
-/// The message groups of one queue: which consumer has which group, and what was looked past
-/// because its group was another's. Knows the messages that are at consumers and those that were
-/// looked at and are ready, by sequence; nothing of what was never looked at. A group without
-/// either is forgotten. Each step costs the same however long the queue is. Reactor's thread.
+/// Tracks which consumer owns each message group of a queue (docs/decisions/0010). A consumer owns
+/// a group while it has unacknowledged messages from it. Ready messages that were skipped because
+/// their group is busy, or that were requeued, are "held". Only held and unacknowledged messages
+/// are tracked, so the cost does not grow with the queue's length. Reactor thread only.
 class MessageGroups {
  public:
-  /// A hash of the group's id: two groups that share one are treated as one, which breaks no order.
-  /// 0 is no group.
+  /// A hash of the group id, or 0 for no group. Groups whose hashes collide act as one group, which
+  /// still preserves their order.
   using Key = std::uint64_t;
   static constexpr Key kNoGroup = 0;
-  /// So many messages are looked past at most.
+  /// The max number of held messages before delivery stops skipping ahead.
   static constexpr std::size_t kWindow = 10'000;
 
-  /// What is remembered counts in the budget, which outlives this.
+  /// Charges tracked messages to `memory`, which must outlive this object.
   explicit MessageGroups(MemoryBudget& memory) : memory_(memory) {}
   ~MessageGroups();
   MessageGroups(const MessageGroups&) = delete;
@@ -39,76 +39,76 @@ class MessageGroups {
 
   static Key key_of(std::string_view header);
 
-  /// Who would get a message of the group that nobody has looked at yet.
+  /// Who may receive a group's next untracked message.
   struct Claim {
-    bool waits = false;         // nobody: earlier ones of the group wait
-    Consumer* owner = nullptr;  // null: anybody
+    bool waits = false;         // nobody may, because earlier messages of the group are held
+    Consumer* owner = nullptr;  // null if any consumer may
   };
   Claim claim(Key key) const;
 
-  /// No more can be looked past for now.
+  /// Returns true if no more messages may be skipped.
   bool is_full() const { return held_ >= kWindow; }
-  /// The message, which nobody had looked at, was looked past.
+  /// Holds an untracked message that delivery skipped.
   void hold(Key key, Sequence sequence);
-  /// The message is at the consumer, and will be settled.
+  /// Records an unacknowledged delivery, which makes `consumer` the group's owner.
   void deliver(Consumer& consumer, Key key, Sequence sequence);
-  /// The messages left the queue, wherever they were; true if that changes who may get what.
-  bool leave(NumberRange sequences);
-  /// The messages were at consumers and are ready again.
-  void come_back(NumberRange sequences);
+  /// Stops tracking removed messages. Returns true if that may unblock a delivery.
+  bool on_removed(NumberRange sequences);
+  /// Holds delivered messages that are ready again.
+  void on_requeued(NumberRange sequences);
 
-  /// The first ready message that was looked at and that the consumer may get; 0: there is none.
+  /// Returns the first held message that `consumer` may receive, or 0 if there is none.
   Sequence first_for(const Consumer& consumer) const;
-  /// How many from this one on, of those side by side, are ready and of the same group; at most
-  /// `most`.
-  std::uint32_t alike(Sequence first, std::uint32_t most) const;
-  /// The group of a message that was looked at.
+  /// Returns how many consecutive messages from `first` are held in the same group, up to
+  /// `max_count`.
+  std::uint32_t run_length(Sequence first, std::uint32_t max_count) const;
+  /// Returns the group of a tracked message, or kNoGroup.
   Key key_at(Sequence sequence) const;
 
-  /// The consumer has credit: if its groups have messages for it, it is in take_eager().
-  void offered(Consumer& consumer);
-  /// The consumer gets no more.
-  void gone(const Consumer& consumer);
-  bool waits_for(const Consumer& consumer) const { return ready_.contains(&consumer); }
-  /// Consumers with credit whose groups have messages for them; none is here any more.
-  std::vector<Consumer*> take_eager();
-  bool has_eager() const { return !eager_.empty(); }
+  /// Marks a consumer that gained credit as runnable if its groups have held messages.
+  void on_credit(Consumer& consumer);
+  /// Removes a stopped consumer from the runnable set.
+  void on_stopped(const Consumer& consumer);
+  bool has_held_for(const Consumer& consumer) const { return ready_.contains(&consumer); }
+  /// Returns and clears the runnable set: consumers with credit whose groups have held messages.
+  std::vector<Consumer*> take_runnable();
+  bool has_runnable() const { return !runnable_.empty(); }
 
-  /// Groups that belong to a consumer.
+  /// Returns the number of groups that have an owner.
   std::size_t owned() const { return owned_; }
 
  private:
   struct Group {
     Key key = kNoGroup;
     Consumer* owner = nullptr;
-    std::uint64_t out = 0;         // messages at the owner
-    std::set<std::uint64_t> held;  // ready
-    std::uint64_t listed_at = 0;   // its place in ready_[listed_for]; 0: none
+    std::uint64_t unacked = 0;     // messages delivered to the owner
+    std::set<std::uint64_t> held;  // sequences of the held messages
+    std::uint64_t listed_at = 0;   // key in ready_[listed_for], or 0 if not listed
     const Consumer* listed_for = nullptr;
   };
-  struct Known {
+  struct Tracked {
     Group* group;
-    bool out;
+    bool unacked;
   };
-  using KnownMap = std::map<std::uint64_t, Known>;
+  using TrackedMap = std::map<std::uint64_t, Tracked>;
 
   Group& group_of(Key key);
-  void add(std::uint64_t sequence, Group& group, bool out);
-  KnownMap::iterator remove(KnownMap::iterator at);
+  void add(std::uint64_t sequence, Group& group, bool unacked);
+  TrackedMap::iterator remove(TrackedMap::iterator at);
   void end_delivery(Group& group);
-  /// After what is ready of the group, or its owner, has changed; may forget it.
+  /// Updates `ready_` after the group's owner or held messages changed. Deletes an empty group.
   void list(Group& group);
   void unlist(Group& group);
 
   MemoryBudget& memory_;
   std::unordered_map<Key, Group> groups_;
-  KnownMap known_;  // messages of groups that were looked at
-  RangeSet alone_;  // ready again, and without a group
+  TrackedMap tracked_;  // held and unacknowledged messages, by sequence
+  RangeSet ungrouped_;  // requeued messages that have no group
   std::size_t held_ = 0;
   std::size_t owned_ = 0;
-  /// Groups with ready messages, by the first of them; null: those that anybody may have.
+  /// Groups with held messages, by owner (null if unowned) and then by first held sequence.
   std::unordered_map<const Consumer*, std::map<std::uint64_t, Group*>> ready_;
-  std::map<std::pair<PeerId, std::uint64_t>, Consumer*> eager_;
+  std::map<std::pair<PeerId, std::uint64_t>, Consumer*> runnable_;
 };
 
 }  // namespace segue::node

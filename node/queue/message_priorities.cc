@@ -26,24 +26,25 @@ std::vector<std::uint8_t> priorities_of_headers(const MessageBatch& batch,
 
 }  // namespace
 
-std::vector<PriorityPlaces> by_priority(const MessageBatch& batch,
-                                        std::vector<std::uint32_t> places,
-                                        std::uint8_t max_priority) {
+std::vector<PriorityPositions> by_priority(const MessageBatch& batch,
+                                           std::vector<std::uint32_t> positions,
+                                           std::uint8_t max_priority) {
   const std::vector<std::uint8_t> priorities = priorities_of_headers(batch, max_priority);
   const bool all_equal = std::all_of(priorities.begin(), priorities.end(),
                                      [&](std::uint8_t one) { return one == priorities.front(); });
-  std::vector<PriorityPlaces> sorted;
+  std::vector<PriorityPositions> sorted;
   if (all_equal) {
-    sorted.push_back({priorities.front(), std::move(places)});
+    sorted.push_back({priorities.front(), std::move(positions)});
     return sorted;
   }
-  std::map<std::uint8_t, std::vector<std::uint32_t>> by;
-  const auto count = places.empty() ? batch.count() : static_cast<std::uint32_t>(places.size());
+  std::map<std::uint8_t, std::vector<std::uint32_t>> groups;
+  const auto count =
+      positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
   for (std::uint32_t i = 0; i < count; ++i) {
-    const std::uint32_t place = places.empty() ? i : places[i];
-    by[priorities[batch.header_number(place)]].push_back(place);
+    const std::uint32_t position = positions.empty() ? i : positions[i];
+    groups[priorities[batch.header_number(position)]].push_back(position);
   }
-  for (auto& [priority, of_it] : by) sorted.push_back({priority, std::move(of_it)});
+  for (auto& [priority, group] : groups) sorted.push_back({priority, std::move(group)});
   return sorted;
 }
 

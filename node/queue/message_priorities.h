@@ -9,17 +9,16 @@
 
 namespace segue::node {
 
-/// Messages of a batch that have one priority: their places in it, rising; empty: all of it.
-struct PriorityPlaces {
+/// The ascending batch positions of the messages with one priority. Empty means the entire batch.
+struct PriorityPositions {
   std::uint8_t priority = 0;
-  std::vector<std::uint32_t> places;
+  std::vector<std::uint32_t> positions;
 };
 
-/// Sorts the messages of the batch at `places` (all if empty) by their priority: what the property
-/// says, `max_priority` at most. In order of priority. Each distinct header is parsed once; one
-/// that cannot be parsed has priority 0.
-std::vector<PriorityPlaces> by_priority(const MessageBatch& batch,
-                                        std::vector<std::uint32_t> places,
-                                        std::uint8_t max_priority);
+/// Groups the messages at `positions` (all if empty) by priority, lowest first. Priorities are
+/// capped at `max_priority`. A message whose header cannot be parsed has priority 0.
+std::vector<PriorityPositions> by_priority(const MessageBatch& batch,
+                                           std::vector<std::uint32_t> positions,
+                                           std::uint8_t max_priority);
 
 }  // namespace segue::node

@@ -6,33 +6,36 @@
 #include <vector>
 
 #include "common/protocol/message_batch.h"
+#include "node/log/shard_commands.h"
 #include "node/queue/queue_table.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::node {
 
-/// Which messages of a batch a queue has no room for, now that what was proposed before is there
-/// already. `places` are those that it is to get (all if empty); those that it refuses are taken
-/// out of it and appended to `refused`. False: none is left to be taken. Only for a queue whose
-/// limits reject.
+/// Applies the limits of a reject-publish queue, counting proposed messages as present. Moves the
+/// messages that do not fit from `positions` (all if empty) to `refused`. Returns false if none
+/// fits.
 bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch,
-                     std::vector<std::uint32_t>& places, std::vector<std::uint32_t>& refused);
+                     std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused);
 
-/// Bytes of the bodies of messages at `places` (all if empty).
-std::uint64_t body_bytes_at(const MessageBatch& batch, const std::vector<std::uint32_t>& places);
+/// Returns the body bytes of the messages at `positions` (all if empty).
+std::uint64_t body_bytes_at(const MessageBatch& batch, const std::vector<std::uint32_t>& positions);
 
-/// Why, for the producer.
+/// Removes `target` from the lane's proposed counts, after it was applied or abandoned.
+void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatch& batch);
+
+/// Returns the QUEUE_FULL error that the producer receives.
 v1::Error overflow_error(const HostedQueue& hosted);
 
-/// Messages that some queues of a shard took and others refused, by producer and seq, until the
-/// producer has its answer: what is sent again is told the same. In memory: a node that crashes
-/// between the log and the answer forgets it. Reactor's thread.
-class PartRefusals {
+/// Remembers messages that some queues of a shard accepted and others refused, so that a resend
+/// gets the same refusal. Kept only in memory: a crash between the commit and the confirm loses the
+/// refusal. Reactor thread only.
+class PartialRefusals {
  public:
   void add(const std::string& producer, std::uint64_t seq, QueueId queue);
-  /// Those that refused this message.
+  /// Returns the queues that refused the message, or null.
   const std::vector<QueueId>* find(const std::string& producer, std::uint64_t seq) const;
-  /// The producer has all answers below.
+  /// Drops the entries below `seq`, whose confirms the producer has received.
   void forget_below(const std::string& producer, std::uint64_t seq);
   bool empty() const { return producers_.empty(); }
 

@@ -5,17 +5,17 @@
 
 namespace segue::node {
 
-/// What policies make of the node's queues, for the host that has them. A change of policies comes
-/// to all queues a few at a time; who is about to use one has it catch up first. Reactor's thread.
+/// Applies policies to the node's queues. A policy change reaches the queues a few at a time, so
+/// callers bring a queue up to date before they use it. Reactor thread only.
 class PolicySource {
  public:
   virtual ~PolicySource() = default;
 
-  /// Some queues may still have what policies said before.
-  virtual bool behind() const = 0;
-  /// The queue gets what policies say now, if it has not.
+  /// Returns true if a policy change has not reached every queue yet.
+  virtual bool has_stale_queues() const = 0;
+  /// Applies the current policies to `queue` if it is out of date.
   virtual void catch_up(QueueId queue) = 0;
-  /// Adds what is in force for the queue, with where it comes from.
+  /// Adds the queue's effective settings, and the source of each, to `to`.
   virtual void describe(QueueId queue, v1::QueueDescription& to) const = 0;
 };
 

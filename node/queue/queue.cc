@@ -7,15 +7,8 @@
 
 namespace segue::node {
 
-namespace {
-
-/// Marks are reserved so many messages ahead of the cursor, and renewed when half is used.
-constexpr std::uint64_t kMarkStep = 10'000;
-
-}  // namespace
-
 Queue::Queue(QueueId id, ShardId shard, QueueTotals& totals)
-    : id_(id), shard_(shard), delays_(is_delay_lane(id)), totals_(&totals) {
+    : id_(id), expiry_(is_delay_lane(id)), shard_(shard), totals_(&totals) {
   join_totals();
 }
 
@@ -25,25 +18,25 @@ Queue::~Queue() {
 
 void Queue::join_totals() {
   ++totals_->queues;
-  if (!delays_) totals_->ready += ready_;
+  if (!is_delay_lane(id_)) totals_->ready += ready_;
   totals_->unacked += unacked_;
 }
 
 void Queue::leave_totals() {
   --totals_->queues;
-  if (!delays_) totals_->ready -= ready_;
+  if (!is_delay_lane(id_)) totals_->ready -= ready_;
   totals_->unacked -= unacked_;
 }
 
-void Queue::count_in(QueueTotals& totals, std::uint64_t stored_bytes) {
+void Queue::attach_totals(QueueTotals& totals, std::uint64_t stored_bytes) {
   leave_totals();
   totals_ = &totals;
   join_totals();
-  totals_->body_bytes += unstored_bytes_ + stored_bytes;
+  totals_->body_bytes += window_.unstored_bytes() + stored_bytes;
 }
 
 void Queue::set_ready(std::uint64_t ready) {
-  if (!delays_) totals_->ready += ready - ready_;
+  if (!is_delay_lane(id_)) totals_->ready += ready - ready_;
   ready_ = ready;
 }
 
@@ -53,295 +46,561 @@ void Queue::end_unacked(std::uint64_t count) {
   totals_->unacked -= count;
 }
 
-std::string Queue::display_name() const {
-  return defined_ ? "'" + name_ + "'" : "number " + std::to_string(id_.value);
+void Queue::track_ready_bytes(const storage::DiskDataCenter* disk) {
+  sizes_ = disk;
+  ready_bytes_ = 0;
+  if (disk == nullptr) return;
+  for (const auto& [first, last] : sets_->requeued.ranges()) {
+    ready_bytes_ += window_.body_bytes(id_, {first, last}, *disk);
+  }
+  if (cursor_ >= window_.end()) return;
+  ready_bytes_ += window_.body_bytes(id_, {cursor_.value, window_.end().value - 1}, *disk);
+  NumberRange unavailable;
+  for (std::uint64_t at = cursor_.value; find_unavailable(at, &unavailable);
+       at = unavailable.last + 1) {
+    ready_bytes_ -=
+        window_.body_bytes(id_, {std::max(unavailable.first, at), unavailable.last}, *disk);
+  }
 }
 
-void Queue::define(const std::string& name, QueueDurability durability, bool auto_delete) {
-  name_ = name;
-  durability_ = durability;
-  auto_delete_ = auto_delete;
-  defined_ = true;
+void Queue::on_lost(std::uint64_t count) {
+  subtract_ready(count);
+  if (count > 0 && sizes_ != nullptr) track_ready_bytes(sizes_);
 }
 
-Queue::Active& Queue::active() {
-  if (!active_) active_ = std::make_unique<Active>();
-  return *active_;
-}
+// ---- Applying committed commands
 
-const DeliveryCounts& Queue::active_counts() const {
-  static const DeliveryCounts none;
-  return active_ ? active_->counts : none;
+MessageWindow::Appended Queue::append(Sequence first, const MessageBatchPtr& batch,
+                                      std::span<const std::uint32_t> positions,
+                                      std::int64_t arrived_ms) {
+  const MessageWindow::Appended added = window_.append(first, batch, positions, arrived_ms);
+  totals_->body_bytes += added.body_bytes;
+  expiry_.on_enqueued(*batch);
+  proposed_.next_sequence = std::max(proposed_.next_sequence, window_.end());
+  return added;
 }
-
-// ---- the state machine
 
 void Queue::apply_enqueue(Sequence first, const MessageBatchPtr& batch,
-                          std::span<const std::uint32_t> places, std::int64_t arrived_ms) {
-  QueueMessages& messages = active().messages;
-  const auto count = places.empty() ? batch->count() : static_cast<std::uint32_t>(places.size());
-  // Replayed over what was stored after the checkpoint: those are on disk.
-  const std::uint64_t known =
-      applied_next_ > first ? std::min<std::uint64_t>(count, applied_next_.value - first.value) : 0;
-  std::uint32_t at = static_cast<std::uint32_t>(known);
-  while (at < count) {
-    const std::uint32_t place = places.empty() ? at : places[at];
-    std::uint32_t length = places.empty() ? count - at : 1;
-    while (at + length < count && places[at + length] == place + length) ++length;
-    MessageRun run{first.next(at), batch, place, length, arrived_ms};
-    const std::uint64_t bytes = run.body_bytes();
-    unstored_bytes_ += bytes;
-    totals_->body_bytes += bytes;
-    add_ready_bytes(bytes);
-    messages.append(std::move(run));
-    at += length;
-  }
-  own_expirations_ = own_expirations_ || batch->can_expire();
-  at_once_ = at_once_ || expiry_.ttl_ms == 0 || batch->min_expiration() == 0;
-  const std::uint64_t added = count - known;
-  set_ready(ready_ + added);
-  enqueued_total_ += added;
-  applied_next_ = std::max(applied_next_, first.next(count));
-  next_ = std::max(next_, applied_next_);
+                          std::span<const std::uint32_t> positions, std::int64_t arrived_ms) {
+  const MessageWindow::Appended added = append(first, batch, positions, arrived_ms);
+  set_ready(ready_ + added.count);
+  if (sizes_ != nullptr) ready_bytes_ += added.body_bytes;
+  stats_.enqueued += added.count;
+}
+
+void Queue::apply_enqueue_dead(Sequence first, const MessageBatchPtr& batch,
+                               std::span<const std::uint32_t> positions, std::int64_t time_ms,
+                               std::uint64_t first_number) {
+  append(first, batch, positions, time_ms);
+  const std::uint64_t count = positions.empty() ? batch->count() : positions.size();
+  apply_dead(
+      {{first.value, first.value + count - 1}, first_number, v1::DEAD_REASON_MAXLEN, time_ms});
+}
+
+void Queue::apply_dead(const DeadLetters::Range& range) {
+  sets_.edit().dead.add(range);
+  history_.erase(range.sequences);
+  sets_.edit().removing.remove(range.sequences);
+  sets_.edit().backoff.erase(range.sequences);
+  proposed_.next_dead_number = std::max(proposed_.next_dead_number, range.last_number() + 1);
 }
 
 void Queue::apply_settle(NumberRange range, storage::DiskDataCenter& disk) {
-  if (active_) {
-    const std::uint64_t bytes = active_->messages.settle(range, stored_through_).body_bytes;
-    unstored_bytes_ -= bytes;
-    totals_->body_bytes -= bytes;
-    active_->counts.erase(range);
-    active_->released.remove(range);
-    if (!active_->leaving.empty()) active_->leaving.remove(range);
-    if (!active_->dead.empty()) active_->dead.remove(range);
-    active_->resting.erase(range);
-  }
-  if (range.first <= stored_through_.value) {
-    const Sequence last{std::min(range.last, stored_through_.value)};
-    totals_->body_bytes -= disk.settle(id_, Sequence{range.first}, last);
-  }
-}
-
-void Queue::apply_requeue(NumberRange range) {
-  active().counts.increment(range);
+  totals_->body_bytes -= window_.settle(id_, range, disk);
+  history_.erase(range);
+  if (!sets_.allocated()) return;
+  Sets& sets = sets_.edit();
+  if (!sets.removing.empty()) sets.removing.remove(range);
+  if (!sets.dead.empty()) sets.dead.remove(range);
+  sets.backoff.erase(range);
 }
 
 void Queue::apply_mark(Sequence mark) {
-  mark_ = std::max(mark_, mark);
-  proposed_mark_ = std::max(proposed_mark_, mark);
+  history_.raise_mark(mark);
+  proposed_.mark = std::max(proposed_.mark, mark);
 }
 
+// ---- Checkpoints and recovery
+
 bool Queue::save(v1::QueueState& state) const {
-  if (applied_next_ == Sequence{1}) return false;
+  if (window_.end() == Sequence{1}) return false;
   state.set_queue_id(id_.value);
-  state.set_next_sequence(applied_next_.value);
-  state.set_delivery_mark(mark_.value);
-  for (const auto& [first, span] : active_counts().spans()) {
-    v1::CountedRange& range = *state.add_delivery_counts();
-    range.set_first(first);
-    range.set_last(span.last);
-    range.set_count(span.count);
+  state.set_next_sequence(window_.end().value);
+  history_.save(state);
+  if (proposed_.next_dead_number > 1) state.set_next_dead_letter(proposed_.next_dead_number);
+  for (auto range = dead().from_number(0); range;
+       range = dead().from_number(range->last_number() + 1)) {
+    v1::DeadRange& saved = *state.add_dead();
+    saved.set_first_sequence(range->sequences.first);
+    saved.set_last_sequence(range->sequences.last);
+    saved.set_first_number(range->first_number);
+    saved.set_reason(range->reason);
+    saved.set_time_ms(range->time_ms);
   }
-  save_dead(state);
-  save_rests(state);
+  for (const auto& [first, span] : sets_->backoff.spans()) {
+    v1::RestingRange& saved = *state.add_resting();
+    saved.set_first(first);
+    saved.set_last(span.last);
+    saved.set_until_ms(span.until_ms);
+  }
   return true;
 }
 
-// ---- start
-
 void Queue::restore(const v1::QueueState& state) {
-  applied_next_ = std::max(applied_next_, Sequence{state.next_sequence()});
-  next_ = applied_next_;
-  apply_mark(Sequence{state.delivery_mark()});
-  for (const v1::CountedRange& range : state.delivery_counts()) {
-    active().counts.set({range.first(), range.last()}, range.count());
+  window_.restore_end(Sequence{state.next_sequence()});
+  history_.restore(state);
+  proposed_.mark = history_.mark();
+  proposed_.next_dead_number = std::max<std::uint64_t>(state.next_dead_letter(), 1);
+  for (const v1::DeadRange& saved : state.dead()) {
+    apply_dead({{saved.first_sequence(), saved.last_sequence()},
+                saved.first_number(),
+                saved.reason(),
+                saved.time_ms()});
   }
-  restore_dead(state);
-  restore_rests(state);
-}
-
-void Queue::restore_stored(const storage::StoredQueue& stored) {
-  stored_through_ = written_through_ = stored.last_stored;
-  applied_next_ = std::max(applied_next_, stored.last_stored.next());
-  next_ = applied_next_;
+  for (const v1::RestingRange& saved : state.resting()) {
+    schedule_retry({saved.first(), saved.last()}, saved.until_ms());
+  }
 }
 
 void Queue::finish_replay(const storage::StoredQueue& stored, std::int64_t now_ms) {
-  recovered_mark_ = mark_;
-  if (active_) active_->resting.end(now_ms);
-  const std::uint64_t there = stored.messages + (active_ ? active_->messages.count_messages() : 0);
-  set_ready(there - std::min(there, dead().count() + resting()));
-  enqueued_total_ = ready_;  // all totals begin now, with what is there
-  cursor_ = Sequence{1};
-  if (stored.messages > 0) {
-    cursor_ = gap_begin_ = stored.first_valid;
-    gap_end_ = stored_through_.next();
-  }
-  next_ = applied_next_;
-  own_expirations_ = ready_ + resting() > 0;  // until somebody looks
-  end_at_once();
+  history_.finish_replay();
+  if (sets_.allocated()) sets_.edit().backoff.take_due(now_ms);
+  set_ready(stored.messages + window_.messages().count_messages());
+  subtract_ready(dead().count() + in_backoff());
+  stats_.enqueued = ready_;
+  cursor_ = stored.messages > 0 ? stored.first_valid : Sequence{1};
+  if (stored.messages > 0) window_.open_gap(cursor_);
+  proposed_.next_sequence = window_.end();
+  // Assume that recovered messages have TTLs until an expiry scan shows otherwise.
+  expiry_.set_has_message_ttl(ready_ + in_backoff() > 0);
+  expiry_.end_zero_ttl_grace(window_.end());
 }
 
 void Queue::start_empty() {
-  active_.reset();
-  stored_through_ = written_through_ = Sequence{0};
-  cursor_ = applied_next_ = next_;
-  close_gap();
+  cursor_ = proposed_.next_sequence = std::max(proposed_.next_sequence, window_.end());
+  window_.clear(cursor_);
+  sets_ = {};
+  history_.clear_counts();
+  expiry_.set_has_message_ttl(false);
   set_ready(0);
-  unstored_bytes_ = window_bytes_ = ready_bytes_ = 0;
-  own_expirations_ = false;
+  ready_bytes_ = 0;
 }
 
-// ---- delivering
-
-std::optional<Sequence> Queue::wanted_mark() const {
-  const Sequence last{next_.value - 1};
-  if (!durable() || proposed_mark_ >= last) return std::nullopt;
-  if (cursor_.value + kMarkStep / 2 <= proposed_mark_.value) return std::nullopt;
-  return std::min(last, cursor_.next(kMarkStep));
-}
+// ---- Delivering
 
 Queue::Next Queue::next(std::uint32_t max_count, std::int64_t now_ms) {
-  if (!active_ && !has_gap()) {
-    cursor_ = applied_next_;
-    lose(ready_);
-    return {};
-  }
-  const bool returned = !by_number_ && !active().returned.empty();
-  Next next = returned ? next_returned(max_count) : next_fresh(max_count);
-  if (next.wait == Wait::kNothing) set_apart_expired(next, now_ms);
-  return next;
-}
-
-Queue::Next Queue::next_returned(std::uint32_t max_count) {
-  const NumberRange range = active_->returned.front();
-  auto run = active_->messages.first_run(Sequence{range.first}, Sequence{range.last});
-  if (!run || run->first.value != range.first) return {Wait::kDisk, {}};
-  run->count = std::min(run->count, max_count);
-  return {Wait::kNothing, *std::move(run)};
+  if (by_sequence_ || sets_->requeued.empty()) return next_undelivered(max_count, now_ms);
+  return next_requeued(sets_->requeued.front(), max_count, now_ms);
 }
 
 Queue::Next Queue::next_at(Sequence sequence, std::uint32_t max_count, std::int64_t now_ms) {
   NumberRange range;
-  const bool there = active_ && active_->returned.find_from(sequence.value, &range) &&
-                     range.first <= sequence.value;
-  if (!there || max_count == 0) return {};
-  auto run = active_->messages.first_run(sequence, Sequence{range.last});
-  if (!run || run->first != sequence) {
-    wanted_ = sequence;
-    return {Wait::kDisk, {}};
-  }
-  run->count = std::min(run->count, max_count);
-  Next next{Wait::kNothing, *std::move(run)};
-  set_apart_expired(next, now_ms);
+  const bool found = sets_->requeued.find_from(sequence.value, &range);
+  if (!found || range.first > sequence.value || max_count == 0) return {};
+  Next next = next_requeued({sequence.value, range.last}, max_count, now_ms);
+  if (next.wait == Wait::kDisk) sets_.edit().wanted = sequence;
   return next;
 }
 
-Queue::Next Queue::next_fresh(std::uint32_t max_count) {
+Queue::Next Queue::next_requeued(NumberRange range, std::uint32_t max_count,
+                                 std::int64_t now_ms) const {
+  auto run = window_.find_in_memory(range);
+  if (!run) return {Wait::kDisk, {}};
+  run->count = std::min(run->count, max_count);
+  return check_expiry(*std::move(run), now_ms);
+}
+
+Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms) {
   skip_dead_gap();
-  if (has_gap() && cursor_ >= gap_begin_) {
-    window_bytes_ = 0;  // whatever left from the middle
+  if (window_.has_gap() && cursor_ >= window_.gap_begin()) {
+    window_.reset_read_ahead();  // the estimate still counts messages removed out of order
     return {Wait::kDisk, {}};
   }
-  const Sequence through = has_gap() ? Sequence{gap_begin_.value - 1} : applied_through();
-  auto run = first_fresh(through);
+  const Sequence through =
+      window_.has_gap() ? Sequence{window_.gap_begin().value - 1} : window_.applied_through();
+  auto run = first_undelivered(through);
   if (!run) {
     cursor_ = std::max(cursor_, through.next());
-    window_bytes_ = 0;
-    if (has_gap()) return {Wait::kDisk, {}};
-    lose(ready_ - std::min(active_->returned.count(), ready_));
+    window_.reset_read_ahead();
+    if (window_.has_gap()) return {Wait::kDisk, {}};
+    on_lost(ready_ - std::min(sets_->requeued.count(), ready_));
     return {};
   }
-  // Over settled ones: the mark is reserved from here on, however far it was before them.
+  // Skip settled messages, so that the next delivery mark is computed from this position.
   cursor_ = run->first;
   run->count = std::min(run->count, max_count);
-  if (durable() && run->last() > mark_) {
-    if (run->first > mark_) return {Wait::kMark, {}};
-    run->count = static_cast<std::uint32_t>(mark_.value - run->first.value + 1);
+  if (durable() && run->last() > history_.mark()) {
+    if (run->first > history_.mark()) return {Wait::kMark, {}};
+    run->count = static_cast<std::uint32_t>(history_.mark().value - run->first.value + 1);
   }
-  return {Wait::kNothing, *std::move(run)};
+  return check_expiry(*std::move(run), now_ms);
 }
 
-void Queue::leave_head(const MessageRun& run) {
-  end_ready_bytes(run.body_bytes());
+Queue::Next Queue::check_expiry(MessageRun run, std::int64_t now_ms) const {
+  const bool expired = expiry_.trim_at_boundary(run, now_ms);
+  return {expired ? Wait::kExpired : Wait::kNothing, std::move(run)};
+}
+
+std::optional<MessageRun> Queue::first_undelivered(Sequence through) {
+  while (true) {
+    auto run = window_.messages().first_run(cursor_, through);
+    NumberRange unavailable;
+    if (!run || !find_unavailable(run->first.value, &unavailable) ||
+        unavailable.first > run->last().value)
+      return run;
+    if (unavailable.first > run->first.value) {
+      run->count = static_cast<std::uint32_t>(unavailable.first - run->first.value);
+      return run;
+    }
+    cursor_ = Sequence{unavailable.last + 1};
+    if (cursor_ > through) return std::nullopt;
+  }
+}
+
+void Queue::skip_dead_gap() {
+  if (!sets_.allocated() || sets_->dead.empty() || window_.loading()) return;
+  NumberRange dead_range;
+  while (window_.has_gap() && sets_->dead.find_from(window_.gap_begin().value, &dead_range) &&
+         dead_range.first <= window_.gap_begin().value) {
+    // Dead letters are never delivered, so there is no need to load them.
+    if (cursor_ == window_.gap_begin()) cursor_ = Sequence{dead_range.last + 1};
+    window_.shrink_gap(Sequence{dead_range.last + 1});
+  }
+}
+
+bool Queue::find_unavailable(std::uint64_t sequence, NumberRange* found) const {
+  if (!sets_.allocated()) return false;
+  bool any = false;
+  const auto search = [&](const auto& set) {
+    NumberRange range;
+    if (set.empty() || !set.find_from(sequence, &range)) return;
+    if (!any || range.first < found->first) *found = range;
+    any = true;
+  };
+  search(sets_->removing);
+  search(sets_->dead);
+  search(sets_->backoff);
+  return any;
+}
+
+bool Queue::is_unavailable(Sequence sequence) const {
+  NumberRange unavailable;
+  return find_unavailable(sequence.value, &unavailable) && unavailable.first <= sequence.value;
+}
+
+void Queue::take_ready(const MessageRun& run) {
+  subtract_ready(run.count);
+  subtract_ready_bytes(run.body_bytes());
   if (run.first < cursor_) {
-    active_->returned.remove({run.first.value, run.last().value});
+    sets_.edit().requeued.remove({run.first.value, run.last().value});
   } else {
-    pass(run);
+    advance_cursor(run);
   }
 }
 
-void Queue::pass(const MessageRun& run) {
-  if (has_gap()) window_bytes_ -= std::min(window_bytes_, run.body_bytes());
+void Queue::advance_cursor(const MessageRun& run) {
+  SEGUE_CHECK(cursor_ <= run.first && run.last() < window_.end());
+  SEGUE_CHECK(!durable() || run.last() <= history_.mark());
+  if (window_.has_gap()) window_.consume_read_ahead(run.body_bytes());
   cursor_ = run.last().next();
 }
 
-void Queue::set_aside(const MessageRun& run) {
-  pass(run);
-  active_->returned.add({run.first.value, run.last().value});
+void Queue::skip(const MessageRun& run) {
+  advance_cursor(run);
+  sets_.edit().requeued.add({run.first.value, run.last().value});
 }
 
 void Queue::take(const MessageRun& run) {
-  leave_head(run);
-  // Fewer than are here when dead ones were missing on the disk at the start.
-  set_ready(ready_ - std::min<std::uint64_t>(run.count, ready_));
+  take_ready(run);
   unacked_ += run.count;
   totals_->unacked += run.count;
-  delivered_total_ += run.count;
+  stats_.delivered += run.count;
 }
 
-bool Queue::any_redelivered(const MessageRun& run) const {
-  if (run.first <= recovered_mark_) return true;
-  const NumberRange range{run.first.value, run.last().value};
-  if (!active_) return false;
-  NumberRange released;
-  return active_->counts.any_in(range) || active_->proposed_counts.any_in(range) ||
-         (active_->released.find_from(range.first, &released) && released.first <= range.last);
+void Queue::make_ready(NumberRange range) {
+  sets_.edit().requeued.add(range);
+  on_requeued(range);
 }
 
-bool Queue::redelivered(Sequence sequence) const {
-  return sequence <= recovered_mark_ || delivery_count(sequence) > 0 ||
-         (active_ && active_->released.contains(sequence.value));
-}
-
-std::uint32_t Queue::delivery_count(Sequence sequence) const {
-  if (!active_) return 0;
-  return active_->counts.of(sequence.value) + active_->proposed_counts.of(sequence.value);
-}
-
-void Queue::make_ready(NumberRange range, bool counted) {
-  active().returned.add(range);
-  if (!counted) active().proposed_counts.increment(range);
+void Queue::on_requeued(NumberRange range) {
   set_ready(ready_ + range.count());
-  if (sizes_ != nullptr) add_ready_bytes(bytes_of(range, *sizes_));
-  came_back(range);
+  if (sizes_ != nullptr) ready_bytes_ += window_.body_bytes(id_, range, *sizes_);
+  if (!expiry_.may_expire()) return;
+  if (window_.has_memory()) window_.edit_messages().schedule_expiry_rescan(range);
+  expiry_.schedule_rescan(range);
 }
 
-void Queue::make_released_ready(NumberRange range) {
-  active().released.add(range);
-  make_ready(range, true);
+void Queue::schedule_retry(NumberRange range, std::int64_t until_ms) {
+  if (until_ms > 0) {
+    sets_.edit().backoff.add(range, until_ms);
+  } else if (sets_.allocated()) {
+    sets_.edit().backoff.erase(range);
+  }
 }
 
-void Queue::forget_proposed_count(NumberRange range) {
-  active().proposed_counts.decrement(range);
+std::vector<NumberRange> Queue::end_backoff(std::int64_t now_ms, std::size_t& budget) {
+  if (!sets_.allocated()) return {};
+  std::vector<NumberRange> ended = sets_.edit().backoff.take_due(now_ms, budget);
+  for (const NumberRange& range : ended) {
+    if (range.first < cursor_.value) {
+      make_ready({range.first, std::min(range.last, cursor_.value - 1)});
+    }
+    if (range.last < cursor_.value) continue;
+    // A backoff recovered at startup can lie after the cursor, which will reach it in order.
+    on_requeued({std::max(range.first, cursor_.value), range.last});
+  }
+  return ended;
 }
+
+// ---- Taking ready messages without delivering them
 
 Queue::ReadyRanges Queue::take_all_ready() {
   ReadyRanges taken;
   taken.count = ready_;
-  if (active_) taken.ranges = std::exchange(active_->returned, {});
-  if (ready_ > 0 && cursor_ < applied_next_) {
-    taken.ranges.add({cursor_.value, applied_next_.value - 1});
-    NumberRange away;
-    for (std::uint64_t at = cursor_.value; find_away(at, &away); at = away.last + 1) {
-      taken.ranges.remove({std::max(away.first, at), away.last});
+  if (sets_.allocated()) taken.ranges = std::exchange(sets_.edit().requeued, {});
+  if (ready_ > 0 && cursor_ < window_.end()) {
+    taken.ranges.add({cursor_.value, window_.end().value - 1});
+    NumberRange unavailable;
+    for (std::uint64_t at = cursor_.value; find_unavailable(at, &unavailable);
+         at = unavailable.last + 1) {
+      taken.ranges.remove({std::max(unavailable.first, at), unavailable.last});
     }
   }
-  cursor_ = applied_next_;
-  close_gap();
+  cursor_ = window_.end();
+  window_.shrink_gap(window_.gap_end());
+  window_.reset_read_ahead();
   set_ready(0);
-  window_bytes_ = ready_bytes_ = 0;
+  ready_bytes_ = 0;
   return taken;
+}
+
+std::optional<NumberRange> Queue::undelivered_head(const storage::DiskDataCenter& disk) const {
+  Sequence from = cursor_;
+  while (const auto run = window_.first_range(id_, from, disk)) {
+    NumberRange unavailable;
+    if (!find_unavailable(run->first, &unavailable) || unavailable.first > run->last) return run;
+    if (unavailable.first > run->first) return NumberRange{run->first, unavailable.first - 1};
+    from = Sequence{unavailable.last + 1};
+  }
+  return {};
+}
+
+std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
+                                            const storage::DiskDataCenter& disk) {
+  if (ready_ == 0 || max_count == 0) return {};
+  const bool requeued = !sets_->requeued.empty();
+  std::optional<NumberRange> head = requeued ? sets_->requeued.front() : undelivered_head(disk);
+  if (!head) return {};
+  head->last = std::min(head->last, head->first + std::min(max_count, ready_) - 1);
+  std::uint64_t bytes = window_.body_bytes(id_, *head, disk);
+  if (bytes >= enough_bytes) {
+    // Binary search for the shortest prefix that reaches `enough_bytes`.
+    std::uint64_t low = head->first;
+    while (low < head->last) {
+      const std::uint64_t middle = low + (head->last - low) / 2;
+      const std::uint64_t prefix_bytes = window_.body_bytes(id_, {head->first, middle}, disk);
+      if (prefix_bytes >= enough_bytes) {
+        head->last = middle;
+        bytes = prefix_bytes;
+      } else {
+        low = middle + 1;
+      }
+    }
+  }
+  if (requeued) {
+    sets_.edit().requeued.remove(*head);
+  } else {
+    cursor_ = Sequence{head->last + 1};
+    window_.consume_read_ahead(bytes);
+    // Moving the gap also makes finish_load() discard a load that is in progress.
+    if (window_.has_gap() && cursor_ > window_.gap_begin()) {
+      window_.reset_read_ahead();
+      window_.shrink_gap(cursor_);
+    }
+  }
+  subtract_ready_bytes(bytes);
+  set_ready(ready_ - head->count());
+  stats_.dropped += head->count();
+  return head;
+}
+
+void Queue::take_expired(const MessageRun& run) {
+  take_ready(run);
+  stats_.expired += run.count;
+}
+
+std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& found) {
+  std::vector<NumberRange> taken;
+  if (found.empty()) return taken;
+  std::uint64_t count = 0;
+  Sets& sets = sets_.edit();
+  const auto take = [&](std::uint64_t first, std::uint64_t last) {
+    taken.push_back({first, last});
+    count += last - first + 1;
+  };
+  for (const NumberRange& range : found) {
+    // Before the cursor, only requeued messages are ready.
+    NumberRange ready;
+    std::uint64_t at = range.first;
+    const std::uint64_t requeued_last = std::min(range.last, cursor_.value - 1);
+    while (at <= requeued_last && sets.requeued.find_from(at, &ready) &&
+           ready.first <= requeued_last) {
+      const NumberRange part{std::max(at, ready.first), std::min(ready.last, requeued_last)};
+      sets.requeued.remove(part);
+      take(part.first, part.last);
+      at = part.last + 1;
+    }
+    // From the cursor on, every message is ready unless it is unavailable.
+    at = std::max(range.first, cursor_.value);
+    while (at <= range.last) {
+      NumberRange unavailable{range.last + 1, range.last + 1};
+      if (!find_unavailable(at, &unavailable) || unavailable.first > range.last) {
+        unavailable = {range.last + 1, range.last + 1};
+      }
+      if (unavailable.first > at) take(at, unavailable.first - 1);
+      at = unavailable.last + 1;
+    }
+  }
+  for (const NumberRange& range : taken) {
+    if (sizes_ != nullptr) subtract_ready_bytes(window_.body_bytes(id_, range, *sizes_));
+    if (range.last >= cursor_.value)
+      sets.removing.add({std::max(range.first, cursor_.value), range.last});
+  }
+  subtract_ready(count);
+  stats_.expired += count;
+  return taken;
+}
+
+void Queue::take_delayed(const std::vector<NumberRange>& ranges) {
+  std::uint64_t count = 0;
+  for (const NumberRange& range : ranges) {
+    sets_.edit().removing.add(range);
+    count += range.count();
+  }
+  subtract_ready(count);
+}
+
+std::vector<NumberRange> Queue::find_waiting(NumberRange range,
+                                             const storage::DiskDataCenter& disk) const {
+  std::vector<NumberRange> waiting;
+  const std::uint64_t end = std::min(range.last, window_.applied_through().value);
+  std::uint64_t at = std::max<std::uint64_t>(range.first, 1);
+  while (at <= end) {
+    // A message can be in memory, on disk, or both.
+    auto next = disk.valid_run(id_, Sequence{at}, Sequence{end});
+    const auto in_memory = window_.messages().first_run(Sequence{at}, Sequence{end});
+    if (in_memory && (!next || in_memory->first.value < next->first)) {
+      next = NumberRange{in_memory->first.value, in_memory->last().value};
+    }
+    if (!next) break;
+    NumberRange unavailable;
+    if (find_unavailable(next->first, &unavailable) && unavailable.first <= next->last) {
+      if (unavailable.first > next->first) waiting.push_back({next->first, unavailable.first - 1});
+      at = unavailable.last + 1;
+    } else {
+      waiting.push_back(*next);
+      at = next->last + 1;
+    }
+  }
+  return waiting;
+}
+
+// ---- Loading ready messages from disk
+
+std::optional<Queue::LoadPlan> Queue::plan_load(std::uint64_t window) const {
+  if (window_.loading()) return std::nullopt;
+  if (!sets_->requeued.empty()) {
+    NumberRange first = sets_->requeued.front();
+    if (by_sequence_) {
+      // Load the message that next_at() asked for, if it is still ready.
+      if (!sets_->requeued.find_from(sets_->wanted.value, &first) ||
+          first.first > sets_->wanted.value) {
+        return plan_gap_load(window);
+      }
+      first.first = sets_->wanted.value;
+    }
+    if (!window_.find_in_memory(first)) return plan_requeued_load(first);
+  }
+  return plan_gap_load(window);
+}
+
+std::optional<Queue::LoadPlan> Queue::plan_gap_load(std::uint64_t window) const {
+  if (!window_.has_gap() || window_.read_ahead_bytes() >= window) return std::nullopt;
+  return LoadPlan{window_.gap_begin(), Sequence{window_.gap_end().value - 1}, false};
+}
+
+Queue::LoadPlan Queue::plan_requeued_load(NumberRange first) const {
+  // One load covers several requeued ranges if at most this many messages separate them.
+  constexpr std::uint64_t kSmallHole = 64;
+  std::uint64_t through = first.last;
+  const RangeSet::Map& ranges = sets_->requeued.ranges();
+  for (auto next = ranges.upper_bound(first.first); next != ranges.end(); ++next) {
+    if (next->first > through + kSmallHole) break;
+    through = next->second;
+  }
+  return {Sequence{first.first}, Sequence{through}, true};
+}
+
+std::vector<NumberRange> Queue::finish_load(const LoadPlan& plan,
+                                            const storage::LoadedMessages& loaded) {
+  window_.set_loading(false);
+  if (plan.requeued) return finish_requeued_load(plan, loaded);
+  if (window_.has_gap() && plan.from == window_.gap_begin()) return finish_gap_load(plan, loaded);
+  return {};
+}
+
+std::vector<NumberRange> Queue::finish_requeued_load(const LoadPlan& plan,
+                                                     const storage::LoadedMessages& loaded) {
+  std::vector<NumberRange> lost;
+  if (!sets_.allocated()) return lost;
+  RangeSet& requeued = sets_.edit().requeued;
+  for (const MessageRun& run : loaded.runs) {
+    // Keep only messages that are still ready. Unacknowledged ones can stay on disk.
+    NumberRange wanted;
+    std::uint64_t at = run.first.value;
+    while (at <= run.last().value && requeued.find_from(at, &wanted) &&
+           wanted.first <= run.last().value) {
+      const std::uint64_t low = std::max(wanted.first, at);
+      const std::uint64_t high = std::min(wanted.last, run.last().value);
+      window_.edit_messages().insert(run.part(static_cast<std::uint32_t>(low - run.first.value),
+                                              static_cast<std::uint32_t>(high - low + 1)));
+      at = high + 1;
+    }
+  }
+  const Sequence scanned = std::clamp(loaded.scanned_through, plan.from, plan.through);
+  std::uint64_t at = plan.from.value;
+  NumberRange wanted;
+  while (at <= scanned.value && requeued.find_from(at, &wanted) && wanted.first <= scanned.value) {
+    const Sequence low{std::max(wanted.first, at)};
+    const Sequence high{std::min(wanted.last, scanned.value)};
+    const auto run = window_.messages().first_run(low, high);
+    const std::uint64_t missing_end = run ? run->first.value : high.value + 1;
+    if (missing_end > low.value) {
+      lost.push_back({low.value, missing_end - 1});
+      on_lost(requeued.remove(lost.back()));
+    }
+    at = run ? run->last().value + 1 : high.value + 1;
+  }
+  return lost;
+}
+
+std::vector<NumberRange> Queue::finish_gap_load(const LoadPlan& plan,
+                                                const storage::LoadedMessages& loaded) {
+  std::vector<NumberRange> lost;
+  for (const Sequence sequence : loaded.corrupt) {
+    if (sequence >= plan.from && sequence < window_.gap_end() && !is_unavailable(sequence)) {
+      lost.push_back({sequence.value, sequence.value});
+    }
+  }
+  window_.fill_gap(loaded);
+  on_lost(lost.size());
+  return lost;
+}
+
+void Queue::release_if_idle() {
+  window_.release_if_idle();
+  history_.release_if_idle();
+  sets_.release_if_empty();
 }
 
 }  // namespace segue::node

@@ -10,9 +10,11 @@ namespace segue::node {
 
 namespace {
 
-/// What a block costs beside its bodies.
+/// The memory overhead of one block, excluding bodies.
 constexpr std::uint64_t kBlockBytes = 80;
-constexpr std::size_t kFewDead = 64;
+/// Limits one expiry scan to a few milliseconds.
+constexpr std::uint64_t kMaxExaminedPerScan = 1u << 17;
+constexpr std::size_t kMinDeadBlocksToCompact = 64;
 
 }  // namespace
 
@@ -36,24 +38,25 @@ void QueueMessages::append(MessageRun run) {
 }
 
 void QueueMessages::insert(const MessageRun& run) {
-  MessageRun rest = run;
-  while (rest.count > 0) {
-    const std::size_t at = find(rest.first);
-    if (at == blocks_.size()) return append(std::move(rest));
-    if (blocks_[at].first <= rest.first) {
-      // Here already, as far as this block goes.
-      const std::uint64_t covered = blocks_[at].last().value - rest.first.value + 1;
-      if (covered >= rest.count) return;
+  MessageRun remaining = run;
+  while (remaining.count > 0) {
+    const std::size_t at = find(remaining.first);
+    if (at == blocks_.size()) return append(std::move(remaining));
+    if (blocks_[at].first <= remaining.first) {
+      // Skip the sequences that this block already covers.
+      const std::uint64_t covered = blocks_[at].last().value - remaining.first.value + 1;
+      if (covered >= remaining.count) return;
       const auto skip = static_cast<std::uint32_t>(covered);
-      rest = rest.part(skip, rest.count - skip);
+      remaining = remaining.part(skip, remaining.count - skip);
       continue;
     }
-    const std::uint64_t room = blocks_[at].first.value - rest.first.value;
-    const auto length = static_cast<std::uint32_t>(std::min<std::uint64_t>(room, rest.count));
-    Block block{rest.first, rest.batch, rest.begin, length, length, {}, rest.arrived_ms};
+    const std::uint64_t room = blocks_[at].first.value - remaining.first.value;
+    const auto length = static_cast<std::uint32_t>(std::min<std::uint64_t>(room, remaining.count));
+    Block block{remaining.first,     remaining.batch, remaining.begin, length, length, {},
+                remaining.arrived_ms};
     memory_bytes_ += block.bytes();
     blocks_.insert(blocks_.begin() + static_cast<std::ptrdiff_t>(at), std::move(block));
-    rest = rest.part(length, rest.count - length);
+    remaining = remaining.part(length, remaining.count - length);
   }
 }
 
@@ -84,7 +87,7 @@ void QueueMessages::settle_in(Block& block, Sequence low, Sequence high, Sequenc
     const auto skip = static_cast<std::uint32_t>(counted_after.value - low.value + 1);
     settled.body_bytes += block.batch->body_bytes(at + skip, cut - skip);
   }
-  if (cut == block.count) return kill(block);
+  if (cut == block.count) return release_block(block);
   memory_bytes_ -= block.batch->body_bytes(at, cut);
   if (low == block.first) {
     block.first = block.first.next(cut);
@@ -107,10 +110,10 @@ void QueueMessages::set_bits(Block& block, Sequence low, Sequence high, Sequence
     ++settled.messages;
     if (sequence > counted_after) settled.body_bytes += block.batch->body_size(block.begin + at);
   }
-  if (block.live == 0) kill(block);
+  if (block.live == 0) release_block(block);
 }
 
-void QueueMessages::kill(Block& block) {
+void QueueMessages::release_block(Block& block) {
   memory_bytes_ -= block.bytes();
   block.batch.reset();
   block.settled.reset();
@@ -128,7 +131,7 @@ void QueueMessages::sweep() {
     blocks_.pop_back();
     --dead_;
   }
-  if (dead_ > kFewDead && dead_ > blocks_.size() / 2) {
+  if (dead_ > kMinDeadBlocksToCompact && dead_ > blocks_.size() / 2) {
     std::erase_if(blocks_, [](const Block& block) { return !block.batch; });
     dead_ = 0;
   }
@@ -175,19 +178,19 @@ void QueueMessages::live_runs(const Block& block, Sequence low, Sequence high,
 
 Sequence QueueMessages::collect(Sequence after, Sequence through, std::uint64_t max_bytes,
                                 std::vector<MessageRun>& runs) const {
-  Sequence looked_at = after;
+  Sequence examined = after;
   std::uint64_t bytes = 0;
   for (std::size_t i = find(after.next()); i < blocks_.size() && bytes < max_bytes; ++i) {
     const Block& block = blocks_[i];
     if (block.first > through) break;
-    looked_at = block.last();
+    examined = block.last();
     if (!block.batch) continue;
     const std::size_t before = runs.size();
     live_runs(block, std::max(block.first, after.next()), block.last(), runs);
-    // All above `after` may be settled in a block that is not: it does not count.
+    // A block whose messages after `after` are all settled does not count towards `max_bytes`.
     if (runs.size() > before) bytes += block.bytes();
   }
-  return looked_at;
+  return examined;
 }
 
 std::uint64_t QueueMessages::body_bytes(Sequence after, Sequence through) const {
@@ -233,6 +236,75 @@ std::uint64_t QueueMessages::evict(NumberRange range) {
   memory_bytes_ -= freed;
   sweep();
   return freed;
+}
+
+void QueueMessages::scan_block(const Block& block, Sequence from, const ExpiryState& expiry,
+                               std::int64_t now_ms, Expired& expired) {
+  const bool uniform = !block.batch->can_expire();
+  block.next_expiry_ms = kNever;
+  const auto skip = from > block.first ? static_cast<std::uint32_t>(from.value - block.first.value)
+                                       : std::uint32_t{0};
+  // The next scan must examine the messages that this one skips.
+  if (skip > 0 && !uniform) block.next_expiry_ms = 0;
+  std::uint32_t at = skip;
+  while (at < block.count) {
+    if (block.is_settled(at)) {
+      ++at;
+      continue;
+    }
+    ++expired.examined;
+    const Sequence sequence = block.first.next(at);
+    const std::int64_t message_ttl_ms = block.batch->expiration(block.begin + at);
+    std::uint32_t end = at + 1;
+    // Without per-message TTLs, all messages in a block expire together.
+    if (uniform && !block.settled) end = block.count;
+    if (expiry.has_expired(sequence, block.arrived_ms, message_ttl_ms, now_ms)) {
+      const std::uint64_t last = sequence.value + (end - at) - 1;
+      if (!expired.ranges.empty() && expired.ranges.back().last + 1 == sequence.value) {
+        expired.ranges.back().last = last;
+      } else {
+        expired.ranges.push_back({sequence.value, last});
+      }
+    } else if (message_ttl_ms >= 0) {
+      const ExpiryRule message_rule{kNoExpiration, expiry.rule().unknown_arrival_ms};
+      block.next_expiry_ms =
+          std::min(block.next_expiry_ms, message_rule.due(block.arrived_ms, message_ttl_ms));
+    }
+    at = end;
+  }
+}
+
+QueueMessages::Expired QueueMessages::find_expired(Sequence from, const ExpiryState& expiry,
+                                                   std::int64_t now_ms,
+                                                   std::size_t max_ranges) const {
+  Expired expired;
+  expired.scanned_through = highest();
+  for (std::size_t i = find(from); i < blocks_.size(); ++i) {
+    const Block& block = blocks_[i];
+    if (expired.ranges.size() >= max_ranges || expired.examined >= kMaxExaminedPerScan) {
+      expired.scanned_through = Sequence{block.first.value - 1};
+      expired.more = true;
+      return expired;
+    }
+    ++expired.examined;
+    if (!block.batch) continue;
+    const std::int64_t due =
+        std::min(expiry.rule().due(block.arrived_ms, kNoExpiration), block.next_expiry_ms);
+    if (due <= now_ms) scan_block(block, from, expiry, now_ms, expired);
+  }
+  return expired;
+}
+
+void QueueMessages::schedule_expiry_rescan(NumberRange range) {
+  for (std::size_t i = find(Sequence{range.first}); i < blocks_.size(); ++i) {
+    if (blocks_[i].first.value > range.last) return;
+    blocks_[i].next_expiry_ms = 0;
+  }
+}
+
+bool QueueMessages::has_message_ttl() const {
+  return std::any_of(blocks_.begin(), blocks_.end(),
+                     [](const Block& block) { return block.batch && block.batch->can_expire(); });
 }
 
 }  // namespace segue::node

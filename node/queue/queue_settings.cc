@@ -9,9 +9,9 @@ namespace segue::node {
 
 namespace {
 
-std::shared_ptr<const DeadLettering> dead_lettering_of(const v1::QueueDefinition& definition) {
+std::unique_ptr<const DeadLettering> dead_lettering_of(const v1::QueueDefinition& definition) {
   if (value_of(definition, kDeadLetterExchange) == nullptr) return nullptr;
-  auto letters = std::make_shared<DeadLettering>();
+  auto letters = std::make_unique<DeadLettering>();
   letters->vhost = definition.vhost();
   letters->exchange = text_of(definition, kDeadLetterExchange);
   if (value_of(definition, kDeadLetterRoutingKey) != nullptr) {
@@ -22,13 +22,13 @@ std::shared_ptr<const DeadLettering> dead_lettering_of(const v1::QueueDefinition
 
 }  // namespace
 
-std::int64_t RetryBackOff::rest_ms(std::uint32_t earlier) const {
-  std::int64_t rest = std::min(least_ms, most_ms);
-  if (factor == 1) return rest;
-  for (; earlier > 0 && rest > 0 && rest < most_ms; --earlier) {
-    rest = std::min(rest * factor, most_ms);
+std::int64_t RetryBackoff::backoff_ms(std::uint32_t earlier) const {
+  std::int64_t backoff = std::min(min_ms, max_ms);
+  if (factor == 1) return backoff;
+  for (; earlier > 0 && backoff > 0 && backoff < max_ms; --earlier) {
+    backoff = std::min(backoff * factor, max_ms);
   }
-  return rest;
+  return backoff;
 }
 
 QueueSettings settings_of(const v1::QueueDefinition& definition) {
@@ -49,15 +49,15 @@ QueueSettings settings_of(const v1::QueueDefinition& definition) {
     settings.limits.body_bytes = static_cast<std::uint64_t>(*bytes);
   }
   const std::string overflow = text_of(definition, kOverflow);
-  settings.limits.buries_rejected = overflow == kRejectPublishDlx;
-  settings.limits.rejects = overflow == kRejectPublish || settings.limits.buries_rejected;
+  settings.limits.dead_letters_rejected = overflow == kRejectPublishDlx;
+  settings.limits.rejects = overflow == kRejectPublish || settings.limits.dead_letters_rejected;
   if (const auto window = number_of(definition, kDeduplicationWindow)) {
     settings.dedupe.window_ms = *window;
     settings.dedupe.max_entries = static_cast<std::uint64_t>(
         number_of(definition, kDeduplicationMax).value_or(kDefaultDeduplicationMax));
   }
-  settings.retry.least_ms = number_of(definition, kRetryDelay).value_or(0);
-  settings.retry.most_ms = number_of(definition, kRetryDelayMax).value_or(kMaxExpirationMs);
+  settings.retry.min_ms = number_of(definition, kRetryDelay).value_or(0);
+  settings.retry.max_ms = number_of(definition, kRetryDelayMax).value_or(kMaxExpirationMs);
   settings.retry.factor = number_of(definition, kRetryFactor).value_or(1);
   settings.expires = std::chrono::milliseconds(number_of(definition, kExpires).value_or(0));
   settings.consumer_timeout =

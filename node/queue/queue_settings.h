@@ -14,56 +14,55 @@
 
 namespace segue::node {
 
-/// Where a queue's dead letters go.
+/// The destination of a queue's dead letters.
 struct DeadLettering {
   std::string vhost;
-  std::string exchange;                    // empty: the default exchange
-  std::optional<std::string> routing_key;  // none: the message's own
+  std::string exchange;                    // empty means the default exchange
+  std::optional<std::string> routing_key;  // if unset, the message keeps its routing key
 };
 
-/// How much of what is ready a queue keeps.
+/// Limits on a queue's ready messages.
 struct QueueLimits {
   static constexpr std::uint64_t kNone = std::numeric_limits<std::uint64_t>::max();
 
   std::uint64_t messages = kNone;
   std::uint64_t body_bytes = kNone;
-  bool rejects = false;          // what has no room; else the oldest go
-  bool buries_rejected = false;  // what it rejects becomes a dead letter, if the queue has those
+  bool rejects = false;                // refuse new messages instead of dropping the oldest
+  bool dead_letters_rejected = false;  // also dead-letter the refused messages
 
   bool any() const { return messages != kNone || body_bytes != kNone; }
   bool counts_bytes() const { return body_bytes != kNone; }
 };
 
-/// How long a message that comes back rests before it is delivered again.
-struct RetryBackOff {
-  std::int64_t least_ms = 0;  // 0: not at all
-  std::int64_t most_ms = kMaxExpirationMs;
+/// How long a requeued message waits before it is redelivered.
+struct RetryBackoff {
+  std::int64_t min_ms = 0;  // 0 disables the backoff
+  std::int64_t max_ms = kMaxExpirationMs;
   std::int64_t factor = 1;
 
-  bool any() const { return least_ms > 0; }
-  /// After a delivery before which so many had ended without an ack.
-  std::int64_t rest_ms(std::uint32_t earlier) const;
+  bool any() const { return min_ms > 0; }
+  /// Returns the backoff for a message that was requeued `earlier` times before.
+  std::int64_t backoff_ms(std::uint32_t earlier) const;
 };
 
-/// What a queue's arguments ask of the node that has it. Read once, when the queue is defined or
-/// its definition changes.
+/// A queue's arguments, parsed when the queue is defined or its definition changes.
 struct QueueSettings {
   bool single_active_consumer = false;
   bool message_groups = false;
-  std::uint8_t max_priority = 0;                      // 0: the queue has no priorities
-  Duration expires{};                                 // deleted after so long unused; 0: never
-  Duration consumer_timeout{};                        // unsettled for longer, it comes back; 0: off
-  std::shared_ptr<const DeadLettering> dead_letters;  // null: dead messages are dropped
-  /// A message leaves the queue when so many deliveries and one more have ended without an ack.
+  std::uint8_t max_priority = 0;  // 0 disables priorities
+  Duration expires{};             // delete the queue when unused this long; 0: never
+  Duration consumer_timeout{};    // requeue if unacknowledged this long; 0: never
+  std::unique_ptr<const DeadLettering> dead_letters;  // null disables dead-lettering
+  /// The max number of times a message is requeued. The next failed delivery removes it.
   std::optional<std::uint32_t> delivery_limit;
   std::int64_t ttl_ms = kNoExpiration;
   QueueLimits limits;
   DedupeLimits dedupe;
-  RetryBackOff retry;
-  storage::GcOverrides gc;  // in the place of the node's gc.*
+  RetryBackoff retry;
+  storage::GcOverrides gc;  // overrides the node's gc.* settings
 };
 
-/// Of a definition that was checked.
+/// Parses the arguments of `definition`, which must already be validated.
 QueueSettings settings_of(const v1::QueueDefinition& definition);
 
 }  // namespace segue::node

@@ -16,7 +16,7 @@ RetrySchedule::Map::iterator RetrySchedule::take(Map::iterator at) {
   return spans_.erase(at);
 }
 
-void RetrySchedule::cut_before(std::uint64_t sequence) {
+void RetrySchedule::split_at(std::uint64_t sequence) {
   const auto after = spans_.lower_bound(sequence);
   if (after == spans_.begin()) return;
   const auto at = std::prev(after);
@@ -29,8 +29,8 @@ void RetrySchedule::cut_before(std::uint64_t sequence) {
 
 void RetrySchedule::erase(NumberRange range) {
   if (spans_.empty()) return;
-  cut_before(range.first);
-  cut_before(range.last + 1);
+  split_at(range.first);
+  split_at(range.last + 1);
   auto at = spans_.lower_bound(range.first);
   while (at != spans_.end() && at->first <= range.last) at = take(at);
 }
@@ -53,9 +53,9 @@ void RetrySchedule::add(NumberRange range, std::int64_t until_ms) {
   put(range.first, {range.last, until_ms});
 }
 
-std::vector<NumberRange> RetrySchedule::end(std::int64_t now_ms, std::size_t& left) {
+std::vector<NumberRange> RetrySchedule::take_due(std::int64_t now_ms, std::size_t& budget) {
   std::vector<NumberRange> ended;
-  for (; left > 0 && !by_time_.empty() && by_time_.begin()->first <= now_ms; --left) {
+  for (; budget > 0 && !by_time_.empty() && by_time_.begin()->first <= now_ms; --budget) {
     const auto at = spans_.find(by_time_.begin()->second);
     ended.push_back({at->first, at->second.last});
     take(at);

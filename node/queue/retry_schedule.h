@@ -12,8 +12,8 @@
 
 namespace segue::node {
 
-/// Until when messages rest that came back, by the wall clock (milliseconds since 1970-01-01 UTC).
-/// Kept as ranges of sequences with equal times.
+/// Records when the retry backoff of requeued messages ends, in Unix milliseconds. Adjacent
+/// messages with equal times share one entry.
 class RetrySchedule {
  public:
   struct Span {
@@ -23,31 +23,30 @@ class RetrySchedule {
   using Map = std::map<std::uint64_t, Span>;  // by first sequence
 
   bool empty() const { return spans_.empty(); }
-  /// Messages that rest.
+  /// Returns the number of messages in backoff.
   std::uint64_t count() const { return count_; }
-  /// The messages rest until then, whatever was said of them before.
+  /// Sets the retry time of `range`, replacing any earlier setting.
   void add(NumberRange range, std::int64_t until_ms);
-  /// The messages rest no more.
   void erase(NumberRange range);
-  /// Takes out those whose time has come; their ranges, by time, at most `left`, which is less by
-  /// so many.
-  std::vector<NumberRange> end(std::int64_t now_ms, std::size_t& left);
-  /// The same with all of them.
-  std::vector<NumberRange> end(std::int64_t now_ms) {
-    std::size_t all = std::numeric_limits<std::size_t>::max();
-    return end(now_ms, all);
+  /// Removes and returns the ranges that are due, earliest first. Returns at most `budget` ranges
+  /// and subtracts their count from `budget`.
+  std::vector<NumberRange> take_due(std::int64_t now_ms, std::size_t& budget);
+  std::vector<NumberRange> take_due(std::int64_t now_ms) {
+    std::size_t unlimited = std::numeric_limits<std::size_t>::max();
+    return take_due(now_ms, unlimited);
   }
-  /// The range that holds `sequence`, or the next above it; false if there is none.
+  /// Finds the range that contains `sequence`, or else the next one. Returns false if there is
+  /// none.
   bool find_from(std::uint64_t sequence, NumberRange* found) const;
   const Map& spans() const { return spans_; }
 
  private:
-  void cut_before(std::uint64_t sequence);
+  void split_at(std::uint64_t sequence);
   void put(std::uint64_t first, const Span& span);
   Map::iterator take(Map::iterator at);
 
   Map spans_;
-  std::set<std::pair<std::int64_t, std::uint64_t>> by_time_;  // of each span: until_ms, first
+  std::set<std::pair<std::int64_t, std::uint64_t>> by_time_;  // (until_ms, first) of each span
   std::uint64_t count_ = 0;
 };
 

@@ -12,8 +12,8 @@ void Unacked::add(std::uint64_t number, Run run, bool exact) {
     auto& [last_number, last] = *runs_.rbegin();
     const bool adjoins = last_number + last.count == number && last.queue == run.queue &&
                          last.first.value + last.count == run.first.value;
-    const bool alike = last.bytes * run.count == run.bytes * last.count;
-    if (adjoins && (alike || !exact)) {
+    const bool same_size = last.bytes * run.count == run.bytes * last.count;
+    if (adjoins && (same_size || !exact)) {
       last.count += run.count;
       last.bytes += run.bytes;
       return;
@@ -22,13 +22,13 @@ void Unacked::add(std::uint64_t number, Run run, bool exact) {
   runs_.emplace_hint(runs_.end(), number, run);
 }
 
-std::uint64_t Unacked::take(NumberRange numbers, std::vector<Run>& taken, const Most& most) {
+std::uint64_t Unacked::take(NumberRange numbers, std::vector<Run>& taken, const Limit& limit) {
   std::uint64_t messages = 0;
   std::size_t runs = 0;
   auto at = runs_.upper_bound(numbers.first);
   if (at != runs_.begin()) --at;
-  while (at != runs_.end() && at->first <= numbers.last && runs < most.runs &&
-         messages < most.messages) {
+  while (at != runs_.end() && at->first <= numbers.last && runs < limit.runs &&
+         messages < limit.messages) {
     const std::uint64_t run_first = at->first;
     Run& run = at->second;
     const std::uint64_t run_last = run_first + run.count - 1;
@@ -38,16 +38,16 @@ std::uint64_t Unacked::take(NumberRange numbers, std::vector<Run>& taken, const 
     }
     const std::uint64_t low = std::max(run_first, numbers.first);
     const std::uint64_t high =
-        low + std::min(std::min(run_last, numbers.last) - low, most.messages - messages - 1);
+        low + std::min(std::min(run_last, numbers.last) - low, limit.messages - messages - 1);
     const auto before = static_cast<std::uint32_t>(low - run_first);
     const auto cut = static_cast<std::uint32_t>(high - low + 1);
     const std::uint32_t after = run.count - before - cut;
-    // Bytes go with the number of messages; the last part gets what is left, so that none is lost.
+    // Split the bytes by message count. The removed part gets the rounding remainder.
     const std::uint64_t each = run.bytes / run.count;
     const std::uint64_t before_bytes = each * before;
     const std::uint64_t after_bytes = each * after;
     Run part{run.queue, run.first.next(before), cut, run.bytes - before_bytes - after_bytes};
-    const Run rest{run.queue, part.first.next(cut), after, after_bytes};
+    const Run remainder{run.queue, part.first.next(cut), after, after_bytes};
     ++runs;
     messages += cut;
     count_ -= cut;
@@ -57,11 +57,11 @@ std::uint64_t Unacked::take(NumberRange numbers, std::vector<Run>& taken, const 
     if (before > 0) {
       run.count = before;
       run.bytes = before_bytes;
-      if (after > 0) runs_.emplace_hint(next, high + 1, rest);
+      if (after > 0) runs_.emplace_hint(next, high + 1, remainder);
     } else if (after > 0) {
       auto node = runs_.extract(at);
       node.key() = high + 1;
-      node.mapped() = rest;
+      node.mapped() = remainder;
       runs_.insert(next, std::move(node));
     } else {
       runs_.erase(at);

@@ -11,9 +11,8 @@
 
 namespace segue::node {
 
-/// What one consumer has been given and has not settled, by delivery number. Messages delivered
-/// side by side make one entry; only what a settle leaves on both sides of itself splits one.
-/// Reactor's thread.
+/// One consumer's unacknowledged deliveries, by delivery number. Consecutive messages share one
+/// entry, which is split only by a settlement in its middle. Reactor thread only.
 class Unacked {
  public:
   /// Messages of one queue with consecutive delivery numbers and sequences.
@@ -21,47 +20,46 @@ class Unacked {
     QueueId queue;
     Sequence first;
     std::uint32_t count = 0;
-    std::uint64_t bytes = 0;  // of their bodies
+    std::uint64_t bytes = 0;  // total body size
 
     NumberRange sequences() const { return {first.value, first.value + count - 1}; }
   };
 
-  /// Deliveries number, number + 1, ...; above all there are. `exact`: keeps messages of different
-  /// sizes apart, so that each gives back its own bytes.
+  /// Adds deliveries numbered from `number`, which must exceed all existing numbers. With `exact`,
+  /// messages of different sizes are not merged, so settling one releases exactly its size.
   void add(std::uint64_t number, Run run, bool exact);
-  /// How much is taken out at once.
-  struct Most {
+  /// Bounds the work of one take().
+  struct Limit {
     std::size_t runs = std::numeric_limits<std::size_t>::max();
     std::uint64_t messages = std::numeric_limits<std::uint64_t>::max();
   };
-  /// Takes out what there is of these numbers, from the lowest on, and appends it to `taken`; how
-  /// many messages.
-  std::uint64_t take(NumberRange numbers, std::vector<Run>& taken, const Most& most);
+  /// Moves the deliveries in `numbers` to `taken`, lowest first. Returns the number of messages
+  /// moved.
+  std::uint64_t take(NumberRange numbers, std::vector<Run>& taken, const Limit& limit);
   std::uint64_t take(NumberRange numbers, std::vector<Run>& taken) {
-    return take(numbers, taken, Most());
+    return take(numbers, taken, Limit());
   }
-  /// Takes out everything.
   void take_all(std::vector<Run>& taken);
 
-  /// Deliveries of one queue.
+  /// Consecutive deliveries from one queue.
   struct Numbered {
     QueueId queue;
     NumberRange numbers;
   };
-  /// What there is of these numbers; the first `limit` parts.
+  /// Returns up to `limit` unacknowledged ranges within `numbers`.
   std::vector<Numbered> find(NumberRange numbers, std::size_t limit = SIZE_MAX) const;
-  /// The lowest number; `none` without any.
+  /// Returns the lowest delivery number, or `none` if empty.
   std::uint64_t lowest(std::uint64_t none) const {
     return runs_.empty() ? none : runs_.begin()->first;
   }
   bool empty() const { return runs_.empty(); }
-  /// The queue of the lowest number; not without any.
+  /// Returns the queue of the oldest delivery. Requires !empty().
   QueueId first_queue() const { return runs_.begin()->second.queue; }
   std::uint64_t count() const { return count_; }
   std::uint64_t bytes() const { return bytes_; }
 
  private:
-  std::map<std::uint64_t, Run> runs_;  // by the first one's number
+  std::map<std::uint64_t, Run> runs_;  // keyed by first delivery number
   std::uint64_t count_ = 0;
   std::uint64_t bytes_ = 0;
 };

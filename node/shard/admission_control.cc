@@ -1,30 +1,31 @@
 #include "node/shard/admission_control.h"
 
+#include <fmt/core.h>
+
 #include <chrono>
+
+#include "common/text/number_format.h"
 
 namespace segue::node {
 
 namespace {
 
-// Passes by itself within moments.
-constexpr char kLogIsShort[] = "disk: the next file of the write-ahead log is being made";
+// This condition clears by itself within moments.
+constexpr char kWalNotReady[] = "disk: waiting for the next write-ahead log file to be created";
 
-/// A collection that gives nothing back for so long has no garbage that it can collect. A copy of a
-/// segment takes less, also on a slow disk.
-constexpr Duration kGarbagePatience = std::chrono::seconds(10);
-
-std::string size_text(std::uint64_t bytes) {
-  return bytes < (1u << 20) ? std::to_string(bytes >> 10) + " KiB"
-                            : std::to_string(bytes >> 20) + " MiB";
-}
+/// A collector that reclaims nothing for this long is considered stalled. Copying a segment takes
+/// less time, even on a slow disk.
+constexpr Duration kGcStallTimeout = std::chrono::seconds(10);
 
 }  // namespace
 
 void AdmissionControl::check_memory() {
   if (memory_reason_.empty()) {
     if (memory_.above_block_mark()) {
-      memory_reason_ = "memory: messages take more than 70 % of memory_limit (" +
-                       size_text(memory_.limit()) + "); consume, or wait until they are on disk";
+      memory_reason_ = fmt::format(
+          "memory: messages use more than 70 % of memory_limit ({}); consume messages or wait "
+          "until they are written to disk",
+          human_bytes(memory_.limit()));
     }
   } else if (memory_.below_unblock_mark()) {
     memory_reason_.clear();
@@ -32,59 +33,65 @@ void AdmissionControl::check_memory() {
 }
 
 void AdmissionControl::check_disk(const storage::DiskStats& stats, TimePoint now) {
-  // Margins keep the gate from swinging at the limits.
+  // The margins add hysteresis, so that the state does not flap at a limit.
   const bool was_open = disk_reason_.empty();
-  const std::uint64_t enough = free_disk_limit_ + (was_open ? 0 : free_disk_limit_ / 8);
-  const std::uint64_t wal_enough = wal_limit_ - (was_open ? 0 : wal_limit_ / 16);
-  if (stats.free_bytes < enough) {
+  const std::uint64_t min_free = free_disk_limit_ + (was_open ? 0 : free_disk_limit_ / 8);
+  const std::uint64_t max_wal_bytes = wal_limit_ - (was_open ? 0 : wal_limit_ / 16);
+  if (stats.free_bytes < min_free) {
     out_of_space_ = true;
-    disk_reason_ = "disk: less than free_disk_limit (" + size_text(free_disk_limit_) +
-                   ") is free; make room, or consume";
+    disk_reason_ = fmt::format(
+        "disk: less than free_disk_limit ({}) is free; free disk space or consume messages",
+        human_bytes(free_disk_limit_));
   } else if (stats.wal_out_of_space) {
     out_of_space_ = true;
-    disk_reason_ = "disk: the write-ahead log cannot grow; make room, or consume";
+    disk_reason_ = "disk: the write-ahead log cannot grow; free disk space or consume messages";
   } else if (now < no_space_until_) {
     return;
   } else if (stats.wal_space_low) {
     out_of_space_ = false;
-    disk_reason_ = kLogIsShort;
-  } else if (stats.wal_bytes_since_checkpoint > wal_enough) {
+    disk_reason_ = kWalNotReady;
+  } else if (stats.wal_bytes_since_checkpoint > max_wal_bytes) {
     out_of_space_ = false;
-    disk_reason_ = "disk: the write-ahead log is more than " + size_text(wal_enough) +
-                   " ahead of the last checkpoint; wait until the checkpoint has caught up";
-  } else if (waits_for_garbage(stats, now)) {
+    disk_reason_ = fmt::format(
+        "disk: the write-ahead log is more than {} ahead of the last checkpoint; wait until the "
+        "checkpoint has caught up",
+        human_bytes(max_wal_bytes));
+  } else if (should_wait_for_gc(stats, now)) {
     out_of_space_ = false;
-    disk_reason_ = "disk: less than twice free_disk_limit (" + size_text(free_disk_limit_) +
-                   ") is free, and garbage is being collected; wait until it has made room";
+    disk_reason_ = fmt::format(
+        "disk: less than twice free_disk_limit ({}) is free, and garbage is being collected; wait "
+        "until space is reclaimed",
+        human_bytes(free_disk_limit_));
   } else {
     out_of_space_ = false;
     disk_reason_.clear();
   }
 }
 
-bool AdmissionControl::waits_for_garbage(const storage::DiskStats& stats, TimePoint now) {
+bool AdmissionControl::should_wait_for_gc(const storage::DiskStats& stats, TimePoint now) {
   const storage::GcStats& gc = stats.gc;
-  const std::uint64_t given_back = gc.reclaimed_bytes + gc.dropped_bytes;
+  const std::uint64_t reclaimed = gc.reclaimed_bytes + gc.dropped_bytes;
   const std::uint64_t garbage = gc.paused ? 0 : gc.debt_bytes - gc.paused_debt_bytes;
-  // A little is always there where messages are consumed, and makes no room.
-  const std::uint64_t much = free_disk_limit_ / (waiting_for_garbage_ ? 32 : 16);
-  const std::uint64_t enough = 2 * free_disk_limit_ + (waiting_for_garbage_ ? much : 0);
-  const bool wanted = stats.free_bytes < enough && garbage > much;
-  // Its time begins when there is something to collect.
-  if (!wanted || given_back != given_back_ || gave_back_at_ == TimePoint()) gave_back_at_ = now;
-  given_back_ = given_back;
-  waiting_for_garbage_ = wanted && now < gave_back_at_ + kGarbagePatience;
-  return waiting_for_garbage_;
+  // Consuming always leaves a little garbage, which is not worth waiting for.
+  const std::uint64_t min_garbage = free_disk_limit_ / (waiting_for_gc_ ? 32 : 16);
+  const std::uint64_t min_free = 2 * free_disk_limit_ + (waiting_for_gc_ ? min_garbage : 0);
+  const bool wanted = stats.free_bytes < min_free && garbage > min_garbage;
+  // The stall timer restarts on progress, and runs only while there is garbage to wait for.
+  if (!wanted || reclaimed != reclaimed_ || last_progress_ == TimePoint()) last_progress_ = now;
+  reclaimed_ = reclaimed;
+  waiting_for_gc_ = wanted && now < last_progress_ + kGcStallTimeout;
+  return waiting_for_gc_;
 }
 
-void AdmissionControl::no_space(const std::string& what, TimePoint now) {
+void AdmissionControl::no_space(const std::string& target, TimePoint now) {
   out_of_space_ = true;
-  disk_reason_ = "disk: no space left to write " + what + "; make room, or consume";
+  disk_reason_ =
+      fmt::format("disk: no space left to write {}; free disk space or consume messages", target);
   no_space_until_ = now + std::chrono::seconds(1);
 }
 
-void AdmissionControl::log_is_short() {
-  if (disk_reason_.empty()) disk_reason_ = kLogIsShort;
+void AdmissionControl::on_wal_full() {
+  if (disk_reason_.empty()) disk_reason_ = kWalNotReady;
 }
 
 }  // namespace segue::node

@@ -8,38 +8,37 @@
 
 namespace segue::node {
 
-/// Decides whether publishes are taken: not while memory or disk is short. What was refused can be
-/// sent again when the reason is gone; consuming and settling never stop, so it goes away.
-/// Reactor's thread.
+/// Blocks publishes while memory or disk space is low. Consuming and settling continue, so the
+/// condition can clear, and refused publishes can then be resent. Reactor thread only.
 class AdmissionControl {
  public:
-  /// `wal_limit`: bytes of log that the checkpoints may be behind.
+  /// `wal_limit` is the max number of WAL bytes written since the last checkpoint.
   AdmissionControl(const MemoryBudget& memory, std::uint64_t free_disk_limit,
                    std::uint64_t wal_limit)
       : memory_(memory), free_disk_limit_(free_disk_limit), wal_limit_(wal_limit) {}
 
-  /// Why publishes are refused; empty while they are taken.
+  /// Returns why publishes are blocked, or an empty string if they are accepted.
   const std::string& reason() const {
     return memory_reason_.empty() ? disk_reason_ : memory_reason_;
   }
   bool closed() const { return !reason().empty(); }
-  /// Space is missing on the disk, which can last: publishes should not wait for it. Not so while
-  /// garbage is being collected that makes room before any is missing.
+  /// Returns true if the disk is full. That can last indefinitely, so publishes should fail rather
+  /// than wait. Returns false while they are only waiting for garbage collection.
   bool out_of_space() const { return out_of_space_; }
 
-  /// Cheap: before each publish.
+  /// Updates the memory condition. Cheap enough to call before every publish.
   void check_memory();
-  /// With each tick, and in every turn while closed.
+  /// Updates the disk condition. Call it on every tick, and every loop iteration while closed().
   void check_disk(const storage::DiskStats& stats, TimePoint now);
-  /// A write found no space. Tried again after a second.
-  void no_space(const std::string& what, TimePoint now);
-  /// The log took no record for now: until the next tick looks again.
-  void log_is_short();
+  /// Blocks publishes for at least a second, because writing `target` failed on a full disk.
+  void no_space(const std::string& target, TimePoint now);
+  /// Blocks publishes until the next check_disk(), because the WAL refused a record.
+  void on_wal_full();
 
  private:
-  /// Whether publishers are to wait for the collection of garbage, since little space is left. Not
-  /// for one that gives nothing back: then they go on, until too little is free.
-  bool waits_for_garbage(const storage::DiskStats& stats, TimePoint now);
+  /// Returns true if space is low and publishers should wait for garbage collection. They stop
+  /// waiting if the collector makes no progress.
+  bool should_wait_for_gc(const storage::DiskStats& stats, TimePoint now);
 
   const MemoryBudget& memory_;
   const std::uint64_t free_disk_limit_;
@@ -48,9 +47,9 @@ class AdmissionControl {
   std::string disk_reason_;
   bool out_of_space_ = false;
   TimePoint no_space_until_{};
-  bool waiting_for_garbage_ = false;
-  std::uint64_t given_back_ = 0;  // by the collection, when it was looked at last
-  TimePoint gave_back_at_{};
+  bool waiting_for_gc_ = false;
+  std::uint64_t reclaimed_ = 0;  // bytes that GC had reclaimed at the last check
+  TimePoint last_progress_{};
 };
 
 }  // namespace segue::node

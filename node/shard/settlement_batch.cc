@@ -5,8 +5,8 @@
 
 namespace segue::node {
 
-void SettlementBatch::add(QueueId queue, NumberRange range, std::int64_t rest_until_ms) {
-  std::vector<NumberRange>& ranges = queues_[{queue, rest_until_ms}];
+void SettlementBatch::add(QueueId queue, NumberRange range, std::int64_t retry_at_ms) {
+  std::vector<NumberRange>& ranges = queues_[{queue, retry_at_ms}];
   if (!ranges.empty() && ranges.back().last + 1 == range.first) {
     ranges.back().last = range.last;
   } else {
@@ -15,33 +15,33 @@ void SettlementBatch::add(QueueId queue, NumberRange range, std::int64_t rest_un
 }
 
 std::vector<std::vector<QueueRanges>> SettlementBatch::take(std::size_t max_ranges) {
-  std::vector<std::vector<QueueRanges>> pieces;
+  std::vector<std::vector<QueueRanges>> chunks;
   std::size_t room = 0;
   for (auto& [key, ranges] : queues_) {
-    const auto& [queue, rest_until_ms] = key;
+    const auto& [queue, retry_at_ms] = key;
     if (ranges.size() <= room) {
       room -= ranges.size();
-      pieces.back().push_back({queue, std::move(ranges), rest_until_ms});
+      chunks.back().push_back({queue, std::move(ranges), retry_at_ms});
       continue;
     }
     for (std::size_t at = 0; at < ranges.size(); at += max_ranges) {
       const std::size_t end = std::min(ranges.size(), at + max_ranges);
-      QueueRanges part{queue, {}, rest_until_ms};
+      QueueRanges part{queue, {}, retry_at_ms};
       part.sequences.assign(ranges.begin() + static_cast<std::ptrdiff_t>(at),
                             ranges.begin() + static_cast<std::ptrdiff_t>(end));
-      pieces.emplace_back();
-      pieces.back().push_back(std::move(part));
+      chunks.emplace_back();
+      chunks.back().push_back(std::move(part));
       room = max_ranges - (end - at);
     }
   }
   queues_.clear();
-  return pieces;
+  return chunks;
 }
 
-void SettlementBatch::put_back(std::vector<QueueRanges> piece) {
-  for (QueueRanges& queue : piece) {
+void SettlementBatch::put_back(std::vector<QueueRanges> chunk) {
+  for (QueueRanges& queue : chunk) {
     for (const NumberRange& range : queue.sequences) {
-      add(queue.queue, range, queue.rest_until_ms);
+      add(queue.queue, range, queue.retry_at_ms);
     }
   }
 }

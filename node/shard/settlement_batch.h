@@ -11,18 +11,18 @@
 
 namespace segue::node {
 
-/// Sequences of several queues, gathered during a turn for one command. Neighbouring ranges are
-/// joined as they come.
+/// Collects the sequences of several queues during a loop iteration, so that one command can log
+/// them all. Merges adjacent ranges as they arrive.
 class SettlementBatch {
  public:
-  /// `rest_until_ms`: of a requeue.
-  void add(QueueId queue, NumberRange range, std::int64_t rest_until_ms = 0);
+  /// Adds `range`. `retry_at_ms` is used only for requeues with a backoff.
+  void add(QueueId queue, NumberRange range, std::int64_t retry_at_ms = 0);
   bool empty() const { return queues_.empty(); }
-  /// What was gathered, in pieces of at most `max_ranges` ranges (a command must fit into a
-  /// record). Empty afterwards.
+  /// Empties the batch. Returns its contents in chunks of at most `max_ranges` ranges, so that each
+  /// fits in a log record.
   std::vector<std::vector<QueueRanges>> take(std::size_t max_ranges);
-  /// Puts pieces back that could not be proposed.
-  void put_back(std::vector<QueueRanges> piece);
+  /// Restores a chunk that could not be proposed.
+  void put_back(std::vector<QueueRanges> chunk);
 
  private:
   std::map<std::pair<QueueId, std::int64_t>, std::vector<NumberRange>> queues_;

@@ -7,7 +7,7 @@
 
 namespace segue::node {
 
-/// The shards that this node holds, in order of their numbers. Reactor's thread.
+/// Owns this node's shards, ordered by id. Reactor thread only.
 class ShardTable {
  public:
   Shard* find(ShardId id) const {
@@ -19,8 +19,8 @@ class ShardTable {
     if (!shard) shard = std::make_unique<Shard>(id, context);
     return *shard;
   }
-  /// Of a queue that is in the table of queues.
-  Shard& of(const HostedQueue& queue) const { return *shards_.at(queue.queue.shard()); }
+  /// Returns the shard that holds `lane`.
+  Shard& of(const Lane& lane) const { return *shards_.at(lane.queue.shard()); }
   const std::map<ShardId, std::unique_ptr<Shard>>& all() const { return shards_; }
 
  private:

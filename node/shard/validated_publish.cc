@@ -1,6 +1,8 @@
 #include "node/shard/validated_publish.h"
 #include "common/text/number_format.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <iterator>
 #include <limits>
@@ -12,22 +14,22 @@ namespace segue::node {
 namespace {
 
 constexpr std::uint64_t kHighestSeq = std::numeric_limits<std::uint64_t>::max() - 1;
-constexpr std::size_t kMaxProducerId = 400;  // a user's name, and what a client gives
+constexpr std::size_t kMaxProducerId = 400;  // fits a user name plus the client's own id
 
 Status bad_publish(const std::string& text) {
-  return Status(Code::kFrameError, "publish: " + text);
+  return Status(Code::kFrameError, fmt::format("publish: {}", text));
 }
 
 Status check_targets(const v1::ShardPublish& publish, std::uint32_t count) {
   for (const v1::QueueTarget& target : publish.targets()) {
     std::uint32_t lowest = 0;
-    for (const std::uint32_t place : target.messages()) {
-      if (place < lowest || place >= count) {
-        return bad_publish("the target queue " + std::to_string(target.queue_id()) +
-                           " names message " + std::to_string(place) +
-                           "; places must rise and be below " + std::to_string(count));
+    for (const std::uint32_t position : target.messages()) {
+      if (position < lowest || position >= count) {
+        return bad_publish(fmt::format(
+            "target queue {} names message {}; positions must be ascending and below {}",
+            target.queue_id(), position, count));
       }
-      lowest = place + 1;
+      lowest = position + 1;
     }
   }
   return {};
@@ -36,21 +38,21 @@ Status check_targets(const v1::ShardPublish& publish, std::uint32_t count) {
 Status check_seqs(const v1::ShardPublish& publish, std::uint32_t count, ValidatedPublish& checked) {
   if (publish.seqs().empty()) {
     if (publish.first_seq() > kHighestSeq - count) {
-      return bad_publish("field first_seq is " + std::to_string(publish.first_seq()) +
-                         ", too high for " + counted(count, "message"));
+      return bad_publish(fmt::format("field first_seq is {}, too high for {}", publish.first_seq(),
+                                     counted(count, "message")));
     }
     checked.seqs = {publish.first_seq(), publish.first_seq() + count - 1};
     return {};
   }
   if (static_cast<std::uint32_t>(publish.seqs_size()) != count) {
-    return bad_publish("field seqs has " + std::to_string(publish.seqs_size()) + " entries for " +
-                       counted(count, "message"));
+    return bad_publish(fmt::format("field seqs has {} entries for {}", publish.seqs_size(),
+                                   counted(count, "message")));
   }
   checked.listed_seqs.assign(publish.seqs().begin(), publish.seqs().end());
   for (std::size_t i = 1; i < checked.listed_seqs.size(); ++i) {
     if (checked.listed_seqs[i] <= checked.listed_seqs[i - 1]) {
-      return bad_publish("field seqs must rise: " + std::to_string(checked.listed_seqs[i]) +
-                         " comes after " + std::to_string(checked.listed_seqs[i - 1]));
+      return bad_publish(fmt::format("field seqs must be ascending: {} comes after {}",
+                                     checked.listed_seqs[i], checked.listed_seqs[i - 1]));
     }
   }
   if (checked.listed_seqs.back() > kHighestSeq)
@@ -64,17 +66,17 @@ Status check_seqs(const v1::ShardPublish& publish, std::uint32_t count, Validate
 Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBytes bodies,
                                        MemoryBudget& memory) {
   if (publish.body_bytes() != bodies.size()) {
-    return bad_publish("field body_bytes is " + std::to_string(publish.body_bytes()) + " but " +
-                       std::to_string(bodies.size()) + " bytes of bodies came");
+    return bad_publish(fmt::format("field body_bytes is {} but {} body bytes were received",
+                                   publish.body_bytes(), bodies.size()));
   }
   if (publish.producer_id().size() > kMaxProducerId) {
-    return bad_publish("field producer_id has " + std::to_string(publish.producer_id().size()) +
-                       " bytes; at most " + std::to_string(kMaxProducerId) + " are allowed");
+    return bad_publish(fmt::format("field producer_id has {} bytes; at most {} are allowed",
+                                   publish.producer_id().size(), kMaxProducerId));
   }
-  // Beside a byte or two for each message in the batch stand an offset and a header's number.
-  const std::size_t beside = publish.batch().size() * 6 + 512;
+  // Parsing expands the one or two bytes per message into an offset and a header index.
+  const std::size_t overhead = publish.batch().size() * 6 + 512;
   auto batch = MessageBatch::parse(SharedBytes::from(publish.batch()),
-                                   memory.track(std::move(bodies), beside));
+                                   memory.track(std::move(bodies), overhead));
   if (!batch) return batch.status();
   ValidatedPublish checked;
   checked.batch = std::move(*batch);
@@ -84,14 +86,14 @@ Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBy
 }
 
 std::vector<NumberRange> seq_ranges(const ValidatedPublish& publish,
-                                    std::span<const std::uint32_t> places) {
-  if (places.empty() && publish.listed_seqs.empty()) return {publish.seqs};
+                                    std::span<const std::uint32_t> positions) {
+  if (positions.empty() && publish.listed_seqs.empty()) return {publish.seqs};
   std::vector<NumberRange> ranges;
-  const std::size_t count = places.empty() ? publish.batch->count() : places.size();
+  const std::size_t count = positions.empty() ? publish.batch->count() : positions.size();
   for (std::size_t i = 0; i < count; ++i) {
-    const std::size_t place = places.empty() ? i : places[i];
+    const std::size_t position = positions.empty() ? i : positions[i];
     const std::uint64_t seq =
-        publish.listed_seqs.empty() ? publish.seqs.first + place : publish.listed_seqs[place];
+        publish.listed_seqs.empty() ? publish.seqs.first + position : publish.listed_seqs[position];
     if (!ranges.empty() && ranges.back().last + 1 == seq) {
       ranges.back().last = seq;
     } else {
@@ -101,13 +103,13 @@ std::vector<NumberRange> seq_ranges(const ValidatedPublish& publish,
   return ranges;
 }
 
-std::vector<std::uint32_t> fresh_places(const v1::QueueTarget& target,
-                                        const std::vector<std::uint32_t>& fresh) {
+std::vector<std::uint32_t> fresh_positions(const v1::QueueTarget& target,
+                                           const std::vector<std::uint32_t>& fresh) {
   if (target.messages().empty()) return fresh;
-  std::vector<std::uint32_t> places;
+  std::vector<std::uint32_t> positions;
   std::set_intersection(target.messages().begin(), target.messages().end(), fresh.begin(),
-                        fresh.end(), std::back_inserter(places));
-  return places;
+                        fresh.end(), std::back_inserter(positions));
+  return positions;
 }
 
 }  // namespace segue::node

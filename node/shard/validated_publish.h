@@ -13,25 +13,26 @@
 
 namespace segue::node {
 
-/// A ShardPublish after its checks: nothing in it can trip what comes after.
+/// A ShardPublish that passed validation and is safe to process.
 struct ValidatedPublish {
   MessageBatchPtr batch;
-  /// Each message's seq, if they are not first_seq, + 1, ...; rising.
+  /// The ascending producer sequence of each message. Empty if they count up from `seqs.first`.
   std::vector<std::uint64_t> listed_seqs;
-  NumberRange seqs;  // the lowest and the highest
+  NumberRange seqs;  // the lowest and highest producer sequence
 };
 
-/// Parses the batch and checks it, the seqs and the targets' places. FRAME_ERROR names the field
-/// that is wrong.
+/// Parses the batch and validates it, the producer sequences and the target positions. Returns a
+/// FRAME_ERROR that names the invalid field.
 Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBytes bodies,
                                        MemoryBudget& memory);
 
-/// The seqs of the messages at `places` (all if empty) as ranges.
+/// Returns the producer sequences of the messages at `positions` (all if empty), as ranges.
 std::vector<NumberRange> seq_ranges(const ValidatedPublish& publish,
-                                    std::span<const std::uint32_t> places);
+                                    std::span<const std::uint32_t> positions);
 
-/// Which of the target's messages are among `fresh`; both rise. An empty target names all.
-std::vector<std::uint32_t> fresh_places(const v1::QueueTarget& target,
-                                        const std::vector<std::uint32_t>& fresh);
+/// Returns the target's positions that are also in `fresh`. Both lists must be ascending. A target
+/// without positions means the entire batch.
+std::vector<std::uint32_t> fresh_positions(const v1::QueueTarget& target,
+                                           const std::vector<std::uint32_t>& fresh);
 
 }  // namespace segue::node

@@ -9,7 +9,7 @@ namespace segue::node {
 
 void interpret(const storage::ReplayedRecord& record, storage::MissingMessages& missing) {
   const auto command = decode_command(record.command, record.bodies);
-  if (command.is_ok()) note_in_log(*command, missing);
+  if (command.is_ok()) track_replayed_command(*command, missing);
 }
 
 void interpret(const storage::ReplayedRecord& record, storage::LogContent& content) {

@@ -17,7 +17,8 @@ class FakeReplicatedLog final : public ReplicatedLog {
   std::vector<Proposal> proposals;
 
   Result<LogIndex> propose(Proposal proposal) override {
-    if (broken || (full && !proposal.drains)) return Status(Code::kNoSpace, "the log cannot grow");
+    if (broken || (full && !proposal.uses_reserve))
+      return Status(Code::kNoSpace, "the log cannot grow");
     proposals.push_back(std::move(proposal));
     return last_index();
   }

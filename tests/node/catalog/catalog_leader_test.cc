@@ -299,10 +299,10 @@ TEST_F(CatalogLeaderTest, DeletesVirtualHostContentsIncrementally) {
     v1::CatalogEntry entry;
     ASSERT_TRUE(entry.ParseFromString(proposal.command));
     closing = closing || entry.changes(0).vhost_set().closing();
-    EXPECT_EQ(proposal.drains, closing);  // the closing mark and all later entries
+    EXPECT_EQ(proposal.uses_reserve, closing);  // the closing mark and all later entries
     if (entry.changes(0).kind_case() == v1::CatalogChange::kQueueDeleted) {
       EXPECT_LE(entry.changes_size(), 600);
-      EXPECT_TRUE(proposal.drains);
+      EXPECT_TRUE(proposal.uses_reserve);
     }
   }
   commit_all();

@@ -54,7 +54,7 @@ class LocalQueuesTest : public testing::Test {
   }
   int steps_until_done() {
     int steps = 0;
-    for (; queues_.behind(); ++steps) queues_.step();
+    for (; queues_.has_stale_queues(); ++steps) queues_.step();
     return steps;
   }
 
@@ -85,7 +85,7 @@ TEST_F(LocalQueuesTest, PolicyAppliesToExistingAndNewQueues) {
   queue(1);
   queue(2);
   policy("^q[1-8]$", 5);
-  EXPECT_TRUE(queues_.behind());
+  EXPECT_TRUE(queues_.has_stale_queues());
   EXPECT_EQ(steps_until_done(), 1);
   queue(3);
   queue(9);
@@ -160,7 +160,7 @@ TEST_F(LocalQueuesTest, AppliesPoliciesAfterSnapshot) {
   queue(2);
   state_.reset(copy.snapshot(), CatalogIndex(50));
   EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}}));
-  EXPECT_FALSE(queues_.behind());
+  EXPECT_FALSE(queues_.has_stale_queues());
 }
 
 }  // namespace

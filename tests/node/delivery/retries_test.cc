@@ -35,21 +35,21 @@ class Retries : public MemoryDataCenterTest {
   }
 };
 
-TEST(RetryBackOff, GrowsByFactorUpToMax) {
-  RetryBackOff retry;
+TEST(RetryBackoff, GrowsByFactorUpToMax) {
+  RetryBackoff retry;
   EXPECT_FALSE(retry.any());
   retry = {100, 1000, 3};
-  EXPECT_EQ(retry.rest_ms(0), 100);
-  EXPECT_EQ(retry.rest_ms(1), 300);
-  EXPECT_EQ(retry.rest_ms(2), 900);
-  EXPECT_EQ(retry.rest_ms(3), 1000);
-  EXPECT_EQ(retry.rest_ms(4'000'000'000), 1000);
+  EXPECT_EQ(retry.backoff_ms(0), 100);
+  EXPECT_EQ(retry.backoff_ms(1), 300);
+  EXPECT_EQ(retry.backoff_ms(2), 900);
+  EXPECT_EQ(retry.backoff_ms(3), 1000);
+  EXPECT_EQ(retry.backoff_ms(4'000'000'000), 1000);
   retry = {100, kMaxExpirationMs, 1};
-  EXPECT_EQ(retry.rest_ms(4'000'000'000), 100);
+  EXPECT_EQ(retry.backoff_ms(4'000'000'000), 100);
   retry = {kMaxExpirationMs, kMaxExpirationMs, 100};
-  EXPECT_EQ(retry.rest_ms(50), kMaxExpirationMs);
+  EXPECT_EQ(retry.backoff_ms(50), kMaxExpirationMs);
   retry = {500, 200, 2};
-  EXPECT_EQ(retry.rest_ms(0), 200);
+  EXPECT_EQ(retry.backoff_ms(0), 200);
 }
 
 TEST_F(Retries, BackoffGrowsWithEachRequeue) {

@@ -60,7 +60,7 @@ TEST_F(Hostile, RejectsInvalidMessagePositions) {
   expect_refused(message, joined({"a", "b"}), Code::kFrameError, "message 2");
   message.mutable_targets(0)->set_messages(0, 1);
   message.mutable_targets(0)->add_messages(1);
-  expect_refused(message, joined({"a", "b"}), Code::kFrameError, "rise");
+  expect_refused(message, joined({"a", "b"}), Code::kFrameError, "ascending");
 }
 
 TEST_F(Hostile, RejectsInvalidProducerSeqs) {
@@ -69,7 +69,7 @@ TEST_F(Hostile, RejectsInvalidProducerSeqs) {
   message.add_seqs(1);
   expect_refused(message, joined({"a", "b"}), Code::kFrameError, "seqs");
   message.add_seqs(1);
-  expect_refused(message, joined({"a", "b"}), Code::kFrameError, "rise");
+  expect_refused(message, joined({"a", "b"}), Code::kFrameError, "ascending");
   message.set_seqs(1, kHuge);
   expect_refused(message, joined({"a", "b"}), Code::kFrameError, "too high");
   message.clear_seqs();

@@ -14,7 +14,7 @@ namespace {
 class DedupeMemoryTest : public ::testing::Test {
  protected:
   DedupeWindow& window(std::uint64_t queue, int ids) {
-    HostedQueue& hosted = queues.find_or_add(QueueId{queue}, ShardId{0});
+    HostedQueue& hosted = *queues.find_or_add(QueueId{queue}, ShardId{0}).as_queue();
     hosted.dedupe = std::make_unique<DedupeWindow>(memory);
     queues.dedupes().add(hosted);
     hosted.dedupe->set_limits({1'000'000, 1'000'000}, 0);

@@ -214,7 +214,7 @@ TEST_F(Delays, CancellingEntireScheduleDoesNotStrandLaterMessages) {
   // Overflow the in-memory schedule, so that only a rescan of the lane can find the last message.
   const std::vector<Timed> batch(1000, {"cancelled", 1000});
   std::uint64_t count = 0;
-  for (; count < DelaySchedule::kMost; count += batch.size()) publish_timed(batch);
+  for (; count < DelaySchedule::kDefaultCapacity; count += batch.size()) publish_timed(batch);
   publish_timed({{"last", 2000}});
   ASSERT_EQ(cancel(1, count), count);
   settle_down();

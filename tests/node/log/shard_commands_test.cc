@@ -12,7 +12,7 @@ Result<ShardCommand> decode(const v1::ShardCommand& command, const std::string& 
   return decode_command(SharedBytes::from(command.SerializeAsString()), SharedBytes::from(bodies));
 }
 
-TEST(ShardCommands, AnEnqueueSurvivesTheLog) {
+TEST(ShardCommands, EnqueueRoundTrips) {
   EnqueueCommand command;
   command.time_ms = 17;
   command.producer_id = std::string("p\0q", 3);
@@ -30,13 +30,13 @@ TEST(ShardCommands, AnEnqueueSurvivesTheLog) {
   EXPECT_EQ(same.producer_id, command.producer_id);
   EXPECT_EQ(same.seqs, command.seqs);
   ASSERT_EQ(same.targets.size(), 2u);
-  EXPECT_EQ(same.targets[0].places, (std::vector<std::uint32_t>{0, 2}));
+  EXPECT_EQ(same.targets[0].positions, (std::vector<std::uint32_t>{0, 2}));
   EXPECT_EQ(same.targets[0].mark, Sequence{101});
   EXPECT_EQ(same.batch->body(1), "bb");
   EXPECT_EQ(encode_command(*back), bytes);
 }
 
-TEST(ShardCommands, SeqsThatAreOnlyNotedSurviveTheLog) {
+TEST(ShardCommands, EnqueueWithOnlyProducerSequencesRoundTrips) {
   EnqueueCommand command;
   command.producer_id = "p";
   command.seqs = {{5, 7}};
@@ -48,7 +48,7 @@ TEST(ShardCommands, SeqsThatAreOnlyNotedSurviveTheLog) {
   EXPECT_EQ(encode_command(*back), bytes);
 }
 
-TEST(ShardCommands, DeadFromTheBeginningSurvivesTheLog) {
+TEST(ShardCommands, EnqueueAsDeadLettersRoundTrips) {
   EnqueueCommand command;
   command.targets = {{QueueId{9}, Sequence{100}, {0, 2}, Sequence{0}}};
   command.targets[0].first_dead_number = 7;
@@ -63,7 +63,7 @@ TEST(ShardCommands, DeadFromTheBeginningSurvivesTheLog) {
   EXPECT_FALSE(decode(odd, "abbccc").is_ok());
 }
 
-TEST(ShardCommands, TheOthersSurviveTheLog) {
+TEST(ShardCommands, OtherCommandsRoundTrip) {
   const std::vector<ShardCommand> commands = {
       SettleCommand{{{QueueId{1}, {{1, 5}, {9, 9}}}}},
       RequeueCommand{{{QueueId{2}, {{7, 7}}}, {QueueId{2}, {{8, 9}}, 1'700}}},
@@ -78,7 +78,7 @@ TEST(ShardCommands, TheOthersSurviveTheLog) {
   }
 }
 
-TEST(ShardCommands, DeadLettersThatMakeNoSenseAreCorruption) {
+TEST(ShardCommands, InvalidDeadLetterCommandIsCorruption) {
   v1::ShardCommand command;
   v1::DeadLetterCommand& dead = *command.mutable_dead_letter();
   v1::DeadSequences& queue = *dead.add_queues();
@@ -86,7 +86,7 @@ TEST(ShardCommands, DeadLettersThatMakeNoSenseAreCorruption) {
   range.set_first(5);
   range.set_last(9);
   queue.set_first_number(1);
-  EXPECT_EQ(decode(command).status().code(), Code::kCorruption);  // no reason
+  EXPECT_EQ(decode(command).status().code(), Code::kCorruption);  // the dead-letter reason is unset
   dead.set_reason(v1::DEAD_REASON_REJECTED);
   EXPECT_TRUE(decode(command).is_ok());
   queue.set_first_number(0);
@@ -100,7 +100,7 @@ TEST(ShardCommands, DeadLettersThatMakeNoSenseAreCorruption) {
   EXPECT_EQ(decode(command).status().code(), Code::kCorruption);
 }
 
-TEST(ShardCommands, WhatWouldTripAnApplyIsCorruption) {
+TEST(ShardCommands, CommandThatIsUnsafeToApplyIsCorruption) {
   v1::ShardCommand command;
   EXPECT_EQ(decode(command).status().code(), Code::kCorruption);
 

@@ -27,7 +27,7 @@ class ConsumerTest : public ::testing::Test {
   Consumer consumer{PeerId{1}, 5};
 };
 
-TEST_F(ConsumerTest, TakesAsManyMessagesAsItsPrefetch) {
+TEST_F(ConsumerTest, PrefetchCountLimitsDeliveries) {
   with(3);
   const MessageRun run = run_of(1, make_batch(10, 10));
   EXPECT_EQ(consumer.admits(run), 3u);
@@ -54,7 +54,7 @@ TEST_F(ConsumerTest, PrefetchInBytesLetsOneLargerMessageThrough) {
 
 TEST_F(ConsumerTest, TheWindowOpensWhenDeliveriesAreReceived) {
   with(0, 0, 1000);
-  const MessageRun run = run_of(1, make_batch(10, 436));  // 500 bytes each, as they are counted
+  const MessageRun run = run_of(1, make_batch(10, 436));  // 500 bytes each with overhead
   EXPECT_EQ(consumer.admits(run), 2u);
   consumer.deliver(QueueId{1}, run.part(0, 2), true);
   EXPECT_FALSE(consumer.has_credit());
@@ -73,7 +73,7 @@ TEST_F(ConsumerTest, NoAckIgnoresThePrefetch) {
   EXPECT_TRUE(consumer.unacked().empty());
 }
 
-TEST(ConsumerRing, ServesHigherPrioritiesFirstAndEqualOnesInTurn) {
+TEST(ConsumerRing, ServesByPriorityThenRoundRobin) {
   QueueTotals totals;
   HostedQueue queue(QueueId{1}, ShardId{0}, totals);
   Consumer low(PeerId{1}, 1);
@@ -88,7 +88,7 @@ TEST(ConsumerRing, ServesHigherPrioritiesFirstAndEqualOnesInTurn) {
   ring.offer(low);
   ring.offer(high_one);
   ring.offer(high_two);
-  ring.offer(high_one);  // is in it already
+  ring.offer(high_one);  // already in the ring
   EXPECT_EQ(ring.front(), &high_one);
   EXPECT_EQ(ring.front_group_size(), 2u);
   ring.rotate();

@@ -15,7 +15,7 @@ Due due(std::int64_t ms, std::uint64_t sequence) {
   return {ms, Sequence{sequence}};
 }
 
-TEST(DelaySchedule, GivesTheFirstOfThoseThatCame) {
+TEST(DelaySchedule, ReturnsEarliestDueMessage) {
   DelaySchedule schedule;
   EXPECT_EQ(schedule.first(), nullptr);
   schedule.add(due(30, 1));
@@ -30,7 +30,7 @@ TEST(DelaySchedule, GivesTheFirstOfThoseThatCame) {
   EXPECT_FALSE(schedule.wants_scan());
 }
 
-TEST(DelaySchedule, FindsByScansWhatItForgot) {
+TEST(DelaySchedule, ScanRecoversDiscardedEntries) {
   DelaySchedule schedule(8);
   for (std::uint64_t i = 1; i <= 20; ++i) {
     schedule.add(due(static_cast<std::int64_t>(100 - i), i));
@@ -50,13 +50,13 @@ TEST(DelaySchedule, FindsByScansWhatItForgot) {
   EXPECT_LT(schedule.horizon(), DelaySchedule::kEnd);
 }
 
-/// Against a plain set of all that waits: whatever comes, goes, is forgotten and scanned, in pieces
-/// between which others come, the first one told is the first of all, or a scan is wanted.
-RC_GTEST_PROP(DelaySchedule, IsTheOrderOfAPlainSet, ()) {
+/// Interleaves adds, removals, resets and partial scans. The schedule must always either return the
+/// earliest waiting message or ask for a scan.
+RC_GTEST_PROP(DelaySchedule, MatchesReferenceSet, ()) {
   DelaySchedule schedule(static_cast<std::size_t>(*rc::gen::inRange(1, 12)));
   std::set<Due> all;
   std::vector<Due> fired;
-  std::vector<Due> to_offer;  // of the scan that is under way
+  std::vector<Due> to_offer;  // messages that the current scan has yet to visit
   std::uint64_t next_sequence = 1;
   const int steps = *rc::gen::inRange(0, 200);
   for (int step = 0; step < steps; ++step) {
@@ -73,7 +73,7 @@ RC_GTEST_PROP(DelaySchedule, IsTheOrderOfAPlainSet, ()) {
         if (all.empty()) break;
         all.erase(std::next(all.begin(), *rc::gen::inRange<std::ptrdiff_t>(
                                              0, static_cast<std::ptrdiff_t>(all.size()))));
-        break;  // cancelled: the schedule is not told
+        break;  // a cancellation does not notify the schedule
       case 4:
         if (!schedule.scanning() && *rc::gen::inRange(0, 4) == 0) schedule.forget();
         break;

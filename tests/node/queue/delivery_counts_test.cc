@@ -8,7 +8,7 @@
 namespace segue::node {
 namespace {
 
-TEST(DeliveryCounts, KeepsEqualNeighboursInOneSpan) {
+TEST(DeliveryCounts, MergesAdjacentEqualCounts) {
   DeliveryCounts counts;
   for (std::uint64_t i = 1; i <= 1000; ++i) counts.increment({i, i});
   EXPECT_EQ(counts.spans().size(), 1u);
@@ -19,7 +19,7 @@ TEST(DeliveryCounts, KeepsEqualNeighboursInOneSpan) {
   EXPECT_EQ(counts.of(1001), 0u);
 }
 
-TEST(DeliveryCounts, ForgetsWhatIsErased) {
+TEST(DeliveryCounts, EraseResetsCounts) {
   DeliveryCounts counts;
   counts.increment({1, 10});
   counts.erase({3, 5});
@@ -30,7 +30,7 @@ TEST(DeliveryCounts, ForgetsWhatIsErased) {
   EXPECT_TRUE(counts.any_in({5, 6}));
 }
 
-RC_GTEST_PROP(DeliveryCounts, CountEachMessage, ()) {
+RC_GTEST_PROP(DeliveryCounts, MatchesReferenceModel, ()) {
   DeliveryCounts counts;
   std::map<std::uint64_t, std::uint32_t> model;
   const auto steps = *rc::gen::container<std::vector<std::tuple<bool, std::uint8_t, std::uint8_t>>>(

@@ -9,7 +9,7 @@
 namespace segue::node {
 namespace {
 
-/// A batch with a header for each priority, and messages that have these.
+/// Builds a batch of messages with the given priorities.
 MessageBatchPtr batch_of(const std::vector<std::uint32_t>& priorities) {
   v1::MessageBatch batch;
   for (std::size_t i = 0; i < priorities.size(); ++i) {
@@ -29,31 +29,31 @@ TEST(MessagePriorities, MessagesOfOnePriorityStayTogetherAndInOrder) {
   const auto sorted = by_priority(*batch_of({3, 0, 3, 200, 0, 9}), {}, 9);
   ASSERT_EQ(sorted.size(), 3u);
   EXPECT_EQ(sorted[0].priority, 0);
-  EXPECT_EQ(sorted[0].places, (Places{1, 4}));
+  EXPECT_EQ(sorted[0].positions, (Places{1, 4}));
   EXPECT_EQ(sorted[1].priority, 3);
-  EXPECT_EQ(sorted[1].places, (Places{0, 2}));
+  EXPECT_EQ(sorted[1].positions, (Places{0, 2}));
   EXPECT_EQ(sorted[2].priority, 9);
-  EXPECT_EQ(sorted[2].places, (Places{3, 5}));
+  EXPECT_EQ(sorted[2].positions, (Places{3, 5}));
 }
 
-TEST(MessagePriorities, ABatchOfOnePriorityIsNotTakenApart) {
+TEST(MessagePriorities, SinglePriorityBatchIsNotSplit) {
   const auto all = by_priority(*batch_of({300, 5, 7}), {}, 5);
   ASSERT_EQ(all.size(), 1u);
   EXPECT_EQ(all[0].priority, 5);
-  EXPECT_TRUE(all[0].places.empty());
+  EXPECT_TRUE(all[0].positions.empty());
   const auto some = by_priority(*batch_of({300, 5, 7}), {0, 2}, 5);
   ASSERT_EQ(some.size(), 1u);
-  EXPECT_EQ(some[0].places, (Places{0, 2}));
+  EXPECT_EQ(some[0].positions, (Places{0, 2}));
 }
 
-TEST(MessagePriorities, OnlyTheGivenPlacesCount) {
+TEST(MessagePriorities, GroupsOnlyTheGivenPositions) {
   const auto sorted = by_priority(*batch_of({1, 2, 1, 2}), {1, 2}, 9);
   ASSERT_EQ(sorted.size(), 2u);
-  EXPECT_EQ(sorted[0].places, (Places{2}));
-  EXPECT_EQ(sorted[1].places, (Places{1}));
+  EXPECT_EQ(sorted[0].positions, (Places{2}));
+  EXPECT_EQ(sorted[1].positions, (Places{1}));
 }
 
-TEST(MessagePriorities, AHeaderThatCannotBeReadHasNone) {
+TEST(MessagePriorities, UnparsableHeaderHasPriorityZero) {
   const std::string broken = "\xff\xff\xff";
   std::string batch = "\x0a\x03" + broken;  // headers: 3 bytes
   batch += std::string("\x1a\x01\x01", 3);  // sizes: [1]

@@ -18,7 +18,7 @@ std::vector<std::uint64_t> all_of(const QueueMessages& messages) {
   return sequences_of(runs);
 }
 
-TEST(QueueMessages, GivesRunsInOrder) {
+TEST(QueueMessages, ReturnsRunsInOrder) {
   QueueMessages messages;
   messages.append(run_of(1, make_batch({"a", "b", "c"})));
   messages.append(run_of(10, make_batch({"d"})));
@@ -33,7 +33,7 @@ TEST(QueueMessages, GivesRunsInOrder) {
   EXPECT_FALSE(messages.first_run(Sequence{4}, Sequence{9}));
 }
 
-TEST(QueueMessages, SettlingInTheMiddleSplitsRunsAndLeavesTheRest) {
+TEST(QueueMessages, SettlingInTheMiddleSplitsARun) {
   QueueMessages messages;
   messages.append(run_of(1, make_batch({"a", "bb", "c", "dd", "e"})));
   const auto settled = messages.settle({2, 2}, Sequence{0});
@@ -41,7 +41,7 @@ TEST(QueueMessages, SettlingInTheMiddleSplitsRunsAndLeavesTheRest) {
   EXPECT_EQ(settled.body_bytes, 2u);
   EXPECT_EQ(messages.settle({2, 2}, Sequence{0}).messages, 0u);
   EXPECT_EQ(all_of(messages), (std::vector<std::uint64_t>{1, 3, 4, 5}));
-  EXPECT_EQ(messages.settle({1, 4}, Sequence{3}).body_bytes, 2u);  // only of those above 3
+  EXPECT_EQ(messages.settle({1, 4}, Sequence{3}).body_bytes, 2u);  // counts only sequence 4
   EXPECT_EQ(all_of(messages), (std::vector<std::uint64_t>{5}));
 }
 
@@ -56,7 +56,7 @@ TEST(QueueMessages, HoldsNothingWhenEverythingIsSettled) {
   EXPECT_EQ(messages.memory_bytes(), 0u);
 }
 
-TEST(QueueMessages, AStuckMessageDoesNotKeepTheBlocksBehindIt) {
+TEST(QueueMessages, UnsettledMessageDoesNotPinLaterBlocks) {
   QueueMessages messages;
   messages.append(run_of(1, make_batch({"first"})));
   for (std::uint64_t i = 2; i <= 1000; ++i) messages.append(run_of(i, make_batch({"x"})));
@@ -65,7 +65,7 @@ TEST(QueueMessages, AStuckMessageDoesNotKeepTheBlocksBehindIt) {
   EXPECT_LT(messages.memory_bytes(), 200u);
 }
 
-TEST(QueueMessages, InsertingLeavesWhatIsThere) {
+TEST(QueueMessages, InsertKeepsExistingMessages) {
   QueueMessages messages;
   messages.append(run_of(3, make_batch({"own3", "own4"})));
   messages.append(run_of(8, make_batch({"own8"})));
@@ -84,7 +84,7 @@ TEST(QueueMessages, EvictsOnlyBlocksThatLieInTheRange) {
   EXPECT_EQ(all_of(messages), (std::vector<std::uint64_t>{1, 2, 3, 4, 5, 11, 12, 13, 14, 15}));
 }
 
-TEST(QueueMessages, CollectsWholeBlocksUpToABound) {
+TEST(QueueMessages, CollectsEntireBlocksUpToByteLimit) {
   QueueMessages messages;
   messages.append(run_of(1, make_batch(5, 1000)));
   messages.append(run_of(6, make_batch(5, 1000)));
@@ -99,7 +99,7 @@ TEST(QueueMessages, CollectsWholeBlocksUpToABound) {
   EXPECT_TRUE(runs.empty());
 }
 
-TEST(QueueMessages, CollectingGoesOnBehindTheSettledEndOfABlock) {
+TEST(QueueMessages, CollectContinuesPastSettledEndOfBlock) {
   QueueMessages messages;
   messages.append(run_of(1, make_batch({"a", "b", "c", "d"})));
   messages.append(run_of(5, make_batch({"e"})));
@@ -121,7 +121,7 @@ RC_GTEST_PROP(QueueMessages, ArePresentUntilSettledOrEvicted, ()) {
     const std::uint64_t low = 1 + at % std::max<std::uint64_t>(1, next);
     const NumberRange range{low, low + length};
     if (what <= 1) {
-      next += at % 3;  // a hole
+      next += at % 3;  // leaves a gap in the sequences
       std::vector<std::string> bodies;
       for (std::uint32_t i = 0; i < length; ++i) {
         bodies.push_back(std::to_string(next + i));
@@ -149,7 +149,7 @@ RC_GTEST_PROP(QueueMessages, ArePresentUntilSettledOrEvicted, ()) {
         model[n] = bodies.back();
       }
       messages.insert(run_of(range.first, make_batch(bodies)));
-      // Settled ones inside of blocks stay settled: the model is what the blocks say.
+      // Settled messages inside a block stay settled, so update the model from the blocks.
       std::vector<MessageRun> runs;
       messages.collect(Sequence{0}, kEnd, UINT64_MAX, runs);
       model.clear();
@@ -157,7 +157,7 @@ RC_GTEST_PROP(QueueMessages, ArePresentUntilSettledOrEvicted, ()) {
       next = std::max(next, range.last + 1);
     }
     RC_ASSERT(messages.count_messages() == model.size());
-    // From any place, what is small still has what is next.
+    // Even with a tiny byte limit, collect() returns the next message from any position.
     const auto above = model.upper_bound(low);
     std::vector<MessageRun> page;
     messages.collect(Sequence{low}, kEnd, 1, page);

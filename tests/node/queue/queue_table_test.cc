@@ -8,14 +8,15 @@ namespace segue::node {
 namespace {
 
 TEST(QueueTable, AnIdleQueueIsSmall) {
+  EXPECT_LE(sizeof(Lane), 360u);
   EXPECT_LE(sizeof(HostedQueue), 608u);
 }
 
-TEST(QueueTable, ListsHoldEachQueueOnceAndForgetWhatIsErased) {
+TEST(QueueTable, ListsHoldEachQueueOnceAndDropErasedQueues) {
   QueueTable table;
-  HostedQueue& one = table.find_or_add(QueueId{1}, ShardId{0});
-  HostedQueue& two = table.find_or_add(QueueId{2}, ShardId{0});
-  HostedQueue& three = table.find_or_add(QueueId{3}, ShardId{0});
+  HostedQueue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
+  HostedQueue& two = *table.find_or_add(QueueId{2}, ShardId{0}).as_queue();
+  HostedQueue& three = *table.find_or_add(QueueId{3}, ShardId{0}).as_queue();
   for (HostedQueue* queue : {&one, &two, &three, &one}) table.note_memory(*queue);
   EXPECT_EQ(table.in_memory().size(), 3u);
   table.erase(one);
@@ -28,9 +29,9 @@ TEST(QueueTable, ListsHoldEachQueueOnceAndForgetWhatIsErased) {
   EXPECT_EQ(table.find(QueueId{1}), nullptr);
 }
 
-TEST(QueueTable, OnlyQueuesThatSomebodyReadsAreWoken) {
+TEST(QueueTable, WakesOnlyQueuesWithWaitingReaders) {
   QueueTable table;
-  HostedQueue& queue = table.find_or_add(QueueId{1}, ShardId{0});
+  HostedQueue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
   table.wake(queue);
   EXPECT_TRUE(table.ready().empty());
   queue.make_readers().gets.push_back({});
@@ -40,22 +41,45 @@ TEST(QueueTable, OnlyQueuesThatSomebodyReadsAreWoken) {
   EXPECT_TRUE(table.ready().empty());
 }
 
+TEST(QueueTable, RecoveredLanesHaveNoParentUntilAttached) {
+  QueueTable table;
+  Lane& low = table.find_or_add(lane_id(QueueId{1}, 1), ShardId{0});
+  Lane& high = table.find_or_add(lane_id(QueueId{1}, 5), ShardId{0});
+  Lane& delayed = table.find_or_add(delay_lane_id(QueueId{1}), ShardId{0});
+  table.note_ready(low);
+  EXPECT_EQ(low.parent, nullptr);
+  EXPECT_EQ(table.find_queue(low.queue.id()), nullptr);
+
+  HostedQueue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
+  for (Lane* lane : {&low, &delayed, &high, &low}) QueueTable::attach(queue, *lane);
+  EXPECT_EQ(queue.lanes, (std::vector<Lane*>{&high, &low}));
+  EXPECT_EQ(queue.delay_lane, &delayed);
+  EXPECT_EQ(&low.queue_settings(), &queue.settings);
+  EXPECT_EQ(table.size(), 1u);
+
+  table.erase(high);
+  EXPECT_EQ(queue.lanes, std::vector<Lane*>{&low});
+  table.erase(queue);
+  EXPECT_EQ(low.parent, nullptr);
+  EXPECT_EQ(delayed.parent, nullptr);
+}
+
 TEST(QueueTable, VirtualHostsWithoutQueuesAreForgotten) {
   QueueTable table;
   QueueTotals& first = table.totals_of("first");
-  HostedQueue& one = table.find_or_add(QueueId{1}, ShardId{0});
-  one.queue.count_in(first, 10);
+  HostedQueue& one = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
+  one.queue.attach_totals(first, 10);
   EXPECT_EQ(&table.totals_of("first"), &first);
   EXPECT_EQ(table.body_bytes("first"), 10u);
   table.totals_of("second");
-  one.queue.count_in(table.totals_of("third"), 10);
+  one.queue.attach_totals(table.totals_of("third"), 10);
   EXPECT_EQ(table.totals().queues, 1u);
   for (int i = 0; i < 100; ++i) table.totals_of("v" + std::to_string(i));
   EXPECT_EQ(table.body_bytes("third"), 10u);
-  EXPECT_EQ(table.vhosts(), 2u);  // that one, and the last
+  EXPECT_EQ(table.vhosts(), 2u);  // "third" and the most recently added one
 }
 
-class BytesOfVhosts : public MemoryDataCenterTest {
+class VhostBytesTest : public MemoryDataCenterTest {
  protected:
   void declare_in(const std::string& vhost, std::uint64_t id, bool durable = true) {
     define(id, durable);
@@ -66,13 +90,13 @@ class BytesOfVhosts : public MemoryDataCenterTest {
     v1::QueueRequest message;
     for (const char* vhost : {"a", "b", "nowhere"})
       message.mutable_vhost_bytes()->add_vhosts(vhost);
-    const v1::VhostBytesOk answer = request(message).reply.vhost_bytes();
-    return {answer.bytes().begin(), answer.bytes().end()};
+    const v1::VhostBytesOk reply = request(message).reply.vhost_bytes();
+    return {reply.bytes().begin(), reply.bytes().end()};
   }
   using Bytes = std::vector<std::uint64_t>;
 };
 
-TEST_F(BytesOfVhosts, AreThoseOfTheirQueuesWhereverTheirMessagesAre) {
+TEST_F(VhostBytesTest, SumsQueueBytesInMemoryAndOnDisk) {
   declare_in("a", 1);
   declare_in("a", 2);
   declare_in("b", 3);
@@ -83,10 +107,10 @@ TEST_F(BytesOfVhosts, AreThoseOfTheirQueuesWhereverTheirMessagesAre) {
   publish({"1234567"}, {4});
   settle_down();
   EXPECT_EQ(bytes(), (Bytes{10, 8, 0}));
-  host->add_queue(definitions[0]);  // again, changed
+  host->add_queue(definitions[0]);  // redefining a queue must not count it twice
   EXPECT_EQ(bytes(), (Bytes{10, 8, 0}));
   reopen();
-  EXPECT_EQ(bytes(), (Bytes{10, 1, 0}));  // what is transient is gone
+  EXPECT_EQ(bytes(), (Bytes{10, 1, 0}));  // the transient queue is empty after a restart
   EXPECT_EQ(get(1, 1, true).messages[0].body, "12345");
   settle_down();
   EXPECT_EQ(bytes(), (Bytes{5, 1, 0}));
@@ -100,7 +124,7 @@ TEST_F(BytesOfVhosts, AreThoseOfTheirQueuesWhereverTheirMessagesAre) {
   EXPECT_EQ(bytes(), (Bytes{0, 0, 0}));
 }
 
-TEST_F(BytesOfVhosts, AskingCostsTheSameHoweverManyQueuesThereAre) {
+TEST_F(VhostBytesTest, QueryDoesNotVisitEachQueue) {
   for (std::uint64_t id = 1; id <= 20'000; ++id) declare_in("a", id);
   publish({"12345"}, {7, 20'000});
   settle_down();
@@ -111,7 +135,7 @@ TEST_F(BytesOfVhosts, AskingCostsTheSameHoweverManyQueuesThereAre) {
 
 class ManyQueues : public MemoryDataCenterTest {};
 
-TEST_F(ManyQueues, AreDeclaredUsedAndRecoveredAndTheRestIsDropped) {
+TEST_F(ManyQueues, RecoveryKeepsOnlyQueuesInTheCatalog) {
   constexpr std::uint64_t kMany = 20'000;
   for (std::uint64_t queue = 1; queue <= kMany; ++queue) declare(queue);
   for (std::uint64_t queue = 1; queue <= kMany; queue += 1000) publish({"a"}, {queue});

@@ -10,35 +10,35 @@
 namespace segue::node {
 namespace {
 
-TEST(RetrySchedule, KeepNeighboursWithEqualTimesInOneSpan) {
-  RetrySchedule rests;
-  for (std::uint64_t n = 1; n <= 1000; ++n) rests.add({n, n}, 50);
-  for (std::uint64_t n = 3000; n > 2000; --n) rests.add({n, n}, 50);
-  EXPECT_EQ(rests.spans().size(), 2u);
-  EXPECT_EQ(rests.count(), 2000u);
-  EXPECT_TRUE(rests.end(49).empty());
-  EXPECT_EQ(rests.end(50).size(), 2u);
-  EXPECT_TRUE(rests.empty());
+TEST(RetrySchedule, MergesAdjacentEqualTimes) {
+  RetrySchedule schedule;
+  for (std::uint64_t n = 1; n <= 1000; ++n) schedule.add({n, n}, 50);
+  for (std::uint64_t n = 3000; n > 2000; --n) schedule.add({n, n}, 50);
+  EXPECT_EQ(schedule.spans().size(), 2u);
+  EXPECT_EQ(schedule.count(), 2000u);
+  EXPECT_TRUE(schedule.take_due(49).empty());
+  EXPECT_EQ(schedule.take_due(50).size(), 2u);
+  EXPECT_TRUE(schedule.empty());
 }
 
-TEST(RetrySchedule, GiveWhatHasEndedByTime) {
-  RetrySchedule rests;
-  rests.add({1, 2}, 30);
-  rests.add({3, 4}, 10);
-  rests.add({5, 6}, 20);
-  rests.add({7, 8}, 5);
-  std::size_t left = 1;
-  EXPECT_EQ(rests.end(20, left), std::vector<NumberRange>({{7, 8}}));
-  EXPECT_EQ(left, 0u);
-  const auto ended = rests.end(20);
+TEST(RetrySchedule, ReturnsDueRangesEarliestFirst) {
+  RetrySchedule schedule;
+  schedule.add({1, 2}, 30);
+  schedule.add({3, 4}, 10);
+  schedule.add({5, 6}, 20);
+  schedule.add({7, 8}, 5);
+  std::size_t budget = 1;
+  EXPECT_EQ(schedule.take_due(20, budget), std::vector<NumberRange>({{7, 8}}));
+  EXPECT_EQ(budget, 0u);
+  const auto ended = schedule.take_due(20);
   ASSERT_EQ(ended.size(), 2u);
   EXPECT_EQ(ended[0].first, 3u);
   EXPECT_EQ(ended[1].first, 5u);
-  EXPECT_EQ(rests.count(), 2u);
+  EXPECT_EQ(schedule.count(), 2u);
 }
 
-RC_GTEST_PROP(RetrySchedule, AreThoseOfEachMessage, ()) {
-  RetrySchedule rests;
+RC_GTEST_PROP(RetrySchedule, MatchesReferenceModel, ()) {
+  RetrySchedule schedule;
   std::map<std::uint64_t, std::int64_t> model;
   using Step = std::tuple<int, std::uint8_t, std::uint8_t, int>;
   const auto steps = *rc::gen::container<std::vector<Step>>(
@@ -47,14 +47,14 @@ RC_GTEST_PROP(RetrySchedule, AreThoseOfEachMessage, ()) {
   for (const auto& [kind, first, length, time] : steps) {
     const NumberRange range{first, static_cast<std::uint64_t>(first) + length};
     if (kind < 2) {
-      rests.add(range, time);
+      schedule.add(range, time);
       for (auto n = range.first; n <= range.last; ++n) model[n] = time;
     } else if (kind == 2) {
-      rests.erase(range);
+      schedule.erase(range);
       for (auto n = range.first; n <= range.last; ++n) model.erase(n);
     } else {
       std::set<std::uint64_t> ended;
-      for (const NumberRange& one : rests.end(time)) {
+      for (const NumberRange& one : schedule.take_due(time)) {
         for (auto n = one.first; n <= one.last; ++n) RC_ASSERT(ended.insert(n).second);
       }
       for (auto at = model.begin(); at != model.end();) {
@@ -67,16 +67,16 @@ RC_GTEST_PROP(RetrySchedule, AreThoseOfEachMessage, ()) {
       }
       RC_ASSERT(ended.empty());
     }
-    RC_ASSERT(rests.count() == model.size());
-    std::map<std::uint64_t, std::int64_t> told;
-    for (const auto& [begin, span] : rests.spans()) {
-      for (auto n = begin; n <= span.last; ++n) RC_ASSERT(told.emplace(n, span.until_ms).second);
+    RC_ASSERT(schedule.count() == model.size());
+    std::map<std::uint64_t, std::int64_t> actual;
+    for (const auto& [begin, span] : schedule.spans()) {
+      for (auto n = begin; n <= span.last; ++n) RC_ASSERT(actual.emplace(n, span.until_ms).second);
     }
-    RC_ASSERT(told == model);
+    RC_ASSERT(actual == model);
     for (std::uint64_t n = 0; n < 90; ++n) {
       NumberRange found;
       const auto at = model.lower_bound(n);
-      RC_ASSERT(rests.find_from(n, &found) == (at != model.end()));
+      RC_ASSERT(schedule.find_from(n, &found) == (at != model.end()));
       if (at == model.end()) continue;
       RC_ASSERT(std::max(found.first, n) == at->first);
       RC_ASSERT(found.last >= at->first);

@@ -10,7 +10,7 @@ namespace {
 
 constexpr QueueId kQueue{4};
 
-TEST(Unacked, GivesBackSequencesByDeliveryNumber) {
+TEST(Unacked, MapsDeliveryNumbersToSequences) {
   Unacked unacked;
   unacked.add(1, {kQueue, Sequence{101}, 10, 100}, false);
   std::vector<Unacked::Run> taken;
@@ -23,7 +23,7 @@ TEST(Unacked, GivesBackSequencesByDeliveryNumber) {
   EXPECT_EQ(unacked.take({3, 5}, taken), 0u);
 }
 
-TEST(Unacked, TakesWhatThereIsOfARangeOfAnySize) {
+TEST(Unacked, TakeIgnoresUnknownNumbersInRange) {
   Unacked unacked;
   unacked.add(1, {kQueue, Sequence{1}, 2, 2}, false);
   unacked.add(3, {kQueue, Sequence{50}, 2, 2}, false);
@@ -33,7 +33,7 @@ TEST(Unacked, TakesWhatThereIsOfARangeOfAnySize) {
   EXPECT_EQ(unacked.count(), 1u);
 }
 
-TEST(Unacked, KeepsEachMessagesOwnBytesWhenAskedTo) {
+TEST(Unacked, ExactModeTracksBytesPerMessage) {
   Unacked unacked;
   unacked.add(1, {kQueue, Sequence{1}, 1, 1000}, true);
   unacked.add(2, {kQueue, Sequence{2}, 1, 10}, true);
@@ -45,7 +45,7 @@ TEST(Unacked, KeepsEachMessagesOwnBytesWhenAskedTo) {
   EXPECT_EQ(unacked.bytes(), 10u);
 }
 
-TEST(Unacked, TakesNoMoreThanAskedForTheLowestFirst) {
+TEST(Unacked, TakesLowestNumbersFirstUpToLimit) {
   Unacked unacked;
   for (const std::uint64_t first : {1, 11, 21}) {
     unacked.add(first, {QueueId{1}, Sequence{2 * first}, 5, 50}, false);

@@ -8,16 +8,16 @@
 namespace segue::node {
 namespace {
 
-/// A gate with a free_disk_limit of 1,000 bytes, which is looked at ten times a second.
-class GateForGarbage : public ::testing::Test {
+/// Runs admission control with a free_disk_limit of 1,000 bytes, checked ten times a second.
+class AdmissionDuringGc : public ::testing::Test {
  protected:
-  GateForGarbage() { stats_.free_bytes = 1900; }
+  AdmissionDuringGc() { stats_.free_bytes = 1900; }
 
-  /// Whether publishers wait for the collection of garbage, after `passed`.
+  /// Advances time by `passed`. Returns true if publishers are waiting for garbage collection.
   bool waits(Duration passed = std::chrono::milliseconds(100)) {
     now_ += passed;
     gate_.check_disk(stats_, now_);
-    EXPECT_FALSE(gate_.out_of_space()) << "they would be refused";
+    EXPECT_FALSE(gate_.out_of_space()) << "publishes must wait, not fail";
     return gate_.reason().find("garbage") != std::string::npos;
   }
 
@@ -27,13 +27,13 @@ class GateForGarbage : public ::testing::Test {
   TimePoint now_{std::chrono::hours(1)};
 };
 
-TEST_F(GateForGarbage, HoldsPublishersBeforeSpaceRunsOut) {
+TEST_F(AdmissionDuringGc, BlocksPublishersBeforeSpaceRunsOut) {
   stats_.free_bytes = 3000;
   stats_.gc.debt_bytes = 500;
-  EXPECT_FALSE(waits()) << "there is space";
+  EXPECT_FALSE(waits()) << "enough space is free";
   stats_.free_bytes = 1900;
   EXPECT_TRUE(waits());
-  // Collected: free are still less than twice the limit.
+  // The garbage has been collected, but free space is still below twice the limit.
   stats_.gc.reclaimed_bytes = 480;
   stats_.gc.debt_bytes = 20;
   EXPECT_FALSE(waits());
@@ -43,21 +43,21 @@ TEST_F(GateForGarbage, HoldsPublishersBeforeSpaceRunsOut) {
   EXPECT_FALSE(waits());
   stats_.free_bytes = 900;
   gate_.check_disk(stats_, now_);
-  EXPECT_TRUE(gate_.out_of_space()) << "really below the limit";
+  EXPECT_TRUE(gate_.out_of_space()) << "free space is below the limit";
 }
 
-TEST_F(GateForGarbage, DoesNotWaitWhileCollectingIsPaused) {
+TEST_F(AdmissionDuringGc, DoesNotWaitWhileGcIsPaused) {
   stats_.gc.debt_bytes = 500;
   stats_.gc.paused = true;
   EXPECT_FALSE(waits());
   stats_.gc.paused = false;
   stats_.gc.paused_debt_bytes = 490;
-  EXPECT_FALSE(waits()) << "nearly all is of queues that are paused";
+  EXPECT_FALSE(waits()) << "nearly all garbage is in paused queues";
   stats_.gc.paused_debt_bytes = 0;
   EXPECT_TRUE(waits());
 }
 
-TEST_F(GateForGarbage, DoesNotWaitForEverForWhatGivesNothingBack) {
+TEST_F(AdmissionDuringGc, StopsWaitingWhenGcReclaimsNothing) {
   stats_.gc.debt_bytes = 500;
   EXPECT_TRUE(waits());
   for (int i = 0; i < 3; ++i) {
@@ -68,7 +68,7 @@ TEST_F(GateForGarbage, DoesNotWaitForEverForWhatGivesNothingBack) {
   EXPECT_FALSE(waits(std::chrono::seconds(11)));
   EXPECT_FALSE(waits(std::chrono::seconds(11)));
   stats_.gc.reclaimed_bytes += 10;
-  EXPECT_TRUE(waits()) << "it goes on";
+  EXPECT_TRUE(waits()) << "GC is making progress";
 }
 
 }  // namespace

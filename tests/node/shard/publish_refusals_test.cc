@@ -5,7 +5,7 @@
 namespace segue::node {
 namespace {
 
-// What a peer sent behind a refused publish must not be stored before it.
+// Publishes that a peer sent after a refused one must not overtake it.
 class PublishRefusalsTest : public MemoryDataCenterTest {
  protected:
   void set_free_bytes(std::uint64_t bytes) {
@@ -16,8 +16,8 @@ class PublishRefusalsTest : public MemoryDataCenterTest {
     settle_down();
     return confirm_of(batch) != nullptr && confirm_of(batch)->has_error();
   }
-  /// Sent before the refusals were seen.
-  std::uint64_t publish_behind(const std::string& body) {
+  /// Publishes as a peer that has not seen the refusal yet.
+  std::uint64_t publish_without_resume(const std::string& body) {
     v1::ShardPublish message = publish_of({body}, {1});
     message.set_batch_id(++last_batch);
     host->on_publish(kRouter, message, joined({body}));
@@ -25,35 +25,35 @@ class PublishRefusalsTest : public MemoryDataCenterTest {
   }
 };
 
-TEST_F(PublishRefusalsTest, RefusesWhatFollowsARefusedPublishUntilThePeerResumes) {
+TEST_F(PublishRefusalsTest, RefusesLaterPublishesUntilThePeerResumes) {
   declare(1);
   set_free_bytes(0);
   EXPECT_TRUE(refused(publish({"a"}, {1})));
   set_free_bytes(1ull << 40);
-  const auto behind = publish_behind("b");
-  EXPECT_TRUE(refused(behind));
-  EXPECT_EQ(confirm_of(behind)->error().code(), static_cast<std::uint32_t>(Code::kShardBlocked));
+  const auto later = publish_without_resume("b");
+  EXPECT_TRUE(refused(later));
+  EXPECT_EQ(confirm_of(later)->error().code(), static_cast<std::uint32_t>(Code::kShardBlocked));
   EXPECT_FALSE(refused(publish({"a"}, {1})));
-  EXPECT_FALSE(refused(publish_behind("b")));
+  EXPECT_FALSE(refused(publish_without_resume("b")));
   EXPECT_EQ(status(1).ready(), 2u);
 }
 
 TEST_F(PublishRefusalsTest, RefusesAResumeWhileItIsStillBlocked) {
   declare(1);
   set_free_bytes(0);
-  EXPECT_TRUE(refused(publish_behind("a")));
+  EXPECT_TRUE(refused(publish_without_resume("a")));
   EXPECT_TRUE(refused(publish({"a"}, {1})));
   set_free_bytes(1ull << 40);
-  EXPECT_TRUE(refused(publish_behind("b")));
+  EXPECT_TRUE(refused(publish_without_resume("b")));
 }
 
-TEST_F(PublishRefusalsTest, ForgetsRefusalsWithTheLink) {
+TEST_F(PublishRefusalsTest, LinkResetClearsRefusalState) {
   declare(1);
   set_free_bytes(0);
   EXPECT_TRUE(refused(publish({"a"}, {1})));
   set_free_bytes(1ull << 40);
   host->on_peer_lost(kRouter);
-  EXPECT_FALSE(refused(publish_behind("a")));
+  EXPECT_FALSE(refused(publish_without_resume("a")));
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
-// The lines of the messaging semantics about publishing that are decided in the node, by their
-// numbers.
+// Tests the publishing rules that the node enforces. Each test name starts with the number of its
+// rule in docs/reference/semantics/.
 
 #include "tests/node/host/memory_data_center_fixture.h"
 
@@ -12,7 +12,7 @@ class PublishSemantics : public MemoryDataCenterTest {};
 
 // ---- 2: confirms and durability
 
-TEST_F(PublishSemantics, S02_AQueueWithAnIntervalConfirmsWhenWrittenAndSaysSo) {
+TEST_F(PublishSemantics, S02_IntervalQueueConfirmsOnWriteAndReportsItsDurability) {
   v1::QueueDefinition definition = define(1);
   (*definition.mutable_arguments())["x-durability"].set_int_value(500);
   host->add_queue(definition);
@@ -22,7 +22,7 @@ TEST_F(PublishSemantics, S02_AQueueWithAnIntervalConfirmsWhenWrittenAndSaysSo) {
   EXPECT_EQ(confirm_of(batch)->durability(), v1::DURABILITY_INTERVAL);
 }
 
-TEST_F(PublishSemantics, S02_AQueueMayAskForSyncWhereTheClusterDoesNot) {
+TEST_F(PublishSemantics, S02_QueueCanOverrideClusterDurabilityWithSync) {
   options.durability_sync = false;
   options.durability_interval_ms = 100;
   open();
@@ -62,7 +62,7 @@ TEST_F(PublishSemantics, S04_SeveralQueuesEachGetOneCopyUnderOneConfirm) {
   turn();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_EQ(output->confirms.size(), 1u);
-  EXPECT_EQ(confirm_of(batch)->durability(), v1::DURABILITY_TRANSIENT);  // the weakest
+  EXPECT_EQ(confirm_of(batch)->durability(), v1::DURABILITY_TRANSIENT);  // the weakest target
   for (std::uint64_t queue = 1; queue <= 3; ++queue) {
     EXPECT_EQ(status(queue).ready(), 2u);
     EXPECT_EQ(status(queue).bytes(), 2u);
@@ -109,7 +109,7 @@ TEST_F(PublishSemantics, S05_APublishToAQueueThatWasDeletedIsConfirmed) {
 
 // ---- 6, 7: order, exactly once
 
-TEST_F(PublishSemantics, S07_WhatIsSentAgainIsConfirmedAndNotEnqueuedAgain) {
+TEST_F(PublishSemantics, S07_ResendIsConfirmedButNotEnqueuedTwice) {
   declare(1);
   publish_as("p", 1, {"a", "b"}, 1);
   turn();
@@ -133,7 +133,7 @@ TEST_F(PublishSemantics, S07_ADuplicateWaitsUntilTheOriginalIsDurable) {
   EXPECT_EQ(status(1).ready(), 1u);
 }
 
-TEST_F(PublishSemantics, S07_OfAPartlyKnownBatchTheRestIsEnqueuedInOrder) {
+TEST_F(PublishSemantics, S07_PartlyResentBatchEnqueuesOnlyNewMessagesInOrder) {
   declare(1);
   publish_as("p", 1, {"m1", "m2"}, 1);
   turn();
@@ -144,7 +144,7 @@ TEST_F(PublishSemantics, S07_OfAPartlyKnownBatchTheRestIsEnqueuedInOrder) {
   EXPECT_EQ(take_bodies(1), numbered(5));
 }
 
-TEST_F(PublishSemantics, S07_OnceAcrossRestartsWithAndWithoutACheckpoint) {
+TEST_F(PublishSemantics, S07_DeduplicatesAcrossRestartsWithAndWithoutACheckpoint) {
   declare(1);
   for (int round = 0; round < 2; ++round) {
     publish_as("p", 1, numbered(3), 1, 1 + round);
@@ -164,7 +164,7 @@ TEST_F(PublishSemantics, S07_OnceAcrossRestartsWithAndWithoutACheckpoint) {
   }
 }
 
-TEST_F(PublishSemantics, S07_ALostUncommittedPublishIsTakenAgainAfterTheRestart) {
+TEST_F(PublishSemantics, S07_UncommittedPublishCanBeResentAfterRestart) {
   declare(1);
   publish_as("p", 1, {"a"}, 1);
   turn();

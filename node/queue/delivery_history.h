@@ -1,0 +1,62 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "common/base/ids.h"
+#include "common/base/range_set.h"
+#include "common/protocol/message_batch.h"
+#include "node/queue/delivery_counts.h"
+#include "node/queue/lazy.h"
+#include "segue/v1/shard_state.pb.h"
+
+namespace segue::node {
+
+/// Tracks which messages of a lane may have been delivered before, and how often.
+///
+/// Single deliveries are not logged. The log holds a delivery mark instead: only messages up to the
+/// mark may be delivered, and after a restart all of them are flagged as redelivered
+/// (docs/decisions/0004). Reactor thread only.
+class DeliveryHistory {
+ public:
+  /// Returns the committed delivery mark.
+  Sequence mark() const { return mark_; }
+  void raise_mark(Sequence mark) { mark_ = std::max(mark_, mark); }
+  /// Flags every message up to the mark as redelivered.
+  void finish_replay() { recovered_mark_ = mark_; }
+
+  /// Counts one delivery that ended without an acknowledgement.
+  void apply_requeue(NumberRange range) { counts_.edit().applied.increment(range); }
+  /// Counts such a delivery provisionally, until its requeue command is applied.
+  void propose_requeue(NumberRange range) { counts_.edit().proposed.increment(range); }
+  void end_proposed_requeue(NumberRange range) { counts_.edit().proposed.decrement(range); }
+  /// Flags the messages as redelivered without counting a delivery.
+  void on_released(NumberRange range) { counts_.edit().released.add(range); }
+  void erase(NumberRange range);
+
+  bool any_redelivered(const MessageRun& run) const;
+  bool redelivered(Sequence sequence) const;
+  /// Returns how many deliveries of the message ended without an acknowledgement.
+  std::uint32_t delivery_count(Sequence sequence) const;
+
+  void save(v1::QueueState& state) const;
+  void restore(const v1::QueueState& state);
+  void clear_counts() { counts_ = {}; }
+  void release_if_idle() { counts_.release_if_empty(); }
+  bool has_memory() const { return counts_.allocated(); }
+
+ private:
+  struct Counts {
+    DeliveryCounts applied;
+    DeliveryCounts proposed;
+    RangeSet released;
+
+    bool empty() const { return applied.empty() && proposed.empty() && released.empty(); }
+  };
+
+  Sequence mark_{0};
+  Sequence recovered_mark_{0};  // the mark at startup
+  Lazy<Counts> counts_;
+};
+
+}  // namespace segue::node

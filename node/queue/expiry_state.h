@@ -1,0 +1,75 @@
+#pragma once
+
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/base/range_set.h"
+#include "common/protocol/expiry.h"
+#include "common/protocol/message_batch.h"
+
+namespace segue::node {
+
+/// Decides which messages of a lane have expired. Times are Unix milliseconds.
+///
+/// A message with a TTL of 0 gets one chance at immediate delivery: it does not count as expired
+/// until end_zero_ttl_grace() is called. Reactor thread only.
+class ExpiryState {
+ public:
+  /// Messages in a delay lane never expire; their TTL starts when they become due.
+  explicit ExpiryState(bool delay_lane) : delay_lane_(delay_lane) {}
+
+  bool in_delay_lane() const { return delay_lane_; }
+  const ExpiryRule& rule() const { return rule_; }
+  /// Sets the queue's TTL, or kNoExpiration. It also applies to the existing messages, those below
+  /// `end`. `now_ms` serves as the arrival time of messages that were stored without one.
+  void set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end);
+  void on_enqueued(const MessageBatch& batch) {
+    has_message_ttl_ = has_message_ttl_ || batch.can_expire();
+    has_zero_ttl_ = has_zero_ttl_ || rule_.ttl_ms == 0 || batch.min_expiration() == 0;
+  }
+  /// Records whether the lane may hold messages with a per-message TTL.
+  void set_has_message_ttl(bool value) { has_message_ttl_ = value; }
+
+  /// Returns false if no message in the lane can expire.
+  bool may_expire() const { return !delay_lane_ && (rule_.ttl_ms >= 0 || has_message_ttl_); }
+  /// Returns true if the queue or any message in `batch` has a TTL.
+  bool applies_to(const MessageBatch& batch) const {
+    return rule_.ttl_ms >= 0 || batch.can_expire();
+  }
+  bool has_expired(Sequence sequence, std::int64_t arrived_ms, std::int64_t message_ttl_ms,
+                   std::int64_t now_ms) const {
+    if (rule_.due(arrived_ms, message_ttl_ms) > now_ms) return false;
+    return sequence < grace_from_ || (message_ttl_ms != 0 && rule_.ttl_ms != 0);
+  }
+  /// Shortens `run` so that either all or none of its messages have expired. Returns true if all
+  /// have.
+  bool trim_at_boundary(MessageRun& run, std::int64_t now_ms) const;
+  std::vector<MessageRun> without_expired(const std::vector<MessageRun>& runs,
+                                          std::int64_t now_ms) const;
+
+  /// Returns true if messages with a TTL of 0 arrived since the last end_zero_ttl_grace().
+  bool has_zero_ttl_messages() const { return has_zero_ttl_; }
+  /// Lets the messages below `end` expire if their TTL is 0.
+  void end_zero_ttl_grace(Sequence end) {
+    grace_from_ = end;
+    has_zero_ttl_ = false;
+  }
+
+  /// Schedules `range` for another expiry scan. Requeued messages need one, because an earlier scan
+  /// could not remove them while they were unacknowledged.
+  void schedule_rescan(NumberRange range);
+  /// Returns and clears the scheduled range. Its `last` is 0 if nothing is scheduled.
+  NumberRange take_rescan_range() { return std::exchange(rescan_, {}); }
+
+ private:
+  ExpiryRule rule_;
+  Sequence grace_from_{1};
+  NumberRange rescan_;
+  const bool delay_lane_;
+  bool has_message_ttl_ = false;
+  bool has_zero_ttl_ = false;
+};
+
+}  // namespace segue::node

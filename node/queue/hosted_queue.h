@@ -1,0 +1,147 @@
+#pragma once
+
+#include <cstdint>
+#include <limits>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "node/dedupe/dedupe_window.h"
+#include "node/queue/delay_schedule.h"
+#include "node/queue/message_groups.h"
+#include "node/queue/queue.h"
+#include "node/queue/queue_readers.h"
+#include "node/queue/queue_settings.h"
+
+namespace segue::node {
+
+struct HostedQueue;
+
+/// The slot value of an entry that is not in the corresponding QueueList.
+inline constexpr std::uint32_t kNoSlot = std::numeric_limits<std::uint32_t>::max();
+
+/// One FIFO sequence of messages, with its own id in the log and on disk. A queue has a lane for
+/// each priority in use and one for delayed messages (docs/decisions/0008). Reactor thread only.
+struct Lane {
+  Lane(QueueId id, ShardId shard, QueueTotals& totals);
+
+  Queue queue;
+  /// The queue that this lane belongs to. Null for a recovered priority or delay lane until the
+  /// catalog defines its queue.
+  HostedQueue* parent = nullptr;
+  std::unique_ptr<MessageGroups> groups;    // only in lane 0 of a queue with message groups
+  std::unique_ptr<DelaySchedule> schedule;  // only in a delay lane
+  std::uint32_t shard_slot = kNoSlot;
+  std::uint32_t memory_slot = kNoSlot;
+  std::uint32_t expiring_slot = kNoSlot;
+  std::uint32_t zero_ttl_slot = kNoSlot;
+  std::uint32_t unstored_slot = kNoSlot;
+  std::uint32_t dead_slot = kNoSlot;
+  std::uint32_t delay_slot = kNoSlot;
+  std::uint32_t backoff_slot = kNoSlot;
+  bool defined = false;  // the catalog's definition has been applied
+
+  /// Returns the queue if this is its lane 0, and null otherwise.
+  HostedQueue* as_queue() const { return priority_of_lane(queue.id()) == 0 ? parent : nullptr; }
+  /// Returns the queue's settings, or the defaults while the lane has no parent.
+  const QueueSettings& queue_settings() const;
+  /// Returns the queue's name, which is empty until the queue is defined.
+  std::string queue_name() const;
+  /// Returns the quoted queue name for messages, or the id until the queue is defined.
+  std::string display_name() const;
+  /// Returns true if a consumer with credit or a get request is waiting on the queue.
+  bool has_waiting_readers() const;
+};
+
+/// A queue as clients see it: the name, settings, readers and deduplication window that its lanes
+/// share. The queue is also its own lane 0, so a plain queue is a single object. Reactor thread
+/// only.
+struct HostedQueue : Lane {
+  HostedQueue(QueueId id, ShardId shard, QueueTotals& totals) : Lane(id, shard, totals) {
+    parent = this;
+  }
+
+  bool auto_delete = false;
+  bool deleting = false;      // the catalog has been asked to delete the queue
+  bool had_consumer = false;  // logged for auto-delete queues only
+  /// The number of incremental requeue tasks in progress. Delivery pauses until they finish, so
+  /// that newer messages cannot overtake the requeued ones.
+  std::uint32_t pending_requeues = 0;
+  std::uint32_t ready_slot = kNoSlot;
+  std::uint32_t over_length_slot = kNoSlot;
+  std::uint32_t dedupe_slot = kNoSlot;
+  std::string name;
+  QueueSettings settings;
+  std::unique_ptr<QueueReaders> readers;  // null if there are none
+  std::unique_ptr<DedupeWindow> dedupe;   // null unless deduplication is enabled
+  std::vector<Lane*> lanes;               // existing lanes above priority 0, highest first
+  Lane* delay_lane = nullptr;             // created on first use; not in `lanes`
+
+  QueueReaders& make_readers() {
+    if (!readers) readers = std::make_unique<QueueReaders>();
+    return *readers;
+  }
+  /// Returns the highest-priority lane that has ready messages, or lane 0 if none has.
+  Lane& front_lane() {
+    for (Lane* lane : lanes) {
+      if (lane->queue.ready() > 0) return *lane;
+    }
+    return *this;
+  }
+  /// Calls `visit` for each priority lane, highest first. Skips the delay lane.
+  template <typename Visit>
+  void each_lane(const Visit& visit) {
+    for (Lane* lane : lanes) visit(*lane);
+    visit(*this);
+  }
+  template <typename Visit>
+  void each_lane(const Visit& visit) const {
+    for (const Lane* lane : lanes) visit(*lane);
+    visit(*this);
+  }
+  std::uint64_t ready() const {
+    std::uint64_t sum = 0;
+    each_lane([&](const Lane& lane) { sum += lane.queue.ready(); });
+    return sum;
+  }
+  /// Returns the number of messages that are delayed or in retry backoff.
+  std::uint64_t delayed() const {
+    std::uint64_t sum = delay_lane != nullptr ? delay_lane->queue.ready() : 0;
+    each_lane([&](const Lane& lane) { sum += lane.queue.in_backoff(); });
+    return sum;
+  }
+  std::uint64_t unacked() const {
+    std::uint64_t sum = 0;
+    each_lane([&](const Lane& lane) { sum += lane.queue.unacked(); });
+    return sum;
+  }
+  /// Returns the number of dead letters waiting to be forwarded.
+  std::uint64_t dead() const {
+    std::uint64_t sum = 0;
+    each_lane([&](const Lane& lane) { sum += lane.queue.dead().count(); });
+    return sum;
+  }
+  std::uint64_t ready_bytes() const {
+    std::uint64_t sum = 0;
+    each_lane([&](const Lane& lane) { sum += lane.queue.ready_bytes(); });
+    return sum;
+  }
+  /// Returns true if a length limit requires dropping the oldest messages.
+  bool is_over_length() const {
+    const QueueLimits& limits = settings.limits;
+    if (limits.rejects || !limits.any()) return false;
+    return ready() > limits.messages ||
+           (limits.counts_bytes() && ready_bytes() > limits.body_bytes);
+  }
+  bool has_consumers() const { return readers && !readers->consumers.empty(); }
+  std::uint32_t consumer_count() const {
+    return readers ? static_cast<std::uint32_t>(readers->consumers.size()) : 0;
+  }
+  void drop_readers_if_unused() {
+    if (!readers || !readers->consumers.empty() || !readers->line.empty()) return;
+    if (readers->gets.empty()) readers.reset();
+  }
+};
+
+}  // namespace segue::node

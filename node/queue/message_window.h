@@ -1,0 +1,124 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/base/range_set.h"
+#include "common/protocol/message_batch.h"
+#include "node/queue/expiry_state.h"
+#include "node/queue/lazy.h"
+#include "node/queue/queue_messages.h"
+#include "storage/api/disk_data_center.h"
+
+namespace segue::node {
+
+/// Tracks where a lane's unsettled messages are: in memory, on disk, or both. A long queue keeps
+/// only its head and its newest messages in memory. The messages in between, the gap, are only on
+/// disk.
+///
+///     1 ........... cursor ............ gap_begin ~~~~~~~~~~~~ gap_end ......... end
+///       delivered          read ahead             only on disk         in memory
+///
+/// The cursor belongs to Queue. Invariant: written_through <= stored_through < end. Reactor thread
+/// only.
+class MessageWindow {
+ public:
+  /// Returns the sequence after the last applied message.
+  Sequence end() const { return end_; }
+  Sequence applied_through() const { return Sequence{end_.value - 1}; }
+  /// Returns the messages that are in memory.
+  const QueueMessages& messages() const { return *messages_; }
+  QueueMessages& edit_messages() { return messages_.edit(); }
+
+  struct Appended {
+    std::uint64_t count = 0;
+    std::uint64_t body_bytes = 0;
+  };
+  /// Appends the messages of `batch` at `positions` (all if empty), numbered from `first`. Skips
+  /// sequences below end(): replay can repeat messages that were stored after the checkpoint.
+  Appended append(Sequence first, const MessageBatchPtr& batch,
+                  std::span<const std::uint32_t> positions, std::int64_t arrived_ms);
+  /// Deletes `range` from memory and disk. Returns the body bytes deleted.
+  std::uint64_t settle(QueueId lane, NumberRange range, storage::DiskDataCenter& disk);
+  /// Raises end() during recovery.
+  void restore_end(Sequence end) { end_ = std::max(end_, end); }
+  /// Records during recovery that the segment files hold the messages up to `last`.
+  void restore_stored(Sequence last);
+  /// Forgets all messages. Numbering continues at `end`.
+  void clear(Sequence end);
+
+  // ---- Lookup
+
+  /// Returns the run that starts at `range.first`, if that message is in memory.
+  std::optional<MessageRun> find_in_memory(NumberRange range) const;
+  /// Returns the first consecutive unsettled messages at or after `from`, in memory or in the gap.
+  std::optional<NumberRange> first_range(QueueId lane, Sequence from,
+                                         const storage::DiskDataCenter& disk) const;
+  /// Appends about `max_bytes` of the in-memory messages after `after` to `runs`. Returns the last
+  /// sequence examined. Every unsettled message after written_through() is in memory.
+  Sequence collect(Sequence after, std::uint64_t max_bytes, std::vector<MessageRun>& runs) const;
+  /// Returns the body bytes of the unsettled messages in `range`, wherever they are.
+  std::uint64_t body_bytes(QueueId lane, NumberRange range,
+                           const storage::DiskDataCenter& disk) const;
+
+  // ---- Reading ahead
+
+  bool has_gap() const { return gap_begin_ < gap_end_; }
+  Sequence gap_begin() const { return gap_begin_; }
+  Sequence gap_end() const { return gap_end_; }
+  /// Makes all stored messages from `first` on the gap. Used after recovery.
+  void open_gap(Sequence first);
+  /// Moves the start of the gap up to `begin`, closing the gap if nothing remains.
+  void shrink_gap(Sequence begin);
+  /// Adds messages that were loaded from the start of the gap. Requires a gap.
+  void fill_gap(const storage::LoadedMessages& loaded);
+  /// Returns an estimate of the body bytes between the cursor and the gap.
+  std::uint64_t read_ahead_bytes() const { return read_ahead_bytes_; }
+  void consume_read_ahead(std::uint64_t bytes) {
+    read_ahead_bytes_ -= std::min(read_ahead_bytes_, bytes);
+  }
+  void reset_read_ahead() { read_ahead_bytes_ = 0; }
+  bool loading() const { return loading_; }
+  void set_loading(bool loading) { loading_ = loading; }
+
+  // ---- Storing and evicting
+
+  /// Returns about `max_bytes` of the oldest unstored messages and counts them as stored. Unless
+  /// the result is empty, finish_store() must be called before the next call.
+  std::vector<MessageRun> begin_store(std::uint64_t max_bytes, const ExpiryState& expiry);
+  /// Completes a store. If the write failed, its messages count as unstored again.
+  void finish_store(bool written);
+  bool storing() const { return storing_; }
+  bool has_unstored() const { return messages_->highest() > stored_through_; }
+  std::uint64_t unstored_bytes() const { return unstored_bytes_; }
+  /// Returns the sequence up to which every unsettled message can be loaded from disk.
+  Sequence written_through() const { return written_through_; }
+  /// Returns true if every unsettled message up to `through` can be loaded from disk.
+  bool is_written(Sequence through) const;
+  /// Evicts written messages more than `keep` bytes after `cursor`. Returns the bytes freed.
+  std::uint64_t evict_after(Sequence cursor, std::uint64_t keep);
+  /// Evicts written messages before `cursor`. Returns the bytes freed.
+  std::uint64_t evict_before(Sequence cursor);
+  void release_if_idle() {
+    if (!loading_ && !storing_) messages_.release_if_empty();
+  }
+  bool has_memory() const { return messages_.allocated(); }
+
+ private:
+  Lazy<QueueMessages> messages_;
+  Sequence end_{1};
+  Sequence gap_begin_{0};
+  Sequence gap_end_{0};
+  Sequence stored_through_{0};  // handed to the disk, but possibly not yet written
+  Sequence written_through_{0};
+  std::uint64_t unstored_bytes_ = 0;
+  std::uint64_t read_ahead_bytes_ = 0;
+  bool loading_ = false;
+  bool storing_ = false;
+};
+
+}  // namespace segue::node

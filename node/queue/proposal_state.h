@@ -1,0 +1,30 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+#include "common/base/check.h"
+#include "common/base/ids.h"
+
+namespace segue::node {
+
+/// The shard leader's view of a lane, including commands that are proposed but not yet applied.
+struct ProposalState {
+  Sequence next_sequence{1};           // assigned to the next proposed message
+  Sequence mark{0};                    // highest proposed delivery mark
+  std::uint64_t next_dead_number = 1;  // assigned to the next proposed dead letter
+  std::uint64_t bytes = 0;             // pending body bytes; counted only under a byte limit
+  std::uint32_t dead = 0;              // pending messages that will be enqueued as dead letters
+
+  /// Returns the number of pending messages that will become ready when they are applied.
+  std::uint64_t pending_after(Sequence applied_through) const {
+    SEGUE_CHECK(next_sequence > applied_through);
+    return next_sequence.value - 1 - applied_through.value - dead;
+  }
+  /// Subtract the share of a command that was applied or abandoned. Both saturate, because the
+  /// queue may have gained its limit, or been recreated, after the command was proposed.
+  void release_bytes(std::uint64_t count) { bytes -= std::min(count, bytes); }
+  void release_dead(std::uint32_t count) { dead -= std::min(count, dead); }
+};
+
+}  // namespace segue::node

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <cstdint>
+
+namespace segue::node {
+
+/// Message counters of one lane since the node started. They are only reported, never acted on.
+struct QueueStats {
+  std::uint64_t enqueued = 0;  // includes messages recovered at startup
+  std::uint64_t delivered = 0;
+  std::uint64_t settled = 0;
+  std::uint64_t expired = 0;
+  std::uint64_t dropped = 0;       // removed from the head by a length limit
+  std::uint64_t dead_dropped = 0;  // dead letters discarded instead of forwarded
+};
+
+/// Sums over this node's queues in one virtual host.
+struct QueueTotals {
+  std::uint64_t queues = 0;  // counts every lane
+  std::uint64_t ready = 0;   // excludes delayed messages
+  std::uint64_t unacked = 0;
+  /// Body bytes in memory and on disk. Meaningless for queues that the catalog has not defined yet.
+  std::uint64_t body_bytes = 0;
+};
+
+}  // namespace segue::node

@@ -1,0 +1,97 @@
+#include "node/queue/queue_table.h"
+
+#include <algorithm>
+
+#include "common/base/check.h"
+
+namespace segue::node {
+
+Lane& QueueTable::find_or_add(QueueId id, ShardId shard) {
+  if (Lane* lane = find(id)) return *lane;
+  if (priority_of_lane(id) > 0)
+    return *(lanes_[id] = std::make_unique<Lane>(id, shard, undefined_));
+  return *(queues_[id] = std::make_unique<HostedQueue>(id, shard, undefined_));
+}
+
+void QueueTable::erase(Lane& lane) {
+  in_memory_.remove(lane);
+  dead_.remove(lane);
+  expiring_.remove(lane);
+  zero_ttl_.remove(lane);
+  delays_.remove(lane);
+  in_backoff_.remove(lane);
+  if (HostedQueue* queue = lane.as_queue()) {
+    ready_.remove(*queue);
+    over_length_.remove(*queue);
+    dedupes_.remove(*queue);
+    for (Lane* child : queue->lanes) child->parent = nullptr;
+    if (queue->delay_lane != nullptr) queue->delay_lane->parent = nullptr;
+    queues_.erase(lane.queue.id());
+    return;
+  }
+  if (lane.parent != nullptr) {
+    std::erase(lane.parent->lanes, &lane);
+    if (lane.parent->delay_lane == &lane) lane.parent->delay_lane = nullptr;
+  }
+  lanes_.erase(lane.queue.id());
+}
+
+void QueueTable::attach(HostedQueue& queue, Lane& lane) {
+  if (lane.parent == &queue) return;
+  SEGUE_CHECK(lane.parent == nullptr && queue_of_lane(lane.queue.id()) == queue.queue.id());
+  lane.parent = &queue;
+  if (lane.schedule) {
+    queue.delay_lane = &lane;
+    return;
+  }
+  const auto lower = [&](const Lane* other) { return other->queue.id() < lane.queue.id(); };
+  queue.lanes.insert(std::find_if(queue.lanes.begin(), queue.lanes.end(), lower), &lane);
+}
+
+QueueTotals QueueTable::totals() const {
+  QueueTotals sum = undefined_;
+  for (const auto& [vhost, totals] : vhosts_) {
+    sum.queues += totals.queues;
+    sum.ready += totals.ready;
+    sum.unacked += totals.unacked;
+  }
+  return sum;
+}
+
+QueueTotals& QueueTable::totals_of(const std::string& vhost) {
+  const auto found = vhosts_.find(vhost);
+  if (found != vhosts_.end()) return found->second;
+  // Drop virtual hosts without queues here, so that the map stays small.
+  std::erase_if(vhosts_, [](const auto& known) { return known.second.queues == 0; });
+  return vhosts_[vhost];
+}
+
+std::uint64_t QueueTable::body_bytes(std::string_view vhost) const {
+  const auto found = vhosts_.find(vhost);
+  return found == vhosts_.end() ? 0 : found->second.body_bytes;
+}
+
+std::vector<Lane*> QueueTable::all_lanes() const {
+  std::vector<Lane*> all;
+  for (const auto& [id, queue] : queues_) all.push_back(queue.get());
+  for (const auto& [id, lane] : lanes_) all.push_back(lane.get());
+  return all;
+}
+
+void QueueTable::note_expiring(Lane& lane) {
+  if (!lane.queue.expiry().may_expire()) return;
+  expiring_.add(lane);
+  if (lane.queue.expiry().has_zero_ttl_messages()) zero_ttl_.add(lane);
+}
+
+void QueueTable::note_length(Lane& lane) {
+  if (lane.parent != nullptr && lane.parent->is_over_length()) over_length_.add(*lane.parent);
+}
+
+void QueueTable::note_ready(Lane& lane) {
+  note_expiring(lane);
+  note_length(lane);
+  wake(lane);
+}
+
+}  // namespace segue::node

@@ -1,0 +1,167 @@
+#include "node/shard/enqueue_plan.h"
+
+#include <utility>
+
+#include "common/base/check.h"
+#include "node/queue/message_priorities.h"
+#include "node/queue/overflow.h"
+
+namespace segue::node {
+
+void EnqueuePlan::offer(HostedQueue& hosted, Positions positions) {
+  DedupeFilter filter;
+  bool any = true;
+  if (hosted.dedupe && from_client_) {
+    if (!ids_) ids_ = std::make_unique<DedupeIds>(*batch_);
+    filter.take_out(*hosted.dedupe, *ids_, *batch_, context_.clock.wall_ms, positions);
+    any = filter.any_left();
+  }
+  // Delayed messages do not count against the length limits until they are due.
+  if (any && batch_->any_delayed()) any = divert_delayed(hosted, positions);
+  if (any && hosted.settings.limits.rejects) any = enforce_limits(hosted, positions, filter);
+  if (filter.duplicates() > 0) {
+    filter.add_duplicates(duplicates_);
+    if (hosted.queue.durable()) {
+      durable_duplicates_ = true;
+      sync_ = sync_ || hosted.queue.durability() == QueueDurability::kSync;
+    }
+    hosted.dedupe->count_duplicates(filter.duplicates());
+  }
+  if (any) add(hosted, std::move(positions));
+}
+
+bool EnqueuePlan::enforce_limits(HostedQueue& hosted, Positions& positions, DedupeFilter& filter) {
+  Positions refused;
+  const bool any = refuse_overflow(hosted, *batch_, positions, refused);
+  if (refused.empty()) return any;
+  filter.add_repeats(refused);
+  v1::QueueRefusal& refusal = refusals_.emplace_back();
+  refusal.set_queue_id(hosted.queue.id().value);
+  *refusal.mutable_error() = overflow_error(hosted);
+  refusal.mutable_messages()->Add(refused.begin(), refused.end());
+  // A refused dead letter is not dead-lettered again. Its source queue resends it until it fits.
+  const bool dead_letters =
+      hosted.settings.limits.dead_letters_rejected && hosted.settings.dead_letters;
+  if (dead_letters && from_client_) add(hosted, std::move(refused), true);
+  return any;
+}
+
+bool EnqueuePlan::divert_delayed(HostedQueue& hosted, Positions& positions) {
+  const MessageBatch& batch = *batch_;
+  const std::int64_t now = context_.clock.wall_ms;
+  Positions delayed;
+  Positions others;
+  const auto count =
+      positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
+  for (std::uint32_t i = 0; i < count; ++i) {
+    const std::uint32_t position = positions.empty() ? i : positions[i];
+    (batch.due(position, now) > now ? delayed : others).push_back(position);
+  }
+  if (delayed.empty()) return true;
+  add_to_lane(state_.lane_of(hosted, delay_lane_id(hosted.queue.id())), std::move(delayed), false);
+  positions = std::move(others);
+  return !positions.empty();
+}
+
+void EnqueuePlan::add(HostedQueue& hosted, Positions positions, bool dead) {
+  const std::uint8_t max_priority = hosted.settings.max_priority;
+  if (max_priority == 0) return add_to_lane(hosted, std::move(positions), dead);
+  for (PriorityPositions& part : by_priority(*batch_, std::move(positions), max_priority)) {
+    Lane& lane = state_.lane_of(hosted, lane_id(hosted.queue.id(), part.priority));
+    add_to_lane(lane, std::move(part.positions), dead);
+  }
+}
+
+void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
+  // Below this backlog an enqueue carries its own delivery mark, which saves a second commit.
+  constexpr std::uint64_t kMarkedBacklog = 10'000;
+  Queue& queue = lane.queue;
+  if (!queue.durable()) return transient_.push_back({&lane, std::move(positions), dead});
+  ProposalState& proposed = queue.proposed();
+  SEGUE_CHECK(proposed.next_sequence >= queue.window().end());
+  durable_.push_back({queue.id(), proposed.next_sequence, std::move(positions), Sequence{0}});
+  EnqueueTarget& target = durable_.back();
+  const std::uint32_t count = target.count(*batch_);
+  proposed.next_sequence = target.first.next(count);
+  // Dead-letter numbers are always synced, so that a crash cannot cause their reuse.
+  sync_ = sync_ || dead || queue.durability() == QueueDurability::kSync;
+  if (dead) {
+    target.first_dead_number = proposed.next_dead_number;
+    proposed.next_dead_number += count;
+    proposed.dead += count;
+    return;
+  }
+  const HostedQueue& hosted = *lane.parent;
+  if (hosted.settings.limits.counts_bytes()) {
+    proposed.bytes += body_bytes_at(*batch_, target.positions);
+  }
+  const std::uint64_t backlog = queue.ready() + target.first.value - queue.window().end().value;
+  if (!lane.schedule && hosted.has_consumers() && backlog < kMarkedBacklog) {
+    target.mark = Sequence{proposed.next_sequence.value - 1};
+  }
+  if (from_client_ && hosted.dedupe) {
+    target.dedupe = hosted.dedupe->limits();
+    ids_->each(*batch_, target.positions, [&](const DedupeId& id) { hosted.dedupe->propose(id); });
+  }
+}
+
+EnqueuePlan::Positions EnqueuePlan::accepted_positions() const {
+  std::vector<bool> done(batch_->count());
+  const auto take = [&](const Positions& positions) {
+    if (positions.empty()) done.assign(done.size(), true);
+    for (const std::uint32_t position : positions) done[position] = true;
+  };
+  for (const EnqueueTarget& target : durable_) take(target.positions);
+  for (const TransientTarget& target : transient_) take(target.positions);
+  for (const std::uint32_t position : duplicates_) done[position] = true;
+  Positions positions;
+  for (std::uint32_t position = 0; position < done.size(); ++position) {
+    if (done[position]) positions.push_back(position);
+  }
+  return positions;
+}
+
+Status EnqueuePlan::propose(ShardLeader& leader, EnqueueCommand command) {
+  command.time_ms = context_.clock.wall_ms;
+  if (has_durable()) command.batch = batch_;
+  command.targets = std::exchange(durable_, {});
+  ShardCommand proposed(std::move(command));
+  const Status status = leader.propose(proposed, sync_);
+  if (!status) {
+    durable_ = std::move(std::get<EnqueueCommand>(proposed).targets);
+    abandon();
+  }
+  return status;
+}
+
+void EnqueuePlan::abandon() {
+  // Undo in reverse order, because one lane can have several targets.
+  for (; !durable_.empty(); durable_.pop_back()) {
+    const EnqueueTarget& target = durable_.back();
+    Lane& lane = *context_.queues.find(target.queue);
+    ProposalState& proposed = lane.queue.proposed();
+    SEGUE_CHECK(proposed.next_sequence == target.first.next(target.count(*batch_)));
+    proposed.next_sequence = target.first;
+    if (target.first_dead_number > 0) proposed.next_dead_number = target.first_dead_number;
+    release_proposed(lane, target, *batch_);
+    if (!target.dedupe.any()) continue;
+    ids_->each(*batch_, target.positions,
+               [&](const DedupeId& id) { lane.parent->dedupe->end_proposed(id); });
+  }
+}
+
+void EnqueuePlan::apply_transient() {
+  const std::int64_t now_ms = context_.clock.wall_ms;
+  for (auto& [lane, positions, dead] : transient_) {
+    const ProposalState& proposed = lane->queue.proposed();
+    EnqueueTarget target{lane->queue.id(), proposed.next_sequence, std::move(positions),
+                         Sequence{0}};
+    if (dead) target.first_dead_number = proposed.next_dead_number;
+    state_.enqueue(*lane, target, batch_, now_ms);
+    DedupeWindow* const window = lane->parent->dedupe.get();
+    if (dead || !from_client_ || window == nullptr) continue;
+    ids_->each(*batch_, target.positions, [&](const DedupeId& id) { window->add(id, now_ms); });
+  }
+}
+
+}  // namespace segue::node

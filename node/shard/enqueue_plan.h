@@ -1,0 +1,79 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "node/dedupe/dedupe_window.h"
+#include "node/log/shard_commands.h"
+#include "node/shard/shard_leader.h"
+#include "node/shard/shard_state_machine.h"
+
+namespace segue::node {
+
+/// Works out which messages of one batch go to which lanes, and then enqueues them.
+///
+/// Adding messages reserves sequences in durable lanes, so a plan that has any must end in
+/// propose() or abandon(). Everywhere, an empty `positions` means the entire batch. Reactor thread
+/// only.
+class EnqueuePlan {
+ public:
+  using Positions = std::vector<std::uint32_t>;
+
+  /// `from_client` is false for dead letters and for delayed messages that became due. Those bypass
+  /// the deduplication window, because their ids were checked when they were first published.
+  EnqueuePlan(ShardStateMachine& state, const ShardContext& context, MessageBatchPtr batch,
+              bool from_client)
+      : state_(state), context_(context), batch_(std::move(batch)), from_client_(from_client) {}
+
+  /// Adds messages to a queue, subject to its deduplication window, their delays and its limits.
+  void offer(HostedQueue& hosted, Positions positions);
+  /// Adds messages to the queue's priority lanes unconditionally, as dead letters if `dead` is set.
+  void add(HostedQueue& hosted, Positions positions, bool dead = false);
+
+  bool has_durable() const { return !durable_.empty(); }
+  bool has_transient() const { return !transient_.empty(); }
+  bool has_duplicates() const { return !duplicates_.empty(); }
+  /// Returns true if the deduplication window of a durable queue dropped a message.
+  bool has_durable_duplicates() const { return durable_duplicates_; }
+  std::vector<v1::QueueRefusal>& refusals() { return refusals_; }
+  /// Returns the positions that at least one queue accepted or dropped as a duplicate. Here, empty
+  /// means none. Must be called before propose().
+  Positions accepted_positions() const;
+
+  /// Completes `command` with the durable targets and proposes it. Abandons the plan on failure.
+  Status propose(ShardLeader& leader, EnqueueCommand command);
+  /// Enqueues the messages for transient queues, which bypass the log.
+  void apply_transient();
+  /// Releases the reserved sequences, dead-letter numbers, bytes and message ids.
+  void abandon();
+
+ private:
+  struct TransientTarget {
+    Lane* lane;
+    Positions positions;
+    bool dead;
+  };
+
+  void add_to_lane(Lane& lane, Positions positions, bool dead);
+  /// Moves delayed messages from `positions` to the delay lane. Returns false if none remain.
+  bool divert_delayed(HostedQueue& hosted, Positions& positions);
+  /// Refuses messages over the queue's limits and removes them from `positions`. Returns false if
+  /// none remain.
+  bool enforce_limits(HostedQueue& hosted, Positions& positions, DedupeFilter& filter);
+
+  ShardStateMachine& state_;
+  const ShardContext& context_;
+  const MessageBatchPtr batch_;
+  const bool from_client_;
+  std::vector<EnqueueTarget> durable_;
+  std::vector<TransientTarget> transient_;
+  std::unique_ptr<DedupeIds> ids_;  // parsed when the first deduplicating queue needs them
+  Positions duplicates_;            // unordered
+  std::vector<v1::QueueRefusal> refusals_;
+  bool durable_duplicates_ = false;
+  bool sync_ = false;
+};
+
+}  // namespace segue::node

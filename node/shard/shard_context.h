@@ -1,0 +1,31 @@
+#pragma once
+
+#include <vector>
+
+#include "common/base/loop_time.h"
+#include "common/process/logging.h"
+#include "node/base/memory_budget.h"
+#include "node/peer/peer_output.h"
+#include "node/queue/queue_table.h"
+#include "node/shard/admission_control.h"
+#include "storage/api/disk_data_center.h"
+#include "storage/recovery/missing_messages.h"
+
+namespace segue::node {
+
+class ShardSettler;
+
+/// The services that all shards of a node share. They must outlive the shards.
+struct ShardContext {
+  storage::DiskDataCenter& disk;
+  QueueTable& queues;
+  PeerOutput& output;
+  Logger& log;
+  MemoryBudget& memory;
+  AdmissionControl& admission;
+  const LoopTime& clock;
+  storage::MissingMessages& missing;
+  std::vector<ShardSettler*>& unflushed;  // must be flushed at the end of this loop iteration
+};
+
+}  // namespace segue::node

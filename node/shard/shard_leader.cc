@@ -1,0 +1,121 @@
+#include "node/shard/shard_leader.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/check.h"
+
+namespace segue::node {
+
+void ShardLeader::start(std::unique_ptr<ReplicatedLog> log) {
+  SEGUE_CHECK(log_ == nullptr && log->last_index() == state_.applied());
+  log_ = std::move(log);
+}
+
+Status ShardLeader::propose(ShardCommand& command, bool sync) {
+  SEGUE_CHECK(log_ != nullptr);
+  Proposal proposal;
+  proposal.command = encode_command(command);
+  const auto* enqueue = std::get_if<EnqueueCommand>(&command);
+  if (enqueue != nullptr && enqueue->batch) {
+    proposal.bodies.push_back(enqueue->batch->bodies());
+  }
+  proposal.sync = sync;
+  // Consumers must be able to drain a full disk, so only enqueues are denied the reserve.
+  proposal.uses_reserve = enqueue == nullptr;
+  auto index = log_->propose(std::move(proposal));
+  if (!index) return index.status();
+  SEGUE_CHECK(*index > (pending_.empty() ? state_.applied() : pending_.back().index));
+  if (enqueue != nullptr) {
+    for (const EnqueueTarget& target : enqueue->targets) {
+      if (target.mark == Sequence{0}) continue;
+      context_.queues.find(target.queue)->queue.proposed().mark = target.mark;
+    }
+  }
+  pending_.push_back({*index, std::move(command), {}});
+  return {};
+}
+
+void ShardLeader::on_committed(LogIndex index) {
+  while (!pending_.empty() && pending_.front().index <= index) {
+    Pending done = std::move(pending_.front());
+    pending_.pop_front();
+    state_.apply(done.index, done.command);
+    for (DeferredReply& reply : done.replies) send(std::move(reply));
+  }
+}
+
+void ShardLeader::reply_after_commit(DeferredReply reply) {
+  if (pending_.empty()) return send(std::move(reply));
+  pending_.back().replies.push_back(std::move(reply));
+}
+
+void ShardLeader::send(DeferredReply deferred) {
+  if (auto* confirm = std::get_if<DeferredConfirm>(&deferred)) {
+    v1::ShardConfirm message;
+    message.set_batch_id(confirm->batch_id);
+    message.set_durability(confirm->durability);
+    for (v1::QueueRefusal& refusal : confirm->refusals) {
+      *message.add_refusals() = std::move(refusal);
+    }
+    context_.output.confirm(confirm->peer, std::move(message));
+  } else if (auto* event = std::get_if<std::shared_ptr<DeferredEvent>>(&deferred)) {
+    DeferredEvent& shared = **event;
+    if (--shared.pending_shards == 0) {
+      context_.output.consumer_event(shared.peer, std::move(shared.event));
+    }
+  } else {
+    auto& reply = std::get<DeferredQueueReply>(deferred);
+    context_.output.queue_reply(reply.peer, std::move(reply.reply), {});
+  }
+}
+
+void ShardLeader::note_consumer(HostedQueue& hosted) {
+  if (hosted.had_consumer) return;
+  ShardCommand command(DeliveryMarkCommand{hosted.queue.id(), hosted.queue.history().mark(), true});
+  // If the log is full, the next consumer tries again.
+  hosted.had_consumer = propose(command, true).is_ok();
+}
+
+void ShardLeader::propose_mark(Lane& lane) {
+  // The mark runs this many messages ahead of the cursor and is renewed when half are used.
+  constexpr std::uint64_t kMarkStep = 10'000;
+  Queue& queue = lane.queue;
+  ProposalState& proposed = queue.proposed();
+  const Sequence last{proposed.next_sequence.value - 1};
+  if (!queue.durable() || proposed.mark >= std::min(last, queue.cursor().next(kMarkStep / 2))) {
+    return;
+  }
+  const Sequence mark = std::min(last, queue.cursor().next(kMarkStep));
+  ShardCommand command(DeliveryMarkCommand{queue.id(), mark});
+  if (propose(command, true)) {
+    proposed.mark = mark;
+  } else {
+    mark_retries_.push_back(queue.id());
+  }
+}
+
+void ShardLeader::delete_lane(Lane& lane) {
+  bool logged = lane.queue.durable();
+  if (HostedQueue* hosted = lane.as_queue()) {
+    while (!hosted->lanes.empty()) delete_lane(*hosted->lanes.front());
+    if (hosted->delay_lane != nullptr) delete_lane(*hosted->delay_lane);
+    logged = logged || hosted->had_consumer;
+  }
+  const QueueId id = lane.queue.id();
+  state_.drop_lane(lane);
+  if (!logged || !log_) return;
+  // A failure is harmless: the next restart drops every queue that is not in the catalog.
+  ShardCommand command(DeleteQueueCommand{id});
+  if (const Status status = propose(command, false); !status) {
+    context_.log.warn("queue_deletion_not_logged", {{"queue", id}, {"reason", status}});
+  }
+}
+
+void ShardLeader::on_tick() {
+  for (const QueueId id : std::exchange(mark_retries_, {})) {
+    if (Lane* lane = context_.queues.find(id)) context_.queues.wake(*lane);
+  }
+}
+
+}  // namespace segue::node

@@ -1,0 +1,228 @@
+#include "node/shard/shard_publisher.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/check.h"
+#include "node/base/status_error.h"
+#include "node/shard/enqueue_plan.h"
+#include "node/shard/validated_publish.h"
+
+namespace segue::node {
+
+namespace {
+
+v1::Durability weaker(v1::Durability one, QueueDurability other) {
+  const auto level = other == QueueDurability::kSync       ? v1::DURABILITY_SYNC
+                     : other == QueueDurability::kInterval ? v1::DURABILITY_INTERVAL
+                                                           : v1::DURABILITY_TRANSIENT;
+  return std::max(one, level);
+}
+
+std::vector<std::uint64_t> all_seqs(const ValidatedPublish& checked) {
+  if (!checked.listed_seqs.empty()) return checked.listed_seqs;
+  std::vector<std::uint64_t> seqs(checked.batch->count());
+  for (std::size_t i = 0; i < seqs.size(); ++i) seqs[i] = checked.seqs.first + i;
+  return seqs;
+}
+
+std::vector<NumberRange> ranges_of(std::vector<Sequence> sequences) {
+  std::sort(sequences.begin(), sequences.end());
+  std::vector<NumberRange> ranges;
+  for (const Sequence sequence : sequences) {
+    if (!ranges.empty() && ranges.back().last + 1 == sequence.value) {
+      ranges.back().last = sequence.value;
+    } else {
+      ranges.push_back({sequence.value, sequence.value});
+    }
+  }
+  return ranges;
+}
+
+}  // namespace
+
+/// The working state of one publish.
+struct ShardPublisher::Work {
+  const ValidatedPublish& checked;
+  EnqueuePlan plan;
+  std::vector<std::uint32_t> fresh{};  // positions not enqueued before; set only if any_known
+  bool any_fresh = true;
+  bool any_known = false;                           // the producer resent at least one message
+  v1::Durability durability = v1::DURABILITY_SYNC;  // the weakest of all target queues
+};
+
+void ShardPublisher::refuse(PeerId peer, std::uint64_t batch_id, const Status& status) {
+  v1::ShardConfirm confirm;
+  confirm.set_batch_id(batch_id);
+  *confirm.mutable_error() = status_error(status);
+  context_.output.confirm(peer, std::move(confirm));
+}
+
+void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies) {
+  auto checked = check_publish(publish, std::move(bodies), context_.memory);
+  if (!checked) return refuse(peer, publish.batch_id(), checked.status());
+  const bool from_client = publish.producer_id().size() <= ProducerDedupe::kLongestClientId;
+  Work work{*checked, EnqueuePlan(state_, context_, checked->batch, from_client)};
+  if (const Status status = plan_targets(publish, work); !status) {
+    work.plan.abandon();
+    return refuse(peer, publish.batch_id(), status);
+  }
+  // A duplicate's confirm waits too, because the original may not have committed yet.
+  const bool waits = work.plan.has_durable() || work.any_known || work.plan.has_duplicates();
+  if (!partial_refusals_.empty()) repeat_refusals(publish, work);
+  if (const Status status = enqueue(publish, work); !status) {
+    return refuse(peer, publish.batch_id(), status);
+  }
+  DeferredConfirm confirm{peer, publish.batch_id(), work.durability,
+                          std::move(work.plan.refusals())};
+  if (waits) return leader_.reply_after_commit(std::move(confirm));
+  leader_.send(std::move(confirm));
+}
+
+Status ShardPublisher::plan_targets(const v1::ShardPublish& publish, Work& work) {
+  const ValidatedPublish& checked = work.checked;
+  const std::string& producer = publish.producer_id();
+  if (!producer.empty()) {
+    SEGUE_RETURN_IF_ERROR(state_.producers().check_session(producer, publish.producer_session()));
+    partial_refusals_.forget_below(producer, publish.settled_below());
+    if (!state_.producers().all_fresh(producer, publish.settled_below(), checked.seqs)) {
+      state_.producers().find_fresh(producer, publish.settled_below(), all_seqs(checked),
+                                    work.fresh);
+      work.any_fresh = !work.fresh.empty();
+      work.any_known = work.fresh.size() < checked.batch->count();
+      if (!work.any_known) work.fresh.clear();
+    }
+  }
+  for (const v1::QueueTarget& target : publish.targets()) {
+    SEGUE_RETURN_IF_ERROR(add_target(target, work));
+  }
+  return {};
+}
+
+Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
+  HostedQueue* hosted = context_.queues.find_queue(QueueId{target.queue_id()});
+  if (hosted == nullptr || !hosted->defined) return {};  // the queue has been deleted
+  Queue& queue = hosted->queue;
+  if (queue.shard() != state_.id()) {
+    return Status(Code::kFrameError,
+                  fmt::format("publish: queue {} is on shard {}, not on shard {}",
+                              target.queue_id(), queue.shard().value, state_.id().value));
+  }
+  work.durability = weaker(work.durability, queue.durability());
+  if (!work.any_fresh) return {};
+  std::vector<std::uint32_t> positions;
+  if (work.any_known) {
+    positions = fresh_positions(target, work.fresh);
+    if (positions.empty()) return {};
+  } else {
+    positions.assign(target.messages().begin(), target.messages().end());
+  }
+  work.plan.offer(*hosted, std::move(positions));
+  return {};
+}
+
+void ShardPublisher::repeat_refusals(const v1::ShardPublish& publish, Work& work) const {
+  if (work.any_fresh && !work.any_known) return;
+  const auto seqs = all_seqs(work.checked);
+  for (std::uint32_t position = 0; position < seqs.size(); ++position) {
+    const auto* const queues = partial_refusals_.find(publish.producer_id(), seqs[position]);
+    if (queues == nullptr || std::binary_search(work.fresh.begin(), work.fresh.end(), position)) {
+      continue;
+    }
+    for (const QueueId queue : *queues) {
+      const HostedQueue* const hosted = context_.queues.find_queue(queue);
+      if (hosted == nullptr) continue;  // the queue has been deleted
+      v1::QueueRefusal& refusal = work.plan.refusals().emplace_back();
+      refusal.set_queue_id(queue.value);
+      *refusal.mutable_error() = overflow_error(*hosted);
+      refusal.add_messages(position);
+    }
+  }
+}
+
+void ShardPublisher::record_partial_refusals(const v1::ShardPublish& publish, Work& work,
+                                             const std::vector<std::uint32_t>& accepted) {
+  if (accepted.empty()) return;
+  const auto seqs = all_seqs(work.checked);
+  for (const v1::QueueRefusal& refusal : work.plan.refusals()) {
+    for (const std::uint32_t position : refusal.messages()) {
+      if (!std::binary_search(accepted.begin(), accepted.end(), position)) continue;
+      partial_refusals_.add(publish.producer_id(), seqs[position], QueueId{refusal.queue_id()});
+    }
+  }
+}
+
+Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
+  const std::string& producer = publish.producer_id();
+  // Log the seqs of dropped duplicates too, so that a resend is recognized after their ids expire.
+  const bool logged =
+      work.plan.has_durable() || (work.plan.has_durable_duplicates() && !producer.empty());
+  if (!logged && !work.plan.has_transient() && !work.plan.has_duplicates()) return {};
+  std::vector<NumberRange> seqs;
+  std::vector<std::uint32_t> accepted;  // set only if a queue refused messages
+  if (!producer.empty() && work.plan.refusals().empty()) {
+    seqs = seq_ranges(work.checked, work.fresh);
+  } else if (!producer.empty()) {
+    accepted = work.plan.accepted_positions();
+    seqs = seq_ranges(work.checked, accepted);
+  }
+  if (logged) {
+    EnqueueCommand command;
+    command.producer_id = producer;
+    command.producer_session = publish.producer_session();
+    command.settled_below = publish.settled_below();
+    command.seqs = seqs;
+    if (const Status status = work.plan.propose(leader_, std::move(command)); !status) {
+      if (status.code() != Code::kNoSpace) return status;
+      context_.admission.on_wal_full();
+      return Status(Code::kShardBlocked,
+                    fmt::format("shard {} is not accepting publishes: {}", state_.id().value,
+                                context_.admission.reason()));
+    }
+  }
+  if (!producer.empty()) {
+    state_.producers().propose(producer, publish.producer_session(), seqs);
+    record_partial_refusals(publish, work, accepted);
+    if (!logged) {
+      state_.producers().apply(producer, publish.producer_session(), publish.settled_below(), seqs,
+                               context_.clock.wall_ms);
+    }
+  }
+  work.plan.apply_transient();
+  return {};
+}
+
+std::size_t ShardPublisher::end_delay(Lane& lane, const MessageBatchPtr& batch,
+                                      const std::vector<Sequence>& sequences) {
+  SEGUE_CHECK(lane.schedule && lane.parent != nullptr);
+  HostedQueue& hosted = *lane.parent;
+  std::size_t count = sequences.size();
+  if (hosted.settings.limits.rejects) {
+    std::vector<std::uint32_t> positions;
+    std::vector<std::uint32_t> refused;
+    refuse_overflow(hosted, *batch, positions, refused);
+    // Preserve order: every message after the first one that does not fit waits as well.
+    if (!refused.empty()) count = refused.front();
+    if (count == 0) return 0;
+  }
+  EnqueuePlan plan(state_, context_, batch, false);
+  std::vector<std::uint32_t> positions;
+  for (std::uint32_t i = 0; count < sequences.size() && i < count; ++i) positions.push_back(i);
+  plan.add(hosted, std::move(positions));
+  const auto last = sequences.begin() + static_cast<std::ptrdiff_t>(count);
+  const std::vector<NumberRange> taken = ranges_of({sequences.begin(), last});
+  if (plan.has_durable()) {
+    EnqueueCommand command;
+    command.taken = {lane.queue.id(), taken};
+    if (!plan.propose(leader_, std::move(command))) return 0;
+  }
+  lane.queue.take_delayed(taken);
+  if (!plan.has_transient()) return count;
+  plan.apply_transient();
+  for (const NumberRange& range : taken) lane.queue.apply_settle(range, context_.disk);
+  return count;
+}
+
+}  // namespace segue::node

@@ -1,0 +1,243 @@
+#include "node/shard/shard_settler.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace segue::node {
+
+namespace {
+
+/// Larger batches are split, so that each command fits in one log record.
+constexpr std::size_t kMaxRangesPerCommand = 50'000;
+
+/// Retry times are rounded up to this step, so that adjacent messages requeued at almost the same
+/// time share one range. The schedule is only polled every 100 ms anyway.
+constexpr std::int64_t kBackoffStepMs = 20;
+
+std::int64_t round_up(std::int64_t until_ms) {
+  return (until_ms + kBackoffStepMs - 1) / kBackoffStepMs * kBackoffStepMs;
+}
+
+/// Returns the dead-letter reason for `reason`, or nullopt if such messages are simply deleted.
+std::optional<v1::DeadReason> dead_reason_of(RemovalReason reason) {
+  switch (reason) {
+    case RemovalReason::kRejected:
+      return v1::DEAD_REASON_REJECTED;
+    case RemovalReason::kExpired:
+      return v1::DEAD_REASON_EXPIRED;
+    case RemovalReason::kMaxlen:
+      return v1::DEAD_REASON_MAXLEN;
+    case RemovalReason::kDeliveryLimit:
+      return v1::DEAD_REASON_DELIVERY_LIMIT;
+    default:
+      return std::nullopt;
+  }
+}
+
+}  // namespace
+
+bool ShardSettler::has_unflushed() const {
+  return !removals_.empty() || !requeues_.empty() || !dead_.empty();
+}
+
+void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reason) {
+  // Removing a group's last unacknowledged message frees the group for other consumers.
+  if (lane.groups && lane.groups->on_removed(sequences)) context_.queues.wake(lane);
+  if (lane.queue_settings().dead_letters != nullptr) {
+    if (const auto dead = dead_reason_of(reason)) return dead_letter(lane, sequences, *dead);
+  }
+  if (lane.queue.durable()) {
+    removals_.add(lane.queue.id(), sequences);
+    schedule_flush();
+  } else {
+    lane.queue.apply_settle(sequences, context_.disk);
+  }
+}
+
+void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason) {
+  if (!lane.queue.durable()) {
+    lane.queue.apply_dead(
+        {sequences, lane.queue.proposed().next_dead_number, reason, context_.clock.wall_ms});
+    context_.queues.note_dead(lane);
+    return;
+  }
+  auto dead = std::find_if(dead_.begin(), dead_.end(),
+                           [&](const DeadBatch& batch) { return batch.reason == reason; });
+  if (dead == dead_.end()) dead = dead_.insert(dead_.end(), {reason, {}});
+  dead->messages.add(lane.queue.id(), sequences);
+  schedule_flush();
+}
+
+Queue::Next ShardSettler::next(Lane& lane, std::uint32_t max_count) {
+  const std::int64_t now_ms = context_.clock.wall_ms;
+  Queue::Next next = lane.queue.next(max_count, now_ms);
+  while (next.wait == Queue::Wait::kExpired) {
+    lane.queue.take_expired(next.run);
+    remove(lane, {next.run.first.value, next.run.last().value}, RemovalReason::kExpired);
+    next = lane.queue.next(max_count, now_ms);
+  }
+  return next;
+}
+
+Queue::Next ShardSettler::next_at(Lane& lane, Sequence sequence, std::uint32_t max_count) {
+  Queue::Next next = lane.queue.next_at(sequence, max_count, context_.clock.wall_ms);
+  if (next.wait != Queue::Wait::kExpired) return next;
+  lane.queue.take_expired(next.run);
+  remove(lane, {next.run.first.value, next.run.last().value}, RemovalReason::kExpired);
+  return {};
+}
+
+void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
+  if (found.empty()) return;
+  for (const NumberRange& range : lane.queue.take_expired(found)) {
+    remove(lane, range, RemovalReason::kExpired);
+  }
+  context_.queues.note_memory(lane);
+}
+
+void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms) {
+  // A backoff would let later messages of the same group overtake these.
+  if (lane.groups) backoff_ms = 0;
+  const auto& limit = lane.queue_settings().delivery_limit;
+  const RetryBackoff& retry = lane.queue_settings().retry;
+  const bool backs_off = backoff_ms == 0 && retry.any() && !lane.groups;
+  if (!limit && !backs_off) return requeue_range(lane, sequences, backoff_ms);
+  const auto count_at = [&](std::uint64_t sequence) {
+    return lane.queue.history().delivery_count(Sequence{sequence});
+  };
+  for (std::uint64_t at = sequences.first; at <= sequences.last;) {
+    const std::uint32_t count = count_at(at);
+    std::uint64_t end = at + 1;
+    while (end <= sequences.last && count_at(end) == count) ++end;
+    if (limit && count >= *limit) {
+      lane.queue.stats().settled += end - at;
+      remove(lane, {at, end - 1}, RemovalReason::kDeliveryLimit);
+    } else {
+      requeue_range(lane, {at, end - 1}, backs_off ? retry.backoff_ms(count) : backoff_ms);
+    }
+    at = end;
+  }
+}
+
+void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms) {
+  const bool logged = lane.queue.durable();
+  std::int64_t until_ms = 0;
+  if (logged) {
+    lane.queue.history().propose_requeue(sequences);
+  } else {
+    lane.queue.history().apply_requeue(sequences);
+  }
+  if (backoff_ms > 0) {
+    until_ms = round_up(context_.clock.wall_ms + backoff_ms);
+    lane.queue.schedule_retry(sequences, until_ms);
+    context_.queues.in_backoff().add(lane);
+  } else {
+    lane.queue.make_ready(sequences);
+    on_requeued(lane, {&sequences, 1});
+  }
+  if (!logged) return;
+  requeues_.add(lane.queue.id(), sequences, until_ms);
+  schedule_flush();
+}
+
+void ShardSettler::release(Lane& lane, NumberRange sequences) {
+  lane.queue.history().on_released(sequences);
+  lane.queue.make_ready(sequences);
+  on_requeued(lane, {&sequences, 1});
+}
+
+void ShardSettler::end_backoff(Lane& lane, std::size_t& budget) {
+  const std::vector<NumberRange> ended = lane.queue.end_backoff(context_.clock.wall_ms, budget);
+  if (!ended.empty()) on_requeued(lane, ended);
+}
+
+void ShardSettler::on_requeued(Lane& lane, std::span<const NumberRange> ranges) {
+  if (lane.groups) {
+    for (const NumberRange& range : ranges) lane.groups->on_requeued(range);
+  }
+  context_.queues.note_ready(lane);
+}
+
+void ShardSettler::propose_dead(DeadBatch& dead) {
+  for (auto& chunk : dead.messages.take(kMaxRangesPerCommand)) {
+    DeadLetterCommand command;
+    command.time_ms = context_.clock.wall_ms;
+    command.reason = dead.reason;
+    for (QueueRanges& part : chunk) {
+      Lane* lane = context_.queues.find(part.queue);
+      if (lane == nullptr) continue;  // the queue has been deleted
+      const std::uint64_t first = lane->queue.proposed().next_dead_number;
+      std::uint64_t next = first;
+      for (const NumberRange& range : part.sequences) next += range.count();
+      lane->queue.proposed().next_dead_number = next;
+      command.queues.push_back({part.queue, first, std::move(part.sequences)});
+    }
+    if (command.queues.empty()) continue;
+    ShardCommand proposed(std::move(command));
+    // Always sync: a dead-letter number that a target has seen must not be reused after a crash.
+    if (leader_.propose(proposed, true)) continue;
+    // Even the log's reserve is full. Roll back and retry on the next tick.
+    for (DeadRanges& part : std::get<DeadLetterCommand>(proposed).queues) {
+      context_.queues.find(part.queue)->queue.proposed().next_dead_number = part.first_number;
+      for (const NumberRange& range : part.sequences) dead.messages.add(part.queue, range);
+    }
+  }
+}
+
+std::uint64_t ShardSettler::cancel_delayed(Lane& lane, NumberRange sequences) {
+  const std::vector<NumberRange> waiting = lane.queue.find_waiting(sequences, context_.disk);
+  std::uint64_t count = 0;
+  lane.queue.take_delayed(waiting);
+  for (const NumberRange& range : waiting) {
+    remove(lane, range, RemovalReason::kPurged);
+    count += range.count();
+  }
+  if (count > 0) context_.queues.note_delay(lane);
+  return count;
+}
+
+template <typename Command>
+void ShardSettler::propose_batch(SettlementBatch& batch, bool sync) {
+  for (auto& chunk : batch.take(kMaxRangesPerCommand)) {
+    ShardCommand command(Command{std::move(chunk)});
+    if (leader_.propose(command, sync)) continue;
+    // Even the log's reserve is full. Retry on the next tick.
+    batch.put_back(std::move(std::get<Command>(command).queues));
+  }
+}
+
+void ShardSettler::flush() {
+  flush_scheduled_ = false;
+  // Log requeues first: a message can be requeued, redelivered and removed in one loop iteration.
+  propose_batch<RequeueCommand>(requeues_, false);
+  if (!requeues_.empty()) return;
+  if (!removals_.empty()) {
+    propose_batch<SettleCommand>(removals_, sync_removals_);
+    if (removals_.empty()) sync_removals_ = false;
+  }
+  for (DeadBatch& dead : dead_) propose_dead(dead);
+  std::erase_if(dead_, [](const DeadBatch& dead) { return dead.messages.empty(); });
+  if (has_unflushed()) return;
+  sync_removals_ = false;
+  for (DeferredReply& reply : replies_) leader_.reply_after_commit(std::move(reply));
+  replies_.clear();
+}
+
+void ShardSettler::reply_after_removals(DeferredReply reply, bool sync) {
+  if (!has_unflushed() && !leader_.has_pending()) return leader_.send(std::move(reply));
+  replies_.push_back(std::move(reply));
+  sync_removals_ = sync_removals_ || sync;
+  schedule_flush();
+}
+
+void ShardSettler::schedule_flush() {
+  if (flush_scheduled_) return;
+  flush_scheduled_ = true;
+  context_.unflushed.push_back(this);
+}
+
+void ShardSettler::on_tick() {
+  if (has_unflushed() || !replies_.empty()) schedule_flush();
+}
+
+}  // namespace segue::node

@@ -1,0 +1,362 @@
+#include "node/shard/shard_state_machine.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/check.h"
+#include "node/log/replay_loss_tracking.h"
+#include "node/queue/overflow.h"
+#include "segue/v1/shard_state.pb.h"
+
+namespace segue::node {
+
+namespace {
+
+// A snapshot carries the lowest version that can represent it. An older release then rejects
+// exactly the snapshots that use a feature it would mishandle.
+constexpr std::uint32_t kBaseVersion = 1;
+constexpr std::uint32_t kVersionWithDeadLetters = 2;
+constexpr std::uint32_t kVersionWithDelays = 3;
+constexpr std::uint32_t kVersionWithDedupe = 4;
+
+Status bad_state(ShardId shard, const std::string& text) {
+  return Status(Code::kCorruption, fmt::format("checkpoint of shard {}: {}", shard.value, text));
+}
+
+Status bad_state_range(ShardId shard, const char* kind, std::uint64_t first, std::uint64_t last) {
+  return bad_state(shard, fmt::format("invalid {} range {}..{}", kind, first, last));
+}
+
+}  // namespace
+
+Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
+  applied_ = checkpointed_ = recovered.applied;
+  for (const storage::MissingSegment& segment : recovered.missing) context_.missing.add(segment);
+  for (const storage::StoredQueue& stored : recovered.queues) {
+    add_lane(stored.id).queue.window().restore_stored(stored.last_stored);
+  }
+  if (recovered.state.empty()) return {};
+  v1::ShardState state;
+  if (!state.ParseFromString(recovered.state)) return bad_state(id_, "not a ShardState");
+  if (state.version() < kBaseVersion || state.version() > kVersionWithDedupe) {
+    return bad_state(
+        id_,
+        fmt::format("version {} was written by a newer Segue; this release reads up to version {}",
+                    state.version(), kVersionWithDedupe));
+  }
+  for (const v1::QueueState& queue : state.queues()) {
+    if (queue.next_sequence() == 0) return bad_state(id_, "a queue's next sequence is 0");
+    for (const v1::CountedRange& range : queue.delivery_counts()) {
+      if (range.first() > range.last()) {
+        return bad_state_range(id_, "delivery count", range.first(), range.last());
+      }
+    }
+    for (const v1::RestingRange& range : queue.resting()) {
+      if (range.first() > range.last() || range.until_ms() <= 0) {
+        return bad_state_range(id_, "retry backoff", range.first(), range.last());
+      }
+    }
+    for (const v1::DeadRange& range : queue.dead()) {
+      if (range.first_sequence() > range.last_sequence() || range.first_number() == 0) {
+        return bad_state_range(id_, "dead-letter", range.first_sequence(), range.last_sequence());
+      }
+    }
+    Lane& lane = add_lane(QueueId{queue.queue_id()});
+    lane.queue.restore(queue);
+    if (lane.as_queue() == nullptr) continue;
+    HostedQueue& hosted = *lane.as_queue();
+    hosted.had_consumer = queue.had_consumer();
+    if (!queue.has_dedupe()) continue;
+    if (const Status status = make_dedupe(hosted).restore(queue.dedupe()); !status) {
+      return bad_state(id_, status.message());
+    }
+  }
+  for (const v1::ProducerState& producer : state.producers()) {
+    for (const v1::Range& range : producer.enqueued()) {
+      if (range.first() > range.last()) {
+        return bad_state_range(id_, "producer sequence", range.first(), range.last());
+      }
+    }
+  }
+  producers_.restore(state);
+  return {};
+}
+
+Status ShardStateMachine::replay(const storage::ReplayedRecord& record) {
+  SEGUE_CHECK(replaying_);
+  if (record.index <= applied_) return {};
+  auto command = decode_command(record.command, context_.memory.track(record.bodies, 512));
+  if (!command) {
+    return Status(command.status().code(),
+                  fmt::format("record {} of shard {}: {}", record.index.value, id_.value,
+                              command.status().message()));
+  }
+  if (!context_.missing.empty()) track_replayed_command(*command, context_.missing);
+  apply(record.index, *command);
+  return {};
+}
+
+void ShardStateMachine::finish_replay(LogIndex end) {
+  SEGUE_CHECK(replaying_);
+  replaying_ = false;
+  applied_ = std::max(applied_, end);
+  for (std::size_t i = 0; i < lanes_.size(); ++i) {
+    Queue& queue = lanes_[i].queue;
+    queue.finish_replay(context_.disk.stored(queue.id()), context_.clock.wall_ms);
+    if (queue.in_backoff() > 0) context_.queues.in_backoff().add(lanes_[i]);
+    if (!queue.dead().empty()) context_.queues.note_dead(lanes_[i]);
+    context_.queues.note_expiring(lanes_[i]);
+    if (lanes_[i].schedule && queue.ready() > 0) {
+      lanes_[i].schedule->forget();
+      context_.queues.note_delay(lanes_[i]);
+    }
+  }
+}
+
+std::string ShardStateMachine::snapshot() const {
+  v1::ShardState state;
+  state.set_version(kBaseVersion);
+  for (std::size_t i = 0; i < lanes_.size(); ++i) {
+    const Queue& queue = lanes_[i].queue;
+    v1::QueueState saved;
+    const HostedQueue* const hosted = lanes_[i].as_queue();
+    const DedupeWindow* const window = hosted != nullptr ? hosted->dedupe.get() : nullptr;
+    const bool had_consumer = hosted != nullptr && hosted->had_consumer;
+    const bool has_state = queue.durable() && (queue.save(saved) || window != nullptr);
+    if (!has_state && !had_consumer) continue;
+    const std::uint32_t min_version = lanes_[i].schedule             ? kVersionWithDelays
+                                      : saved.next_dead_letter() > 0 ? kVersionWithDeadLetters
+                                                                     : kBaseVersion;
+    state.set_version(std::max(state.version(), min_version));
+    saved.set_had_consumer(had_consumer);
+    // save() leaves these unset if the lane never held a message.
+    saved.set_queue_id(queue.id().value);
+    saved.set_next_sequence(queue.durable() ? queue.window().applied_through().value + 1 : 1);
+    if (queue.durable() && window != nullptr) {
+      window->save(*saved.mutable_dedupe());
+      state.set_version(kVersionWithDedupe);
+    }
+    *state.add_queues() = std::move(saved);
+  }
+  producers_.save(state);
+  return state.SerializeAsString();
+}
+
+// ---- Queues
+
+Lane& ShardStateMachine::add_lane(QueueId id) {
+  Lane& lane = context_.queues.find_or_add(id, id_);
+  lanes_.add(lane);
+  return lane;
+}
+
+Lane& ShardStateMachine::lane_of(HostedQueue& hosted, QueueId id) {
+  SEGUE_CHECK(hosted.defined);
+  Lane& lane = add_lane(id);
+  QueueTable::attach(hosted, lane);
+  if (!lane.defined) define_lane(lane, hosted.queue.durability(), hosted.queue.totals());
+  return lane;
+}
+
+void ShardStateMachine::define(HostedQueue& hosted, const std::string& name,
+                               QueueDurability durability, bool auto_delete, QueueTotals& totals) {
+  hosted.name = name;
+  hosted.auto_delete = auto_delete;
+  if (!hosted.defined && hosted.dedupe && durability == QueueDurability::kTransient) {
+    hosted.dedupe->clear();
+  }
+  define_dedupe(hosted);
+  define_lane(hosted, durability, totals);
+  if (hosted.settings.message_groups && !hosted.groups) {
+    hosted.groups = std::make_unique<MessageGroups>(context_.memory);
+    hosted.queue.select_by_sequence();
+  }
+  const auto define_if_present = [&](QueueId id) {
+    Lane* lane = context_.queues.find(id);
+    if (lane == nullptr) return;
+    QueueTable::attach(hosted, *lane);
+    define_lane(*lane, durability, hosted.queue.totals());
+  };
+  define_if_present(delay_lane_id(hosted.queue.id()));
+  for (std::uint8_t priority = hosted.settings.max_priority; priority > 0; --priority) {
+    define_if_present(lane_id(hosted.queue.id(), priority));
+  }
+  context_.queues.note_length(hosted);
+}
+
+void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, QueueTotals& totals) {
+  Queue& queue = lane.queue;
+  const QueueSettings& settings = lane.queue_settings();
+  const bool first_time = !std::exchange(lane.defined, true);
+  queue.set_durability(durability);
+  if (first_time && !queue.durable() && queue.window().applied_through() > Sequence{0}) {
+    // Discard the messages that this transient queue spilled before the restart.
+    context_.disk.drop_queue(queue.id());
+    queue.start_empty();
+    if (lane.schedule) lane.schedule->clear();
+  }
+  if (first_time) queue.attach_totals(totals, context_.disk.stored(queue.id()).body_bytes);
+  if (!first_time || !settings.gc.empty()) context_.disk.set_gc(queue.id(), settings.gc);
+  if (lane.schedule) return context_.queues.note_delay(lane);
+  queue.expiry().set_ttl(settings.ttl_ms, context_.clock.wall_ms, queue.window().end());
+  if (queue.ready() > 0) context_.queues.note_expiring(lane);
+  queue.track_ready_bytes(settings.limits.counts_bytes() ? &context_.disk : nullptr);
+}
+
+DedupeWindow& ShardStateMachine::make_dedupe(HostedQueue& hosted) {
+  if (!hosted.dedupe) {
+    hosted.dedupe = std::make_unique<DedupeWindow>(context_.memory);
+    context_.queues.dedupes().add(hosted);
+  }
+  return *hosted.dedupe;
+}
+
+void ShardStateMachine::define_dedupe(HostedQueue& hosted) {
+  const DedupeLimits& limits = hosted.settings.dedupe;
+  if (limits.any()) return make_dedupe(hosted).set_limits(limits, context_.clock.wall_ms);
+  context_.queues.dedupes().remove(hosted);
+  hosted.dedupe.reset();
+}
+
+void ShardStateMachine::drop_lane(Lane& lane) {
+  lanes_.remove(lane);
+  unstored_.remove(lane);
+  const Queue& queue = lane.queue;
+  queue.totals().body_bytes -=
+      queue.window().unstored_bytes() + context_.disk.stored(queue.id()).body_bytes;
+  context_.disk.drop_queue(queue.id());
+  context_.queues.erase(lane);
+}
+
+// ---- Applying
+
+void ShardStateMachine::apply(LogIndex index, const ShardCommand& command) {
+  SEGUE_CHECK(index > applied_);
+  std::visit([this](const auto& typed) { this->apply(typed); }, command);
+  applied_ = index;
+}
+
+Lane* ShardStateMachine::find_for_apply(QueueId id) {
+  Lane* lane = context_.queues.find(id);
+  // During replay the catalog has not defined the queues yet. Later, a missing queue was deleted.
+  return lane == nullptr && replaying_ ? &add_lane(id) : lane;
+}
+
+void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
+                                const MessageBatchPtr& batch, std::int64_t time_ms) {
+  context_.queues.note_memory(lane);
+  if (target.first_dead_number > 0) {
+    lane.queue.apply_enqueue_dead(target.first, batch, target.positions, time_ms,
+                                  target.first_dead_number);
+    if (!replaying_) context_.queues.note_dead(lane);
+    return;
+  }
+  lane.queue.apply_enqueue(target.first, batch, target.positions, time_ms);
+  lane.queue.apply_mark(target.mark);
+  context_.queues.note_ready(lane);
+  if (replaying_ || !lane.schedule) return;
+  for (std::uint32_t i = 0; i < target.count(*batch); ++i) {
+    const std::uint32_t position = target.positions.empty() ? i : target.positions[i];
+    lane.schedule->add({batch->due(position, time_ms), target.first.next(i)});
+  }
+  context_.queues.note_delay(lane);
+}
+
+void ShardStateMachine::remember_ids(const EnqueueCommand& command) {
+  std::unique_ptr<DedupeIds> ids;
+  for (const EnqueueTarget& target : command.targets) {
+    if (!target.dedupe.any()) continue;
+    const Lane* const lane = find_for_apply(queue_of_lane(target.queue));
+    HostedQueue* const hosted = lane != nullptr ? lane->as_queue() : nullptr;
+    // The queue or its window may have been deleted since the command was proposed.
+    if (hosted == nullptr || (!replaying_ && !hosted->dedupe)) continue;
+    DedupeWindow& window = make_dedupe(*hosted);
+    if (replaying_ && window.limits() != target.dedupe) {
+      window.set_limits(target.dedupe, command.time_ms);
+    }
+    if (!ids) ids = std::make_unique<DedupeIds>(*command.batch);
+    ids->each(*command.batch, target.positions, [&](const DedupeId& id) {
+      if (!replaying_) window.end_proposed(id);
+      window.add(id, command.time_ms);
+    });
+  }
+}
+
+void ShardStateMachine::apply(const EnqueueCommand& command) {
+  for (const EnqueueTarget& target : command.targets) {
+    Lane* lane = find_for_apply(target.queue);
+    if (lane == nullptr) continue;
+    unstored_.add(*lane);
+    enqueue(*lane, target, command.batch, command.time_ms);
+    if (!replaying_) release_proposed(*lane, target, *command.batch);
+  }
+  remember_ids(command);
+  if (!command.producer_id.empty()) {
+    producers_.apply(command.producer_id, command.producer_session, command.settled_below,
+                     command.seqs, command.time_ms);
+  }
+  const QueueRanges& taken = command.taken;
+  if (taken.sequences.empty()) return;
+  Lane* const lane = context_.queues.find(taken.queue);
+  if (lane == nullptr) return;
+  for (const NumberRange& range : taken.sequences) lane->queue.apply_settle(range, context_.disk);
+  if (!replaying_) context_.queues.note_delay(*lane);
+}
+
+void ShardStateMachine::apply(const SettleCommand& command) {
+  for (const QueueRanges& part : command.queues) {
+    Lane* lane = context_.queues.find(part.queue);
+    if (lane == nullptr) continue;
+    for (const NumberRange& range : part.sequences) {
+      lane->queue.apply_settle(range, context_.disk);
+    }
+  }
+}
+
+void ShardStateMachine::apply(const RequeueCommand& command) {
+  for (const QueueRanges& part : command.queues) {
+    Lane* lane = context_.queues.find(part.queue);
+    if (lane == nullptr) continue;
+    for (const NumberRange& range : part.sequences) {
+      lane->queue.history().apply_requeue(range);
+      if (replaying_) {
+        lane->queue.schedule_retry(range, part.retry_at_ms);
+      } else {
+        lane->queue.history().end_proposed_requeue(range);
+      }
+    }
+    context_.queues.note_memory(*lane);
+  }
+}
+
+void ShardStateMachine::apply(const DeadLetterCommand& command) {
+  for (const DeadRanges& part : command.queues) {
+    Lane* lane = find_for_apply(part.queue);
+    if (lane == nullptr) continue;
+    std::uint64_t number = part.first_number;
+    for (const NumberRange& range : part.sequences) {
+      lane->queue.apply_dead({range, number, command.reason, command.time_ms});
+      number += range.count();
+    }
+    context_.queues.note_memory(*lane);
+    if (!replaying_) context_.queues.note_dead(*lane);
+  }
+}
+
+void ShardStateMachine::apply(const DeliveryMarkCommand& command) {
+  Lane* lane = find_for_apply(command.queue);
+  if (lane == nullptr) return;
+  lane->queue.apply_mark(command.mark);
+  if (command.had_consumer && lane->as_queue() != nullptr) lane->as_queue()->had_consumer = true;
+  context_.queues.wake(*lane);
+}
+
+void ShardStateMachine::apply(const DeleteQueueCommand& command) {
+  // Outside replay, the leader dropped the lane when it proposed the command.
+  Lane* lane = context_.queues.find(command.queue);
+  if (replaying_ && lane != nullptr) drop_lane(*lane);
+}
+
+}  // namespace segue::node

@@ -1,0 +1,88 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "node/dedupe/producer_dedupe.h"
+#include "node/log/shard_commands.h"
+#include "node/shard/shard_context.h"
+
+namespace segue::node {
+
+/// The state of one shard: its lanes and its producer deduplication table. Applies committed
+/// commands in log order, and saves and restores snapshots. It never proposes commands or replies
+/// to peers. Reactor thread only.
+class ShardStateMachine {
+ public:
+  ShardStateMachine(ShardId id, const ShardContext& context) : id_(id), context_(context) {}
+
+  ShardId id() const { return id_; }
+  ProducerDedupe& producers() { return producers_; }
+
+  // ---- Recovery
+
+  /// Loads the shard's checkpoint. Returns CORRUPTION if the snapshot is invalid.
+  Status restore(const storage::RecoveredShard& recovered);
+  /// Decodes and applies a log record, unless the checkpoint already covers it.
+  Status replay(const storage::ReplayedRecord& record);
+  /// Ends recovery and makes the recovered messages ready. `end` is the last index in the log.
+  void finish_replay(LogIndex end);
+
+  // ---- Applying
+
+  /// Applies the committed command at `index`. Requires `index > applied()`.
+  void apply(LogIndex index, const ShardCommand& command);
+  /// Adds the target's messages to `lane`. Transient queues, which bypass the log, call this
+  /// directly.
+  void enqueue(Lane& lane, const EnqueueTarget& target, const MessageBatchPtr& batch,
+               std::int64_t time_ms);
+
+  // ---- Queues
+
+  /// Returns the lane `id`, creating it undefined if necessary.
+  Lane& add_lane(QueueId id);
+  /// Returns the lane `id` of a defined queue, creating and defining it if necessary.
+  Lane& lane_of(HostedQueue& hosted, QueueId id);
+  /// Applies `hosted.settings` to all lanes of a new or changed queue. The first call discards the
+  /// messages that a transient queue spilled before a restart. `totals` belongs to the queue's
+  /// virtual host.
+  void define(HostedQueue& hosted, const std::string& name, QueueDurability durability,
+              bool auto_delete, QueueTotals& totals);
+  /// Destroys `lane` and deletes its files.
+  void drop_lane(Lane& lane);
+
+  // ---- Checkpoints
+
+  LogIndex applied() const { return applied_; }
+  LogIndex checkpointed() const { return checkpointed_; }
+  void set_checkpointed(LogIndex index) { checkpointed_ = index; }
+  /// Serializes the state as of applied(), in the format that restore() reads.
+  std::string snapshot() const;
+  /// Returns the durable lanes that may have messages not yet written to segment files.
+  auto& unstored() { return unstored_; }
+
+ private:
+  void define_lane(Lane& lane, QueueDurability durability, QueueTotals& totals);
+  void define_dedupe(HostedQueue& hosted);
+  DedupeWindow& make_dedupe(HostedQueue& hosted);
+  Lane* find_for_apply(QueueId id);
+  void apply(const EnqueueCommand& command);
+  void apply(const SettleCommand& command);
+  void apply(const RequeueCommand& command);
+  void apply(const DeadLetterCommand& command);
+  void apply(const DeliveryMarkCommand& command);
+  void apply(const DeleteQueueCommand& command);
+  /// Adds the ids of the command's messages to the deduplication windows of their queues.
+  void remember_ids(const EnqueueCommand& command);
+
+  const ShardId id_;
+  const ShardContext& context_;
+  bool replaying_ = true;
+  LogIndex applied_;
+  LogIndex checkpointed_;
+  ProducerDedupe producers_;
+  QueueList<Lane, &Lane::shard_slot> lanes_;
+  QueueList<Lane, &Lane::unstored_slot> unstored_;
+};
+
+}  // namespace segue::node
