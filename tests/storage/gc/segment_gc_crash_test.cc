@@ -12,6 +12,7 @@
 
 #include "storage/gc/segment_gc_policy.h"
 #include "storage/segment/segment_index.h"
+#include "tests/fakes/environment.h"
 #include "tests/storage/crash_points.h"
 #include "tests/storage/model_workload.h"
 
@@ -302,6 +303,12 @@ std::uint64_t seed_with_copies(std::uint64_t nth, int steps) {
   return seed;
 }
 
+/// Returns the distance between crash sites. The sweeps are slow, so only SEGUE_SOAK=1 tests every
+/// call.
+std::uint64_t site_stride() {
+  return number_from_environment("SEGUE_SOAK", 0) == 1 ? 1 : 3;
+}
+
 /// The seeds are divided among this many tests, which can run in parallel.
 constexpr std::uint64_t kCrashShares = 3;
 class SegmentGcCrashAnywhere : public ::testing::TestWithParam<std::uint64_t> {};
@@ -314,13 +321,12 @@ TEST_P(SegmentGcCrashAnywhere, LosesNothing) {
     const std::uint64_t seed = seed_with_copies(share, 60);
     std::printf("seed %d\n", static_cast<int>(seed));
     std::uint64_t nth = 1;
-    while (crash_at(seed, nth, 60, copies, crashes)) ++nth;
-    points += nth - 1;
+    for (; crash_at(seed, nth, 60, copies, crashes); nth += site_stride()) ++points;
     ASSERT_FALSE(HasFailure()) << "seed " << seed << " call " << nth;
   }
   if (GetParam() > seeds(kCrashShares)) GTEST_SKIP() << "fewer seeds under a sanitizer";
-  crashes.report(334);
-  EXPECT_GT(points, 100u);
+  crashes.report(334 / site_stride());
+  EXPECT_GT(points, 100 / site_stride());
   EXPECT_TRUE(kSanitized || copies > points / 8) << copies;
 }
 INSTANTIATE_TEST_SUITE_P(Share, SegmentGcCrashAnywhere,
@@ -341,11 +347,12 @@ TEST_P(SegmentGcCrashDuringSplit, LosesNothing) {
     leave_large_segments(files, workload, seed);
     const SavedState saved{files.image(), workload};
     std::uint64_t nth = GetParam();
-    for (; crash_at(seed, nth, 20, copies, crashes, &saved); nth += kSplitShares) ++points;
+    for (; crash_at(seed, nth, 20, copies, crashes, &saved); nth += kSplitShares * site_stride())
+      ++points;
     ASSERT_FALSE(HasFailure()) << "seed " << seed << " call " << nth;
   }
-  crashes.report(67);
-  EXPECT_GT(points, 50u);
+  crashes.report(67 / site_stride());
+  EXPECT_GT(points, 50 / site_stride());
   EXPECT_TRUE(kSanitized || copies > points / 8) << copies << " of " << points;
 }
 INSTANTIATE_TEST_SUITE_P(Share, SegmentGcCrashDuringSplit,
