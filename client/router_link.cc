@@ -48,13 +48,13 @@ bool RouterLink::receive(WireMessage& message) {
 }
 
 std::string_view RouterLink::broken() {
-  switch (connection_.trouble()) {
-    case ZmqSocket::Trouble::kRefused:
+  switch (connection_.failure()) {
+    case ZmqSocket::Failure::kRefused:
       broken_ = connection_.lookup_failure();
       return broken_.empty() ? std::string_view("nothing listens there") : broken_;
-    case ZmqSocket::Trouble::kLost:
+    case ZmqSocket::Failure::kLost:
       return "the connection ended";
-    case ZmqSocket::Trouble::kNone:
+    case ZmqSocket::Failure::kNone:
       break;
   }
   return {};

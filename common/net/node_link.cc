@@ -237,11 +237,11 @@ bool ZmqLinkTransport::receive(WireMessage& message) {
 }
 
 std::string ZmqLinkTransport::broken() {
-  const ZmqSocket::Trouble trouble = connection_.trouble();
+  const ZmqSocket::Failure failure = connection_.failure();
   if (!connection_.lookup_failure().empty()) {
     return "cannot be reached: " + connection_.lookup_failure();
   }
-  return trouble == ZmqSocket::Trouble::kLost ? "is gone: the connection ended" : "";
+  return failure == ZmqSocket::Failure::kLost ? "is gone: the connection ended" : "";
 }
 
 }  // namespace segue

@@ -68,8 +68,8 @@ void OutgoingConnection::use(const std::vector<std::string>& addresses) {
 
 void OutgoingConnection::fail(const std::string& name, const Status& why) {
   lookup_failure_ = fmt::format("the name '{}' was not found: {}", name, why.message());
-  // send() or receive() may find the failure after the loop has called trouble(). Keep the poller
-  // awake until trouble() has reported it.
+  // send() or receive() may find the failure after the loop has called failure(). Keep the poller
+  // awake until failure() has reported it.
   poller_.add_fd(looked_up_->fd());
   looked_up_->signal();
 }
@@ -133,12 +133,12 @@ bool OutgoingConnection::receive(WireMessage& message) {
   return socket_->receive(message);
 }
 
-ZmqSocket::Trouble OutgoingConnection::trouble() {
-  if (!socket_.has_value()) return ZmqSocket::Trouble::kNone;
+ZmqSocket::Failure OutgoingConnection::failure() {
+  if (!socket_.has_value()) return ZmqSocket::Failure::kNone;
   progress();
-  if (lookup_failure_.empty()) return socket_->trouble();
+  if (lookup_failure_.empty()) return socket_->failure();
   poller_.remove_fd(looked_up_->fd());
-  return ZmqSocket::Trouble::kRefused;
+  return ZmqSocket::Failure::kRefused;
 }
 
 }  // namespace segue

@@ -38,9 +38,9 @@ class OutgoingConnection {
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies);
   /// Receives one message without blocking. Must be called after every poller wake-up.
   bool receive(WireMessage& message);
-  /// Returns ZmqSocket::trouble(), or kRefused if name resolution failed. Must be called after
+  /// Returns ZmqSocket::failure(), or kRefused if name resolution failed. Must be called after
   /// every poller wake-up.
-  ZmqSocket::Trouble trouble();
+  ZmqSocket::Failure failure();
   /// Returns the name resolution error, or an empty string.
   const std::string& lookup_failure() const { return lookup_failure_; }
 

@@ -170,7 +170,7 @@ struct ZmqSocket::Holder {
   const std::uint64_t max_unread_bytes;
   UnreadOfPeers unread;
   zmq::socket_t events;  // receives monitor events if Options::watch is set
-  Trouble trouble = Trouble::kNone;
+  Failure failure = Failure::kNone;
 };
 
 ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
@@ -330,8 +330,8 @@ bool ZmqSocket::receive(WireMessage& message) {
   }
 }
 
-ZmqSocket::Trouble ZmqSocket::trouble() {
-  if (!holder_->events) return Trouble::kNone;
+ZmqSocket::Failure ZmqSocket::failure() {
+  if (!holder_->events) return Failure::kNone;
   try {
     // Each event has two frames: the event type and the endpoint.
     zmq::message_t event;
@@ -341,15 +341,15 @@ ZmqSocket::Trouble ZmqSocket::trouble() {
       if (event.size() >= sizeof what) std::memcpy(&what, event.data(), sizeof what);
       if (more) (void)holder_->events.recv(event, zmq::recv_flags::dontwait);
       if (what == ZMQ_EVENT_DISCONNECTED) {
-        holder_->trouble = Trouble::kLost;
-      } else if (holder_->trouble == Trouble::kNone) {
-        holder_->trouble = Trouble::kRefused;
+        holder_->failure = Failure::kLost;
+      } else if (holder_->failure == Failure::kNone) {
+        holder_->failure = Failure::kRefused;
       }
     }
   } catch (const zmq::error_t& error) {
     SEGUE_CHECK(error.num() == EINTR || error.num() == EAGAIN);
   }
-  return holder_->trouble;
+  return holder_->failure;
 }
 
 Wakeup::Wakeup() : fd_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {

@@ -57,11 +57,11 @@ class ZmqSocket {
     std::chrono::milliseconds linger{0};
     std::chrono::milliseconds reconnect_min{20};
     std::chrono::milliseconds reconnect_max{500};
-    /// Enables trouble(), at the cost of an extra monitor socket.
+    /// Enables failure(), at the cost of an extra monitor socket.
     bool watch = false;
   };
   /// The most severe failure seen on an outgoing connection. ZeroMQ keeps reconnecting regardless.
-  enum class Trouble {
+  enum class Failure {
     kNone,
     kRefused,  // a connection attempt failed
     kLost,     // an established connection ended, so frames may have been lost
@@ -91,7 +91,7 @@ class ZmqSocket {
   /// Returns the most severe failure so far, or kNone without Options::watch. Connection events
   /// keep a Poller awake until this is called. Messages that preceded a failure can still be
   /// received.
-  Trouble trouble();
+  Failure failure();
 
  private:
   friend class Poller;

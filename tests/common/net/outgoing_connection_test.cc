@@ -73,7 +73,7 @@ TEST_F(OutgoingConnections, SlowDnsDoesNotBlockOtherConnections) {
   EXPECT_EQ(arrived(), "from the quick one");
   ASSERT_TRUE(server_.send(peer_, "answer"));
   EXPECT_TRUE(answered(quick));
-  EXPECT_EQ(slow.trouble(), ZmqSocket::Trouble::kNone);
+  EXPECT_EQ(slow.failure(), ZmqSocket::Failure::kNone);
 
   answer.set_value(std::vector<std::string>{"127.0.0.1"});
   WireMessage message;
@@ -161,7 +161,7 @@ TEST_F(OutgoingConnections, UsesTheLastKnownAddressWhileDnsHangs) {
   lost.set_value(Status(Code::kInvalidConfig, "gone"));
   EXPECT_TRUE(wait([&] {
     EXPECT_TRUE(connection.open(endpoint("once.example")).is_ok());
-    return connection.trouble() == ZmqSocket::Trouble::kRefused;
+    return connection.failure() == ZmqSocket::Failure::kRefused;
   }));
   EXPECT_EQ(connection.lookup_failure(), "the name 'once.example' was not found: gone");
 }
@@ -173,7 +173,7 @@ TEST_F(OutgoingConnections, EachAttemptResolvesAgainAndRotatesAddresses) {
     return std::vector<std::string>{"::1", "127.0.0.1"};  // the server listens only on IPv4
   });
   ASSERT_TRUE(connection.open(endpoint("both.example")).is_ok());
-  ASSERT_TRUE(wait([&] { return connection.trouble() == ZmqSocket::Trouble::kRefused; }));
+  ASSERT_TRUE(wait([&] { return connection.failure() == ZmqSocket::Failure::kRefused; }));
   EXPECT_EQ(connection.lookup_failure(), "");
   ASSERT_TRUE(connection.open(endpoint("both.example")).is_ok());
   ASSERT_TRUE(connection.send("hello", {}, false));
@@ -190,7 +190,7 @@ TEST_F(OutgoingConnections, ReportsLookupFailures) {
     return Addresses(Status(Code::kInvalidConfig, "nobody knows it"));
   });
   ASSERT_TRUE(connection.open(endpoint("gone.example")).is_ok());
-  ASSERT_TRUE(wait([&] { return connection.trouble() == ZmqSocket::Trouble::kRefused; }));
+  ASSERT_TRUE(wait([&] { return connection.failure() == ZmqSocket::Failure::kRefused; }));
   EXPECT_EQ(connection.lookup_failure(), "the name 'gone.example' was not found: nobody knows it");
   EXPECT_FALSE(connection.send("hello", {}, false));
   connection.close(milliseconds(0));
@@ -211,7 +211,7 @@ TEST_F(OutgoingConnections, LookupFailureFoundByReceiveStillWakesThePoller) {
     return std::chrono::steady_clock::now() - start;
   };
   EXPECT_LT(time_asleep(seconds(20)), seconds(10));
-  EXPECT_EQ(connection.trouble(), ZmqSocket::Trouble::kRefused);
+  EXPECT_EQ(connection.failure(), ZmqSocket::Failure::kRefused);
   // Once the failure is reported, the poller must be able to sleep again.
   EXPECT_GE(time_asleep(milliseconds(50)), milliseconds(40));
 }

@@ -131,13 +131,13 @@ TEST(ZmqSocket, BindErrorIncludesTheEndpoint) {
   EXPECT_NE(status.message().find("tcp://no.such.host.invalid:1"), std::string::npos);
 }
 
-// Waits up to ten seconds for trouble() to return `wanted`.
-bool wait_for(ZmqSocket& socket, ZmqSocket::Trouble wanted) {
+// Waits up to ten seconds for failure() to return `wanted`.
+bool wait_for(ZmqSocket& socket, ZmqSocket::Failure wanted) {
   Poller poller;
   poller.add(socket);
   const auto deadline = std::chrono::steady_clock::now() + seconds(10);
   while (std::chrono::steady_clock::now() < deadline) {
-    if (socket.trouble() == wanted) return true;
+    if (socket.failure() == wanted) return true;
     poller.wait(seconds(10));
   }
   return false;
@@ -148,7 +148,7 @@ TEST(ZmqSocket, ReportsARefusedConnection) {
   for (const char* nobody : {"tcp://127.0.0.1:1", "ipc:///no/such/directory/socket"}) {
     ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {.watch = true});
     ASSERT_TRUE(dealer.connect(nobody).is_ok());
-    EXPECT_TRUE(wait_for(dealer, ZmqSocket::Trouble::kRefused)) << nobody;
+    EXPECT_TRUE(wait_for(dealer, ZmqSocket::Failure::kRefused)) << nobody;
   }
 }
 
@@ -161,7 +161,7 @@ TEST(ZmqSocket, ClosingAConnectingSocketDoesNotBlockOthers) {
     ZmqSocket nobody(context, ZmqSocket::Kind::kDealer, options);
     ASSERT_TRUE(nobody.connect("ipc:///no/such/directory/socket").is_ok());
     if (i % 2 == 0) {
-      ASSERT_TRUE(wait_for(nobody, ZmqSocket::Trouble::kRefused));
+      ASSERT_TRUE(wait_for(nobody, ZmqSocket::Failure::kRefused));
     }
   }
   ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {.watch = true});
@@ -181,10 +181,10 @@ TEST(ZmqSocket, ReportsDisconnectAndKeepsReceivedMessages) {
     ASSERT_TRUE(dealer.connect(router.bound_endpoint()).is_ok());
     ASSERT_TRUE(dealer.send("", "hello"));
     ASSERT_TRUE(wait_for(router, message));
-    EXPECT_EQ(dealer.trouble(), ZmqSocket::Trouble::kNone);
+    EXPECT_EQ(dealer.failure(), ZmqSocket::Failure::kNone);
     ASSERT_TRUE(router.send(message.peer, "last words"));
   }
-  ASSERT_TRUE(wait_for(dealer, ZmqSocket::Trouble::kLost));
+  ASSERT_TRUE(wait_for(dealer, ZmqSocket::Failure::kLost));
   ASSERT_TRUE(dealer.receive(message));
   EXPECT_EQ(message.header.view(), "last words");
 }
