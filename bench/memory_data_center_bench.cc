@@ -123,7 +123,7 @@ struct Bench {
   }
 
   void run_iteration() {
-    host.end_turn({}, 1);
+    host.end_iteration({}, 1);
     disk.flush();
     for (const storage::Committed& committed : disk.poll()) {
       host.on_committed(committed.shard, committed.up_to);

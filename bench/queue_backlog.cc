@@ -164,10 +164,11 @@ class Backlog {
       trim_.on_tick(now, host_->state().memory_bytes());
       peak_ = std::max(peak_, resident_bytes());
     }
-    host_->end_turn(now, clock_.wall_ms());
+    host_->end_iteration(now, clock_.wall_ms());
     disk_.disk->flush();
     more |= commits();
-    if (!more && !host_->wants_turn()) std::this_thread::sleep_for(std::chrono::microseconds(50));
+    if (!more && !host_->has_pending_work())
+      std::this_thread::sleep_for(std::chrono::microseconds(50));
   }
   bool commits() {
     const auto committed = disk_.disk->poll();

@@ -39,7 +39,7 @@ bool Reactor::run_iteration() {
   if (now_ >= next_tick_) tick();
 
   parts_.catalog.propose(now_);
-  parts_.memory.end_turn(now_, parts_.clock.wall_ms());
+  parts_.memory.end_iteration(now_, parts_.clock.wall_ms());
   if (!draining_) parts_.dead_letters.flush(now_);
   if (parts_.memory.blocked() != reported_blocked_) report_state();
   parts_.disk.flush();
@@ -50,7 +50,7 @@ bool Reactor::run_iteration() {
   // Frames released here have missed the disk flush above, so they need another iteration.
   more |= parts_.links.set_catalog(parts_.catalog.position(), now_);
   parts_.links.flush(now_);
-  return more || parts_.memory.wants_turn() || parts_.catalog.wants_turn() ||
+  return more || parts_.memory.has_pending_work() || parts_.catalog.has_pending_work() ||
          parts_.links.has_output();
 }
 
@@ -86,7 +86,7 @@ std::uint64_t Reactor::report_state() {
 
 void Reactor::sleep() {
   TimePoint until = next_tick_;
-  if (const auto wait = parts_.memory.next_turn_in()) until = std::min(until, now_ + *wait);
+  if (const auto wait = parts_.memory.next_timer_in()) until = std::min(until, now_ + *wait);
   if (!draining_) {
     until = std::min({until, parts_.links.next_timer(), parts_.catalog.next_timer(),
                       parts_.dead_letters.next_timer()});

@@ -13,30 +13,30 @@ class IncrementalTaskQueue {
  public:
   /// Continues a task, decrementing `budget` for each message range and stopping at 0. Returns true
   /// when the task is complete.
-  using Piece = std::function<bool(std::size_t& budget)>;
+  using Task = std::function<bool(std::size_t& budget)>;
 
   /// Starts `task` immediately, so a small task completes before this call returns.
-  void add(Piece task) {
+  void add(Task task) {
     if (!task(budget_)) pending_.push_back(std::move(task));
   }
   /// Resets the budget and continues pending tasks. Call once per loop iteration.
-  void end_turn() {
-    budget_ = kRunsInTurn;
+  void end_iteration() {
+    budget_ = kRangesPerIteration;
     for (std::size_t count = pending_.size(); count > 0 && budget_ > 0; --count) {
-      Piece task = std::move(pending_.front());
+      Task task = std::move(pending_.front());
       pending_.pop_front();
       add(std::move(task));
     }
   }
   /// Returns true if any task is incomplete.
-  bool wants_turn() const { return !pending_.empty(); }
+  bool has_pending_work() const { return !pending_.empty(); }
 
   /// This many ranges take a few milliseconds, including logging and applying them.
-  static constexpr std::size_t kRunsInTurn = 2000;
+  static constexpr std::size_t kRangesPerIteration = 2000;
 
  private:
-  std::deque<Piece> pending_;
-  std::size_t budget_ = kRunsInTurn;
+  std::deque<Task> pending_;
+  std::size_t budget_ = kRangesPerIteration;
 };
 
 }  // namespace segue::node

@@ -76,7 +76,7 @@ void CatalogFeed::on_reset() {
   for (auto& [peer, follower] : followers_) follower.snapshot_due = true;
 }
 
-void CatalogFeed::end_turn() {
+void CatalogFeed::end_iteration() {
   if (!changed_) return;
   changed_ = false;
   std::vector<v1::CatalogEntry> snapshot;  // built at most once and shared by all followers

@@ -30,13 +30,13 @@ class CatalogFeed {
       : options_(options), state_(state), output_(output), tail_begin_(state.index()) {}
 
   CatalogPosition position() const { return state_.position(); }
-  /// Registers a follower. The next end_turn() replies to it, even if it is up to date.
+  /// Registers a follower. The next end_iteration() replies to it, even if it is up to date.
   void follow(PeerId peer, const CatalogPosition& after);
   void on_peer_lost(PeerId peer);
   /// Records that the follower has applied the catalog through `index`.
   void on_applied(PeerId peer, CatalogIndex index);
-  /// Sets whether the leader's catalog is current, unverified or stale. The next end_turn() reports
-  /// a change to all followers.
+  /// Sets whether the leader's catalog is current, unverified or stale. The next end_iteration()
+  /// reports a change to all followers.
   void set_standing(v1::CatalogStanding standing);
   /// Sends `reply` once every follower has applied its catalog index, so that the client sees the
   /// change through any router. Waits for a stalled follower until its link closes. Ignores
@@ -47,7 +47,7 @@ class CatalogFeed {
   /// Schedules a snapshot for every follower. Call after the state has been replaced.
   void on_reset();
   /// Sends followers the entries they lack. Call once per loop iteration.
-  void end_turn();
+  void end_iteration();
 
  private:
   struct Follower {

@@ -32,7 +32,7 @@ void CatalogFile::replace() {
   waiting_changes_ = 0;
 }
 
-void CatalogFile::on_turn(TimePoint now, bool immediately) {
+void CatalogFile::on_iteration(TimePoint now, bool immediately) {
   now_ = now;
   if (writing_ || !is_dirty() || (now < not_before_ && !immediately)) return;
   write();

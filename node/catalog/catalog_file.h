@@ -31,7 +31,7 @@ class CatalogFile {
   /// Schedules a rewrite of the entire file from the current state.
   void replace();
   /// Starts a write if one is due. `immediately` skips the batching delay.
-  void on_turn(TimePoint now, bool immediately = false);
+  void on_iteration(TimePoint now, bool immediately = false);
   /// Returns true if some changes have not been written yet.
   bool is_dirty() const { return writing_ || replace_ || !waiting_.empty(); }
 

@@ -223,7 +223,7 @@ Status CatalogLeader::submit(const v1::CatalogOperation& operation, Reply reply)
   waiter.outcome.set_updated(decision.updated);
   if (decision.queue.id() != 0) *waiter.outcome.mutable_queue() = std::move(decision.queue);
   change(decision.changes);
-  if (batch_bytes_ >= kEntryBytes) end_turn();
+  if (batch_bytes_ >= kEntryBytes) end_iteration();
   return {};
 }
 
@@ -236,7 +236,7 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
   }
   logger_.info("vhost_deletion", {{"vhost", name}, {"queues", proposed_state_.queue_count(name)}});
   // Use a separate entry: a full log still accepts entries that only delete.
-  end_turn();
+  end_iteration();
   change(closing);
   if (const Status proposed = propose(); !proposed.is_ok()) {
     batch_.replies.push_back({std::move(reply), {}});
@@ -248,9 +248,9 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
 }
 
 void CatalogLeader::step() {
-  if (!wants_turn()) return;
+  if (!has_pending_work()) return;
   // Use a separate entry: a full log still accepts entries that only delete.
-  end_turn();
+  end_iteration();
   ClosingVhost& target = closing_vhosts_.front();
   const bool deleted = delete_some_objects(target.name);
   if (const Status proposed = propose(); !proposed.is_ok()) return defer_deletion(proposed);
@@ -300,7 +300,7 @@ void CatalogLeader::change(std::vector<v1::CatalogChange>& changes) {
   }
 }
 
-void CatalogLeader::end_turn() {
+void CatalogLeader::end_iteration() {
   if (batch_.entry.changes_size() > 0) {
     if (const Status proposed = propose(); !proposed.is_ok()) fail_batch(proposed);
     return;
@@ -402,12 +402,12 @@ void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t ex
   logger_.info("exclusive_queues_deleted",
                {{"router", router}, {"queues", queues.size()}, {"reason", reason}});
   // Use a separate entry: a full log still accepts entries that only delete.
-  end_turn();
+  end_iteration();
   for (const v1::QueueDefinition& queue : queues) {
     std::vector<v1::CatalogChange> changes = CatalogRules::deletion(proposed_state_, queue);
     change(changes);
   }
-  end_turn();
+  end_iteration();
 }
 
 }  // namespace segue::node

@@ -43,8 +43,8 @@ class CatalogLeader final : public LogFollower {
   Status start(const CatalogState& committed, TimePoint now);
 
   /// Validates and queues `operation`, and returns the validation result. `reply` is called once,
-  /// from submit(), end_turn() or on_committed(). An error in the reply to a valid operation means
-  /// that it could not be logged.
+  /// from submit(), end_iteration() or on_committed(). An error in the reply to a valid operation
+  /// means that it could not be logged.
   Status submit(const v1::CatalogOperation& operation, Reply reply);
   /// Returns the catalog including uncommitted changes. Its index is not a log index.
   const CatalogState& proposed_state() const { return proposed_state_; }
@@ -53,13 +53,13 @@ class CatalogLeader final : public LogFollower {
   /// Runs timeouts and retries. Call about every 100 ms.
   void on_tick(TimePoint now);
   /// Logs the queued changes as one entry. Call once per loop iteration.
-  void end_turn();
+  void end_iteration();
   void on_committed(LogIndex index) override;
   /// Deletes a bounded number of objects from a closing virtual host. Call once per loop iteration,
-  /// before end_turn().
+  /// before end_iteration().
   void step();
   /// Returns true if step() can make progress.
-  bool wants_turn() const { return !closing_vhosts_.empty() && !deletion_deferred_; }
+  bool has_pending_work() const { return !closing_vhosts_.empty() && !deletion_deferred_; }
 
  private:
   struct PendingReply {

@@ -89,7 +89,7 @@ DefinitionsAtStart::DefinitionsAtStart(std::vector<DefinitionsDocument> document
 void DefinitionsAtStart::step(TimePoint now) {
   if (state_ == State::kDone) return;
   // Finish interrupted virtual host deletions first, since a document may recreate the host.
-  if (leader_.wants_turn()) return;
+  if (leader_.has_pending_work()) return;
   if (state_ == State::kWaiting) {
     if (now < retry_at_) return;
     state_ = State::kSubmitting;

@@ -33,10 +33,10 @@ class DefinitionsAtStart {
   DefinitionsAtStart(std::vector<DefinitionsDocument> documents, CatalogLeader& leader,
                      Logger& log);
 
-  /// Submits the next objects. Call once per loop iteration, before the leader's end_turn().
+  /// Submits the next objects. Call once per loop iteration, before the leader's end_iteration().
   void step(TimePoint now);
   /// Returns true if step() can make progress without waiting.
-  bool wants_turn() const {
+  bool has_pending_work() const {
     return state_ == State::kSubmitting && (can_submit() || in_flight_ == 0);
   }
   /// Returns true during the first pass over the objects, when followers must not receive the

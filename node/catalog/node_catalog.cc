@@ -93,9 +93,9 @@ void NodeCatalog::start_follower() {
   const std::uint64_t history = has_messages ? parts_.disk.catalog_history() : 0;
   follower_.emplace(*replica_, history, parts_.clock, parts_.log, [this] {
     if (loaded_) return;
-    if (const Status knows = check_knows_queues(); !knows) {
+    if (const Status status = check_knows_queues(); !status) {
       // Keep the unknown queues on disk, but do not serve them.
-      parts_.log.error("queues_missing_from_catalog", {{"reason", knows}});
+      parts_.log.error("queues_missing_from_catalog", {{"reason", status}});
       return;
     }
     loaded_ = true;
@@ -136,7 +136,7 @@ void NodeCatalog::propose(TimePoint now) {
   if (leader_.has_value()) {
     leader_->step();
     if (definitions_.has_value()) definitions_->step(now);
-    leader_->end_turn();
+    leader_->end_iteration();
   }
   if (queues_.has_value()) queues_->step();
 }
@@ -145,8 +145,8 @@ void NodeCatalog::publish(TimePoint now) {
   const bool held = (definitions_.has_value() && definitions_->holds_catalog_back()) ||
                     (stale_detector_.has_value() && stale_detector_->holds_back(now));
   if (stale_detector_.has_value()) feed_->set_standing(stale_detector_->at(now));
-  if (!held) feed_->end_turn();
-  file_->on_turn(now, stopping_);
+  if (!held) feed_->end_iteration();
+  file_->on_iteration(now, stopping_);
 }
 
 void NodeCatalog::begin_shutdown(TimePoint now) {

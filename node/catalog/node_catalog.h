@@ -77,10 +77,10 @@ class NodeCatalog {
   void on_committed(LogIndex up_to);
   void on_tick(TimePoint now);
   /// Returns true if work is pending, so the loop must not sleep.
-  bool wants_turn() const {
+  bool has_pending_work() const {
     return (queues_.has_value() && queues_->has_stale_queues()) ||
-           (leader_.has_value() && leader_->wants_turn()) ||
-           (definitions_.has_value() && definitions_->wants_turn());
+           (leader_.has_value() && leader_->has_pending_work()) ||
+           (definitions_.has_value() && definitions_->has_pending_work());
   }
   /// Logs this iteration's operations and applies policies to queues. Call before flushing the
   /// disk.

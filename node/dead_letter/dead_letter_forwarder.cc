@@ -40,7 +40,7 @@ std::string producer_of(const Queue& queue, std::uint64_t incarnation) {
   std::string id = "dead letters of a queue, published by the node that has it; queue number ";
   static_assert(sizeof("dead letters of a queue, published by the node that has it; ") - 1 +
                     sizeof("queue number ") - 1 >
-                ProducerDedupe::kLongestClientId);
+                ProducerDedupe::kMaxClientIdBytes);
   id += std::to_string(queue.id().value);
   // A transient queue restarts its dead-letter numbers at 1 when the node restarts.
   if (!queue.durable()) id += " in life " + std::to_string(incarnation);
@@ -100,7 +100,7 @@ void DeadLetterForwarder::on_reachable() {
   wake_all();
 }
 
-void DeadLetterForwarder::end_turn() {
+void DeadLetterForwarder::end_iteration() {
   if (transport_ == nullptr) return;
   for (Lane* lane : queues_.dead().take_all()) {
     wake(lane->queue.id(), stream_of(*lane));

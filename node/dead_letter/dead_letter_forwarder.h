@@ -45,9 +45,9 @@ class DeadLetterForwarder final : public DeadLetterListener {
   void on_tick();
   /// Sends pending dead letters. Call once per loop iteration, before the shards log their
   /// removals.
-  void end_turn();
-  /// Returns true if end_turn() can make progress without waiting.
-  bool wants_turn() const {
+  void end_iteration();
+  /// Returns true if end_iteration() can make progress without waiting.
+  bool has_pending_work() const {
     return transport_ != nullptr && (!queued_.empty() || !queues_.dead().empty());
   }
 

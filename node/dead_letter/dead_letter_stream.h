@@ -84,7 +84,7 @@ class DeadLetterStream {
 
   // ---- Scheduling state, managed by DeadLetterForwarder
 
-  bool queued = false;                // scheduled for the next end_turn()
+  bool queued = false;                // scheduled for the next end_iteration()
   std::optional<ShardId> blocked_on;  // unavailable target shard; routing is retried at recheck_at
   TimePoint recheck_at{};
   TimePoint paused_until{};  // set when a target queue is full

@@ -49,7 +49,7 @@ void DedupeWindow::set_limits(const DedupeLimits& limits, std::int64_t now_ms) {
   forget_old(now_ms, std::numeric_limits<std::size_t>::max());
 }
 
-bool DedupeWindow::knows(const DedupeId& id, std::int64_t now_ms) const {
+bool DedupeWindow::contains(const DedupeId& id, std::int64_t now_ms) const {
   if (!proposed_.empty() && proposed_.contains(id)) return true;
   const Times& times = part_of(id);
   const auto found = times.find(id);
@@ -150,7 +150,7 @@ void DedupeFilter::take_out(const DedupeWindow& window, const DedupeIds& ids,
   for (std::uint32_t i = 0; i < count; ++i) {
     const std::uint32_t position = positions.empty() ? i : positions[i];
     const DedupeId* const id = ids.of(batch, position);
-    if (id != nullptr && window.knows(*id, now_ms)) {
+    if (id != nullptr && window.contains(*id, now_ms)) {
       known_.push_back(position);
       continue;
     }

@@ -49,7 +49,7 @@ class DedupeWindow {
   const DedupeLimits& limits() const { return limits_; }
 
   /// Returns true if `id` was enqueued within the window before `now_ms`, or is awaiting commit.
-  bool knows(const DedupeId& id, std::int64_t now_ms) const;
+  bool contains(const DedupeId& id, std::int64_t now_ms) const;
   /// Marks `id` as awaiting commit. Call end_proposed() when the publish is applied or fails.
   void propose(const DedupeId& id) { ++proposed_[id]; }
   void end_proposed(const DedupeId& id);

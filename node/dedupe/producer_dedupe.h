@@ -23,7 +23,7 @@ namespace segue::node {
 /// after outages of any length. Reactor thread only.
 class ProducerDedupe {
  public:
-  static constexpr std::size_t kLongestClientId = 64;
+  static constexpr std::size_t kMaxClientIdBytes = 64;
 
   explicit ProducerDedupe(std::size_t max_producers = 100'000) : max_producers_(max_producers) {}
 
@@ -65,7 +65,7 @@ class ProducerDedupe {
   const Entry* find(std::string_view producer) const;
   Entry& touch(std::string_view producer);
   Entries& entries_of(std::string_view producer) {
-    return producer.size() > kLongestClientId ? nodes_ : clients_;
+    return producer.size() > kMaxClientIdBytes ? nodes_ : clients_;
   }
   void forget_old(Entries& entries, std::int64_t time_ms);
 

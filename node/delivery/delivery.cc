@@ -24,7 +24,7 @@ constexpr std::size_t kOpenFrames = 64;
 
 }  // namespace
 
-void Delivery::end_turn() {
+void Delivery::end_iteration() {
   iteration_messages_ = 0;
   iteration_bytes_ = 0;
   std::vector<HostedQueue*> served;

@@ -30,7 +30,7 @@ class Delivery {
         gets_(gets),
         group_reader_(shards) {}
 
-  void end_turn();
+  void end_iteration();
 
  private:
   struct Open {

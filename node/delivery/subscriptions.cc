@@ -156,7 +156,7 @@ void Subscriptions::begin_deliveries() {
   }
 }
 
-bool Subscriptions::wants_turn() const {
+bool Subscriptions::has_pending_work() const {
   return std::any_of(peers_.begin(), peers_.end(),
                      [](const auto& peer) { return peer.second.budget->has_to_visit(); });
 }
@@ -292,7 +292,7 @@ void Subscriptions::end_consumers_of(HostedQueue& hosted) {
 
 // ---- Requeueing of unsettled messages
 
-void Subscriptions::add_task(Consumer& consumer, IncrementalTaskQueue::Piece work) {
+void Subscriptions::add_task(Consumer& consumer, IncrementalTaskQueue::Task work) {
   consumer.tasks().push_back(std::move(work));
   if (!busy_consumers_.try_emplace(&consumer, consumer.shared_from_this()).second) return;
   tasks_.add([this, &consumer](std::size_t& budget) {

@@ -74,7 +74,7 @@ class Subscriptions {
 
   /// Runs `work` incrementally after the consumer's earlier tasks, then calls after_change(). May
   /// destroy `consumer` before returning.
-  void add_task(Consumer& consumer, IncrementalTaskQueue::Piece work);
+  void add_task(Consumer& consumer, IncrementalTaskQueue::Task work);
   /// Moves the consumer's unsettled deliveries in `numbers` to `taken`, lowest first, until
   /// `budget` runs out. Returns the number of messages moved.
   std::uint64_t take(Consumer& consumer, NumberRange numbers, std::size_t& budget,
@@ -97,7 +97,7 @@ class Subscriptions {
   /// per loop iteration, before deliveries.
   void begin_deliveries();
   /// Returns true if begin_deliveries() has more consumers to check.
-  bool wants_turn() const;
+  bool has_pending_work() const;
 
  private:
   struct Peer {

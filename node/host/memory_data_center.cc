@@ -412,22 +412,22 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   }
 }
 
-void MemoryDataCenter::end_turn(TimePoint now, std::int64_t wall_ms) {
+void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   DiskBackedParts& open = parts_->open();
   parts_->set_time(now, wall_ms);
   open.subscriptions.begin_deliveries();
-  open.read_ahead.end_turn();
-  open.delays.end_turn();
-  open.tasks.end_turn();
-  open.delivery.end_turn();
+  open.read_ahead.end_iteration();
+  open.delays.end_iteration();
+  open.tasks.end_iteration();
+  open.delivery.end_iteration();
   // A stale catalog could contain length limits or TTLs that have since been removed.
   if (parts_->catalog_loaded) {
-    open.expiry.end_turn();
-    open.length.end_turn();
+    open.expiry.end_iteration();
+    open.length.end_iteration();
   }
-  open.dead_letters.end_turn();
+  open.dead_letters.end_iteration();
   for (ShardSettler* settler : std::exchange(open.unflushed, {})) settler->flush();
-  open.spiller.end_turn();
+  open.spiller.end_iteration();
   open.checkpointer.step();
   open.flusher.step();
   if (parts_->gate.closed()) {
@@ -437,16 +437,17 @@ void MemoryDataCenter::end_turn(TimePoint now, std::int64_t wall_ms) {
   }
 }
 
-bool MemoryDataCenter::wants_turn() const {
+bool MemoryDataCenter::has_pending_work() const {
   const DiskBackedParts& open = *parts_->with_disk;
-  const bool drops =
-      parts_->catalog_loaded && (!parts_->queues.over_length().empty() || open.expiry.wants_turn());
+  const bool drops = parts_->catalog_loaded &&
+                     (!parts_->queues.over_length().empty() || open.expiry.has_pending_work());
   return drops || !parts_->queues.ready().empty() || !open.unflushed.empty() ||
-         open.checkpointer.wants_turn() || open.subscriptions.wants_turn() ||
-         open.tasks.wants_turn() || open.delays.wants_turn() || open.dead_letters.wants_turn();
+         open.checkpointer.has_pending_work() || open.subscriptions.has_pending_work() ||
+         open.tasks.has_pending_work() || open.delays.has_pending_work() ||
+         open.dead_letters.has_pending_work();
 }
 
-std::optional<Duration> MemoryDataCenter::next_turn_in() const {
+std::optional<Duration> MemoryDataCenter::next_timer_in() const {
   const auto ms = parts_->open().delays.next_in_ms();
   const std::optional<Duration> spill = parts_->open().spiller.next_pass_in();
   if (!ms) return spill;

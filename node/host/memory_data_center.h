@@ -112,12 +112,12 @@ class MemoryDataCenter {
   void on_tick(TimePoint now, std::int64_t wall_ms);
   /// Delivers messages and logs settles and delivery marks. Call once per loop iteration, after
   /// handling events and before DiskDataCenter::flush().
-  void end_turn(TimePoint now, std::int64_t wall_ms);
-  /// Returns true if end_turn() has pending work, so the loop must not sleep.
-  bool wants_turn() const;
-  /// Returns the time from the last end_turn() until timed work is due, or nullopt if only
+  void end_iteration(TimePoint now, std::int64_t wall_ms);
+  /// Returns true if end_iteration() has pending work, so the loop must not sleep.
+  bool has_pending_work() const;
+  /// Returns the time from the last end_iteration() until timed work is due, or nullopt if only
   /// on_tick() has any.
-  std::optional<Duration> next_turn_in() const;
+  std::optional<Duration> next_timer_in() const;
   /// Checkpoints every shard and calls `done` when each has succeeded or failed. A failure loses
   /// nothing, because the log is intact. The loop must keep running until then.
   void begin_shutdown(std::function<void()> done);

@@ -26,7 +26,7 @@ constexpr std::int64_t kRetryMs = 100;
 
 }  // namespace
 
-void DelayScheduler::end_turn() {
+void DelayScheduler::end_iteration() {
   more_ = false;
   std::vector<QueueId> lanes;
   for (Lane* lane : queues_.delays().take_all()) lanes.push_back(lane->queue.id());

@@ -41,9 +41,9 @@ class DelayScheduler {
         log_(log) {}
 
   /// Enqueues the messages that are due. Call once per loop iteration, before deliveries.
-  void end_turn();
-  /// Returns true if end_turn() can make progress without waiting.
-  bool wants_turn() const { return more_ || !queues_.delays().empty(); }
+  void end_iteration();
+  /// Returns true if end_iteration() can make progress without waiting.
+  bool has_pending_work() const { return more_ || !queues_.delays().empty(); }
   /// Returns the milliseconds until the next timer, or nullopt if none is set.
   std::optional<std::int64_t> next_in_ms() const;
 

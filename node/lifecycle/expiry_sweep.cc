@@ -51,7 +51,7 @@ bool ExpirySweep::waits_for_disk() const {
   return cursors_.front().on_disk && scans_ >= kMaxExpiryScans;
 }
 
-void ExpirySweep::end_turn() {
+void ExpirySweep::end_iteration() {
   for (Lane* lane : queues_.zero_ttl().take_all()) {
     lane->queue.expiry().end_zero_ttl_grace(lane->queue.window().end());
     cursors_.push_back({lane->queue.id()});

@@ -23,9 +23,9 @@ class ExpirySweep {
 
   void on_tick();
   /// Continues the sweep. Call once per loop iteration, after deliveries.
-  void end_turn();
-  /// Returns true if end_turn() can make progress without waiting.
-  bool wants_turn() const { return !cursors_.empty() && !waits_for_disk(); }
+  void end_iteration();
+  /// Returns true if end_iteration() can make progress without waiting.
+  bool has_pending_work() const { return !cursors_.empty() && !waits_for_disk(); }
 
  private:
   /// The scan position in one queue. Memory is scanned first, then the disk.

@@ -6,8 +6,8 @@
 
 namespace segue::node {
 
-void MaxLengthEnforcer::end_turn() {
-  std::size_t budget = IncrementalTaskQueue::kRunsInTurn;
+void MaxLengthEnforcer::end_iteration() {
+  std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   HostedQueue* unfinished = nullptr;
   for (HostedQueue* hosted : queues_.over_length().take_all()) {
     // Skip a queue that is paused for a requeue: its excess may be delivered once it resumes.

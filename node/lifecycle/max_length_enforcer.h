@@ -17,7 +17,7 @@ class MaxLengthEnforcer {
   MaxLengthEnforcer(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards)
       : disk_(disk), queues_(queues), shards_(shards) {}
 
-  void end_turn();
+  void end_iteration();
 
  private:
   void drop_head(HostedQueue& hosted, std::size_t& budget);

@@ -47,7 +47,7 @@ class Checkpointer {
   /// Advances the scheduled checkpoints. Call once per loop iteration.
   void step();
   /// Returns true if step() can make progress without waiting.
-  bool wants_turn() const {
+  bool has_pending_work() const {
     return !current_ && clock_.now >= paused_until_ && (!todo_.empty() || shutdown_done_);
   }
   /// Checkpoints every changed shard now, and calls `done` when each has succeeded or failed.

@@ -99,7 +99,7 @@ void ReadAhead::discard_unreadable(Lane& lane, const std::vector<NumberRange>& l
   }
 }
 
-void ReadAhead::end_turn() {
+void ReadAhead::end_iteration() {
   if (deferred_.empty()) return;
   if (memory_.above_block_mark()) return resume_one();
   for (const QueueId id : std::exchange(deferred_, {})) {

@@ -28,7 +28,7 @@ class ReadAhead {
   /// Returns the max bytes that one queue may prefetch.
   std::uint64_t window() const;
   /// Starts reads that were deferred for lack of memory.
-  void end_turn();
+  void end_iteration();
   /// Retries failed reads with exponential backoff. Call on every tick.
   void on_tick();
 

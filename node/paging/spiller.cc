@@ -14,7 +14,7 @@ constexpr std::size_t kIdleQueuesPerTick = 2000;
 
 }  // namespace
 
-void Spiller::end_turn() {
+void Spiller::end_iteration() {
   const bool needed = memory_.should_spill();
   postponed_ = needed && clock_.now < next_try_;
   if (!needed || postponed_) return;

@@ -27,7 +27,7 @@ class Spiller {
         clock_(clock) {}
 
   /// Spills if memory use is above the threshold. Call once per loop iteration.
-  void end_turn();
+  void end_iteration();
   /// Frees the buffers of idle queues, a bounded number of queues per call.
   void on_tick();
   /// Returns the time until a rate-limited spill pass may run, or nullopt if none is pending.

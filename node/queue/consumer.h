@@ -105,7 +105,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   Unacked& unacked() { return unacked_; }
   const Unacked& unacked() const { return unacked_; }
   /// Returns the pending settle and requeue tasks, which run one at a time, in order.
-  std::list<IncrementalTaskQueue::Piece>& tasks() { return tasks_; }
+  std::list<IncrementalTaskQueue::Task>& tasks() { return tasks_; }
   /// Restores window credit for the deliveries up to and including `number`.
   void received(std::uint64_t number);
 
@@ -150,7 +150,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t window_bytes_ = 0;
   std::uint64_t next_number_ = 1;
   Unacked unacked_;
-  std::list<IncrementalTaskQueue::Piece> tasks_;
+  std::list<IncrementalTaskQueue::Task> tasks_;
   DeliveryWindow window_;
   Duration ack_timeout_{};
   AckDeadlines* deadlines_ = nullptr;  // null until the first deadline is set

@@ -126,7 +126,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     rest.remove_prefix(1);
     const std::string_view message = take(rest);
     give(host, kind, message, take(rest));
-    host.end_turn(clock.now(), clock.wall_ms());
+    host.end_iteration(clock.now(), clock.wall_ms());
     disk.flush();
     for (const storage::Committed& committed : disk.poll())
       host.on_committed(committed.shard, committed.up_to);

@@ -45,9 +45,9 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   NodeCatalog::Options follower;
   follower.node_id = "n2";
   follower.link.node_id = "n1";
-  NodeCatalog catalog(follower, {disk, *host, links, to_leader, clock, random, log});
+  NodeCatalog catalog(follower, {disk, *center, links, to_leader, clock, random, log});
   ASSERT_TRUE(catalog.load(std::make_unique<storage::FakeCatalogDb>(stored), {}, LogIndex(0)));
-  PeerDispatch dispatch({*host, catalog.feed(), nullptr, nullptr, clock, "n1"});
+  PeerDispatch dispatch({*center, catalog.feed(), nullptr, nullptr, clock, "n1"});
   links.set_handler(dispatch);
   declare(1);
 
@@ -66,12 +66,13 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   *frame.mutable_publishes()->add_publishes() = publish_of({"a"}, {1});
   ASSERT_TRUE(router.send(frame, {joined({"a"})}, clock.now()));
 
-  DeadLetterLinks dead_letters({}, stored, host->dead_letter_listener(), {}, random, log);
+  DeadLetterLinks dead_letters({}, stored, center->dead_letter_listener(), {}, random, log);
   Poller poller;
   Wakeup wakeup;
   ShutdownSignals signals;
-  Reactor reactor({disk, *host, catalog, dead_letters, links, poller, wakeup, signals, clock, log},
-                  std::chrono::seconds(1));
+  Reactor reactor(
+      {disk, *center, catalog, dead_letters, links, poller, wakeup, signals, clock, log},
+      std::chrono::seconds(1));
   for (int i = 0; reactor.run_iteration(); ++i) ASSERT_LT(i, 100);
   EXPECT_EQ(disk.unflushed(), 0u);
   ASSERT_EQ(output->confirms.size(), 1u);

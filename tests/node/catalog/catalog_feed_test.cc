@@ -49,21 +49,21 @@ class CatalogFeedTest : public testing::Test {
 
 TEST_F(CatalogFeedTest, RepliesImmediatelyToUpToDateFollower) {
   feed_.follow(peer_, {});
-  feed_.end_turn();
+  feed_.end_iteration();
   const auto feeds = take(peer_);
   ASSERT_EQ(feeds.size(), 1u);
   EXPECT_EQ(feeds[0].entries_size(), 0);
-  feed_.end_turn();
+  feed_.end_iteration();
   EXPECT_TRUE(take(peer_).empty());
 }
 
 TEST_F(CatalogFeedTest, BatchesEntriesOfOneIteration) {
   feed_.follow(peer_, {});
-  feed_.end_turn();
+  feed_.end_iteration();
   take(peer_);
   add_queue(feed_);
   add_queue(feed_);
-  feed_.end_turn();
+  feed_.end_iteration();
   const auto feeds = take(peer_);
   ASSERT_EQ(feeds.size(), 1u);
   EXPECT_EQ(feeds[0].entries_size(), 2);
@@ -74,7 +74,7 @@ TEST_F(CatalogFeedTest, LaggingFollowerGetsSnapshot) {
   for (int i = 0; i < 50; ++i) add_queue(feed_);
   feed_.follow(peer_, {0, CatalogIndex(3)});
   feed_.follow(PeerId(2), {0, CatalogIndex(48)});
-  feed_.end_turn();
+  feed_.end_iteration();
   const auto feeds = take(peer_);
   ASSERT_FALSE(feeds.empty());
   EXPECT_TRUE(feeds.back().snapshot_end());
@@ -86,7 +86,7 @@ TEST_F(CatalogFeedTest, LaggingFollowerGetsSnapshot) {
 TEST_F(CatalogFeedTest, FollowerAheadOfLeaderGetsSnapshot) {
   add_queue(feed_);
   feed_.follow(peer_, {0, CatalogIndex(99)});
-  feed_.end_turn();
+  feed_.end_iteration();
   EXPECT_TRUE(take(peer_).back().snapshot_end());
 }
 
@@ -108,11 +108,11 @@ TEST_F(CatalogFeedTest, RepliesDoNotWaitForDivergedFollower) {
 TEST_F(CatalogFeedTest, AFollowerAheadOfAReplicaWaits) {
   CatalogFeed replica(options(false), state_, output_);
   replica.follow(peer_, {0, CatalogIndex(1)});
-  replica.end_turn();
+  replica.end_iteration();
   EXPECT_TRUE(take(peer_).empty());
   add_queue(replica);
   add_queue(replica);
-  replica.end_turn();
+  replica.end_iteration();
   const auto feeds = take(peer_);
   ASSERT_EQ(feeds.size(), 1u);
   EXPECT_EQ(feeds[0].entries(0).index(), 2u);
@@ -120,11 +120,11 @@ TEST_F(CatalogFeedTest, AFollowerAheadOfAReplicaWaits) {
 
 TEST_F(CatalogFeedTest, ResetSendsSnapshotToAllFollowers) {
   feed_.follow(peer_, {});
-  feed_.end_turn();
+  feed_.end_iteration();
   take(peer_);
   state_.reset({}, CatalogIndex(7));
   feed_.on_reset();
-  feed_.end_turn();
+  feed_.end_iteration();
   EXPECT_TRUE(take(peer_).back().snapshot_end());
 }
 
@@ -132,28 +132,28 @@ TEST_F(CatalogFeedTest, ALostPeerGetsNothingMore) {
   feed_.follow(peer_, {});
   feed_.on_peer_lost(peer_);
   add_queue(feed_);
-  feed_.end_turn();
+  feed_.end_iteration();
   EXPECT_TRUE(take(peer_).empty());
 }
 
 TEST_F(CatalogFeedTest, ReportsLeaderStalenessToAllFollowers) {
   feed_.set_standing(v1::CATALOG_STANDING_UNSURE);
   feed_.follow(peer_, {});
-  feed_.end_turn();
+  feed_.end_iteration();
   EXPECT_EQ(take(peer_).at(0).standing(), v1::CATALOG_STANDING_UNSURE);
   add_queue(feed_);
   feed_.set_standing(v1::CATALOG_STANDING_BEHIND);
-  feed_.end_turn();
+  feed_.end_iteration();
   EXPECT_EQ(take(peer_).at(0).standing(), v1::CATALOG_STANDING_BEHIND);
   feed_.set_standing(v1::CATALOG_STANDING_WHOLE);
   feed_.follow(PeerId(2), {0, CatalogIndex(99)});  // gets a snapshot
-  feed_.end_turn();
+  feed_.end_iteration();
   const auto feeds = take(peer_);
   ASSERT_EQ(feeds.size(), 1u);  // sent even though there are no new entries
   EXPECT_EQ(feeds[0].standing(), v1::CATALOG_STANDING_WHOLE);
   EXPECT_EQ(take(PeerId(2)).back().standing(), v1::CATALOG_STANDING_WHOLE);
   feed_.set_standing(v1::CATALOG_STANDING_WHOLE);
-  feed_.end_turn();
+  feed_.end_iteration();
   EXPECT_TRUE(take(peer_).empty());
 }
 
@@ -164,7 +164,7 @@ TEST_F(CatalogFeedTest, OnlyLastChunkIsMarkedComplete) {
   CatalogFeed feed(small, state_, output_);
   for (int i = 0; i < 3; ++i) add_queue(feed);
   feed.follow(peer_, {0, CatalogIndex(0)});
-  feed.end_turn();
+  feed.end_iteration();
   const auto feeds = take(peer_);
   ASSERT_EQ(feeds.size(), 3u);
   EXPECT_EQ(feeds[1].standing(), v1::CATALOG_STANDING_UNSURE);
@@ -181,7 +181,7 @@ TEST_F(CatalogFeedTest, RepliesWaitUntilAllFollowersHaveApplied) {
   reply_when_applied(peer_, 1, 1);
   add_queue(feed_);
   reply_when_applied(other, 2, 2);
-  feed_.end_turn();
+  feed_.end_iteration();
   feed_.on_applied(peer_, CatalogIndex(2));
   EXPECT_EQ(replied(peer_), Requests{});
   feed_.on_applied(other, CatalogIndex(1));
@@ -210,7 +210,7 @@ TEST_F(CatalogFeedTest, RepliesWaitForFollowerReceivingSnapshot) {
   for (int i = 0; i < 50; ++i) add_queue(feed_);
   feed_.follow(peer_, {0, CatalogIndex(3)});
   reply_when_applied(PeerId(2), 1, 50);
-  feed_.end_turn();
+  feed_.end_iteration();
   EXPECT_EQ(replied(PeerId(2)), Requests{});
   feed_.on_applied(peer_, CatalogIndex(50));
   EXPECT_EQ(replied(PeerId(2)), Requests{1});

@@ -19,7 +19,7 @@ class CatalogFileTest : public testing::Test {
         db_(owned_.get()),
         file_(std::move(owned_), state_, disk_, log_,
               [this](CatalogIndex index) { durable_ = index; }) {
-    file_.on_turn(clock_.now());
+    file_.on_iteration(clock_.now());
   }
 
   void add_queue() {
@@ -30,9 +30,9 @@ class CatalogFileTest : public testing::Test {
     state_.apply(entry);
     file_.add(entry);
   }
-  void turn(Duration later, bool immediately = false) {
+  void run_iteration(Duration later, bool immediately = false) {
     clock_.advance(later);
-    file_.on_turn(clock_.now(), immediately);
+    file_.on_iteration(clock_.now(), immediately);
     disk_.poll();
   }
 
@@ -50,9 +50,9 @@ class CatalogFileTest : public testing::Test {
 TEST_F(CatalogFileTest, CollectsEntriesIntoOneTransaction) {
   add_queue();
   add_queue();
-  turn(milliseconds(0));
+  run_iteration(milliseconds(0));
   EXPECT_EQ(db_->writes, 0);
-  turn(milliseconds(200));
+  run_iteration(milliseconds(200));
   EXPECT_EQ(db_->writes, 1);
   EXPECT_EQ(stored_.queue_count(), 2u);
   EXPECT_EQ(durable_, CatalogIndex(2));
@@ -61,27 +61,27 @@ TEST_F(CatalogFileTest, CollectsEntriesIntoOneTransaction) {
 
 TEST_F(CatalogFileTest, WritesImmediatelyOnRequest) {
   add_queue();
-  turn(milliseconds(0), true);
+  run_iteration(milliseconds(0), true);
   EXPECT_EQ(durable_, CatalogIndex(1));
 }
 
 TEST_F(CatalogFileTest, RetriesFailedWrite) {
   db_->result = Status(Code::kNoSpace, "full");
   add_queue();
-  turn(milliseconds(200));
+  run_iteration(milliseconds(200));
   EXPECT_EQ(durable_, CatalogIndex(0));
   add_queue();
-  turn(milliseconds(500));
+  run_iteration(milliseconds(500));
   EXPECT_EQ(db_->writes, 1);
   db_->result = {};
-  turn(seconds(1));
+  run_iteration(seconds(1));
   EXPECT_EQ(durable_, CatalogIndex(2));
   EXPECT_EQ(stored_.queue_count(), 2u);
 }
 
 TEST_F(CatalogFileTest, ReplacesEverythingAfterASnapshot) {
   add_queue();
-  turn(milliseconds(200));
+  run_iteration(milliseconds(200));
   CatalogState other;
   v1::CatalogEntry entry;
   entry.set_index(9);
@@ -89,7 +89,7 @@ TEST_F(CatalogFileTest, ReplacesEverythingAfterASnapshot) {
   other.apply(entry);
   state_.reset(other.snapshot(), CatalogIndex(9));
   file_.replace();
-  turn(milliseconds(200));
+  run_iteration(milliseconds(200));
   EXPECT_EQ(stored_.index(), CatalogIndex(9));
   EXPECT_EQ(stored_.find_queue(QueueId(1)), nullptr);
   EXPECT_NE(stored_.find_queue(QueueId(77)), nullptr);
@@ -98,9 +98,9 @@ TEST_F(CatalogFileTest, ReplacesEverythingAfterASnapshot) {
 TEST_F(CatalogFileTest, RecoversFromBacklogOverflow) {
   db_->result = Status(Code::kNoSpace, "full");
   for (int i = 0; i < 200'010; ++i) add_queue();
-  turn(milliseconds(200));
+  run_iteration(milliseconds(200));
   db_->result = {};
-  turn(seconds(1));
+  run_iteration(seconds(1));
   EXPECT_EQ(stored_.queue_count(), 200'010u);
   EXPECT_FALSE(file_.is_dirty());
 }

@@ -91,7 +91,7 @@ class CatalogFollowerTest : public testing::Test {
     for (int i = 0; i < 5; ++i) {
       link_.poll(clock_.now());
       leader_->links->poll(clock_.now());
-      leader_->feed->end_turn();
+      leader_->feed->end_iteration();
       leader_->links->flush(clock_.now());
     }
     link_.poll(clock_.now());

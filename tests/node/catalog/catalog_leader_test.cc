@@ -43,7 +43,7 @@ class CatalogLeaderTest : public testing::Test {
   v1::CatalogOutcome run(const v1::CatalogOperation& operation) {
     outcomes_.clear();
     submit(operation);
-    leader_->end_turn();
+    leader_->end_iteration();
     commit_all();
     EXPECT_EQ(outcomes_.size(), 1u);
     return outcomes_.back();
@@ -92,7 +92,7 @@ TEST_F(CatalogLeaderTest, LogsOneEntryPerIterationAndRepliesOnCommit) {
   submit(declare_exchange("e", "topic"));
   submit(bind_queue("e", "a", "k"));
   submit(declare_queue("a"));
-  leader_->end_turn();
+  leader_->end_iteration();
   EXPECT_EQ(log_.proposals.size(), 2u);
   EXPECT_TRUE(outcomes_.empty());
   EXPECT_EQ(committed_.find_queue("/", "a"), nullptr);
@@ -110,9 +110,9 @@ TEST_F(CatalogLeaderTest, LogsOneEntryPerIterationAndRepliesOnCommit) {
 TEST_F(CatalogLeaderTest, ReplyWaitsForUncommittedDependency) {
   commit_all();
   submit(declare_queue("a"));
-  leader_->end_turn();
+  leader_->end_iteration();
   submit(declare_queue("a"));
-  leader_->end_turn();
+  leader_->end_iteration();
   EXPECT_EQ(log_.proposals.size(), 2u);
   EXPECT_TRUE(outcomes_.empty());
   commit_all();
@@ -122,7 +122,7 @@ TEST_F(CatalogLeaderTest, ReplyWaitsForUncommittedDependency) {
 TEST_F(CatalogLeaderTest, NoOpGetsReplyInSameIteration) {
   commit_all();
   submit(delete_queue("none"));
-  leader_->end_turn();
+  leader_->end_iteration();
   ASSERT_EQ(outcomes_.size(), 1u);
   EXPECT_EQ(outcomes_[0].index(), 1u);
   EXPECT_EQ(log_.proposals.size(), 1u);
@@ -144,7 +144,7 @@ TEST_F(CatalogLeaderTest, FullLogRollsBackBatch) {
   submit(declare_queue("a"));
   submit(delete_queue("kept"));
   submit(declare_exchange("e", "topic"));
-  leader_->end_turn();
+  leader_->end_iteration();
   ASSERT_EQ(outcomes_.size(), 4u);
   EXPECT_EQ(outcomes_[1].error().code(), static_cast<std::uint32_t>(Code::kResourceError));
   log_.full = false;
@@ -186,7 +186,7 @@ TEST_F(CatalogLeaderTest, FullLogRollsBackUserChanges) {
   v1::CatalogOperation deletion;
   deletion.set_delete_user("bob");
   submit(deletion);
-  leader_->end_turn();
+  leader_->end_iteration();
   log_.full = false;
   // The leader is back at the committed state, so setting the old value again is a no-op.
   EXPECT_FALSE(run(permission("bob", "first")).has_error());
@@ -281,16 +281,16 @@ TEST_F(CatalogLeaderTest, DeletesVirtualHostContentsIncrementally) {
   policy.mutable_set_policy()->set_name("p");
   (*policy.mutable_set_policy()->mutable_definition())["max-length"].set_int_value(1);
   submit(policy);
-  leader_->end_turn();
+  leader_->end_iteration();
   commit_all();
   ASSERT_EQ(committed_.queue_count("v"), 1200u);
   outcomes_.clear();
   submit(delete_vhost("v"));
   submit(delete_vhost("v"));  // a duplicate request
   int iterations = 0;
-  for (; leader_->wants_turn() && iterations < 100; ++iterations) {
+  for (; leader_->has_pending_work() && iterations < 100; ++iterations) {
     leader_->step();
-    leader_->end_turn();
+    leader_->end_iteration();
   }
   EXPECT_GT(iterations, 2);
   EXPECT_TRUE(outcomes_.empty());  // not durable yet
@@ -347,7 +347,7 @@ TEST_F(CatalogLeaderTest, DeletesVirtualHostWhenLogIsFull) {
   log_.full = true;
   submit(declare_queue("other"));  // in the same loop iteration
   submit(delete_vhost("v"));
-  while (leader_->wants_turn()) leader_->step();
+  while (leader_->has_pending_work()) leader_->step();
   commit_all();
   EXPECT_EQ(committed_.find_vhost("v"), nullptr);
   EXPECT_EQ(committed_.queue_count(), 0u);
@@ -359,7 +359,7 @@ TEST_F(CatalogLeaderTest, RestartedLeaderResumesDeletion) {
   run(declare_vhost("other"));
   for (int i = 0; i < 1200; ++i) submit(in_vhost(declare_queue("q" + std::to_string(i)), "v"));
   submit(in_vhost(declare_queue("q"), "other"));
-  leader_->end_turn();
+  leader_->end_iteration();
   commit_all();
   submit(delete_vhost("v"));
   commit_all();
@@ -372,11 +372,11 @@ TEST_F(CatalogLeaderTest, RestartedLeaderResumesDeletion) {
   EXPECT_LT(committed_.queue_count("v"), 1200u);
   EXPECT_GT(committed_.queue_count("v"), 0u);
   start();
-  EXPECT_TRUE(leader_->wants_turn());
+  EXPECT_TRUE(leader_->has_pending_work());
   EXPECT_TRUE(run(in_vhost(declare_queue("new"), "v")).has_error());
   outcomes_.clear();
   submit(delete_vhost("v"));  // the client got no reply and retries
-  while (leader_->wants_turn()) leader_->step();
+  while (leader_->has_pending_work()) leader_->step();
   EXPECT_TRUE(outcomes_.empty());
   commit_all();
   ASSERT_EQ(outcomes_.size(), 1u);
@@ -385,7 +385,7 @@ TEST_F(CatalogLeaderTest, RestartedLeaderResumesDeletion) {
   EXPECT_EQ(committed_.queue_count("v"), 0u);
   EXPECT_EQ(committed_.queue_count("other"), 1u);
   start();
-  EXPECT_FALSE(leader_->wants_turn());
+  EXPECT_FALSE(leader_->has_pending_work());
 }
 
 TEST_F(CatalogLeaderTest, RetriesDeletionRefusedByLog) {
@@ -397,7 +397,7 @@ TEST_F(CatalogLeaderTest, RetriesDeletionRefusedByLog) {
   submit(delete_vhost("v"));
   ASSERT_EQ(outcomes_.size(), 1u);  // the deletion never started
   EXPECT_TRUE(outcomes_[0].has_error());
-  EXPECT_FALSE(leader_->wants_turn());
+  EXPECT_FALSE(leader_->has_pending_work());
   EXPECT_FALSE(leader_->proposed_state().find_vhost("v")->closing());
   log_.broken = false;
   outcomes_.clear();
@@ -407,15 +407,15 @@ TEST_F(CatalogLeaderTest, RetriesDeletionRefusedByLog) {
   ASSERT_EQ(outcomes_.size(), 1u);
   EXPECT_NE(outcomes_[0].error().text().find("will resume automatically"), std::string::npos)
       << outcomes_[0].error().text();
-  EXPECT_FALSE(leader_->wants_turn());  // backing off
+  EXPECT_FALSE(leader_->has_pending_work());  // backing off
   clock_.advance(seconds(2));
   leader_->on_tick(clock_.now());
-  EXPECT_TRUE(leader_->wants_turn());
+  EXPECT_TRUE(leader_->has_pending_work());
   leader_->step();
   clock_.advance(seconds(2));
   leader_->on_tick(clock_.now());
   log_.broken = false;
-  while (leader_->wants_turn()) leader_->step();
+  while (leader_->has_pending_work()) leader_->step();
   commit_all();
   EXPECT_EQ(committed_.find_vhost("v"), nullptr);
   EXPECT_EQ(outcomes_.size(), 1u);

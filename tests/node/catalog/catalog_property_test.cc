@@ -189,7 +189,7 @@ RC_GTEST_PROP(CatalogProperty, LeaderMatchesModelAndFollowersMatchLeader, ()) {
         RC_ASSERT(outcome.index() <= log.last_index().value);
       });
     }
-    leader.end_turn();
+    leader.end_iteration();
     committed_to += *rc::gen::inRange<std::uint64_t>(0, log.last_index().value - committed_to + 1);
     leader.on_committed(LogIndex(committed_to));
     if (*rc::gen::inRange(0, 4) == 0) {
@@ -197,11 +197,11 @@ RC_GTEST_PROP(CatalogProperty, LeaderMatchesModelAndFollowersMatchLeader, ()) {
       const PeerId peer(*rc::gen::inRange<std::uint64_t>(1, 4));
       feed.follow(peer, readers[peer].state.position());
     }
-    feed.end_turn();
+    feed.end_iteration();
     for (auto& [peer, reader] : readers) reader.take(output.feeds[peer]);
   }
   leader.on_committed(log.last_index());
-  feed.end_turn();
+  feed.end_iteration();
   check_equal(model, committed);
   for (auto& [peer, reader] : readers) {
     reader.take(output.feeds[peer]);

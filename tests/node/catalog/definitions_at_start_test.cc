@@ -35,15 +35,15 @@ class DefinitionsAtStartTest : public testing::Test {
     return documents ? "" : documents.status().message();
   }
   void commit() { leader_.on_committed(log_.last_index()); }
-  void turn() {
+  void run_iteration() {
     definitions_->step(clock_.now());
-    leader_.end_turn();
+    leader_.end_iteration();
     commit();
   }
   void run_until_idle() {
-    do turn();
-    while (definitions_->wants_turn());
-    turn();
+    do run_iteration();
+    while (definitions_->has_pending_work());
+    run_iteration();
   }
 
   TempDir directory_;
@@ -66,9 +66,9 @@ constexpr char kDocument[] = R"({"segue_definitions": 1,
 TEST_F(DefinitionsAtStartTest, CreatesMissingObjectsBeforePublishingCatalog) {
   start(kDocument);
   EXPECT_TRUE(definitions_->holds_catalog_back());
-  turn();
+  run_iteration();
   EXPECT_TRUE(definitions_->holds_catalog_back());
-  turn();
+  run_iteration();
   EXPECT_FALSE(definitions_->holds_catalog_back());
   EXPECT_EQ(committed_.find_vhost("/")->max_sessions(), 9u);
   EXPECT_NE(committed_.find_queue("shop", "q"), nullptr);
@@ -95,10 +95,10 @@ TEST_F(DefinitionsAtStartTest, FinishesVirtualHostDeletionBeforeRecreatingIt) {
   bool replied = false;
   ASSERT_TRUE(leader_.submit(deletion, [&](const v1::CatalogOutcome&) { replied = true; }));
   start(kDocument);
-  turn();
+  run_iteration();
   EXPECT_TRUE(committed_.find_vhost("shop")->closing());
   EXPECT_TRUE(definitions_->holds_catalog_back());
-  while (leader_.wants_turn()) leader_.step();
+  while (leader_.has_pending_work()) leader_.step();
   run_until_idle();
   EXPECT_TRUE(replied);
   EXPECT_FALSE(committed_.find_vhost("shop")->closing());
@@ -127,9 +127,9 @@ TEST_F(DefinitionsAtStartTest, LogsDifferingAndRefusedObjects) {
 TEST_F(DefinitionsAtStartTest, KeepsLoopAwakeToFinishAfterRefusal) {
   // A refusal logs nothing, so no commit wakes the loop.
   start(R"({"segue_definitions": 1, "bindings": [{"exchange": "none", "queue": "a"}]})");
-  for (int i = 0; i < 10 && definitions_->wants_turn(); ++i) turn();
+  for (int i = 0; i < 10 && definitions_->has_pending_work(); ++i) run_iteration();
   EXPECT_FALSE(definitions_->holds_catalog_back());
-  EXPECT_FALSE(definitions_->wants_turn());
+  EXPECT_FALSE(definitions_->has_pending_work());
 }
 
 TEST_F(DefinitionsAtStartTest, WarnsAndRetriesWhenLogIsFull) {
@@ -156,7 +156,7 @@ TEST_F(DefinitionsAtStartTest, AFullLogInTheMiddleLosesNothing) {
   }
   start(R"({"segue_definitions": 1, "queues": [)" + queues +
         R"(], "bindings": [{"exchange": "amq.topic", "queue": "q1699"}]})");
-  turn();
+  run_iteration();
   const std::size_t before = committed_.queue_count();
   EXPECT_GT(before, 0u);
   EXPECT_LT(before, 1700u);

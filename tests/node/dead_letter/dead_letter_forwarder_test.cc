@@ -26,12 +26,12 @@ class DeadLetterForwarderTest : public ::testing::Test {
   }
   void publish_and_reject(const std::string& body, std::uint64_t queue = 1) {
     world.publish(body, queue);
-    world.turn(0);
+    world.run_iteration(0);
     const auto got = world.get(queue);
     ASSERT_TRUE(got);
     EXPECT_EQ(got->body, body);
     world.settle(queue, got->number, v1::OUTCOME_REJECT);
-    world.turn(0);
+    world.run_iteration(0);
   }
 
   DeadLetterWorld world;
@@ -42,7 +42,7 @@ TEST_F(DeadLetterForwarderTest, MovesDeadLetterToTarget) {
   EXPECT_EQ(world.status(1).dead_lettering(), 1u);
   EXPECT_EQ(world.status(1).ready(), 0u);
   EXPECT_EQ(world.status(1).unacked(), 0u);
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   const auto got = world.get(2, true);
   ASSERT_TRUE(got);
@@ -55,37 +55,37 @@ TEST_F(DeadLetterForwarderTest, MovesDeadLetterToTarget) {
 TEST_F(DeadLetterForwarderTest, ConfirmsRejectWhileTargetIsDown) {
   world.break_link(0, 1);
   world.publish("a", 1);
-  world.turn(0);
+  world.run_iteration(0);
   const std::uint64_t id = world.settle(1, world.get(1)->number, v1::OUTCOME_REJECT);
   EXPECT_FALSE(world.settled(1, id));
-  world.turn(0);
+  world.run_iteration(0);
   EXPECT_TRUE(world.settled(1, id));
   for (int i = 0; i < 50; ++i) {
     world.clock.advance(std::chrono::seconds(100));
     world.tick(0);
   }
   EXPECT_EQ(world.status(1).dead_lettering(), 1u);
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.drain(2), Bodies{"a"});
 }
 
 TEST_F(DeadLetterForwarderTest, LostConfirmCausesNoDuplicate) {
   publish_and_reject("a");
-  world.turn(0);
+  world.run_iteration(0);
   ASSERT_TRUE(world.carry(0, 1));
-  world.turn(1);  // the target stores it, but the confirm is never delivered
+  world.run_iteration(1);  // the target stores it, but the confirm is never delivered
   world.crash(0);
   EXPECT_EQ(world.status(1).dead_lettering(), 1u);
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   EXPECT_EQ(world.drain(2), Bodies{"a"});
 }
 
 TEST_F(DeadLetterForwarderTest, TargetDeduplicatesAfterWeeks) {
   publish_and_reject("a");
-  world.turn(0);
+  world.run_iteration(0);
   ASSERT_TRUE(world.carry(0, 1));
-  world.turn(1);
+  world.run_iteration(1);
   world.break_link(0, 1);
   for (int day = 0; day < 20; ++day) {
     world.clock.advance(std::chrono::hours(24));
@@ -93,21 +93,21 @@ TEST_F(DeadLetterForwarderTest, TargetDeduplicatesAfterWeeks) {
     world.tick(1);
   }
   world.drain(2);
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   EXPECT_EQ(world.drain(2), Bodies{});
 }
 
 TEST_F(DeadLetterForwarderTest, PreservesRejectionOrder) {
   for (const char* body : {"a", "b", "c", "d"}) world.publish(body, 1);
-  world.turn(0);
+  world.run_iteration(0);
   std::vector<std::uint64_t> numbers;
   for (int i = 0; i < 4; ++i) numbers.push_back(world.get(1)->number);
   for (const int which : {2, 0, 3, 1}) {
     world.settle(1, numbers[static_cast<std::size_t>(which)], v1::OUTCOME_REJECT);
-    world.turn(0);
+    world.run_iteration(0);
   }
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.drain(2), (Bodies{"c", "a", "d", "b"}));
 }
 
@@ -116,10 +116,10 @@ TEST_F(DeadLetterForwarderTest, RetriesBlockedTarget) {
   world.tick(1);
   publish_and_reject("a");
   publish_and_reject("b");
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 2u);
   world.disk(1).wal_full = false;
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   EXPECT_EQ(world.drain(2), (Bodies{"a", "b"}));
 }
@@ -133,11 +133,11 @@ TEST_F(DeadLetterForwarderTest, FullTargetBlocksOnlyItsSource) {
   publish_and_reject("a");
   publish_and_reject("b", 5);
   publish_and_reject("c");
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 2u);
   EXPECT_EQ(world.status(5).dead_lettering(), 0u);
   world.full = {};
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   EXPECT_EQ(world.drain(2), (Bodies{"a", "c"}));
   Bodies others = world.drain(3);
@@ -148,12 +148,12 @@ TEST_F(DeadLetterForwarderTest, FullTargetBlocksOnlyItsSource) {
 TEST_F(DeadLetterForwarderTest, ResendReachesNewlyBoundTarget) {
   world.declare(3, 1, {});
   publish_and_reject("a");
-  world.turn(0);
+  world.run_iteration(0);
   ASSERT_TRUE(world.carry(0, 1));
-  world.turn(1);
+  world.run_iteration(1);
   world.crash(0);
   world.set_route("dlx", {2, 3});  // queue 3 is bound between the send and the resend
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.drain(2), Bodies{"a"});
   EXPECT_EQ(world.drain(3), Bodies{"a"});
 }
@@ -161,9 +161,9 @@ TEST_F(DeadLetterForwarderTest, ResendReachesNewlyBoundTarget) {
 TEST_F(DeadLetterForwarderTest, DropsUnroutableMessageAfterGracePeriod) {
   world.set_route("dlx", {});
   publish_and_reject("a");
-  world.turn(0);
+  world.run_iteration(0);
   EXPECT_EQ(world.status(1).dead_lettering(), 1u);  // kept briefly in case the catalog lags
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   EXPECT_EQ(world.status(1).dead_letter_dropped(), 1u);
 }
@@ -173,7 +173,7 @@ TEST_F(DeadLetterForwarderTest, SeveralTargetsGetOneEach) {
   world.declare(4, 1, {});
   world.set_route("dlx", {2, 3, 4});
   publish_and_reject("a");
-  world.settle_down();
+  world.run_until_idle();
   for (const std::uint64_t queue : {2, 3, 4}) EXPECT_EQ(world.drain(queue), Bodies{"a"});
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
 }
@@ -181,7 +181,7 @@ TEST_F(DeadLetterForwarderTest, SeveralTargetsGetOneEach) {
 TEST_F(DeadLetterForwarderTest, AQueueMayHaveItselfAsTarget) {
   world.set_route("dlx", {1});
   publish_and_reject("a");
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.status(1).ready(), 1u);
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   EXPECT_EQ(world.drain(1), Bodies{"a"});
@@ -191,10 +191,10 @@ TEST_F(DeadLetterForwarderTest, TransientQueueIsNotDeduplicatedAcrossRestart) {
   world.declare(5, 0,
                 {.durable = false, .arguments = {{"x-dead-letter-exchange", world.text("dlx")}}});
   publish_and_reject("a", 5);
-  world.settle_down();
+  world.run_until_idle();
   world.crash(0);
   publish_and_reject("b", 5);
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.drain(2), (Bodies{"a", "b"}));
   EXPECT_EQ(world.status(5).dead_lettering(), 0u);
 }
@@ -203,19 +203,19 @@ TEST_F(DeadLetterForwarderTest, PendingDeadLettersSurvivePurgeButNotDeletion) {
   world.break_link(0, 1);
   publish_and_reject("a");
   world.publish("b", 1);
-  world.turn(0);
+  world.run_iteration(0);
   world.crash(0);  // recovery must tell the dead letter from the ready message
   world.break_link(0, 1);
   EXPECT_EQ(world.status(1).ready(), 1u);
   EXPECT_EQ(world.purge(1), 1u);
   EXPECT_EQ(world.status(1).dead_lettering(), 1u);
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.drain(2), Bodies{"a"});
 
   world.break_link(0, 1);
   publish_and_reject("c");
   world.remove(1);
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.drain(2), Bodies{});
 }
 
@@ -228,7 +228,7 @@ TEST_F(DeadLetterForwarderTest, ReadsDeadLettersFromDisk) {
     bodies.push_back(std::to_string(i) + std::string(1000, 'x'));
     publish_and_reject(bodies.back());
     world.publish("ready", 1);
-    world.turn(0);
+    world.run_iteration(0);
     world.drain(1);
     if (i % 20 == 0) world.tick(0);
   }
@@ -237,7 +237,7 @@ TEST_F(DeadLetterForwarderTest, ReadsDeadLettersFromDisk) {
   EXPECT_EQ(world.status(1).ready(), 0u);
   EXPECT_EQ(world.status(1).dead_lettering(), 200u);
   EXPECT_FALSE(world.disk(0).stored_sequences(QueueId{1}).empty());
-  world.settle_down();
+  world.run_until_idle();
   EXPECT_EQ(world.drain(2), bodies);
   EXPECT_TRUE(world.disk(0).stored_sequences(QueueId{1}).empty());
 }
@@ -247,18 +247,18 @@ TEST_F(DeadLetterForwarderTest, DeliveryLimitDeadLettersMessage) {
                 {.arguments = {{"x-dead-letter-exchange", world.text("dlx")},
                                {"x-delivery-limit", world.number(2)}}});
   world.publish("a", 6);
-  world.turn(0);
+  world.run_iteration(0);
   for (std::uint32_t count = 0; count < 3; ++count) {
     const auto got = world.get(6);
     ASSERT_TRUE(got);
     EXPECT_EQ(got->delivery_count, count);
     world.settle(6, got->number, v1::OUTCOME_RELEASE);  // does not count toward the limit
-    world.turn(0);
+    world.run_iteration(0);
     world.settle(6, world.get(6)->number, v1::OUTCOME_REQUEUE);
-    world.turn(0);
+    world.run_iteration(0);
   }
   EXPECT_FALSE(world.get(6));
-  world.settle_down();
+  world.run_until_idle();
   const auto got = world.get(2, true);
   ASSERT_TRUE(got);
   EXPECT_EQ(got->header.properties().headers().at("x-first-death-reason").string_value(),
@@ -268,9 +268,9 @@ TEST_F(DeadLetterForwarderTest, DeliveryLimitDeadLettersMessage) {
 TEST_F(DeadLetterForwarderTest, WithoutAnExchangeTheDeliveryLimitDrops) {
   world.declare(6, 0, {.arguments = {{"x-delivery-limit", world.number(0)}}});
   world.publish("a", 6);
-  world.turn(0);
+  world.run_iteration(0);
   const std::uint64_t id = world.settle(6, world.get(6)->number, v1::OUTCOME_REQUEUE);
-  world.turn(0);
+  world.run_iteration(0);
   EXPECT_TRUE(world.settled(6, id));
   EXPECT_FALSE(world.get(6));
   world.crash(0);
@@ -302,7 +302,7 @@ class DeadLetterProperty {
 
   void run() {
     for (int step = 0; step < 600; ++step) one_step();
-    world_.settle_down();
+    world_.run_until_idle();
     check();
   }
 
@@ -353,7 +353,7 @@ class DeadLetterProperty {
         world_.carry(node, other);
         break;
       case 10:
-        world_.turn(node);
+        world_.run_iteration(node);
         record_replies();
         world_.answer(node);
         break;
@@ -373,7 +373,7 @@ class DeadLetterProperty {
       default:
         for (std::uint32_t i = 0; i < 3; ++i) {
           world_.disk(i).commit();
-          world_.turn(i);
+          world_.run_iteration(i);
         }
         record_replies();
     }
@@ -429,13 +429,13 @@ class DeadLetterProperty {
   void check() {
     record_replies();
     // Disconnect the router to requeue all unsettled messages, including those of pending gets.
-    world_.host(0).on_peer_lost(kRouter);
-    world_.host(1).on_peer_lost(kRouter);
+    world_.center(0).on_peer_lost(kRouter);
+    world_.center(1).on_peer_lost(kRouter);
     for (std::uint32_t i = 0; i < 3; ++i) {
       world_.disk(i).commit_on_flush = true;
       world_.disk(i).finish_on_poll = true;
     }
-    world_.settle_down();
+    world_.run_until_idle();
     std::map<std::uint64_t, std::multiset<std::string>> in;
     for (const std::uint64_t queue : {1, 2, 11, 12, 13}) {
       if (queue < 10) {

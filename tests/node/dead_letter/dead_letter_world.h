@@ -85,10 +85,10 @@ class DeadLetterWorld {
       (*definition.mutable_arguments())[name] = value;
     }
     definitions_[id] = definition;
-    nodes_[node]->host->add_queue(definition);
+    nodes_[node]->center->add_queue(definition);
   }
   void remove(std::uint64_t id) {
-    node_of(id).host->remove_queue(QueueId{id});
+    node_of(id).center->remove_queue(QueueId{id});
     definitions_.erase(id);
   }
   /// Routes every message sent to `exchange` to `queues`.
@@ -110,7 +110,7 @@ class DeadLetterWorld {
     batch.add_sizes(static_cast<std::uint32_t>(body.size()));
     message.set_batch(batch.SerializeAsString());
     message.set_body_bytes(body.size());
-    node_of(queue).host->on_publish(kRouter, message, SharedBytes::from(body));
+    node_of(queue).center->on_publish(kRouter, message, SharedBytes::from(body));
     return last_batch_;
   }
   bool confirmed(std::uint64_t queue, std::uint64_t batch) const {
@@ -129,8 +129,9 @@ class DeadLetterWorld {
     message.mutable_get()->set_consumer(kGets);
     message.mutable_get()->set_no_ack(no_ack);
     Node& node = node_of(queue);
-    node.host->on_queue_request(kRouter, message);
-    for (int i = 0; i < 20 && !node.output->replies.contains(last_request_); ++i) turn(node);
+    node.center->on_queue_request(kRouter, message);
+    for (int i = 0; i < 20 && !node.output->replies.contains(last_request_); ++i)
+      run_iteration(node);
     if (!node.output->replies.contains(last_request_)) return std::nullopt;
     const auto& [reply, body] = node.output->replies.at(last_request_);
     if (!reply.has_delivery()) return std::nullopt;
@@ -149,7 +150,7 @@ class DeadLetterWorld {
     tags.mutable_tags()->set_first(number);
     tags.mutable_tags()->set_last(number);
     tags.set_outcome(outcome);
-    node_of(queue).host->on_settle(kRouter, message);
+    node_of(queue).center->on_settle(kRouter, message);
     return last_confirm_;
   }
   bool settled(std::uint64_t queue, std::uint64_t confirm_id) const {
@@ -160,7 +161,7 @@ class DeadLetterWorld {
     message.set_queue_id(queue);
     message.set_request_id(++last_request_);
     message.mutable_status();
-    node_of(queue).host->on_queue_request(kRouter, message);
+    node_of(queue).center->on_queue_request(kRouter, message);
     return node_of(queue).output->replies.at(last_request_).first.queue();
   }
   std::uint64_t purge(std::uint64_t queue) {
@@ -168,8 +169,8 @@ class DeadLetterWorld {
     message.set_queue_id(queue);
     message.set_request_id(++last_request_);
     message.mutable_purge();
-    node_of(queue).host->on_queue_request(kRouter, message);
-    for (int i = 0; i < 5; ++i) turn(node_of(queue));
+    node_of(queue).center->on_queue_request(kRouter, message);
+    for (int i = 0; i < 5; ++i) run_iteration(node_of(queue));
     return node_of(queue).output->replies.at(last_request_).first.purged();
   }
   /// Consumes all ready messages and returns their bodies in order.
@@ -181,10 +182,10 @@ class DeadLetterWorld {
 
   // ---- Scheduling and fault injection
 
-  void turn(std::uint32_t node) { turn(*nodes_[node]); }
+  void run_iteration(std::uint32_t node) { run_iteration(*nodes_[node]); }
   void tick(std::uint32_t node) {
-    nodes_[node]->host->on_tick(clock.now(), clock.wall_ms());
-    turn(node);
+    nodes_[node]->center->on_tick(clock.now(), clock.wall_ms());
+    run_iteration(node);
   }
   /// Delivers one batch of dead letters over the link. Returns false if none is pending.
   bool carry(std::uint32_t from, std::uint32_t to) {
@@ -194,10 +195,10 @@ class DeadLetterWorld {
     wire.letters.pop_front();
     if (full.contains(publish.targets(0).queue_id())) {
       wire.open.erase(publish.batch_id());
-      nodes_[from]->host->dead_letter_listener().on_full(publish.batch_id());
+      nodes_[from]->center->dead_letter_listener().on_full(publish.batch_id());
       return true;
     }
-    nodes_[to]->host->on_publish(wire.peer, publish, std::move(bodies));
+    nodes_[to]->center->on_publish(wire.peer, publish, std::move(bodies));
     return true;
   }
   /// Delivers the confirms of node `to` to the nodes that sent the dead letters.
@@ -209,7 +210,7 @@ class DeadLetterWorld {
       if (peer == kRouter) {
         users.emplace_back(peer, confirm);
       } else if (from != nullptr && from->wires[to].open.erase(confirm.batch_id()) > 0) {
-        DeadLetterListener& listener = from->host->dead_letter_listener();
+        DeadLetterListener& listener = from->center->dead_letter_listener();
         if (confirm.has_error()) {
           listener.on_refused(confirm.batch_id(), confirm.error().text());
         } else if (confirm.refusals_size() > 0) {
@@ -225,15 +226,15 @@ class DeadLetterWorld {
     Wire& wire = nodes_[from]->wires[to];
     wire.up = false;
     wire.letters.clear();
-    nodes_[to]->host->on_peer_lost(std::exchange(wire.peer, PeerId{++last_peer_}));
+    nodes_[to]->center->on_peer_lost(std::exchange(wire.peer, PeerId{++last_peer_}));
     for (const std::uint64_t batch : std::exchange(wire.open, {})) {
-      nodes_[from]->host->dead_letter_listener().on_lost(batch);
+      nodes_[from]->center->dead_letter_listener().on_lost(batch);
     }
   }
   void restore_link(std::uint32_t from, std::uint32_t to) {
     Wire& wire = nodes_[from]->wires[to];
     if (std::exchange(wire.up, true)) return;
-    nodes_[from]->host->dead_letter_listener().on_reachable();
+    nodes_[from]->center->dead_letter_listener().on_reachable();
   }
   /// Restarts the node, discarding its volatile state and breaking its links.
   void crash(std::uint32_t node) {
@@ -241,13 +242,13 @@ class DeadLetterWorld {
       if (i != node) break_link(i, node);
     }
     for (auto& [to, wire] : nodes_[node]->wires) {
-      if (to != node) nodes_[to]->host->on_peer_lost(wire.peer);
+      if (to != node) nodes_[to]->center->on_peer_lost(wire.peer);
     }
     nodes_[node]->wires.clear();
     open(node);
   }
   /// Restores all links and runs every node long enough to become idle.
-  void settle_down() {
+  void run_until_idle() {
     for (int round = 0; round < 60; ++round) {
       clock.advance(std::chrono::milliseconds(200));
       for (std::uint32_t i = 0; i < nodes_.size(); ++i) {
@@ -258,25 +259,25 @@ class DeadLetterWorld {
         tick(i);
         nodes_[i]->disk.commit();
         nodes_[i]->disk.finish();
-        turn(i);
+        run_iteration(i);
       }
       for (std::uint32_t i = 0; i < nodes_.size(); ++i) {
         for (std::uint32_t j = 0; j < nodes_.size(); ++j) {
           while (carry(i, j)) {
           }
         }
-        turn(i);
+        run_iteration(i);
       }
       for (std::uint32_t i = 0; i < nodes_.size(); ++i) {
         nodes_[i]->disk.commit();
-        turn(i);
+        run_iteration(i);
         answer(i);
       }
     }
   }
 
   storage::FakeDiskDataCenter& disk(std::uint32_t node) { return nodes_[node]->disk; }
-  MemoryDataCenter& host(std::uint32_t node) { return *nodes_[node]->host; }
+  MemoryDataCenter& center(std::uint32_t node) { return *nodes_[node]->center; }
 
   std::set<std::uint64_t> full;  // queues that refuse dead letters as full
   MemoryDataCenter::Options options;
@@ -298,7 +299,7 @@ class DeadLetterWorld {
 
     storage::FakeDiskDataCenter disk;
     std::unique_ptr<Output> output;
-    std::unique_ptr<MemoryDataCenter> host;
+    std::unique_ptr<MemoryDataCenter> center;
     std::map<std::uint32_t, Wire> wires;
 
     class Transport final : public DeadLetterTransport {
@@ -348,25 +349,25 @@ class DeadLetterWorld {
     }
     return nullptr;
   }
-  void turn(Node& node) {
-    node.host->end_turn(clock.now(), clock.wall_ms());
+  void run_iteration(Node& node) {
+    node.center->end_iteration(clock.now(), clock.wall_ms());
     node.disk.flush();
     for (const storage::Committed& committed : node.disk.poll()) {
-      node.host->on_committed(committed.shard, committed.up_to);
+      node.center->on_committed(committed.shard, committed.up_to);
     }
   }
   void open(std::uint32_t number) {
     Node& node = *nodes_[number];
     options.incarnation = ++last_incarnation_;
     node.output = std::make_unique<Output>();
-    node.host =
+    node.center =
         std::make_unique<MemoryDataCenter>(options, *node.output, logger.logger(), [](QueueId) {});
     std::vector<storage::Committed> ends;
     const Status status = node.disk.restart(
         [&](storage::DiskDataCenter& disk, const std::vector<storage::RecoveredShard>& shards) {
-          return node.host->restore(disk, shards);
+          return node.center->restore(disk, shards);
         },
-        [&](const storage::ReplayedRecord& record) { return node.host->replay(record); }, &ends);
+        [&](const storage::ReplayedRecord& record) { return node.center->replay(record); }, &ends);
     ASSERT_TRUE(status.is_ok()) << status.to_string();
     // Create the node's shard even if it has no log records yet.
     ends.push_back({ShardId{static_cast<std::uint16_t>(number)}, LogIndex{0}});
@@ -376,12 +377,12 @@ class DeadLetterWorld {
     }
     ends.clear();
     for (const auto& [shard, index] : highest) ends.push_back({shard, index});
-    node.host->start(ends, clock.now(), clock.wall_ms());
+    node.center->start(ends, clock.now(), clock.wall_ms());
     for (const auto& [id, definition] : definitions_) {
-      if (definition.shard() == number) node.host->add_queue(definition);
+      if (definition.shard() == number) node.center->add_queue(definition);
     }
-    node.host->forward_dead_letters(node.transport);
-    node.host->end_of_catalog_load();
+    node.center->forward_dead_letters(node.transport);
+    node.center->end_of_catalog_load();
   }
 
   std::vector<std::unique_ptr<Node>> nodes_;

@@ -43,13 +43,13 @@ class DeduplicationTest : public MemoryDataCenterTest {
     return message;
   }
   std::uint64_t publish(const Bodies& bodies, const std::vector<std::uint64_t>& queues) {
-    host->on_publish(kRouter, publish_with_ids(bodies, queues), joined(bodies));
+    center->on_publish(kRouter, publish_with_ids(bodies, queues), joined(bodies));
     return last_batch;
   }
   /// Publishes and expects a confirm with no errors or refusals.
   void publish_confirmed(const Bodies& bodies, const std::vector<std::uint64_t>& queues) {
     const std::uint64_t batch = publish(bodies, queues);
-    for (int i = 0; i < 5 && confirm_of(batch) == nullptr; ++i) turn();
+    for (int i = 0; i < 5 && confirm_of(batch) == nullptr; ++i) run_iteration();
     ASSERT_NE(confirm_of(batch), nullptr);
     EXPECT_FALSE(confirm_of(batch)->has_error());
     EXPECT_EQ(confirm_of(batch)->refusals_size(), 0);

@@ -30,11 +30,11 @@ class DeduplicationProperty : public DeduplicationTest {
     open();
     v1::QueueDefinition& definition = define_window(1, kWindow);
     set(definition, "x-deduplication-max", static_cast<std::int64_t>(max_entries_));
-    host->add_queue(definition);
+    center->add_queue(definition);
     tick();
   }
 
-  bool knows(const std::string& id) const {
+  bool contains(const std::string& id) const {
     const std::size_t from = added_.size() - std::min<std::size_t>(added_.size(), max_entries_);
     return std::any_of(added_.begin() + static_cast<std::ptrdiff_t>(from), added_.end(),
                        [&](const auto& entry) {
@@ -52,7 +52,7 @@ class DeduplicationProperty : public DeduplicationTest {
       bodies.push_back(body);
       const bool repeats = std::any_of(taken.begin(), taken.end(),
                                        [&](const auto& entry) { return entry.first == id; });
-      if (!id.empty() && (repeats || knows(id))) continue;
+      if (!id.empty() && (repeats || contains(id))) continue;
       expected_.push_back(body);
       if (!id.empty()) taken.emplace_back(id, clock.wall_ms());
     }

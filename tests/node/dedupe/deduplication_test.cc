@@ -9,7 +9,7 @@ using Deduplication = DeduplicationTest;
 TEST_F(Deduplication, DuplicateIsConfirmedButNotEnqueued) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 3;
-    host->add_queue(define_window(queue, 1000, durable));
+    center->add_queue(define_window(queue, 1000, durable));
     declare(queue + 1, durable);
     publish_confirmed({"1:a", "2:b", ":c"}, {queue, queue + 1});
     publish_confirmed({"2:again", "3:d", ":c"}, {queue, queue + 1});
@@ -24,14 +24,14 @@ TEST_F(Deduplication, DuplicateIsConfirmedButNotEnqueued) {
 }
 
 TEST_F(Deduplication, KeepsFirstOccurrenceWithinBatch) {
-  host->add_queue(define_window(1, 1000));
+  center->add_queue(define_window(1, 1000));
   publish_confirmed({"1:a", "1:b", "2:c", "1:d"}, {1});
   EXPECT_EQ(drain(), (Bodies{"1:a", "2:c"}));
   EXPECT_EQ(status(1).deduplicated_total(), 2u);
 }
 
 TEST_F(Deduplication, ExpiredIdIsEvictedAndAcceptedAgain) {
-  host->add_queue(define_window(1, 1000));
+  center->add_queue(define_window(1, 1000));
   tick();
   publish_confirmed({"1:a"}, {1});
   tick(std::chrono::milliseconds(999));
@@ -43,15 +43,15 @@ TEST_F(Deduplication, ExpiredIdIsEvictedAndAcceptedAgain) {
 }
 
 TEST_F(Deduplication, DuplicateIsConfirmedOnlyAfterOriginalCommits) {
-  host->add_queue(define_window(1, 1000));
+  center->add_queue(define_window(1, 1000));
   disk.commit_on_flush = false;
   const std::uint64_t first = publish({"1:a"}, {1});
   const std::uint64_t second = publish({"1:b"}, {1});
-  turn();
+  run_iteration();
   EXPECT_EQ(confirm_of(first), nullptr);
   EXPECT_EQ(confirm_of(second), nullptr);
   disk.commit();
-  turn();
+  run_iteration();
   EXPECT_NE(confirm_of(first), nullptr);
   EXPECT_NE(confirm_of(second), nullptr);
   disk.commit_on_flush = true;
@@ -59,7 +59,7 @@ TEST_F(Deduplication, DuplicateIsConfirmedOnlyAfterOriginalCommits) {
 }
 
 TEST_F(Deduplication, TheWindowIsAsDurableAsTheMessages) {
-  host->add_queue(define_window(1, 60'000));
+  center->add_queue(define_window(1, 60'000));
   publish_confirmed({"1:a"}, {1});
   reopen();  // recover from a checkpoint
   publish_confirmed({"1:again", "2:b"}, {1});
@@ -70,7 +70,7 @@ TEST_F(Deduplication, TheWindowIsAsDurableAsTheMessages) {
 }
 
 TEST_F(Deduplication, ATransientQueueForgetsItsWindowWithItsMessages) {
-  host->add_queue(define_window(1, 60'000, false));
+  center->add_queue(define_window(1, 60'000, false));
   publish_confirmed({"1:a"}, {1});
   reopen();
   publish_confirmed({"1:b"}, {1});
@@ -81,10 +81,10 @@ TEST_F(Deduplication, RefusedIdIsNotRemembered) {
   v1::QueueDefinition& definition = define_window(1, 1000);
   set(definition, "x-max-length", 1);
   (*definition.mutable_arguments())["x-overflow"].set_string_value("reject-publish");
-  host->add_queue(definition);
+  center->add_queue(definition);
   const std::uint64_t batch = publish({"1:a", "2:b", "1:again", "2:again"}, {1});
-  turn();
-  turn();
+  run_iteration();
+  run_iteration();
   ASSERT_NE(confirm_of(batch), nullptr);
   ASSERT_EQ(confirm_of(batch)->refusals_size(), 1);
   const auto& refused = confirm_of(batch)->refusals(0).messages();
@@ -100,15 +100,15 @@ TEST_F(Deduplication, RefusedIdIsNotRemembered) {
 TEST_F(Deduplication, RetriedDuplicateIsDiscardedAfterWindowExpires) {
   for (const bool durable : {true, false}) {
     const std::uint64_t queue = durable ? 1 : 2;
-    host->add_queue(define_window(queue, 1000, durable));
+    center->add_queue(define_window(queue, 1000, durable));
     publish_confirmed({"1:a", "2:b"}, {queue});
     const auto repeat = [&] {
       v1::ShardPublish message = publish_with_ids({"1:again", "2:again"}, {queue});
       message.set_producer_id("p");
       message.set_producer_session(1);
       message.set_first_seq(10 * queue);
-      host->on_publish(kRouter, message, joined({"1:again", "2:again"}));
-      settle_down();
+      center->on_publish(kRouter, message, joined({"1:again", "2:again"}));
+      run_until_idle();
       const v1::ShardConfirm* const confirm = confirm_of(message.batch_id());
       ASSERT_NE(confirm, nullptr);
       EXPECT_FALSE(confirm->has_error());
@@ -129,15 +129,15 @@ TEST_F(Deduplication, RetriedDuplicateIsDiscardedAfterPartialRefusal) {
   v1::QueueDefinition& definition = define_window(1, 1000);
   set(definition, "x-max-length", 1);
   (*definition.mutable_arguments())["x-overflow"].set_string_value("reject-publish");
-  host->add_queue(definition);
+  center->add_queue(definition);
   publish_confirmed({"1:a"}, {1});
   for (const std::uint32_t refused_there : {1u, 0u}) {
     v1::ShardPublish message = publish_with_ids({"1:again", "2:b"}, {1});
     message.set_producer_id("p");
     message.set_producer_session(1);
     message.set_first_seq(1);
-    host->on_publish(kRouter, message, joined({"1:again", "2:b"}));
-    settle_down();
+    center->on_publish(kRouter, message, joined({"1:again", "2:b"}));
+    run_until_idle();
     ASSERT_NE(confirm_of(message.batch_id()), nullptr);
     EXPECT_EQ(confirm_of(message.batch_id())->refusals_size(), static_cast<int>(refused_there));
     EXPECT_EQ(drain(), refused_there > 0 ? (Bodies{"1:a"}) : (Bodies{"2:b"}));
@@ -146,10 +146,10 @@ TEST_F(Deduplication, RetriedDuplicateIsDiscardedAfterPartialRefusal) {
 }
 
 TEST_F(Deduplication, IdRefusedByFullLogIsNotRemembered) {
-  host->add_queue(define_window(1, 60'000));
+  center->add_queue(define_window(1, 60'000));
   disk.wal_full = true;
   const std::uint64_t batch = publish({"1:a"}, {1});
-  turn();
+  run_iteration();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_TRUE(confirm_of(batch)->has_error());
   disk.wal_full = false;
@@ -161,7 +161,7 @@ TEST_F(Deduplication, IdRefusedByFullLogIsNotRemembered) {
 TEST_F(Deduplication, PriorityLanesShareOneWindow) {
   v1::QueueDefinition& definition = define_window(1, 60'000);
   set(definition, "x-max-priority", 3);
-  host->add_queue(definition);
+  center->add_queue(definition);
   publish_confirmed({"1:a", "2:b"}, {1});  // priorities 0 and 1
   publish_confirmed({"3:c", "1:again", "2:again"}, {1});
   EXPECT_EQ(status(1).ready(), 3u);
@@ -174,12 +174,12 @@ TEST_F(Deduplication, PriorityLanesShareOneWindow) {
 TEST_F(Deduplication, CheckpointSavesWindowWhenLowestLaneIsUnused) {
   v1::QueueDefinition& definition = define_window(1, 60'000);
   set(definition, "x-max-priority", 3);
-  host->add_queue(definition);
+  center->add_queue(definition);
   for (int i = 0; i < 2; ++i) {
     v1::ShardPublish message = publish_with_ids({"1:low", "2:high"}, {1});
     message.mutable_targets(0)->add_messages(1);
-    host->on_publish(kRouter, message, joined({"1:low", "2:high"}));
-    settle_down();
+    center->on_publish(kRouter, message, joined({"1:low", "2:high"}));
+    run_until_idle();
     reopen();
   }
   EXPECT_EQ(drain(), (Bodies{"2:high"}));
@@ -188,7 +188,7 @@ TEST_F(Deduplication, CheckpointSavesWindowWhenLowestLaneIsUnused) {
 TEST_F(Deduplication, EvictsOldestIdsOverLimit) {
   v1::QueueDefinition& definition = define_window(1, 60'000);
   set(definition, "x-deduplication-max", 2);
-  host->add_queue(definition);
+  center->add_queue(definition);
   publish_confirmed({"1:a", "2:b", "3:c"}, {1});
   publish_confirmed({"2:x", "3:x"}, {1});
   publish_confirmed({"1:again"}, {1});
@@ -196,28 +196,28 @@ TEST_F(Deduplication, EvictsOldestIdsOverLimit) {
 }
 
 TEST_F(Deduplication, ArgumentChangesApplyImmediately) {
-  host->add_queue(define_window(1, 60'000));
+  center->add_queue(define_window(1, 60'000));
   publish_confirmed({"1:a"}, {1});
   definitions.back().mutable_arguments()->clear();
-  host->add_queue(definitions.back());
+  center->add_queue(definitions.back());
   publish_confirmed({"1:b"}, {1});
   EXPECT_EQ(status(1).dedupe_entries(), 0u);
   set(definitions.back(), "x-deduplication-window", 60'000);
-  host->add_queue(definitions.back());
+  center->add_queue(definitions.back());
   publish_confirmed({"1:c"}, {1});
   publish_confirmed({"1:d"}, {1});
   EXPECT_EQ(drain(), (Bodies{"1:a", "1:b", "1:c"}));
 }
 
 TEST_F(Deduplication, DeadLettersBypassWindow) {
-  host->add_queue(define_window(1, 60'000));
+  center->add_queue(define_window(1, 60'000));
   publish_confirmed({"1:a"}, {1});
   v1::ShardPublish letter = publish_with_ids({"1:letter"}, {1});
   letter.set_producer_id(std::string(80, 'n'));  // a long id identifies a forwarding node
   letter.set_producer_session(1);
   letter.set_first_seq(1);
-  host->on_publish(kRouter, letter, joined({"1:letter"}));
-  settle_down();
+  center->on_publish(kRouter, letter, joined({"1:letter"}));
+  run_until_idle();
   EXPECT_EQ(drain(), (Bodies{"1:a", "1:letter"}));
 }
 

@@ -17,7 +17,7 @@ TEST_F(ConsumeSemantics, S17_TagsCountFromOneForEachSubscription) {
   publish(numbered(4), {1});
   subscribe(1, 1, {.prefetch = 2});
   subscribe(2, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   for (const std::uint64_t consumer : {1u, 2u}) {
     const auto seen = take(consumer);
     ASSERT_EQ(seen.size(), 2u);
@@ -30,10 +30,10 @@ TEST_F(ConsumeSemantics, S17_SettlingAnUnknownOrSettledTagIsAnErrorForThatCallOn
   declare(1);
   publish(numbered(4), {1});
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   settle(1, 2, 2);
   settle(1, 1, 3, v1::OUTCOME_ACK, 9);  // settles 1 and 3; tag 2 is already settled
-  settle_down();
+  run_until_idle();
   ASSERT_NE(settle_ok(9), nullptr);
   EXPECT_EQ(settle_ok(9)->error().code(), 406u);
   EXPECT_EQ(status(1).unacked(), 1u);
@@ -41,7 +41,7 @@ TEST_F(ConsumeSemantics, S17_SettlingAnUnknownOrSettledTagIsAnErrorForThatCallOn
   ASSERT_NE(settle_ok(0), nullptr);  // errors are reported even without a confirm id
   EXPECT_EQ(settle_ok(0)->error().code(), 406u);
   settle(1, 4, 4, v1::OUTCOME_ACK, 10);
-  settle_down();
+  run_until_idle();
   EXPECT_FALSE(settle_ok(10)->has_error());
   EXPECT_EQ(status(1).unacked(), 0u);
 }
@@ -50,14 +50,14 @@ TEST_F(ConsumeSemantics, S17_ASettleIsConfirmedWhenItIsDurable) {
   declare(1);
   publish({"a"}, {1});
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   disk.commit_on_flush = false;
   settle(1, 1, 1, v1::OUTCOME_REJECT, 3);
-  turn();
-  turn();
+  run_iteration();
+  run_iteration();
   EXPECT_EQ(settle_ok(3), nullptr);
   disk.commit();
-  turn();
+  run_iteration();
   ASSERT_NE(settle_ok(3), nullptr);
   disk.commit_on_flush = true;
   open();
@@ -74,7 +74,7 @@ TEST_F(ConsumeSemantics, S18_ConsumersWithPrefetchOneShareFairly) {
   publish(numbered(400), {1});
   std::map<std::uint64_t, int> got;
   for (int round = 0; round < 200; ++round) {
-    turn();
+    run_iteration();
     for (std::uint64_t consumer = 1; consumer <= 4; ++consumer) {
       for (const SeenMessage& message : take(consumer)) {
         ++got[consumer];
@@ -90,7 +90,7 @@ TEST_F(ConsumeSemantics, S18_SmallBacklogIsSpreadOverConsumers) {
   subscribe(1, 1);
   subscribe(2, 1);
   publish(numbered(10), {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1).size(), 5u);
   EXPECT_EQ(take(2).size(), 5u);
 }
@@ -100,7 +100,7 @@ TEST_F(ConsumeSemantics, S18_AHigherPriorityIsServedFirstWhileItHasCredit) {
   subscribe(1, 1, {.priority = 0});
   subscribe(2, 1, {.prefetch = 3, .priority = 10});
   publish(numbered(5), {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), numbered(3));
   EXPECT_EQ(take_bodies(1), numbered(2, 4));
 }
@@ -109,16 +109,16 @@ TEST_F(ConsumeSemantics, S18_SettlingOrRaisingPrefetchGrantsCredit) {
   declare(1);
   subscribe(1, 1, {.prefetch = 2});
   publish(numbered(10), {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1).size(), 2u);
   settle(1, 1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), numbered(1, 3));
   v1::ConsumerCommand command;
   command.set_consumer(1);
   command.mutable_set_prefetch()->set_prefetch_count(5);
-  host->on_consumer_command(kRouter, command);
-  settle_down();
+  center->on_consumer_command(kRouter, command);
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), numbered(3, 4));
 }
 
@@ -129,16 +129,16 @@ TEST_F(ConsumeSemantics, S18_BytePrefetchAndWindowLimitDeliveries) {
   publish(bodies, {1, 2});
   subscribe(1, 1, {.prefetch_bytes = 2500});
   subscribe(2, 2, {.window_bytes = 3 * 1064});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1).size(), 2u);
   EXPECT_EQ(take(2).size(), 3u);
   settle(1, 1, 1);
   received(2, 3);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1).size(), 1u);
   EXPECT_EQ(take(2).size(), 3u);
   settle(2, 4, 6);  // settling implies receipt
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(2).size(), 3u);
 }
 
@@ -146,7 +146,7 @@ TEST_F(ConsumeSemantics, S18_NoAckConsumersIgnoreThePrefetchAndSettleAtDelivery)
   declare(1);
   publish(numbered(5), {1});
   subscribe(1, 1, {.prefetch = 1, .no_ack = true});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1).size(), 5u);
   EXPECT_EQ(status(1).unacked(), 0u);
   open();
@@ -158,23 +158,23 @@ TEST_F(ConsumeSemantics, S18_NoAckConsumersIgnoreThePrefetchAndSettleAtDelivery)
 TEST_F(ConsumeSemantics, S19_FailoverWaitsUntilPreviousConsumerHasSettled) {
   v1::QueueDefinition definition = define(1);
   (*definition.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
-  host->add_queue(definition);
+  center->add_queue(definition);
   publish(numbered(5), {1});
   subscribe(1, 1, {.prefetch = 3});
   subscribe(2, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), numbered(3));
   unsubscribe(1, false);
   settle(1, 3, 3, v1::OUTCOME_RELEASE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), Bodies{});
   unsubscribe(2, false);  // replace the standby consumer
   subscribe(3, 1);
   settle(1, 1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(3), Bodies{});
   unsubscribe(1, true);  // its session ends
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(3), numbered(4, 2));
 }
 
@@ -182,39 +182,39 @@ TEST_F(ConsumeSemantics, S19_FailoverFollowsAckTimeoutOrLinkLoss) {
   v1::QueueDefinition definition = define(1);
   (*definition.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
   (*definition.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
-  host->add_queue(definition);
+  center->add_queue(definition);
   publish(numbered(2), {1});
   const PeerId other{7};
   subscribe(1, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   unsubscribe(1, false);
   subscribe(1, 1, {.prefetch = 1}, other);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1, other), Bodies{});
   tick(std::chrono::milliseconds(1100));
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1, other), numbered(1));
   unsubscribe(1, false, other);
   subscribe(2, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), Bodies{});
-  host->on_peer_lost(other);
-  settle_down();
+  center->on_peer_lost(other);
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), numbered(2));
 }
 
 TEST_F(ConsumeSemantics, S19_QueueCanBeDeletedWhileCancelledConsumerHasMessages) {
   v1::QueueDefinition definition = define(1);
   (*definition.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
-  host->add_queue(definition);
+  center->add_queue(definition);
   publish(numbered(2), {1});
   subscribe(1, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   unsubscribe(1, false);
   subscribe(2, 1);
-  host->remove_queue(QueueId{1});
+  center->remove_queue(QueueId{1});
   settle(1, 1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), Bodies{});
 }
 
@@ -224,11 +224,11 @@ TEST_F(ConsumeSemantics, S20_RequeueKeepsPositionAndMarksRedelivery) {
   declare(1);
   publish(numbered(6), {1});
   subscribe(1, 1, {.prefetch = 4});
-  settle_down();
+  run_until_idle();
   take(1);
   settle(1, 3, 3, v1::OUTCOME_REQUEUE);
   settle(1, 1, 1, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   auto seen = take(1);
   ASSERT_EQ(seen.size(), 2u);
   EXPECT_EQ(seen[0].body, "m1");
@@ -237,7 +237,7 @@ TEST_F(ConsumeSemantics, S20_RequeueKeepsPositionAndMarksRedelivery) {
   EXPECT_EQ(seen[0].delivery_count, 1u);
   EXPECT_EQ(seen[1].body, "m3");
   settle(1, 5, 5, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   seen = take(1);
   ASSERT_EQ(seen.size(), 1u);
   EXPECT_EQ(seen[0].delivery_count, 2u);
@@ -247,12 +247,12 @@ TEST_F(ConsumeSemantics, S20_LostConsumersMessagesPrecedeNewerOnes) {
   declare(1);
   publish(numbered(5), {1});
   subscribe(1, 1, {.prefetch = 3});
-  settle_down();
+  run_until_idle();
   take(1);
   settle(1, 2, 2);
   unsubscribe(1, true);
   subscribe(2, 1);
-  settle_down();
+  run_until_idle();
   const auto seen = take(2);
   ASSERT_EQ(seen.size(), 4u);
   EXPECT_EQ(seen[0].body, "m1");
@@ -267,11 +267,11 @@ TEST_F(ConsumeSemantics, S20_ALostPeersMessagesAreReadyAgain) {
   declare(1);
   publish(numbered(3), {1});
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   take(1);
-  host->on_peer_lost(kRouter);
+  center->on_peer_lost(kRouter);
   subscribe(1, 1, {}, PeerId{2});
-  settle_down();
+  run_until_idle();
   const auto seen = take(1, PeerId{2});
   ASSERT_EQ(seen.size(), 3u);
   EXPECT_EQ(seen[0].number, 1u);
@@ -282,15 +282,15 @@ TEST_F(ConsumeSemantics, S20_CancelLeavesDeliveriesOpenForSettling) {
   declare(1);
   publish(numbered(3), {1});
   subscribe(1, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   take(1);
   unsubscribe(1, false);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 1u);
   EXPECT_EQ(status(1).unacked(), 2u);
   settle(1, 1, 1, v1::OUTCOME_ACK, 4);
   settle(1, 2, 2, v1::OUTCOME_REQUEUE, 5);
-  settle_down();
+  run_until_idle();
   EXPECT_FALSE(settle_ok(4)->has_error());
   EXPECT_FALSE(settle_ok(5)->has_error());
   EXPECT_EQ(status(1).ready(), 2u);
@@ -302,16 +302,16 @@ TEST_F(ConsumeSemantics, S20_DeliveryCountsSurviveRestartsAndCheckpoints) {
   declare(1);
   publish(numbered(3), {1});
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   settle(1, 2, 2, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   for (int round = 0; round < 2; ++round) {
-    host->begin_shutdown([] {});
-    settle_down();
+    center->begin_shutdown([] {});
+    run_until_idle();
     open();
   }
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   const auto seen = take(1);
   ASSERT_EQ(seen.size(), 3u);
   EXPECT_EQ(seen[0].delivery_count, 0u);
@@ -322,13 +322,13 @@ TEST_F(ConsumeSemantics, S20_DeliveryCountsSurviveRestartsAndCheckpoints) {
 TEST_F(ConsumeSemantics, S20_UndeliveredMessageIsNotFlaggedAfterRestart) {
   declare(1);
   publish(numbered(30'000), {1});
-  turn();
+  run_iteration();
   subscribe(1, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   take(1);
   open();
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   const auto seen = take(1);
   ASSERT_EQ(seen.size(), 30'000u);
   EXPECT_TRUE(seen[0].redelivered);
@@ -340,15 +340,15 @@ TEST_F(ConsumeSemantics, S20_UndeliveredMessageIsNotFlaggedAfterRestart) {
 TEST_F(ConsumeSemantics, S20_NothingIsDeliveredBeforeItsMarkIsDurable) {
   declare(1);
   publish({"a"}, {1});
-  turn();
+  run_iteration();
   disk.commit_on_flush = false;
   subscribe(1, 1);
-  turn();
-  turn();
+  run_iteration();
+  run_iteration();
   EXPECT_TRUE(take(1).empty());
   disk.commit();
-  turn();
-  turn();
+  run_iteration();
+  run_iteration();
   EXPECT_EQ(take_bodies(1), (Bodies{"a"}));
 }
 
@@ -358,7 +358,7 @@ TEST_F(ConsumeSemantics, S23_GetPollsOneMessageWithOrWithoutAck) {
   declare(1);
   EXPECT_FALSE(get(0, 1).reply.has_delivery());
   publish(numbered(3), {1});
-  turn();
+  run_iteration();
   auto first = get(50, 1);
   ASSERT_EQ(first.messages.size(), 1u);
   EXPECT_EQ(first.messages[0].body, "m1");
@@ -368,13 +368,13 @@ TEST_F(ConsumeSemantics, S23_GetPollsOneMessageWithOrWithoutAck) {
   ASSERT_EQ(second.messages.size(), 1u);
   EXPECT_EQ(second.messages[0].body, "m2");
   settle(50, 1, 1, v1::OUTCOME_REQUEUE, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_FALSE(settle_ok(1)->has_error());
   auto third = get(50, 1);
   EXPECT_EQ(third.messages.at(0).body, "m1");
   EXPECT_TRUE(third.messages.at(0).redelivered);
   unsubscribe(50, true);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 2u);
   EXPECT_EQ(status(1).unacked(), 0u);
 }
@@ -384,18 +384,18 @@ TEST_F(ConsumeSemantics, S23_SettleOfGetsCanSpanShards) {
   declare(2, true, false, 7);
   publish({"a"}, {1});
   publish({"b"}, {2}, 7);
-  turn();
+  run_iteration();
   EXPECT_EQ(get(50, 1).messages.at(0).number, 1u);
   EXPECT_EQ(get(50, 2).messages.at(0).number, 2u);
   disk.commit_on_flush = false;
   settle(50, 1, 2, v1::OUTCOME_ACK, 9);
-  turn();
+  run_iteration();
   EXPECT_EQ(settle_ok(9), nullptr);
   disk.commit(1);
-  turn();
+  run_iteration();
   EXPECT_EQ(settle_ok(9), nullptr);  // only one of the two shards has committed
   disk.commit();
-  turn();
+  run_iteration();
   ASSERT_NE(settle_ok(9), nullptr);
 }
 

@@ -25,7 +25,7 @@ class MessageGroupsTest : public MemoryDataCenterTest {
         all[name].set_int_value(value);
       }
     }
-    host->add_queue(definitions.back());
+    center->add_queue(definitions.back());
   }
   std::uint64_t publish(const std::vector<std::string>& bodies, std::uint64_t queue) {
     v1::ShardPublish message = publish_of(bodies, {queue});
@@ -42,7 +42,7 @@ class MessageGroupsTest : public MemoryDataCenterTest {
     message.set_batch(batch.SerializeAsString());
     message.set_batch_id(++last_batch);
     message.set_resumes(true);
-    host->on_publish(kRouter, message, joined(bodies));
+    center->on_publish(kRouter, message, joined(bodies));
     return last_batch;
   }
 };

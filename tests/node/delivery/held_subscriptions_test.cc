@@ -31,7 +31,7 @@ class HeldSubscriptionsTest : public MemoryDataCenterTest {
     command.mutable_subscribe()->set_prefetch_count(1);
     command.mutable_subscribe()->set_subscribed_ms(since);
     command.mutable_subscribe()->set_exclusive(exclusive);
-    host->on_consumer_command(peer, command);
+    center->on_consumer_command(peer, command);
   }
   /// Returns "subscribed", an error code, or an empty string if the consumer has no reply yet.
   std::string reply_to(PeerId peer, std::uint64_t consumer) const {
@@ -46,11 +46,11 @@ class HeldSubscriptionsTest : public MemoryDataCenterTest {
 TEST_F(HeldSubscriptionsTest, ExclusiveConsumerKeepsQueueIfItsRouterReconnectsLast) {
   subscribe_since(kOther, 5, 1, 0);
   subscribe_since(kOther, 6, 1, 0, true);
-  host->on_consumers_resumed(kOther);
+  center->on_consumers_resumed(kOther);
   EXPECT_EQ(reply_to(kOther, 5) + reply_to(kOther, 6), "");
   subscribe_since(kRouter, 1, 1, 1000, true);
   EXPECT_EQ(reply_to(kRouter, 1), "subscribed") << "a restored consumer is not held";
-  host->on_consumers_resumed(kRouter);
+  center->on_consumers_resumed(kRouter);
   EXPECT_EQ(reply_to(kOther, 5), "403");
   EXPECT_EQ(reply_to(kOther, 6), "403");
   subscribe_since(kOther, 7, 1, 0);
@@ -60,19 +60,19 @@ TEST_F(HeldSubscriptionsTest, ExclusiveConsumerKeepsQueueIfItsRouterReconnectsLa
 TEST_F(HeldSubscriptionsTest, OldestSubscriptionBecomesSingleActiveConsumer) {
   subscribe_since(kOther, 5, 2, 0);
   subscribe_since(kOther, 6, 2, 2000);
-  host->on_consumers_resumed(kOther);
+  center->on_consumers_resumed(kOther);
   subscribe_since(kRouter, 1, 2, 3000);
   subscribe_since(kRouter, 2, 2, 1000);
-  settle_down();
+  run_until_idle();
   EXPECT_TRUE(output->deliveries.empty());
-  host->on_consumers_resumed(kRouter);
-  settle_down();
+  center->on_consumers_resumed(kRouter);
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), numbered(1));
   const std::vector<std::pair<PeerId, std::uint64_t>> next = {
       {kOther, 6}, {kRouter, 1}, {kOther, 5}};
   unsubscribe(2, true);
   for (const auto& [peer, consumer] : next) {
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(consumer, peer), numbered(1)) << consumer;
     unsubscribe(consumer, true, peer);
   }
@@ -81,7 +81,7 @@ TEST_F(HeldSubscriptionsTest, OldestSubscriptionBecomesSingleActiveConsumer) {
 TEST_F(HeldSubscriptionsTest, WaitForMissingRouterTimesOut) {
   subscribe_since(kOther, 5, 1, 0);
   subscribe_since(kOther, 6, 2, 1000);
-  host->on_consumers_resumed(kOther);
+  center->on_consumers_resumed(kOther);
   tick();
   EXPECT_EQ(reply_to(kOther, 5) + reply_to(kOther, 6), "");
   tick(HeldSubscriptions::kMaxHoldTime);
@@ -94,10 +94,10 @@ TEST_F(HeldSubscriptionsTest, CommandsApplyToHeldSubscriptions) {
   subscribe_since(kOther, 6, 1, 0);
   unsubscribe(5, false, kOther);
   subscribe_since(kRouter, 1, 1, 0, true);
-  host->on_peer_lost(kRouter);
-  host->on_consumers_resumed(PeerId{3});  // the router reconnected with a new peer id
-  host->on_consumers_resumed(kOther);
-  settle_down();
+  center->on_peer_lost(kRouter);
+  center->on_consumers_resumed(PeerId{3});  // the router reconnected with a new peer id
+  center->on_consumers_resumed(kOther);
+  run_until_idle();
   EXPECT_EQ(reply_to(kRouter, 1), "");
   EXPECT_EQ(reply_to(kOther, 6), "subscribed");
   EXPECT_EQ(take_bodies(6, kOther), numbered(1));

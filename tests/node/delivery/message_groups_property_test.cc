@@ -63,7 +63,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
       bodies.push_back(body);
     }
     const std::uint64_t batch = publish(bodies, kQueue);
-    for (int i = 0; i < 20 && confirm_of(batch) == nullptr; ++i) turn();
+    for (int i = 0; i < 20 && confirm_of(batch) == nullptr; ++i) run_iteration();
     ASSERT_NE(confirm_of(batch), nullptr);
     const bool taken = !confirm_of(batch)->has_error();
     output->confirms.clear();
@@ -107,7 +107,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
 
   void do_lose_peer() {
     const std::uint64_t peer = 1 + pick(3);
-    host->on_peer_lost(PeerId{peer});
+    center->on_peer_lost(PeerId{peer});
     for (auto at = consumers_.begin(); at != consumers_.end();) {
       if (at->first.first != peer) {
         ++at;
@@ -147,7 +147,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
     message.set_request_id(++last_request);
     message.mutable_get()->set_consumer(kGets);
     message.mutable_get()->set_no_ack(no_ack);
-    host->on_queue_request(kRouter, message);
+    center->on_queue_request(kRouter, message);
     // The get may have to wait for free memory and a disk read.
     for (int i = 0; i < 100 && output->replies.empty(); ++i) tick();
     const auto got = reply_of(last_request);
@@ -175,8 +175,8 @@ class MessageGroupsProperty : public MessageGroupsTest {
     for (auto& [key, consumer] : consumers_) requeue_in_model(consumer);
     consumers_.clear();
     if (!durable_) groups_.clear();
-    for (std::uint64_t peer = 1; peer <= 3; ++peer) host->on_peer_lost(PeerId{peer});
-    settle_down();  // make the settles durable
+    for (std::uint64_t peer = 1; peer <= 3; ++peer) center->on_peer_lost(PeerId{peer});
+    run_until_idle();  // make the settles durable
     open();
   }
 
@@ -276,7 +276,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
 
   /// Checks that a single consumer receives all remaining messages, in order within each group.
   void drain() {
-    for (std::uint64_t peer = 1; peer <= 3; ++peer) host->on_peer_lost(PeerId{peer});
+    for (std::uint64_t peer = 1; peer <= 3; ++peer) center->on_peer_lost(PeerId{peer});
     for (auto& [key, consumer] : consumers_) requeue_in_model(consumer);
     consumers_.clear();
     const ConsumerKey last{9, 1};
@@ -292,7 +292,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
         ASSERT_FALSE(message.ready) << name << number << " was never delivered";
       }
     }
-    ASSERT_EQ(host->state().ready(), 0u);
+    ASSERT_EQ(center->state().ready(), 0u);
   }
 
   std::unique_ptr<SeededRandom> random_;
@@ -313,7 +313,7 @@ TEST_F(MessageGroupsProperty, GroupsAreExclusiveOrderedAndNeverStall) {
       step();
       if (HasFatalFailure()) return;
       // Sometimes let several operations share one loop iteration.
-      if (pick(3) > 0) turn();
+      if (pick(3) > 0) run_iteration();
       check_deliveries();
       if (i % 20 == 0 && !HasFatalFailure()) nothing_is_stuck();
       if (HasFatalFailure()) return;

@@ -19,20 +19,20 @@ TEST_F(MessageGroupQueue, OneGroupGoesToOneConsumerAndOthersInParallel) {
     subscribe(one, queue, {.prefetch = 1});
     subscribe(two, queue, {.prefetch = 1});
     publish({"a1", "a2", "a3", "b1", "b2"}, queue);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(one), (Bodies{"a1"}));
     EXPECT_EQ(take_bodies(two), (Bodies{"b1"}));
     EXPECT_EQ(status(queue).groups(), 2u);
     EXPECT_EQ(status(queue).ready(), 3u);
     settle(two, 1, 1);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(two), (Bodies{"b2"})) << "a2 waits for a1";
     settle(two, 2, 2);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(two), (Bodies{}));
     EXPECT_EQ(status(queue).groups(), 1u);
     settle(one, 1, 1);
-    settle_down();
+    run_until_idle();
     const Bodies first = take_bodies(one);
     const Bodies second = take_bodies(two);
     EXPECT_EQ(first.size() + second.size(), 1u);
@@ -45,14 +45,14 @@ TEST_F(MessageGroupQueue, LaterMessagesOfAGroupFollowToItsConsumerWithinItsCredi
   subscribe(1, 1, {.prefetch = 3});
   subscribe(2, 1, {.prefetch = 3});
   publish({"a1"}, 1);
-  settle_down();
+  run_until_idle();
   const std::uint64_t owner = output->deliveries.at(0).delivery.consumer();
   publish({"a2", "a3", "a4", "b1"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(owner), (Bodies{"a1", "a2", "a3"}));
   EXPECT_EQ(take_bodies(3 - owner), (Bodies{"b1"}));
   settle(owner, 1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(owner), (Bodies{"a4"}));
 }
 
@@ -60,14 +60,14 @@ TEST_F(MessageGroupQueue, UngroupedMessagesAreDeliveredNormally) {
   declare_groups(1);
   subscribe(1, 1, {.prefetch = 2});
   publish({"-1", "-2", "-3"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"-1", "-2"}));
   EXPECT_EQ(status(1).groups(), 0u);
   settle(1, 1, 1, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"-1"}));
   settle(1, 2, 3);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"-3"}));
 }
 
@@ -75,13 +75,13 @@ TEST_F(MessageGroupQueue, RequeuedMessagePrecedesRestOfGroup) {
   declare_groups(1);
   publish({"a1", "a2", "a3", "a4"}, 1);
   subscribe(1, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1", "a2"}));
   settle(1, 1, 1, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1"})) << "a2 is unsettled, and a1 precedes a3";
   settle(1, 2, 3, v1::OUTCOME_RELEASE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1", "a2"}));
 }
 
@@ -89,10 +89,10 @@ TEST_F(MessageGroupQueue, FullyRequeuedGroupCanChangeOwner) {
   declare_groups(1);
   publish({"a1", "a2"}, 1);
   subscribe(1, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   subscribe(2, 1, {.prefetch = 1, .priority = 1});
   settle(1, 1, 1, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), (Bodies{"a1"}));
 }
 
@@ -100,21 +100,21 @@ TEST_F(MessageGroupQueue, GroupFailsOverFromFirstUnsettledMessage) {
   declare_groups(1);
   publish({"a1", "a2", "a3", "a4"}, 1);
   subscribe(1, 1, {.prefetch = 3}, PeerId{7});
-  settle_down();
+  run_until_idle();
   settle(1, 1, 1, v1::OUTCOME_ACK, 0, PeerId{7});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1, PeerId{7}), (Bodies{"a1", "a2", "a3", "a4"}));
   subscribe(2, 1, {.prefetch = 10});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), (Bodies{}));
-  host->on_peer_lost(PeerId{7});
-  settle_down();
+  center->on_peer_lost(PeerId{7});
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), (Bodies{"a2", "a3", "a4"}));
   EXPECT_EQ(status(1).groups(), 1u);
 }
 
 TEST_F(MessageGroupQueue, LargeSettlesAndRequeuesAreIncrementalAndOrdered) {
-  constexpr std::uint64_t kCount = 3 * IncrementalTaskQueue::kRunsInTurn;
+  constexpr std::uint64_t kCount = 3 * IncrementalTaskQueue::kRangesPerIteration;
   declare_groups(1);
   Bodies all;
   for (std::uint64_t i = 0; i < kCount; ++i) {
@@ -122,16 +122,16 @@ TEST_F(MessageGroupQueue, LargeSettlesAndRequeuesAreIncrementalAndOrdered) {
   }
   publish(all, 1);
   subscribe(1, 1, {}, PeerId{7});
-  settle_down();
+  run_until_idle();
   ASSERT_EQ(status(1).unacked(), kCount);
   settle(1, 1, kCount / 2, v1::OUTCOME_ACK, 0, PeerId{7});
   EXPECT_GT(status(1).unacked(), kCount / 2);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).unacked(), kCount / 2);
-  host->on_peer_lost(PeerId{7});
+  center->on_peer_lost(PeerId{7});
   EXPECT_GT(status(1).unacked(), 0u);
   subscribe(2, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), Bodies(all.begin() + kCount / 2, all.end()));
   EXPECT_EQ(status(1).groups(), 2u);
 }
@@ -140,14 +140,14 @@ TEST_F(MessageGroupQueue, ACancelledConsumerKeepsItsGroupsUntilTheyAreSettled) {
   declare_groups(1);
   publish({"a1", "a2", "b1"}, 1);
   subscribe(1, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1"}));
   unsubscribe(1, false);
   subscribe(2, 1, {.prefetch = 10});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), (Bodies{"b1"})) << "consumer 1 still owns group a";
   settle(1, 1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), (Bodies{"a2"}));
 }
 
@@ -155,9 +155,9 @@ TEST_F(MessageGroupQueue, GroupContinuesAfterDeadLetter) {
   declare_groups(1, true, {{"x-delivery-limit", 0}});
   publish({"a1", "a2"}, 1);
   subscribe(1, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   settle(1, 1, 1, v1::OUTCOME_REQUEUE);  // exceeds the delivery limit
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1", "a2"}));
 }
 
@@ -168,9 +168,9 @@ TEST_F(MessageGroupQueue, SkippedMessagesCanExpireOrBeDroppedOrPurged) {
   for (std::uint64_t queue = 1; queue <= 3; ++queue) {
     subscribe(queue, queue, {.prefetch = 1});
     publish({"a1"}, queue);
-    settle_down();
+    run_until_idle();
     publish({"a2", "a3", "a4"}, queue);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(queue), (Bodies{"a1"}));
   }
   for (int i = 0; i < 30; ++i) tick();
@@ -181,7 +181,7 @@ TEST_F(MessageGroupQueue, SkippedMessagesCanExpireOrBeDroppedOrPurged) {
   for (std::uint64_t queue = 1; queue <= 3; ++queue) {
     publish({"a5"}, queue);
     settle(queue, 1, 1);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(queue), queue == 2 ? Bodies{"a3"} : Bodies{"a5"});
   }
 }
@@ -190,12 +190,12 @@ TEST_F(MessageGroupQueue, AnExpiredMessageOfAFreeGroupIsNotDelivered) {
   declare_groups(1, true, {{"x-message-ttl", 1000}});
   publish({"a1", "a2"}, 1);
   subscribe(1, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1", "a2"}));
   tick(std::chrono::milliseconds(2000));
   publish({"a3"}, 1);
   settle(1, 1, 2, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a3"}));
 }
 
@@ -203,7 +203,7 @@ TEST_F(MessageGroupQueue, GetSkipsGroupsOwnedByOthers) {
   declare_groups(1);
   subscribe(1, 1, {.prefetch = 1});
   publish({"a1", "a2", "b1", "b2", "-1"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1"}));
   const auto one = get(90, 1);
   ASSERT_EQ(one.messages.size(), 1u);
@@ -214,11 +214,11 @@ TEST_F(MessageGroupQueue, GetSkipsGroupsOwnedByOthers) {
   EXPECT_EQ(status(1).groups(), 2u);
   settle(90, 1, 1, v1::OUTCOME_REQUEUE);
   settle(90, 2, 2, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(get(91, 1, true).messages.at(0).body, "b1");
   EXPECT_EQ(get(91, 1, true).messages.at(0).body, "b2");
   settle(1, 1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a2"}));
 }
 
@@ -226,13 +226,13 @@ TEST_F(MessageGroupQueue, ConsumersWithoutAcksTakeAnyGroupInOrder) {
   declare_groups(1);
   subscribe(1, 1, {.prefetch = 1});
   publish({"a1", "a2", "b1"}, 1);
-  settle_down();
+  run_until_idle();
   subscribe(2, 1, {.no_ack = true});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1"}));
   EXPECT_EQ(take_bodies(2), (Bodies{"b1"}));
   settle(1, 1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1).size() + take_bodies(2).size(), 1u);
 }
 
@@ -240,18 +240,18 @@ TEST_F(MessageGroupQueue, LookaheadPastBusyGroupIsBounded) {
   declare_groups(1);
   subscribe(1, 1, {.prefetch = 1});
   publish({"a1"}, 1);
-  settle_down();
+  run_until_idle();
   std::vector<std::string> busy(500, "a2");
   for (std::size_t sent = 0; sent < MessageGroups::kWindow; sent += busy.size()) publish(busy, 1);
   publish({"b1"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a1"}));
   subscribe(2, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), (Bodies{})) << "b1 is beyond the lookahead window";
   settle(1, 1, 1);
-  settle_down();
-  settle_down();
+  run_until_idle();
+  run_until_idle();
   // Delivering another message of group a advanced the lookahead window to b1.
   const Bodies one = take_bodies(1);
   const Bodies two = take_bodies(2);
@@ -263,13 +263,13 @@ TEST_F(MessageGroupQueue, AfterARestartGroupsAreServedFromTheirFirstUnsettledMes
   declare_groups(1);
   subscribe(1, 1, {.prefetch = 2});
   publish({"a1", "a2", "a3", "b1"}, 1);
-  settle_down();
+  run_until_idle();
   settle(1, 1, 1);
-  settle_down();
+  run_until_idle();
   reopen();
   subscribe(2, 1, {.prefetch = 1});
   subscribe(3, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(2), (Bodies{"a2"}));
   EXPECT_EQ(take_bodies(3), (Bodies{"b1"}));
 }
@@ -290,8 +290,8 @@ TEST_F(MessageGroupQueue, ALongQueueOnDiskIsServedInOrderOfEachGroup) {
       bodies.push_back(body);
     }
     publish(bodies, 1);
-    turn();
-    turn();
+    run_iteration();
+    run_iteration();
     clock.advance(std::chrono::milliseconds(6));
   }
   for (std::uint64_t consumer = 1; consumer <= 4; ++consumer) {
@@ -301,7 +301,7 @@ TEST_F(MessageGroupQueue, ALongQueueOnDiskIsServedInOrderOfEachGroup) {
   std::map<char, std::uint64_t> owner;
   int delivered = 0;
   for (int idle = 0; idle < 50; ++idle) {
-    turn();
+    run_iteration();
     clock.advance(std::chrono::milliseconds(6));
     for (std::uint64_t consumer = 1; consumer <= 4; ++consumer) {
       for (const SeenMessage& message : take(consumer)) {

@@ -17,16 +17,16 @@ class Retries : public MemoryDataCenterTest {
       (*definition.mutable_arguments())[name].set_int_value(value);
     }
     definitions.back() = definition;
-    host->add_queue(definition);
+    center->add_queue(definition);
   }
   void requeue(std::uint64_t consumer, std::uint64_t number, std::uint64_t delay_ms = 0) {
     settle(consumer, number, number, v1::OUTCOME_REQUEUE, 0, kRouter, delay_ms);
-    settle_down();
+    run_until_idle();
   }
   /// Waits for a delivery. Returns the number of 100 ms ticks it took, and its delivery number.
   std::pair<int, std::uint64_t> wait_for_next(std::uint64_t consumer) {
     for (int steps = 0; steps < 1000; ++steps) {
-      settle_down();
+      run_until_idle();
       const auto messages = take(consumer);
       if (!messages.empty()) return {steps, messages.back().number};
       tick();
@@ -70,7 +70,7 @@ TEST_F(Retries, BackoffGrowsWithEachRequeue) {
       EXPECT_EQ(status(queue).delayed(), 0u);
     }
     settle(queue, next.second, next.second);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(status(queue).unacked(), 0u);
   }
 }
@@ -78,9 +78,9 @@ TEST_F(Retries, BackoffGrowsWithEachRequeue) {
 TEST_F(Retries, BackoffKeepsPositionAndDoesNotBlockOthers) {
   declare_with(1, {{"x-retry-delay", 300}});
   publish({"a", "b", "c", "d"}, {1});
-  settle_down();
+  run_until_idle();
   subscribe(1, 1, Terms{.prefetch = 1});
-  settle_down();
+  run_until_idle();
   auto first = take(1);
   ASSERT_EQ(first.size(), 1u);
   requeue(1, first[0].number);
@@ -89,7 +89,7 @@ TEST_F(Retries, BackoffKeepsPositionAndDoesNotBlockOthers) {
   EXPECT_EQ(second[0].body, "b");
   for (int i = 0; i < 4; ++i) tick();
   settle(1, second[0].number, second[0].number);
-  settle_down();
+  run_until_idle();
   const auto third = take(1);
   ASSERT_EQ(third.size(), 1u);
   EXPECT_EQ(third[0].body, "a");
@@ -116,23 +116,23 @@ TEST_F(Retries, BackoffAfterConsumerLossSurvivesRestart) {
   declare_with(1, {{"x-retry-delay", 60'000}});
   publish({"a", "b"}, {1});
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a", "b"}));
-  host->on_peer_lost(kRouter);
-  settle_down();
+  center->on_peer_lost(kRouter);
+  run_until_idle();
   EXPECT_EQ(status(1).delayed(), 2u);
   EXPECT_EQ(status(1).ready(), 0u);
   // Recover first from the log, then from successive checkpoints.
   for (int incarnation = 0; incarnation < 4; ++incarnation) {
     incarnation == 0 ? open() : reopen();
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(status(1).delayed(), 2u);
     EXPECT_EQ(status(1).ready(), 0u);
     EXPECT_EQ(drain(), Bodies{});
     tick(milliseconds(10'000));
   }
   tick(milliseconds(20'000));
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).delayed(), 0u);
   EXPECT_EQ(status(1).ready(), 2u);
   EXPECT_EQ(drain(), (Bodies{"a", "b"}));
@@ -146,12 +146,12 @@ TEST_F(Retries, RecoveredBackoffEndsAheadOfOrBehindCursor) {
     declare_with(queue, {});
     publish({"a", "b", "c", "d"}, {queue});
     subscribe(1, queue, Terms{.prefetch = 2});
-    settle_down();
+    run_until_idle();
     const auto taken = take(1);
     ASSERT_EQ(taken.size(), 2u);
     requeue(1, taken[0].number, 1'000'000);
     requeue(1, taken[1].number, 5'000);
-    host->on_peer_lost(kRouter);
+    center->on_peer_lost(kRouter);
     reopen();
     EXPECT_EQ(status(queue).delayed(), 2u);
     EXPECT_EQ(status(queue).ready(), 2u);
@@ -161,15 +161,15 @@ TEST_F(Retries, RecoveredBackoffEndsAheadOfOrBehindCursor) {
     tick(milliseconds(5'000));
     EXPECT_EQ(status(queue).delayed(), 1u);
     subscribe(1, queue);
-    settle_down();
+    run_until_idle();
     const auto messages = take(1);
     ASSERT_EQ(messages.size(), passed ? 1u : 3u);
     EXPECT_EQ(messages[0].body, "b");
     EXPECT_TRUE(messages[0].redelivered);
     EXPECT_EQ(messages[0].delivery_count, 1u);
     settle(1, messages[0].number, messages.back().number);
-    settle_down();
-    host->on_peer_lost(kRouter);
+    run_until_idle();
+    center->on_peer_lost(kRouter);
     reopen();
     EXPECT_EQ(status(queue).ready(), 0u);
     EXPECT_EQ(status(queue).delayed(), 1u);
@@ -186,7 +186,7 @@ TEST_F(Retries, DiskReadsSkipMessagesInBackoff) {
     Bodies bodies;
     for (int n = 0; n < 100; ++n) bodies.push_back(std::to_string(i * 100 + n) + " " + padding);
     publish(bodies, {1});
-    settle_down();
+    run_until_idle();
   }
   const auto taken = take(1);
   ASSERT_EQ(taken.size(), 3000u);
@@ -196,8 +196,8 @@ TEST_F(Retries, DiskReadsSkipMessagesInBackoff) {
     settle(1, message.number, message.number, v1::OUTCOME_REQUEUE, 0, kRouter,
            message.number % 3 == 1 ? 100'000 : 1'000'000);
   }
-  settle_down();
-  host->on_peer_lost(kRouter);
+  run_until_idle();
+  center->on_peer_lost(kRouter);
   reopen();
   EXPECT_EQ(status(1).ready(), 1000u);
   EXPECT_EQ(status(1).delayed(), 2000u);
@@ -234,10 +234,10 @@ TEST_F(Retries, PurgeRemovesMessagesInBackoff) {
     if (!restarted) declare_with(1, {{"x-retry-delay", 3'600'000}});
     publish({"a", "b"}, {1});
     subscribe(1, 1);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(1), (Bodies{"a", "b"}));
-    host->on_peer_lost(kRouter);
-    settle_down();
+    center->on_peer_lost(kRouter);
+    run_until_idle();
     if (restarted) reopen();
     EXPECT_EQ(status(1).delayed(), 2u);
     EXPECT_EQ(purge(1).reply.purged(), 2u);
@@ -252,9 +252,9 @@ TEST_F(Retries, QueueDeletionRemovesMessagesInBackoff) {
   publish({"m"}, {1});
   subscribe(1, 1);
   requeue(1, wait_for_next(1).second);
-  host->remove_queue(QueueId{1});
+  center->remove_queue(QueueId{1});
   for (int i = 0; i < 10; ++i) tick();
-  EXPECT_EQ(host->state().ready(), 0u);
+  EXPECT_EQ(center->state().ready(), 0u);
 }
 
 }  // namespace

@@ -28,8 +28,8 @@ struct SeenMessage {
 };
 
 /// Decodes a delivery as a client would. Fails the test if it is malformed.
-inline std::vector<SeenMessage> take_apart(const v1::NodeDelivery& delivery,
-                                           const std::vector<SharedBytes>& bodies) {
+inline std::vector<SeenMessage> decode_delivery(const v1::NodeDelivery& delivery,
+                                                const std::vector<SharedBytes>& bodies) {
   std::string joined;
   for (const SharedBytes& body : bodies) joined.append(body.view());
   EXPECT_EQ(delivery.body_bytes(), joined.size());
@@ -73,7 +73,7 @@ class RecordingOutput final : public PeerOutput {
     confirms.push_back(std::move(confirm));
   }
   void deliver(PeerId peer, v1::NodeDelivery delivery, std::vector<SharedBytes> bodies) override {
-    auto messages = take_apart(delivery, bodies);
+    auto messages = decode_delivery(delivery, bodies);
     deliveries.push_back({peer, std::move(delivery), std::move(messages)});
   }
   void consumer_event(PeerId peer, v1::ConsumerEvent event) override {
@@ -82,7 +82,7 @@ class RecordingOutput final : public PeerOutput {
   void queue_reply(PeerId, v1::QueueReply reply, std::vector<SharedBytes> bodies) override {
     std::vector<SeenMessage> messages;
     if (reply.has_delivery() && !reply.has_browse()) {
-      messages = take_apart(reply.delivery(), bodies);
+      messages = decode_delivery(reply.delivery(), bodies);
     }
     std::string joined;
     for (const SharedBytes& body : bodies) joined.append(body.view());
@@ -121,18 +121,18 @@ class MemoryDataCenterTest : public ::testing::Test {
   void open() {
     output = std::make_unique<RecordingOutput>();
     deletions.clear();
-    host = std::make_unique<MemoryDataCenter>(options, *output, logger.logger(),
-                                              [this](QueueId id) { deletions.push_back(id); });
+    center = std::make_unique<MemoryDataCenter>(options, *output, logger.logger(),
+                                                [this](QueueId id) { deletions.push_back(id); });
     std::vector<storage::Committed> ends;
     const Status status = disk.restart(
         [&](storage::DiskDataCenter& opened, const std::vector<storage::RecoveredShard>& shards) {
-          return host->restore(opened, shards);
+          return center->restore(opened, shards);
         },
-        [&](const storage::ReplayedRecord& record) { return host->replay(record); }, &ends);
+        [&](const storage::ReplayedRecord& record) { return center->replay(record); }, &ends);
     ASSERT_TRUE(status.is_ok()) << status.to_string();
-    host->start(ends, clock.now(), clock.wall_ms());
-    for (const auto& definition : definitions) host->add_queue(definition);
-    if (knows_catalog) host->end_of_catalog_load();
+    center->start(ends, clock.now(), clock.wall_ms());
+    for (const auto& definition : definitions) center->add_queue(definition);
+    if (knows_catalog) center->end_of_catalog_load();
   }
 
   v1::QueueDefinition define(std::uint64_t id, bool durable = true, bool auto_delete = false,
@@ -148,25 +148,25 @@ class MemoryDataCenterTest : public ::testing::Test {
   }
   void declare(std::uint64_t id, bool durable = true, bool auto_delete = false,
                std::uint32_t shard = kShard) {
-    host->add_queue(define(id, durable, auto_delete, shard));
+    center->add_queue(define(id, durable, auto_delete, shard));
   }
 
   /// Runs one loop iteration, as the reactor does.
-  void turn() {
-    host->end_turn(clock.now(), clock.wall_ms());
+  void run_iteration() {
+    center->end_iteration(clock.now(), clock.wall_ms());
     disk.flush();
     for (const storage::Committed& committed : disk.poll()) {
-      host->on_committed(committed.shard, committed.up_to);
+      center->on_committed(committed.shard, committed.up_to);
     }
   }
   /// Runs enough loop iterations to finish all pending work, without advancing the clock.
-  void settle_down() {
-    for (int i = 0; i < 200; ++i) turn();
+  void run_until_idle() {
+    for (int i = 0; i < 200; ++i) run_iteration();
   }
   void tick(Duration by = std::chrono::milliseconds(100)) {
     clock.advance(by);
-    host->on_tick(clock.now(), clock.wall_ms());
-    turn();
+    center->on_tick(clock.now(), clock.wall_ms());
+    run_iteration();
   }
 
   /// Builds a publish request with no producer id.
@@ -198,7 +198,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     v1::ShardPublish message = publish_of(bodies, queues, shard);
     message.set_batch_id(++last_batch);
     message.set_resumes(true);
-    host->on_publish(kRouter, message, joined(bodies));
+    center->on_publish(kRouter, message, joined(bodies));
     return last_batch;
   }
   /// Publishes as an idempotent producer, numbering messages from `first_seq`. Returns the batch
@@ -212,7 +212,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     message.set_producer_session(session);
     message.set_first_seq(first_seq);
     message.set_settled_below(settled_below);
-    host->on_publish(kRouter, message, joined(bodies));
+    center->on_publish(kRouter, message, joined(bodies));
     return last_batch;
   }
   /// Returns the batch's confirm, or null if it has not arrived.
@@ -242,7 +242,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     subscribe.set_priority(terms.priority);
     subscribe.set_window_bytes(terms.window_bytes);
     subscribe.set_session(terms.session);
-    host->on_consumer_command(peer, command);
+    center->on_consumer_command(peer, command);
   }
   void subscribe(std::uint64_t consumer, std::uint64_t queue) {
     subscribe(consumer, queue, Terms{});
@@ -251,13 +251,13 @@ class MemoryDataCenterTest : public ::testing::Test {
     v1::ConsumerCommand command;
     command.set_consumer(consumer);
     command.mutable_unsubscribe()->set_requeue(requeue);
-    host->on_consumer_command(peer, command);
+    center->on_consumer_command(peer, command);
   }
   void received(std::uint64_t consumer, std::uint64_t number) {
     v1::ConsumerCommand command;
     command.set_consumer(consumer);
     command.set_received(number);
-    host->on_consumer_command(kRouter, command);
+    center->on_consumer_command(kRouter, command);
   }
   void settle(std::uint64_t consumer, std::uint64_t first, std::uint64_t last,
               v1::Outcome outcome = v1::OUTCOME_ACK, std::uint64_t confirm_id = 0,
@@ -270,7 +270,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     tags.mutable_tags()->set_last(last);
     tags.set_outcome(outcome);
     tags.set_delay_ms(delay_ms);
-    host->on_settle(peer, message);
+    center->on_settle(peer, message);
   }
   /// Returns the SettleOk with this confirm id, or null if it has not arrived.
   const v1::SettleOk* settle_ok(std::uint64_t confirm_id) const {
@@ -283,7 +283,7 @@ class MemoryDataCenterTest : public ::testing::Test {
   }
   RecordingOutput::Replied request(v1::QueueRequest message) {
     message.set_request_id(++last_request);
-    host->on_queue_request(kRouter, message);
+    center->on_queue_request(kRouter, message);
     return reply_of(last_request);
   }
   /// Runs the loop until the request has a reply, and returns it.
@@ -292,7 +292,7 @@ class MemoryDataCenterTest : public ::testing::Test {
       for (const auto& replied : output->replies) {
         if (replied.reply.request_id() == request_id) return replied;
       }
-      turn();
+      run_iteration();
     }
     ADD_FAILURE() << "no reply to request " << request_id;
     return {};
@@ -322,11 +322,11 @@ class MemoryDataCenterTest : public ::testing::Test {
   /// Shuts down cleanly and restarts from the checkpoint.
   void reopen() {
     bool done = false;
-    host->begin_shutdown([&] { done = true; });
-    for (int i = 0; i < 100 && !done; ++i) turn();
+    center->begin_shutdown([&] { done = true; });
+    for (int i = 0; i < 100 && !done; ++i) run_iteration();
     ASSERT_TRUE(done);
     open();
-    settle_down();
+    run_until_idle();
   }
   v1::QueueDescription status(std::uint64_t queue) {
     v1::QueueRequest message;
@@ -352,7 +352,7 @@ class MemoryDataCenterTest : public ::testing::Test {
   /// If false, open() leaves the node waiting for end_of_catalog_load().
   bool knows_catalog = true;
   std::unique_ptr<RecordingOutput> output;
-  std::unique_ptr<MemoryDataCenter> host;
+  std::unique_ptr<MemoryDataCenter> center;
   std::uint64_t last_batch = 0;
   std::uint64_t last_request = 0;
 };

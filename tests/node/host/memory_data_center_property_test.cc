@@ -81,7 +81,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
         (*definition.mutable_arguments())["x-max-priority"].set_int_value(kPriorities - 1);
       }
       definitions.erase(definitions.end() - 2);
-      host->add_queue(definitions.back());
+      center->add_queue(definitions.back());
     }
     session_ = 1;
   }
@@ -124,7 +124,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     message.set_resumes(resuming_.erase(message.shard()) > 0);
     for (const std::string& body : batch.bodies) promises_[body].batch = last_batch;
     batches_[last_batch] = batch;
-    host->on_publish(kRouter, message, joined(batch.bodies));
+    center->on_publish(kRouter, message, joined(batch.bodies));
   }
 
   static void set_priorities(const Batch& batch, v1::ShardPublish& message) {
@@ -187,7 +187,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
 
   void do_lose_peer() {
     const std::uint64_t peer = 1 + pick(2);
-    host->on_peer_lost(PeerId{peer});
+    center->on_peer_lost(PeerId{peer});
     for (auto at = consumers_.begin(); at != consumers_.end();) {
       if (at->first.first != peer) {
         ++at;
@@ -241,7 +241,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     message.set_request_id(++last_request);
     message.mutable_get()->set_consumer(90);
     message.mutable_get()->set_no_ack(true);
-    host->on_queue_request(kRouter, message);
+    center->on_queue_request(kRouter, message);
     gets_[last_request] = queue;
   }
 
@@ -251,7 +251,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     message.set_queue_id(queue);
     message.set_request_id(++last_request);
     message.mutable_purge();
-    host->on_queue_request(kRouter, message);
+    center->on_queue_request(kRouter, message);
     // The model cannot tell which messages were ready, so any that no consumer holds may be purged.
     for (auto& [body, promise] : promises_) {
       if (queue_of(body) == queue && !promise.out) promise.settle_sent = true;
@@ -402,12 +402,12 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
   }
 
   void run_random_iteration() {
-    host->end_turn(clock.now(), clock.wall_ms());
+    center->end_iteration(clock.now(), clock.wall_ms());
     disk.flush();
     disk.commit(pick(6));
     disk.finish(pick(4));
     for (const storage::Committed& committed : disk.poll()) {
-      host->on_committed(committed.shard, committed.up_to);
+      center->on_committed(committed.shard, committed.up_to);
     }
   }
 
@@ -419,7 +419,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     disk.commit();
     for (int i = 0; i < 30; ++i) tick(std::chrono::seconds(1));
     check_output();
-    ASSERT_EQ(host->state().blocked_reason(), "") << host->state().ShortDebugString();
+    ASSERT_EQ(center->state().blocked_reason(), "") << center->state().ShortDebugString();
     // Resending may hit the memory limit, so it can take several rounds.
     for (int round = 0; round < 10; ++round) {
       send_again();
@@ -427,7 +427,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
       check_output();
     }
     if (HasFatalFailure()) return;
-    for (std::uint64_t peer : {1u, 2u}) host->on_peer_lost(PeerId{peer});
+    for (std::uint64_t peer : {1u, 2u}) center->on_peer_lost(PeerId{peer});
     for (auto& [key, consumer] : consumers_) end_without_ack(consumer);
     consumers_.clear();
     gets_.clear();
@@ -455,12 +455,12 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     if (HasFatalFailure()) return;
     for (const auto& [body, promise] : promises_) {
       ASSERT_TRUE(promise.confirmed || promise.may_be_lost)
-          << body.substr(0, 8) << ' ' << host->state().ShortDebugString();
+          << body.substr(0, 8) << ' ' << center->state().ShortDebugString();
       if (promise.settle_sent || promise.may_be_lost) continue;
       ASSERT_TRUE(remaining.contains(body)) << "lost: " << body.substr(0, 8);
     }
-    ASSERT_EQ(host->state().ready(), 0u);
-    ASSERT_EQ(host->state().unacked(), remaining.size());
+    ASSERT_EQ(center->state().ready(), 0u);
+    ASSERT_EQ(center->state().unacked(), remaining.size());
   }
 
   std::unique_ptr<SeededRandom> random_;

@@ -14,7 +14,7 @@ class QueueBrowseTest : public MemoryDataCenterTest {
     v1::QueueDefinition definition = define(id, durable);
     (*definition.mutable_arguments())["x-dead-letter-exchange"].set_string_value("none");
     definitions.back() = definition;
-    host->add_queue(definition);
+    center->add_queue(definition);
   }
   /// Returns the bodies of all messages, read in pages of `max_bytes`.
   Bodies browse(std::uint64_t queue, std::uint64_t max_bytes) {
@@ -48,7 +48,7 @@ class QueueBrowseTest : public MemoryDataCenterTest {
 
   void reject(std::uint64_t consumer, NumberRange numbers) {
     settle(consumer, numbers.first, numbers.last, v1::OUTCOME_REJECT);
-    settle_down();
+    run_until_idle();
   }
 };
 
@@ -57,9 +57,9 @@ TEST_F(QueueBrowseTest, OmitsPendingDeadLetters) {
     const std::uint64_t queue = durable ? 1 : 2;
     declare_with_dead_letters(queue, durable);
     publish({"a", "b", "c", "d", "e", "f"}, {queue});
-    settle_down();
+    run_until_idle();
     subscribe(queue, queue);
-    settle_down();
+    run_until_idle();
     for (const std::uint64_t page : {1u, 100u, 10'000u}) {
       EXPECT_EQ(browse(queue, page), (Bodies{"a", "b", "c", "d", "e", "f"}));
     }

@@ -15,30 +15,30 @@ class Hostile : public MemoryDataCenterTest {
     declare(1);
     declare(2, true, false, 7);
     publish({"good"}, {1});
-    turn();
+    run_iteration();
     output->confirms.clear();
   }
   /// Expects the publish to fail with `code` and `text`, without side effects.
   void expect_refused(v1::ShardPublish message, SharedBytes bodies, Code code,
                       const std::string& text) {
     message.set_batch_id(++last_batch);
-    host->on_publish(kRouter, message, std::move(bodies));
+    center->on_publish(kRouter, message, std::move(bodies));
     const v1::ShardConfirm* confirm = confirm_of(last_batch);
     ASSERT_NE(confirm, nullptr) << "not answered";
     EXPECT_EQ(confirm->error().code(), static_cast<std::uint32_t>(code));
     EXPECT_NE(confirm->error().text().find(text), std::string::npos) << confirm->error().text();
     EXPECT_EQ(disk.unflushed(), 0u);
-    turn();
+    run_iteration();
     EXPECT_EQ(status(1).ready(), 1u);
     // The queue still accepts valid publishes.
     const auto good = publish({"x"}, {1});
-    turn();
+    run_iteration();
     ASSERT_NE(confirm_of(good), nullptr);
     EXPECT_FALSE(confirm_of(good)->has_error());
     EXPECT_EQ(get(900, 1, true).messages.at(0).body, "good");
     get(900, 1, true);
     publish({"good"}, {1});
-    turn();
+    run_iteration();
   }
 };
 
@@ -92,11 +92,11 @@ TEST_F(Hostile, RejectsUnknownOrWrongShard) {
 
 TEST_F(Hostile, OneQueueNamedTwiceKeepsItsOrder) {
   const auto batch = publish({"a", "b"}, {1, 1});
-  turn();
+  run_iteration();
   EXPECT_FALSE(confirm_of(batch)->has_error());
   EXPECT_EQ(status(1).ready(), 5u);
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (std::vector<std::string>{"good", "a", "b", "a", "b"}));
 }
 
@@ -114,18 +114,18 @@ TEST_F(Hostile, HandlesUnknownDuplicateOrZeroConsumer) {
   unsubscribe(77, true);
   received(77, kHuge);
   received(6, kHuge);
-  host->on_consumer_command(kRouter, v1::ConsumerCommand());
+  center->on_consumer_command(kRouter, v1::ConsumerCommand());
   v1::ConsumerCommand nothing;
   nothing.set_consumer(6);
-  host->on_consumer_command(kRouter, nothing);
-  host->on_peer_lost(PeerId{4711});
-  settle_down();
+  center->on_consumer_command(kRouter, nothing);
+  center->on_peer_lost(PeerId{4711});
+  run_until_idle();
   EXPECT_EQ(take(6).size(), 1u);
 }
 
 TEST_F(Hostile, RejectsInvalidSettleRanges) {
   subscribe(6, 1);
-  settle_down();
+  run_until_idle();
   std::uint64_t confirm = 100;
   const auto expect_406 = [&](std::uint64_t consumer, std::uint64_t first, std::uint64_t last,
                               int outcome = v1::OUTCOME_ACK) {
@@ -145,10 +145,10 @@ TEST_F(Hostile, RejectsInvalidSettleRanges) {
   v1::PeerSettle empty;
   empty.set_consumer(6);
   empty.set_confirm_id(7);
-  host->on_settle(kRouter, empty);
+  center->on_settle(kRouter, empty);
   EXPECT_FALSE(settle_ok(7)->has_error());
   settle(6, 1, kHuge, v1::OUTCOME_ACK, 8);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(settle_ok(8)->error().code(), 406u);
   EXPECT_EQ(status(1).unacked(), 0u);
 }
@@ -171,10 +171,10 @@ TEST_F(Hostile, PendingGetOfLostPeerConsumesNothing) {
   message.set_queue_id(1);
   message.set_request_id(1);
   message.mutable_get()->set_consumer(50);
-  host->on_queue_request(PeerId{8}, message);  // waits for a delivery mark
-  host->on_peer_lost(PeerId{8});
+  center->on_queue_request(PeerId{8}, message);  // waits for a delivery mark
+  center->on_peer_lost(PeerId{8});
   disk.commit_on_flush = true;
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 1u);
 }
 

@@ -12,7 +12,7 @@ class QueuePriorities : public MemoryDataCenterTest {
   void declare_with_priorities(std::uint64_t id, bool durable = true, int max_priority = 5) {
     define(id, durable);
     (*definitions.back().mutable_arguments())["x-max-priority"].set_int_value(max_priority);
-    host->add_queue(definitions.back());
+    center->add_queue(definitions.back());
   }
   /// Publishes each body with the priority given by its first digit, so "2a" has priority 2.
   std::uint64_t publish(const Bodies& bodies, std::uint64_t queue) {
@@ -28,7 +28,7 @@ class QueuePriorities : public MemoryDataCenterTest {
     message.set_batch(batch.SerializeAsString());
     message.set_batch_id(++last_batch);
     message.set_resumes(true);
-    host->on_publish(kRouter, message, joined(bodies));
+    center->on_publish(kRouter, message, joined(bodies));
     return last_batch;
   }
   std::string get_one(std::uint64_t queue, bool no_ack = true) {
@@ -73,10 +73,10 @@ TEST_F(QueuePriorities, DeliversByPriorityThenInOrder) {
   declare_with_priorities(1);
   publish({"1a", "3a", "1b", "0a", "3b"}, 1);
   publish({"2a", "3c"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 7u);
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"3a", "3b", "3c", "2a", "1a", "1b", "0a"}));
 }
 
@@ -84,22 +84,22 @@ TEST_F(QueuePriorities, HigherPriorityOvertakesWaitingMessages) {
   declare_with_priorities(1);
   subscribe(1, 1, {.prefetch = 1});
   publish({"1a", "1b"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"1a"}));
   publish({"4a"}, 1);
-  settle_down();
+  run_until_idle();
   settle(1, 1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"4a"}));
   settle(1, 2, 2);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"1b"}));
 }
 
 TEST_F(QueuePriorities, ClampsPriorityToMax) {
   declare_with_priorities(1, true, 2);
   publish({"2a", "9b", "2c"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(get_one(1), "2a");
   EXPECT_EQ(get_one(1), "9b");
   EXPECT_EQ(get_one(1), "2c");
@@ -108,12 +108,12 @@ TEST_F(QueuePriorities, ClampsPriorityToMax) {
 TEST_F(QueuePriorities, RequeueKeepsPosition) {
   declare_with_priorities(1);
   publish({"1a", "3a", "3b", "1b"}, 1);
-  settle_down();
+  run_until_idle();
   subscribe(1, 1, {.prefetch = 3});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"3a", "3b", "1a"}));
   settle(1, 1, 3, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   const auto again = take(1);
   ASSERT_EQ(again.size(), 3u);
   EXPECT_EQ(again[0].body, "3a");
@@ -128,16 +128,16 @@ TEST_F(QueuePriorities, AllLanesSurviveRestart) {
   declare_with_priorities(2, false);
   publish({"1a", "3a", "1b", "0a", "3b"}, 1);
   publish({"1a", "3a"}, 2);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(get_one(1), "3a");
-  settle_down();
+  run_until_idle();
   open();
   EXPECT_EQ(status(1).ready(), 4u);
   EXPECT_EQ(status(2).ready(), 0u);
-  EXPECT_EQ(host->state().queues(), 2u);
-  EXPECT_EQ(host->highest_queue(), QueueId{2});
+  EXPECT_EQ(center->state().queues(), 2u);
+  EXPECT_EQ(center->highest_queue(), QueueId{2});
   publish({"3c", "2a"}, 1);
-  settle_down();
+  run_until_idle();
   for (const char* body : {"3b", "3c", "2a", "1a", "1b", "0a", ""}) EXPECT_EQ(get_one(1), body);
 }
 
@@ -174,9 +174,9 @@ TEST_F(QueuePriorities, SpilledMessagesKeepPriorityOrder) {
 TEST_F(QueuePriorities, PurgeDeleteAndCountsCoverAllLanes) {
   declare_with_priorities(1);
   publish({"1a", "3a", "0a", "5a"}, 1);
-  settle_down();
+  run_until_idle();
   subscribe(1, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 3u);
   EXPECT_EQ(status(1).unacked(), 1u);
   EXPECT_EQ(status(1).enqueued_total(), 4u);
@@ -186,19 +186,19 @@ TEST_F(QueuePriorities, PurgeDeleteAndCountsCoverAllLanes) {
   EXPECT_EQ(request(conditions).reply.error().code(), 406u);
   EXPECT_EQ(purge(1).reply.purged(), 3u);
   EXPECT_EQ(status(1).ready(), 0u);
-  host->remove_queue(QueueId{1});
-  settle_down();
+  center->remove_queue(QueueId{1});
+  run_until_idle();
   definitions.clear();
   open();
-  EXPECT_EQ(host->state().queues(), 0u);
-  EXPECT_EQ(host->state().ready(), 0u);
+  EXPECT_EQ(center->state().queues(), 0u);
+  EXPECT_EQ(center->state().ready(), 0u);
 }
 
 TEST_F(QueuePriorities, BrowseReadsFromTheHighestDown) {
   declare_with_priorities(1, true, 9);
   EXPECT_EQ(browse_all(1), Bodies{});
   publish({"1a", "3a", "0a", "9a", "1b", "0b"}, 1);
-  settle_down();
+  run_until_idle();
   const Bodies expected{"9a", "3a", "1a", "1b", "0a", "0b"};
   EXPECT_EQ(browse_all(1), expected);
   EXPECT_EQ(browse_all(1, 1), expected);  // one message per page
@@ -209,24 +209,24 @@ TEST_F(QueuePriorities, BrowseReadsFromTheHighestDown) {
 TEST_F(QueuePriorities, QueueMissingFromCatalogIsDroppedWithItsLanes) {
   declare_with_priorities(1);
   publish({"1a", "3a"}, 1);
-  settle_down();
+  run_until_idle();
   definitions.clear();  // deleted while the node was down
   open();
-  EXPECT_EQ(host->state().ready(), 0u);
-  EXPECT_EQ(host->state().queues(), 0u);
+  EXPECT_EQ(center->state().ready(), 0u);
+  EXPECT_EQ(center->state().queues(), 0u);
 }
 
 TEST_F(QueuePriorities, PeersCannotAddressLanes) {
   declare_with_priorities(1);
   publish({"3a"}, 1);
-  settle_down();
+  run_until_idle();
   const std::uint64_t lane = lane_id(QueueId{1}, 3).value;
   EXPECT_EQ(get(90, lane).reply.error().code(), 404u);
   subscribe(7, lane);
   ASSERT_FALSE(output->events.empty());
   EXPECT_EQ(output->events.back().second.cancelled().code(), 404u);
   const std::uint64_t batch = MemoryDataCenterTest::publish({"x"}, {lane});
-  settle_down();
+  run_until_idle();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_EQ(status(1).ready(), 1u);
 }

@@ -35,7 +35,7 @@ TEST_F(QueueSemantics, S14_AutoDeleteStartsAfterLastConsumerAndRetries) {
   EXPECT_EQ(output->events[0].second.cancelled().code(), 404u);
   tick(std::chrono::seconds(2));
   EXPECT_EQ(deletions.size(), 2u);
-  host->remove_queue(QueueId{1});
+  center->remove_queue(QueueId{1});
   tick(std::chrono::seconds(2));
   EXPECT_EQ(deletions.size(), 2u);
 }
@@ -43,12 +43,12 @@ TEST_F(QueueSemantics, S14_AutoDeleteStartsAfterLastConsumerAndRetries) {
 TEST_F(QueueSemantics, S14_LinkLossGivesConsumersTimeToReconnect) {
   declare(1, true, true);
   subscribe(5, 1);
-  host->on_peer_lost(kRouter);
+  center->on_peer_lost(kRouter);
   tick(std::chrono::seconds(1));
   subscribe(5, 1, {}, PeerId{2});
   tick(std::chrono::seconds(60));
   EXPECT_TRUE(deletions.empty());
-  host->on_peer_lost(PeerId{2});
+  center->on_peer_lost(PeerId{2});
   tick(std::chrono::seconds(60));
   EXPECT_EQ(deletions.size(), 1u);
 }
@@ -60,7 +60,7 @@ TEST_F(QueueSemantics, S14_AutoDeletesIfConsumerDoesNotReturnAfterRestart) {
     declare(3, true, true);   // its consumer reconnects
     declare(4, true, true);   // never has a consumer
     for (const std::uint64_t queue : {1, 2, 3}) subscribe(queue, queue);
-    settle_down();
+    run_until_idle();
     if (after_checkpoint) {
       reopen();
     }
@@ -70,14 +70,14 @@ TEST_F(QueueSemantics, S14_AutoDeletesIfConsumerDoesNotReturnAfterRestart) {
     EXPECT_TRUE(deletions.empty()) << "consumers get a grace period to reconnect";
     tick(std::chrono::seconds(60));
     EXPECT_THAT(deletions, ::testing::UnorderedElementsAre(QueueId{1}, QueueId{2}));
-    for (const std::uint64_t queue : {1, 2, 3, 4}) host->remove_queue(QueueId{queue});
+    for (const std::uint64_t queue : {1, 2, 3, 4}) center->remove_queue(QueueId{queue});
     definitions.clear();
-    settle_down();
+    run_until_idle();
     open();
     declare(1, true, true);  // must not inherit state from the deleted queue
     tick(std::chrono::seconds(60));
     EXPECT_TRUE(deletions.empty());
-    host->remove_queue(QueueId{1});
+    center->remove_queue(QueueId{1});
     definitions.clear();
   }
 }
@@ -87,7 +87,7 @@ TEST_F(QueueSemantics, S14_AutoDeletesIfConsumerDoesNotReturnAfterRestart) {
 TEST_F(QueueSemantics, S14_UnusedQueueExpires) {
   declare(1);
   definitions.back().mutable_arguments()->insert({"x-expires", number(1000)});
-  host->add_queue(definitions.back());
+  center->add_queue(definitions.back());
   tick(std::chrono::milliseconds(900));
   get(5, 1);  // restarts the expiry timer
   tick(std::chrono::milliseconds(900));
@@ -109,7 +109,7 @@ TEST_F(QueueSemantics, S14_UnusedQueueExpires) {
 TEST_F(QueueSemantics, S14_ExpiryTimerStartsWhenLastConsumerLeaves) {
   declare(1);
   definitions.back().mutable_arguments()->insert({"x-expires", number(1000)});
-  host->add_queue(definitions.back());
+  center->add_queue(definitions.back());
   subscribe(5, 1);
   tick(std::chrono::seconds(10));
   tick(std::chrono::milliseconds(700));
@@ -124,17 +124,17 @@ TEST_F(QueueSemantics, S13_NewDefinitionAppliesImmediatelyAndKeepsMessages) {
   declare(1);
   publish(numbered(3), {1});
   subscribe(5, 1, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   v1::QueueDefinition changed = definitions.back();
   changed.mutable_arguments()->insert({"x-expires", number(1000)});
   changed.mutable_arguments()->insert({"x-gc-min-bytes", number(8192)});
-  host->add_queue(changed);
+  center->add_queue(changed);
   EXPECT_EQ(disk.gc_overrides.at(QueueId{1}).min_bytes, 8192u);
   EXPECT_EQ(status(1).ready(), 2u);
   EXPECT_EQ(status(1).unacked(), 1u);
   unsubscribe(5, true);
   tick(std::chrono::milliseconds(500));
-  host->add_queue(definitions.back());  // revert the change
+  center->add_queue(definitions.back());  // revert the change
   EXPECT_FALSE(disk.gc_overrides.at(QueueId{1}).min_bytes.has_value());
   tick(std::chrono::seconds(5));
   EXPECT_TRUE(deletions.empty());
@@ -146,15 +146,15 @@ TEST_F(QueueSemantics, S13_NewDefinitionAppliesImmediatelyAndKeepsMessages) {
 TEST_F(QueueSemantics, S21_TimeoutRequeuesMessageAndKeepsConsumer) {
   declare(1);
   definitions.back().mutable_arguments()->insert({"x-consumer-timeout", number(1000)});
-  host->add_queue(definitions.back());
+  center->add_queue(definitions.back());
   publish(numbered(3), {1});
   subscribe(5, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   ASSERT_EQ(take(5).size(), 2u);
   tick(std::chrono::milliseconds(500));
   settle(5, 1, 1);
   settle(5, 2, 2, v1::OUTCOME_EXTEND);
-  settle_down();
+  run_until_idle();
   ASSERT_EQ(take(5).size(), 1u);  // the third message
   tick(std::chrono::milliseconds(900));
   EXPECT_TRUE(take(5).empty());
@@ -164,15 +164,15 @@ TEST_F(QueueSemantics, S21_TimeoutRequeuesMessageAndKeepsConsumer) {
   EXPECT_TRUE(again[0].redelivered);
   EXPECT_EQ(again[0].delivery_count, 1u);
   settle(5, 2, 2, v1::OUTCOME_ACK, 77);
-  settle_down();
+  run_until_idle();
   ASSERT_NE(settle_ok(77), nullptr);
   EXPECT_EQ(settle_ok(77)->error().code(), 406u);
   settle(5, 2, 2, v1::OUTCOME_EXTEND, 78);
-  settle_down();
+  run_until_idle();
   ASSERT_NE(settle_ok(78), nullptr);
   EXPECT_EQ(settle_ok(78)->error().code(), 406u);
   settle(5, 4, 5, v1::OUTCOME_ACK, 79);
-  settle_down();
+  run_until_idle();
   EXPECT_FALSE(settle_ok(79)->has_error());
   tick(std::chrono::seconds(5));
   EXPECT_EQ(status(1).ready() + status(1).unacked(), 0u);
@@ -181,9 +181,9 @@ TEST_F(QueueSemantics, S21_TimeoutRequeuesMessageAndKeepsConsumer) {
 TEST_F(QueueSemantics, S21_TimeoutAppliesToGets) {
   declare(1);
   definitions.back().mutable_arguments()->insert({"x-consumer-timeout", number(1000)});
-  host->add_queue(definitions.back());
+  center->add_queue(definitions.back());
   publish(numbered(1), {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(get(90, 1).messages.size(), 1u);
   tick(std::chrono::milliseconds(900));
   EXPECT_EQ(status(1).ready(), 0u);
@@ -198,22 +198,22 @@ TEST_F(QueueSemantics, S21_NewTimeoutAppliesToUnsettledDeliveries) {
   subscribe(5, 1, {.prefetch = 1});
   subscribe(6, 1, {.prefetch = 1});
   subscribe(7, 2, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   unsubscribe(6, false);
   EXPECT_EQ(get(90, 1).messages.size(), 1u);
   tick(std::chrono::hours(1));
   const v1::QueueDefinition without = definitions.front();
   v1::QueueDefinition with = without;
   with.mutable_arguments()->insert({"x-consumer-timeout", number(1000)});
-  host->add_queue(with);
+  center->add_queue(with);
   tick();
   tick(std::chrono::milliseconds(900));
   EXPECT_EQ(status(1).unacked(), 3u) << "the timeout is measured from the change";
-  host->add_queue(without);  // remove the timeout again
+  center->add_queue(without);  // remove the timeout again
   tick();
   tick(std::chrono::hours(1));
   EXPECT_EQ(status(1).unacked(), 3u);
-  host->add_queue(with);
+  center->add_queue(with);
   tick();
   tick(std::chrono::milliseconds(1100));
   EXPECT_EQ(status(1).ready(), 2u);
@@ -228,11 +228,11 @@ TEST_F(QueueSemantics, S21_ConsumerTimeoutIsUnaffectedByQueueTimeoutChange) {
   command.set_consumer(5);
   command.mutable_subscribe()->set_queue_id(1);
   command.mutable_subscribe()->set_ack_timeout_ms(1000);
-  host->on_consumer_command(kRouter, command);
-  settle_down();
+  center->on_consumer_command(kRouter, command);
+  run_until_idle();
   tick(std::chrono::milliseconds(900));
   definitions.back().mutable_arguments()->insert({"x-consumer-timeout", number(60'000)});
-  host->add_queue(definitions.back());
+  center->add_queue(definitions.back());
   ASSERT_EQ(take(5).size(), 1u);
   tick(std::chrono::milliseconds(200));
   EXPECT_EQ(take(5).size(), 1u) << "the message must be redelivered";
@@ -242,11 +242,11 @@ TEST_F(QueueSemantics, S21_DeliveryNeverTimesOutByDefault) {
   declare(1);
   publish(numbered(1), {1});
   subscribe(5, 1);
-  settle_down();
+  run_until_idle();
   tick(std::chrono::hours(1000));
   EXPECT_EQ(status(1).unacked(), 1u);
   settle(5, 1, 1, v1::OUTCOME_EXTEND, 77);
-  settle_down();
+  run_until_idle();
   EXPECT_FALSE(settle_ok(77)->has_error());
   EXPECT_EQ(status(1).unacked(), 1u);
 }
@@ -256,9 +256,9 @@ TEST_F(QueueSemantics, S21_DeliveryNeverTimesOutByDefault) {
 TEST_F(QueueSemantics, S15_PurgeRemovesReadyMessagesAndReturnsCount) {
   declare(1);
   publish(numbered(5), {1});
-  turn();
+  run_iteration();
   subscribe(1, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1).size(), 2u);
   EXPECT_EQ(purge(1).reply.purged(), 3u);
   EXPECT_EQ(status(1).ready(), 0u);
@@ -273,10 +273,10 @@ TEST_F(QueueSemantics, S15_PurgeRemovesRequeuedMessages) {
   declare(1);
   publish(numbered(5), {1});
   subscribe(1, 1, {.prefetch = 3});
-  settle_down();
+  run_until_idle();
   settle(1, 2, 3, v1::OUTCOME_REQUEUE);
   unsubscribe(1, false);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(purge(1).reply.purged(), 4u);
   EXPECT_EQ(status(1).unacked(), 1u);
 }
@@ -294,7 +294,7 @@ TEST_F(QueueSemantics, S15_IfUnusedAndIfEmptyErrorsIncludeCounts) {
   EXPECT_NE(refused.error().text().find("'q1'"), std::string::npos);
   EXPECT_NE(refused.error().text().find("1 consumer"), std::string::npos);
   publish(numbered(3), {1});
-  settle_down();
+  run_until_idle();
   unsubscribe(1, false);
   refused = request(message).reply;
   EXPECT_EQ(refused.error().code(), 406u);
@@ -313,15 +313,15 @@ TEST_F(QueueSemantics, S20_DeliversBacklogAfterSettledPrefixOnRestart) {
   declare(1);
   subscribe(7, 1);
   publish(numbered(6000), {1});
-  settle_down();
+  run_until_idle();
   settle(7, 1, 6000);
-  settle_down();
+  run_until_idle();
   unsubscribe(7, false);
   publish({"a", "b"}, {1});
-  settle_down();
+  run_until_idle();
   open();
   subscribe(8, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(8),
             (std::vector<SeenMessage>{{"a", false, 0, 1, "key"}, {"b", false, 0, 2, "key"}}));
   EXPECT_EQ(status(1).ready(), 0u);
@@ -331,12 +331,12 @@ TEST_F(QueueSemantics, S20_DeliversBacklogAfterSettledGapOnRestart) {
   declare(1);
   subscribe(7, 1);
   publish(numbered(6000), {1});
-  settle_down();
+  run_until_idle();
   settle(7, 2, 6000);
-  settle_down();
+  run_until_idle();
   unsubscribe(7, false);
   publish({"a"}, {1});
-  settle_down();
+  run_until_idle();
   open();
   const auto first = get(9, 1);
   ASSERT_EQ(first.messages.size(), 1u);
@@ -352,10 +352,10 @@ TEST_F(QueueSemantics, S22_QueueDeletionNotifiesConsumers) {
   declare(1);
   publish(numbered(3), {1});
   subscribe(8, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   take(8);
   output->events.clear();
-  host->remove_queue(QueueId{1});
+  center->remove_queue(QueueId{1});
   ASSERT_EQ(output->events.size(), 1u);
   EXPECT_EQ(output->events[0].second.consumer(), 8u);
   EXPECT_EQ(output->events[0].second.cancelled().code(), 404u);
@@ -363,21 +363,21 @@ TEST_F(QueueSemantics, S22_QueueDeletionNotifiesConsumers) {
   settle(8, 1, 2, v1::OUTCOME_ACK, 12);  // racing with the deletion is not an error
   ASSERT_NE(settle_ok(12), nullptr);
   EXPECT_FALSE(settle_ok(12)->has_error());
-  settle_down();
+  run_until_idle();
   definitions.clear();
   open();
-  EXPECT_EQ(host->state().queues(), 0u);
-  EXPECT_EQ(host->state().ready(), 0u);
+  EXPECT_EQ(center->state().queues(), 0u);
+  EXPECT_EQ(center->state().ready(), 0u);
 }
 
 TEST_F(QueueSemantics, S22_InFlightPublishIsConfirmedAfterQueueDeletion) {
   declare(1);
   disk.commit_on_flush = false;
   const auto batch = publish({"a"}, {1});
-  turn();
-  host->remove_queue(QueueId{1});
+  run_iteration();
+  center->remove_queue(QueueId{1});
   disk.commit();
-  turn();
+  run_iteration();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_FALSE(confirm_of(batch)->has_error());
 }
@@ -453,7 +453,7 @@ TEST_F(QueueSemantics, ForwardsQueueGcThresholdsToDisk) {
   auto& arguments = *definition.mutable_arguments();
   arguments["x-gc-min-bytes"].set_int_value(65'536);
   arguments["x-gc-valid-percent"].set_int_value(20);
-  host->add_queue(definition);
+  center->add_queue(definition);
   const storage::GcOverrides own = disk.gc_overrides.at(QueueId{2});
   EXPECT_EQ(own.min_bytes, 65'536u);
   EXPECT_EQ(own.valid_percent, 20u);

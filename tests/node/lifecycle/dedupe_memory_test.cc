@@ -48,8 +48,8 @@ TEST_F(DedupeMemoryTest, EvictsOldestIdsOfLargestWindows) {
   EXPECT_LE(small.bytes() + large.bytes() + larger.bytes(), memory.ids_limit());
   EXPECT_GT(small.bytes() + large.bytes() + larger.bytes(), memory.ids_limit() * 9 / 10);
   EXPECT_NEAR(static_cast<double>(large.entries()), static_cast<double>(larger.entries()), 2);
-  EXPECT_FALSE(large.knows(id(0), fits));
-  EXPECT_TRUE(large.knows(id(fits - 1), fits));
+  EXPECT_FALSE(large.contains(id(0), fits));
+  EXPECT_TRUE(large.contains(id(fits - 1), fits));
   EXPECT_TRUE(log.contains("deduplication_windows_full"));
   const std::size_t logged = log.lines().size();
   larger.add(id(-1), fits);
@@ -63,7 +63,7 @@ TEST_F(DedupeMemoryTest, EvictsExpiredIdsFirst) {
   window(2, 10);
   tick(1'000'000 + fits / 2);
   EXPECT_LE(one.entries(), static_cast<std::size_t>(fits / 2));
-  EXPECT_TRUE(one.knows(id(fits - 1), 1'000'000 + fits / 2));
+  EXPECT_TRUE(one.contains(id(fits - 1), 1'000'000 + fits / 2));
 }
 
 }  // namespace

@@ -32,7 +32,7 @@ class Delays : public MemoryDataCenterTest {
       (*definition.mutable_arguments())["x-overflow"].set_string_value(overflow);
     }
     definitions.back() = definition;
-    host->add_queue(definition);
+    center->add_queue(definition);
   }
   /// Publishes one batch and returns its id.
   std::uint64_t publish_timed(const std::vector<Timed>& messages, std::uint64_t queue = 1) {
@@ -54,14 +54,14 @@ class Delays : public MemoryDataCenterTest {
     message.set_batch(batch.SerializeAsString());
     message.set_batch_id(++last_batch);
     message.set_resumes(true);
-    host->on_publish(kRouter, message, joined(bodies));
-    for (int i = 0; i < 5; ++i) turn();
+    center->on_publish(kRouter, message, joined(bodies));
+    for (int i = 0; i < 5; ++i) run_iteration();
     return last_batch;
   }
   void pass(milliseconds time) {
     clock.advance(time);
-    host->on_tick(clock.now(), clock.wall_ms());
-    for (int i = 0; i < 40; ++i) turn();
+    center->on_tick(clock.now(), clock.wall_ms());
+    for (int i = 0; i < 40; ++i) run_iteration();
   }
   std::uint64_t cancel(std::uint64_t first, std::uint64_t last, std::uint64_t queue = 1) {
     v1::QueueRequest message;
@@ -74,7 +74,7 @@ class Delays : public MemoryDataCenterTest {
   /// Restarts from a checkpoint, so that delayed messages are only on disk.
   void restart_from_disk() {
     reopen();
-    settle_down();
+    run_until_idle();
   }
 };
 
@@ -90,7 +90,7 @@ TEST_F(Delays, MessageIsHeldUntilDue) {
     EXPECT_EQ(status(queue).ready(), 2u);
     EXPECT_EQ(status(queue).delayed(), 3u);
     EXPECT_EQ(status(queue).unacked(), 0u);
-    EXPECT_EQ(host->state().ready(), 2u);
+    EXPECT_EQ(center->state().ready(), 2u);
     EXPECT_EQ(drain(queue), (Bodies{"now", "past"}));
     pass(milliseconds(299));
     EXPECT_EQ(drain(queue), Bodies());
@@ -127,27 +127,27 @@ TEST_F(Delays, OrdersByDueTimeThenArrival) {
 
 TEST_F(Delays, ReportsNextDueTimeToLoop) {
   declare(1);
-  EXPECT_EQ(host->next_turn_in(), std::nullopt);
+  EXPECT_EQ(center->next_timer_in(), std::nullopt);
   publish_timed({{"a", 700}});
-  EXPECT_EQ(host->next_turn_in(), milliseconds(700));
+  EXPECT_EQ(center->next_timer_in(), milliseconds(700));
   pass(milliseconds(300));
-  EXPECT_EQ(host->next_turn_in(), milliseconds(400));
-  EXPECT_FALSE(host->wants_turn());
+  EXPECT_EQ(center->next_timer_in(), milliseconds(400));
+  EXPECT_FALSE(center->has_pending_work());
   pass(milliseconds(400));
-  EXPECT_EQ(host->next_turn_in(), std::nullopt);
+  EXPECT_EQ(center->next_timer_in(), std::nullopt);
 }
 
 TEST_F(Delays, SurviveRestartAndAreEnqueuedOnce) {
   declare(1);
   publish_timed({{"a", 1000}, {"b", 500}, {"c", 100'000}});
   open();  // crash and recover from the log
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).delayed(), 3u);
   EXPECT_EQ(drain(), Bodies());
   pass(milliseconds(500));
   EXPECT_EQ(status(1).ready(), 1u);
   open();  // crash while "b" is ready but unconsumed
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 1u);
   EXPECT_EQ(status(1).delayed(), 2u);
   restart_from_disk();
@@ -163,7 +163,7 @@ TEST_F(Delays, AreLostOnRestartInTransientQueue) {
   declare(1, false);
   publish_timed({{"a", 1000}});
   open();
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).delayed(), 0u);
   pass(seconds(2));
   EXPECT_EQ(drain(), Bodies());
@@ -202,7 +202,7 @@ TEST_F(Delays, CancelledMessageIsNotDelivered) {
   EXPECT_EQ(status(1).delayed(), 2u);
   EXPECT_EQ(cancel(1, 1), 1u);
   open();
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).delayed(), 1u);
   pass(seconds(2));
   EXPECT_EQ(drain(), Bodies{"d"});
@@ -217,7 +217,7 @@ TEST_F(Delays, CancellingEntireScheduleDoesNotStrandLaterMessages) {
   for (; count < DelaySchedule::kDefaultCapacity; count += batch.size()) publish_timed(batch);
   publish_timed({{"last", 2000}});
   ASSERT_EQ(cancel(1, count), count);
-  settle_down();
+  run_until_idle();
   pass(seconds(3));
   EXPECT_EQ(drain(), Bodies{"last"});
 }
@@ -248,8 +248,8 @@ TEST_F(Delays, SurvivePurgeAndBlockDeleteIfEmpty) {
   message.set_queue_id(1);
   message.mutable_check_delete()->set_if_empty(true);
   EXPECT_TRUE(request(message).reply.has_error());
-  host->remove_queue(QueueId{1});
-  settle_down();
+  center->remove_queue(QueueId{1});
+  run_until_idle();
   definitions.clear();
   open();
   declare(2);

@@ -22,7 +22,7 @@ class Expiry : public MemoryDataCenterTest {
       (*definition.mutable_arguments())["x-message-ttl"].set_int_value(ttl_ms);
       definitions.back() = definition;
     }
-    host->add_queue(definition);
+    center->add_queue(definition);
   }
   /// Publishes one batch of (body, expiration in ms) pairs. -1 means no expiration.
   void publish_timed(const std::vector<std::pair<std::string, std::int64_t>>& messages,
@@ -43,20 +43,20 @@ class Expiry : public MemoryDataCenterTest {
     message.set_batch(batch.SerializeAsString());
     message.set_batch_id(++last_batch);
     message.set_resumes(true);
-    host->on_publish(kRouter, message, joined(bodies));
-    settle_down();
+    center->on_publish(kRouter, message, joined(bodies));
+    run_until_idle();
   }
   /// Advances the clock by `time` while running ticks and loop iterations.
   void wait(milliseconds time) {
     for (; time > milliseconds(0); time -= milliseconds(100)) {
       tick(std::min(time, milliseconds(100)));
-      for (int i = 0; i < 20; ++i) turn();
+      for (int i = 0; i < 20; ++i) run_iteration();
     }
   }
   /// Advances the clock without letting the expiry sweep run.
   void pass(milliseconds time) {
     clock.advance(time);
-    host->on_tick(clock.now() - time, clock.wall_ms());
+    center->on_tick(clock.now() - time, clock.wall_ms());
   }
   Bodies browse(std::uint64_t queue = 1) {
     Bodies bodies;
@@ -89,7 +89,7 @@ TEST_F(Expiry, AMessageIsNotDeliveredOnceItHasExpired) {
     publish_timed({{"a", -1}, {"b", 300}, {"c", 5000}}, queue);
     pass(milliseconds(1000));
     subscribe(queue, queue);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(queue), (Bodies{}));
     const auto now = status(queue);
     EXPECT_EQ(now.ready(), 0u);
@@ -142,14 +142,14 @@ TEST_F(Expiry, UnackedMessagesExpireWhenRequeued) {
   declare_with_ttl(1, 1000);
   publish_timed({{"a", -1}, {"b", -1}, {"c", -1}});
   subscribe(1, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a", "b"}));
   wait(milliseconds(3000));
   EXPECT_EQ(status(1).unacked(), 2u);
   EXPECT_EQ(status(1).ready(), 0u);
   settle(1, 1, 1);
   settle(1, 2, 2, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{}));
   EXPECT_EQ(status(1).unacked(), 0u);
   EXPECT_EQ(status(1).expired_total(), 2u);
@@ -160,7 +160,7 @@ TEST_F(Expiry, RequeuedMessagesExpireWithoutConsumers) {
   publish_timed({{"a", 500}, {"b", 500}});
   reopen();
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a", "b"}));
   wait(milliseconds(3000));
   EXPECT_EQ(status(1).unacked(), 2u);
@@ -175,7 +175,7 @@ TEST_F(Expiry, ZeroTtlDeliversImmediatelyOrNever) {
   declare_with_ttl(2, -1);
   subscribe(1, 1, {.prefetch = 1});
   subscribe(2, 2, {.prefetch = 1});
-  settle_down();
+  run_until_idle();
   publish_timed({{"a", -1}, {"b", -1}}, 1);
   publish_timed({{"a", 0}, {"b", 0}, {"c", -1}}, 2);
   EXPECT_EQ(take_bodies(1), (Bodies{"a"}));
@@ -185,7 +185,7 @@ TEST_F(Expiry, ZeroTtlDeliversImmediatelyOrNever) {
   EXPECT_EQ(status(2).expired_total(), 1u);
   // With a TTL of zero, a requeued message expires instead of being redelivered.
   settle(1, 1, 1, v1::OUTCOME_REQUEUE);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{}));
   EXPECT_EQ(status(1).expired_total(), 2u);
 }
@@ -208,7 +208,7 @@ TEST_F(Expiry, ChangedTtlAppliesToExistingMessages) {
   pass(milliseconds(500));
   v1::QueueDefinition changed = definitions[0];
   (*changed.mutable_arguments())["x-message-ttl"].set_int_value(600);
-  host->add_queue(changed);
+  center->add_queue(changed);
   pass(milliseconds(99));
   EXPECT_EQ(drain(), (Bodies{"a", "b", "c", "d"}));
   publish_timed({{"e", -1}});
@@ -224,7 +224,7 @@ TEST_F(Expiry, NewZeroTtlAppliesToExistingMessages) {
     if (reopened) reopen();
     v1::QueueDefinition changed = definitions.back();
     (*changed.mutable_arguments())["x-message-ttl"].set_int_value(0);
-    host->add_queue(changed);
+    center->add_queue(changed);
     wait(milliseconds(2000));
     EXPECT_EQ(status(queue).ready(), 0u);
     EXPECT_EQ(status(queue).expired_total(), 2u);
@@ -243,14 +243,14 @@ TEST_F(Expiry, PurgeDoesNotCountExpiringMessages) {
   message.set_queue_id(1);
   message.set_request_id(++last_request);
   message.mutable_purge();
-  host->on_queue_request(kRouter, message);
+  center->on_queue_request(kRouter, message);
   disk.commit_on_flush = true;
   EXPECT_EQ(reply_of(last_request).reply.purged(), 2u);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 0u);
   EXPECT_EQ(status(1).bytes(), 0u);
   open();
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(drain(), (Bodies{}));
 }
 
@@ -313,7 +313,7 @@ TEST_F(Expiry, MatchesReferenceModel) {
       }
     }
     wait(milliseconds(1500));
-    settle_down();
+    run_until_idle();
     // Messages that expired since the last sweep may still be counted.
     EXPECT_GE(status(queue).ready(), live(clock.wall_ms()).size()) << "seed " << seed;
     EXPECT_LE(status(queue).ready(), live(clock.wall_ms() - 1200).size()) << "seed " << seed;

@@ -24,7 +24,7 @@ class Limits : public MemoryDataCenterTest {
     v1::QueueDefinition definition = define(id, durable);
     limit_of(definition, limit);
     definitions.back() = definition;
-    host->add_queue(definition);
+    center->add_queue(definition);
   }
   static void limit_of(v1::QueueDefinition& definition, Limit limit) {
     auto& arguments = *definition.mutable_arguments();
@@ -53,7 +53,7 @@ TEST_F(Limits, DropsOldestReadyMessages) {
     declare_limited(queue, {.messages = 3}, durable);
     publish({"a", "b", "c", "d", "e"}, {queue});
     publish({"f"}, {queue});
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(status(queue).ready(), 3u);
     EXPECT_EQ(status(queue).dropped_total(), 3u);
     EXPECT_EQ(status(queue).bytes(), 3u);
@@ -64,29 +64,29 @@ TEST_F(Limits, DropsOldestReadyMessages) {
 TEST_F(Limits, ByteLimitDropsOnlyAsManyAsNeeded) {
   declare_limited(1, {.bytes = 10});
   publish({"1", "22", "333", "4444"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 4u);
   publish({"55555"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(drain(), (Bodies{"4444", "55555"}));
   publish({"1", std::string(11, 'x')}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(drain(), (Bodies{}));
 }
 
 TEST_F(Limits, UnackedMessagesDoNotCountAndAreNotDropped) {
   declare_limited(1, {.messages = 2});
   subscribe(1, 1, {.prefetch = 2});
-  settle_down();
+  run_until_idle();
   publish({"a", "b", "c", "d", "e"}, {1});
-  settle_down();
+  run_until_idle();
   // Messages that can be delivered immediately are not dropped.
   EXPECT_EQ(take_bodies(1), (Bodies{"a", "b"}));
   EXPECT_EQ(status(1).ready(), 2u);
   EXPECT_EQ(status(1).unacked(), 2u);
   // The requeued messages are the oldest, so they are dropped first.
   unsubscribe(1, true);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 2u);
   EXPECT_EQ(drain(), (Bodies{"d", "e"}));
   EXPECT_EQ(status(1).dropped_total(), 3u);
@@ -95,12 +95,12 @@ TEST_F(Limits, UnackedMessagesDoNotCountAndAreNotDropped) {
 TEST_F(Limits, ZeroLimitAllowsOnlyImmediateDelivery) {
   declare_limited(1, {.messages = 0});
   publish({"a"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 0u);
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   publish({"b"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"b"}));
   EXPECT_EQ(status(1).unacked(), 1u);
 }
@@ -108,10 +108,10 @@ TEST_F(Limits, ZeroLimitAllowsOnlyImmediateDelivery) {
 TEST_F(Limits, DropsMessagesOnDiskWithoutLoadingThem) {
   declare_limited(1, {.messages = 4, .bytes = 1000});
   publish({"a", "b", "c", "d"}, {1});
-  settle_down();
+  run_until_idle();
   reopen();
   publish({"e", "f"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 4u);
   EXPECT_EQ(disk.loads(), 0u);
   EXPECT_EQ(drain(), (Bodies{"c", "d", "e", "f"}));
@@ -124,7 +124,7 @@ TEST_F(Limits, RefusesPartOfBatchThatDoesNotFit) {
     const auto first = publish({"a", "b"}, {queue});
     // The first batch counts toward the limit even before it commits.
     const auto second = publish({"c", "d", "e"}, {queue});
-    settle_down();
+    run_until_idle();
     ASSERT_NE(confirm_of(second), nullptr);
     EXPECT_EQ(confirm_of(first)->refusals_size(), 0);
     EXPECT_FALSE(confirm_of(second)->has_error());
@@ -136,7 +136,7 @@ TEST_F(Limits, RefusesPartOfBatchThatDoesNotFit) {
     EXPECT_EQ(status(queue).ready(), 3u);
     EXPECT_EQ(drain(queue), (Bodies{"a", "b", "c"}));
     const auto third = publish({"f"}, {queue});
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(confirm_of(third)->refusals_size(), 0);
   }
 }
@@ -144,7 +144,7 @@ TEST_F(Limits, RefusesPartOfBatchThatDoesNotFit) {
 TEST_F(Limits, ByteLimitAcceptsEachMessageThatFits) {
   declare_limited(1, {.bytes = 6, .rejects = true});
   const auto batch = publish({"1", "22", "4444", "333", "5"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(refused(*confirm_of(batch), 1), (std::vector<std::uint32_t>{2, 4}));
   EXPECT_EQ(drain(), (Bodies{"1", "22", "333"}));
 }
@@ -157,12 +157,12 @@ TEST_F(Limits, RefusalSparesOtherQueuesAndRepeatsOnRetry) {
   message.set_producer_session(1);
   message.set_first_seq(1);
   message.set_batch_id(++last_batch);
-  host->on_publish(kRouter, message, joined({"a", "b"}));
-  settle_down();
+  center->on_publish(kRouter, message, joined({"a", "b"}));
+  run_until_idle();
   EXPECT_EQ(refused(*confirm_of(last_batch), 1), (std::vector<std::uint32_t>{1}));
   message.set_batch_id(++last_batch);
-  host->on_publish(kRouter, message, joined({"a", "b"}));
-  settle_down();
+  center->on_publish(kRouter, message, joined({"a", "b"}));
+  run_until_idle();
   EXPECT_EQ(refused(*confirm_of(last_batch), 1), (std::vector<std::uint32_t>{1}));
   EXPECT_EQ(drain(1), (Bodies{"a"}));
   EXPECT_EQ(drain(2), (Bodies{"a", "b"}));
@@ -171,11 +171,11 @@ TEST_F(Limits, RefusalSparesOtherQueuesAndRepeatsOnRetry) {
 TEST_F(Limits, RefusedMessageCanBeRetried) {
   declare_limited(1, {.messages = 1, .rejects = true});
   auto batch = publish_as("p", 1, {"a", "b"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(refused(*confirm_of(batch), 1), (std::vector<std::uint32_t>{1}));
   EXPECT_EQ(drain(), (Bodies{"a"}));
   batch = publish_as("p", 1, {"a", "b"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(confirm_of(batch)->refusals_size(), 0);
   EXPECT_EQ(drain(), (Bodies{"b"}));
 }
@@ -187,12 +187,12 @@ TEST_F(Limits, RejectedMessageIsDeadLetteredDirectly) {
     disk.commit_on_flush = false;
     const auto first = publish({"a", "b", "c"}, {queue});
     const auto second = publish({"d"}, {queue});
-    turn();
+    run_iteration();
     EXPECT_EQ(confirm_of(first) == nullptr, durable)
         << "a durable publish must wait for its commit";
     disk.commit();
     disk.commit_on_flush = true;
-    settle_down();
+    run_until_idle();
     ASSERT_NE(confirm_of(second), nullptr);
     EXPECT_EQ(refused(*confirm_of(first), queue), (std::vector<std::uint32_t>{1, 2}));
     EXPECT_EQ(refused(*confirm_of(second), queue), (std::vector<std::uint32_t>{0}));
@@ -201,7 +201,7 @@ TEST_F(Limits, RejectedMessageIsDeadLetteredDirectly) {
     // Consumers never see the rejected messages, and later publishes are delivered normally.
     EXPECT_EQ(drain(queue), (Bodies{"a"}));
     publish({"e"}, {queue});
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(drain(queue), (Bodies{"e"}));
   }
 }
@@ -209,18 +209,18 @@ TEST_F(Limits, RejectedMessageIsDeadLetteredDirectly) {
 TEST_F(Limits, UncommittedDeadLetterDoesNotCountTowardLimit) {
   declare_limited(1, {.messages = 1, .dead_letters = true});
   publish({"a"}, {1});
-  settle_down();
+  run_until_idle();
   const auto held = get(903, 1);
   ASSERT_EQ(held.messages.size(), 1u);
   settle(903, held.messages[0].number, held.messages[0].number, v1::OUTCOME_RELEASE);
-  settle_down();
+  run_until_idle();
   disk.commit_on_flush = false;
   publish({"b"}, {1});
   ASSERT_EQ(get(903, 1).messages.size(), 1u);  // makes room for one message
   const auto third = publish({"c"}, {1});
   disk.commit();
   disk.commit_on_flush = true;
-  settle_down();
+  run_until_idle();
   ASSERT_NE(confirm_of(third), nullptr);
   EXPECT_EQ(confirm_of(third)->refusals_size(), 0);
   EXPECT_EQ(status(1).dead_lettering(), 1u);
@@ -229,9 +229,9 @@ TEST_F(Limits, UncommittedDeadLetterDoesNotCountTowardLimit) {
 TEST_F(Limits, RejectedDeadLettersSurviveRestartsAndAreRejectedOnce) {
   declare_limited(1, {.messages = 1, .dead_letters = true});
   publish_as("p", 1, {"a", "b"}, 1);
-  settle_down();
+  run_until_idle();
   auto batch = publish_as("p", 1, {"a", "b"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(refused(*confirm_of(batch), 1), (std::vector<std::uint32_t>{1}))
       << "a retry gets the same refusal";
   EXPECT_EQ(status(1).dead_lettering(), 1u);
@@ -239,14 +239,14 @@ TEST_F(Limits, RejectedDeadLettersSurviveRestartsAndAreRejectedOnce) {
   EXPECT_EQ(status(1).ready(), 1u);
   EXPECT_EQ(status(1).dead_lettering(), 1u);
   batch = publish_as("p", 2, {"b"}, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).dead_lettering(), 1u);
   reopen();  // recover from a checkpoint
   EXPECT_EQ(status(1).ready(), 1u);
   EXPECT_EQ(status(1).dead_lettering(), 1u);
   EXPECT_EQ(drain(), (Bodies{"a"}));
   publish({"c", "d"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).dead_lettering(), 2u);
   EXPECT_EQ(drain(), (Bodies{"c"}));
 }
@@ -254,9 +254,9 @@ TEST_F(Limits, RejectedDeadLettersSurviveRestartsAndAreRejectedOnce) {
 TEST_F(Limits, RejectedMessageIsDroppedWithoutDeadLetterExchange) {
   declare_limited(1, {.messages = 1, .dead_letters = true});
   definitions.back().mutable_arguments()->erase("x-dead-letter-exchange");
-  host->add_queue(definitions.back());
+  center->add_queue(definitions.back());
   const auto batch = publish({"a", "b"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(refused(*confirm_of(batch), 1), (std::vector<std::uint32_t>{1}));
   EXPECT_EQ(status(1).dead_lettering(), 0u);
 }
@@ -265,21 +265,21 @@ TEST_F(Limits, PublishRefusedByFullLogIsNotDeadLettered) {
   declare_limited(1, {.messages = 0, .dead_letters = true});
   disk.wal_full = true;
   const auto batch = publish({"a"}, {1});
-  settle_down();
+  run_until_idle();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_TRUE(confirm_of(batch)->has_error());
   disk.wal_full = false;
   for (int i = 0; i < 20; ++i) tick();
   publish({"b"}, {1});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).dead_lettering(), 1u);
 }
 
 TEST_F(Limits, RefusedDeadLetterIsNotDeadLetteredAgain) {
   declare_limited(1, {.messages = 0, .dead_letters = true});
   const auto batch =
-      publish_as(std::string(ProducerDedupe::kLongestClientId + 1, 'n'), 1, {"a"}, 1);
-  settle_down();
+      publish_as(std::string(ProducerDedupe::kMaxClientIdBytes + 1, 'n'), 1, {"a"}, 1);
+  run_until_idle();
   EXPECT_EQ(refused(*confirm_of(batch), 1), (std::vector<std::uint32_t>{0}));
   EXPECT_EQ(status(1).dead_lettering(), 0u);
 }
@@ -287,13 +287,13 @@ TEST_F(Limits, RefusedDeadLetterIsNotDeadLetteredAgain) {
 TEST_F(Limits, NewLimitAppliesToExistingMessages) {
   declare_limited(1, {});
   publish({"a", "bb", "ccc", "dddd"}, {1});
-  settle_down();
+  run_until_idle();
   reopen();
   const auto held = get(901, 1);
   ASSERT_EQ(held.messages.size(), 1u);
   limit_of(definitions[0], {.bytes = 7});
-  host->add_queue(definitions[0]);
-  settle_down();
+  center->add_queue(definitions[0]);
+  run_until_idle();
   EXPECT_EQ(drain(), (Bodies{"ccc", "dddd"}));
 }
 
@@ -338,7 +338,7 @@ TEST_F(Limits, MatchReferenceModel) {
             }
           }
           const auto batch = publish(bodies, {queue});
-          settle_down();
+          run_until_idle();
           drop();
           ASSERT_NE(confirm_of(batch), nullptr);
           EXPECT_EQ(refused(*confirm_of(batch), queue), expected_refused) << "seed " << seed;
@@ -357,7 +357,7 @@ TEST_F(Limits, MatchReferenceModel) {
           // Released messages return to the head of the queue in delivery order.
           if (held.empty()) break;
           settle(902, held.front().first, held.back().first, v1::OUTCOME_RELEASE);
-          settle_down();
+          run_until_idle();
           for (std::size_t i = held.size(); i-- > 0;) {
             ready.insert(ready.begin(), held[i].second);
           }
@@ -368,7 +368,7 @@ TEST_F(Limits, MatchReferenceModel) {
           if (!held.empty()) {
             settle(902, held.front().first, held.back().first);
             held.clear();
-            settle_down();
+            run_until_idle();
           }
           break;
         default:
@@ -377,16 +377,16 @@ TEST_F(Limits, MatchReferenceModel) {
       EXPECT_EQ(status(queue).ready(), ready.size()) << "seed " << seed << ", step " << step;
     }
     if (!held.empty()) settle(902, held.front().first, held.back().first);
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(drain(queue), ready) << "seed " << seed;
   }
 }
 
 TEST_F(Limits, ARestartedNodeDropsNothingBeforeItKnowsTheLatestLimits) {
   const v1::QueueDefinition unlimited = define(1);
-  host->add_queue(unlimited);
+  center->add_queue(unlimited);
   publish({"a", "b"}, {1});
-  settle_down();
+  run_until_idle();
   // Restart with a stale catalog that still has a length limit and a TTL.
   limit_of(definitions.back(), {.messages = 0});
   (*definitions.back().mutable_arguments())["x-message-ttl"].set_int_value(1);
@@ -394,20 +394,20 @@ TEST_F(Limits, ARestartedNodeDropsNothingBeforeItKnowsTheLatestLimits) {
   open();
   for (int i = 0; i < 30; ++i) tick();
   EXPECT_EQ(status(1).ready(), 2u);
-  EXPECT_FALSE(host->wants_turn());
-  host->add_queue(unlimited);
-  host->end_of_catalog_load();
+  EXPECT_FALSE(center->has_pending_work());
+  center->add_queue(unlimited);
+  center->end_of_catalog_load();
   for (int i = 0; i < 30; ++i) tick();
   EXPECT_EQ(drain(1), (Bodies{"a", "b"}));
   // A limit that is still set once the catalog has loaded is enforced.
   limit_of(definitions.back(), {.messages = 1});
   publish({"c", "d"}, {1});
-  settle_down();
+  run_until_idle();
   open();
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 2u);
-  host->end_of_catalog_load();
-  settle_down();
+  center->end_of_catalog_load();
+  run_until_idle();
   EXPECT_EQ(drain(1), (Bodies{"d"}));
 }
 

@@ -25,11 +25,11 @@ class Pressure : public MemoryDataCenterTest {
           numbered(std::min<std::size_t>(64, count - done), first + done);
       for (std::string& body : bodies) body.resize(1024, ' ');
       const auto batch = publish(bodies, {queue});
-      turn();
-      turn();
+      run_iteration();
+      run_iteration();
       all = all && confirm_of(batch) != nullptr && !confirm_of(batch)->has_error();
       output->confirms.clear();
-      peak_ = std::max(peak_, host->state().memory_bytes());
+      peak_ = std::max(peak_, center->state().memory_bytes());
       clock.advance(std::chrono::milliseconds(6));
     }
     return all;
@@ -41,14 +41,14 @@ class Pressure : public MemoryDataCenterTest {
     subscribe(1, queue, {.prefetch = prefetch});
     std::vector<std::uint64_t> numbers;
     for (int idle = 0; idle < 50; ++idle) {
-      turn();
+      run_iteration();
       clock.advance(std::chrono::milliseconds(6));
       for (const SeenMessage& message : take(1)) {
         numbers.push_back(std::stoull(message.body.substr(1)));
         settle(1, message.number, message.number);
         idle = 0;
       }
-      peak_ = std::max(peak_, host->state().memory_bytes());
+      peak_ = std::max(peak_, center->state().memory_bytes());
     }
     return numbers;
   }
@@ -87,14 +87,14 @@ TEST_F(Pressure, UnackedMessagesAreEvictedAndReloadedOnRequeue) {
   fill(8'000);
   subscribe(1, 1);
   for (int i = 0; i < 300; ++i) {
-    turn();
+    run_iteration();
     clock.advance(std::chrono::milliseconds(6));
   }
   EXPECT_EQ(take(1).size(), 8'000u);
   fill(8'000, 8'001);
-  EXPECT_LT(host->state().memory_bytes(), options.memory_limit / 2);
+  EXPECT_LT(center->state().memory_bytes(), options.memory_limit / 2);
   unsubscribe(1, true);
-  turn();
+  run_iteration();
   EXPECT_EQ(status(1).ready(), 16'000u);
   EXPECT_EQ(drain(), up_to(16'000));
 }
@@ -102,10 +102,10 @@ TEST_F(Pressure, UnackedMessagesAreEvictedAndReloadedOnRequeue) {
 TEST_F(Pressure, ReloadsFragmentedUnackedMessages) {
   fill(4'000);
   subscribe(1, 1);
-  for (int i = 0; i < 100; ++i) turn();
+  for (int i = 0; i < 100; ++i) run_iteration();
   take(1);
   for (std::uint64_t number = 2; number <= 4'000; number += 2) settle(1, number, number);
-  turn();
+  run_iteration();
   fill(8'000, 4'001);  // evicts the unacknowledged messages
   unsubscribe(1, true);
   std::vector<std::uint64_t> expected;
@@ -121,26 +121,26 @@ TEST_F(Pressure, BlocksPublishesWhileSpillingIsStalled) {
   const auto refused = publish({"x"}, {1});
   ASSERT_NE(confirm_of(refused), nullptr);
   EXPECT_EQ(confirm_of(refused)->error().code(), static_cast<std::uint32_t>(Code::kShardBlocked));
-  EXPECT_NE(host->state().blocked_reason().find("memory"), std::string::npos);
+  EXPECT_NE(center->state().blocked_reason().find("memory"), std::string::npos);
   const std::uint64_t had = status(1).ready();
   disk.finish_on_poll = true;
   for (int i = 0; i < 20; ++i) tick();
-  EXPECT_EQ(host->state().blocked_reason(), "");
+  EXPECT_EQ(center->state().blocked_reason(), "");
   EXPECT_EQ(drain(), up_to(had));
 }
 
 TEST_F(Pressure, FastSpillUnblocksPublishersWithoutWaitingForTick) {
   publish(std::vector<std::string>(3000, std::string(1024, 'x')), {1});
   publish({"refused"}, {1});
-  settle_down();  // the write completes before the spiller may run again
-  ASSERT_TRUE(host->blocked());
-  const std::optional<Duration> wait = host->next_turn_in();
+  run_until_idle();  // the write completes before the spiller may run again
+  ASSERT_TRUE(center->blocked());
+  const std::optional<Duration> wait = center->next_timer_in();
   ASSERT_TRUE(wait.has_value());
   EXPECT_LT(*wait, std::chrono::milliseconds(10));
   clock.advance(*wait);
-  turn();
-  EXPECT_FALSE(host->blocked());
-  EXPECT_FALSE(host->next_turn_in().has_value());
+  run_iteration();
+  EXPECT_FALSE(center->blocked());
+  EXPECT_FALSE(center->next_timer_in().has_value());
 }
 
 TEST_F(Pressure, FullDiskBlocksPublishesButNotConsumersAndRecovers) {
@@ -149,20 +149,20 @@ TEST_F(Pressure, FullDiskBlocksPublishesButNotConsumersAndRecovers) {
   const auto refused = publish({"x"}, {1});
   ASSERT_NE(confirm_of(refused), nullptr);
   EXPECT_EQ(confirm_of(refused)->error().code(), static_cast<std::uint32_t>(Code::kShardBlocked));
-  EXPECT_NE(host->state().blocked_reason().find("disk"), std::string::npos);
+  EXPECT_NE(center->state().blocked_reason().find("disk"), std::string::npos);
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1).size(), 100u);
   settle(1, 1, 100, v1::OUTCOME_ACK, 5);
-  settle_down();
+  run_until_idle();
   ASSERT_NE(settle_ok(5), nullptr);
   disk.wal_full = false;
   tick(std::chrono::seconds(2));
-  EXPECT_EQ(host->state().blocked_reason(), "");
+  EXPECT_EQ(center->state().blocked_reason(), "");
   const auto taken = publish({"x"}, {1});
-  turn();
+  run_iteration();
   EXPECT_FALSE(confirm_of(taken)->has_error());
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1).size(), 1u);
   open();
   EXPECT_EQ(status(1).ready(), 1u);
@@ -173,13 +173,13 @@ TEST_F(Pressure, FreeDiskLimitHasHysteresis) {
   open();
   disk.free_bytes = 999;
   tick();
-  EXPECT_NE(host->state().blocked_reason().find("free_disk_limit"), std::string::npos);
+  EXPECT_NE(center->state().blocked_reason().find("free_disk_limit"), std::string::npos);
   disk.free_bytes = 1001;
   tick();
-  EXPECT_NE(host->state().blocked_reason(), "");
+  EXPECT_NE(center->state().blocked_reason(), "");
   disk.free_bytes = 1200;
   tick();
-  EXPECT_EQ(host->state().blocked_reason(), "");
+  EXPECT_EQ(center->state().blocked_reason(), "");
 }
 
 TEST_F(Pressure, ConsumingWorksWhenDiskAndMemoryAreFull) {
@@ -187,19 +187,19 @@ TEST_F(Pressure, ConsumingWorksWhenDiskAndMemoryAreFull) {
   fill(12'000);
   disk.store_result = Status(Code::kNoSpace, "no space left");
   publish({std::string(3 << 20, 'x')}, {2});
-  settle_down();
-  EXPECT_GT(host->state().memory_bytes(), options.memory_limit / 2 * 7 / 10);
+  run_until_idle();
+  EXPECT_GT(center->state().memory_bytes(), options.memory_limit / 2 * 7 / 10);
   EXPECT_EQ(drain(), up_to(12'000));
 }
 
 TEST_F(Pressure, AFailedStoreIsRepeatedInOrder) {
   disk.store_result = Status(Code::kNoSpace, "no space left");
   fill(5'000);
-  EXPECT_NE(host->state().blocked_reason().find("disk"), std::string::npos);
+  EXPECT_NE(center->state().blocked_reason().find("disk"), std::string::npos);
   EXPECT_TRUE(disk.stored_sequences(QueueId{1}).empty());
   disk.store_result = {};
   for (int i = 0; i < 30; ++i) tick(std::chrono::milliseconds(200));
-  EXPECT_EQ(host->state().blocked_reason(), "");
+  EXPECT_EQ(center->state().blocked_reason(), "");
   const std::uint64_t had = status(1).ready();
   EXPECT_EQ(drain(), up_to(had));
 }
@@ -208,7 +208,7 @@ TEST_F(Pressure, AFailedLoadIsRepeated) {
   fill(16'000);
   disk.load_result = Status(Code::kIoError, "cannot read");
   subscribe(1, 1, {.prefetch = 100});
-  for (int i = 0; i < 10; ++i) turn();
+  for (int i = 0; i < 10; ++i) run_iteration();
   disk.load_result = {};
   for (int i = 0; i < 5; ++i) tick();
   unsubscribe(1, true);
@@ -244,7 +244,7 @@ TEST_F(Pressure, SkipsCorruptMessages) {
   EXPECT_TRUE(logger.contains("event=messages_lost queue=q1 queue_id=1 messages=1"));
   // The quarantined message neither pins its segment nor reappears after a restart.
   unsubscribe(1, true);
-  settle_down();
+  run_until_idle();
   EXPECT_TRUE(disk.stored_sequences(QueueId{1}).empty());
   open();
   EXPECT_EQ(status(1).ready(), 0u);
@@ -259,7 +259,7 @@ TEST_F(Pressure, CorruptMessageStaysOnDiskIfQuarantineFails) {
   EXPECT_EQ(drain().size(), 15'999u);
   EXPECT_EQ(status(1).ready(), 0u);
   unsubscribe(1, true);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(disk.stored_sequences(QueueId{1}), std::vector<Sequence>{bad});
   open();
   EXPECT_EQ(status(1).ready(), 1u);
@@ -269,7 +269,7 @@ TEST_F(Pressure, CorruptRequeuedMessageIsRemoved) {
   fill(8'000);
   subscribe(1, 1);
   for (int i = 0; i < 300; ++i) {
-    turn();
+    run_iteration();
     clock.advance(std::chrono::milliseconds(6));
   }
   EXPECT_EQ(take(1).size(), 8'000u);
@@ -278,11 +278,11 @@ TEST_F(Pressure, CorruptRequeuedMessageIsRemoved) {
   ASSERT_FALSE(stored.empty());
   disk.corrupt.insert({QueueId{1}, stored.front()});
   unsubscribe(1, true);
-  turn();
+  run_iteration();
   EXPECT_EQ(drain().size(), 15'999u);
   EXPECT_EQ(status(1).ready(), 0u);
   unsubscribe(1, true);
-  settle_down();
+  run_until_idle();
   EXPECT_TRUE(disk.stored_sequences(QueueId{1}).empty());
 }
 
@@ -299,7 +299,7 @@ TEST_F(Pressure, PurgingALongQueueLoadsNothing) {
 TEST_F(Pressure, ATransientQueueSpillsToo) {
   declare(2, false);
   fill(32'000, 1, 2);
-  EXPECT_LT(host->state().memory_bytes(), options.memory_limit / 2);
+  EXPECT_LT(center->state().memory_bytes(), options.memory_limit / 2);
   EXPECT_EQ(drain(2), up_to(32'000));
   fill(32'000, 1, 2);
   open();
@@ -318,7 +318,7 @@ TEST_F(Pressure, ManyQueuesShareTheMemory) {
   for (const std::uint64_t queue : {1u, 77u, 200u}) {
     EXPECT_EQ(drain(queue), up_to(200));
     unsubscribe(1, true);
-    settle_down();
+    run_until_idle();
   }
 }
 
@@ -336,7 +336,7 @@ class Checkpoints : public MemoryDataCenterTest {
 
 TEST_F(Checkpoints, AGrownLogIsCheckpointedAndRecycled) {
   for (int i = 0; i < 60; ++i) publish({std::string(500, 'x')}, {1});
-  turn();
+  run_iteration();
   EXPECT_GT(disk.stats().wal_bytes, 20'000u);
   for (int i = 0; i < 3; ++i) tick();
   EXPECT_EQ(disk.stats().wal_bytes, 0u);
@@ -348,16 +348,16 @@ TEST_F(Checkpoints, AGrownLogIsCheckpointedAndRecycled) {
 
 TEST_F(Checkpoints, AQuietShardIsCheckpointedWhenTheLogHasGrownThroughOthers) {
   publish({"a"}, {2}, 7);
-  turn();
+  run_iteration();
   for (int i = 0; i < 60; ++i) publish({std::string(500, 'x')}, {1});
-  turn();
+  run_iteration();
   for (int i = 0; i < 5; ++i) tick();
   EXPECT_GT(disk.checkpointed(ShardId{7}), LogIndex{0});
 }
 
 TEST_F(Checkpoints, AnOldChangeIsCheckpointedByItsAge) {
   publish({"a"}, {1});
-  turn();
+  run_iteration();
   tick(std::chrono::seconds(1));
   EXPECT_EQ(disk.checkpointed(ShardId{kShard}), LogIndex{0});
   tick(std::chrono::minutes(6));
@@ -367,24 +367,24 @@ TEST_F(Checkpoints, AnOldChangeIsCheckpointedByItsAge) {
 
 TEST_F(Checkpoints, ChangesDuringCheckpointAreReplayed) {
   publish(numbered(10), {1});
-  turn();
+  run_iteration();
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   disk.finish_on_poll = false;
-  host->begin_shutdown([] {});
-  turn();
+  center->begin_shutdown([] {});
+  run_iteration();
   settle(1, 1, 3);
   publish({"late"}, {1});
-  turn();
-  turn();
+  run_iteration();
+  run_iteration();
   disk.finish_on_poll = true;
-  settle_down();
+  run_until_idle();
   EXPECT_GT(disk.checkpointed(ShardId{kShard}), LogIndex{0});
   EXPECT_FALSE(disk.log().empty());
   open();
   EXPECT_EQ(status(1).ready(), 8u);
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   const auto seen = take(1);
   ASSERT_EQ(seen.size(), 8u);
   EXPECT_EQ(seen[0].body, "m4");
@@ -394,19 +394,19 @@ TEST_F(Checkpoints, ChangesDuringCheckpointAreReplayed) {
 
 TEST_F(Checkpoints, ShutdownCompletesOnFullDisk) {
   publish(numbered(10), {1});
-  turn();
+  run_iteration();
   disk.checkpoint_result = Status(Code::kNoSpace, "no space left");
   bool done = false;
-  host->begin_shutdown([&] { done = true; });
-  settle_down();
+  center->begin_shutdown([&] { done = true; });
+  run_until_idle();
   EXPECT_TRUE(done);
   open();
   EXPECT_EQ(status(1).ready(), 10u);
   disk.checkpoint_result = {};
   disk.store_result = Status(Code::kNoSpace, "no space left");
   done = false;
-  host->begin_shutdown([&] { done = true; });
-  settle_down();
+  center->begin_shutdown([&] { done = true; });
+  run_until_idle();
   EXPECT_TRUE(done);
   disk.store_result = {};
   open();
@@ -416,13 +416,13 @@ TEST_F(Checkpoints, ShutdownCompletesOnFullDisk) {
 TEST_F(Checkpoints, AFailedCheckpointIsTriedAgain) {
   disk.checkpoint_result = Status(Code::kNoSpace, "no space left");
   for (int i = 0; i < 60; ++i) publish({std::string(500, 'x')}, {1});
-  turn();
+  run_iteration();
   for (int i = 0; i < 3; ++i) tick();
-  EXPECT_NE(host->state().blocked_reason(), "");
+  EXPECT_NE(center->state().blocked_reason(), "");
   disk.checkpoint_result = {};
   for (int i = 0; i < 5; ++i) tick(std::chrono::seconds(1));
   EXPECT_GT(disk.checkpointed(ShardId{kShard}), LogIndex{0});
-  EXPECT_EQ(host->state().blocked_reason(), "");
+  EXPECT_EQ(center->state().blocked_reason(), "");
 }
 
 TEST_F(Checkpoints, RejectsNewerOrCorruptState) {

@@ -58,11 +58,11 @@ class DeliveryBudget : public MemoryDataCenterTest {
   void fill(std::uint64_t queue, std::size_t count) {
     declare(queue);
     publish(std::vector<std::string>(count, std::string(936, 'x')), {queue});
-    settle_down();
+    run_until_idle();
   }
   void consume(std::uint64_t consumer, std::uint64_t queue, std::uint64_t session) {
     subscribe(consumer, queue, {.no_ack = true, .window_bytes = kWindow, .session = session});
-    settle_down();
+    run_until_idle();
   }
 };
 
@@ -88,7 +88,7 @@ TEST_F(DeliveryBudget, StalledSessionsDoNotStarveOthers) {
   for (int round = 0; round < 100 && got < 100; ++round) {
     got += take(10).size();
     received(10, got);
-    settle_down();
+    run_until_idle();
   }
   EXPECT_EQ(got, 100u);
 }
@@ -104,10 +104,10 @@ TEST_F(DeliveryBudget, FreedBudgetResumesOtherQueues) {
   EXPECT_EQ(second, 4u);
   // Cancelling the first consumer releases its bytes in flight.
   unsubscribe(1, true);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(2).size(), 4u);
   received(2, 4);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(2).size(), 4u);
 }
 
@@ -120,15 +120,15 @@ TEST_F(DeliveryBudget, ResumesManyBlockedConsumers) {
   for (std::uint64_t session = 2; session <= 1001; ++session) {
     subscribe(session, 1, {.no_ack = true, .window_bytes = kWindow, .session = session});
   }
-  settle_down();
+  run_until_idle();
   for (std::uint64_t consumer = 1; consumer <= 1001; ++consumer) take(consumer);
   const std::uint64_t left = status(1).ready();
   ASSERT_GT(left, 0u);
   // Once receipt is acknowledged, the blocked consumers drain the queue.
   for (std::uint64_t consumer = 1; consumer <= 1001; ++consumer) received(consumer, kWindow);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 0u);
-  EXPECT_FALSE(host->wants_turn());
+  EXPECT_FALSE(center->has_pending_work());
 }
 
 TEST_F(DeliveryBudget, QueueDeletionReleasesBudget) {
@@ -138,8 +138,8 @@ TEST_F(DeliveryBudget, QueueDeletionReleasesBudget) {
   EXPECT_EQ(take(1).size(), 8u);
   consume(2, 2, 2);
   EXPECT_EQ(take(2).size(), 4u);
-  host->remove_queue(QueueId{1});
-  settle_down();
+  center->remove_queue(QueueId{1});
+  run_until_idle();
   EXPECT_EQ(take(2).size(), 4u);
 }
 
@@ -148,10 +148,10 @@ TEST_F(DeliveryBudget, EachRouterHasItsOwnBudget) {
   consume(1, 1, 1);
   EXPECT_EQ(take(1).size(), 8u);
   subscribe(1, 1, {.no_ack = true, .window_bytes = kWindow, .session = 1}, PeerId{2});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take(1, PeerId{2}).size(), 8u);
-  host->on_peer_lost(PeerId{2});
-  settle_down();
+  center->on_peer_lost(PeerId{2});
+  run_until_idle();
   EXPECT_TRUE(take(1).empty());
 }
 

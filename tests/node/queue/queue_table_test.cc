@@ -84,7 +84,7 @@ class VhostBytesTest : public MemoryDataCenterTest {
   void declare_in(const std::string& vhost, std::uint64_t id, bool durable = true) {
     define(id, durable);
     definitions.back().set_vhost(vhost);
-    host->add_queue(definitions.back());
+    center->add_queue(definitions.back());
   }
   std::vector<std::uint64_t> bytes() {
     v1::QueueRequest message;
@@ -105,29 +105,29 @@ TEST_F(VhostBytesTest, SumsQueueBytesInMemoryAndOnDisk) {
   publish({"12345", "123"}, {1});
   publish({"1"}, {1, 2, 3});
   publish({"1234567"}, {4});
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(bytes(), (Bytes{10, 8, 0}));
-  host->add_queue(definitions[0]);  // redefining a queue must not count it twice
+  center->add_queue(definitions[0]);  // redefining a queue must not count it twice
   EXPECT_EQ(bytes(), (Bytes{10, 8, 0}));
   reopen();
   EXPECT_EQ(bytes(), (Bytes{10, 1, 0}));  // the transient queue is empty after a restart
   EXPECT_EQ(get(1, 1, true).messages[0].body, "12345");
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(bytes(), (Bytes{5, 1, 0}));
   open();
   EXPECT_EQ(bytes(), (Bytes{5, 1, 0}));
-  host->remove_queue(QueueId{1});
+  center->remove_queue(QueueId{1});
   EXPECT_EQ(bytes(), (Bytes{1, 1, 0}));
   purge(2);
   purge(3);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(bytes(), (Bytes{0, 0, 0}));
 }
 
 TEST_F(VhostBytesTest, QueryDoesNotVisitEachQueue) {
   for (std::uint64_t id = 1; id <= 20'000; ++id) declare_in("a", id);
   publish({"12345"}, {7, 20'000});
-  settle_down();
+  run_until_idle();
   const std::uint64_t before = disk.stored_calls;
   EXPECT_EQ(bytes(), (Bytes{10, 0, 0}));
   EXPECT_EQ(disk.stored_calls, before);
@@ -140,16 +140,16 @@ TEST_F(ManyQueues, RecoveryKeepsOnlyQueuesInTheCatalog) {
   for (std::uint64_t queue = 1; queue <= kMany; ++queue) declare(queue);
   for (std::uint64_t queue = 1; queue <= kMany; queue += 1000) publish({"a"}, {queue});
   for (int i = 0; i < 5; ++i) tick();
-  EXPECT_EQ(host->state().queues(), kMany);
-  EXPECT_EQ(host->state().ready(), 20u);
-  host->begin_shutdown([] {});
-  settle_down();
+  EXPECT_EQ(center->state().queues(), kMany);
+  EXPECT_EQ(center->state().ready(), 20u);
+  center->begin_shutdown([] {});
+  run_until_idle();
   definitions.resize(kMany / 2);
   open();
-  EXPECT_EQ(host->state().queues(), kMany / 2);
-  EXPECT_EQ(host->state().ready(), 10u);
+  EXPECT_EQ(center->state().queues(), kMany / 2);
+  EXPECT_EQ(center->state().ready(), 10u);
   open();
-  EXPECT_EQ(host->state().ready(), 10u);
+  EXPECT_EQ(center->state().ready(), 10u);
 }
 
 }  // namespace

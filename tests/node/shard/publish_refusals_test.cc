@@ -13,14 +13,14 @@ class PublishRefusalsTest : public MemoryDataCenterTest {
     for (int i = 0; i < 20; ++i) tick();
   }
   bool refused(std::uint64_t batch) {
-    settle_down();
+    run_until_idle();
     return confirm_of(batch) != nullptr && confirm_of(batch)->has_error();
   }
   /// Publishes as a peer that has not seen the refusal yet.
   std::uint64_t publish_without_resume(const std::string& body) {
     v1::ShardPublish message = publish_of({body}, {1});
     message.set_batch_id(++last_batch);
-    host->on_publish(kRouter, message, joined({body}));
+    center->on_publish(kRouter, message, joined({body}));
     return last_batch;
   }
 };
@@ -52,7 +52,7 @@ TEST_F(PublishRefusalsTest, LinkResetClearsRefusalState) {
   set_free_bytes(0);
   EXPECT_TRUE(refused(publish({"a"}, {1})));
   set_free_bytes(1ull << 40);
-  host->on_peer_lost(kRouter);
+  center->on_peer_lost(kRouter);
   EXPECT_FALSE(refused(publish_without_resume("a")));
 }
 

@@ -15,9 +15,9 @@ class PublishSemantics : public MemoryDataCenterTest {};
 TEST_F(PublishSemantics, S02_IntervalQueueConfirmsOnWriteAndReportsItsDurability) {
   v1::QueueDefinition definition = define(1);
   (*definition.mutable_arguments())["x-durability"].set_int_value(500);
-  host->add_queue(definition);
+  center->add_queue(definition);
   const auto batch = publish({"a"}, {1});
-  turn();
+  run_iteration();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_EQ(confirm_of(batch)->durability(), v1::DURABILITY_INTERVAL);
 }
@@ -29,10 +29,10 @@ TEST_F(PublishSemantics, S02_QueueCanOverrideClusterDurabilityWithSync) {
   declare(1);
   v1::QueueDefinition definition = define(2);
   (*definition.mutable_arguments())["x-durability"].set_string_value("sync");
-  host->add_queue(definition);
+  center->add_queue(definition);
   const auto weak = publish({"a"}, {1});
   const auto strong = publish({"a"}, {2});
-  turn();
+  run_iteration();
   EXPECT_EQ(confirm_of(weak)->durability(), v1::DURABILITY_INTERVAL);
   EXPECT_EQ(confirm_of(strong)->durability(), v1::DURABILITY_SYNC);
 }
@@ -40,14 +40,14 @@ TEST_F(PublishSemantics, S02_QueueCanOverrideClusterDurabilityWithSync) {
 TEST_F(PublishSemantics, S02_ATransientQueueIsEmptyAfterARestart) {
   declare(1, false);
   publish({"a"}, {1});
-  turn();
+  run_iteration();
   EXPECT_EQ(status(1).ready(), 1u);
   open();
   EXPECT_EQ(status(1).ready(), 0u);
   const auto batch = publish({"b"}, {1});
   ASSERT_NE(confirm_of(batch), nullptr);
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"b"}));
 }
 
@@ -59,7 +59,7 @@ TEST_F(PublishSemantics, S04_SeveralQueuesEachGetOneCopyUnderOneConfirm) {
   declare(3, false);
   const auto batch = publish({"a", "b"}, {1, 2, 3});
   EXPECT_EQ(confirm_of(batch), nullptr);
-  turn();
+  run_iteration();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_EQ(output->confirms.size(), 1u);
   EXPECT_EQ(confirm_of(batch)->durability(), v1::DURABILITY_TRANSIENT);  // the weakest target
@@ -82,10 +82,10 @@ TEST_F(PublishSemantics, S04_EachQueueGetsItsOwnMessagesOfTheBatch) {
   auto* two = message.add_targets();
   two->set_queue_id(2);
   two->add_messages(1);
-  host->on_publish(kRouter, message, joined({"a", "b", "c", "d"}));
+  center->on_publish(kRouter, message, joined({"a", "b", "c", "d"}));
   subscribe(1, 1);
   subscribe(2, 2);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a", "c", "d"}));
   EXPECT_EQ(take_bodies(2), (Bodies{"b"}));
   open();
@@ -96,12 +96,12 @@ TEST_F(PublishSemantics, S04_EachQueueGetsItsOwnMessagesOfTheBatch) {
 TEST_F(PublishSemantics, S05_APublishToAQueueThatWasDeletedIsConfirmed) {
   declare(1);
   declare(2);
-  host->remove_queue(QueueId{1});
+  center->remove_queue(QueueId{1});
   const auto alone = publish({"a"}, {1});
   ASSERT_NE(confirm_of(alone), nullptr);
   EXPECT_FALSE(confirm_of(alone)->has_error());
   const auto both = publish({"a"}, {1, 2});
-  turn();
+  run_iteration();
   ASSERT_NE(confirm_of(both), nullptr);
   EXPECT_FALSE(confirm_of(both)->has_error());
   EXPECT_EQ(status(2).ready(), 1u);
@@ -112,7 +112,7 @@ TEST_F(PublishSemantics, S05_APublishToAQueueThatWasDeletedIsConfirmed) {
 TEST_F(PublishSemantics, S07_ResendIsConfirmedButNotEnqueuedTwice) {
   declare(1);
   publish_as("p", 1, {"a", "b"}, 1);
-  turn();
+  run_iteration();
   const auto again = publish_as("p", 1, {"a", "b"}, 1);
   ASSERT_NE(confirm_of(again), nullptr);
   EXPECT_FALSE(confirm_of(again)->has_error());
@@ -124,10 +124,10 @@ TEST_F(PublishSemantics, S07_ADuplicateWaitsUntilTheOriginalIsDurable) {
   disk.commit_on_flush = false;
   const auto first = publish_as("p", 1, {"a"}, 1);
   const auto again = publish_as("p", 1, {"a"}, 1, 2);
-  turn();
+  run_iteration();
   EXPECT_EQ(confirm_of(again), nullptr);
   disk.commit();
-  turn();
+  run_iteration();
   EXPECT_NE(confirm_of(first), nullptr);
   EXPECT_NE(confirm_of(again), nullptr);
   EXPECT_EQ(status(1).ready(), 1u);
@@ -136,11 +136,11 @@ TEST_F(PublishSemantics, S07_ADuplicateWaitsUntilTheOriginalIsDurable) {
 TEST_F(PublishSemantics, S07_PartlyResentBatchEnqueuesOnlyNewMessagesInOrder) {
   declare(1);
   publish_as("p", 1, {"m1", "m2"}, 1);
-  turn();
+  run_iteration();
   publish_as("p", 1, numbered(5), 1);
-  turn();
+  run_iteration();
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), numbered(5));
 }
 
@@ -148,16 +148,16 @@ TEST_F(PublishSemantics, S07_DeduplicatesAcrossRestartsWithAndWithoutACheckpoint
   declare(1);
   for (int round = 0; round < 2; ++round) {
     publish_as("p", 1, numbered(3), 1, 1 + round);
-    turn();
+    run_iteration();
     open();
     const auto again = publish_as("p", 1, numbered(4), 1, 5);
-    turn();
+    run_iteration();
     ASSERT_NE(confirm_of(again), nullptr);
     EXPECT_FALSE(confirm_of(again)->has_error());
     EXPECT_EQ(status(1).ready(), 4u);
     bool done = false;
-    host->begin_shutdown([&] { done = true; });
-    settle_down();
+    center->begin_shutdown([&] { done = true; });
+    run_until_idle();
     ASSERT_TRUE(done);
     open();
     EXPECT_EQ(status(1).ready(), 4u);
@@ -167,16 +167,16 @@ TEST_F(PublishSemantics, S07_DeduplicatesAcrossRestartsWithAndWithoutACheckpoint
 TEST_F(PublishSemantics, S07_UncommittedPublishCanBeResentAfterRestart) {
   declare(1);
   publish_as("p", 1, {"a"}, 1);
-  turn();
+  run_iteration();
   disk.commit_on_flush = false;
   publish_as("p", 2, {"b"}, 1);
-  host->begin_shutdown([] {});
-  for (int i = 0; i < 10; ++i) turn();  // a checkpoint, but no commit of "b"
+  center->begin_shutdown([] {});
+  for (int i = 0; i < 10; ++i) run_iteration();  // a checkpoint, but no commit of "b"
   open();
   disk.commit_on_flush = true;
   EXPECT_EQ(status(1).ready(), 1u);
   publish_as("p", 2, {"b"}, 1);
-  turn();
+  run_iteration();
   EXPECT_EQ(status(1).ready(), 2u);
 }
 
@@ -186,7 +186,7 @@ TEST_F(PublishSemantics, S07_AnOlderSessionOfAProducerIsRefused) {
   const auto old = publish_as("p", 2, {"b"}, 1, 1);
   ASSERT_NE(confirm_of(old), nullptr);
   EXPECT_EQ(confirm_of(old)->error().code(), static_cast<std::uint32_t>(Code::kStaleEpoch));
-  turn();
+  run_iteration();
   EXPECT_EQ(status(1).ready(), 1u);
   EXPECT_FALSE(confirm_of(publish_as("p", 1, {"a"}, 1, 3)) == nullptr);
 }
@@ -196,7 +196,7 @@ TEST_F(PublishSemantics, S06_ATransientQueueDropsDuplicatesToo) {
   publish_as("p", 1, {"a", "b"}, 1);
   publish_as("p", 2, {"b", "c"}, 1, 2);
   subscribe(1, 1);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a", "b", "c"}));
 }
 

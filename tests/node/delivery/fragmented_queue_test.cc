@@ -8,7 +8,7 @@ namespace {
 
 class FragmentedQueue : public MemoryDataCenterTest {
  protected:
-  static constexpr std::uint64_t kChunk = IncrementalTaskQueue::kRunsInTurn;
+  static constexpr std::uint64_t kChunk = IncrementalTaskQueue::kRangesPerIteration;
   static constexpr std::uint64_t kHalf = 2 * kChunk + kChunk / 2;
   static constexpr PeerId kOther{2};
 
@@ -18,20 +18,20 @@ class FragmentedQueue : public MemoryDataCenterTest {
     subscribe(1, queue, {}, peer);
     std::uint64_t delivered = 0;
     while (delivered < 2 * kHalf) {
-      turn();
+      run_iteration();
       delivered += take(1, peer).size();
     }
     for (std::uint64_t number = 2; number <= 2 * kHalf; number += 2) {
       settle(1, number, number, v1::OUTCOME_ACK, 0, peer);
     }
-    settle_down();
+    run_until_idle();
     ASSERT_EQ(status(queue).unacked(), kHalf);
   }
   /// Calls fill(), then requeues the odd-numbered messages.
   void fill_ready(std::uint64_t queue) {
     fill(queue);
     unsubscribe(1, true);
-    settle_down();
+    run_until_idle();
     ASSERT_EQ(status(queue).ready(), kHalf);
   }
   /// Settles the first `count` odd-numbered deliveries in one request, with one range each.
@@ -46,7 +46,7 @@ class FragmentedQueue : public MemoryDataCenterTest {
       tags.mutable_tags()->set_last(2 * i + 1);
       tags.set_outcome(outcome);
     }
-    host->on_settle(peer, message);
+    center->on_settle(peer, message);
   }
   static std::vector<std::string> odd_ones() {
     std::vector<std::string> bodies;
@@ -67,11 +67,11 @@ TEST_F(FragmentedQueue, PurgeSparesNewMessagesAndRepliesWhenComplete) {
     const std::uint64_t purge = last_request;
     message.mutable_purge();
     output->replies.clear();
-    host->on_queue_request(kRouter, message);
+    center->on_queue_request(kRouter, message);
     publish({"new"}, {queue});
-    turn();
+    run_iteration();
     EXPECT_TRUE(output->replies.empty());
-    EXPECT_TRUE(host->wants_turn());
+    EXPECT_TRUE(center->has_pending_work());
     EXPECT_EQ(status(queue).ready(), 1u);
     EXPECT_GE(status(queue).bytes(), kHalf - 2 * kChunk);
     EXPECT_EQ(reply_of(purge).reply.purged(), kHalf);
@@ -88,10 +88,10 @@ TEST_F(FragmentedQueue, PurgeCompletesIfQueueIsDeleted) {
   message.set_queue_id(1);
   message.set_request_id(++last_request);
   message.mutable_purge();
-  host->on_queue_request(kRouter, message);
-  host->remove_queue(QueueId{1});
+  center->on_queue_request(kRouter, message);
+  center->remove_queue(QueueId{1});
   EXPECT_EQ(reply_of(last_request).reply.purged(), kHalf);
-  EXPECT_FALSE(host->wants_turn());
+  EXPECT_FALSE(center->has_pending_work());
 }
 
 TEST_F(FragmentedQueue, MaxLengthDropsOldestIncrementally) {
@@ -99,10 +99,10 @@ TEST_F(FragmentedQueue, MaxLengthDropsOldestIncrementally) {
   fill_ready(1);
   v1::QueueDefinition limited = definitions.back();
   (*limited.mutable_arguments())["x-max-length"].set_int_value(2);
-  host->add_queue(limited);
-  host->end_turn(clock.now(), clock.wall_ms());
+  center->add_queue(limited);
+  center->end_iteration(clock.now(), clock.wall_ms());
   EXPECT_EQ(status(1).dropped_total(), kChunk);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).dropped_total(), kHalf - 2);
   const std::vector<std::string> all = odd_ones();
   EXPECT_EQ(drain(), std::vector<std::string>(all.end() - 2, all.end()));
@@ -114,9 +114,9 @@ TEST_F(FragmentedQueue, ConsumerLossRequeuesIncrementallyAheadOfNewerMessages) {
     declare(queue);
     fill(queue, kOther);
     subscribe(7, queue);
-    turn();
+    run_iteration();
     if (lost) {
-      host->on_peer_lost(kOther);
+      center->on_peer_lost(kOther);
     } else {
       unsubscribe(1, true, kOther);
     }
@@ -124,12 +124,12 @@ TEST_F(FragmentedQueue, ConsumerLossRequeuesIncrementallyAheadOfNewerMessages) {
     publish({"new"}, {queue});
     std::vector<std::string> expected = odd_ones();
     expected.emplace_back("new");
-    turn();
+    run_iteration();
     EXPECT_TRUE(take(7).empty());
-    settle_down();
+    run_until_idle();
     EXPECT_EQ(take_bodies(7), expected);
     unsubscribe(7, true);
-    settle_down();
+    run_until_idle();
   }
 }
 
@@ -146,10 +146,10 @@ TEST_F(FragmentedQueue, SettlesCompleteInOrder) {
   fill(1);
   settle_odd(kHalf - 1, v1::OUTCOME_ACK, 7);
   settle(1, 1, 2 * kHalf - 1, v1::OUTCOME_REJECT, 8);
-  turn();
+  run_iteration();
   EXPECT_EQ(settle_ok(7), nullptr);
   EXPECT_GT(status(1).unacked(), 1u);
-  settle_down();
+  run_until_idle();
   ASSERT_NE(settle_ok(7), nullptr);
   EXPECT_FALSE(settle_ok(7)->has_error()) << settle_ok(7)->error().text();
   // The first request acknowledged all but the last message.
@@ -163,7 +163,7 @@ TEST_F(FragmentedQueue, SettleIgnoresLaterDeliveries) {
   fill(1);
   settle(1, 1, 4 * kHalf, v1::OUTCOME_ACK, 7);
   publish({"new"}, {1});
-  settle_down();
+  run_until_idle();
   ASSERT_NE(settle_ok(7), nullptr);
   EXPECT_EQ(take_bodies(1), std::vector<std::string>{"new"});
   EXPECT_EQ(status(1).unacked(), 1u);
@@ -178,14 +178,14 @@ TEST_F(FragmentedQueue, RequeuedAndReleasedMessagesPrecedeNewerOnes) {
     publish({"new"}, {queue});
     settle_odd(kHalf, outcome, 0, kOther);
     subscribe(7, queue);
-    turn();
+    run_iteration();
     EXPECT_TRUE(take(7).empty());
-    settle_down();
+    run_until_idle();
     std::vector<std::string> expected = odd_ones();
     expected.emplace_back("new");
     EXPECT_EQ(take_bodies(7), expected);
     unsubscribe(7, true);
-    settle_down();
+    run_until_idle();
   }
 }
 
@@ -193,9 +193,9 @@ TEST_F(FragmentedQueue, PendingSettleSurvivesPeerLoss) {
   declare(1);
   fill(1, kOther);
   settle_odd(kHalf - 1, v1::OUTCOME_ACK, 0, kOther);
-  host->on_peer_lost(kOther);
+  center->on_peer_lost(kOther);
   EXPECT_GT(status(1).unacked(), 1u);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).unacked(), 0u);
   EXPECT_EQ(drain(), std::vector<std::string>{odd_ones().back()});
 }
@@ -203,27 +203,27 @@ TEST_F(FragmentedQueue, PendingSettleSurvivesPeerLoss) {
 TEST_F(FragmentedQueue, FailoverWaitsForPendingSettlesAndRequeues) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-single-active-consumer"].set_bool_value(true);
-  host->add_queue(queue);
+  center->add_queue(queue);
   fill(1, kOther);
   subscribe(7, 1);
   publish({"new"}, {1});
   settle_odd(kHalf - 1, v1::OUTCOME_ACK, 0, kOther);
   unsubscribe(1, true, kOther);
-  turn();
+  run_iteration();
   EXPECT_TRUE(take(7).empty());
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(take_bodies(7), (std::vector<std::string>{odd_ones().back(), "new"}));
 }
 
 TEST_F(FragmentedQueue, PendingSettleBeatsAckTimeout) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
-  host->add_queue(queue);
+  center->add_queue(queue);
   fill(1);
   settle_odd(kHalf - 1, v1::OUTCOME_ACK, 0);
   unsubscribe(1, false);
   tick(std::chrono::seconds(2));
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).unacked(), 0u);
   EXPECT_EQ(drain(), std::vector<std::string>{odd_ones().back()});
 }
@@ -231,15 +231,15 @@ TEST_F(FragmentedQueue, PendingSettleBeatsAckTimeout) {
 TEST_F(FragmentedQueue, ExtendsDeadlinesIncrementally) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
-  host->add_queue(queue);
+  center->add_queue(queue);
   fill(1);
   tick(std::chrono::milliseconds(900));
   settle(1, 1, 2 * kHalf, v1::OUTCOME_EXTEND, 7);
   settle(1, 1, 1, v1::OUTCOME_EXTEND, 8);
-  turn();
+  run_iteration();
   EXPECT_EQ(settle_ok(7), nullptr);
-  EXPECT_TRUE(host->wants_turn());
-  settle_down();
+  EXPECT_TRUE(center->has_pending_work());
+  run_until_idle();
   ASSERT_NE(settle_ok(7), nullptr);
   // The even-numbered deliveries were already settled by fill().
   EXPECT_NE(settle_ok(7)->error().text().find("only " + std::to_string(kHalf) + " of them"),
@@ -247,10 +247,10 @@ TEST_F(FragmentedQueue, ExtendsDeadlinesIncrementally) {
       << settle_ok(7)->error().text();
   EXPECT_FALSE(settle_ok(8)->has_error());
   tick(std::chrono::milliseconds(900));
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).unacked(), kHalf);
   tick(std::chrono::milliseconds(200));
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).ready(), 0u);  // delivered to the same consumer again
   EXPECT_TRUE(logger.contains("messages=" + std::to_string(kHalf)));
 }
@@ -258,13 +258,13 @@ TEST_F(FragmentedQueue, ExtendsDeadlinesIncrementally) {
 TEST_F(FragmentedQueue, AckTimeoutRequeuesIncrementally) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
-  host->add_queue(queue);
+  center->add_queue(queue);
   fill(1);
   unsubscribe(1, false);
   clock.advance(std::chrono::seconds(2));
-  host->on_tick(clock.now(), clock.wall_ms());
+  center->on_tick(clock.now(), clock.wall_ms());
   EXPECT_EQ(status(1).unacked(), kHalf - kChunk);
-  settle_down();
+  run_until_idle();
   EXPECT_TRUE(logger.contains("messages=" + std::to_string(kHalf)));
   EXPECT_EQ(drain(), odd_ones());
 }
@@ -272,15 +272,15 @@ TEST_F(FragmentedQueue, AckTimeoutRequeuesIncrementally) {
 TEST_F(FragmentedQueue, RetryBackoffEndsIncrementally) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-retry-delay"].set_int_value(1000);
-  host->add_queue(queue);
+  center->add_queue(queue);
   fill(1);
   unsubscribe(1, true);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(status(1).delayed(), kHalf);
   clock.advance(std::chrono::seconds(2));
-  host->on_tick(clock.now(), clock.wall_ms());
+  center->on_tick(clock.now(), clock.wall_ms());
   EXPECT_EQ(status(1).ready(), kChunk);
-  settle_down();
+  run_until_idle();
   EXPECT_EQ(drain(), odd_ones());
 }
 
@@ -293,9 +293,9 @@ TEST_F(FragmentedQueue, RequeuesGetsIncrementallyAcrossQueues) {
     get(5, 1);
     get(5, 2);
   }
-  host->on_peer_lost(kRouter);
+  center->on_peer_lost(kRouter);
   EXPECT_EQ(status(1).unacked() + status(2).unacked(), kChunk);
-  settle_down();
+  run_until_idle();
   for (const std::uint64_t queue : {1, 2}) EXPECT_EQ(drain(queue), odd_ones());
 }
 
