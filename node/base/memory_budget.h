@@ -7,7 +7,7 @@
 
 #include "common/base/bytes.h"
 #include "common/protocol/message_batch.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 

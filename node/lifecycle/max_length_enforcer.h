@@ -4,7 +4,7 @@
 
 #include "node/queue/queue_table.h"
 #include "node/shard/shard_table.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -14,7 +14,7 @@ namespace segue::node {
 class MaxLengthEnforcer {
  public:
   /// The references must outlive this object.
-  MaxLengthEnforcer(storage::DiskDataCenter& disk, QueueTable& queues, ShardTable& shards)
+  MaxLengthEnforcer(storage::MessageStore& disk, QueueTable& queues, ShardTable& shards)
       : disk_(disk), queues_(queues), shards_(shards) {}
 
   void end_iteration();
@@ -22,7 +22,7 @@ class MaxLengthEnforcer {
  private:
   void drop_head(HostedQueue& hosted, std::size_t& budget);
 
-  storage::DiskDataCenter& disk_;
+  storage::MessageStore& disk_;
   QueueTable& queues_;
   ShardTable& shards_;
 };

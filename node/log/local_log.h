@@ -1,7 +1,7 @@
 #pragma once
 
 #include "node/log/replicated_log.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/disk_log.h"
 
 namespace segue::node {
 
@@ -10,7 +10,7 @@ namespace segue::node {
 class LocalLog final : public ReplicatedLog {
  public:
   /// `end` is the index of the shard's last record. `disk` must outlive the log.
-  LocalLog(storage::DiskDataCenter& disk, ShardId shard, LogIndex end)
+  LocalLog(storage::DiskLog& disk, ShardId shard, LogIndex end)
       : disk_(disk), shard_(shard), last_(end) {}
 
   Result<LogIndex> propose(Proposal proposal) override;
@@ -18,7 +18,7 @@ class LocalLog final : public ReplicatedLog {
   LogIndex last_index() const override { return last_; }
 
  private:
-  storage::DiskDataCenter& disk_;
+  storage::DiskLog& disk_;
   const ShardId shard_;
   LogIndex last_;
 };

@@ -6,7 +6,7 @@
 #include <set>
 #include <vector>
 
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 

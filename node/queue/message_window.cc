@@ -31,8 +31,7 @@ MessageWindow::Appended MessageWindow::append(Sequence first, const MessageBatch
   return {count - known, bytes};
 }
 
-std::uint64_t MessageWindow::settle(QueueId lane, NumberRange range,
-                                    storage::DiskDataCenter& disk) {
+std::uint64_t MessageWindow::settle(QueueId lane, NumberRange range, storage::MessageStore& disk) {
   std::uint64_t bytes = 0;
   if (has_memory()) bytes = messages_.edit().settle(range, stored_through_).body_bytes;
   unstored_bytes_ -= bytes;
@@ -60,7 +59,7 @@ std::optional<MessageRun> MessageWindow::find_in_memory(NumberRange range) const
 }
 
 std::optional<NumberRange> MessageWindow::first_range(QueueId lane, Sequence from,
-                                                      const storage::DiskDataCenter& disk) const {
+                                                      const storage::MessageStore& disk) const {
   const auto in_memory = [&](Sequence limit) -> std::optional<NumberRange> {
     if (from >= limit) return std::nullopt;
     const auto run = messages_->first_run(from, Sequence{limit.value - 1});
@@ -83,7 +82,7 @@ Sequence MessageWindow::collect(Sequence after, std::uint64_t max_bytes,
 }
 
 std::uint64_t MessageWindow::body_bytes(QueueId lane, NumberRange range,
-                                        const storage::DiskDataCenter& disk) const {
+                                        const storage::MessageStore& disk) const {
   std::uint64_t bytes = 0;
   // The disk knows the size of every message handed to it, even before the write completes.
   if (range.first <= stored_through_.value) {

@@ -12,7 +12,7 @@
 #include "node/queue/expiry_state.h"
 #include "node/queue/lazy.h"
 #include "node/queue/queue_messages.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -43,7 +43,7 @@ class MessageWindow {
   Appended append(Sequence first, const MessageBatchPtr& batch,
                   std::span<const std::uint32_t> positions, std::int64_t arrived_ms);
   /// Deletes `range` from memory and disk. Returns the body bytes deleted.
-  std::uint64_t settle(QueueId lane, NumberRange range, storage::DiskDataCenter& disk);
+  std::uint64_t settle(QueueId lane, NumberRange range, storage::MessageStore& disk);
   /// Raises end() during recovery.
   void restore_end(Sequence end) { end_ = std::max(end_, end); }
   /// Records during recovery that the segment files hold the messages up to `last`.
@@ -57,13 +57,13 @@ class MessageWindow {
   std::optional<MessageRun> find_in_memory(NumberRange range) const;
   /// Returns the first consecutive unsettled messages at or after `from`, in memory or in the gap.
   std::optional<NumberRange> first_range(QueueId lane, Sequence from,
-                                         const storage::DiskDataCenter& disk) const;
+                                         const storage::MessageStore& disk) const;
   /// Appends about `max_bytes` of the in-memory messages after `after` to `runs`. Returns the last
   /// sequence examined. Every unsettled message after written_through() is in memory.
   Sequence collect(Sequence after, std::uint64_t max_bytes, std::vector<MessageRun>& runs) const;
   /// Returns the body bytes of the unsettled messages in `range`, wherever they are.
   std::uint64_t body_bytes(QueueId lane, NumberRange range,
-                           const storage::DiskDataCenter& disk) const;
+                           const storage::MessageStore& disk) const;
 
   // ---- Reading ahead
 

@@ -46,7 +46,7 @@ void Queue::end_unacked(std::uint64_t count) {
   totals_->unacked -= count;
 }
 
-void Queue::track_ready_bytes(const storage::DiskDataCenter* disk) {
+void Queue::track_ready_bytes(const storage::MessageStore* disk) {
   sizes_ = disk;
   ready_bytes_ = 0;
   if (disk == nullptr) return;
@@ -105,7 +105,7 @@ void Queue::apply_dead(const DeadLetters::Range& range) {
   proposed_.next_dead_number = std::max(proposed_.next_dead_number, range.last_number() + 1);
 }
 
-void Queue::apply_settle(NumberRange range, storage::DiskDataCenter& disk) {
+void Queue::apply_settle(NumberRange range, storage::MessageStore& disk) {
   totals_->body_bytes -= window_.settle(id_, range, disk);
   history_.erase(range);
   if (!sets_.allocated()) return;
@@ -374,7 +374,7 @@ Queue::ReadyRanges Queue::take_all_ready() {
   return taken;
 }
 
-std::optional<NumberRange> Queue::undelivered_head(const storage::DiskDataCenter& disk) const {
+std::optional<NumberRange> Queue::undelivered_head(const storage::MessageStore& disk) const {
   Sequence from = cursor_;
   while (const auto run = window_.first_range(id_, from, disk)) {
     NumberRange unavailable;
@@ -386,7 +386,7 @@ std::optional<NumberRange> Queue::undelivered_head(const storage::DiskDataCenter
 }
 
 std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
-                                            const storage::DiskDataCenter& disk) {
+                                            const storage::MessageStore& disk) {
   if (ready_ == 0 || max_count == 0) return {};
   const bool requeued = !sets_->requeued.empty();
   std::optional<NumberRange> head = requeued ? sets_->requeued.front() : undelivered_head(disk);
@@ -481,7 +481,7 @@ void Queue::take_delayed(const std::vector<NumberRange>& ranges) {
 }
 
 std::vector<NumberRange> Queue::find_waiting(NumberRange range,
-                                             const storage::DiskDataCenter& disk) const {
+                                             const storage::MessageStore& disk) const {
   std::vector<NumberRange> waiting;
   const std::uint64_t end = std::min(range.last, window_.applied_through().value);
   std::uint64_t at = std::max<std::uint64_t>(range.first, 1);

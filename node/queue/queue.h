@@ -18,7 +18,7 @@
 #include "node/queue/queue_stats.h"
 #include "node/queue/retry_schedule.h"
 #include "segue/v1/shard_state.pb.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/message_store.h"
 
 namespace segue::node {
 
@@ -72,7 +72,7 @@ class Queue {
   std::uint64_t ready_bytes() const { return ready_bytes_; }
   /// Starts maintaining ready_bytes(), or stops if `disk` is null. `disk` supplies the sizes of
   /// stored messages and must outlive the queue.
-  void track_ready_bytes(const storage::DiskDataCenter* disk);
+  void track_ready_bytes(const storage::MessageStore* disk);
   /// Moves the queue's counts to `totals`. `stored_bytes` is the size of its bodies on disk.
   void attach_totals(QueueTotals& totals, std::uint64_t stored_bytes);
   QueueTotals& totals() const { return *totals_; }
@@ -86,7 +86,7 @@ class Queue {
   void apply_enqueue_dead(Sequence first, const MessageBatchPtr& batch,
                           std::span<const std::uint32_t> positions, std::int64_t time_ms,
                           std::uint64_t first_number);
-  void apply_settle(NumberRange range, storage::DiskDataCenter& disk);
+  void apply_settle(NumberRange range, storage::MessageStore& disk);
   void apply_mark(Sequence mark);
   /// Turns messages into dead letters, which stay in the queue until they are forwarded.
   void apply_dead(const DeadLetters::Range& range);
@@ -146,7 +146,7 @@ class Queue {
   /// Takes the oldest consecutive ready messages, in memory or not: at most `max_count`, and no
   /// more than needed to reach `enough_bytes` of bodies. Returns nullopt if none is ready.
   std::optional<NumberRange> take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
-                                       const storage::DiskDataCenter& disk);
+                                       const storage::MessageStore& disk);
   /// Takes and returns the ready messages in `found`. Requires that `found` holds only unsettled
   /// messages.
   std::vector<NumberRange> take_expired(const std::vector<NumberRange>& found);
@@ -154,8 +154,7 @@ class Queue {
   /// Takes messages out of a delay lane, where waiting messages count as ready.
   void take_delayed(const std::vector<NumberRange>& ranges);
   /// Returns the messages in `range` that are still waiting in a delay lane.
-  std::vector<NumberRange> find_waiting(NumberRange range,
-                                        const storage::DiskDataCenter& disk) const;
+  std::vector<NumberRange> find_waiting(NumberRange range, const storage::MessageStore& disk) const;
   bool is_unavailable(Sequence sequence) const;
 
   // ---- Loading ready messages from disk
@@ -200,7 +199,7 @@ class Queue {
   /// Moves the cursor past unavailable messages and returns the first in-memory run after them.
   std::optional<MessageRun> first_undelivered(Sequence through);
   /// Returns the first consecutive ready messages at or after the cursor, in memory or not.
-  std::optional<NumberRange> undelivered_head(const storage::DiskDataCenter& disk) const;
+  std::optional<NumberRange> undelivered_head(const storage::MessageStore& disk) const;
   /// Finds the unavailable range that contains `sequence`, or else the next one. Returns false if
   /// there is none.
   bool find_unavailable(std::uint64_t sequence, NumberRange* found) const;
@@ -239,7 +238,7 @@ class Queue {
   std::uint64_t ready_ = 0;
   std::uint64_t unacked_ = 0;
   std::uint64_t ready_bytes_ = 0;
-  const storage::DiskDataCenter* sizes_ = nullptr;  // null unless ready_bytes_ is maintained
+  const storage::MessageStore* sizes_ = nullptr;  // null unless ready_bytes_ is maintained
   QueueTotals* totals_;
 };
 

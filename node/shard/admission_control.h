@@ -4,7 +4,7 @@
 
 #include "common/base/clock.h"
 #include "node/base/memory_budget.h"
-#include "storage/api/disk_data_center.h"
+#include "storage/api/disk_maintenance.h"
 
 namespace segue::node {
 
