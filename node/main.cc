@@ -76,7 +76,7 @@ struct Arguments : segue::ServerArguments {
 };
 
 void complain(const std::string& text) {
-  segue::tell_program_error("segue-node", text);
+  segue::print_program_error("segue-node", text);
 }
 
 /// Validates combinations of options. Returns an exit code if they are invalid.
@@ -166,7 +166,7 @@ constexpr std::string_view kNoDirectoryAdvice =
 
 /// Logs why the node did not start and returns the exit code.
 int report_start_failure(const Status& reason, StartFailure failure, const std::string& data_dir,
-           const std::string& id, Logger& log) {
+                         const std::string& id, Logger& log) {
   std::error_code ignored;
   const bool no_directory =
       failure == StartFailure::kStorage && !std::filesystem::is_directory(data_dir, ignored);

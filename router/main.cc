@@ -46,7 +46,7 @@ constexpr const char* kFooter =
     "  segue-router --config cluster.yaml --id r1\n";
 
 void print_error(const std::string& text) {
-  segue::tell_program_error("segue-router", text);
+  segue::print_program_error("segue-router", text);
 }
 
 /// Parses the command line. Returns an exit code after --help, --version or a usage error.

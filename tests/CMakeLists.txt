@@ -67,7 +67,7 @@ target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMP
 if(SEGUE_SANITIZE MATCHES "thread")
   # Code that shares data between threads.
   segue_tests(smoke LIBRARIES segue_storage segue_client
-    SOURCES client/publisher_test.cc client/consumer_test.cc client/connection_test.cc
+    SOURCES client/publisher_test.cc client/consumer_test.cc client/connection_test.cc client/wakeup_test.cc
             storage/background_thread_test.cc storage/file_releaser_test.cc storage/wal_writer_test.cc
             storage/segment_prefetcher_test.cc storage/file_disk_data_center_test.cc storage/segmented_queue_test.cc)
 elseif(SEGUE_SANITIZE)

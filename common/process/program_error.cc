@@ -5,7 +5,7 @@
 
 namespace segue {
 
-void tell_program_error(std::string_view program, std::string_view text) {
+void print_program_error(std::string_view program, std::string_view text) {
   std::string out;
   while (!text.empty()) {
     const std::string_view line = text.substr(0, text.find('\n'));

@@ -5,6 +5,6 @@
 namespace segue {
 
 /// Prints `text` to standard error, prefixing each line with the program's name.
-void tell_program_error(std::string_view program, std::string_view text);
+void print_program_error(std::string_view program, std::string_view text);
 
 }  // namespace segue

@@ -154,7 +154,7 @@ void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& d
 
 }  // namespace
 
-v1::QueueDefinition in_force(const v1::QueueDefinition& queue, const Policies::Values& values) {
+v1::QueueDefinition with_policy(const v1::QueueDefinition& queue, const Policies::Values& values) {
   v1::QueueDefinition definition = queue;
   for (const auto& [name, match] : applicable_values(queue, values)) {
     (*definition.mutable_arguments())[name] = *match.value;
@@ -167,7 +167,7 @@ EffectiveQueue effective_of(const v1::QueueDefinition& queue, const Policies& po
   const Policies::Values values = policies.values_of(Target::kQueue, queue.vhost(), queue.name());
   const auto by_policy = applicable_values(queue, values);
   EffectiveQueue effective;
-  effective.definition = in_force(queue, values);
+  effective.definition = with_policy(queue, values);
   const std::map<std::string, v1::FieldValue> all(effective.definition.arguments().begin(),
                                                   effective.definition.arguments().end());
   for (const auto& [name, value] : all) {

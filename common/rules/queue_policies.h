@@ -29,7 +29,7 @@ struct EffectiveQueue {
 /// lower value wins. Otherwise the queue's own argument wins.
 EffectiveQueue effective_of(const v1::QueueDefinition& queue, const Policies& policies);
 /// Merges `values` into the queue's arguments like effective_of(), without recording origins.
-v1::QueueDefinition in_force(const v1::QueueDefinition& queue, const Policies::Values& values);
+v1::QueueDefinition with_policy(const v1::QueueDefinition& queue, const Policies::Values& values);
 /// Serializes the keys and values, for detecting changes to a queue's policy settings.
 std::string identity_of(const Policies::Values& values);
 

@@ -82,7 +82,7 @@ void LocalQueues::add(const v1::QueueDefinition& queue, PolicyState& entry) {
   const Policies::Values values =
       policies.values_of(Policies::Target::kQueue, queue.vhost(), queue.name());
   entry.fingerprint = identity_of(values);
-  add_(values.empty() ? queue : in_force(queue, values));
+  add_(values.empty() ? queue : with_policy(queue, values));
 }
 
 void LocalQueues::apply_policies(QueueId queue, PolicyState& entry) {
@@ -94,7 +94,7 @@ void LocalQueues::apply_policies(QueueId queue, PolicyState& entry) {
       policies.values_of(Policies::Target::kQueue, definition->vhost(), definition->name());
   if (std::string fingerprint = identity_of(values); fingerprint != entry.fingerprint) {
     entry.fingerprint = std::move(fingerprint);
-    add_(in_force(*definition, values));
+    add_(with_policy(*definition, values));
   }
 }
 

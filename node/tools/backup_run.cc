@@ -93,10 +93,10 @@ int print_backup_result(const Result<BackupManifest>& result, const CopyProgress
   progress.clear();
   if (!result.is_ok()) {
     if (progress.stopped()) {
-      tell_program_error("segue-node", "interrupted; nothing was left in " + where);
+      print_program_error("segue-node", "interrupted; nothing was left in " + where);
       return kExitInterrupted;
     }
-    tell_program_error("segue-node", result.status().message());
+    print_program_error("segue-node", result.status().message());
     if (result.status().code() == Code::kCorruption) return kExitProblems;
     return exit_code_of_failure(result.status());
   }

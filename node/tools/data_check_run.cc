@@ -88,7 +88,7 @@ int run_data_check(const std::string& directory, bool json) {
   storage::PosixFileSystem files;
   const auto result = check_directory(files, directory);
   if (!result.is_ok()) {
-    tell_program_error("segue-node", result.status().message());
+    print_program_error("segue-node", result.status().message());
     return exit_code_of_failure(result.status());
   }
   if (!print_output(json ? data_check_json(*result) : data_check_text(*result))) return kExitOutput;

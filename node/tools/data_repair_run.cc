@@ -58,7 +58,7 @@ std::string shard_state(const std::string* before,
 }
 
 ExitCode fail(const Status& status) {
-  tell_program_error("segue-node", status.message());
+  print_program_error("segue-node", status.message());
   return exit_code_of_failure(status);
 }
 
