@@ -1,5 +1,5 @@
-// Runs the pages of docs/guide/: every program in them is compiled, every command is run, and what
-// it prints is compared with what the page says.
+// Runs the pages in docs/tutorial/: compiles every program, runs every command and compares its
+// output with the page.
 
 #include <gtest/gtest.h>
 
@@ -19,17 +19,17 @@
 namespace segue {
 namespace {
 
-constexpr std::chrono::milliseconds kLong{300'000};
+constexpr std::chrono::milliseconds kCommandTimeout{300'000};
 
-/// A fenced block of the guide.
+/// A fenced code block in a tutorial page.
 struct Block {
-  std::string info;  // behind the fence, e.g. "console"
-  std::string file;  // named in the comment above it: "<!-- file: send.cc -->"
+  std::string info;  // text after the opening fence, e.g. "console"
+  std::string file;  // from a preceding "<!-- file: send.cc -->" comment
   std::vector<std::string> lines;
-  int line = 0;  // where it begins
+  int line = 0;  // line number of the opening fence
 };
 
-std::vector<Block> blocks_of(const std::string& path) {
+std::vector<Block> read_code_blocks(const std::string& path) {
   std::ifstream in(path);
   EXPECT_TRUE(in) << path;
   std::vector<Block> blocks;
@@ -50,14 +50,15 @@ std::vector<Block> blocks_of(const std::string& path) {
       file = line.substr(mark.size(), line.find(" -->") - mark.size());
     }
   }
-  EXPECT_FALSE(open) << "a block without an end";
+  EXPECT_FALSE(open) << "unterminated code block";
   return blocks;
 }
 
-/// What the guide shows, where "..." stands for anything in a line, and alone for any lines.
-std::string pattern_of(const std::vector<std::string>& shown) {
+/// Returns a regex for the expected output. "..." matches any text within a line, or any number of
+/// lines if it is the entire line.
+std::string output_pattern(const std::vector<std::string>& expected) {
   std::string pattern;
-  for (const std::string& line : shown) {
+  for (const std::string& line : expected) {
     if (line == "...") {
       pattern += "(?:.*\\n)*";
       continue;
@@ -71,20 +72,21 @@ std::string pattern_of(const std::vector<std::string>& shown) {
   return pattern;
 }
 
-/// A shell that runs one command after the other. One thread.
+/// A bash process that runs commands in sequence and keeps its state between them.
 class Shell {
  public:
   Shell(const std::string& directory, const std::vector<std::string>& environment)
       : process_("/bin/bash", {"--norc", "-c", "cd " + directory + " && exec bash -s 2>&1"},
                  environment) {}
 
-  /// What the command printed, with its errors; its exit code.
+  /// Returns the command's stdout and stderr. Sets `code` to its exit code, or -1 on a timeout.
   std::string run(const std::string& command, int& code) {
     const std::string mark = "@@ end " + std::to_string(++count_) + " of ";
     process_.write_input(command + "\necho \"" + mark + "$?\"\n");
     const std::size_t begin = process_.stdout_text().size();
     code = -1;
-    if (!process_.wait_for_stdout(mark, kLong) || !process_.wait_for_stdout("\n", kLong)) {
+    if (!process_.wait_for_stdout(mark, kCommandTimeout) ||
+        !process_.wait_for_stdout("\n", kCommandTimeout)) {
       return process_.stdout_text().substr(begin);
     }
     const std::string& text = process_.stdout_text();
@@ -101,7 +103,7 @@ class Shell {
 class Guide : public ::testing::Test {
  protected:
   Guide() {
-    // The guide calls it ~/segue/build/release.
+    // The tutorial expects the build in ~/segue/build/release.
     const std::filesystem::path bin = SEGUE_BIN_DIR;
     std::filesystem::create_directories(dir_.path() + "/segue/build");
     std::filesystem::create_symlink(bin.parent_path(), dir_.path() + "/segue/build/release");
@@ -116,10 +118,10 @@ class Guide : public ::testing::Test {
 
   std::string router() const { return "ipc://" + dir_.path() + "/router"; }
 
-  void run_page(const std::string& page, std::size_t least_blocks) {
+  void run_page(const std::string& page, std::size_t min_blocks) {
     page_ = page;
-    const auto blocks = blocks_of(std::string(SEGUE_SOURCE_DIR) + "/" + page);
-    ASSERT_GE(blocks.size(), least_blocks);
+    const auto blocks = read_code_blocks(std::string(SEGUE_SOURCE_DIR) + "/" + page);
+    ASSERT_GE(blocks.size(), min_blocks);
     for (const Block& block : blocks) ASSERT_NO_FATAL_FAILURE(run(block));
   }
 
@@ -128,18 +130,18 @@ class Guide : public ::testing::Test {
     const std::string where = page_ + ":" + std::to_string(block.line);
     if (!block.file.empty()) return write(block);
     if (block.info == "console terminal") return start(block, where);
-    ASSERT_EQ(block.info, "console") << where << ": a block that nobody runs";
+    ASSERT_EQ(block.info, "console") << where << ": unsupported code block type";
     for (std::size_t i = 0; i < block.lines.size();) {
       ASSERT_TRUE(block.lines[i].starts_with("$ ")) << where;
       const std::string command = block.lines[i++].substr(2);
-      std::vector<std::string> shown;
+      std::vector<std::string> expected;
       while (i < block.lines.size() && !block.lines[i].starts_with("$ ")) {
-        shown.push_back(block.lines[i++]);
+        expected.push_back(block.lines[i++]);
       }
       int code = 0;
       const std::string printed = shell_->run(command, code);
       ASSERT_EQ(code, 0) << where << ": " << command << "\n" << printed;
-      ASSERT_TRUE(std::regex_match(printed, std::regex(pattern_of(shown))))
+      ASSERT_TRUE(std::regex_match(printed, std::regex(output_pattern(expected))))
           << where << ": " << command << "\nprinted:\n"
           << printed;
     }
@@ -151,7 +153,7 @@ class Guide : public ::testing::Test {
     for (const std::string& line : block.lines) out << line << "\n";
   }
 
-  /// A command that goes on in a terminal of its own; the last line shown says that it is ready.
+  /// Starts a background command and waits until it prints the block's last line.
   void start(const Block& block, const std::string& where) {
     ASSERT_GE(block.lines.size(), 2u) << where;
     std::string command = block.lines[0].substr(2);
@@ -162,7 +164,7 @@ class Guide : public ::testing::Test {
         environment_));
     std::string ready = block.lines.back();
     if (const auto dots = ready.find("..."); dots != std::string::npos) ready.resize(dots);
-    ASSERT_TRUE(terminals_.back()->wait_for_stdout(ready, kLong))
+    ASSERT_TRUE(terminals_.back()->wait_for_stdout(ready, kCommandTimeout))
         << where << ": " << terminals_.back()->stdout_text() << terminals_.back()->stderr_text();
   }
 
@@ -173,12 +175,12 @@ class Guide : public ::testing::Test {
   std::vector<std::unique_ptr<Process>> terminals_;
 };
 
-TEST_F(Guide, EveryCommandAndProgramDoesWhatItSays) {
-  run_page("docs/guide/README.md", 16);
+TEST_F(Guide, TutorialOutputMatchesThePage) {
+  run_page("docs/tutorial/README.md", 16);
 }
 
-TEST_F(Guide, WhoComesFromRabbitMqFindsItAsThePageSays) {
-  run_page("docs/guide/from-rabbitmq.md", 9);
+TEST_F(Guide, RabbitMqMigrationOutputMatchesThePage) {
+  run_page("docs/tutorial/from-rabbitmq.md", 9);
 }
 
 }  // namespace

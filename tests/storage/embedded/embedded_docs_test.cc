@@ -18,7 +18,7 @@ std::string contents(const std::string& file) {
 }
 
 TEST(EmbeddedDocs, ShowTheExampleThatIsCompiled) {
-  EXPECT_NE(contents("docs/embedded.md")
+  EXPECT_NE(contents("docs/how-to/embed-a-queue.md")
                 .find("```cpp\n" + contents("storage/examples/embedded_queue.cc") + "```\n"),
             std::string::npos);
 }
@@ -27,7 +27,7 @@ TEST(EmbeddedDocs, ShowTheCmakeLinesThatTheInstallTestUses) {
   const std::string used = contents("tests/storage/install/CMakeLists.txt");
   for (const char* line :
        {"find_package(Segue REQUIRED COMPONENTS storage)", "PRIVATE Segue::storage)"}) {
-    EXPECT_NE(contents("docs/embedded.md").find(line), std::string::npos) << line;
+    EXPECT_NE(contents("docs/how-to/embed-a-queue.md").find(line), std::string::npos) << line;
     EXPECT_NE(used.find(line), std::string::npos) << line;
   }
 }
