@@ -1,5 +1,6 @@
 // `segue backup` and `segue restore` with real nodes.
 
+#include <fmt/core.h>
 #include <gtest/gtest.h>
 
 #include <array>
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -78,15 +80,6 @@ std::pair<int, int> drain(Connection& connection, const std::string& queue) {
   return {first, first + count};
 }
 
-template <typename Condition>
-bool wait_until(Condition condition) {
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
-  while (!condition()) {
-    if (std::chrono::steady_clock::now() >= deadline) return false;
-  }
-  return true;
-}
-
 /// Of the queues' files.
 std::uint64_t stored_bytes(Connection& connection) {
   std::uint64_t bytes = 0;
@@ -133,7 +126,7 @@ TEST(Backup, OfARunningClusterHasAllThatWasConfirmedAndNoHoles) {
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
-  ASSERT_TRUE(wait_until([&] { return stored_bytes(connection) > (4 << 20); }));
+  ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (4 << 20); }));
   ASSERT_NO_FATAL_FAILURE(ack_first(connection, "q1", kAcked));
 
   std::atomic<bool> stop = false;
@@ -192,12 +185,12 @@ TEST(Backup, OfANodeThatIsKilledMeanwhileLeavesTheNodeWhole) {
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
-  ASSERT_TRUE(wait_until([&] { return stored_bytes(connection) > (6 << 20); }));
+  ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (6 << 20); }));
   const std::string target = cluster.directory() + "/backup";
   Process backup("segue",
                  {"backup", "--online", target, "--node", "n1", "-r", cluster.endpoint("r1")});
   // The log is copied, checkpoints go on, and the first of the messages' files is there.
-  ASSERT_TRUE(wait_until([&] { return has_data_files(target); })) << backup.stderr_text();
+  ASSERT_TRUE(eventually([&] { return has_data_files(target); })) << backup.stderr_text();
   ASSERT_TRUE(fs::exists(cluster.data_dir("n1") + "/backup.links"));
   cluster.kill("n1");
   EXPECT_EQ(backup.wait(kLong), 1) << backup.stderr_text();
@@ -222,7 +215,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   ASSERT_NO_FATAL_FAILURE(fill(connection));
-  ASSERT_TRUE(wait_until([&] { return stored_bytes(connection) > (6 << 20); }));
+  ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (6 << 20); }));
   const std::string router = cluster.endpoint("r1");
   const Ran before = segue({"backup", "--status", "-r", router});
   EXPECT_EQ(before.code, 0) << before.err;
@@ -231,7 +224,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
   const std::string target = cluster.directory() + "/backup";
   {
     Process backup("segue", {"backup", "--online", target, "-r", router});
-    ASSERT_TRUE(wait_until([&] { return has_data_files(target); })) << backup.stderr_text();
+    ASSERT_TRUE(eventually([&] { return has_data_files(target); })) << backup.stderr_text();
     backup.kill_now();
   }
   const Ran now = segue({"backup", "--status", "-r", router, "--json"});
@@ -240,7 +233,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
             std::string::npos)
       << now.out;
   EXPECT_EQ(segue({"backup", "--cancel", "--node", "n1", "-r", router}).code, 0);
-  ASSERT_TRUE(wait_until([&] {
+  ASSERT_TRUE(eventually([&] {
     return segue({"backup", "--status", "-r", router}).out.find("did not finish") !=
            std::string::npos;
   }));
@@ -249,7 +242,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
 
   // One whose command lives is told of it.
   Process other("segue", {"backup", "--online", target, "-r", router});
-  ASSERT_TRUE(wait_until([&] { return has_data_files(target); })) << other.stderr_text();
+  ASSERT_TRUE(eventually([&] { return has_data_files(target); })) << other.stderr_text();
   EXPECT_EQ(segue({"backup", "--cancel", "-r", router}).code, 0);
   EXPECT_EQ(other.wait(kLong), 1) << other.stderr_text();
   EXPECT_NE(other.stderr_text().find("cancelled"), std::string::npos) << other.stderr_text();
@@ -263,7 +256,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
 TEST(Backup, IsMadeWhereTheConfigurationAllowsIt) {
   TestCluster::Options options{.routers = 1, .nodes = 1, .shards = 4};
   const TempDir place;
-  options.yaml = std::string("storage: {backup_directory: ") + place.path() + "/allowed}\n";
+  options.yaml = fmt::format("{}  backup_directory: {}/allowed\n", kSmallFiles, place.path());
   TestCluster cluster(options);
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();

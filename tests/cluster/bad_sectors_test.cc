@@ -48,7 +48,7 @@ TEST_F(BadSectors, CostTheMessagesThatStoodThereAndTheQueueGoesOn) {
   const auto place = find(".data", stored_body(1'234));
   ASSERT_TRUE(place);
   const std::size_t block = place->second / kBlock * kBlock;
-  const std::set<int> bad = messages_in(content(place->first), block);
+  const std::set<int> bad = messages_in(file_contents(place->first), block);
   ASSERT_TRUE(bad.contains(1'234));
   ASSERT_LT(bad.size(), 7u);
   const std::vector<std::string> environment = spoil(place->first, block);
@@ -104,9 +104,8 @@ TEST_F(BadSectors, OfTheLogAreRefusedAndRepairedWhenAsked) {
 }
 
 TEST_F(BadSectors, TransfersThatAreInterruptedOrEndEarlyGoOn) {
+  const std::string seed = std::to_string(crash_seed());
   stop_node();
-  const std::string seed = std::to_string(std::random_device()());
-  SCOPED_TRACE("seed " + seed);
   const auto environment = this->environment("SEGUE_TEST_TRANSFERS_BREAK=" + seed);
   start_node(environment);
   MessageHeader header;

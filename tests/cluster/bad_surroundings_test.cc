@@ -14,6 +14,7 @@
 #include <memory>
 
 #include "tests/fakes/process.h"
+#include "tests/fakes/test_cluster.h"
 
 namespace segue {
 namespace {
@@ -43,7 +44,7 @@ class BadSurroundings : public testing::Test {
                           or_else(place.router_endpoint, socket("r1")) +
                           "\nnodes:\n  - id: " + place.node +
                           "\n    endpoint: " + or_else(place.node_endpoint, socket("n1")) +
-                          "\n    data_dir: " + or_else(place.data_dir, usual_directory()) + "\n");
+                          "\n    data_dir: " + or_else(place.data_dir, usual_directory()) + "\n" + kSmallWal);
   }
   std::unique_ptr<Process> node(const Place& place) const {
     return std::make_unique<Process>(
@@ -68,11 +69,7 @@ class BadSurroundings : public testing::Test {
     std::map<std::string, std::string> all;
     for (const auto& entry : fs::recursive_directory_iterator(directory)) {
       if (!entry.is_regular_file() || entry.path().extension() == ".db-shm") continue;
-      // In one piece: the log's files are large.
-      std::string content(entry.file_size(), '\0');
-      std::ifstream(entry.path(), std::ios::binary)
-          .read(content.data(), static_cast<std::streamsize>(content.size()));
-      all[entry.path()] = std::move(content);
+      all[entry.path()] = file_contents(entry.path());
     }
     return all;
   }

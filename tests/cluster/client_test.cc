@@ -41,7 +41,7 @@ class ClientAndCluster : public ::testing::Test {
 };
 
 TEST_F(ClientAndCluster, EveryMessageComesBackInOrderWithItsProperties) {
-  start({.routers = 1, .nodes = 1, .shards = 4});
+  start({.routers = 1, .nodes = 1, .shards = 4, .production_defaults = true});
   Connection connection = connect();
   declare(connection, "orders");
   MessageHeader header;

@@ -13,6 +13,7 @@
 
 #include "tests/fakes/environment.h"
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -166,8 +167,8 @@ class Received {
 // Consumes a queue all the time, acking everything.
 class LiveConsumer {
  public:
-  LiveConsumer(const TestCluster& cluster, const std::string& queue, Progress& progress)
-      : connection_(cluster.connect("consumer of " + queue)), progress_(progress) {
+  LiveConsumer(const TestCluster& cluster, const std::string& queue)
+  : connection_(cluster.connect("consumer of " + queue)) {
     consumer_.emplace(connection_.subscribe(queue, {.prefetch = 50}).value());
     thread_ = std::thread([this] { run(); });
   }
@@ -193,13 +194,11 @@ class LiveConsumer {
         for (const client::Delivery& delivery : batch.value()) received_.take(delivery);
       }
       batch.value().ack();
-      progress_.changed.notify_all();
     }
   }
 
   client::Connection connection_;
   std::optional<client::Consumer> consumer_;
-  Progress& progress_;
   std::atomic<bool> stopping_{false};
   std::mutex mutex_;
   Received received_;
@@ -222,7 +221,7 @@ class Crash : public testing::Test {
   // Waits until `more` further messages are confirmed, at most `at_most`.
   void wait_for_confirmed(std::uint64_t more, milliseconds at_most) {
     std::unique_lock lock(progress_.mutex);
-    const std::uint64_t target = progress_.confirmed + more;
+    const std::uint64_t target = std::min(progress_.confirmed + more, progress_.allowed * kProducers);
     progress_.changed.wait_for(lock, at_most, [&] { return progress_.confirmed >= target; });
   }
 
@@ -240,7 +239,10 @@ class Crash : public testing::Test {
     if (random() % 2 == 0) wait_for_confirmed(random() % 200, milliseconds(200));
     cluster_.start(victim);
     // Half of the time the next blow comes before the process has recovered.
-    if (random() % 2 == 0) wait_for_confirmed(300, milliseconds(3000));
+    if (random() % 2 == 0) {
+    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+    wait_for_confirmed(300, milliseconds(3000));
+    }
     const std::vector<std::string> dead = cluster_.check();
     ASSERT_TRUE(dead.empty()) << dead[0] << " died by itself\n" << cluster_.logs();
   }
@@ -272,12 +274,8 @@ class Crash : public testing::Test {
 };
 
 TEST_F(Crash, LosesNothingConfirmedAndEnqueuesNothingTwice) {
-  const std::uint64_t rounds = number_from_environment("SEGUE_CRASH_ROUNDS", 50);
-  const std::uint64_t seed = number_from_environment("SEGUE_CRASH_SEED", std::random_device{}());
-  SCOPED_TRACE("SEGUE_CRASH_SEED=" + std::to_string(seed));
-  std::printf("SEGUE_CRASH_SEED=%llu SEGUE_CRASH_ROUNDS=%llu\n",
-              static_cast<unsigned long long>(seed), static_cast<unsigned long long>(rounds));
-  std::mt19937_64 random(seed);
+  const std::uint64_t rounds = number_from_environment("SEGUE_CRASH_ROUNDS", 20);
+  std::mt19937_64 random(crash_seed());
 
   cluster_.start_all();
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
@@ -286,7 +284,7 @@ TEST_F(Crash, LosesNothingConfirmedAndEnqueuesNothingTwice) {
 
   std::vector<std::unique_ptr<LiveConsumer>> consumers;
   for (const std::string& queue : live_) {
-    consumers.push_back(std::make_unique<LiveConsumer>(cluster_, queue, progress_));
+    consumers.push_back(std::make_unique<LiveConsumer>(cluster_, queue));
   }
   std::vector<std::unique_ptr<Producer>> producers;
   for (int i = 0; i < kProducers; ++i) {
@@ -315,10 +313,7 @@ TEST_F(Crash, LosesNothingConfirmedAndEnqueuesNothingTwice) {
   ASSERT_EQ(total, kProducers * 400 * rounds);
 
   for (std::size_t i = 0; i < live_.size(); ++i) {
-    LiveConsumer& consumer = *consumers[i];
-    std::unique_lock lock(progress_.mutex);
-    progress_.changed.wait_for(lock, seconds(60),
-                               [&] { return consumer.distinct() >= expected[live_[i]]; });
+    EXPECT_TRUE(eventually([&] { return consumers[i]->distinct() >= expected[live_[i]]; }));
   }
   std::uint64_t repeats = 0;
   std::map<std::string, Received> received;

@@ -61,10 +61,6 @@ class DamagedData : public ::testing::Test {
 
   std::string data(const std::string& name) const { return cluster_.data_dir("n1") + "/" + name; }
 
-  static std::string content(const fs::path& path) {
-    std::ifstream file(path, std::ios::binary);
-    return {std::istreambuf_iterator<char>(file), {}};
-  }
   static void change_byte(const fs::path& path, std::size_t at) {
     std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
     file.seekg(static_cast<std::streamoff>(at));
@@ -77,7 +73,7 @@ class DamagedData : public ::testing::Test {
                                                        const std::string& text) const {
     for (const auto& entry : fs::recursive_directory_iterator(data("shards"))) {
       if (entry.path().extension() != extension) continue;
-      const std::size_t at = content(entry.path()).find(text);
+      const std::size_t at = file_contents(entry.path()).find(text);
       if (at != std::string::npos) return std::pair(entry.path(), at);
     }
     return std::nullopt;

@@ -1,6 +1,7 @@
 // A node whose disk has damaged something: what is damaged is set aside, everything else is there.
 
 #include "tests/cluster/damaged_data.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -21,7 +22,7 @@ TEST_F(DamagedData, ADamagedMessageIsSetAsideAndTheRestOfTheQueueGoesOn) {
   EXPECT_NE(node_log().find(place->first.filename()), std::string::npos);
   std::string damaged = stored_body(1'234);
   damaged[500] ^= 0x10;
-  EXPECT_NE(content(data("quarantine")).find(damaged), std::string::npos);
+  EXPECT_NE(file_contents(data("quarantine")).find(damaged), std::string::npos);
   // It does not come back, nor keeps it a file.
   stop_node();
   EXPECT_FALSE(has_segments());
@@ -29,12 +30,10 @@ TEST_F(DamagedData, ADamagedMessageIsSetAsideAndTheRestOfTheQueueGoesOn) {
   EXPECT_EQ(ready(), 0u);
   // What the cluster's status says is what the node said last.
   std::uint64_t quarantined = 0;
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
-  while (quarantined == 0 && std::chrono::steady_clock::now() < deadline) {
-    const auto cluster = connection_->admin().cluster_status();
-    ASSERT_TRUE(cluster) << cluster.error().to_string();
-    quarantined = cluster->nodes.at(0).quarantined;
-  }
+  ASSERT_TRUE(eventually([&] {
+  quarantined = connection_->admin().cluster_status().value().nodes.at(0).quarantined;
+  return quarantined > 0;
+  }));
   EXPECT_EQ(quarantined, 1u);
 }
 
@@ -45,12 +44,11 @@ TEST_F(DamagedData, TheScrubberFindsADamagedMessageBeforeAnybodyReadsIt) {
   change_byte(place->first, place->second + 500);
   start_node();
   std::uint64_t found = 0;
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
-  while (found == 0 && std::chrono::steady_clock::now() < deadline) {
-    const auto nodes = connection_->admin().collect_garbage(GarbageAction::kStatus, "");
-    ASSERT_TRUE(nodes) << nodes.error().to_string();
-    found = nodes->at(0).scrub_found;
-  }
+  ASSERT_TRUE(eventually([&] {
+  const auto nodes = connection_->admin().collect_garbage(GarbageAction::kStatus, "");
+  found = nodes.value().at(0).scrub_found;
+  return found > 0;
+  }));
   EXPECT_EQ(found, 1u);
   EXPECT_EQ(ready(), static_cast<std::uint64_t>(kStored));
   EXPECT_EQ(consume(kStored - 1).size(), static_cast<std::size_t>(kStored - 1));
@@ -129,7 +127,7 @@ TEST_F(DamagedData, WithAnOlderCheckpointARepairKeepsEveryMessage) {
   stop_node();
   const std::string path = checkpoint();
   ASSERT_FALSE(path.empty());
-  const std::string older = content(path);
+  const std::string older = file_contents(path);
   start_node();
   MessageHeader header;
   header.routing_key = "q";
@@ -151,9 +149,7 @@ TEST_F(DamagedData, WithAnOlderCheckpointARepairKeepsEveryMessage) {
 }
 
 TEST(DamagedCatalog, OfANodeThatDoesNotLeadItIsGivenToItAgain) {
-  TestCluster::Options options{.routers = 1, .nodes = 2, .shards = 4};
-  options.yaml = "storage: {data_dir: \"${DATA}\"}\ntimeouts: {reconnect_max: 200ms}\n";
-  TestCluster cluster(options);
+  TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   ConnectionOptions wanted = cluster.connection_options();

@@ -10,6 +10,7 @@
 
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -293,10 +294,7 @@ TEST_F(DefinitionsCommand, ConsumeTellsOfMessagesThatItSettledTooLate) {
   Process consume("segue", {"consume", "slow", "--until-empty", "--prefetch", "1"},
                   {"SEGUE_ROUTER=" + cluster_.endpoint("r1")});
   consume.close_input();
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
-  while (connection.admin().queue_status("slow")->delivered_total < 2 &&
-         std::chrono::steady_clock::now() < deadline) {
-  }
+  EXPECT_TRUE(eventually([&] { return connection.admin().queue_status("slow")->delivered_total >= 2; }));
   EXPECT_EQ(consume.wait(), 1);
   EXPECT_NE(consume.stderr_text().find("acknowledge"), std::string::npos) << consume.stderr_text();
   EXPECT_NE(consume.stderr_text().find("be redelivered"), std::string::npos)

@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -109,12 +110,7 @@ class FullDisk : public testing::Test {
   }
   // Space comes back by what was consumed, with nothing done from outside.
   void expect_healed() {
-    const auto deadline = std::chrono::steady_clock::now() + seconds(60);
-    while (!publish()) {
-      ASSERT_LT(std::chrono::steady_clock::now(), deadline)
-          << rejection_ << "; free: " << disk_.free_bytes() << "\n"
-          << cluster_->logs();
-    }
+    ASSERT_TRUE(eventually([&] { return publish(); })) << rejection_ << "; free: " << disk_.free_bytes() << "\n" << cluster_->logs();
     EXPECT_TRUE(cluster_->check().empty()) << cluster_->logs();
   }
   std::uint64_t ready() { return connection_->admin().queue_status("q").value().ready; }

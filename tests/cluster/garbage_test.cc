@@ -13,6 +13,7 @@
 
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -45,13 +46,9 @@ class Garbage : public ::testing::Test {
   }
 
   /// Waits until the queue's files are within the bound; the bytes at the end.
-  std::uint64_t wait_for_bound(std::uint64_t valid_messages) const {
+  void wait_for_bound(std::uint64_t valid_messages) const {
     const std::uint64_t bound = 2 * valid_messages * (kBytes + 200) + kSlack;
-    const auto deadline = std::chrono::steady_clock::now() + kLong;
-    std::uint64_t bytes = segment_bytes();
-    while (bytes > bound && std::chrono::steady_clock::now() < deadline) bytes = segment_bytes();
-    EXPECT_LE(bytes, bound) << valid_messages << " messages are left";
-    return bytes;
+    EXPECT_TRUE(eventually([&] { return segment_bytes() <= bound; })) << segment_bytes() << " bytes on disk for " << valid_messages << " messages";
   }
 
   std::tuple<int, std::string, std::string> run(const std::vector<std::string>& words) const {
@@ -247,14 +244,12 @@ TEST_F(Garbage, IsSeenAndCollectedThroughTheCommandLine) {
   ttl_ms_ = 3'600'000;
   publish_all(connection);
   // What is acked before it is stored makes no garbage.
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
-  for (std::uint64_t stored = 0; stored < kFilled / 2;) {
-    ASSERT_LT(std::chrono::steady_clock::now(), deadline) << stored << " stored";
-    const auto listed = connection.admin().list_all_segments("q");
-    ASSERT_TRUE(listed) << listed.error().to_string();
-    stored = 0;
-    for (const auto& segment : listed->segments) stored += segment.messages;
-  }
+  ASSERT_TRUE(eventually([&] {
+  const auto listed = connection.admin().list_all_segments("q");
+  std::uint64_t stored = 0;
+  for (const auto& segment : listed.value().segments) stored += segment.messages;
+  return stored >= kFilled / 2;
+  }));
   // A third of each of these files is garbage: within the bound.
   Consumer consumer = ack_some(connection, [](int i) { return i % 3 == 0; });
   const auto [shown, files, trouble] = run({"segments", "q"});

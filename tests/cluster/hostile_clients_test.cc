@@ -58,7 +58,9 @@ class HostileClients : public testing::Test {
   TestCluster cluster_{{.nodes = 1,
                         .shards = 4,
                         .yaml = "limits:\n  max_frame_bytes: 1MiB\n  max_message_bytes: 256KiB\n"
-                                "  publish_credit_bytes: 512KiB\n  max_unconfirmed: 1000\n"}};
+                                "  publish_credit_bytes: 512KiB\n  max_unconfirmed: 1000\n"
+                                "storage:\n  data_dir: ${DATA}\n"
+                                "  wal_file_bytes: 2MiB\n  wal_reserve_bytes: 2MiB\n"}};
   std::optional<SteadyTraffic> traffic_;
 };
 

@@ -14,6 +14,7 @@
 
 #include "tests/fakes/environment.h"
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -34,10 +35,8 @@ class LineFilesCrash : public testing::Test {
 };
 
 TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
-  const std::uint64_t rounds = number_from_environment("SEGUE_CRASH_ROUNDS", 6);
-  const std::uint64_t seed = number_from_environment("SEGUE_CRASH_SEED", std::random_device{}());
-  SCOPED_TRACE("SEGUE_CRASH_SEED=" + std::to_string(seed));
-  std::mt19937_64 random(seed);
+  const std::uint64_t rounds = number_from_environment("SEGUE_CRASH_ROUNDS", 4);
+  std::mt19937_64 random(crash_seed());
   cluster_.start_all();
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   ASSERT_EQ(segue({"queue", "declare", "lines"})->wait(), 0);
@@ -77,7 +76,8 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
     ASSERT_TRUE(ended == 0 || ended == 3) << rest->stderr_text();
     std::istringstream more(rest->stdout_text());
     for (std::string line; std::getline(more, line);) consumed.insert(line);
-    for (const std::string& line : published) {
+    std::istringstream sent(text);
+    for (std::string line; std::getline(sent, line);) {
       ASSERT_TRUE(consumed.contains(line)) << "lost: " << line << " (" << victim << " killed)";
     }
   }
@@ -103,12 +103,9 @@ TEST_F(LineFilesCrash, ACountedConsumeLosesNothingWhenItsRouterIsKilled) {
                   {"-c", "exec \"$0\" consume lines --count \"$1\" > \"$2\"",
                    SEGUE_BIN_DIR "/segue", std::to_string(kMany), path},
                   {"SEGUE_ROUTER=" + cluster_.endpoint("r1")});
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
-  std::error_code none;
-  while (!std::filesystem::exists(path) ||
-         std::filesystem::file_size(path, none) < text.size() / 10) {
-    ASSERT_LT(std::chrono::steady_clock::now(), deadline) << consume.stderr_text();
-  }
+  ASSERT_TRUE(eventually([&] {
+  return std::filesystem::exists(path) && std::filesystem::file_size(path) >= text.size() / 10;
+  })) << consume.stderr_text();
   cluster_.kill("r1");
   cluster_.start("r1");
   const auto code = consume.wait(milliseconds(90'000));

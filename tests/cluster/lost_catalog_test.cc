@@ -9,6 +9,7 @@
 
 #include "tests/fakes/filled_queue.h"
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -181,14 +182,15 @@ TEST(LostCatalog, ANewRouterDoesNotTakeALeaderWithLessForAll) {
   ASSERT_TRUE(cluster.process("r1").wait_for_stderr("catalog_followed")) << cluster.logs();
   cluster.start("n2");
   Connection connection = cluster.connect();
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
-  auto straight = fate_of(connection, "", on_n2);
-  while (!straight) {
-    ASSERT_EQ(straight.error().code, ErrorCode::kCatalogUnavailable);
-    ASSERT_LT(std::chrono::steady_clock::now(), deadline) << cluster.logs();
-    straight = fate_of(connection, "", on_n2);
+  ASSERT_TRUE(eventually([&] {
+  const auto direct = fate_of(connection, "", on_n2);
+  if (!direct) {
+  EXPECT_EQ(direct.error().code, ErrorCode::kCatalogUnavailable);
+  return HasFailure();
   }
-  EXPECT_FALSE(straight->unroutable) << cluster.logs();
+  EXPECT_FALSE(direct->unroutable) << cluster.logs();
+  return true;
+  })) << cluster.logs();
   const auto through = fate_of(connection, "amq.fanout", "");
   ASSERT_FALSE(through) << cluster.logs();
   EXPECT_EQ(through.error().code, ErrorCode::kCatalogUnavailable) << through.error().to_string();
@@ -304,13 +306,11 @@ TEST(LostCatalog, ANodeThatComesBackToACatalogBegunAnewKeepsWhatItHas) {
   fs::rename(cluster.directory() + "/own.db", data / "catalog.db");
   cluster.start("n2");
   // Until the node is up, nobody knows how many there are.
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
   std::uint64_t ready = 0;
-  while (ready == 0 && std::chrono::steady_clock::now() < deadline) {
-    const auto again = connection.admin().queue_status(kept);
-    ASSERT_TRUE(again) << again.error().to_string();
-    ready = again->ready;
-  }
+  EXPECT_TRUE(eventually([&] {
+  ready = connection.admin().queue_status(kept).value().ready;
+  return ready > 0;
+  }));
   EXPECT_EQ(ready, 1u) << cluster.logs();
 }
 
@@ -346,10 +346,7 @@ TEST(AwayLeader, NothingIsConfirmedThatGoesNowhereForLackOfTheCatalog) {
   EXPECT_EQ(status.error().code, ErrorCode::kCatalogUnavailable) << status.error().to_string();
 
   cluster.start("n2");
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
-  while (!connection.admin().queue_status(on_n2)) {
-    ASSERT_LT(std::chrono::steady_clock::now(), deadline) << cluster.logs();
-  }
+  ASSERT_TRUE(eventually([&] { return connection.admin().queue_status(on_n2); })) << cluster.logs();
   const auto straight = fate_of(connection, "", on_n2);
   ASSERT_TRUE(straight) << straight.error().to_string();
   EXPECT_FALSE(straight->unroutable);

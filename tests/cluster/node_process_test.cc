@@ -10,6 +10,7 @@
 #include "common/net/node_link.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/process.h"
+#include "tests/fakes/test_cluster.h"
 
 namespace segue {
 namespace {
@@ -143,12 +144,12 @@ class NodeProcess : public testing::Test {
  protected:
   NodeProcess() { write_config(4); }
 
-  void write_config(int shards, const std::string& more = {}) {
+  void write_config(int shards, const std::string& more = kFastReconnect) {
     config_ =
         dir_.write("cluster.yaml", "cluster: test\nshards: " + std::to_string(shards) +
                                        "\nrouters:\n  - id: r1\n    endpoint: ipc://" +
                                        dir_.path() + "/r1\nnodes:\n" + node("n1") + node("n2") +
-                                       "storage:\n  data_dir: " + dir_.path() + "/data\n" + more);
+                                       kSmallWal + "  data_dir: " + dir_.path() + "/data\n" + more);
   }
   std::string endpoint(const std::string& id) const {
     return "ipc://" + dir_.path() + "/sockets/" + id;

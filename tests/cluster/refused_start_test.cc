@@ -19,11 +19,6 @@ namespace {
 namespace fs = std::filesystem;
 constexpr int kBeforeIt = 6'000;
 
-std::string content(const fs::path& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
-
 void put(const fs::path& path, const std::string& bytes) {
   std::ofstream(path, std::ios::binary | std::ios::trunc) << bytes;
 }
@@ -33,7 +28,7 @@ std::map<std::string, std::string> bytes_below(const std::string& directory) {
   std::map<std::string, std::string> found;
   for (const auto& entry : fs::recursive_directory_iterator(directory)) {
     if (entry.path().filename() == "node.lock") continue;
-    found[entry.path()] = entry.is_regular_file() ? content(entry.path()) : "";
+    found[entry.path()] = entry.is_regular_file() ? file_contents(entry.path()) : "";
   }
   return found;
 }
@@ -81,7 +76,7 @@ TEST(RefusedStart, LeavesEveryByteAsItWas) {
   std::sort(log.begin(), log.end());
   ASSERT_GE(log.size(), 3u);
   const auto refused_with = [&](const fs::path& path, std::size_t at, std::size_t bytes = 1) {
-    std::string damaged = content(path);
+    std::string damaged = file_contents(path);
     ASSERT_GE(damaged.size(), at + bytes) << path;
     for (std::size_t i = at; i < at + bytes; ++i) damaged[i] = static_cast<char>(damaged[i] ^ 0x10);
     put(path, damaged);
@@ -134,7 +129,7 @@ TEST(RefusedStart, OfAYoungNodeIsRepaired) {
   const std::string data = cluster.data_dir("n1");
   EXPECT_FALSE(fs::exists(data + "/shards"));
   const std::string log = data + "/wal/0000000000000001.wal";
-  std::string damaged = content(log);
+  std::string damaged = file_contents(log);
   const std::size_t at = damaged.find("50xxx");
   ASSERT_NE(at, std::string::npos);
   damaged[at] ^= 0x10;

@@ -1,5 +1,6 @@
 // The `segue` program as people and scripts use it, against real processes.
 
+#include <fmt/core.h>
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -9,18 +10,26 @@
 #include "common/net/zmq_socket.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
 
 using Words = std::vector<std::string>;
 
-/// `segue up` with one node in a directory of its own, on a port that is free.
+/// Runs a one-node cluster with `segue up` in a temporary directory.
 class SegueTool : public testing::Test {
  protected:
-  SegueTool()
-      : up_("segue", {"up", "--nodes", "1", "--data-dir", directory_.path() + "/data", "--endpoint",
-                      "ipc://" + directory_.path() + "/r1"}) {}
+  explicit SegueTool(bool production_defaults = false) : up_("segue", up_arguments(production_defaults)) {}
+
+  Words up_arguments(bool production_defaults) const {
+  const std::string data = directory_.path() + "/data";
+  if (production_defaults) return {"up", "--nodes", "1", "--data-dir", data, "--endpoint", router()};
+  const std::string config = fmt::format(
+  "cluster: local\nrouters: [{{id: r1, endpoint: '{}'}}]\n"
+  "nodes: [{{id: n1, endpoint: 'ipc://{}/n1'}}]\n{}{}  data_dir: {}\n", router(), directory_.path(), kFastReconnect, kSmallWal, data);
+  return {"up", "--config", directory_.write("cluster.yaml", config), "--data-dir", data};
+  }
 
   void SetUp() override { ASSERT_TRUE(up_.wait_for_stdout("READY")) << up_.stderr_text(); }
 
@@ -53,12 +62,13 @@ class SegueTool : public testing::Test {
 // A node is missed only after two minutes, unless its socket tells.
 constexpr const char* kSlowLinks = "timeouts:\n  link_heartbeat: 60s\n";
 
-std::string file_text(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  return std::string(std::istreambuf_iterator<char>(file), {});
-}
+/// Uses the configuration that `segue up` generates, which takes longer to start.
+class SegueToolDefaults : public SegueTool {
+protected:
+SegueToolDefaults() : SegueTool(true) {}
+};
 
-TEST_F(SegueTool, GivesAFileBackByteForByte) {
+TEST_F(SegueToolDefaults, RoundTripsAFileByteForByte) {
   std::string text = "\n\n\r\n" + std::string(3, '\0') + "\n";
   for (int byte = 0; byte < 256; ++byte) text += static_cast<char>(byte);
   text += "\n" + std::string(std::size_t{1} << 20, 'x') + "\n";
@@ -148,7 +158,7 @@ TEST_F(SegueTool, SaysWhetherItMadeOrTookAwayAnything) {
   EXPECT_EQ(run({"queue", "delete", "q"}).out, "queue q deleted with 1 message\n");
 }
 
-TEST_F(SegueTool, SaysWhatItWaitsForAndWhenItGoesOn) {
+TEST(SegueToolOutage, ReportsStallsAndRecovery) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 4});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -181,7 +191,7 @@ TEST_F(SegueTool, SaysWhatItWaitsForAndWhenItGoesOn) {
   EXPECT_EQ(again.wait(), 0);
 }
 
-TEST_F(SegueTool, SaysThatNoNodeIsUpWhereTheRouterIs) {
+TEST(SegueToolOutage, ReportsARouterWithoutNodes) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 4});
   cluster.start("r1");
   const std::string use = "SEGUE_ROUTER=" + cluster.endpoint("r1");
@@ -195,7 +205,7 @@ TEST_F(SegueTool, SaysThatNoNodeIsUpWhereTheRouterIs) {
   EXPECT_EQ(declare.wait(), 0) << declare.stderr_text();
 }
 
-TEST_F(SegueTool, AGetSaysThatTheQueuesNodeIsAway) {
+TEST(SegueToolOutage, GetReportsThatTheQueuesNodeIsDown) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 1});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -328,7 +338,7 @@ TEST_F(SegueTool, NamesTheReasonOnceWhenNoRouterAnswers) {
   }
 }
 
-TEST_F(SegueTool, UpTellsWhichNodesHoldNoShards) {
+TEST_F(SegueToolDefaults, UpReportsNodesWithoutShards) {
   EXPECT_EQ(up_.stderr_text().find("no shards"), std::string::npos) << up_.stderr_text();
   EXPECT_EQ(up_.terminate(), 0);
   Process again("segue", {"up", "--nodes", "3", "--data-dir", directory_.path() + "/data",
@@ -485,8 +495,8 @@ TEST_F(SegueTool, SaysAtOnceThatAKilledNodeIsDown) {
   ASSERT_EQ(run(status).code, 0);
   cluster.kill("n1");
   // The router is told by its socket: long before the heartbeats, a minute here, would tell.
-  Ran down = run(status);
-  for (int i = 0; i < 100 && down.code == 0; ++i) down = run(status);
+  Ran down;
+  EXPECT_TRUE(eventually([&] { return (down = run(status)).code != 0; }, std::chrono::seconds(20)));
   EXPECT_EQ(down.code, 1);
   EXPECT_NE(down.out.find("leader n1 (DOWN: nothing can be declared)"), std::string::npos)
       << down.out;
@@ -515,7 +525,7 @@ TEST_F(SegueTool, LeavesWhatWasNotWrittenInTheQueueWhenTheReaderGoes) {
   EXPECT_LE(rest.out.size(), text.size());
 }
 
-TEST_F(SegueTool, MeasuresAndLeavesNoQueueBehind) {
+TEST_F(SegueToolDefaults, BenchReportsResultsAndDeletesItsQueues) {
   const Ran ran = run({"bench", "--count", "2000", "--consumers", "1", "--queues", "3", "--json"});
   EXPECT_EQ(ran.code, 0) << ran.out << ran.err;
   for (const char* field :
@@ -532,7 +542,7 @@ TEST_F(SegueTool, MeasuresAndLeavesNoQueueBehind) {
   EXPECT_EQ(run({"queue", "list", "--names"}).out, "");
 }
 
-TEST_F(SegueTool, UpStopsCleanlyAndFindsItsDataAgain) {
+TEST_F(SegueToolDefaults, UpStopsCleanlyAndKeepsItsData) {
   ASSERT_EQ(run({"queue", "declare", "kept"}).code, 0);
   ASSERT_EQ(run({"publish", "--queue", "kept", "--body", "still here"}).code, 0);
   Process second("segue", {"up", "--data-dir", directory_.path() + "/data"});
@@ -545,8 +555,8 @@ TEST_F(SegueTool, UpStopsCleanlyAndFindsItsDataAgain) {
   EXPECT_EQ(again.terminate(), 0);
 }
 
-TEST_F(SegueTool, UpLeavesNoProcessBehindWhenItIsKilled) {
-  const std::string log = file_text(directory_.path() + "/data/logs/n1.log");
+TEST_F(SegueToolDefaults, KillingUpLeavesNoChildProcess) {
+  const std::string log = file_contents(directory_.path() + "/data/logs/n1.log");
   EXPECT_NE(log.find("node_ready"), std::string::npos) << log;
   up_.kill_now();
   // The node's lock is free again only when the node is gone.

@@ -19,7 +19,7 @@ class SegueUp : public testing::Test {
     return directory_.write("cluster.yaml", "cluster: mine\nshards: 2\nrouters:\n  - {id: r1, " +
                                                 router +
                                                 "}\nnodes:\n  - {id: n1, endpoint: 'ipc://" + path +
-                                                "/n1'}\nstorage: {data_dir: " + data_dir + "}\n");
+                                                "/n1'}\n" + kSmallWal + "  data_dir: " + data_dir + "\n");
   }
   std::string logs() const { return directory_.path() + "/up"; }
 

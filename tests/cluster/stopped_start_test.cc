@@ -9,6 +9,7 @@
 
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -29,7 +30,7 @@ TEST(StoppedStart, EndsAtOnce) {
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   // It waits some seconds for the directory that the first one has, and then gives up.
   Process second("segue-node", {"--config", cluster.config(), "--id", "n1", "--log-level", "info"});
-  while (!takes_signals(second.pid())) ASSERT_FALSE(second.wait(std::chrono::milliseconds(1)));
+  ASSERT_TRUE(eventually([&] { return takes_signals(second.pid()); })) << second.stderr_text();
   EXPECT_EQ(second.terminate(), 0) << second.stderr_text();
   EXPECT_NE(second.stderr_text().find("event=startup_interrupted"), std::string::npos)
       << second.stderr_text();

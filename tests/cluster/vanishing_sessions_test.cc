@@ -10,6 +10,7 @@
 #include "tests/fakes/sanitized.h"
 #include "tests/fakes/steady_traffic.h"
 #include "tests/fakes/zmtp_client.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -59,14 +60,12 @@ class VanishingSessions : public testing::Test {
   }
   // Sessions that vanished are noticed by their silence.
   void wait_until_gone() {
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
     std::uint32_t sessions = 0;
-    do {
-      const auto status = watcher_->admin().cluster_status();
-      ASSERT_TRUE(status) << status.error().to_string();
-      sessions = status.value().routers.at(0).sessions;
-    } while (sessions > 2 && std::chrono::steady_clock::now() < deadline);
-    EXPECT_EQ(sessions, 2u) << "the watcher's and the traffic's";
+    EXPECT_TRUE(eventually([&] {
+    sessions = watcher_->admin().cluster_status().value().routers.at(0).sessions;
+    return sessions <= 2;
+    }));
+    EXPECT_EQ(sessions, 2u) << "only the watcher and the background traffic should remain";
   }
   ProcessFigures figures() { return ProcessFigures::of(cluster_.process("r1").pid()); }
 
@@ -119,12 +118,10 @@ TEST_F(VanishingSessions, WhatManyAtOnceTookIsGivenBackToTheSystem) {
     close.mutable_close();
     for (ZmtpClient& client : present) client.send(close);
   }
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
-  while (figures().resident_kib > before.resident_kib + kLittleKib &&
-         std::chrono::steady_clock::now() < deadline) {
-    ASSERT_TRUE(watcher_->admin().cluster_status());  // takes its time, and shows that others go on
-  }
-  EXPECT_LE(figures().resident_kib, before.resident_kib + kLittleKib);
+  EXPECT_TRUE(eventually([&] {
+  EXPECT_TRUE(watcher_->admin().cluster_status());  // the router stays responsive
+  return figures().resident_kib <= before.resident_kib + kLittleKib;
+  })) << figures().resident_kib << " KiB resident, initially " << before.resident_kib;
 }
 
 TEST_F(VanishingSessions, MoreClientsThanTheShellsSoftLimitOfFilesFindRoom) {

@@ -9,6 +9,7 @@
 
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -59,18 +60,17 @@ class VhostDeletion : public testing::Test {
   bool kill_while_it_deletes(client::Connection& admin) {
     client::Connection asker = cluster_.connect("asker");
     auto answer = asker.admin().delete_vhost_async("shop");
-    for (const auto end = std::chrono::steady_clock::now() + kLong;
-         std::chrono::steady_clock::now() < end;) {
-      bool answered = false;
-      const auto shop = find(admin, "shop", &answered);
-      if (answered && !shop) return false;
-      if (!shop || !shop->closing) continue;
-      cluster_.kill("n1");
-      cluster_.kill("r1");
-      return answer.wait_for(std::chrono::seconds(0)) != std::future_status::ready;
-    }
-    ADD_FAILURE() << "it was never closing: " << cluster_.logs();
-    return false;
+    std::optional<client::VhostDescription> shop;
+    const auto deletion_started = [&] {
+    bool answered = false;
+    shop = find(admin, "shop", &answered);
+    return answered && (!shop || shop->closing);
+    };
+    EXPECT_TRUE(eventually(deletion_started, kLong)) << cluster_.logs();
+    if (!shop || !shop->closing) return false;
+    cluster_.kill("n1");
+    cluster_.kill("r1");
+    return answer.wait_for(std::chrono::seconds(0)) != std::future_status::ready;
   }
 
   TestCluster cluster_{{.routers = 1, .nodes = 2, .shards = 8, .log_level = "info"}};
@@ -96,12 +96,7 @@ TEST_F(VhostDeletion, GoesOnWhenTheLeaderIsKilledInTheMiddle) {
     cluster_.start("r1");
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     bool answered = false;
-    for (const auto end = std::chrono::steady_clock::now() + kLong;
-         std::chrono::steady_clock::now() < end;) {
-      if (!find(admin, "shop", &answered) && answered) break;
-    }
-    ASSERT_FALSE(find(admin, "shop", &answered)) << cluster_.logs();
-    ASSERT_TRUE(answered);
+    ASSERT_TRUE(eventually([&] { return !find(admin, "shop", &answered) && answered; }, kLong)) << cluster_.logs();
     in_the_middle =
         in_the_middle && cluster_.process("n1").stderr_text().find(
                              "event=vhost_deletion_resumed vhost=shop") != std::string::npos;
@@ -117,12 +112,10 @@ TEST_F(VhostDeletion, GoesOnWhenTheLeaderIsKilledInTheMiddle) {
   // The other node may be a moment behind the catalog.
   bool answered = false;
   std::optional<client::VhostDescription> shop;
-  for (const auto end = std::chrono::steady_clock::now() + kLong;
-       (!shop || shop->bytes > 0) && std::chrono::steady_clock::now() < end;) {
-    shop = find(admin, "shop", &answered);
-  }
-  ASSERT_TRUE(shop);
-  EXPECT_EQ(shop->bytes, 0u);
+  ASSERT_TRUE(eventually([&] {
+  shop = find(admin, "shop", &answered);
+  return shop && shop->bytes == 0;
+  }));
   EXPECT_FALSE(shop->closing);
   EXPECT_EQ(find(admin, "beside", &answered)->bytes, 200u);
 }

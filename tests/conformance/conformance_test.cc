@@ -104,6 +104,7 @@ class Conformance : public ::testing::Test {
             .value_or(only ? 1 : std::max<std::uint64_t>(1, usual * effort / kSlower));
     std::printf("seeds %llu to %llu\n", static_cast<unsigned long long>(first()),
                 static_cast<unsigned long long>(first() + count - 1));
+    std::fflush(stdout);
     return count;
   }
 

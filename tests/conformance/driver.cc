@@ -1,8 +1,8 @@
 #include "tests/conformance/driver.h"
+#include "tests/fakes/eventually.h"
 
 #include <algorithm>
 #include <future>
-#include <thread>
 #include <utility>
 
 namespace segue::conformance {
@@ -203,12 +203,12 @@ std::string Driver::see_nothing_more() const {
 }
 
 std::string Driver::wait_for_numbers() {
-  const auto deadline = std::chrono::steady_clock::now() + options_.patience;
-  for (;;) {
-    std::string difference = compare_numbers();
-    if (difference.empty() || std::chrono::steady_clock::now() >= deadline) return difference;
-    std::this_thread::yield();
-  }
+  std::string difference;
+  const auto matches = [&] {
+  difference = compare_numbers();
+  return difference.empty();
+  };
+  return eventually(matches, options_.patience) ? "" : difference;
 }
 
 std::string Driver::compare_numbers() {

@@ -126,7 +126,8 @@ class Process {
         return exit_;
       }
       if (std::chrono::steady_clock::now() >= deadline) return std::nullopt;
-      read_some(Milliseconds(10));
+      // Closed pipes mean that the process is about to exit.
+      read_some(Milliseconds(stdout_.fd < 0 && stderr_.fd < 0 ? 1 : 10));
     }
   }
 

@@ -1,8 +1,14 @@
 #pragma once
 
+#include <fmt/core.h>
 #include <signal.h>
 
 #include <chrono>
+#include <cstdio>
+#include <filesystem>
+#include <fstream>
+#include <random>
+#include <sstream>
 #include <map>
 #include <memory>
 #include <optional>
@@ -10,12 +16,23 @@
 #include <vector>
 
 #include "segue/client.h"
+#include "tests/fakes/environment.h"
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 
 namespace segue {
 
-/// Options of a cluster whose files are small, so that the log soon lets go of its beginning and a
-/// queue has several segments. More keys of `storage` may follow.
+/// Configuration with small WAL files and message limits that fit them. A node zero-fills several WAL files at startup, which at the production size dominates a short test. Callers may append more `storage` keys.
+inline constexpr char kSmallWal[] =
+"limits: {max_message_bytes: 512KiB, max_frame_bytes: 1MiB}\n"
+"storage:\n"
+"  wal_file_bytes: 2MiB\n"
+"  wal_reserve_bytes: 2MiB\n";
+
+/// Configuration that makes processes reconnect soon after a peer starts listening.
+inline constexpr char kFastReconnect[] = "timeouts: {reconnect_min: 5ms, reconnect_max: 50ms}\n";
+
+/// Configuration under which a few megabytes of messages fill several segments and cause the WAL to be truncated. Callers may append more `storage` keys.
 inline constexpr char kSmallFiles[] =
     "limits: {max_message_bytes: 64KiB, max_frame_bytes: 128KiB}\n"
     "storage:\n"
@@ -28,7 +45,22 @@ inline constexpr char kSmallFiles[] =
 /// For what a slow machine may take long for, and a broken program forever.
 inline constexpr std::chrono::milliseconds kLong{60'000};
 
-/// What a program said, and its exit code, if it ended in time.
+/// Prints and returns the seed of a crash test: SEGUE_CRASH_SEED if set, otherwise a random one.
+inline std::uint64_t crash_seed() {
+const std::uint64_t seed = number_from_environment("SEGUE_CRASH_SEED", std::random_device{}());
+fmt::print("SEGUE_CRASH_SEED={}\n", seed);
+std::fflush(stdout);
+return seed;
+}
+
+/// Returns the bytes of a file, or an empty string if it cannot be read.
+inline std::string file_contents(const std::filesystem::path& path) {
+std::ostringstream bytes;
+bytes << std::ifstream(path, std::ios::binary).rdbuf();
+return bytes.str();
+}
+
+/// The exit code and output of a command. `code` is empty if the command timed out.
 struct Ran {
   std::optional<int> code;
   std::string out;
@@ -43,9 +75,11 @@ class TestCluster {
     int routers = 1;
     int nodes = 3;
     int shards = 12;
-    /// More top-level YAML. ${DATA} in it is the directory for data, which `storage` has to name.
+    /// Additional top-level YAML. A `storage` or `limits` key replaces kSmallWal, and a `timeouts` key replaces kFastReconnect. A `storage` key should set `data_dir: ${DATA}`.
     std::string yaml = {};
     std::string log_level = "warn";
+  /// Omits kSmallWal and kFastReconnect.
+  bool production_defaults = false;
   };
 
   explicit TestCluster(const Options& options) : options_(options) {
@@ -55,10 +89,13 @@ class TestCluster {
     for (const std::string& id : router_ids_) text += entry(id);
     text += "nodes:\n";
     for (const std::string& id : node_ids_) text += entry(id);
-    if (options.yaml.find("storage:") == std::string::npos) {
-      text += "storage:\n  data_dir: " + dir_.path() + "/data\n";
+    const auto has = [&](const char* key) { return options.yaml.find(key) != std::string::npos; };
+    if (!has("storage:")) {
+    text += options.production_defaults || has("limits:") ? "storage:\n" : kSmallWal;
+    text += "  data_dir: " + dir_.path() + "/data\n";
     }
-    if (options.yaml.find("logging:") == std::string::npos) {
+    if (!has("timeouts:") && !options.production_defaults) text += kFastReconnect;
+    if (!has("logging:")) {
       text += "logging:\n  level: " + options.log_level + "\n";
     }
     std::string more = options.yaml;
@@ -133,6 +170,10 @@ class TestCluster {
     options.routers = router_endpoints();
     options.client_name = name;
     options.connect_timeout = std::chrono::seconds(30);
+    if (!options_.production_defaults) {
+    options.reconnect_min = std::chrono::milliseconds(5);
+    options.reconnect_max = std::chrono::milliseconds(100);
+    }
     return options;
   }
   client::Connection connect(const std::string& name = "test") const {
@@ -141,23 +182,27 @@ class TestCluster {
 
   /// Waits until the catalog and every shard is available; false after `timeout`.
   bool wait_ready(std::chrono::seconds timeout = std::chrono::seconds(60)) {
-    const auto deadline = std::chrono::steady_clock::now() + timeout;
-    while (std::chrono::steady_clock::now() < deadline) {
-      auto connection = client::Connection::open(connection_options("probe"));
-      if (!connection) continue;
-      while (std::chrono::steady_clock::now() < deadline) {
-        const auto status = connection.value().admin().cluster_status();
-        if (!status) break;
-        std::size_t available = 0;
-        for (const auto& shard : status.value().shards) available += shard.available ? 1 : 0;
-        if (status.value().catalog_available &&
-            available == static_cast<std::size_t>(options_.shards)) {
-          return true;
-        }
-        if (!check().empty()) return false;
-      }
+    std::optional<client::Connection> probe;
+    bool exited = false;
+    const auto ready_or_exited = [&] {
+    if (!probe) {
+    auto opened = client::Connection::open(connection_options("probe"));
+    if (opened) probe.emplace(*std::move(opened));
     }
-    return false;
+    if (probe) {
+    const auto status = probe->admin().cluster_status();
+    if (status) {
+    int available = 0;
+    for (const auto& shard : status->shards) available += shard.available ? 1 : 0;
+    if (status->catalog_available && available == options_.shards) return true;
+    } else {
+    probe.reset();
+    }
+    }
+    exited = !check().empty();
+    return exited;
+    };
+    return eventually(ready_or_exited, timeout) && !exited;
   }
 
  private:

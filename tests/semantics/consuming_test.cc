@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "tests/semantics/semantics_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -297,11 +298,12 @@ TEST_F(Consuming, Line21ADeliveryThatIsExtendedIsKept) {
   const Delivery left = next(consumer);
   // Until the other one has come back, and was extended itself for a while.
   std::optional<Delivery> back;
-  while (!back) {
-    kept.extend();
-    auto delivery = consumer.next(std::chrono::milliseconds(100));
-    if (delivery) back = *delivery;
-  }
+  ASSERT_TRUE(eventually([&] {
+  kept.extend();
+  auto delivery = consumer.next(std::chrono::milliseconds(100));
+  if (delivery) back = *delivery;
+  return back.has_value();
+  }));
   EXPECT_EQ(back->body(), left.body());
   EXPECT_TRUE(kept.ack_confirmed().get());
   back->ack();

@@ -269,9 +269,8 @@ TEST_F(DeadLetters, Line29ACycleThatTurnsByItselfEnds) {
 
 /// Nodes are killed while messages are published, rejected and forwarded.
 TEST_F(DeadLetters, Line28EachLetterArrivesOnceWhateverNodeIsKilled) {
-  const char* const rounds_text = std::getenv("SEGUE_CRASH_ROUNDS");
-  const int rounds = rounds_text == nullptr ? 6 : std::atoi(rounds_text);
-  std::mt19937 random(rounds_text == nullptr ? 7u : std::random_device{}());
+  const auto rounds = static_cast<int>(number_from_environment("SEGUE_CRASH_ROUNDS", 6));
+  std::mt19937_64 random(crash_seed());
   exchange("dlx", "fanout");
   const std::vector<std::string> targets{"dead 1", "dead 2", "dead 3"};
   for (const std::string& target : targets) {

@@ -3,6 +3,7 @@
 #include <functional>
 
 #include "tests/semantics/semantics_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -25,45 +26,37 @@ class Expiry : public Semantics {
     EXPECT_TRUE(status) << status.error().to_string();
     return status ? status->ready : 0;
   }
-  /// Asks until it is so; false after a long time.
-  static bool comes_true(const std::function<bool()>& so) {
-    const auto deadline = Clock::now() + kLong;
-    while (!so()) {
-      if (Clock::now() > deadline) return false;
-    }
-    return true;
-  }
 };
 
 TEST_F(Expiry, Line25TheLesserOfQueueAndMessageCountsFromArrival) {
   for (const bool durable : {true, false}) {
     const std::string name = durable ? "durable" : "transient";
-    queue_with_ttl(name, 5000, durable);
+    queue_with_ttl(name, 3000, durable);
     const auto begin = Clock::now();
     publish_routed("", name, "by the queue");
     ASSERT_TRUE(publish_timed(name, "by itself", milliseconds(200)).confirmed);
     ASSERT_TRUE(publish_timed(name, "by the queue, too", milliseconds(60'000)).confirmed);
     // Nobody reads: it goes from between the others.
-    ASSERT_TRUE(comes_true([&] { return ready(name) == 2; }));
+    ASSERT_TRUE(eventually([&] { return ready(name) == 2; }));
     // Arrivals are whole milliseconds, and the wall clock may be adjusted meanwhile.
     EXPECT_GE(Clock::now() - begin, milliseconds(190));
-    ASSERT_TRUE(comes_true([&] { return ready(name) == 0; }));
-    EXPECT_GE(Clock::now() - begin, milliseconds(4990));
+    ASSERT_TRUE(eventually([&] { return ready(name) == 0; }));
+    EXPECT_GE(Clock::now() - begin, milliseconds(2990));
     const auto status = admin().queue_status(name);
     EXPECT_EQ(status->expired_total, 3u);
     // They are away when that is logged.
-    EXPECT_TRUE(comes_true([&] { return admin().queue_status(name)->bytes == 0; }));
+    EXPECT_TRUE(eventually([&] { return admin().queue_status(name)->bytes == 0; }));
     EXPECT_TRUE(take(name).empty());
   }
 }
 
 TEST_F(Expiry, Line25AnExpiredMessageIsNotDelivered) {
   queue("q");
-  const auto begin = Clock::now();
   ASSERT_TRUE(publish_timed("q", "short", milliseconds(50)).confirmed);
+  const auto begin = Clock::now();
   ASSERT_TRUE(publish_timed("q", "long", milliseconds(600'000)).confirmed);
   // The sweep may not have come yet; what asks for a message does not see it all the same.
-  ASSERT_TRUE(comes_true([&] { return Clock::now() - begin > milliseconds(60); }));
+  ASSERT_TRUE(eventually([&] { return Clock::now() - begin > milliseconds(60); }));
   EXPECT_EQ(take("q"), (Bodies{"long"}));
 }
 
@@ -81,7 +74,7 @@ TEST_F(Expiry, Line25TimeGoesOnWhileNodesAreDownAndForMessagesThatCameBack) {
     // In somebody's hands it does not expire; it comes back with the crash.
     crash_nodes();
   }
-  ASSERT_TRUE(comes_true([&] { return ready("q") == 0; }));
+  ASSERT_TRUE(eventually([&] { return ready("q") == 0; }));
   EXPECT_GE(Clock::now() - begin, milliseconds(3990));
   EXPECT_EQ(take("kept"), (Bodies{"m"}));
 }
@@ -96,11 +89,11 @@ TEST_F(Expiry, Line25UnackedMessagesExpireWhenTheyComeBack) {
   update("q", {{"x-message-ttl", 1}});
   // Now a sweep has passed over them.
   publish_routed("", "q", "third");
-  ASSERT_TRUE(comes_true([&] { return ready("q") == 0; }));
+  ASSERT_TRUE(eventually([&] { return ready("q") == 0; }));
   EXPECT_EQ(admin().queue_status("q")->unacked, 2u);
   (*first)->ack();
   (*second)->requeue();
-  EXPECT_TRUE(comes_true([&] { return admin().queue_status("q")->unacked == 0; }));
+  EXPECT_TRUE(eventually([&] { return admin().queue_status("q")->unacked == 0; }));
   EXPECT_TRUE(take("q").empty());
   EXPECT_EQ(admin().queue_status("q")->expired_total, 2u);
 }

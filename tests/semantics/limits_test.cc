@@ -2,9 +2,9 @@
 
 #include <memory>
 #include <mutex>
-#include <thread>
 
 #include "tests/semantics/semantics_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -36,15 +36,10 @@ class Limits : public Semantics {
   }
   /// Waits until so many messages were settled.
   static void wait_until_told(Told& told, std::uint64_t settled) {
-    const auto deadline = std::chrono::steady_clock::now() + kLong;
-    while (std::chrono::steady_clock::now() < deadline) {
-      {
-        const std::lock_guard lock(told.mutex);
-        if (told.confirmed + told.rejected() >= settled) return;
-      }
-      std::this_thread::yield();
-    }
-    ADD_FAILURE() << "not told of " << settled;
+    EXPECT_TRUE(eventually([&] {
+    const std::lock_guard lock(told.mutex);
+    return told.confirmed + told.rejected() >= settled;
+    })) << "fewer than " << settled << " publishes were confirmed or rejected";
   }
 };
 

@@ -15,7 +15,11 @@ namespace {
 
 class LogCopies : public Semantics {
  protected:
-  /// `count` queues of one shard.
+  // The tests compare WAL offsets, so all their records must fit in one file.
+  LogCopies() : Semantics("limits: {max_message_bytes: 512KiB, max_frame_bytes: 1MiB}\n"
+  "storage:\n  data_dir: ${DATA}\n  wal_file_bytes: 8MiB\n  wal_reserve_bytes: 8MiB\n") {}
+
+  /// Declares queues until `count` of them share a shard, and returns their names.
   std::vector<std::string> queues_of_a_shard(std::size_t count, const Table& arguments = {}) {
     std::map<std::uint32_t, std::vector<std::string>> by_shard;
     while (true) {
@@ -40,8 +44,7 @@ class LogCopies : public Semantics {
     std::vector<std::size_t> places;
     std::size_t before = 0;
     for (const auto& path : files) {
-      std::ifstream file(path, std::ios::binary);
-      const std::string bytes((std::istreambuf_iterator<char>(file)), {});
+      const std::string bytes = file_contents(path);
       for (std::size_t at = bytes.find(text); at != std::string::npos;
            at = bytes.find(text, at + 1)) {
         places.push_back(before + at);

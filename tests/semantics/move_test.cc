@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tests/semantics/tool_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -11,13 +12,12 @@ class Move : public ToolSemantics {
  protected:
   /// Moves until nothing is left, and says whether messages 0 to count - 1 are all at the target.
   void expect_all_arrive(const std::string& source, const std::string& target, int count) {
-    const auto deadline = std::chrono::steady_clock::now() + kLong;
-    int code = 0;
-    while (code != 3 && std::chrono::steady_clock::now() < deadline) {
-      const Ran ran = segue({"move", source, "--to-queue", target});
-      ASSERT_TRUE(ran.code == 0 || ran.code == 1 || ran.code == 3) << ran.err;
-      code = *ran.code;
-    }
+    ASSERT_TRUE(eventually([&] {
+    const Ran ran = segue({"move", source, "--to-queue", target});
+    if (ran.code == 0 || ran.code == 1) return false;
+    EXPECT_EQ(ran.code, 3) << ran.err;  // the source is empty
+    return true;
+    }));
     EXPECT_EQ(admin().queue_status(source).value().ready, 0u);
     std::set<std::string> bodies;
     for (const std::string& body : take(target)) bodies.insert(body);

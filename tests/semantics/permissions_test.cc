@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "tests/semantics/tool_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -95,9 +96,8 @@ TEST_F(Permissions, Line05WhoeverConnectsLogsInAsLongAsThereAreUsers) {
   for (const std::string& id : cluster().node_ids()) cluster().kill(id);
   cluster().kill("r1");
   cluster().start_all();
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
   auto ann = log_in("ann", "new");
-  while (!ann && std::chrono::steady_clock::now() < deadline) ann = log_in("ann", "new");
+  EXPECT_TRUE(eventually([&] { return ann || (ann = log_in("ann", "new")); }));
   ASSERT_TRUE(ann) << ann.error().to_string();
   EXPECT_EQ(Connection::open(cluster().connection_options()).error().code,
             ErrorCode::kAccessRefused);

@@ -10,6 +10,7 @@
 #include <mutex>
 
 #include "tests/semantics/semantics_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -25,16 +26,12 @@ class Blockings {
   }
   /// Waits until the latest says so.
   BlockedState wait_for(bool blocked, std::chrono::milliseconds timeout) {
-    const auto deadline = std::chrono::steady_clock::now() + timeout;
-    while (std::chrono::steady_clock::now() < deadline) {
-      if (is(blocked)) {
-        const std::lock_guard lock(mutex_);
-        return told_.back();
-      }
-      std::this_thread::yield();
-    }
-    ADD_FAILURE() << "not told";
+    if (!eventually([&] { return is(blocked); }, timeout)) {
+    ADD_FAILURE() << "the client was never " << (blocked ? "blocked" : "unblocked");
     return {};
+    }
+    const std::lock_guard lock(mutex_);
+    return told_.back();
   }
   bool is(bool blocked) {
     const std::lock_guard lock(mutex_);

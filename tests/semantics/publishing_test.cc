@@ -111,7 +111,12 @@ TEST_F(Semantics, Line04AMessageToSeveralShardsIsConfirmedWhenAllHaveIt) {
   }
 }
 
-TEST_F(Semantics, Line05RejectsSayWhy) {
+class ProductionDefaults : public Semantics {
+protected:
+ProductionDefaults() : Semantics("", /*production_defaults=*/true) {}
+};
+
+TEST_F(ProductionDefaults, Line05RejectionsGiveAReason) {
   queue("q");
   const Fate missing = publish("nosuch", "k", "m");
   EXPECT_EQ(missing.error, ErrorCode::kNotFound);

@@ -5,10 +5,10 @@
 #include <atomic>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "tests/semantics/tool_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -83,12 +83,7 @@ TEST_F(DirectReplyTo, RepliesComeThroughAnotherRouterAndNothingIsLeftDeclared) {
     EXPECT_EQ(nobody.error().code, ErrorCode::kNoRoute);
   }
   ASSERT_TRUE(asker_->close());
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
-  while (server_->admin().list_all_queues(true)->size() > 1 &&
-         std::chrono::steady_clock::now() < deadline) {
-    std::this_thread::yield();
-  }
-  EXPECT_EQ(server_->admin().list_all_queues(true)->size(), 1u);
+  EXPECT_TRUE(eventually([&] { return server_->admin().list_all_queues(true)->size() == 1; }));
 }
 
 TEST_F(DirectReplyTo, OnlyTheHeadersThatAskAreRewritten) {
@@ -144,16 +139,13 @@ TEST_F(DirectReplyTo, WorksAgainAfterAReconnect) {
   ASSERT_TRUE(requester->request(Message::to_queue("requests", "before"), kLong));
   cluster_.kill("r1");
   cluster_.start("r1");
-  const auto deadline = std::chrono::steady_clock::now() + kLong;
-  while (std::chrono::steady_clock::now() < deadline) {
-    // Rejected until the consumer is back.
-    const auto answer =
-        requester->request(Message::to_queue("requests", "after"), std::chrono::milliseconds(2000));
-    if (!answer) continue;
-    EXPECT_EQ(answer->body(), "after!");
-    return;
-  }
-  FAIL() << cluster_.logs();
+  // Requests are rejected until the reply consumer has resubscribed.
+  EXPECT_TRUE(eventually([&] {
+  const auto response = requester->request(Message::to_queue("requests", "after"), std::chrono::milliseconds(2000));
+  if (!response) return false;
+  EXPECT_EQ(response->body(), "after!");
+  return true;
+  })) << cluster_.logs();
 }
 
 using RequestOfTheTool = ToolSemantics;

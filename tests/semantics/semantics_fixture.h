@@ -8,11 +8,11 @@
 #include <set>
 #include <stdexcept>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
 #include "tests/fakes/test_cluster.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 
@@ -41,9 +41,9 @@ class Semantics : public ::testing::Test {
   };
 
   Semantics() : Semantics("") {}
-  /// `yaml`: more of the configuration.
-  explicit Semantics(const std::string& yaml)
-      : cluster_({.routers = 1, .nodes = 2, .shards = 4, .yaml = yaml}) {}
+  /// See TestCluster::Options for the parameters.
+  explicit Semantics(const std::string& yaml, bool production_defaults = false)
+  : cluster_({.routers = 1, .nodes = 2, .shards = 4, .yaml = yaml, .production_defaults = production_defaults}) {}
 
   void SetUp() override {
     cluster_.start_all();
@@ -131,35 +131,37 @@ class Semantics : public ::testing::Test {
   /// Waits until the condition holds for the queue's numbers, and gives these.
   template <typename Condition>
   QueueDescription wait_for(const std::string& queue, Condition condition) {
-    const auto deadline = std::chrono::steady_clock::now() + kLong;
-    while (std::chrono::steady_clock::now() < deadline) {
-      const auto status = admin().queue_status(queue);
-      if (status && status->available && condition(*status)) return *status;
-      std::this_thread::yield();
-    }
-    ADD_FAILURE() << queue << " does not come to what was expected\n" << cluster().logs();
-    return {};
+    QueueDescription result;
+    const auto satisfied = [&] {
+    const auto status = admin().queue_status(queue);
+    if (!status || !status->available) return false;
+    result = *status;
+    return condition(result);
+    };
+    EXPECT_TRUE(eventually(satisfied)) << queue << " never reached the expected state\n" << cluster().logs();
+    return result;
   }
   void wait_for_ready(const std::string& queue, std::uint64_t count) {
     wait_for(queue, [=](const QueueDescription& status) { return status.ready == count; });
   }
   /// Waits until there is no such queue.
   bool is_gone(const std::string& queue) {
-    const auto deadline = std::chrono::steady_clock::now() + kLong;
-    while (admin().queue_status(queue) && std::chrono::steady_clock::now() < deadline) {
-    }
-    return admin().queue_status(queue).error().code == ErrorCode::kNotFound;
+    return eventually([&] {
+    const auto status = admin().queue_status(queue);
+    return !status && status.error().code == ErrorCode::kNotFound;
+    });
   }
   /// Takes the next message of the queue, waiting for it.
   Delivery next_of(const std::string& from) {
-    const auto deadline = std::chrono::steady_clock::now() + kLong;
-    while (std::chrono::steady_clock::now() < deadline) {
-      auto got = connection().get(from, false);
-      EXPECT_TRUE(got) << got.error().to_string();
-      if (got && *got) return **got;
-      std::this_thread::yield();
-    }
-    throw std::runtime_error("nothing comes to " + from + "\n" + cluster().logs());
+    std::optional<Delivery> delivery;
+    const auto received = [&] {
+    auto got = connection().get(from, false);
+    EXPECT_TRUE(got) << got.error().to_string();
+    if (got) delivery = *got;
+    return delivery.has_value();
+    };
+    if (eventually(received)) return *delivery;
+    throw std::runtime_error("no message arrived in " + from + "\n" + cluster().logs());
   }
   void crash_nodes() {
     for (const std::string& id : cluster().node_ids()) cluster().kill(id);

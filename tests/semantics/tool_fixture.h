@@ -11,12 +11,6 @@ namespace segue::client {
 /// The semantics that the `segue` tool gives to its users.
 class ToolSemantics : public Semantics {
  protected:
-  struct Ran {
-    std::optional<int> code;
-    std::string out;
-    std::string err;
-  };
-
   std::vector<std::string> with_router(std::vector<std::string> arguments) {
     arguments.insert(arguments.end(), {"--router", cluster().endpoint("r1")});
     return arguments;

@@ -1,6 +1,7 @@
 // Line 33 of docs/semantics.md: virtual hosts.
 
 #include "tests/semantics/semantics_fixture.h"
+#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -28,6 +29,16 @@ class Vhosts : public Semantics {
     const auto fate = connection.publisher().publish_confirmed(std::move(message)).get();
     return fate && !fate->unroutable;
   }
+/// Publishes `message` repeatedly until it is rejected. Returns the error text.
+static std::string publish_until_rejected(Connection& connection, const Message& message) {
+std::string error;
+EXPECT_TRUE(eventually([&] {
+const auto result = connection.publisher().publish_confirmed(message).get();
+if (!result) error = result.error().text;
+return !result;
+}));
+return error;
+}
 };
 
 TEST_F(Vhosts, Line33NamesInTwoVirtualHostsAreDifferentThings) {
@@ -63,10 +74,7 @@ TEST_F(Vhosts, Line33PredeclaredExchangesAndDeadLettersStayInTheirs) {
   ASSERT_TRUE(shop->admin().declare_queue("short", options));
   EXPECT_TRUE(confirmed(*shop, Message::to_queue("short", "m")));
   std::string got;
-  for (const auto deadline = std::chrono::steady_clock::now() + kLong;
-       got.empty() && std::chrono::steady_clock::now() < deadline;) {
-    got = taken_of(*shop, "dead");
-  }
+  EXPECT_TRUE(eventually([&] { return !(got = taken_of(*shop, "dead")).empty(); }));
   EXPECT_EQ(got, "m;");
   EXPECT_EQ(take("dead"), Bodies{});
 }
@@ -128,11 +136,10 @@ TEST_F(Vhosts, Line33DeletingOneTakesAllThatIsInItAndEndsItsSessions) {
     ASSERT_TRUE(shop->admin().set_policy({"p", ".", "all", 0, {{"max-length", 1}}}));
     const Status gone = admin().delete_vhost("shop");
     ASSERT_TRUE(gone) << gone.error().to_string();
-    for (const auto deadline = std::chrono::steady_clock::now() + kLong;
-         std::chrono::steady_clock::now() < deadline;) {
-      const std::lock_guard lock(mutex);
-      if (!why.empty()) break;
-    }
+    EXPECT_TRUE(eventually([&] {
+    const std::lock_guard lock(mutex);
+    return !why.empty();
+    }));
     const std::lock_guard lock(mutex);
     EXPECT_NE(why.find("'shop' was deleted"), std::string::npos) << why;
   }
@@ -176,12 +183,7 @@ TEST_F(Vhosts, Line33DelayedMessagesFillOneToo) {
   ASSERT_TRUE(small->admin().declare_queue("q"));
   Message later = Message::to_queue("q", std::string(600, 'x'));
   later.header.properties.delay = std::chrono::hours(1);
-  std::string refused;
-  for (const auto deadline = std::chrono::steady_clock::now() + kLong;
-       refused.empty() && std::chrono::steady_clock::now() < deadline;) {
-    const auto fate = small->publisher().publish_confirmed(later).get();
-    if (!fate) refused = fate.error().text;
-  }
+  const std::string refused = publish_until_rejected(*small, later);
   EXPECT_NE(refused.find("max_bytes is 1000"), std::string::npos) << refused;
 }
 
@@ -190,13 +192,7 @@ TEST_F(Vhosts, Line33AFullOneTakesNoPublishesUntilItHasRoom) {
   auto small = open("small");
   ASSERT_TRUE(small);
   ASSERT_TRUE(small->admin().declare_queue("q"));
-  std::string refused;
-  for (const auto deadline = std::chrono::steady_clock::now() + kLong;
-       refused.empty() && std::chrono::steady_clock::now() < deadline;) {
-    const auto fate =
-        small->publisher().publish_confirmed(Message::to_queue("q", std::string(600, 'x'))).get();
-    if (!fate) refused = fate.error().text;
-  }
+  const std::string refused = publish_until_rejected(*small, Message::to_queue("q", std::string(600, 'x')));
   EXPECT_NE(refused.find("max_bytes is 1000"), std::string::npos) << refused;
   queue("q");
   publish_routed("", "q", std::string(2000, 'x'));  // others go on
@@ -208,12 +204,7 @@ TEST_F(Vhosts, Line33AFullOneTakesNoPublishesUntilItHasRoom) {
   EXPECT_EQ(all->at(1).queues, 1u);
   EXPECT_EQ(all->at(1).sessions, 1u);
   ASSERT_TRUE(small->admin().purge_queue("q"));
-  bool taken = false;
-  for (const auto deadline = std::chrono::steady_clock::now() + kLong;
-       !taken && std::chrono::steady_clock::now() < deadline;) {
-    taken = confirmed(*small, Message::to_queue("q", "m"));
-  }
-  EXPECT_TRUE(taken);
+  EXPECT_TRUE(eventually([&] { return confirmed(*small, Message::to_queue("q", "m")); }));
 }
 
 TEST_F(Vhosts, Line33TheyOutliveTheirNodes) {
