@@ -14,14 +14,14 @@
 #include <thread>
 #include <vector>
 
-#include "tests/fakes/test_cluster.h"
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/test_cluster.h"
 
 namespace segue::client {
 namespace {
 
 namespace fs = std::filesystem;
-constexpr int kBefore = 3'000;  // messages in each queue when the backup begins
+constexpr int kMessagesBeforeBackup = 3'000;  // messages in each queue when the backup begins
 constexpr int kAcked = 500;
 constexpr std::array kQueues{"q1", "q2", "q3", "q4"};
 
@@ -31,7 +31,7 @@ TestCluster::Options small_files(int nodes, const std::string& rate = "64MiB") {
   return options;
 }
 
-Ran segue(const std::vector<std::string>& arguments) {
+CommandResult segue(const std::vector<std::string>& arguments) {
   Process process("segue", arguments);
   const auto code = process.wait(kLong);
   return {code, process.stdout_text(), process.stderr_text()};
@@ -62,7 +62,8 @@ void publish(Connection& connection, int first, int end) {
   }
 }
 
-/// Takes everything that the queue has: numbers that rise by one.
+/// Consumes the queue and checks that its message numbers are consecutive. Returns their half-open
+/// range.
 std::pair<int, int> drain(Connection& connection, const std::string& queue) {
   const auto count = static_cast<int>(connection.admin().queue_status(queue).value().ready);
   Consumer consumer = connection.subscribe(queue).value();
@@ -80,7 +81,7 @@ std::pair<int, int> drain(Connection& connection, const std::string& queue) {
   return {first, first + count};
 }
 
-/// Of the queues' files.
+/// Returns the total size of the queues' segment files.
 std::uint64_t stored_bytes(Connection& connection) {
   std::uint64_t bytes = 0;
   for (const char* const queue : kQueues) {
@@ -100,7 +101,7 @@ bool has_data_files(const std::string& directory) {
 
 void fill(Connection& connection) {
   for (const char* const queue : kQueues) ASSERT_TRUE(connection.admin().declare_queue(queue));
-  publish(connection, 0, kBefore);
+  publish(connection, 0, kMessagesBeforeBackup);
   ASSERT_TRUE(connection.publisher().wait_for_confirms(kLong));
 }
 
@@ -120,7 +121,7 @@ void ack_first(Connection& connection, const std::string& queue, int count) {
   consumer.close();
 }
 
-TEST(Backup, OfARunningClusterHasAllThatWasConfirmedAndNoHoles) {
+TEST(Backup, OnlineBackupHasEveryConfirmedMessageWithoutGaps) {
   TestCluster cluster(small_files(2));
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -130,39 +131,40 @@ TEST(Backup, OfARunningClusterHasAllThatWasConfirmedAndNoHoles) {
   ASSERT_NO_FATAL_FAILURE(ack_first(connection, "q1", kAcked));
 
   std::atomic<bool> stop = false;
-  std::atomic<int> published = kBefore;
+  std::atomic<int> published = kMessagesBeforeBackup;
   std::thread busy([&] {
     Connection own = connect(cluster);
-    for (int i = kBefore; !stop; i += 20) {
+    for (int i = kMessagesBeforeBackup; !stop; i += 20) {
       publish(own, i, i + 20);
       published = i + 20;
     }
     EXPECT_TRUE(own.publisher().wait_for_confirms(kLong));
   });
   const std::string target = cluster.directory() + "/backup";
-  const Ran made = segue({"backup", "--online", target, "-r", cluster.endpoint("r1")});
+  const CommandResult backed_up =
+      segue({"backup", "--online", target, "-r", cluster.endpoint("r1")});
   stop = true;
   busy.join();
-  ASSERT_EQ(made.code, 0) << made.out << made.err << cluster.logs();
-  EXPECT_NE(made.out.find("backup of node n1: "), std::string::npos) << made.out;
-  EXPECT_LT(made.out.find("node n2"), made.out.find("node n1")) << "the leader goes last";
+  ASSERT_EQ(backed_up.code, 0) << backed_up.out << backed_up.err << cluster.logs();
+  EXPECT_NE(backed_up.out.find("backup of node n1: "), std::string::npos) << backed_up.out;
+  EXPECT_LT(backed_up.out.find("node n2"), backed_up.out.find("node n1")) << "the leader goes last";
   for (const char* const node : {"n1", "n2"}) {
     EXPECT_FALSE(fs::exists(cluster.data_dir(node) + "/backup.links"));
   }
-  const Ran checked = segue({"check", target});
+  const CommandResult checked = segue({"check", target});
   EXPECT_EQ(checked.code, 0) << checked.out << checked.err;
-  // As shells complete directories' names.
-  const Ran one = segue({"backup", "--online", cluster.directory() + "/one/", "--node", "n2", "-r",
-                         cluster.endpoint("r1")});
+  // Shell completion adds a trailing slash to directory names.
+  const CommandResult one = segue({"backup", "--online", cluster.directory() + "/one/", "--node",
+                                   "n2", "-r", cluster.endpoint("r1")});
   EXPECT_EQ(one.code, 0) << one.out << one.err;
-  const Ran again = segue({"backup", "--online", target, "-r", cluster.endpoint("r1")});
+  const CommandResult again = segue({"backup", "--online", target, "-r", cluster.endpoint("r1")});
   EXPECT_EQ(again.code, 1) << again.out << again.err;
   EXPECT_NE(again.err.find("is not empty"), std::string::npos) << again.err;
   EXPECT_TRUE(fs::exists(target + "/n1/manifest"));
 
   TestCluster fresh(small_files(2));
   for (const char* const node : {"n1", "n2"}) {
-    const Ran restored = segue({"restore", target + "/" + node, fresh.data_dir(node)});
+    const CommandResult restored = segue({"restore", target + "/" + node, fresh.data_dir(node)});
     ASSERT_EQ(restored.code, 0) << restored.out << restored.err;
   }
   fresh.start_all();
@@ -171,16 +173,16 @@ TEST(Backup, OfARunningClusterHasAllThatWasConfirmedAndNoHoles) {
   for (const std::string queue : kQueues) {
     const auto [first, end] = drain(other, queue);
     EXPECT_EQ(first, queue == "q1" ? kAcked : 0) << queue;
-    EXPECT_GE(end, kBefore) << queue;
+    EXPECT_GE(end, kMessagesBeforeBackup) << queue;
     EXPECT_LE(end, published) << queue;
   }
-  // And it takes new ones.
+  // The restored cluster accepts new messages.
   ASSERT_NO_FATAL_FAILURE(publish(other, 0, 10));
   EXPECT_TRUE(other.publisher().wait_for_confirms(kLong));
 }
 
-TEST(Backup, OfANodeThatIsKilledMeanwhileLeavesTheNodeWhole) {
-  TestCluster cluster(small_files(1, "64KiB"));  // a megabyte, then it waits for long
+TEST(Backup, NodeKilledDuringBackupStaysIntact) {
+  TestCluster cluster(small_files(1, "64KiB"));  // throttled after the first megabyte
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
@@ -189,7 +191,7 @@ TEST(Backup, OfANodeThatIsKilledMeanwhileLeavesTheNodeWhole) {
   const std::string target = cluster.directory() + "/backup";
   Process backup("segue",
                  {"backup", "--online", target, "--node", "n1", "-r", cluster.endpoint("r1")});
-  // The log is copied, checkpoints go on, and the first of the messages' files is there.
+  // Once the first segment file appears, the WAL has been copied and checkpoints have resumed.
   ASSERT_TRUE(eventually([&] { return has_data_files(target); })) << backup.stderr_text();
   ASSERT_TRUE(fs::exists(cluster.data_dir("n1") + "/backup.links"));
   cluster.kill("n1");
@@ -204,12 +206,12 @@ TEST(Backup, OfANodeThatIsKilledMeanwhileLeavesTheNodeWhole) {
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   EXPECT_FALSE(fs::exists(cluster.data_dir("n1") + "/backup.links"));
   for (const std::string queue : kQueues) {
-    EXPECT_EQ(drain(connection, queue), std::make_pair(0, kBefore)) << queue;
+    EXPECT_EQ(drain(connection, queue), std::make_pair(0, kMessagesBeforeBackup)) << queue;
   }
 }
 
-TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
-  TestCluster::Options options = small_files(1, "64KiB");  // a megabyte, then it waits for long
+TEST(Backup, ContinuesAfterTheCliExitsUntilCancelled) {
+  TestCluster::Options options = small_files(1, "64KiB");  // throttled after the first megabyte
   TestCluster cluster(options);
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -217,7 +219,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
   ASSERT_NO_FATAL_FAILURE(fill(connection));
   ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (6 << 20); }));
   const std::string router = cluster.endpoint("r1");
-  const Ran before = segue({"backup", "--status", "-r", router});
+  const CommandResult before = segue({"backup", "--status", "-r", router});
   EXPECT_EQ(before.code, 0) << before.err;
   EXPECT_EQ(before.out, "node n1: no backup since the node started\n");
 
@@ -227,7 +229,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
     ASSERT_TRUE(eventually([&] { return has_data_files(target); })) << backup.stderr_text();
     backup.kill_now();
   }
-  const Ran now = segue({"backup", "--status", "-r", router, "--json"});
+  const CommandResult now = segue({"backup", "--status", "-r", router, "--json"});
   EXPECT_EQ(now.code, 0) << now.err;
   EXPECT_NE(now.out.find(R"({"node":"n1","state":"running","directory":")" + target + "/n1"),
             std::string::npos)
@@ -240,7 +242,7 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
   EXPECT_FALSE(fs::exists(target + "/n1"));
   EXPECT_FALSE(fs::exists(cluster.data_dir("n1") + "/backup.links"));
 
-  // One whose command lives is told of it.
+  // A backup command that is still running reports the cancellation.
   Process other("segue", {"backup", "--online", target, "-r", router});
   ASSERT_TRUE(eventually([&] { return has_data_files(target); })) << other.stderr_text();
   EXPECT_EQ(segue({"backup", "--cancel", "-r", router}).code, 0);
@@ -253,33 +255,35 @@ TEST(Backup, GoesOnWithoutItsCommandUntilItIsCancelled) {
   EXPECT_EQ(segue({"backup", "--status", "--node", "nosuch", "-r", router}).code, 1);
 }
 
-TEST(Backup, IsMadeWhereTheConfigurationAllowsIt) {
+TEST(Backup, IsConfinedToTheConfiguredDirectory) {
   TestCluster::Options options{.routers = 1, .nodes = 1, .shards = 4};
-  const TempDir place;
-  options.yaml = fmt::format("{}  backup_directory: {}/allowed\n", kSmallFiles, place.path());
+  const TempDir root;
+  options.yaml = fmt::format("{}  backup_directory: {}/allowed\n", kSmallFiles, root.path());
   TestCluster cluster(options);
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const std::string router = cluster.endpoint("r1");
-  const Ran refused = segue({"backup", "--online", place.path() + "/elsewhere", "-r", router});
+  const CommandResult refused =
+      segue({"backup", "--online", root.path() + "/elsewhere", "-r", router});
   EXPECT_EQ(refused.code, 1);
   EXPECT_NE(refused.err.find("storage.backup_directory"), std::string::npos) << refused.err;
-  EXPECT_FALSE(fs::exists(place.path() + "/elsewhere"));
-  fs::create_directories(place.path() + "/allowed");
-  fs::create_directory_symlink(place.path() + "/elsewhere", place.path() + "/allowed/link");
-  fs::create_directories(place.path() + "/elsewhere");
-  EXPECT_EQ(segue({"backup", "--online", place.path() + "/allowed/link/a", "-r", router}).code, 1);
-  EXPECT_FALSE(fs::exists(place.path() + "/elsewhere/a"));
-  // Where there can be no directory.
-  std::ofstream(place.path() + "/allowed/file") << "mine";
-  EXPECT_EQ(segue({"backup", "--online", place.path() + "/allowed/file", "-r", router}).code, 1);
-  EXPECT_EQ(segue({"backup", "--online", place.path() + "/allowed/file/a", "-r", router}).code, 1);
-  const Ran made = segue({"backup", "--online", place.path() + "/allowed/a", "-r", router});
-  EXPECT_EQ(made.code, 0) << made.err;
-  EXPECT_TRUE(fs::exists(place.path() + "/allowed/a/n1/manifest"));
+  EXPECT_FALSE(fs::exists(root.path() + "/elsewhere"));
+  fs::create_directories(root.path() + "/allowed");
+  fs::create_directory_symlink(root.path() + "/elsewhere", root.path() + "/allowed/link");
+  fs::create_directories(root.path() + "/elsewhere");
+  EXPECT_EQ(segue({"backup", "--online", root.path() + "/allowed/link/a", "-r", router}).code, 1);
+  EXPECT_FALSE(fs::exists(root.path() + "/elsewhere/a"));
+  // A regular file is in the way of the target directory.
+  std::ofstream(root.path() + "/allowed/file") << "mine";
+  EXPECT_EQ(segue({"backup", "--online", root.path() + "/allowed/file", "-r", router}).code, 1);
+  EXPECT_EQ(segue({"backup", "--online", root.path() + "/allowed/file/a", "-r", router}).code, 1);
+  const CommandResult backed_up =
+      segue({"backup", "--online", root.path() + "/allowed/a", "-r", router});
+  EXPECT_EQ(backed_up.code, 0) << backed_up.err;
+  EXPECT_TRUE(fs::exists(root.path() + "/allowed/a/n1/manifest"));
 }
 
-TEST(Backup, OfAStoppedNodeIsRefusedWhileItRunsAndComesBackWhole) {
+TEST(Backup, OfflineBackupRequiresAStoppedNodeAndRestoresIntact) {
   TestCluster cluster(small_files(1));
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -289,19 +293,19 @@ TEST(Backup, OfAStoppedNodeIsRefusedWhileItRunsAndComesBackWhole) {
   }
   const std::string data = cluster.data_dir("n1");
   const std::string target = cluster.directory() + "/backup";
-  const Ran running = segue({"backup", data, target});
+  const CommandResult running = segue({"backup", data, target});
   EXPECT_EQ(running.code, 73);
   EXPECT_NE(running.err.find("--online"), std::string::npos) << running.err;
   EXPECT_FALSE(fs::exists(target));
 
   cluster.kill("n1");
-  const Ran made = segue({"backup", data, target, "--json"});
-  ASSERT_EQ(made.code, 0) << made.err;
-  EXPECT_NE(made.out.find("\"node\":\"n1\""), std::string::npos) << made.out;
+  const CommandResult backed_up = segue({"backup", data, target, "--json"});
+  ASSERT_EQ(backed_up.code, 0) << backed_up.err;
+  EXPECT_NE(backed_up.out.find("\"node\":\"n1\""), std::string::npos) << backed_up.out;
   EXPECT_EQ(segue({"check", target}).code, 0);
-  EXPECT_EQ(segue({"restore", target, data}).code, 73);  // it is not empty
+  EXPECT_EQ(segue({"restore", target, data}).code, 73);  // the destination is not empty
 
-  // A byte of a backup that is wrong: nothing is restored.
+  // One corrupt byte in the backup prevents the entire restore.
   const std::string damaged = target + "/catalog.db";
   {
     std::fstream file(damaged, std::ios::in | std::ios::out | std::ios::binary);
@@ -309,7 +313,7 @@ TEST(Backup, OfAStoppedNodeIsRefusedWhileItRunsAndComesBackWhole) {
     file.put('?');
   }
   fs::remove_all(data);
-  const Ran refused = segue({"restore", target, data});
+  const CommandResult refused = segue({"restore", target, data});
   EXPECT_EQ(refused.code, 1) << refused.err;
   EXPECT_NE(refused.err.find(damaged), std::string::npos) << refused.err;
   EXPECT_FALSE(fs::exists(data));
@@ -323,7 +327,7 @@ TEST(Backup, OfAStoppedNodeIsRefusedWhileItRunsAndComesBackWhole) {
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
   for (const std::string queue : kQueues) {
-    EXPECT_EQ(drain(connection, queue), std::make_pair(0, kBefore)) << queue;
+    EXPECT_EQ(drain(connection, queue), std::make_pair(0, kMessagesBeforeBackup)) << queue;
   }
 }
 

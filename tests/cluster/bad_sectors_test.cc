@@ -1,5 +1,4 @@
-// A node whose disk cannot read some of what it has, or does transfers in parts: real files, and a
-// library between the node and the system.
+// Runs a real node with read errors and partial I/O injected by tests/fakes/failing_reads.cc.
 
 #include <algorithm>
 #include <cstdlib>
@@ -14,18 +13,18 @@ constexpr std::size_t kBlock = 4096;
 
 class BadSectors : public DamagedData {
  protected:
-  /// For processes that are to meet bad sectors.
+  /// Returns an environment that preloads the fault injector and includes the variable `more`.
   std::vector<std::string> environment(const std::string& more) const {
     const char* options = std::getenv("ASAN_OPTIONS");
     const std::string before = options == nullptr ? "" : std::string(options) + ":";
     return {std::string("LD_PRELOAD=") + SEGUE_FAILING_READS, more,
             "ASAN_OPTIONS=" + before + "verify_asan_link_order=0"};
   }
-  std::vector<std::string> spoil(const fs::path& path, std::size_t block) {
-    std::ofstream(order_) << block << " " << path.filename().string() << "\n";
-    return environment("SEGUE_TEST_READ_FAILS=" + order_);
+  std::vector<std::string> mark_unreadable(const fs::path& path, std::size_t block) {
+    std::ofstream(control_file_) << block << " " << path.filename().string() << "\n";
+    return environment("SEGUE_TEST_READ_FAILS=" + control_file_);
   }
-  /// Those whose records, which stand back to back, have a byte in the block.
+  /// Returns the numbers of the messages whose records overlap the block at offset `block`.
   static std::set<int> messages_in(const std::string& data, std::size_t block) {
     std::set<int> messages;
     std::size_t begin = 0;
@@ -40,24 +39,24 @@ class BadSectors : public DamagedData {
   }
   bool logged(const std::string& text) { return node_log().find(text) != std::string::npos; }
 
-  const std::string order_ = cluster_.directory() + "/read-fails";
+  const std::string control_file_ = cluster_.directory() + "/read-fails";
 };
 
-TEST_F(BadSectors, CostTheMessagesThatStoodThereAndTheQueueGoesOn) {
+TEST_F(BadSectors, LoseOnlyTheMessagesStoredInThem) {
   stop_node();
-  const auto place = find(".data", stored_body(1'234));
-  ASSERT_TRUE(place);
-  const std::size_t block = place->second / kBlock * kBlock;
-  const std::set<int> bad = messages_in(file_contents(place->first), block);
+  const auto location = find(".data", stored_body(1'234));
+  ASSERT_TRUE(location);
+  const std::size_t block = location->second / kBlock * kBlock;
+  const std::set<int> bad = messages_in(file_contents(location->first), block);
   ASSERT_TRUE(bad.contains(1'234));
   ASSERT_LT(bad.size(), 7u);
-  const std::vector<std::string> environment = spoil(place->first, block);
+  const std::vector<std::string> environment = mark_unreadable(location->first, block);
 
   const std::string directory = cluster_.data_dir("n1");
-  const Ran checked = check({directory}, environment);
+  const CommandResult checked = check({directory}, environment);
   EXPECT_EQ(checked.code, 1) << checked.out;
   EXPECT_NE(checked.out.find("the disk cannot read"), std::string::npos) << checked.out;
-  const Ran repaired = check({directory, "--repair"}, environment);
+  const CommandResult repaired = check({directory, "--repair"}, environment);
   EXPECT_EQ(repaired.code, 4) << repaired.out;
 
   start_node(environment);
@@ -65,45 +64,45 @@ TEST_F(BadSectors, CostTheMessagesThatStoodThereAndTheQueueGoesOn) {
   const std::set<int> numbers = consume(kStored - bad.size());
   for (const int number : bad) EXPECT_FALSE(numbers.contains(number)) << number;
   EXPECT_EQ(ready(), 0u);
-  EXPECT_TRUE(logged("event=disk_block_unreadable path=" + place->first.string() +
+  EXPECT_TRUE(logged("event=disk_block_unreadable path=" + location->first.string() +
                      " offset=" + std::to_string(block)))
       << node_log();
   EXPECT_TRUE(logged("event=message_corrupt queue=q queue_id=1 sequence=1235")) << node_log();
   EXPECT_FALSE(logged("event=queue_read_failed")) << node_log();
 }
 
-TEST_F(BadSectors, OfAnIndexCostNothing) {
+TEST_F(BadSectors, InAnIndexLoseNoMessages) {
   stop_node();
-  const auto place = find(".data", stored_body(500));
-  ASSERT_TRUE(place);
-  start_node(spoil(fs::path(place->first).replace_extension(".index"), kBlock));
+  const auto location = find(".data", stored_body(500));
+  ASSERT_TRUE(location);
+  start_node(mark_unreadable(fs::path(location->first).replace_extension(".index"), kBlock));
   EXPECT_TRUE(logged("event=index_rebuilt")) << node_log();
   EXPECT_EQ(consume(kStored).size(), static_cast<std::size_t>(kStored));
 }
 
-TEST_F(BadSectors, OfTheLogAreRefusedAndRepairedWhenAsked) {
+TEST_F(BadSectors, InTheWalPreventStartupUntilRepaired) {
   stop_node();
   fs::path log;
   for (const auto& entry : fs::directory_iterator(data("wal"))) {
     if (entry.path().extension() == ".wal" && (log.empty() || entry.path() < log)) log = entry;
   }
   ASSERT_FALSE(log.empty());
-  const std::vector<std::string> environment = spoil(log, 3 * kBlock);
+  const std::vector<std::string> environment = mark_unreadable(log, 3 * kBlock);
   cluster_.start("n1", environment);
   EXPECT_EQ(cluster_.process("n1").wait(), 71);
   EXPECT_TRUE(
       logged(log.string() + ": offset " + std::to_string(3 * kBlock) + ": the disk cannot read"))
       << node_log();
   const std::string directory = cluster_.data_dir("n1");
-  const Ran checked = check({directory}, environment);
+  const CommandResult checked = check({directory}, environment);
   EXPECT_EQ(checked.code, 1) << checked.out;
-  const Ran repaired = check({directory, "--repair"}, environment);
+  const CommandResult repaired = check({directory, "--repair"}, environment);
   EXPECT_EQ(repaired.code, 4) << repaired.out;
   start_node(environment);
   EXPECT_EQ(consume(kStored).size(), static_cast<std::size_t>(kStored));
 }
 
-TEST_F(BadSectors, TransfersThatAreInterruptedOrEndEarlyGoOn) {
+TEST_F(BadSectors, InterruptedAndPartialIoIsRetried) {
   const std::string seed = std::to_string(crash_seed());
   stop_node();
   const auto environment = this->environment("SEGUE_TEST_TRANSFERS_BREAK=" + seed);
@@ -118,7 +117,7 @@ TEST_F(BadSectors, TransfersThatAreInterruptedOrEndEarlyGoOn) {
   start_node(environment);
   EXPECT_EQ(consume(3 * kStored).size(), static_cast<std::size_t>(3 * kStored));
   stop_node();
-  const Ran checked = check({cluster_.data_dir("n1")}, environment);
+  const CommandResult checked = check({cluster_.data_dir("n1")}, environment);
   EXPECT_EQ(checked.code, 0) << checked.out;
 }
 

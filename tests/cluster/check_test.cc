@@ -17,7 +17,8 @@ namespace {
 namespace fs = std::filesystem;
 constexpr int kChecked = 4'000;
 
-Ran check_directory(const std::string& directory, const std::vector<std::string>& more = {}) {
+CommandResult check_directory(const std::string& directory,
+                              const std::vector<std::string>& more = {}) {
   std::vector<std::string> arguments{"check", directory};
   arguments.insert(arguments.end(), more.begin(), more.end());
   Process process("segue", arguments);
@@ -25,7 +26,7 @@ Ran check_directory(const std::string& directory, const std::vector<std::string>
   return {code, process.stdout_text(), process.stderr_text()};
 }
 
-/// Every file below a directory, with its size and the time of its last change.
+/// Returns the size and modification time of every file under `directory`.
 std::map<std::string, std::pair<std::uint64_t, fs::file_time_type>> files_below(
     const std::string& directory) {
   std::map<std::string, std::pair<std::uint64_t, fs::file_time_type>> found;
@@ -36,16 +37,16 @@ std::map<std::string, std::pair<std::uint64_t, fs::file_time_type>> files_below(
   return found;
 }
 
-TEST(Check, TellsWholeDirectoriesFromDamagedOnesAndChangesNothing) {
+TEST(Check, DetectsCorruptionAndChangesNothing) {
   TestCluster::Options options{.routers = 1, .nodes = 2, .shards = 4};
   options.yaml = kSmallFiles;
   TestCluster cluster(options);
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
-  ConnectionOptions wanted = cluster.connection_options();
-  wanted.full_timeout = kLong;
+  ConnectionOptions client_options = cluster.connection_options();
+  client_options.full_timeout = kLong;
   {
-    Connection connection = Connection::open(wanted).value();
+    Connection connection = Connection::open(client_options).value();
     for (const char* const name : {"q1", "q2", "q3", "q4"}) {
       ASSERT_TRUE(connection.admin().declare_queue(name));
       ASSERT_TRUE(fill(connection, name, kChecked));
@@ -53,26 +54,26 @@ TEST(Check, TellsWholeDirectoriesFromDamagedOnesAndChangesNothing) {
   }
   const std::string data = cluster.directory() + "/data";
 
-  // A running node has its directory to itself.
-  const Ran running = check_directory(data);
+  // A running node locks its directory.
+  const CommandResult running = check_directory(data);
   EXPECT_EQ(running.code, 73) << running.err;
   EXPECT_NE(running.err.find("in use by another process"), std::string::npos) << running.err;
 
-  // One stopped, one killed: both are whole.
+  // The directory is intact after both a clean stop and a kill.
   EXPECT_EQ(cluster.process("n1").terminate(), 0);
   cluster.kill("n2");
   const auto before = files_below(data);
-  const Ran whole = check_directory(data);
-  EXPECT_EQ(whole.code, 0) << whole.out << whole.err;
-  EXPECT_NE(whole.out.find("0 problems"), std::string::npos) << whole.out;
-  EXPECT_NE(whole.out.find("2 nodes"), std::string::npos) << whole.out;
+  const CommandResult intact = check_directory(data);
+  EXPECT_EQ(intact.code, 0) << intact.out << intact.err;
+  EXPECT_NE(intact.out.find("0 problems"), std::string::npos) << intact.out;
+  EXPECT_NE(intact.out.find("2 nodes"), std::string::npos) << intact.out;
   EXPECT_TRUE(files_below(data) == before);
 
-  // One byte of a message. Of a killed node the checkpoints may not name it, and the log has it.
+  // Corrupt one message of n1. The killed node n2 could still recover its messages from the WAL.
   fs::path damaged;
-  for (const auto& [path, about] : before) {
-    const bool named = path.find("/n1/") != std::string::npos;
-    if (named && path.ends_with(".data") && about.first > 100'000) damaged = path;
+  for (const auto& [path, metadata] : before) {
+    const bool on_n1 = path.find("/n1/") != std::string::npos;
+    if (on_n1 && path.ends_with(".data") && metadata.first > 100'000) damaged = path;
   }
   ASSERT_FALSE(damaged.empty());
   {
@@ -80,7 +81,7 @@ TEST(Check, TellsWholeDirectoriesFromDamagedOnesAndChangesNothing) {
     file.seekp(50'000);
     file.put('y');
   }
-  const Ran found = check_directory(data, {"--json"});
+  const CommandResult found = check_directory(data, {"--json"});
   EXPECT_EQ(found.code, 1) << found.out << found.err;
   EXPECT_NE(found.out.find("\"problems\":1"), std::string::npos) << found.out;
   EXPECT_NE(found.out.find(fs::relative(damaged, data).string()), std::string::npos) << found.out;

@@ -1,4 +1,4 @@
-// The client library against real processes: what its users are promised holds end to end.
+// Checks the client library's guarantees end to end against real processes.
 
 #include <gtest/gtest.h>
 
@@ -40,7 +40,7 @@ class ClientAndCluster : public ::testing::Test {
   std::unique_ptr<TestCluster> cluster_;
 };
 
-TEST_F(ClientAndCluster, EveryMessageComesBackInOrderWithItsProperties) {
+TEST_F(ClientAndCluster, DeliversEveryMessageInOrderWithItsProperties) {
   start({.routers = 1, .nodes = 1, .shards = 4, .production_defaults = true});
   Connection connection = connect();
   declare(connection, "orders");
@@ -54,9 +54,9 @@ TEST_F(ClientAndCluster, EveryMessageComesBackInOrderWithItsProperties) {
   }
   const Status confirmed = connection.publisher().wait_for_confirms(kLong);
   ASSERT_TRUE(confirmed) << confirmed.error().to_string();
-  ConsumerOptions wanted;
-  wanted.prefetch = 1'000;
-  auto consumer = connection.subscribe("orders", wanted);
+  ConsumerOptions consumer_options;
+  consumer_options.prefetch = 1'000;
+  auto consumer = connection.subscribe("orders", consumer_options);
   ASSERT_TRUE(consumer) << consumer.error().to_string();
   int next = 0;
   while (next < kMessages) {
@@ -82,7 +82,7 @@ TEST_F(ClientAndCluster, EveryMessageComesBackInOrderWithItsProperties) {
   EXPECT_EQ(status->unacked, 0u);
 }
 
-TEST_F(ClientAndCluster, TellsTheFateOfEachMessage) {
+TEST_F(ClientAndCluster, ReportsTheOutcomeOfEachPublish) {
   start({.routers = 1, .nodes = 1, .shards = 4});
   Connection connection = connect();
   Admin& admin = connection.admin();
@@ -123,7 +123,7 @@ TEST_F(ClientAndCluster, TellsTheFateOfEachMessage) {
   EXPECT_EQ(cluster->shards.size(), 4u);
 }
 
-TEST_F(ClientAndCluster, ConfirmsAnyNumberOfSettlementsThatAreAskedForAtOnce) {
+TEST_F(ClientAndCluster, ConfirmsManyConcurrentAcks) {
   start({.routers = 1, .nodes = 1, .shards = 2});
   Connection connection = connect();
   declare(connection, "many");
@@ -134,9 +134,9 @@ TEST_F(ClientAndCluster, ConfirmsAnyNumberOfSettlementsThatAreAskedForAtOnce) {
     ASSERT_TRUE(connection.publisher().publish(header, "x"));
   }
   ASSERT_TRUE(connection.publisher().wait_for_confirms(kLong));
-  ConsumerOptions wanted;
-  wanted.prefetch = kMessages;
-  Consumer consumer = connection.subscribe("many", wanted).value();
+  ConsumerOptions consumer_options;
+  consumer_options.prefetch = kMessages;
+  Consumer consumer = connection.subscribe("many", consumer_options).value();
   std::vector<Delivery> held;
   while (held.size() < kMessages) {
     const auto delivery = consumer.next(kLong);
@@ -155,7 +155,7 @@ TEST_F(ClientAndCluster, ConfirmsAnyNumberOfSettlementsThatAreAskedForAtOnce) {
   EXPECT_EQ(counts->ready + counts->unacked, 0u);
 }
 
-TEST_F(ClientAndCluster, RequeuesWhatAConsumerLeftBehind) {
+TEST_F(ClientAndCluster, RequeuesPrefetchedMessagesWhenAConsumerCloses) {
   start({.routers = 1, .nodes = 1, .shards = 4});
   Connection connection = connect();
   declare(connection, "q");
@@ -180,11 +180,11 @@ TEST_F(ClientAndCluster, RequeuesWhatAConsumerLeftBehind) {
   }
 }
 
-TEST_F(ClientAndCluster, LeavesAKilledRouterAtOnceAndWaitsForNoneThatRefuses) {
+TEST_F(ClientAndCluster, FailsOverWithoutWaitingForATimeout) {
   start({.routers = 2, .nodes = 1, .shards = 4});
   ConnectionOptions options = cluster_->connection_options();
   options.routers.insert(options.routers.begin(), "tcp://127.0.0.1:1");
-  // Times that this test would not live to see.
+  // These timeouts are so long that the test fails if failover depends on them.
   options.attempt_timeout = std::chrono::hours(1);
   options.heartbeat = std::chrono::minutes(5);
   std::promise<void> reconnected;
@@ -199,7 +199,7 @@ TEST_F(ClientAndCluster, LeavesAKilledRouterAtOnceAndWaitsForNoneThatRefuses) {
   EXPECT_EQ(connection->server()->router_id, "r2");
 }
 
-TEST_F(ClientAndCluster, NothingIsLostOrDoubledWhenRoutersAndNodesDie) {
+TEST_F(ClientAndCluster, RouterAndNodeKillsCauseNoLossOrDuplicates) {
   start({.routers = 2, .nodes = 2, .shards = 4});
   Connection publishing = connect(200);
   Connection consuming = connect();
@@ -221,15 +221,15 @@ TEST_F(ClientAndCluster, NothingIsLostOrDoubledWhenRoutersAndNodesDie) {
     if (!confirmed) ADD_FAILURE() << confirmed.error().to_string();
     published = true;
   });
-  // What came of each queue. First deliveries keep the order; a redelivery may come after younger
-  // messages: the node gives those to the new consumer before it misses the old one's router.
-  struct Came {
+  // Only first deliveries must be in order. A redelivery can follow newer messages, because the
+  // node may serve the new consumer before it notices that the old consumer's router is down.
+  struct QueueHistory {
     std::set<int> numbers;
-    int last = -1;  // of the first deliveries
+    int last = -1;  // latest number that was not a redelivery
   };
   std::mutex mutex;
   std::condition_variable arrived;
-  std::map<std::string, Came> seen;
+  std::map<std::string, QueueHistory> seen;
   std::size_t count = 0;
   std::vector<Consumer> consumers;
   for (const std::string& queue : queues) {
@@ -237,12 +237,12 @@ TEST_F(ClientAndCluster, NothingIsLostOrDoubledWhenRoutersAndNodesDie) {
       const int number = std::stoi(std::string(delivery.body()));
       {
         const std::lock_guard lock(mutex);
-        Came& came = seen[queue];
+        QueueHistory& history = seen[queue];
         if (!delivery.redelivered()) {
-          EXPECT_GT(number, came.last) << queue;
-          came.last = number;
+          EXPECT_GT(number, history.last) << queue;
+          history.last = number;
         }
-        const bool is_new = came.numbers.insert(number).second;
+        const bool is_new = history.numbers.insert(number).second;
         EXPECT_TRUE(is_new || delivery.redelivered()) << queue << " " << number;
         if (is_new) ++count;
       }

@@ -1,4 +1,4 @@
-// Real processes under load, killed with SIGKILL at random moments, again and again.
+// Repeatedly kills random routers and nodes with SIGKILL while the cluster is under load.
 //
 //   SEGUE_CRASH_ROUNDS=500 SEGUE_CRASH_SEED=7 build/release/bin/segue_cluster_tests
 //   --gtest_filter='Crash.*'
@@ -12,8 +12,8 @@
 #include <thread>
 
 #include "tests/fakes/environment.h"
-#include "tests/fakes/test_cluster.h"
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/test_cluster.h"
 
 namespace segue {
 namespace {
@@ -21,17 +21,17 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-// What all threads of the test agree on.
+// State shared by the test's threads.
 struct Progress {
   std::mutex mutex;
   std::condition_variable changed;
   std::uint64_t allowed = 0;    // messages that each producer may have published by now
-  std::uint64_t confirmed = 0;  // of all producers
+  std::uint64_t confirmed = 0;  // total over all producers
   std::uint64_t consumed = 0;
   bool finished = false;
 };
 
-// Publishes "<producer> <seq>" to the queues in turn, as many as Progress allows.
+// Publishes "<producer> <seq>" round-robin to the queues, up to Progress::allowed messages.
 class Producer {
  public:
   Producer(const TestCluster& cluster, int number, std::vector<std::string> queues,
@@ -41,14 +41,15 @@ class Producer {
     options.max_in_flight_messages = 300;
     options.full_timeout = seconds(120);
     connection_.emplace(client::Connection::open(options).value());
-    connection_->publisher().on_confirm([this](const client::ConfirmEvent& event) { note(event); });
+    connection_->publisher().on_confirm(
+        [this](const client::ConfirmEvent& event) { on_confirm(event); });
     thread_ = std::thread([this] { run(); });
   }
   ~Producer() {
     if (thread_.joinable()) thread_.join();
   }
 
-  // Ends when everything allowed is published and settled.
+  // Waits until all allowed messages are published and confirmed.
   client::Status finish() {
     thread_.join();
     return connection_->publisher().wait_for_confirms(seconds(120));
@@ -85,7 +86,7 @@ class Producer {
     }
   }
 
-  void note(const client::ConfirmEvent& event) {
+  void on_confirm(const client::ConfirmEvent& event) {
     std::uint64_t count = 0;
     {
       const std::lock_guard lock(mutex_);
@@ -120,7 +121,7 @@ class Producer {
   int number_;
   std::vector<std::string> queues_;
   Progress& progress_;
-  std::uint64_t published_ = 0;  // of run(); read by others after finish()
+  std::uint64_t published_ = 0;  // written by run(); read only after finish()
   std::mutex mutex_;
   std::vector<bool> confirmed_;
   std::string failures_;
@@ -128,7 +129,7 @@ class Producer {
   std::thread thread_;
 };
 
-// What one queue gave, and whether it may have been so.
+// Records one queue's deliveries and detects unflagged duplicates and reordering.
 class Received {
  public:
   void take(const client::Delivery& delivery) {
@@ -136,14 +137,14 @@ class Received {
     const std::size_t space = body.find(' ');
     const int producer = std::stoi(body.substr(0, space));
     const std::uint64_t seq = std::stoull(body.substr(space + 1));
-    const bool again = !seen_[producer].insert(seq).second;
-    if (again && !delivery.redelivered())
+    const bool duplicate = !seen_[producer].insert(seq).second;
+    if (duplicate && !delivery.redelivered())
       failures_ += "'" + body + "' twice, not flagged redelivered\n";
-    if (!again && seq < highest_[producer] && !delivery.redelivered()) {
+    if (!duplicate && seq < highest_[producer] && !delivery.redelivered()) {
       failures_ += "'" + body + "' after " + std::to_string(highest_[producer]) + "\n";
     }
     highest_[producer] = std::max(highest_[producer], seq);
-    if (again) ++repeats_;
+    if (duplicate) ++repeats_;
   }
   bool has(int producer, std::uint64_t seq) const {
     const auto at = seen_.find(producer);
@@ -168,7 +169,7 @@ class Received {
 class LiveConsumer {
  public:
   LiveConsumer(const TestCluster& cluster, const std::string& queue)
-  : connection_(cluster.connect("consumer of " + queue)) {
+      : connection_(cluster.connect("consumer of " + queue)) {
     consumer_.emplace(connection_.subscribe(queue, {.prefetch = 50}).value());
     thread_ = std::thread([this] { run(); });
   }
@@ -218,11 +219,12 @@ class Crash : public testing::Test {
     }
   }
 
-  // Waits until `more` further messages are confirmed, at most `at_most`.
-  void wait_for_confirmed(std::uint64_t more, milliseconds at_most) {
+  // Waits up to `timeout` until `more` additional messages, or all allowed ones, are confirmed.
+  void wait_for_confirmed(std::uint64_t more, milliseconds timeout) {
     std::unique_lock lock(progress_.mutex);
-    const std::uint64_t target = std::min(progress_.confirmed + more, progress_.allowed * kProducers);
-    progress_.changed.wait_for(lock, at_most, [&] { return progress_.confirmed >= target; });
+    const std::uint64_t target =
+        std::min(progress_.confirmed + more, progress_.allowed * kProducers);
+    progress_.changed.wait_for(lock, timeout, [&] { return progress_.confirmed >= target; });
   }
 
   void round(std::mt19937_64& random) {
@@ -238,16 +240,16 @@ class Crash : public testing::Test {
     cluster_.kill(victim);
     if (random() % 2 == 0) wait_for_confirmed(random() % 200, milliseconds(200));
     cluster_.start(victim);
-    // Half of the time the next blow comes before the process has recovered.
+    // In half of the rounds, the next kill may happen before this process has recovered.
     if (random() % 2 == 0) {
-    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
-    wait_for_confirmed(300, milliseconds(3000));
+      ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+      wait_for_confirmed(300, milliseconds(3000));
     }
     const std::vector<std::string> dead = cluster_.check();
-    ASSERT_TRUE(dead.empty()) << dead[0] << " died by itself\n" << cluster_.logs();
+    ASSERT_TRUE(dead.empty()) << dead[0] << " exited unexpectedly\n" << cluster_.logs();
   }
 
-  // Drains a queue that nobody consumed before: each confirmed message must be there once.
+  // Consumes `expected` distinct messages from a queue that has had no consumer.
   Received drain(const std::string& queue, std::uint64_t expected) {
     Received received;
     client::Connection connection = cluster_.connect("drain");
@@ -258,7 +260,7 @@ class Crash : public testing::Test {
       for (const client::Delivery& delivery : batch.value()) received.take(delivery);
       batch.value().ack();
     }
-    // One more message would be one too many.
+    // The queue must now be empty.
     const auto surplus = consumer.next(milliseconds(200));
     EXPECT_FALSE(surplus) << queue << ": surplus '" << surplus.value().body() << "'";
     return received;

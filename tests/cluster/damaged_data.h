@@ -24,7 +24,7 @@ inline std::string stored_body(int number) {
   return text;
 }
 
-/// A node that holds some messages, most of them in segments, and is stopped.
+/// A one-node cluster whose queue "q" holds kStored messages.
 class DamagedData : public ::testing::Test {
  protected:
   DamagedData() : cluster_(options()) {}
@@ -68,7 +68,8 @@ class DamagedData : public ::testing::Test {
     file.seekp(static_cast<std::streamoff>(at));
     file.put(static_cast<char>(byte ^ 0x10));
   }
-  /// The file below the data directory with this extension that has the text.
+  /// Searches the shard files with `extension` for `text`. Returns the first match's path and
+  /// offset.
   std::optional<std::pair<fs::path, std::size_t>> find(const std::string& extension,
                                                        const std::string& text) const {
     for (const auto& entry : fs::recursive_directory_iterator(data("shards"))) {
@@ -90,8 +91,8 @@ class DamagedData : public ::testing::Test {
     EXPECT_TRUE(status) << status.error().to_string();
     return status ? status->ready : 0;
   }
-  /// Consumes and acks messages until `wanted` have come, which may be `all` of them; their
-  /// numbers.
+  /// Consumes and acks `wanted` messages and returns their numbers. If `all` is set, expects the
+  /// queue to be empty afterwards.
   std::set<int> consume(std::size_t wanted, bool all = true) {
     std::set<int> numbers;
     Consumer consumer = connection_->subscribe("q").value();
@@ -120,9 +121,9 @@ class DamagedData : public ::testing::Test {
   std::optional<Connection> connection_;
 };
 
-/// Runs `segue check`; `out` is all that it says.
-inline Ran check(std::vector<std::string> arguments,
-                 const std::vector<std::string>& environment = {}) {
+/// Runs `segue check`. The result's `out` contains both stdout and stderr.
+inline CommandResult check(std::vector<std::string> arguments,
+                           const std::vector<std::string>& environment = {}) {
   arguments.insert(arguments.begin(), "check");
   Process process("segue", arguments, environment);
   const auto code = process.wait();

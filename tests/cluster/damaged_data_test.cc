@@ -1,4 +1,4 @@
-// A node whose disk has damaged something: what is damaged is set aside, everything else is there.
+// A node quarantines corrupt data and keeps serving the intact messages.
 
 #include "tests/cluster/damaged_data.h"
 #include "tests/fakes/eventually.h"
@@ -6,11 +6,11 @@
 namespace segue::client {
 namespace {
 
-TEST_F(DamagedData, ADamagedMessageIsSetAsideAndTheRestOfTheQueueGoesOn) {
+TEST_F(DamagedData, CorruptMessageIsQuarantinedAndTheRestAreDelivered) {
   stop_node();
-  const auto place = find(".data", stored_body(1'234));
-  ASSERT_TRUE(place);
-  change_byte(place->first, place->second + 500);
+  const auto location = find(".data", stored_body(1'234));
+  ASSERT_TRUE(location);
+  change_byte(location->first, location->second + 500);
   start_node();
   EXPECT_EQ(ready(), static_cast<std::uint64_t>(kStored));
   const std::set<int> numbers = consume(kStored - 1);
@@ -19,35 +19,35 @@ TEST_F(DamagedData, ADamagedMessageIsSetAsideAndTheRestOfTheQueueGoesOn) {
   EXPECT_NE(node_log().find("event=message_corrupt queue=q queue_id=1 sequence=1235"),
             std::string::npos)
       << node_log();
-  EXPECT_NE(node_log().find(place->first.filename()), std::string::npos);
+  EXPECT_NE(node_log().find(location->first.filename()), std::string::npos);
   std::string damaged = stored_body(1'234);
   damaged[500] ^= 0x10;
   EXPECT_NE(file_contents(data("quarantine")).find(damaged), std::string::npos);
-  // It does not come back, nor keeps it a file.
+  // The quarantined message is not redelivered and does not keep its segment alive.
   stop_node();
   EXPECT_FALSE(has_segments());
   start_node();
   EXPECT_EQ(ready(), 0u);
-  // What the cluster's status says is what the node said last.
+  // The cluster status lags until the node's next report.
   std::uint64_t quarantined = 0;
   ASSERT_TRUE(eventually([&] {
-  quarantined = connection_->admin().cluster_status().value().nodes.at(0).quarantined;
-  return quarantined > 0;
+    quarantined = connection_->admin().cluster_status().value().nodes.at(0).quarantined;
+    return quarantined > 0;
   }));
   EXPECT_EQ(quarantined, 1u);
 }
 
-TEST_F(DamagedData, TheScrubberFindsADamagedMessageBeforeAnybodyReadsIt) {
+TEST_F(DamagedData, ScrubberFindsCorruptionBeforeAConsumerDoes) {
   stop_node();
-  const auto place = find(".data", stored_body(500));
-  ASSERT_TRUE(place);
-  change_byte(place->first, place->second + 500);
+  const auto location = find(".data", stored_body(500));
+  ASSERT_TRUE(location);
+  change_byte(location->first, location->second + 500);
   start_node();
   std::uint64_t found = 0;
   ASSERT_TRUE(eventually([&] {
-  const auto nodes = connection_->admin().collect_garbage(GarbageAction::kStatus, "");
-  found = nodes.value().at(0).scrub_found;
-  return found > 0;
+    const auto nodes = connection_->admin().collect_garbage(GarbageAction::kStatus, "");
+    found = nodes.value().at(0).scrub_found;
+    return found > 0;
   }));
   EXPECT_EQ(found, 1u);
   EXPECT_EQ(ready(), static_cast<std::uint64_t>(kStored));
@@ -55,11 +55,11 @@ TEST_F(DamagedData, TheScrubberFindsADamagedMessageBeforeAnybodyReadsIt) {
   EXPECT_EQ(ready(), 0u);
 }
 
-TEST_F(DamagedData, AnExportThatRemovesSaysWhatItDidNotGet) {
+TEST_F(DamagedData, ExportWithRemoveReportsSkippedMessages) {
   stop_node();
-  const auto place = find(".data", stored_body(500));
-  ASSERT_TRUE(place);
-  change_byte(place->first, place->second + 500);
+  const auto location = find(".data", stored_body(500));
+  ASSERT_TRUE(location);
+  change_byte(location->first, location->second + 500);
   start_node();
   Process process("segue", {"export", "q", "--remove", "-r", cluster_.endpoint("r1")});
   EXPECT_EQ(process.wait(kLong), 1) << process.stderr_text();
@@ -68,7 +68,7 @@ TEST_F(DamagedData, AnExportThatRemovesSaysWhatItDidNotGet) {
   EXPECT_EQ(ready(), 0u);
 }
 
-TEST_F(DamagedData, ADamagedCheckpointIsRefusedAndRepairedWhenAsked) {
+TEST_F(DamagedData, CorruptCheckpointPreventsStartupUntilRepaired) {
   EXPECT_EQ(consume(500, false).size(), 500u);
   stop_node();
   fs::path checkpoint;
@@ -83,11 +83,11 @@ TEST_F(DamagedData, ADamagedCheckpointIsRefusedAndRepairedWhenAsked) {
   EXPECT_NE(node_log().find("segue check --repair"), std::string::npos) << node_log();
 
   const std::string directory = cluster_.data_dir("n1");
-  const Ran rehearsal = check({directory, "--repair", "--dry-run"});
-  EXPECT_EQ(rehearsal.code, 4) << rehearsal.out;
-  EXPECT_NE(rehearsal.out.find("would repair shards/"), std::string::npos) << rehearsal.out;
+  const CommandResult dry_run = check({directory, "--repair", "--dry-run"});
+  EXPECT_EQ(dry_run.code, 4) << dry_run.out;
+  EXPECT_NE(dry_run.out.find("would repair shards/"), std::string::npos) << dry_run.out;
   EXPECT_EQ(check({directory}).code, 1);
-  const Ran repaired = check({directory, "--repair"});
+  const CommandResult repaired = check({directory, "--repair"});
   EXPECT_EQ(repaired.code, 4) << repaired.out;
   EXPECT_NE(repaired.out.find(" 0 unresolved"), std::string::npos) << repaired.out;
   // Without the old checkpoint, the repair cannot prove that no segment file is missing.
@@ -99,24 +99,24 @@ TEST_F(DamagedData, ADamagedCheckpointIsRefusedAndRepairedWhenAsked) {
   EXPECT_EQ(consume(kStored - 500).size(), static_cast<std::size_t>(kStored - 500));
 }
 
-TEST_F(DamagedData, ARehearsalTellsAndExitsAsTheRepair) {
+TEST_F(DamagedData, DryRunHasTheSameOutputAndExitCodeAsRepair) {
   stop_node();
-  const auto place = find(".data", stored_body(500));
-  ASSERT_TRUE(place);
-  change_byte(place->first, place->second + 500);
+  const auto location = find(".data", stored_body(500));
+  ASSERT_TRUE(location);
+  change_byte(location->first, location->second + 500);
   const std::string directory = cluster_.data_dir("n1");
-  Ran rehearsal = check({directory, "--repair", "--dry-run", "--json"});
-  const Ran repaired = check({directory, "--repair", "--json"});
-  EXPECT_EQ(rehearsal.code, 4) << rehearsal.out;
+  CommandResult dry_run = check({directory, "--repair", "--dry-run", "--json"});
+  const CommandResult repaired = check({directory, "--repair", "--json"});
+  EXPECT_EQ(dry_run.code, 4) << dry_run.out;
   EXPECT_EQ(repaired.code, 4) << repaired.out;
   EXPECT_NE(repaired.out.find("\"lost_messages\":1,"), std::string::npos) << repaired.out;
   const std::string mark = "\"rehearsal\":true";
-  ASSERT_NE(rehearsal.out.find(mark), std::string::npos) << rehearsal.out;
-  rehearsal.out.replace(rehearsal.out.find(mark), mark.size(), "\"rehearsal\":false");
-  EXPECT_EQ(rehearsal.out, repaired.out);
+  ASSERT_NE(dry_run.out.find(mark), std::string::npos) << dry_run.out;
+  dry_run.out.replace(dry_run.out.find(mark), mark.size(), "\"rehearsal\":false");
+  EXPECT_EQ(dry_run.out, repaired.out);
 }
 
-TEST_F(DamagedData, WithAnOlderCheckpointARepairKeepsEveryMessage) {
+TEST_F(DamagedData, RepairOfAStaleCheckpointKeepsEveryMessage) {
   const auto checkpoint = [&] {
     std::string found;
     for (const auto& entry : fs::recursive_directory_iterator(data("shards"))) {
@@ -140,7 +140,7 @@ TEST_F(DamagedData, WithAnOlderCheckpointARepairKeepsEveryMessage) {
 
   const std::string directory = cluster_.data_dir("n1");
   EXPECT_EQ(check({directory}).code, 1);
-  const Ran repaired = check({directory, "--repair"});
+  const CommandResult repaired = check({directory, "--repair"});
   EXPECT_EQ(repaired.code, 4) << repaired.out;
   EXPECT_NE(repaired.out.find("Missing: "), std::string::npos) << repaired.out;
   start_node();
@@ -148,13 +148,13 @@ TEST_F(DamagedData, WithAnOlderCheckpointARepairKeepsEveryMessage) {
   EXPECT_EQ(consume(4 * kStored).size(), static_cast<std::size_t>(4 * kStored));
 }
 
-TEST(DamagedCatalog, OfANodeThatDoesNotLeadItIsGivenToItAgain) {
+TEST(DamagedCatalog, FollowerRefetchesItAfterRepair) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
-  ConnectionOptions wanted = cluster.connection_options();
-  wanted.full_timeout = kLong;
-  Connection connection = Connection::open(wanted).value();
+  ConnectionOptions client_options = cluster.connection_options();
+  client_options.full_timeout = kLong;
+  Connection connection = Connection::open(client_options).value();
   for (const std::string name : {"q1", "q2", "q3", "q4", "q5", "q6"}) {
     ASSERT_TRUE(connection.admin().declare_queue(name));
     MessageHeader header;
@@ -172,7 +172,7 @@ TEST(DamagedCatalog, OfANodeThatDoesNotLeadItIsGivenToItAgain) {
   }
   cluster.start("n2");
   EXPECT_EQ(cluster.process("n2").wait(), 71);
-  const Ran repaired = check({cluster.directory() + "/data", "--repair"});
+  const CommandResult repaired = check({cluster.directory() + "/data", "--repair"});
   EXPECT_EQ(repaired.code, 2) << repaired.out;
   EXPECT_NE(repaired.out.find("repaired n2/catalog.db"), std::string::npos) << repaired.out;
   cluster.start("n1");

@@ -1,4 +1,4 @@
-// The configuration's key `definitions`, with real processes.
+// Tests the `definitions` configuration key with real processes.
 
 #include <gtest/gtest.h>
 
@@ -12,7 +12,7 @@ namespace {
 
 class DefinitionsAtStart : public testing::Test {
  protected:
-  /// The documents lie beside the configuration.
+  /// The definitions paths are relative to the configuration file.
   static TestCluster::Options options() {
     return {.routers = 1,
             .nodes = 3,
@@ -45,7 +45,7 @@ class DefinitionsAtStart : public testing::Test {
   TestCluster cluster_{options()};
 };
 
-TEST_F(DefinitionsAtStart, AreThereForWhoeverComesFirstAndOnceOnly) {
+TEST_F(DefinitionsAtStart, AreAppliedBeforeTheFirstClientAndAreIdempotent) {
   write("a.yaml", queues(24));
   cluster_.start_all();
   {
@@ -59,7 +59,7 @@ TEST_F(DefinitionsAtStart, AreThereForWhoeverComesFirstAndOnceOnly) {
     ASSERT_TRUE(shop.publisher().wait_for_confirms());
     EXPECT_EQ(shop.admin().queue_status("orders").value().ready, 1u);
   }
-  // A queue more in the document, and one that is changed.
+  // Add two queues. A later restart changes an argument of one of them.
   write("a.yaml", queues(25, "  - {name: q3x, arguments: {x-max-priority: 3}}\n"));
   cluster_.kill("n1");
   cluster_.start("n1");
@@ -84,12 +84,12 @@ TEST_F(DefinitionsAtStart, AreThereForWhoeverComesFirstAndOnceOnly) {
             std::string::npos);
 }
 
-TEST_F(DefinitionsAtStart, NeedTheLeaderOnlyAndOthersComeLater) {
+TEST_F(DefinitionsAtStart, RequireOnlyTheLeaderAndFollowersCatchUp) {
   write("a.yaml", queues(24));
   cluster_.start("n2");
   cluster_.start("n3");
   cluster_.start("r1");
-  // Without its leader nobody has a catalog.
+  // The followers start, but have no catalog until the leader is up.
   ASSERT_TRUE(cluster_.process("n2").wait_for_stderr("event=node_ready")) << cluster_.logs();
   cluster_.start("n1");
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
@@ -113,7 +113,7 @@ TEST_F(DefinitionsAtStart, NeedTheLeaderOnlyAndOthersComeLater) {
   for (const auto& queue : *queues_now) EXPECT_EQ(queue.ready, 1u) << queue.name;
 }
 
-TEST_F(DefinitionsAtStart, AWrongDocumentRefusesTheStartOfTheLeaderAndTheCheck) {
+TEST_F(DefinitionsAtStart, InvalidFileFailsLeaderStartupAndConfigCheck) {
   const auto refused = [&](const std::string& text, const std::string& expected) {
     write("a.yaml", text);
     for (const std::vector<std::string>& more :
@@ -139,7 +139,7 @@ TEST_F(DefinitionsAtStart, AWrongDocumentRefusesTheStartOfTheLeaderAndTheCheck) 
   EXPECT_NE(gone.stderr_text().find("cannot read the definitions '"), std::string::npos)
       << gone.stderr_text();
   EXPECT_FALSE(std::filesystem::exists(cluster_.data_dir("n1")));
-  // Others do not read it.
+  // Followers do not read the definitions.
   Process other("segue-node", {"--config", cluster_.config(), "--id", "n2", "--check"});
   EXPECT_EQ(other.wait(), 0) << other.stderr_text();
 }

@@ -8,16 +8,16 @@
 #include <tuple>
 #include <vector>
 
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
-#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
 
 class DefinitionsCommand : public ::testing::Test {
  protected:
-  struct Ran {
+  struct CommandResult {
     int code = -1;
     std::string out;
     std::string error;
@@ -26,7 +26,7 @@ class DefinitionsCommand : public ::testing::Test {
     cluster_.start_all();
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   }
-  Ran run(const std::vector<std::string>& words, const std::string& input = {}) {
+  CommandResult run(const std::vector<std::string>& words, const std::string& input = {}) {
     std::vector<std::string> all{"definitions"};
     all.insert(all.end(), words.begin(), words.end());
     Process process("segue", all, {"SEGUE_ROUTER=" + cluster_.endpoint("r1")});
@@ -39,7 +39,7 @@ class DefinitionsCommand : public ::testing::Test {
   TestCluster cluster_{{.routers = 1, .nodes = 2, .shards = 4}};
 };
 
-TEST_F(DefinitionsCommand, AClustersDefinitionsMakeAnotherClusterAlike) {
+TEST_F(DefinitionsCommand, ImportRestoresExportedDefinitions) {
   Connection connection = cluster_.connect();
   ExchangeOptions topic;
   topic.type = "topic";
@@ -54,7 +54,7 @@ TEST_F(DefinitionsCommand, AClustersDefinitionsMakeAnotherClusterAlike) {
   ASSERT_TRUE(connection.admin().bind({"events", "mine", "#"}));
   const auto unnamed = connection.admin().declare_queue("");
   ASSERT_TRUE(unnamed);
-  const Ran exported = run({"export"});
+  const CommandResult exported = run({"export"});
   ASSERT_EQ(exported.code, 0) << exported.error;
   EXPECT_EQ(exported.out.find("mine"), std::string::npos) << exported.out;
   EXPECT_NE(exported.error.find(unnamed->name), std::string::npos) << exported.error;
@@ -63,17 +63,17 @@ TEST_F(DefinitionsCommand, AClustersDefinitionsMakeAnotherClusterAlike) {
   ASSERT_TRUE(connection.admin().delete_queue("jobs"));
   ASSERT_TRUE(connection.admin().delete_exchange("events"));
   ASSERT_TRUE(connection.admin().declare_queue("other"));
-  const Ran differs = run({"diff"}, exported.out);
+  const CommandResult differs = run({"diff"}, exported.out);
   EXPECT_EQ(differs.code, 1);
   EXPECT_EQ(differs.out,
             "+ exchange 'events'\n+ queue 'jobs'\n"
             "+ binding of exchange 'events' to queue 'jobs' with key 'job.*'\n- queue 'other'\n");
-  const Ran rehearsed = run({"import", "--dry-run"}, exported.out);
-  EXPECT_EQ(rehearsed.code, 0);
+  const CommandResult dry_run = run({"import", "--dry-run"}, exported.out);
+  EXPECT_EQ(dry_run.code, 0);
   EXPECT_FALSE(connection.admin().find_queue("jobs"));
 
   for (int times = 0; times < 2; ++times) {
-    const Ran imported = run({"import"}, exported.out);
+    const CommandResult imported = run({"import"}, exported.out);
     EXPECT_EQ(imported.code, 0) << imported.out << imported.error;
     EXPECT_NE(imported.out.find(times == 0 ? "3 created, 0 changed, 0 equal"
                                            : "0 created, 0 changed, 3 equal"),
@@ -84,23 +84,22 @@ TEST_F(DefinitionsCommand, AClustersDefinitionsMakeAnotherClusterAlike) {
   EXPECT_EQ(run({"export"}).out, exported.out);
 }
 
-TEST_F(DefinitionsCommand, YamlAndReportsForProgramsSayTheSame) {
+TEST_F(DefinitionsCommand, SupportsYamlDocumentsAndJsonReports) {
   Connection connection = cluster_.connect();
   QueueOptions jobs;
   jobs.arguments["x-max-priority"] = 3;
   ASSERT_TRUE(connection.admin().declare_queue("jobs", jobs));
   ASSERT_TRUE(connection.admin().bind({"amq.topic", "jobs", "*.eu"}));
-  const Ran yaml = run({"export", "--format", "yaml"});
+  const CommandResult yaml = run({"export", "--format", "yaml"});
   EXPECT_EQ(yaml.code, 0) << yaml.error;
   EXPECT_NE(yaml.out.find("queues:\n  - name: jobs\n"), std::string::npos) << yaml.out;
   EXPECT_EQ(run({"diff"}, yaml.out).code, 0);
   ASSERT_TRUE(connection.admin().delete_queue("jobs"));
-  const Ran rehearsed = run({"import", "--dry-run", "--json"}, yaml.out);
-  EXPECT_EQ(rehearsed.code, 0) << rehearsed.error;
-  EXPECT_NE(rehearsed.out.find("\"missing\":[\"queue 'jobs'\","), std::string::npos)
-      << rehearsed.out;
+  const CommandResult dry_run = run({"import", "--dry-run", "--json"}, yaml.out);
+  EXPECT_EQ(dry_run.code, 0) << dry_run.error;
+  EXPECT_NE(dry_run.out.find("\"missing\":[\"queue 'jobs'\","), std::string::npos) << dry_run.out;
   EXPECT_EQ(run({"diff", "--json"}, yaml.out).code, 1);
-  const Ran imported = run({"import", "--json", "--wait", "60s"}, yaml.out);
+  const CommandResult imported = run({"import", "--json", "--wait", "60s"}, yaml.out);
   EXPECT_EQ(imported.code, 0) << imported.error;
   EXPECT_NE(imported.out.find("\"made\":2,\"changed\":0,\"equal\":0,\"refused\":0"),
             std::string::npos)
@@ -118,49 +117,50 @@ std::vector<std::string> refusals(const std::string& output) {
   return lines;
 }
 
-TEST_F(DefinitionsCommand, WhatCannotBeIsToldAndTheRestIsThere) {
+TEST_F(DefinitionsCommand, ReportsRefusedObjectsAndImportsTheRest) {
   Connection connection = cluster_.connect();
   ASSERT_TRUE(connection.admin().declare_queue("a"));
   const std::string document = R"({"segue_definitions": 1, "queues": [
     {"name": "a", "durable": false}, {"name": "b", "arguments": {"x-expires": -1}},
     {"name": "c", "arguments": {"x-expires": 100000}}],
     "bindings": [{"exchange": "amq.fanout", "queue": "c"}, {"exchange": "amq.fanout", "queue": "b"}]})";
-  const Ran foreseen = run({"import", "--dry-run"}, document);
-  EXPECT_EQ(foreseen.code, 1);
+  const CommandResult dry_run = run({"import", "--dry-run"}, document);
+  EXPECT_EQ(dry_run.code, 1);
   EXPECT_FALSE(connection.admin().find_queue("c"));
-  const Ran imported = run({"import"}, document);
+  const CommandResult imported = run({"import"}, document);
   EXPECT_EQ(imported.code, 1);
   EXPECT_NE(imported.out.find("refused   queue 'a'"), std::string::npos) << imported.out;
   EXPECT_NE(imported.out.find("refused   queue 'b'"), std::string::npos) << imported.out;
   EXPECT_NE(imported.out.find("refused   binding"), std::string::npos) << imported.out;
-  EXPECT_EQ(refusals(foreseen.out), refusals(imported.out));
+  EXPECT_EQ(refusals(dry_run.out), refusals(imported.out));
   EXPECT_TRUE(connection.admin().find_queue("c"));
   const std::string changed = R"({"segue_definitions": 1, "queues": [
     {"name": "c", "arguments": {"x-expires": 200000}}]})";
   EXPECT_EQ(run({"import", "--dry-run"}, changed).code, 1);
   EXPECT_EQ(run({"import"}, changed).code, 1);
   EXPECT_EQ(run({"import", "--dry-run", "--update"}, changed).code, 0);
-  const Ran updated = run({"import", "--update"}, changed);
+  const CommandResult updated = run({"import", "--update"}, changed);
   EXPECT_EQ(updated.code, 0) << updated.out;
   EXPECT_NE(updated.out.find("0 created, 1 changed, 0 equal, 0 refused"), std::string::npos)
       << updated.out;
   cluster_.kill("n1");  // the catalog's leader
-  const Ran stopped = run({"import", "--timeout", "2s"},
-                          R"({"segue_definitions": 1, "queues": [{"name": "d"}, {"name": "e"}]})");
+  const CommandResult stopped =
+      run({"import", "--timeout", "2s"},
+          R"({"segue_definitions": 1, "queues": [{"name": "d"}, {"name": "e"}]})");
   EXPECT_NE(stopped.code, 0);
   EXPECT_EQ(stopped.out.find("refused   "), std::string::npos) << stopped.out;
   EXPECT_EQ(run({"import"}, "{\"segue_definitions\": 1, \"queue\": []}").code, 64);
   EXPECT_EQ(run({"import", "/does/not/exist"}).code, 74);
 }
 
-TEST_F(DefinitionsCommand, APolicyThatIsThereIsReplacedOnlyWhenAskedFor) {
+TEST_F(DefinitionsCommand, ReplacesAnExistingPolicyOnlyWithUpdate) {
   const auto policy = [](int length) {
     return R"({"segue_definitions": 1, "policies": [{"name": "p", "pattern": "^a", "definition": {"max-length": )" +
            std::to_string(length) + "}}]}";
   };
   EXPECT_EQ(run({"import"}, policy(10)).code, 0);
   EXPECT_EQ(run({"import"}, policy(10)).code, 0);
-  const Ran refused = run({"import"}, policy(20));
+  const CommandResult refused = run({"import"}, policy(20));
   EXPECT_EQ(refused.code, 1);
   EXPECT_NE(refused.out.find("refused   policy 'p'"), std::string::npos) << refused.out;
   EXPECT_NE(refused.out.find("--update"), std::string::npos) << refused.out;
@@ -169,7 +169,7 @@ TEST_F(DefinitionsCommand, APolicyThatIsThereIsReplacedOnlyWhenAskedFor) {
   EXPECT_EQ(run({"diff"}, policy(20)).code, 0);
 }
 
-TEST_F(DefinitionsCommand, AllVirtualHostsGoIntoOneDocumentAndComeBack) {
+TEST_F(DefinitionsCommand, RoundTripsAllVirtualHosts) {
   {
     Connection connection = cluster_.connect();
     VhostOptions limits;
@@ -187,13 +187,13 @@ TEST_F(DefinitionsCommand, AllVirtualHostsGoIntoOneDocumentAndComeBack) {
     ASSERT_TRUE(shop.admin().set_policy(policy));
   }
   for (const std::string format : {"json", "yaml"}) {
-    const Ran exported = run({"export", "--all-vhosts", "--format", format});
+    const CommandResult exported = run({"export", "--all-vhosts", "--format", format});
     ASSERT_EQ(exported.code, 0) << exported.error;
     EXPECT_EQ(run({"diff"}, exported.out).code, 0) << exported.out;
     Connection connection = cluster_.connect();
     ASSERT_TRUE(connection.admin().delete_vhost("shop"));
     ASSERT_TRUE(connection.admin().declare_vhost("more"));
-    const Ran differs = run({"diff"}, exported.out);
+    const CommandResult differs = run({"diff"}, exported.out);
     EXPECT_EQ(differs.code, 1);
     EXPECT_EQ(differs.out,
               "+ virtual host 'shop'\n+ exchange 'events' of virtual host 'shop'\n"
@@ -201,7 +201,7 @@ TEST_F(DefinitionsCommand, AllVirtualHostsGoIntoOneDocumentAndComeBack) {
               "+ binding of exchange 'events' to queue 'jobs' with key 'k' of virtual host "
               "'shop'\n- virtual host 'more'\n");
     ASSERT_TRUE(connection.admin().delete_vhost("more"));
-    const Ran imported = run({"import"}, exported.out);
+    const CommandResult imported = run({"import"}, exported.out);
     EXPECT_EQ(imported.code, 0) << imported.out << imported.error;
     EXPECT_NE(imported.out.find("5 created, 0 changed, 3 equal, 0 refused"), std::string::npos)
         << imported.out;
@@ -211,7 +211,7 @@ TEST_F(DefinitionsCommand, AllVirtualHostsGoIntoOneDocumentAndComeBack) {
   }
 }
 
-TEST_F(DefinitionsCommand, AFullVirtualHostRefusesWhatIsTooMuchAndTheRestIsThere) {
+TEST_F(DefinitionsCommand, RefusesOnlyObjectsBeyondTheVhostLimit) {
   const std::string document = R"({"segue_definitions": 1,
     "vhosts": [{"name": "small", "max_queues": 2}],
     "exchanges": [{"name": "e", "vhost": "small", "type": "fanout"}],
@@ -220,10 +220,10 @@ TEST_F(DefinitionsCommand, AFullVirtualHostRefusesWhatIsTooMuchAndTheRestIsThere
                {"name": "lost", "vhost": "nowhere"}],
     "bindings": [{"exchange": "e", "queue": "a", "vhost": "small"},
                  {"exchange": "e", "queue": "d", "vhost": "small"}]})";
-  const Ran foreseen = run({"import", "--dry-run"}, document);
-  const Ran imported = run({"import"}, document);
+  const CommandResult dry_run = run({"import", "--dry-run"}, document);
+  const CommandResult imported = run({"import"}, document);
   EXPECT_EQ(imported.code, 1) << imported.error;
-  EXPECT_EQ(refusals(foreseen.out), refusals(imported.out));
+  EXPECT_EQ(refusals(dry_run.out), refusals(imported.out));
   EXPECT_NE(imported.out.find("refused   queue 'c' of virtual host 'small': virtual host 'small' "
                               "has 2 queues, and its max_queues is 2"),
             std::string::npos)
@@ -232,13 +232,13 @@ TEST_F(DefinitionsCommand, AFullVirtualHostRefusesWhatIsTooMuchAndTheRestIsThere
   EXPECT_NE(imported.out.find("5 created, 0 changed, 0 equal, 4 refused, 0 left out\n"),
             std::string::npos)
       << imported.out;
-  const Ran report = run({"import", "--json"}, document);
+  const CommandResult report = run({"import", "--json"}, document);
   EXPECT_NE(report.out.find("\"equal\":5,\"refused\":4,\"left_out\":0,\"not_done\":0"),
             std::string::npos)
       << report.out;
 }
 
-TEST_F(DefinitionsCommand, OfRabbitMqOneVirtualHostOrAll) {
+TEST_F(DefinitionsCommand, ImportsOneOrAllRabbitMqVirtualHosts) {
   const std::string document = R"({"rabbit_version": "3.12",
     "vhosts": [{"name": "/"}, {"name": "shop", "limits": {"max-queues": 7}}],
     "queues": [{"name": "here", "vhost": "/"}, {"name": "there", "vhost": "shop"}],
@@ -246,7 +246,7 @@ TEST_F(DefinitionsCommand, OfRabbitMqOneVirtualHostOrAll) {
                    "arguments": {"x-delayed-type": "topic"}}]})";
   EXPECT_EQ(run({"import"}, document).code, 0);
   EXPECT_EQ(run({"import", "--all-vhosts", "--from-vhost", "/"}, document).code, 64);
-  const Ran imported = run({"import", "--all-vhosts"}, document);
+  const CommandResult imported = run({"import", "--all-vhosts"}, document);
   EXPECT_EQ(imported.code, 0) << imported.error;
   EXPECT_NE(imported.out.find("adapted   exchange 'later' of virtual host 'shop': "),
             std::string::npos)
@@ -255,7 +255,7 @@ TEST_F(DefinitionsCommand, OfRabbitMqOneVirtualHostOrAll) {
   EXPECT_EQ(run({"diff", "--all-vhosts"}, document).code, 0);
 }
 
-TEST_F(DefinitionsCommand, VhostsAndPoliciesSayWhatChanged) {
+TEST_F(DefinitionsCommand, VhostAndPolicyCommandsReportChanges) {
   const auto tool = [&](const std::vector<std::string>& words) {
     Process process("segue", words, {"SEGUE_ROUTER=" + cluster_.endpoint("r1")});
     EXPECT_EQ(process.wait(), 0) << process.stderr_text();
@@ -283,18 +283,19 @@ TEST_F(DefinitionsCommand, VhostsAndPoliciesSayWhatChanged) {
   EXPECT_EQ(tool({"policy", "delete", "p"}), "policy p: absent\n");
 }
 
-TEST_F(DefinitionsCommand, ConsumeTellsOfMessagesThatItSettledTooLate) {
+TEST_F(DefinitionsCommand, ConsumeReportsAcksThatMissedTheTimeout) {
   Connection connection = cluster_.connect();
   QueueOptions slow;
   slow.arguments["x-consumer-timeout"] = 300;
   ASSERT_TRUE(connection.admin().declare_queue("slow", slow));
   const std::string body(300'000, 'x');
   ASSERT_TRUE(connection.publisher().publish_confirmed(Message::to_queue("slow", body)).get());
-  // Nobody reads what it writes, so it hangs until the message has gone back.
+  // The command blocks on its full stdout pipe until after the consumer timeout.
   Process consume("segue", {"consume", "slow", "--until-empty", "--prefetch", "1"},
                   {"SEGUE_ROUTER=" + cluster_.endpoint("r1")});
   consume.close_input();
-  EXPECT_TRUE(eventually([&] { return connection.admin().queue_status("slow")->delivered_total >= 2; }));
+  EXPECT_TRUE(
+      eventually([&] { return connection.admin().queue_status("slow")->delivered_total >= 2; }));
   EXPECT_EQ(consume.wait(), 1);
   EXPECT_NE(consume.stderr_text().find("acknowledge"), std::string::npos) << consume.stderr_text();
   EXPECT_NE(consume.stderr_text().find("be redelivered"), std::string::npos)

@@ -1,4 +1,4 @@
-// The demo as people run it: real processes, killed and restarted in the middle, over small files.
+// Runs segue-demo on small input files, including its node kill and router restart.
 
 #include <gtest/gtest.h>
 
@@ -21,7 +21,7 @@ std::string packages(int count) {
   return text;
 }
 
-// Runs `segue-demo` and returns what it printed; it must end by itself.
+// Runs `segue-demo`, checks its exit code and returns its output.
 std::string run_demo(std::vector<std::string> arguments, int exit_code) {
   Process demo("segue-demo", arguments);
   const auto code = demo.wait(seconds(280));
@@ -30,7 +30,7 @@ std::string run_demo(std::vector<std::string> arguments, int exit_code) {
   return text;
 }
 
-TEST(Demo, PackagesSurviveANodesDeathAndARoutersRestart) {
+TEST(Demo, SurvivesANodeKillAndARouterRestart) {
   const TempDir directory;
   const std::string file = directory.write("status", packages(150));
   const std::string text = run_demo({file, "--messages", "6000", "--deadline", "240s"}, 0);
@@ -40,7 +40,7 @@ TEST(Demo, PackagesSurviveANodesDeathAndARoutersRestart) {
   EXPECT_NE(text.find("\nOK\n"), std::string::npos) << text;
 }
 
-TEST(Demo, TakesAnyTextAndAnyNode) {
+TEST(Demo, AcceptsPlainTextAndCanKillTheLeader) {
   const TempDir directory;
   const std::string file = directory.write("words", "one\n\ntwo\nthree\r\n\n" + packages(1));
   // n1 leads the catalog.
@@ -50,7 +50,7 @@ TEST(Demo, TakesAnyTextAndAnyNode) {
   EXPECT_NE(text.find("\nOK\n"), std::string::npos) << text;
 }
 
-TEST(Demo, SaysWhatIsWrongWithAFile) {
+TEST(Demo, ReportsUnusableInputFiles) {
   const TempDir directory;
   const std::string empty = directory.write("empty", "");
   EXPECT_NE(run_demo({empty}, 74).find("is empty"), std::string::npos);
@@ -58,7 +58,7 @@ TEST(Demo, SaysWhatIsWrongWithAFile) {
   EXPECT_NE(run_demo({directory.path()}, 74).find("is a directory"), std::string::npos);
 }
 
-TEST(Demo, EndsWhenItsTimeIsUp) {
+TEST(Demo, StopsAtItsDeadline) {
   const TempDir directory;
   const std::string file = directory.write("status", packages(10));
   const std::string text =

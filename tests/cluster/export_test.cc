@@ -25,17 +25,17 @@ class Export : public ::testing::Test {
     cluster_.emplace(options);
     cluster_->start_all();
     EXPECT_TRUE(cluster_->wait_ready()) << cluster_->logs();
-    ConnectionOptions wanted = cluster_->connection_options();
-    wanted.full_timeout = kLong;
-    connection_.emplace(Connection::open(wanted).value());
+    ConnectionOptions client_options = cluster_->connection_options();
+    client_options.full_timeout = kLong;
+    connection_.emplace(Connection::open(client_options).value());
     EXPECT_TRUE(connection_->admin().declare_queue("q"));
     EXPECT_TRUE(connection_->admin().declare_queue("copy"));
   }
 
   std::string path(const std::string& name) const { return cluster_->directory() + "/" + name; }
 
-  /// With an input, from a file: a command that ends early leaves some of it unread.
-  Ran segue(const std::vector<std::string>& arguments, const std::string& input = {}) {
+  /// Runs `segue`. Passes `input` through a file, since an early exit would break a pipe.
+  CommandResult segue(const std::vector<std::string>& arguments, const std::string& input = {}) {
     std::string command = "exec " + std::string(SEGUE_BIN_DIR) + "/segue";
     for (const std::string& argument : arguments) command += " '" + argument + "'";
     command += " -r " + cluster_->endpoint("r1");
@@ -46,12 +46,12 @@ class Export : public ::testing::Test {
   }
 
   static Message message(int number) {
-    Message made = Message::to_queue("q", std::to_string(number) + " ");
-    made.body.resize(900 + static_cast<std::size_t>(number % 100), 'x');
-    made.header.properties.headers["n"] = number % 7;
-    made.header.properties.message_id = "id-" + std::to_string(number % 5);
-    made.header.properties.delivery_mode = 2;
-    return made;
+    Message result = Message::to_queue("q", std::to_string(number) + " ");
+    result.body.resize(900 + static_cast<std::size_t>(number % 100), 'x');
+    result.header.properties.headers["n"] = number % 7;
+    result.header.properties.message_id = "id-" + std::to_string(number % 5);
+    result.header.properties.delivery_mode = 2;
+    return result;
   }
 
   void publish(int first, int end) {
@@ -59,7 +59,7 @@ class Export : public ::testing::Test {
     ASSERT_TRUE(connection_->publisher().wait_for_confirms(kLong));
   }
 
-  /// Takes all that the queue has: messages first..end in order, as they were published.
+  /// Consumes the queue and expects exactly the messages [first, end), unchanged and in order.
   void expect_holds(const std::string& queue, int first, int end, bool redelivered = false) {
     ASSERT_EQ(connection_->admin().queue_status(queue).value().ready,
               static_cast<std::uint64_t>(end - first))
@@ -80,32 +80,32 @@ class Export : public ::testing::Test {
   std::optional<Connection> connection_;
 };
 
-TEST_F(Export, LeavesALongQueueAsItWasAndTheCopyIsTheSame) {
+TEST_F(Export, CopiesALongQueueWithoutChangingIt) {
   ASSERT_NO_FATAL_FAILURE(publish(0, kExported));
-  const Ran made = segue({"export", "q"});
-  ASSERT_EQ(made.code, 0) << made.err;
-  EXPECT_NE(made.err.find("exported 6,000 messages of 'q'"), std::string::npos) << made.err;
-  const Ran imported = segue({"import", "copy"}, made.out);
+  const CommandResult result = segue({"export", "q"});
+  ASSERT_EQ(result.code, 0) << result.err;
+  EXPECT_NE(result.err.find("exported 6,000 messages of 'q'"), std::string::npos) << result.err;
+  const CommandResult imported = segue({"import", "copy"}, result.out);
   ASSERT_EQ(imported.code, 0) << imported.out << imported.err;
   EXPECT_EQ(imported.out, "imported 6,000 messages into 'copy'\n");
   expect_holds("copy", 0, kExported);
   expect_holds("q", 0, kExported);
 }
 
-TEST_F(Export, HasWhatConsumersHoldAndWithRemoveOnlyTheRest) {
+TEST_F(Export, IncludesUnackedMessagesUnlessRemoving) {
   ASSERT_NO_FATAL_FAILURE(publish(0, 300));
   ConsumerOptions few;
   few.prefetch = 100;
   std::optional<Consumer> consumer(connection_->subscribe("q", few).value());
   std::vector<Delivery> held;
   while (held.size() < 100) held.push_back(consumer->next(kLong).value());
-  const Ran all = segue({"export", "q"});
+  const CommandResult all = segue({"export", "q"});
   ASSERT_EQ(all.code, 0) << all.err;
   EXPECT_NE(all.err.find("exported 300 messages"), std::string::npos) << all.err;
-  const Ran first = segue({"export", "q", "--count", "10"});
+  const CommandResult first = segue({"export", "q", "--count", "10"});
   EXPECT_NE(first.err.find("exported 10 messages"), std::string::npos) << first.err;
 
-  const Ran rest = segue({"export", "q", "--remove"});
+  const CommandResult rest = segue({"export", "q", "--remove"});
   ASSERT_EQ(rest.code, 0) << rest.err;
   EXPECT_NE(rest.err.find("exported 200 messages"), std::string::npos) << rest.err;
   ASSERT_EQ(segue({"import", "copy"}, rest.out).code, 0);
@@ -113,16 +113,16 @@ TEST_F(Export, HasWhatConsumersHoldAndWithRemoveOnlyTheRest) {
   for (const Delivery& delivery : held) delivery.requeue();
   consumer.reset();
   expect_holds("q", 0, 100, true);
-  EXPECT_EQ(segue({"export", "q", "--remove"}).code, 0);  // an empty one
+  EXPECT_EQ(segue({"export", "q", "--remove"}).code, 0);  // the queue is empty
 }
 
-TEST_F(Export, ImportsWhatComesBeforeDamageAndGoesOnBehindIt) {
+TEST_F(Export, ImportStopsAtCorruptionAndResumesWithSkip) {
   ASSERT_NO_FATAL_FAILURE(publish(0, kExported));
-  const Ran made = segue({"export", "q"});
-  ASSERT_EQ(made.code, 0) << made.err;
-  std::string damaged = made.out;
+  const CommandResult result = segue({"export", "q"});
+  ASSERT_EQ(result.code, 0) << result.err;
+  std::string damaged = result.out;
   damaged[damaged.size() / 2] = static_cast<char>(damaged[damaged.size() / 2] ^ 1);
-  const Ran stopped = segue({"import", "copy"}, damaged);
+  const CommandResult stopped = segue({"import", "copy"}, damaged);
   EXPECT_EQ(stopped.code, 74) << stopped.out << stopped.err;
   EXPECT_NE(stopped.err.find("is damaged at offset "), std::string::npos) << stopped.err;
   const std::string mark = "--skip ";
@@ -133,35 +133,37 @@ TEST_F(Export, ImportsWhatComesBeforeDamageAndGoesOnBehindIt) {
   EXPECT_LT(imported, kExported);
   EXPECT_EQ(connection_->admin().queue_status("copy").value().ready,
             static_cast<std::uint64_t>(imported));
-  const Ran rest = segue({"import", "copy", "--skip", std::to_string(imported)}, made.out);
+  const CommandResult rest =
+      segue({"import", "copy", "--skip", std::to_string(imported)}, result.out);
   EXPECT_EQ(rest.code, 0) << rest.err;
   expect_holds("copy", 0, kExported);
 
   const std::string all = std::to_string(kExported);
-  EXPECT_EQ(segue({"import", "copy", "--skip", all}, made.out).code, 0);
-  const Ran beyond = segue({"import", "copy", "--skip", std::to_string(kExported + 1)}, made.out);
+  EXPECT_EQ(segue({"import", "copy", "--skip", all}, result.out).code, 0);
+  const CommandResult beyond =
+      segue({"import", "copy", "--skip", std::to_string(kExported + 1)}, result.out);
   EXPECT_EQ(beyond.code, 64);
   EXPECT_NE(beyond.err.find("--skip " + std::to_string(kExported + 1)), std::string::npos);
   EXPECT_NE(beyond.err.find("has: "), std::string::npos) << beyond.err;
 
-  const Ran cut = segue({"import", "copy"}, made.out.substr(0, made.out.size() - 10));
+  const CommandResult cut = segue({"import", "copy"}, result.out.substr(0, result.out.size() - 10));
   EXPECT_EQ(cut.code, 74) << cut.err;
   EXPECT_NE(cut.err.find("is truncated"), std::string::npos) << cut.err;
   EXPECT_EQ(segue({"import", "copy"}, "not a `segue export` stream").code, 74);
 }
 
-TEST_F(Export, SaysWhichQueueIsNotThereAndPublishesNothing) {
+TEST_F(Export, ReportsAMissingQueueAndPublishesNothing) {
   ASSERT_NO_FATAL_FAILURE(publish(0, 10));
-  const Ran made = segue({"export", "q"});
-  ASSERT_EQ(made.code, 0) << made.err;
+  const CommandResult result = segue({"export", "q"});
+  ASSERT_EQ(result.code, 0) << result.err;
   EXPECT_EQ(segue({"export", "nowhere"}).code, 1);
-  const Ran nowhere = segue({"import", "nowhere"}, made.out);
+  const CommandResult nowhere = segue({"import", "nowhere"}, result.out);
   EXPECT_EQ(nowhere.code, 1);
   EXPECT_NE(nowhere.err.find("nowhere"), std::string::npos) << nowhere.err;
-  EXPECT_EQ(segue({"import"}, made.out).code, 0);  // into the one that the stream names
-  EXPECT_EQ(segue({"import", "--route"}, made.out).code, 0);
+  EXPECT_EQ(segue({"import"}, result.out).code, 0);  // defaults to the exported queue
+  EXPECT_EQ(segue({"import", "--route"}, result.out).code, 0);
   EXPECT_EQ(connection_->admin().queue_status("q").value().ready, 30u);
-  EXPECT_EQ(segue({"import", "q", "--route"}, made.out).code, 64);
+  EXPECT_EQ(segue({"import", "q", "--route"}, result.out).code, 64);
 }
 
 TEST_F(Export, RemovesNothingThatCouldNotBeWritten) {

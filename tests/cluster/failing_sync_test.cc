@@ -1,4 +1,4 @@
-// Real nodes whose disk fails to sync: what it left of the writes is unknown, so the node stops.
+// After a failed sync the state of the written data is unknown, so the node must stop.
 
 #include <gtest/gtest.h>
 
@@ -16,16 +16,16 @@ namespace {
 
 using std::chrono::seconds;
 
-struct Failing {
+struct SyncTarget {
   const char* name;
-  const char* of;  // part of the path of the file whose sync fails
+  const char* path_part;  // part of the path of the file whose sync fails
 };
 
-class FailingSync : public testing::TestWithParam<Failing> {
+class FailingSync : public testing::TestWithParam<SyncTarget> {
  protected:
   static constexpr std::size_t kBody = 16 << 10;
   static constexpr std::size_t kWindow = 64;
-  static constexpr std::size_t kMost = 20'000;
+  static constexpr std::size_t kMaxMessages = 20'000;
 
   static TestCluster::Options options() {
     return {.nodes = 1,
@@ -41,9 +41,9 @@ class FailingSync : public testing::TestWithParam<Failing> {
   void SetUp() override {
     const char* options = std::getenv("ASAN_OPTIONS");
     const std::string more = options == nullptr ? "" : std::string(options) + ":";
-    cluster_.start(
-        "n1", {std::string("LD_PRELOAD=") + SEGUE_FAILING_SYNC, "SEGUE_TEST_SYNC_FAILS=" + order_,
-               "ASAN_OPTIONS=" + more + "verify_asan_link_order=0"});
+    cluster_.start("n1", {std::string("LD_PRELOAD=") + SEGUE_FAILING_SYNC,
+                          "SEGUE_TEST_SYNC_FAILS=" + control_file_,
+                          "ASAN_OPTIONS=" + more + "verify_asan_link_order=0"});
     cluster_.start("r1");
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   }
@@ -52,23 +52,24 @@ class FailingSync : public testing::TestWithParam<Failing> {
     text.resize(kBody, ' ');
     return text;
   }
-  /// Publishes a window's worth, and counts what is confirmed: one after the other, without gaps,
-  /// until the first that is not. False after that one.
+  /// Publishes kWindow messages and counts the confirms before the first rejection. Returns false
+  /// if a message was rejected.
   bool publish(Connection& connection) {
-    std::vector<std::future<Result<Confirmation>>> fates;
+    std::vector<std::future<Result<Confirmation>>> outcomes;
     for (std::size_t i = 0; i < kWindow; ++i) {
-      fates.push_back(
+      outcomes.push_back(
           connection.publisher().publish_confirmed(Message::to_queue("q", body(confirmed_ + i))));
     }
-    return std::all_of(fates.begin(), fates.end(), [this](std::future<Result<Confirmation>>& fate) {
-      if (!fate.get()) return false;
-      ++confirmed_;
-      return true;
-    });
+    return std::all_of(outcomes.begin(), outcomes.end(),
+                       [this](std::future<Result<Confirmation>>& outcome) {
+                         if (!outcome.get()) return false;
+                         ++confirmed_;
+                         return true;
+                       });
   }
 
   TestCluster cluster_{options()};
-  const std::string order_ = cluster_.directory() + "/sync-fails";
+  const std::string control_file_ = cluster_.directory() + "/sync-fails";
   std::size_t confirmed_ = 0;
 };
 
@@ -76,18 +77,18 @@ TEST_P(FailingSync, StopsTheNodeAndLosesNothingConfirmed) {
   Connection connection = cluster_.connect();
   ASSERT_TRUE(connection.admin().declare_queue("q"));
   ASSERT_TRUE(publish(connection)) << cluster_.logs();
-  TempDir aside;
-  std::filesystem::rename(aside.write("order", GetParam().of), order_);
+  TempDir staging;
+  std::filesystem::rename(staging.write("order", GetParam().path_part), control_file_);
   Process& node = cluster_.process("n1");
-  const bool catalog = std::string(GetParam().of) == "/catalog.db";
-  while (!node.wait(std::chrono::milliseconds(0)) && confirmed_ < kMost) {
+  const bool catalog = std::string(GetParam().path_part) == "/catalog.db";
+  while (!node.wait(std::chrono::milliseconds(0)) && confirmed_ < kMaxMessages) {
     if (catalog) (void)connection.admin().declare_queue("q" + std::to_string(confirmed_));
     if (!publish(connection)) break;
   }
   ASSERT_EQ(node.wait(seconds(30)), 71) << confirmed_ << " confirmed\n" << cluster_.logs();
-  EXPECT_NE(node.stderr_text().find(GetParam().of), std::string::npos) << node.stderr_text();
+  EXPECT_NE(node.stderr_text().find(GetParam().path_part), std::string::npos) << node.stderr_text();
 
-  std::filesystem::remove(order_);
+  std::filesystem::remove(control_file_);
   cluster_.start("n1");
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   auto consumer = connection.subscribe("q", {.prefetch = 256});
@@ -100,11 +101,11 @@ TEST_P(FailingSync, StopsTheNodeAndLosesNothingConfirmed) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Of, FailingSync,
-                         testing::Values(Failing{"Log", "/wal/"}, Failing{"Data", ".data"},
-                                         Failing{"Index", ".index"},
-                                         Failing{"Checkpoint", "/checkpoint"},
-                                         Failing{"Catalog", "/catalog.db"}),
+INSTANTIATE_TEST_SUITE_P(Files, FailingSync,
+                         testing::Values(SyncTarget{"Log", "/wal/"}, SyncTarget{"Data", ".data"},
+                                         SyncTarget{"Index", ".index"},
+                                         SyncTarget{"Checkpoint", "/checkpoint"},
+                                         SyncTarget{"Catalog", "/catalog.db"}),
                          [](const auto& param) { return std::string(param.param.name); });
 
 }  // namespace

@@ -1,4 +1,4 @@
-// A disk that is really full: a small file system of the test's own. Needs the right to mount.
+// Fills a small tmpfs to test real ENOSPC errors. Requires permission to mount.
 
 #include <gtest/gtest.h>
 #include <sys/mount.h>
@@ -7,15 +7,15 @@
 #include <cstring>
 #include <filesystem>
 
-#include "tests/fakes/test_cluster.h"
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/test_cluster.h"
 
 namespace segue {
 namespace {
 
 using std::chrono::seconds;
 
-/// A tmpfs; unmounted when the object goes.
+/// A tmpfs that the destructor unmounts.
 class SmallDisk {
  public:
   explicit SmallDisk(int mebibytes) {
@@ -49,7 +49,7 @@ class FullDisk : public testing::Test {
   static constexpr std::size_t kBody = 64 << 10;
 
   void SetUp() override {
-    if (!disk_.mounted()) GTEST_SKIP() << "no right to mount a file system: " << disk_.problem();
+    if (!disk_.mounted()) GTEST_SKIP() << "cannot mount a tmpfs: " << disk_.problem();
   }
   void start(const std::string& free_disk_limit) {
     cluster_ = std::make_unique<TestCluster>(TestCluster::Options{
@@ -68,29 +68,30 @@ class FullDisk : public testing::Test {
     connection_.emplace(cluster_->connect());
     ASSERT_TRUE(connection_->admin().declare_queue("q"));
   }
-  // Publishes one message; false when it was rejected, for lack of space.
+  // Publishes one message. Returns false if it was rejected for lack of space.
   bool publish() {
     std::string body = std::to_string(published_);
     body.resize(kBody, ' ');
-    const auto fate =
+    const auto outcome =
         connection_->publisher().publish_confirmed(client::Message::to_queue("q", body)).get();
-    if (fate) {
+    if (outcome) {
       ++published_;
       return true;
     }
-    rejection_ = fate.error().to_string();
-    EXPECT_EQ(fate.error().code, client::ErrorCode::kShardBlocked) << rejection_;
+    rejection_ = outcome.error().to_string();
+    EXPECT_EQ(outcome.error().code, client::ErrorCode::kShardBlocked) << rejection_;
     return false;
   }
   void fill() {
-    // More than there is room for.
-    const std::uint64_t most = static_cast<std::uint64_t>(kDiskMiB) * 1024 * 1024 / kBody * 2;
-    for (std::uint64_t i = 0; i < most; ++i) {
+    // Give up after twice the disk's capacity.
+    const std::uint64_t max_messages =
+        static_cast<std::uint64_t>(kDiskMiB) * 1024 * 1024 / kBody * 2;
+    for (std::uint64_t i = 0; i < max_messages; ++i) {
       if (!publish()) return;
     }
-    FAIL() << "the disk never was full";
+    FAIL() << "the disk never filled up";
   }
-  // Consumes `count` messages, in order, and waits until that is durable.
+  // Consumes `count` messages in order and waits until their acks are durable.
   void consume(std::uint64_t count) {
     auto consumer = connection_->subscribe("q", {.prefetch = 32});
     ASSERT_TRUE(consumer) << consumer.error().to_string();
@@ -108,9 +109,11 @@ class FullDisk : public testing::Test {
       }
     }
   }
-  // Space comes back by what was consumed, with nothing done from outside.
-  void expect_healed() {
-    ASSERT_TRUE(eventually([&] { return publish(); })) << rejection_ << "; free: " << disk_.free_bytes() << "\n" << cluster_->logs();
+  // Expects publishing to resume without operator action once space is reclaimed.
+  void expect_publishing_resumes() {
+    ASSERT_TRUE(eventually([&] { return publish(); }))
+        << rejection_ << "; free: " << disk_.free_bytes() << "\n"
+        << cluster_->logs();
     EXPECT_TRUE(cluster_->check().empty()) << cluster_->logs();
   }
   std::uint64_t ready() { return connection_->admin().queue_status("q").value().ready; }
@@ -123,37 +126,37 @@ class FullDisk : public testing::Test {
   std::string rejection_;
 };
 
-TEST_F(FullDisk, ConsumingAloneHealsANodeThatKeptItsLimit) {
+TEST_F(FullDisk, ConsumingUnblocksANodeAtItsFreeDiskLimit) {
   ASSERT_NO_FATAL_FAILURE(start("16MiB"));
   for (int round = 0; round < 3; ++round) {
     ASSERT_NO_FATAL_FAILURE(fill());
     EXPECT_NE(rejection_.find("disk"), std::string::npos) << rejection_;
     ASSERT_NO_FATAL_FAILURE(consume(ready()));
-    ASSERT_NO_FATAL_FAILURE(expect_healed());
+    ASSERT_NO_FATAL_FAILURE(expect_publishing_resumes());
   }
 }
 
-TEST_F(FullDisk, ConsumingAloneHealsADiskFilledToTheLastByte) {
+TEST_F(FullDisk, ConsumingUnblocksACompletelyFullDisk) {
   ASSERT_NO_FATAL_FAILURE(start("0"));
   for (int round = 0; round < 3; ++round) {
     ASSERT_NO_FATAL_FAILURE(fill());
     ASSERT_NO_FATAL_FAILURE(consume(ready()));
-    ASSERT_NO_FATAL_FAILURE(expect_healed());
+    ASSERT_NO_FATAL_FAILURE(expect_publishing_resumes());
   }
 }
 
-TEST_F(FullDisk, ANodeKilledAtTheFullMomentStartsAgainAndIsDrained) {
+TEST_F(FullDisk, KilledNodeRestartsAndCanBeDrained) {
   ASSERT_NO_FATAL_FAILURE(start("0"));
   for (int round = 0; round < 3; ++round) {
     ASSERT_NO_FATAL_FAILURE(fill());
     cluster_->kill("n1");
     cluster_->start("n1");
     ASSERT_TRUE(cluster_->wait_ready()) << cluster_->logs();
-    // Rejected ones may have been stored, so there can be more than were confirmed, not fewer.
+    // Rejected messages may have been stored too, so the confirmed count is a lower bound.
     EXPECT_GE(ready(), published_ - consumed_);
     ASSERT_NO_FATAL_FAILURE(consume(published_ - consumed_));
     ASSERT_TRUE(connection_->admin().purge_queue("q"));
-    ASSERT_NO_FATAL_FAILURE(expect_healed());
+    ASSERT_NO_FATAL_FAILURE(expect_publishing_resumes());
   }
 }
 

@@ -1,4 +1,4 @@
-// Disk space comes back whatever consumers acknowledge, through real processes.
+// Checks with real processes that disk space is reclaimed under any acknowledgement pattern.
 
 #include <gtest/gtest.h>
 
@@ -11,9 +11,9 @@
 #include <tuple>
 #include <vector>
 
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
-#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -30,7 +30,7 @@ TestCluster::Options small_segments() {
 
 class Garbage : public ::testing::Test {
  protected:
-  /// Bytes of all segment files.
+  /// Returns the total size of all segment files.
   std::uint64_t segment_bytes() const {
     std::uint64_t bytes = 0;
     std::error_code error;
@@ -45,10 +45,11 @@ class Garbage : public ::testing::Test {
     return bytes;
   }
 
-  /// Waits until the queue's files are within the bound; the bytes at the end.
+  /// Waits until disk usage is at most about twice the size of the unacknowledged messages.
   void wait_for_bound(std::uint64_t valid_messages) const {
     const std::uint64_t bound = 2 * valid_messages * (kBytes + 200) + kSlack;
-    EXPECT_TRUE(eventually([&] { return segment_bytes() <= bound; })) << segment_bytes() << " bytes on disk for " << valid_messages << " messages";
+    EXPECT_TRUE(eventually([&] { return segment_bytes() <= bound; }))
+        << segment_bytes() << " bytes on disk for " << valid_messages << " messages";
   }
 
   std::tuple<int, std::string, std::string> run(const std::vector<std::string>& words) const {
@@ -58,19 +59,19 @@ class Garbage : public ::testing::Test {
     return {code.value_or(-1), process.stdout_text(), process.stderr_text()};
   }
 
-  /// What the node, since it was started, has copied for what it got back by that.
-  void expect_cheap() const {
-    const auto [code, text, trouble] = run({"gc", "status", "--json"});
-    ASSERT_EQ(code, 0) << trouble;
-    const auto figure = [&text = text](const std::string& name) -> std::uint64_t {
+  /// Expects that GC has copied at most two bytes per reclaimed byte since the node started.
+  void expect_low_write_amplification() const {
+    const auto [code, text, err] = run({"gc", "status", "--json"});
+    ASSERT_EQ(code, 0) << err;
+    const auto counter = [&text = text](const std::string& name) -> std::uint64_t {
       const std::string key = "\"" + name + "\":";
       const std::size_t at = text.find(key);
       EXPECT_NE(at, std::string::npos) << name << " in " << text;
       return at == std::string::npos ? 0 : std::stoull(text.substr(at + key.size()));
     };
-    const std::uint64_t copied = figure("copied_bytes");
-    const std::uint64_t reclaimed = figure("reclaimed_bytes");
-    std::printf("%llu bytes copied for %llu given back\n", static_cast<unsigned long long>(copied),
+    const std::uint64_t copied = counter("copied_bytes");
+    const std::uint64_t reclaimed = counter("reclaimed_bytes");
+    std::printf("%llu bytes copied, %llu reclaimed\n", static_cast<unsigned long long>(copied),
                 static_cast<unsigned long long>(reclaimed));
     EXPECT_LE(copied, 2 * reclaimed);
   }
@@ -103,7 +104,7 @@ class Garbage : public ::testing::Test {
     ASSERT_TRUE(connection.publisher().wait_for_confirms(kLong));
   }
 
-  /// Takes everything, acks what `acked` says, and leaves the rest with the consumer.
+  /// Receives every message and acks the numbers that `acked` selects. The rest stay unacked.
   template <typename Acked>
   Consumer ack_some(Connection& connection, Acked acked) {
     ConsumerOptions options;
@@ -117,14 +118,13 @@ class Garbage : public ::testing::Test {
       if (i + 1 < kFilled) {
         delivery->ack();
       } else {
-        EXPECT_TRUE(delivery->ack_confirmed().get());  // so are all before it
+        EXPECT_TRUE(delivery->ack_confirmed().get());  // makes all earlier acks durable too
       }
     }
     return consumer;
   }
 
-  /// Takes everything and gives it back, the last one first; takes it again, as it comes, and
-  /// leaves it to the end of the connection to give it back.
+  /// Requeues every message twice: explicitly in reverse order, then by closing the connection.
   void requeue_all() {
     Connection connection = connect();
     ConsumerOptions options;
@@ -168,68 +168,68 @@ class Garbage : public ::testing::Test {
   }
 
   template <typename Acked>
-  void collect(Acked acked, int storms = 0) {
+  void collect(Acked acked, int requeue_rounds = 0) {
     cluster_.start_all();
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     Connection connection = connect();
     publish_all(connection);
-    for (int i = 0; i < storms; ++i) ASSERT_NO_FATAL_FAILURE(requeue_all());
+    for (int i = 0; i < requeue_rounds; ++i) ASSERT_NO_FATAL_FAILURE(requeue_all());
     Consumer consumer = ack_some(connection, acked);
     std::uint64_t left = 0;
     for (int i = 0; i < kFilled; ++i) left += acked(i) ? 0 : 1;
     wait_for_bound(left);
-    expect_cheap();
+    expect_low_write_amplification();
     cluster_.kill("n1");
     cluster_.start("n1");
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     wait_for_bound(left);
-    expect_cheap();
+    expect_low_write_amplification();
     consumer.close();
     expect_left(connection, acked);
   }
 
   TestCluster cluster_{small_segments()};
-  int priorities_ = 0;  // that the queue has
-  int ttl_ms_ = 0;      // its time to live, if any
+  int priorities_ = 0;  // number of priority levels, or 0
+  int ttl_ms_ = 0;      // message TTL, or 0 for none
 };
 
-TEST_F(Garbage, OneMessageInAThousandDoesNotHoldTheOthers) {
+TEST_F(Garbage, IsReclaimedWithOneInAThousandUnacked) {
   collect([](int i) { return i % 1000 != 0; });
 }
 
-TEST_F(Garbage, EverySecondMessageDoesNotHoldTheOthers) {
+TEST_F(Garbage, IsReclaimedWithEverySecondMessageUnacked) {
   collect([](int i) { return i % 2 != 0; });
 }
 
-TEST_F(Garbage, TheFirstMessageDoesNotHoldTheOthers) {
+TEST_F(Garbage, IsReclaimedWithTheFirstMessageUnacked) {
   collect([](int i) { return i != 0; });
 }
 
-/// Nine of ten, without a pattern, the last one among them.
+/// Selects a pseudorandom 90% of the messages, always including the last.
 bool most_at_random(int i) {
   const std::uint32_t mixed = static_cast<std::uint32_t>(i) * 2'654'435'761u;
   return (mixed >> 8) % 10 != 0 || i + 1 == kFilled;
 }
 
-TEST_F(Garbage, OneOfTenAtRandomDoesNotHoldTheOthers) {
+TEST_F(Garbage, IsReclaimedWithARandomTenthUnacked) {
   collect(most_at_random);
 }
 
-TEST_F(Garbage, WhatIsRequeuedAgainAndAgainDoesNotHoldTheOthers) {
+TEST_F(Garbage, IsReclaimedAfterRepeatedRequeues) {
   collect(most_at_random, 3);
 }
 
-TEST_F(Garbage, PrioritiesTogetherKeepTheBoundOfOneQueue) {
+TEST_F(Garbage, PriorityLanesShareOneSpaceBound) {
   priorities_ = 10;
   collect(most_at_random);
 }
 
-TEST_F(Garbage, OneMessageOfAPriorityInAThousandDoesNotHoldTheOthers) {
+TEST_F(Garbage, IsReclaimedWithSparseUnackedMessagesInEveryPriority) {
   priorities_ = 10;
   collect([](int i) { return i % 1000 > 9; });
 }
 
-TEST_F(Garbage, IsSeenAndCollectedThroughTheCommandLine) {
+TEST_F(Garbage, CanBeInspectedAndCollectedFromTheCli) {
   cluster_.start_all();
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   const auto has = [](const std::string& text, const std::string& part) {
@@ -237,39 +237,39 @@ TEST_F(Garbage, IsSeenAndCollectedThroughTheCommandLine) {
   };
   Connection connection = connect();
   ASSERT_TRUE(connection.admin().declare_queue("empty"));
-  const auto [none, no_files, no_trouble] = run({"segments", "empty"});
-  EXPECT_EQ(none, 0) << no_trouble;
+  const auto [none, no_files, empty_err] = run({"segments", "empty"});
+  EXPECT_EQ(none, 0) << empty_err;
   EXPECT_TRUE(has(no_files, "no files")) << no_files;
 
   ttl_ms_ = 3'600'000;
   publish_all(connection);
-  // What is acked before it is stored makes no garbage.
+  // Wait for the flush, because messages acked before it leave no garbage.
   ASSERT_TRUE(eventually([&] {
-  const auto listed = connection.admin().list_all_segments("q");
-  std::uint64_t stored = 0;
-  for (const auto& segment : listed.value().segments) stored += segment.messages;
-  return stored >= kFilled / 2;
+    const auto listed = connection.admin().list_all_segments("q");
+    std::uint64_t stored = 0;
+    for (const auto& segment : listed.value().segments) stored += segment.messages;
+    return stored >= kFilled / 2;
   }));
-  // A third of each of these files is garbage: within the bound.
+  // One third garbage is too little to trigger automatic collection.
   Consumer consumer = ack_some(connection, [](int i) { return i % 3 == 0; });
-  const auto [shown, files, trouble] = run({"segments", "q"});
-  EXPECT_EQ(shown, 0) << trouble;
-  EXPECT_TRUE(has(files, " full ") || has(files, " sealed ")) << files;  // as the checkpoints come
+  const auto [shown, files, err] = run({"segments", "q"});
+  EXPECT_EQ(shown, 0) << err;
+  EXPECT_TRUE(has(files, " full ") || has(files, " sealed ")) << files;  // depends on checkpoints
   EXPECT_TRUE(has(files, "#....")) << files;
   EXPECT_TRUE(has(files, "EXPIRES FROM")) << files;
   EXPECT_FALSE(has(std::get<1>(run({"segments", "q", "--json"})), "\"generation\":1"));
 
-  const auto [paused, pauses, pause_trouble] = run({"gc", "pause"});
-  EXPECT_EQ(paused, 0) << pause_trouble;
+  const auto [paused, pauses, pause_err] = run({"gc", "pause"});
+  EXPECT_EQ(paused, 0) << pause_err;
   EXPECT_TRUE(has(pauses, "PAUSED")) << pauses;
   const auto [refused, nothing, reason] = run({"gc", "run", "q"});
   EXPECT_EQ(refused, 1) << nothing;
   EXPECT_TRUE(has(reason, "resume it first")) << reason;
   EXPECT_EQ(std::get<0>(run({"gc", "resume"})), 0);
-  const auto [collected, figures, run_trouble] = run({"gc", "run", "q", "--wait", "--json"});
-  EXPECT_EQ(collected, 0) << run_trouble;
-  EXPECT_FALSE(has(figures, "\"copies\":0,")) << figures;
-  EXPECT_TRUE(has(figures, "\"running\":false")) << figures;
+  const auto [collected, stats, run_err] = run({"gc", "run", "q", "--wait", "--json"});
+  EXPECT_EQ(collected, 0) << run_err;
+  EXPECT_FALSE(has(stats, "\"copies\":0,")) << stats;
+  EXPECT_TRUE(has(stats, "\"running\":false")) << stats;
   EXPECT_TRUE(has(std::get<1>(run({"segments", "q", "--json"})), "\"generation\":1"));
   EXPECT_TRUE(has(std::get<1>(run({"segments", "q"})), " sealed "));
   for (const char* command : {"status", "run", "pause", "resume"}) {

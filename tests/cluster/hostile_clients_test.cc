@@ -1,5 +1,5 @@
-// What clients send that no client should, byte by byte over a plain socket, to a real router: the
-// right answer comes, the session ends where it must, the router lives and others go on.
+// Sends malformed input to a real router over a raw socket. The router must reply with the right
+// error, close the session if necessary, and keep serving other clients.
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "common/base/status.h"
-#include "tests/fakes/process_figures.h"
+#include "tests/fakes/process_usage.h"
 #include "tests/fakes/steady_traffic.h"
 #include "tests/fakes/zmtp_client.h"
 
@@ -26,10 +26,10 @@ class HostileClients : public testing::Test {
     cluster_.start_all();
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     traffic_.emplace(cluster_);
-    ASSERT_TRUE(traffic_->goes_on()) << traffic_->failure();
+    ASSERT_TRUE(traffic_->makes_progress()) << traffic_->failure();
   }
   void TearDown() override {
-    EXPECT_TRUE(traffic_->goes_on()) << traffic_->failure();
+    EXPECT_TRUE(traffic_->makes_progress()) << traffic_->failure();
     EXPECT_EQ(traffic_->reconnects(), 0u);
     EXPECT_TRUE(cluster_.check().empty()) << cluster_.logs();
   }
@@ -40,8 +40,7 @@ class HostileClients : public testing::Test {
     frame.mutable_heartbeat();
     return frame;
   }
-  // After Hello, `frames` as one message are answered with Close and `code`, and nothing is
-  // answered after that but that the session is unknown.
+  // Expects a Close frame with `code`, and checks that the router has forgotten the session.
   void expect_close(ZmtpClient& client, Code code, const std::string& what) {
     EXPECT_EQ(client.next_close(), number(code)) << what << ": " << client.last_text();
     EXPECT_FALSE(client.last_text().empty()) << what;
@@ -64,7 +63,7 @@ class HostileClients : public testing::Test {
   std::optional<SteadyTraffic> traffic_;
 };
 
-TEST_F(HostileClients, BytesThatAreNotZeroMqAtAllAreIgnored) {
+TEST_F(HostileClients, NonZeroMqBytesAreIgnored) {
   std::string noise;
   for (int i = 0; i < 5000; ++i) noise += static_cast<char>(i * 7919 >> 3);
   for (const std::string& bytes :
@@ -72,9 +71,9 @@ TEST_F(HostileClients, BytesThatAreNotZeroMqAtAllAreIgnored) {
         std::string(10, '\0'), std::string("\xff")}) {
     ZmtpClient client(router());
     client.send_bytes(bytes);
-    client.vanish();
+    client.disconnect();
   }
-  // A greeting cut anywhere.
+  // Send the greeting truncated at every length.
   const std::string greeting = std::string("\xff\0\0\0\0\0\0\0\0\x7f\x03\0NULL", 16) +
                                std::string(48, '\0') + std::string("\x04\x1a\x05READY", 8);
   for (std::size_t size = 0; size <= greeting.size(); ++size) {
@@ -82,29 +81,29 @@ TEST_F(HostileClients, BytesThatAreNotZeroMqAtAllAreIgnored) {
   }
 }
 
-TEST_F(HostileClients, AMessageCutOffAnywhereLeavesNothingBehind) {
+TEST_F(HostileClients, TruncatedMessagesAreHarmless) {
   ZmtpClient probe(router());
-  const std::string whole =
+  const std::string complete =
       ZmtpClient::frame(probe.stamped(heartbeat()).SerializeAsString(), true) +
       ZmtpClient::frame(std::string(300, 'b'), false);
-  for (std::size_t size = 0; size < whole.size(); size += size < 40 ? 1 : 29) {
+  for (std::size_t size = 0; size < complete.size(); size += size < 40 ? 1 : 29) {
     ZmtpClient client(router());
     ASSERT_TRUE(client.open(100));
-    client.send_bytes(whole.substr(0, size));
+    client.send_bytes(complete.substr(0, size));
   }
 }
 
-TEST_F(HostileClients, FramesWithoutHelloAreToldThatTheSessionIsUnknown) {
+TEST_F(HostileClients, FramesBeforeHelloGetStaleEpoch) {
   ZmtpClient client(router());
   ASSERT_TRUE(client.greet());
   ASSERT_TRUE(client.publish("steady", 1, 1, "not let in"));
   EXPECT_EQ(client.next_close(), number(Code::kStaleEpoch));
-  // The same socket may begin properly.
+  // A correct handshake still succeeds.
   ZmtpClient later(router());
   EXPECT_TRUE(later.open());
 }
 
-TEST_F(HostileClients, AnotherVersionIsToldWhichOneIsSpokenHere) {
+TEST_F(HostileClients, VersionMismatchReportsTheSupportedVersion) {
   for (const std::uint32_t version : {0u, 2u, 1u << 31}) {
     ZmtpClient client(router());
     ASSERT_TRUE(client.greet());
@@ -117,18 +116,18 @@ TEST_F(HostileClients, AnotherVersionIsToldWhichOneIsSpokenHere) {
 }
 
 TEST_F(HostileClients, BrokenFramesEndTheSessionWithFrameError) {
-  ZmtpClient names(router());
-  const std::string good = names.stamped(heartbeat()).SerializeAsString();
+  ZmtpClient encoder(router());
+  const std::string good = encoder.stamped(heartbeat()).SerializeAsString();
   expect_close({"\xff\xff\xff\xff"}, Code::kFrameError, "no protobuf");
-  expect_close({good, "bodies"}, Code::kFrameError, "bodies behind a heartbeat");
+  expect_close({good, "bodies"}, Code::kFrameError, "bodies after a heartbeat");
   expect_close({good, "", "third"}, Code::kFrameError, "a third frame");
   expect_close(std::vector<std::string>(100, "x"), Code::kFrameError, "a hundred frames");
 }
 
-TEST_F(HostileClients, AnEmptyMessageOrAFrameFromElsewhereIsAnsweredToo) {
+TEST_F(HostileClients, EmptyMessageGetsStaleEpochAndKeepsTheSession) {
   ZmtpClient client(router());
   ASSERT_TRUE(client.open());
-  // Not of this session, as far as anybody can tell; the session goes on.
+  // An empty frame has no epoch, so the router does not attribute it to this session.
   ASSERT_TRUE(client.send_message({""}));
   EXPECT_EQ(client.next_close(), number(Code::kStaleEpoch));
   v1::Request request;
@@ -137,10 +136,10 @@ TEST_F(HostileClients, AnEmptyMessageOrAFrameFromElsewhereIsAnsweredToo) {
   EXPECT_EQ(client.next().reply().request_id(), 5u);
 }
 
-TEST_F(HostileClients, AnUnknownKindOfFrameEndsTheSessionAnUnknownFieldDoesNot) {
+TEST_F(HostileClients, UnknownFrameTypeEndsTheSessionButUnknownFieldDoesNot) {
   ZmtpClient client(router());
   ASSERT_TRUE(client.open());
-  // Field 200 of a heartbeat: a newer client may say more than this router knows.
+  // Append protobuf field 200, as a newer client might.
   const std::string unknown_field("\xc2\x0c\x03new", 6);
   ASSERT_TRUE(
       client.send_message({client.stamped(heartbeat()).SerializeAsString() + unknown_field}));
@@ -148,10 +147,10 @@ TEST_F(HostileClients, AnUnknownKindOfFrameEndsTheSessionAnUnknownFieldDoesNot) 
   request.mutable_cluster_status();
   ASSERT_TRUE(client.request(1, request));
   EXPECT_TRUE(client.next().reply().has_cluster_status_ok());
-  // An operation that this version does not know fails by itself.
+  // An unknown operation fails only its own request.
   ASSERT_TRUE(client.request(2, {}));
   EXPECT_EQ(client.next().reply().error().code(), number(Code::kNotImplemented));
-  // A frame of which nothing is known cannot be left out.
+  // An unknown frame type cannot be skipped safely.
   ASSERT_TRUE(client.send_message({client.stamped({}).SerializeAsString() + unknown_field}));
   expect_close(client, Code::kFrameError, "an unknown kind");
 }
@@ -167,12 +166,12 @@ TEST_F(HostileClients, LostAndRepeatedFramesEndTheSession) {
   }
 }
 
-TEST_F(HostileClients, AFrameThatIsTooLargeIsToldOneFarTooLargeIsNotEvenRead) {
+TEST_F(HostileClients, OversizedFramesAreRejectedAndHugeOnesAreNotBuffered) {
   expect_close({std::string(kMaxFrame + 1, 'h')}, Code::kFrameError, "header of 1 MiB + 1");
-  ZmtpClient names(router());
-  const std::string good = names.stamped(heartbeat()).SerializeAsString();
+  ZmtpClient encoder(router());
+  const std::string good = encoder.stamped(heartbeat()).SerializeAsString();
   expect_close({good, std::string(kMaxFrame + 1, 'b')}, Code::kFrameError, "bodies of 1 MiB + 1");
-  const ProcessFigures before = ProcessFigures::of(cluster_.process("r1").pid());
+  const ProcessUsage before = ProcessUsage::of(cluster_.process("r1").pid());
   for (const std::uint64_t size : {std::uint64_t{1} << 32, std::uint64_t{1} << 40,
                                    ~std::uint64_t{0} >> 1, ~std::uint64_t{0}}) {
     ZmtpClient client(router());
@@ -180,11 +179,11 @@ TEST_F(HostileClients, AFrameThatIsTooLargeIsToldOneFarTooLargeIsNotEvenRead) {
     client.send_bytes(std::string("\x02", 1) + ZmtpClient::size_field(size) + "xxxx");
     EXPECT_TRUE(client.wait_ended()) << size;
   }
-  const ProcessFigures after = ProcessFigures::of(cluster_.process("r1").pid());
+  const ProcessUsage after = ProcessUsage::of(cluster_.process("r1").pid());
   EXPECT_LT(after.resident_kib, before.resident_kib + 32 * 1024);
 }
 
-TEST_F(HostileClients, AMessageThatIsTooLargeIsRejectedAndTheSessionGoesOn) {
+TEST_F(HostileClients, OversizedMessageIsRejectedAndKeepsTheSession) {
   ZmtpClient client(router());
   ASSERT_TRUE(client.open());
   ASSERT_TRUE(client.publish("steady-2", 1, 1, std::string((256 << 10) + 1, 'x')));
@@ -208,7 +207,7 @@ TEST_F(HostileClients, OverrunningTheCreditEndsTheSession) {
   expect_close(client, Code::kNoCredit, "1,001 unconfirmed of 1,000");
 }
 
-TEST_F(HostileClients, BatchesThatDoNotAddUpEndTheSession) {
+TEST_F(HostileClients, InconsistentBatchesEndTheSession) {
   const auto batch = [](std::uint32_t size) {
     v1::ClientFrame frame;
     frame.mutable_publish()->set_first_seq(1);
@@ -230,7 +229,7 @@ TEST_F(HostileClients, BatchesThatDoNotAddUpEndTheSession) {
   expect_close(client, Code::kFrameError, "header 7 of 1");
 }
 
-TEST_F(HostileClients, EveryCutAndEveryFlippedBitOfAPublishIsSurvived) {
+TEST_F(HostileClients, SurvivesEveryTruncationAndBitFlipOfAPublish) {
   v1::ClientFrame frame;
   frame.mutable_publish()->set_first_seq(1);
   frame.mutable_publish()->mutable_batch()->add_headers()->set_routing_key("nowhere");
@@ -241,12 +240,12 @@ TEST_F(HostileClients, EveryCutAndEveryFlippedBitOfAPublishIsSurvived) {
     std::string bytes = client.stamped(frame).SerializeAsString();
     change(bytes);
     ASSERT_TRUE(client.send_message({bytes, "four"}));
-    // Either the session ended, or it took the message or left it alone, and goes on.
+    // Whether or not the session survived, the router must respond.
     v1::Request request;
     request.mutable_cluster_status();
     client.request(1, request);
-    const v1::RouterFrame answer = client.next();
-    EXPECT_NE(answer.body_case(), v1::RouterFrame::BODY_NOT_SET) << "no answer at all";
+    const v1::RouterFrame response = client.next();
+    EXPECT_NE(response.body_case(), v1::RouterFrame::BODY_NOT_SET) << "no answer at all";
   };
   ZmtpClient probe(router());
   ASSERT_TRUE(probe.greet());

@@ -1,4 +1,4 @@
-// What `segue ... --json` prints has the fields that docs/reference/cli.md tells of, and no others.
+// Checks that `segue ... --json` prints exactly the fields listed in docs/reference/cli.md.
 
 #include <gtest/gtest.h>
 
@@ -30,11 +30,11 @@ Names names_in(const std::string& text) {
 }
 
 struct Field {
-  bool always = true;  // its meaning does not begin with "only"
-  Names besides;       // what its row names, too: where the fields of objects within it are told of
+  bool always = true;  // false if the description starts with "only"
+  Names nested;        // nested fields named in the description
 };
 
-/// The table below a heading of docs/reference/cli.md.
+/// Parses the field table under `heading` in docs/reference/cli.md.
 std::map<std::string, Field> documented(const std::string& heading) {
   std::ifstream in(std::string(SEGUE_SOURCE_DIR) + "/docs/reference/cli.md");
   std::map<std::string, Field> fields;
@@ -68,8 +68,7 @@ class JsonFields : public testing::Test {
     return process.stdout_text();
   }
 
-  /// The commands together must print each documented field (but for those that are there in some
-  /// cases only), and no other one.
+  /// Expects the commands together to print every required field and no undocumented field.
   void expect_documented(const std::string& heading,
                          const std::vector<std::vector<std::string>>& commands, int code = 0) {
     SCOPED_TRACE(heading);
@@ -89,16 +88,16 @@ class JsonFields : public testing::Test {
           printed.insert(name);
           const auto row = fields.find(name);
           if (row == fields.end()) {
-            ADD_FAILURE() << "'" << name << "' is printed, and nothing tells of it";
+            ADD_FAILURE() << "'" << name << "' is printed but not documented";
           } else {
-            expect_named(row->second.besides, name, value);
+            expect_named(row->second.nested, name, value);
           }
         }
       }
     }
     for (const auto& [name, field] : fields) {
       EXPECT_TRUE(!field.always || printed.contains(name))
-          << "'" << name << "' is told of and was not printed";
+          << "'" << name << "' is documented but not printed";
     }
   }
 
@@ -108,20 +107,20 @@ class JsonFields : public testing::Test {
   Process up_;
 
  private:
-  /// Objects in a list: their fields stand in the row of the list.
+  /// Expects the fields of an array's elements to be documented in the array's table row.
   static void expect_named(const Names& names, const std::string& field, const JsonValue& value) {
     if (!value.is_array()) return;
     for (const JsonValue& item : value) {
       if (!item.is_object()) continue;
       for (const auto& [name, inner] : item.items()) {
         EXPECT_TRUE(names.contains(name))
-            << "'" << name << "' of '" << field << "' is printed, and nothing tells of it";
+            << "'" << name << "' of '" << field << "' is printed but not documented";
       }
     }
   }
 };
 
-TEST_F(JsonFields, AreThoseThatAreDocumented) {
+TEST_F(JsonFields, OnlineCommandsMatchTheDocumentation) {
   run({"policy", "set", "short", "--pattern", "^q", "max-length=100"});
   run({"vhost", "create", "tenant", "--max-queues", "5", "--max-sessions", "5", "--max-bytes",
        "1000000"});
@@ -149,7 +148,7 @@ TEST_F(JsonFields, AreThoseThatAreDocumented) {
       {{"purge", "q", "--json"}, {"queue", "cancel-delayed", "q", "--all", "--json"}});
 }
 
-TEST_F(JsonFields, OfWhatIsDoneToAStoppedNodeAreThoseThatAreDocumented) {
+TEST_F(JsonFields, MaintenanceCommandsMatchTheDocumentation) {
   run({"queue", "declare", "q"});
   run({"publish", "--queue", "q", "--body", "hello"});
   expect_documented("backup --online --json",

@@ -1,5 +1,5 @@
-// `segue publish --lines --confirm` and `segue consume`, as a script uses them, while routers and
-// nodes are killed: every line whose confirm was reported is consumed.
+// Runs `segue publish --lines --confirm` and `segue consume` while routers and nodes are killed.
+// Every confirmed line must be consumed.
 //
 //   SEGUE_CRASH_ROUNDS=20 SEGUE_CRASH_SEED=7 build/release/bin/segue_cluster_tests
 //   --gtest_filter='LineFilesCrash.*'
@@ -13,8 +13,8 @@
 #include <sstream>
 
 #include "tests/fakes/environment.h"
-#include "tests/fakes/test_cluster.h"
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/test_cluster.h"
 
 namespace segue {
 namespace {
@@ -54,7 +54,7 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
       published.insert(line);
       text += line + "\n";
     }
-    // Some go through, a process dies, the rest follows.
+    // Kill a process partway through the input.
     const std::size_t cut = random() % text.size();
     ASSERT_TRUE(publish->write_input(std::string_view(text).substr(0, cut)));
     consume->wait_for_stdout("\n", milliseconds(random() % 300));
@@ -65,7 +65,7 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
     cluster_.start(victim);
     ASSERT_EQ(publish->wait(milliseconds(90'000)), 0)
         << victim << " " << publish->stderr_text() << cluster_.logs();
-    // The end of all lines: nothing is left, or it comes below.
+    // A second consumer below collects any remaining lines.
     consume->kill(SIGINT);
     ASSERT_TRUE(consume->wait(milliseconds(30'000))) << "consume does not stop";
     std::istringstream out(consume->stdout_text());
@@ -84,7 +84,7 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
   for (const std::string& line : consumed) ASSERT_TRUE(published.contains(line)) << line;
 }
 
-// `--count` settles what it has written at its end; what came again after the break counts again.
+// With `--count`, the command acks when it finishes, and redeliveries count toward the total.
 TEST_F(LineFilesCrash, ACountedConsumeLosesNothingWhenItsRouterIsKilled) {
   constexpr int kMany = 20'000;
   cluster_.start_all();
@@ -97,19 +97,19 @@ TEST_F(LineFilesCrash, ACountedConsumeLosesNothingWhenItsRouterIsKilled) {
   publish->close_input();
   ASSERT_EQ(publish->wait(milliseconds(60'000)), 0) << publish->stderr_text();
 
-  // Into a file: a pipe would hold it up.
+  // Redirect to a file, because a full pipe would block the consumer.
   const std::string path = cluster_.directory() + "/lines";
   Process consume("/bin/sh",
                   {"-c", "exec \"$0\" consume lines --count \"$1\" > \"$2\"",
                    SEGUE_BIN_DIR "/segue", std::to_string(kMany), path},
                   {"SEGUE_ROUTER=" + cluster_.endpoint("r1")});
   ASSERT_TRUE(eventually([&] {
-  return std::filesystem::exists(path) && std::filesystem::file_size(path) >= text.size() / 10;
+    return std::filesystem::exists(path) && std::filesystem::file_size(path) >= text.size() / 10;
   })) << consume.stderr_text();
   cluster_.kill("r1");
   cluster_.start("r1");
   const auto code = consume.wait(milliseconds(90'000));
-  // 75: what the break leaves unknown is told.
+  // Exit code 75 reports that the disconnect left the outcome of some acks unknown.
   ASSERT_TRUE(code == 0 || code == 75) << consume.stderr_text() << cluster_.logs();
 
   std::set<std::string> seen;

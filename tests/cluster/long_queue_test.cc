@@ -1,4 +1,4 @@
-// A queue that is longer than its node's memory, through real processes.
+// Tests a queue that is larger than its node's memory limit, with real processes.
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 #include <cstring>
 #include <string>
 
-#include "tests/fakes/process_figures.h"
+#include "tests/fakes/process_usage.h"
 #include "tests/fakes/sanitized.h"
 #include "tests/fakes/test_cluster.h"
 
@@ -41,7 +41,7 @@ class LongQueue : public ::testing::Test {
     const auto confirmed = connection.publisher().wait_for_confirms(kLong);
     ASSERT_TRUE(confirmed) << confirmed.error().to_string();
   }
-  /// Takes every message, each once and in order.
+  /// Consumes the queue and expects each message exactly once, in order.
   void drain(Connection& connection) {
     Consumer consumer = connection.subscribe("long", {.prefetch = 10'000}).value();
     for (std::uint64_t next = 0; next < kCount;) {
@@ -58,16 +58,17 @@ class LongQueue : public ::testing::Test {
     }
     EXPECT_FALSE(consumer.next(std::chrono::milliseconds(100)));
   }
-  /// Since the node's start.
-  std::uint64_t peak_kib() { return ProcessFigures::of(cluster_.process("n1").pid()).peak_kib; }
+  /// Returns the node's peak resident memory since it started.
+  std::uint64_t peak_kib() { return ProcessUsage::of(cluster_.process("n1").pid()).peak_kib; }
 
-  // What is on its way to a node takes an eighth of its memory, or a message of the largest size.
+  // In-flight publishes can use an eighth of the node's memory or one maximum-size message,
+  // whichever is larger, so lower the message limit too.
   static constexpr const char* kLimits =
       "memory_limit: 64MiB\nlimits: {max_message_bytes: 4MiB, max_frame_bytes: 8MiB}\n";
   TestCluster cluster_{{.nodes = 1, .shards = 2, .yaml = kLimits}};
 };
 
-TEST_F(LongQueue, FitsIntoASmallMemoryAndComesBackWhole) {
+TEST_F(LongQueue, StaysWithinTheMemoryLimitAndSurvivesARestart) {
   ASSERT_NO_FATAL_FAILURE(publish_all());
   EXPECT_LE(peak_kib(), kLimitKib);
   cluster_.kill("n1");

@@ -1,4 +1,4 @@
-// A node whose catalog.db was lost says so, and keeps what its queues hold.
+// A cluster must detect a missing or stale catalog.db and must not delete messages because of it.
 
 #include <gtest/gtest.h>
 
@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/filled_queue.h"
 #include "tests/fakes/test_cluster.h"
-#include "tests/fakes/eventually.h"
 
 namespace segue::client {
 namespace {
@@ -17,14 +17,14 @@ namespace {
 namespace fs = std::filesystem;
 constexpr int kKept = 8'000;
 
-auto fate_of(Connection& connection, const std::string& exchange, const std::string& key) {
+auto publish_and_wait(Connection& connection, const std::string& exchange, const std::string& key) {
   Message message;
   message.header.exchange = exchange;
   message.header.routing_key = key;
   return connection.publisher().publish_confirmed(std::move(message)).get();
 }
 
-/// The name of a new queue of node n2; empty when there is none.
+/// Declares queues until one is placed on n2. Returns its name, or an empty string on failure.
 std::string declare_on_n2(Connection& connection, const std::string& prefix) {
   for (int i = 0; i < 200; ++i) {
     const auto declared = connection.admin().declare_queue(prefix + std::to_string(i));
@@ -33,16 +33,16 @@ std::string declare_on_n2(Connection& connection, const std::string& prefix) {
   return {};
 }
 
-TEST(LostCatalog, IsRefusedAndNothingIsDeleted) {
+TEST(LostCatalog, PreventsStartupAndDeletesNothing) {
   TestCluster::Options options{.routers = 1, .nodes = 1, .shards = 2};
-  // Small, so that the log does not have the catalog's entries any more.
+  // With small files, the catalog's records are soon truncated from the WAL.
   options.yaml = kSmallFiles;
   TestCluster cluster(options);
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
-  ConnectionOptions wanted = cluster.connection_options();
-  wanted.full_timeout = kLong;
-  Connection connection = Connection::open(wanted).value();
+  ConnectionOptions client_options = cluster.connection_options();
+  client_options.full_timeout = kLong;
+  Connection connection = Connection::open(client_options).value();
   ASSERT_TRUE(connection.admin().declare_queue("q"));
   ASSERT_TRUE(fill(connection, "q", kKept));
   ASSERT_EQ(cluster.process("n1").terminate(), 0);
@@ -66,7 +66,7 @@ TEST(LostCatalog, IsRefusedAndNothingIsDeleted) {
   EXPECT_EQ(status->ready, static_cast<std::uint64_t>(kKept));
 }
 
-TEST(LostCatalog, ALeaderWithAnOldCopyTakesNoDeclares) {
+TEST(LostCatalog, StaleLeaderRefusesDeclares) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -85,9 +85,9 @@ TEST(LostCatalog, ALeaderWithAnOldCopyTakesNoDeclares) {
   {
     Connection connection = cluster.connect();
     on_n2 = declare_on_n2(connection, "newer");
-    // A node that has just started may follow the leader later than it serves what it knows. That
-    // it takes a message for the new queue shows that it has the catalog so far.
-    ASSERT_TRUE(fate_of(connection, "", on_n2)) << cluster.logs();
+    // A restarted node can serve requests before it follows the leader. A confirm for the new queue
+    // proves that n2 has caught up.
+    ASSERT_TRUE(publish_and_wait(connection, "", on_n2)) << cluster.logs();
   }
   stop_nodes();
   const fs::path newest = cluster.directory() + "/newest.db";
@@ -115,8 +115,8 @@ TEST(LostCatalog, ALeaderWithAnOldCopyTakesNoDeclares) {
   EXPECT_TRUE(connection.admin().queue_status(on_n2));
 }
 
-// A router that has seen more keeps it: publishes go on, nothing is dropped as unroutable.
-TEST(LostCatalog, RoutersDoNotFollowALeaderWithLess) {
+// The router keeps its newer catalog, so it does not drop publishes as unroutable.
+TEST(LostCatalog, RoutersDoNotFollowAStaleLeader) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -154,10 +154,9 @@ TEST(LostCatalog, RoutersDoNotFollowALeaderWithLess) {
   EXPECT_EQ(connection.admin().queue_status(on_n2)->ready, 1u);
 }
 
-// A router that knows nothing yet meets a leader that has lost its data, and only then another node
-// that has not.
-TEST(LostCatalog, ANewRouterDoesNotTakeALeaderWithLessForAll) {
-  // The leader waits for its nodes for longer than a machine is slow.
+// A new router connects first to a leader that lost its data, and later to an intact follower.
+TEST(LostCatalog, NewRouterDoesNotTrustAnEmptyLeader) {
+  // These timeouts make the leader wait for its followers even on a slow machine.
   TestCluster cluster({.routers = 1,
                        .nodes = 2,
                        .shards = 4,
@@ -183,22 +182,23 @@ TEST(LostCatalog, ANewRouterDoesNotTakeALeaderWithLessForAll) {
   cluster.start("n2");
   Connection connection = cluster.connect();
   ASSERT_TRUE(eventually([&] {
-  const auto direct = fate_of(connection, "", on_n2);
-  if (!direct) {
-  EXPECT_EQ(direct.error().code, ErrorCode::kCatalogUnavailable);
-  return HasFailure();
-  }
-  EXPECT_FALSE(direct->unroutable) << cluster.logs();
-  return true;
+    const auto direct = publish_and_wait(connection, "", on_n2);
+    if (!direct) {
+      EXPECT_EQ(direct.error().code, ErrorCode::kCatalogUnavailable);
+      return HasFailure();
+    }
+    EXPECT_FALSE(direct->unroutable) << cluster.logs();
+    return true;
   })) << cluster.logs();
-  const auto through = fate_of(connection, "amq.fanout", "");
-  ASSERT_FALSE(through) << cluster.logs();
-  EXPECT_EQ(through.error().code, ErrorCode::kCatalogUnavailable) << through.error().to_string();
+  const auto via_exchange = publish_and_wait(connection, "amq.fanout", "");
+  ASSERT_FALSE(via_exchange) << cluster.logs();
+  EXPECT_EQ(via_exchange.error().code, ErrorCode::kCatalogUnavailable)
+      << via_exchange.error().to_string();
   EXPECT_FALSE(connection.admin().cluster_status()->catalog_available);
 }
 
-// All that definitions make is one change of the catalog: the new leader's has as many as the old.
-TEST(LostCatalog, ACatalogThatWasBegunAnewIsNotTakenForTheOneThatNodesHave) {
+// Definitions are applied as one catalog entry, so the old and new catalogs have the same index.
+TEST(LostCatalog, RecreatedCatalogIsNotMistakenForTheOriginal) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4, .yaml = "definitions: made.yaml\n"});
   const auto define = [&](const std::string& queues) {
     std::ofstream(cluster.directory() + "/made.yaml")
@@ -246,9 +246,9 @@ TEST(LostCatalog, ACatalogThatWasBegunAnewIsNotTakenForTheOneThatNodesHave) {
   }
 }
 
-// The cluster was taken into use anew while a node was away: neither side's messages get into the
-// other's queues, whose numbers are the same.
-TEST(LostCatalog, ANodeThatComesBackToACatalogBegunAnewKeepsWhatItHas) {
+// The catalog is recreated while a node is down, so queue ids are reused. Messages of the old and
+// new queues must not mix.
+TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -267,12 +267,12 @@ TEST(LostCatalog, ANodeThatComesBackToACatalogBegunAnewKeepsWhatItHas) {
   cluster.start("r1");
   {
     Connection connection = cluster.connect();
-    const std::string anew = declare_on_n2(connection, "new");
-    ASSERT_FALSE(anew.empty()) << cluster.logs();
-    // It does not know any longer that it began the catalog.
+    const std::string new_queue = declare_on_n2(connection, "new");
+    ASSERT_FALSE(new_queue.empty()) << cluster.logs();
+    // After a restart, the leader no longer knows that it just created the catalog.
     ASSERT_EQ(cluster.process("n1").terminate(), 0) << cluster.logs();
     cluster.start("n1");
-    auto published = connection.publisher().publish_confirmed(Message::to_queue(anew, "new"));
+    auto published = connection.publisher().publish_confirmed(Message::to_queue(new_queue, "new"));
     cluster.start("n2");
     ASSERT_TRUE(cluster.process("n2").wait_for_stderr("catalog_leader_is_behind"))
         << cluster.logs();
@@ -290,7 +290,7 @@ TEST(LostCatalog, ANodeThatComesBackToACatalogBegunAnewKeepsWhatItHas) {
   ASSERT_TRUE(found->has_value());
   EXPECT_EQ(std::string((*found)->body()), "kept");
 
-  // Nor does it forget whose its messages are when it loses its copy of the catalog.
+  // Even without catalog.db, n2 remembers which catalog its messages belong to.
   ASSERT_EQ(cluster.process("n2").terminate(), 0) << cluster.logs();
   const fs::path data = cluster.data_dir("n2");
   fs::rename(data / "catalog.db", cluster.directory() + "/own.db");
@@ -305,18 +305,18 @@ TEST(LostCatalog, ANodeThatComesBackToACatalogBegunAnewKeepsWhatItHas) {
   fs::remove(data / "catalog.db");
   fs::rename(cluster.directory() + "/own.db", data / "catalog.db");
   cluster.start("n2");
-  // Until the node is up, nobody knows how many there are.
+  // The message count reads as 0 until the node is up.
   std::uint64_t ready = 0;
   EXPECT_TRUE(eventually([&] {
-  ready = connection.admin().queue_status(kept).value().ready;
-  return ready > 0;
+    ready = connection.admin().queue_status(kept).value().ready;
+    return ready > 0;
   }));
   EXPECT_EQ(ready, 1u) << cluster.logs();
 }
 
-// While the leader is away a router may start with nodes that do not know everything: what it
-// cannot be sure of it does not confirm, and it takes what the node knows that has more.
-TEST(AwayLeader, NothingIsConfirmedThatGoesNowhereForLackOfTheCatalog) {
+// While the leader is down, a new router may get a stale catalog from a follower. It must reject
+// publishes that it cannot route with certainty, and adopt a newer catalog when one appears.
+TEST(LeaderDown, StaleCatalogNeverConfirmsAPublishAsUnroutable) {
   TestCluster cluster({.routers = 1, .nodes = 3, .shards = 12});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -337,7 +337,7 @@ TEST(AwayLeader, NothingIsConfirmedThatGoesNowhereForLackOfTheCatalog) {
   cluster.start("r1");
   Connection connection = cluster.connect();
   for (const auto& [exchange, key] : {std::pair{"amq.fanout", ""}, std::pair{"", on_n2.c_str()}}) {
-    const auto refused = fate_of(connection, exchange, key);
+    const auto refused = publish_and_wait(connection, exchange, key);
     ASSERT_FALSE(refused) << exchange;
     EXPECT_EQ(refused.error().code, ErrorCode::kCatalogUnavailable) << refused.error().to_string();
   }
@@ -347,16 +347,16 @@ TEST(AwayLeader, NothingIsConfirmedThatGoesNowhereForLackOfTheCatalog) {
 
   cluster.start("n2");
   ASSERT_TRUE(eventually([&] { return connection.admin().queue_status(on_n2); })) << cluster.logs();
-  const auto straight = fate_of(connection, "", on_n2);
-  ASSERT_TRUE(straight) << straight.error().to_string();
-  EXPECT_FALSE(straight->unroutable);
-  EXPECT_FALSE(fate_of(connection, "amq.fanout", ""));
+  const auto direct = publish_and_wait(connection, "", on_n2);
+  ASSERT_TRUE(direct) << direct.error().to_string();
+  EXPECT_FALSE(direct->unroutable);
+  EXPECT_FALSE(publish_and_wait(connection, "amq.fanout", ""));
 
   cluster.start("n1");
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
-  const auto through = fate_of(connection, "amq.fanout", "");
-  ASSERT_TRUE(through) << through.error().to_string();
-  EXPECT_FALSE(through->unroutable);
+  const auto via_exchange = publish_and_wait(connection, "amq.fanout", "");
+  ASSERT_TRUE(via_exchange) << via_exchange.error().to_string();
+  EXPECT_FALSE(via_exchange->unroutable);
   EXPECT_EQ(connection.admin().queue_status(on_n2)->ready, 2u);
 }
 

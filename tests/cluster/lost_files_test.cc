@@ -1,4 +1,4 @@
-// A node whose directory lost files, while it was stopped, says so and deletes nothing.
+// A node must report files that disappeared while it was stopped, and must not delete others.
 
 #include <gtest/gtest.h>
 
@@ -15,23 +15,22 @@ namespace {
 namespace fs = std::filesystem;
 constexpr int kInFiles = 4'000;
 
-/// A node that holds some messages, and is stopped.
+/// A one-node cluster whose queue "q" holds kInFiles messages.
 class LostFiles : public ::testing::Test {
  protected:
   LostFiles() : cluster_(options()) {}
 
   static TestCluster::Options options() {
     TestCluster::Options options{.routers = 1, .nodes = 1, .shards = 2};
-    // Small, so that the log lets go of its beginning, and a queue has several segments.
     options.yaml = kSmallFiles;
     return options;
   }
   void SetUp() override {
     cluster_.start_all();
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
-    ConnectionOptions wanted = cluster_.connection_options();
-    wanted.full_timeout = kLong;
-    connection_.emplace(Connection::open(wanted).value());
+    ConnectionOptions client_options = cluster_.connection_options();
+    client_options.full_timeout = kLong;
+    connection_.emplace(Connection::open(client_options).value());
     ASSERT_TRUE(connection_->admin().declare_queue("q"));
     ASSERT_TRUE(fill(*connection_, "q", kInFiles));
   }
@@ -56,7 +55,7 @@ class LostFiles : public ::testing::Test {
   std::optional<Connection> connection_;
 };
 
-TEST_F(LostFiles, ShardsThatAreGoneAreRefusedAndComeBackWhole) {
+TEST_F(LostFiles, MissingShardsPreventStartupUntilRestored) {
   ASSERT_EQ(cluster_.process("n1").terminate(), 0);
   fs::rename(data("shards"), kept());
   expect_refused("checkpoint is missing");
@@ -65,7 +64,7 @@ TEST_F(LostFiles, ShardsThatAreGoneAreRefusedAndComeBackWhole) {
   EXPECT_EQ(ready_after_start(), static_cast<std::uint64_t>(kInFiles));
 }
 
-TEST_F(LostFiles, ALogThatIsGoneAfterAKillIsRefused) {
+TEST_F(LostFiles, MissingWalAfterAKillPreventsStartup) {
   cluster_.process("n1").kill_now();
   fs::rename(data("wal"), kept());
   expect_refused("/log_ends");
@@ -74,13 +73,13 @@ TEST_F(LostFiles, ALogThatIsGoneAfterAKillIsRefused) {
   EXPECT_EQ(ready_after_start(), static_cast<std::uint64_t>(kInFiles));
 }
 
-TEST_F(LostFiles, ALogThatIsGoneAfterAStopIsNoLoss) {
+TEST_F(LostFiles, MissingWalAfterACleanStopLosesNothing) {
   ASSERT_EQ(cluster_.process("n1").terminate(), 0);
   fs::remove_all(data("wal"));
   EXPECT_EQ(ready_after_start(), static_cast<std::uint64_t>(kInFiles));
 }
 
-TEST_F(LostFiles, ASegmentThatIsGoneIsToldAndTheQueueGoesOnWithTheRest) {
+TEST_F(LostFiles, MissingSegmentIsLoggedAndOtherMessagesRemain) {
   ASSERT_EQ(cluster_.process("n1").terminate(), 0);
   fs::path removed;
   for (const auto& entry : fs::recursive_directory_iterator(data("shards"))) {

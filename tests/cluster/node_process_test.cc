@@ -1,4 +1,4 @@
-// A real segue-node, spoken to as a router does: over a NodeLink.
+// Tests a real segue-node over a NodeLink, with the test acting as the router.
 
 #include <gtest/gtest.h>
 
@@ -18,7 +18,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-/// A router's end of a link to a node, driven by a test: waits with a deadline, never sleeps.
+/// The router's end of a link to a node. Records the frames that it receives during wait().
 class RouterEnd final : public NodeLink::Events {
  public:
   RouterEnd(const std::string& node, const std::string& endpoint)
@@ -32,7 +32,7 @@ class RouterEnd final : public NodeLink::Events {
   std::vector<v1::QueueReply> queue_replies;
   std::vector<v1::CatalogEntry> entries;
   int feeds = 0;
-  std::uint64_t catalog_history = 0;  // as the last feed had it
+  std::uint64_t catalog_history = 0;  // from the latest catalog feed
 
   bool wait(const std::function<bool()>& condition, Duration timeout = seconds(20)) {
     const TimePoint deadline = clock_.now() + timeout;
@@ -61,7 +61,7 @@ class RouterEnd final : public NodeLink::Events {
     EXPECT_TRUE(wait([&] { return catalog_replies.size() > before; }));
     return catalog_replies.empty() ? v1::CatalogOutcome() : catalog_replies.back().outcome();
   }
-  /// The queue; `index` gets the catalog's index that has it.
+  /// Declares a queue and returns its definition. Stores the catalog index in `*index` if given.
   v1::QueueDefinition declare(const std::string& name, std::uint64_t* index = nullptr) {
     v1::CatalogOperation operation;
     operation.mutable_declare_queue()->mutable_queue()->set_vhost("/");
@@ -117,16 +117,16 @@ class RouterEnd final : public NodeLink::Events {
 
  private:
   static NodeLink::Options options(const std::string& node, const std::string& endpoint) {
-    NodeLink::Options made;
-    made.node_id = node;
-    made.endpoint = endpoint;
-    made.hello.set_protocol_version(1);
-    made.hello.set_cluster("test");
-    made.hello.set_shard_count(4);
-    made.hello.set_kind(v1::PEER_KIND_ROUTER);
-    made.hello.set_id("r1");
-    made.hello.set_incarnation(1);
-    return made;
+    NodeLink::Options result;
+    result.node_id = node;
+    result.endpoint = endpoint;
+    result.hello.set_protocol_version(1);
+    result.hello.set_cluster("test");
+    result.hello.set_shard_count(4);
+    result.hello.set_kind(v1::PEER_KIND_ROUTER);
+    result.hello.set_id("r1");
+    result.hello.set_incarnation(1);
+    return result;
   }
 
   SystemClock clock_;
@@ -178,7 +178,7 @@ TEST_F(NodeProcess, KeepsConfirmedMessagesThroughSigkill) {
   ASSERT_TRUE(to_n1.wait_up()) << n1->stderr_text();
   ASSERT_TRUE(to_n2.wait_up()) << n2->stderr_text();
 
-  // Queues on both nodes; the second node hears of its own by the feed, and waits for it.
+  // Declare queues on both nodes. n2 holds a publish until the catalog feed delivers its queue.
   std::vector<v1::QueueDefinition> queues;
   std::uint64_t index = 0;
   for (int i = 0; i < 8; ++i) {
@@ -189,10 +189,10 @@ TEST_F(NodeProcess, KeepsConfirmedMessagesThroughSigkill) {
   ASSERT_TRUE(to_n2.send(follow));
   ASSERT_TRUE(to_n2.wait([&] { return to_n2.catalog_history != 0; }));
   to_n1.catalog_history = to_n2.catalog_history;
-  std::vector<RouterEnd*> homes;
+  std::vector<RouterEnd*> owners;
   for (const v1::QueueDefinition& queue : queues) {
     const v1::ShardConfirm first = to_n1.publish(queue, "body", index);
-    homes.push_back(first.has_error() ? &to_n2 : &to_n1);
+    owners.push_back(first.has_error() ? &to_n2 : &to_n1);
     if (!first.has_error()) continue;
     const v1::ShardConfirm second = to_n2.publish(queue, "body", index);
     EXPECT_FALSE(second.has_error())
@@ -207,7 +207,7 @@ TEST_F(NodeProcess, KeepsConfirmedMessagesThroughSigkill) {
   }
   EXPECT_NE(to_n1.incarnations[0], to_n1.incarnations[1]);
   for (std::size_t i = 0; i < queues.size(); ++i) {
-    EXPECT_EQ(homes[i]->status(queues[i]).queue().ready(), 1u) << queues[i].name();
+    EXPECT_EQ(owners[i]->status(queues[i]).queue().ready(), 1u) << queues[i].name();
   }
   EXPECT_EQ(to_n1.declare("queue-3").id(), queues[3].id());
 }
@@ -231,7 +231,7 @@ TEST_F(NodeProcess, FeedsTheCatalogFromEveryNode) {
     return false;
   };
   EXPECT_TRUE(to_n2.wait([&] { return has_queue(to_n2); }));
-  // What does not lead says who does.
+  // A follower refuses the operation and names the leader.
   v1::CatalogOperation operation;
   operation.mutable_declare_queue()->mutable_queue()->set_name("p");
   const v1::CatalogOutcome refused = to_n2.run(operation);
@@ -244,18 +244,18 @@ TEST_F(NodeProcess, StopsCleanlyAndKeepsItsData) {
   RouterEnd router("n1", endpoint("n1"));
   ASSERT_TRUE(router.wait_up());
   const v1::QueueDefinition queue = router.declare("q");
-  const bool here = !router.publish(queue, "body").has_error();
+  const bool on_n1 = !router.publish(queue, "body").has_error();
   EXPECT_EQ(n1->terminate(), 0) << n1->stderr_text();
   EXPECT_NE(n1->stderr_text().find("event=node_stopped"), std::string::npos);
   n1 = start("n1");
   ASSERT_TRUE(router.wait([&] { return router.incarnations.size() == 2; }));
   EXPECT_EQ(router.declare("q").id(), queue.id());
-  if (here) {
+  if (on_n1) {
     EXPECT_EQ(router.status(queue).queue().ready(), 1u);
   }
 }
 
-TEST_F(NodeProcess, TellsWhatReadingItsLogTook) {
+TEST_F(NodeProcess, LogsWalReplayStatistics) {
   auto n1 = start("n1");
   RouterEnd router("n1", endpoint("n1"));
   ASSERT_TRUE(router.wait_up());
@@ -264,7 +264,7 @@ TEST_F(NodeProcess, TellsWhatReadingItsLogTook) {
   n1->kill_now();
   n1 = start("n1");
   ASSERT_TRUE(is_ready(*n1)) << n1->stderr_text();
-  // Both readings, the whole log, and what of it was done again.
+  // The event covers both passes over the WAL: verification and replay.
   const std::regex event(
       "event=log_replayed log_bytes=[1-9][0-9]+ log_milliseconds=[0-9]+ verify_milliseconds=[0-9]+ "
       "replay_milliseconds=[0-9]+ replayed_records=[1-9][0-9]* replayed_bytes=[1-9][0-9]* "
@@ -272,10 +272,10 @@ TEST_F(NodeProcess, TellsWhatReadingItsLogTook) {
   EXPECT_TRUE(std::regex_search(n1->stderr_text(), event)) << n1->stderr_text();
 }
 
-TEST_F(NodeProcess, TakesManyPipelinedDeclaresAndKeepsThem) {
+TEST_F(NodeProcess, PersistsManyPipelinedDeclares) {
   constexpr int kQueues = 10'000;
   constexpr int kPerFrame = 100;
-  // On a machine that is busy with other tests nobody may be taken for silent meanwhile.
+  // Avoid heartbeat timeouts on a loaded machine.
   write_config(4, "timeouts:\n  link_heartbeat: 30s\n");
   auto n1 = start("n1");
   RouterEnd router("n1", endpoint("n1"));
@@ -327,7 +327,7 @@ TEST_F(NodeProcess, ASecondProcessOnTheSameDataIsRefused) {
   EXPECT_TRUE(first->running());
 }
 
-TEST_F(NodeProcess, AChangedNumberOfShardsIsRefusedWithAHelpfulSentence) {
+TEST_F(NodeProcess, RefusesAChangedShardCount) {
   auto node = start("n1");
   ASSERT_TRUE(is_ready(*node));
   EXPECT_EQ(node->terminate(), 0);
@@ -351,7 +351,7 @@ TEST_F(NodeProcess, HostileFramesLeaveTheNodeAndOtherLinksAlone) {
     for (char& byte : bytes) byte = static_cast<char>(random.next_u64());
     hostile.send("", bytes, {SharedBytes::from("junk")});
   }
-  // Body sizes that do not add up end the link that sent them; it comes back.
+  // Inconsistent body sizes close the sender's link, which then reconnects.
   v1::PeerFrame frame;
   frame.mutable_publishes()->add_publishes()->set_body_bytes(1ull << 60);
   ASSERT_TRUE(router.send(frame, "short"));

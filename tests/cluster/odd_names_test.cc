@@ -1,5 +1,4 @@
-// Names that would hurt a broker that makes paths, lines or patterns of them, all the way:
-// declared, bound, published to, consumed, deleted, through restarts.
+// Uses queue and exchange names that would be dangerous as paths, log lines or patterns.
 
 #include <gtest/gtest.h>
 
@@ -30,7 +29,7 @@ std::vector<std::string> odd_names() {
       "CASE",
       "\xf0\x9f\x90\xb0\xf0\x9f\x8f\xb3\xef\xb8\x8f\xe2\x80\x8d\xf0\x9f\x8c\x88",  // emoji, joined
       "\xc3\xa9",   // e with acute, one code point
-      "e\xcc\x81",  // the same to the eye, two
+      "e\xcc\x81",  // the same glyph, two code points
       "#",
       "*.#.*",
       "$(reboot); `id` '\"\\",
@@ -39,7 +38,7 @@ std::vector<std::string> odd_names() {
       std::string(255, 'n'),
       std::string(254, 'n') + "/",
   };
-  // 255 bytes of four each, and three more.
+  // Build a name of exactly 255 bytes from four-byte characters and three ASCII letters.
   std::string emoji;
   while (emoji.size() + 4 <= 255) emoji += "\xf0\x9f\x98\x80";
   names.push_back(emoji + "abc");
@@ -99,7 +98,7 @@ class OddNames : public testing::Test {
   std::optional<client::Connection> connection_;
 };
 
-TEST_F(OddNames, GoAllTheWayAndThroughRestarts) {
+TEST_F(OddNames, WorkEndToEndAndSurviveRestarts) {
   ASSERT_NO_FATAL_FAILURE(start());
   const std::vector<std::string> names = odd_names();
   const std::set<std::string> distinct(names.begin(), names.end());
@@ -112,7 +111,7 @@ TEST_F(OddNames, GoAllTheWayAndThroughRestarts) {
     ASSERT_TRUE(admin().bind({name, name, name})) << printable(name);
     ASSERT_NO_FATAL_FAILURE(publish(name, "1 " + name));
   }
-  // From checkpoints and files of their own, then from the log.
+  // The first restart recovers from checkpoints and segments, the second from the WAL.
   ASSERT_NO_FATAL_FAILURE(restart_by(SIGTERM));
   for (const std::string& name : names) ASSERT_NO_FATAL_FAILURE(publish(name, "2 " + name));
   ASSERT_NO_FATAL_FAILURE(restart_by(SIGKILL));
@@ -141,7 +140,7 @@ TEST_F(OddNames, GoAllTheWayAndThroughRestarts) {
   EXPECT_FALSE(std::filesystem::exists("/tmp/escaped"));
 }
 
-TEST_F(OddNames, OnesThatAreTooLongOrNoTextAreRefusedInASentence) {
+TEST_F(OddNames, OverlongOrInvalidUtf8NamesAreRefused) {
   ASSERT_NO_FATAL_FAILURE(start());
   for (const std::string& name : {std::string(256, 'n'), std::string("\xff\xfe"),
                                   std::string("cut \xf0\x9f\x98"), std::string("\xc0\x80")}) {
@@ -151,7 +150,7 @@ TEST_F(OddNames, OnesThatAreTooLongOrNoTextAreRefusedInASentence) {
     EXPECT_FALSE(admin().declare_exchange(name)) << printable(name);
     EXPECT_FALSE(connection_->publisher().publish(client::Message::to_queue(name, "x")));
   }
-  // The connection is as good as before.
+  // The connection is still usable.
   EXPECT_TRUE(admin().declare_queue("fine"));
   EXPECT_EQ(connection_->reconnects(), 0u);
 }

@@ -13,7 +13,7 @@ TEST(Process, CollectsOutputAndTheExitCode) {
   EXPECT_EQ(process.stdout_text(), "one\n");
 }
 
-TEST(Process, GivesInputAndTakesTheEnvironment) {
+TEST(Process, PassesInputAndEnvironment) {
   Process process("/bin/sh", {"-c", "read line; echo \"$line-$WHO\""}, {"WHO=me"});
   EXPECT_TRUE(process.write_input("text\n"));
   EXPECT_TRUE(process.wait_for_stdout("text-me"));
@@ -27,7 +27,7 @@ TEST(Process, IsKilledByItsPid) {
   EXPECT_FALSE(process.wait_for_stdout("never"));
 }
 
-TEST(Process, AMissingProgramIsToldOnStandardError) {
+TEST(Process, ReportsAMissingProgramOnStderr) {
   Process process("/nonexistent/program");
   EXPECT_EQ(process.wait(), 127);
   EXPECT_NE(process.stderr_text().find("/nonexistent/program"), std::string::npos);

@@ -1,5 +1,4 @@
-// A node that refuses to start has not changed its directory: what is repaired, it starts on with
-// all that it had.
+// A node that refuses to start must leave its directory unchanged, so that it can be repaired.
 
 #include <gtest/gtest.h>
 
@@ -17,13 +16,13 @@ namespace segue::client {
 namespace {
 
 namespace fs = std::filesystem;
-constexpr int kBeforeIt = 6'000;
+constexpr int kMessagesBeforeDamage = 6'000;
 
 void put(const fs::path& path, const std::string& bytes) {
   std::ofstream(path, std::ios::binary | std::ios::trunc) << bytes;
 }
 
-/// Every file below a directory, without the lock.
+/// Returns the contents of every file under `directory` by path, except the lock file.
 std::map<std::string, std::string> bytes_below(const std::string& directory) {
   std::map<std::string, std::string> found;
   for (const auto& entry : fs::recursive_directory_iterator(directory)) {
@@ -50,27 +49,27 @@ std::string difference(const std::map<std::string, std::string>& before,
   return text;
 }
 
-TEST(RefusedStart, LeavesEveryByteAsItWas) {
+TEST(RefusedStart, LeavesTheDirectoryUnchanged) {
   TestCluster::Options options{.routers = 1, .nodes = 1, .shards = 2};
   options.yaml = kSmallFiles;
   TestCluster cluster(options);
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
-  ConnectionOptions wanted = cluster.connection_options();
-  wanted.full_timeout = kLong;
-  Connection connection = Connection::open(wanted).value();
+  ConnectionOptions client_options = cluster.connection_options();
+  client_options.full_timeout = kLong;
+  Connection connection = Connection::open(client_options).value();
   ASSERT_TRUE(connection.admin().declare_queue("q"));
-  ASSERT_TRUE(fill(connection, "q", kBeforeIt / 2));
+  ASSERT_TRUE(fill(connection, "q", kMessagesBeforeDamage / 2));
   ASSERT_EQ(cluster.process("n1").terminate(), 0);
   cluster.start("n1");
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
-  ASSERT_TRUE(fill(connection, "q", kBeforeIt / 2));
+  ASSERT_TRUE(fill(connection, "q", kMessagesBeforeDamage / 2));
   cluster.kill("n1");
 
   const std::string data = cluster.data_dir("n1");
-  const auto whole = bytes_below(data);
+  const auto intact = bytes_below(data);
   std::vector<fs::path> log;
-  for (const auto& [path, bytes] : whole) {
+  for (const auto& [path, bytes] : intact) {
     if (path.ends_with(".wal")) log.emplace_back(path);
   }
   std::sort(log.begin(), log.end());
@@ -84,34 +83,34 @@ TEST(RefusedStart, LeavesEveryByteAsItWas) {
     cluster.start("n1");
     EXPECT_EQ(cluster.process("n1").wait(), 71) << path << cluster.process("n1").stderr_text();
     EXPECT_EQ(difference(before, bytes_below(data)), "");
-    put(path, whole.at(path));
+    put(path, intact.at(path));
   };
   refused_with(log.front(), 4096 + 20);
   refused_with(log.front(), 20);
   refused_with(data + "/catalog.db", 4096, 8192);
-  // Cut off to nothing, with the log of its changes beside it, which SQLite would remove.
-  ASSERT_TRUE(whole.contains(data + "/catalog.db-wal"));
+  // SQLite would delete catalog.db-wal if it opened an empty catalog.db.
+  ASSERT_TRUE(intact.contains(data + "/catalog.db-wal"));
   put(data + "/catalog.db", "");
   const auto cut = bytes_below(data);
   cluster.start("n1");
   EXPECT_EQ(cluster.process("n1").wait(), 71) << cluster.process("n1").stderr_text();
   EXPECT_EQ(difference(cut, bytes_below(data)), "");
-  put(data + "/catalog.db", whole.at(data + "/catalog.db"));
-  for (const auto& [path, bytes] : whole) {
+  put(data + "/catalog.db", intact.at(data + "/catalog.db"));
+  for (const auto& [path, bytes] : intact) {
     if (path.ends_with("/checkpoint")) refused_with(path, 20);
   }
-  EXPECT_EQ(difference(whole, bytes_below(data)), "");
+  EXPECT_EQ(difference(intact, bytes_below(data)), "");
 
   cluster.start("n1");
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
-  EXPECT_NE(difference(whole, bytes_below(data)), "");
+  EXPECT_NE(difference(intact, bytes_below(data)), "");
   const auto status = connection.admin().queue_status("q");
   ASSERT_TRUE(status) << status.error().to_string();
-  EXPECT_EQ(status->ready, static_cast<std::uint64_t>(kBeforeIt));
+  EXPECT_EQ(status->ready, static_cast<std::uint64_t>(kMessagesBeforeDamage));
 }
 
-// No shard has a directory yet: all is in the log.
-TEST(RefusedStart, OfAYoungNodeIsRepaired) {
+// Before the first checkpoint, all data is in the WAL and no shard has a directory.
+TEST(RefusedStart, BeforeTheFirstCheckpointCanBeRepaired) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 2});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -145,7 +144,7 @@ TEST(RefusedStart, OfAYoungNodeIsRepaired) {
   for (const char* const name : {"a", "b", "c"}) {
     ready += connection.admin().queue_status(name)->ready;
   }
-  EXPECT_EQ(ready, 299u);  // each was a group of its own
+  EXPECT_EQ(ready, 299u);  // each message was in its own WAL group
 }
 
 }  // namespace

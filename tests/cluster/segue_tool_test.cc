@@ -1,4 +1,4 @@
-// The `segue` program as people and scripts use it, against real processes.
+// Tests the `segue` command line against real processes.
 
 #include <fmt/core.h>
 #include <gtest/gtest.h>
@@ -8,9 +8,9 @@
 #include <optional>
 
 #include "common/net/zmq_socket.h"
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
-#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -20,27 +20,31 @@ using Words = std::vector<std::string>;
 /// Runs a one-node cluster with `segue up` in a temporary directory.
 class SegueTool : public testing::Test {
  protected:
-  explicit SegueTool(bool production_defaults = false) : up_("segue", up_arguments(production_defaults)) {}
+  explicit SegueTool(bool production_defaults = false)
+      : up_("segue", up_arguments(production_defaults)) {}
 
   Words up_arguments(bool production_defaults) const {
-  const std::string data = directory_.path() + "/data";
-  if (production_defaults) return {"up", "--nodes", "1", "--data-dir", data, "--endpoint", router()};
-  const std::string config = fmt::format(
-  "cluster: local\nrouters: [{{id: r1, endpoint: '{}'}}]\n"
-  "nodes: [{{id: n1, endpoint: 'ipc://{}/n1'}}]\n{}{}  data_dir: {}\n", router(), directory_.path(), kFastReconnect, kSmallWal, data);
-  return {"up", "--config", directory_.write("cluster.yaml", config), "--data-dir", data};
+    const std::string data = directory_.path() + "/data";
+    if (production_defaults)
+      return {"up", "--nodes", "1", "--data-dir", data, "--endpoint", router()};
+    const std::string config = fmt::format(
+        "cluster: local\nrouters: [{{id: r1, endpoint: '{}'}}]\n"
+        "nodes: [{{id: n1, endpoint: 'ipc://{}/n1'}}]\n{}{}  data_dir: {}\n",
+        router(), directory_.path(), kFastReconnect, kSmallWal, data);
+    return {"up", "--config", directory_.write("cluster.yaml", config), "--data-dir", data};
   }
 
   void SetUp() override { ASSERT_TRUE(up_.wait_for_stdout("READY")) << up_.stderr_text(); }
 
-  Ran run(const Words& arguments, const std::string& input = {}) {
+  CommandResult run(const Words& arguments, const std::string& input = {}) {
     Process process("segue", arguments, {"SEGUE_ROUTER=" + router()});
     process.write_input(input);
     process.close_input();
     const auto code = process.wait();
     return {code, process.stdout_text(), process.stderr_text()};
   }
-  /// What bash makes of the first completion of these words: how many words, and the first.
+  /// Completes `line` in bash and expands the first suggestion. Returns "<word count>|<first
+  /// word>".
   std::string complete(const std::string& line) {
     const std::string script = directory_.write("complete", run({"completion", "bash"}).out);
     Process bash("/bin/bash",
@@ -59,13 +63,13 @@ class SegueTool : public testing::Test {
   Process up_;
 };
 
-// A node is missed only after two minutes, unless its socket tells.
+// With this setting, heartbeats take two minutes to detect a dead node.
 constexpr const char* kSlowLinks = "timeouts:\n  link_heartbeat: 60s\n";
 
 /// Uses the configuration that `segue up` generates, which takes longer to start.
 class SegueToolDefaults : public SegueTool {
-protected:
-SegueToolDefaults() : SegueTool(true) {}
+ protected:
+  SegueToolDefaults() : SegueTool(true) {}
 };
 
 TEST_F(SegueToolDefaults, RoundTripsAFileByteForByte) {
@@ -77,19 +81,20 @@ TEST_F(SegueToolDefaults, RoundTripsAFileByteForByte) {
   for (const bool last_newline : {true, false}) {
     if (!last_newline) text.pop_back();
     const std::string file = directory_.write("in", text);
-    const Ran published = run({"publish", "--queue", "lines", "--lines", "--confirm", file});
+    const CommandResult published =
+        run({"publish", "--queue", "lines", "--lines", "--confirm", file});
     ASSERT_EQ(published.code, 0) << published.err;
     EXPECT_NE(published.out.find("3,007 published, 3,007 confirmed"), std::string::npos)
         << published.out;
-    const Ran consumed = run({"consume", "lines", "--count", "3007"});
+    const CommandResult consumed = run({"consume", "lines", "--count", "3007"});
     EXPECT_EQ(consumed.code, 0) << consumed.err;
     EXPECT_TRUE(consumed.out == text);
   }
-  const Ran empty = run({"get", "lines"});
+  const CommandResult empty = run({"get", "lines"});
   EXPECT_EQ(empty.code, 3);
 }
 
-TEST(SegueConsume, WithACountFailsWhenMessagesThatItTookComeAgain) {
+TEST(SegueConsume, CountFailsIfConsumedMessagesWillBeRedelivered) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 2});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
@@ -113,24 +118,24 @@ TEST(SegueConsume, WithACountFailsWhenMessagesThatItTookComeAgain) {
       << consume.stderr_text();
 }
 
-TEST_F(SegueTool, TakesNoMoreThanTheCountAndLeavesTheRestUntouched) {
+TEST_F(SegueTool, ConsumeStopsAtTheCountAndLeavesTheRestUntouched) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   std::string text;
   for (int i = 0; i < 100; ++i) text += std::to_string(i) + "\n";
   ASSERT_EQ(run({"publish", "--queue", "q", "--lines"}, text).code, 0);
   EXPECT_EQ(run({"consume", "q", "--count", "3", "--prefetch", "2"}).out, "0\n1\n2\n");
-  const Ran next = run({"consume", "q", "--count", "1", "--no-ack", "--ndjson"});
+  const CommandResult next = run({"consume", "q", "--count", "1", "--no-ack", "--ndjson"});
   EXPECT_NE(next.out.find("\"redelivered\":false"), std::string::npos) << next.out;
   EXPECT_NE(next.out.find("\"body\":\"3\""), std::string::npos) << next.out;
-  const Ran rest = run({"consume", "q", "--until-empty"});
+  const CommandResult rest = run({"consume", "q", "--until-empty"});
   EXPECT_EQ(rest.code, 0);
   EXPECT_EQ(rest.out.substr(0, 4), "4\n5\n");
-  const Ran none = run({"consume", "q", "--count", "2", "--idle", "100ms"});
+  const CommandResult none = run({"consume", "q", "--count", "2", "--idle", "100ms"});
   EXPECT_EQ(none.code, 3);
   EXPECT_EQ(none.err, "segue: received 0 of 2 messages from 'q'\n");
 }
 
-TEST_F(SegueTool, GivesAWholeBodyBackByteForByte) {
+TEST_F(SegueTool, RoundTripsARawBodyByteForByte) {
   std::string body("two\nlines, \0 and no end", 23);
   ASSERT_EQ(run({"queue", "declare", "raw"}).code, 0);
   const std::string file = directory_.write("body", body);
@@ -140,14 +145,14 @@ TEST_F(SegueTool, GivesAWholeBodyBackByteForByte) {
   EXPECT_EQ(run({"consume", "raw", "--raw", "--ndjson"}).code, 64);
 }
 
-TEST_F(SegueTool, SaysWhetherItMadeOrTookAwayAnything) {
+TEST_F(SegueTool, ReportsWhetherACommandChangedAnything) {
   EXPECT_EQ(run({"exchange", "declare", "e"}).out, "exchange e created (direct)\n");
   EXPECT_EQ(run({"exchange", "declare", "e"}).out,
             "exchange e already exists with the same settings (direct)\n");
   EXPECT_EQ(run({"exchange", "declare", "e", "--type", "fanout"}).code, 1);
   EXPECT_EQ(run({"exchange", "delete", "e"}).out, "exchange e deleted\n");
   EXPECT_EQ(run({"exchange", "delete", "e"}).out, "exchange e does not exist\n");
-  const Ran gone = run({"queue", "delete", "q"});
+  const CommandResult gone = run({"queue", "delete", "q"});
   EXPECT_EQ(gone.out, "queue q does not exist\n");
   EXPECT_EQ(gone.code, 0);
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
@@ -220,7 +225,7 @@ TEST(SegueToolOutage, GetReportsThatTheQueuesNodeIsDown) {
       << get.stderr_text();
 }
 
-TEST_F(SegueTool, CompletesQueueNamesQuotedAndExpandsNone) {
+TEST_F(SegueTool, CompletionQuotesQueueNamesWithoutExpandingThem) {
   const std::string trap = directory_.path() + "/trap";
   const std::string name = "it's $(touch " + trap + ") \\x41\n";
   ASSERT_EQ(run({"queue", "declare", name}).code, 0);
@@ -246,7 +251,7 @@ TEST_F(SegueTool, CompletesExchangesAndTheirTypes) {
   EXPECT_EQ(complete("exchange delete amq.to"), "1|amq.topic");
 }
 
-TEST_F(SegueTool, CompletesArgumentsByTheirPlace) {
+TEST_F(SegueTool, CompletesPositionalArguments) {
   ASSERT_EQ(run({"queue", "declare", "only"}).code, 0);
   for (const char* line :
        {"segments o", "gc run o", "gc status o", "gc pause --json o", "gc resume o", "consume o",
@@ -262,19 +267,19 @@ TEST_F(SegueTool, CompletesArgumentsByTheirPlace) {
   EXPECT_EQ(complete("--v"), "1|--version");
 }
 
-TEST_F(SegueTool, ListsNamesSoThatAScriptCanTellThemApart) {
+TEST_F(SegueTool, EscapesListedNamesUnambiguously) {
   const Words names = {"a", "b\nc", "b\\x0ac", "d e"};
   for (const std::string& name : names) ASSERT_EQ(run({"queue", "declare", name}).code, 0);
   EXPECT_EQ(run({"queue", "list", "--names"}).out, "a\nb\\x0ac\nb\\\\x0ac\nd e\n");
   EXPECT_NE(run({"exchange", "list", "--names"}).out.find("amq.topic\n"), std::string::npos);
-  // Dead letters on their way, which must not read as how many there are.
+  // The LEAVING column counts dead letters still being forwarded, not all dead letters.
   EXPECT_NE(run({"queue", "list"}).out.find("DELAYED  LEAVING  CONSUMERS"), std::string::npos);
 }
 
-TEST_F(SegueTool, TellsThatABindingIsNotThere) {
+TEST_F(SegueTool, ReportsAMissingBinding) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   ASSERT_EQ(run({"binding", "create", "amq.topic", "q", "--key", "a"}).code, 0);
-  const Ran other = run({"binding", "delete", "amq.topic", "q", "--key", "b"});
+  const CommandResult other = run({"binding", "delete", "amq.topic", "q", "--key", "b"});
   EXPECT_EQ(other.code, 0);
   EXPECT_EQ(other.out, "binding 'amq.topic' to 'q' with key 'b' does not exist\n");
   EXPECT_EQ(run({"binding", "delete", "amq.topic", "q", "--key", "a"}).out,
@@ -283,12 +288,12 @@ TEST_F(SegueTool, TellsThatABindingIsNotThere) {
             "binding 'amq.topic' to 'q' with key 'a' does not exist\n");
 }
 
-TEST_F(SegueTool, RefusesWholeNumbersThatDoNotFitInNdjson) {
+TEST_F(SegueTool, RefusesOutOfRangeIntegersInNdjson) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   const std::string good = "{\"body\": \"x\", \"properties\": {\"headers\": {\"n\": 1e30}}}\n";
   const std::string bad =
       "{\"body\": \"x\", \"properties\": {\"headers\": {\"n\": 9223372036854775808}}}\n";
-  const Ran wrong = run({"publish", "--queue", "q", "--ndjson"}, good + bad);
+  const CommandResult wrong = run({"publish", "--queue", "q", "--ndjson"}, good + bad);
   EXPECT_EQ(wrong.code, 64);
   EXPECT_NE(wrong.err.find("segue: standard input:2: \"headers\": \"n\": the integer "
                            "9223372036854775808 does not fit"),
@@ -296,11 +301,11 @@ TEST_F(SegueTool, RefusesWholeNumbersThatDoNotFitInNdjson) {
       << wrong.err;
 }
 
-TEST_F(SegueTool, PublishesWhatStandsBeforeABadLineAndNamesIt) {
+TEST_F(SegueTool, PublishStopsAtAnInvalidLineAndReportsIt) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   const std::string good = "{\"body\": \"x\"}\n";
   const std::string file = directory_.write("lines", good + good + "{\n" + good);
-  const Ran wrong = run({"publish", "--queue", "q", "--ndjson", file});
+  const CommandResult wrong = run({"publish", "--queue", "q", "--ndjson", file});
   EXPECT_EQ(wrong.code, 64);
   EXPECT_EQ(wrong.err.find("segue: " + file + ":3: "), 0u) << wrong.err;
   EXPECT_NE(wrong.err.find("published 2 messages before this line, then stopped"),
@@ -309,15 +314,16 @@ TEST_F(SegueTool, PublishesWhatStandsBeforeABadLineAndNamesIt) {
   EXPECT_EQ(run({"consume", "q", "--until-empty"}).out, "x\nx\n");
 }
 
-TEST_F(SegueTool, AConsumersTimeoutAndPriorityCanBeGiven) {
+TEST_F(SegueTool, AcceptsConsumerTimeoutAndPriority) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   ASSERT_EQ(
       run({"publish", "--queue", "q", "--body", "x", "--message-id", "m1", "--group-id", "g"}).code,
       0);
-  const Ran found = run({"browse", "q", "--filter", "group-id=g", "--filter", "message-id=m1"});
+  const CommandResult found =
+      run({"browse", "q", "--filter", "group-id=g", "--filter", "message-id=m1"});
   EXPECT_EQ(found.code, 0) << found.err;
   EXPECT_EQ(run({"browse", "q", "--filter", "group-id=h"}).code, 3);
-  const Ran taken =
+  const CommandResult taken =
       run({"consume", "q", "--count", "1", "--consumer-timeout", "30s", "--priority", "-5"});
   EXPECT_EQ(taken.out, "x\n") << taken.err;
   EXPECT_EQ(run({"consume", "q", "--consumer-timeout", "0"}).code, 64);
@@ -330,7 +336,7 @@ TEST_F(SegueTool, NamesTheReasonOnceWhenNoRouterAnswers) {
     for (const char* word : {"--router", "ipc:///no/such", "--timeout", "300ms"}) {
       words.emplace_back(word);
     }
-    const Ran lost = run(words);
+    const CommandResult lost = run(words);
     EXPECT_EQ(lost.code, 69);
     EXPECT_EQ(lost.err.substr(0, lost.err.find('\n')),
               "segue: cannot connect to ipc:///no/such (from --router): nothing listens there "
@@ -349,19 +355,20 @@ TEST_F(SegueToolDefaults, UpReportsNodesWithoutShards) {
       << again.stderr_text();
 }
 
-TEST_F(SegueTool, RepliesCanBeWaitedForWithACount) {
-  const Ran none = run({"consume", "amq.reply-to", "--no-ack", "--count", "1", "--idle", "10ms"});
+TEST_F(SegueTool, ConsumesDirectRepliesWithACount) {
+  const CommandResult none =
+      run({"consume", "amq.reply-to", "--no-ack", "--count", "1", "--idle", "10ms"});
   EXPECT_EQ(none.code, 3) << none.err;
 }
 
-TEST_F(SegueTool, HintsAtTheVhostWhenThatIsWrong) {
-  const Ran wrong = run({"queue", "list", "--vhost", "v"});
+TEST_F(SegueTool, PrintsAHintForAnUnknownVhost) {
+  const CommandResult wrong = run({"queue", "list", "--vhost", "v"});
   EXPECT_EQ(wrong.code, 1);
   EXPECT_NE(wrong.err.find("no virtual host 'v'"), std::string::npos) << wrong.err;
   EXPECT_NE(wrong.err.find("segue vhost list"), std::string::npos) << wrong.err;
 }
 
-TEST_F(SegueTool, UpTakesHostAndPortAndLeavesNothingBehindWhenItIsRefused) {
+TEST_F(SegueTool, UpAcceptsHostAndPortAndCreatesNothingOnFailure) {
   const std::string data = directory_.path() + "/new";
   Process wrong("segue", {"up", "--data-dir", data, "-e", "nonsense"});
   EXPECT_EQ(wrong.wait(), 64);
@@ -370,7 +377,7 @@ TEST_F(SegueTool, UpTakesHostAndPortAndLeavesNothingBehindWhenItIsRefused) {
   Process missing("segue", {"up", "--data-dir", data, "--config", "/no/such/file"});
   EXPECT_EQ(missing.wait(), 74);
   EXPECT_FALSE(std::filesystem::exists(data));
-  // host:port is understood: what is wrong is that the port is taken.
+  // The host:port form is accepted, so the command fails only because the port is in use.
   ZmqContext context;
   ZmqSocket taken(context, ZmqSocket::Kind::kRouter, {});
   ASSERT_TRUE(taken.bind("tcp://127.0.0.1:*").is_ok());
@@ -383,44 +390,44 @@ TEST_F(SegueTool, UpTakesHostAndPortAndLeavesNothingBehindWhenItIsRefused) {
   EXPECT_FALSE(std::filesystem::exists(data));
 }
 
-TEST_F(SegueTool, RefusesWhatCannotBeMeant) {
-  const Ran unnamed = run({"queue", "declare", ""});
+TEST_F(SegueTool, RefusesAnEmptyNameAndAZeroDuration) {
+  const CommandResult unnamed = run({"queue", "declare", ""});
   EXPECT_EQ(unnamed.code, 64);
   EXPECT_NE(unnamed.err.find("omit NAME"), std::string::npos) << unnamed.err;
-  const Ran nothing = run({"bench", "--seconds", "0"});
+  const CommandResult nothing = run({"bench", "--seconds", "0"});
   EXPECT_EQ(nothing.code, 64);
   EXPECT_NE(nothing.err.find("--seconds"), std::string::npos) << nothing.err;
 }
 
-TEST_F(SegueTool, TellsOfOneMember) {
+TEST_F(SegueTool, ShowsTheStatusOfOneMember) {
   for (const char* member : {"r1", "n1"}) {
-    const Ran up = run({"status", "--member", member});
+    const CommandResult up = run({"status", "--member", member});
     EXPECT_EQ(up.code, 0) << up.err;
     EXPECT_NE(up.out.find(std::string(" ") + member + " is up for "), std::string::npos) << up.out;
   }
-  const Ran unknown = run({"status", "--member", "n9"});
+  const CommandResult unknown = run({"status", "--member", "n9"});
   EXPECT_EQ(unknown.code, 64);
   EXPECT_EQ(unknown.err, "segue: unknown router or node 'n9'; the members are r1, n1\n");
 }
 
-TEST_F(SegueTool, TellsHowManyMessagesWerePurged) {
+TEST_F(SegueTool, ReportsThePurgedMessageCount) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   ASSERT_EQ(run({"publish", "--queue", "q", "--body", "x"}).code, 0);
   EXPECT_EQ(run({"purge", "q", "--json"}).out, "{\"queue\":\"q\",\"messages\":1}\n");
 }
 
-TEST_F(SegueTool, TellsWhichCollectionsArePaused) {
+TEST_F(SegueTool, ReportsQueuesWithPausedGc) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
   EXPECT_NE(run({"gc", "status", "q"}).out.find("Queue q: garbage is collected automatically"),
             std::string::npos);
   EXPECT_NE(run({"gc", "pause", "q"}).out.find("paused; run `segue gc resume q`"),
             std::string::npos);
-  const Ran status = run({"gc", "status", "q", "--json"});
+  const CommandResult status = run({"gc", "status", "q", "--json"});
   EXPECT_NE(status.out.find("\"queue\":\"q\",\"queue_paused\":true,\"queue_running\":false"),
             std::string::npos)
       << status.out;
   EXPECT_NE(run({"gc", "status", "--json"}).out.find("\"paused_queues\":1"), std::string::npos);
-  const Ran all = run({"gc", "run", "--wait"});
+  const CommandResult all = run({"gc", "run", "--wait"});
   EXPECT_EQ(all.code, 0);
   EXPECT_NE(all.err.find("skipped 1 paused queue"), std::string::npos) << all.err;
   EXPECT_NE(run({"gc", "resume", "q"}).out.find("not paused"), std::string::npos);
@@ -431,7 +438,7 @@ TEST_F(SegueTool, RoutesThroughAnExchange) {
   ASSERT_EQ(run({"exchange", "declare", "events", "--type", "topic"}).code, 0);
   ASSERT_EQ(run({"binding", "create", "events", "a", "--key", "order.*"}).code, 0);
   EXPECT_EQ(run({"publish", "-e", "events", "-k", "order.new", "--body", "yes", "-c"}).code, 0);
-  const Ran lost = run({"publish", "-e", "events", "-k", "other", "--body", "no", "-c"});
+  const CommandResult lost = run({"publish", "-e", "events", "-k", "other", "--body", "no", "-c"});
   EXPECT_EQ(lost.code, 1);
   EXPECT_NE(lost.err.find("reached no queue"), std::string::npos);
   EXPECT_EQ(run({"get", "a"}).out, "yes\n");
@@ -448,7 +455,7 @@ TEST_F(SegueTool, CopiesMessagesAsNdjsonWithTheirProperties) {
                 "\"headers\": {\"n\": 1}}}\n\n{\"body\": \"text\"}\n")
                 .code,
             0);
-  const Ran lines = run({"consume", "one", "--count", "2", "--ndjson"});
+  const CommandResult lines = run({"consume", "one", "--count", "2", "--ndjson"});
   EXPECT_NE(lines.out.find("\"body_base64\":\"AP8=\""), std::string::npos) << lines.out;
   EXPECT_NE(lines.out.find("\"headers\":{\"n\":1}"), std::string::npos) << lines.out;
   ASSERT_EQ(run({"publish", "--ndjson", "--queue", "one"}, lines.out).code, 0);
@@ -458,16 +465,16 @@ TEST_F(SegueTool, CopiesMessagesAsNdjsonWithTheirProperties) {
   EXPECT_EQ(run({"consume", "other", "--count", "2"}).out, std::string("\0\xFF\ntext\n", 8));
   ASSERT_EQ(run({"publish", "--ndjson"}, lines.out).code, 0);
   EXPECT_EQ(run({"consume", "one", "--count", "2"}).out, std::string("\0\xFF\ntext\n", 8));
-  const Ran wrong = run({"publish", "--queue", "one", "--ndjson"}, "{\"body\": 1}\n");
+  const CommandResult wrong = run({"publish", "--queue", "one", "--ndjson"}, "{\"body\": 1}\n");
   EXPECT_EQ(wrong.code, 64);
   EXPECT_EQ(wrong.err,
             "segue: standard input:1: \"body\" must be a string\n"
             "  published 0 messages before this line, then stopped\n");
 }
 
-TEST_F(SegueTool, RefusesInASentenceAndWithItsExitCode) {
+TEST_F(SegueTool, FailuresHaveAMessageAndAnExitCode) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
-  const Ran other = run({"queue", "declare", "q", "--transient"});
+  const CommandResult other = run({"queue", "declare", "q", "--transient"});
   EXPECT_EQ(other.code, 1);
   EXPECT_NE(other.err.find("PRECONDITION_FAILED"), std::string::npos);
   EXPECT_EQ(run({"get", "missing"}).code, 1);
@@ -477,25 +484,25 @@ TEST_F(SegueTool, RefusesInASentenceAndWithItsExitCode) {
   EXPECT_EQ(run({"queue", "delete", "q"}).out, "queue q deleted with 0 messages\n");
 }
 
-TEST_F(SegueTool, TellsTheClustersStateForPeopleAndPrograms) {
-  const Ran text = run({"status", "--shards"});
+TEST_F(SegueTool, PrintsClusterStatusAsTextAndJson) {
+  const CommandResult text = run({"status", "--shards"});
   EXPECT_EQ(text.code, 0);
   EXPECT_NE(text.out.find("Cluster local"), std::string::npos);
-  const Ran json = run({"status", "--json"});
+  const CommandResult json = run({"status", "--json"});
   EXPECT_EQ(json.code, 0);
   EXPECT_NE(json.out.find("\"healthy\":true"), std::string::npos) << json.out;
   EXPECT_NE(json.out.find("\"nodes\":[{\"id\":\"n1\""), std::string::npos) << json.out;
 }
 
-TEST_F(SegueTool, SaysAtOnceThatAKilledNodeIsDown) {
+TEST_F(SegueTool, StatusShowsAKilledNodeImmediately) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 8, .yaml = kSlowLinks});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   const Words status = {"status", "--router", cluster.endpoint("r1")};
   ASSERT_EQ(run(status).code, 0);
   cluster.kill("n1");
-  // The router is told by its socket: long before the heartbeats, a minute here, would tell.
-  Ran down;
+  // The router must notice the closed socket long before a heartbeat times out.
+  CommandResult down;
   EXPECT_TRUE(eventually([&] { return (down = run(status)).code != 0; }, std::chrono::seconds(20)));
   EXPECT_EQ(down.code, 1);
   EXPECT_NE(down.out.find("leader n1 (DOWN: nothing can be declared)"), std::string::npos)
@@ -505,9 +512,9 @@ TEST_F(SegueTool, SaysAtOnceThatAKilledNodeIsDown) {
       << down.out;
 }
 
-TEST_F(SegueTool, LeavesWhatWasNotWrittenInTheQueueWhenTheReaderGoes) {
+TEST_F(SegueTool, ConsumeKeepsUnwrittenMessagesOnABrokenPipe) {
   ASSERT_EQ(run({"queue", "declare", "q"}).code, 0);
-  // More than the pipe holds and the prefetch lets on its way.
+  // Publish more than the pipe buffer and the prefetch window can hold.
   std::string text;
   for (int i = 0; i < 3000; ++i) text += std::string(999, 'x') + "\n";
   const std::string file = directory_.write("in", text);
@@ -518,26 +525,27 @@ TEST_F(SegueTool, LeavesWhatWasNotWrittenInTheQueueWhenTheReaderGoes) {
                {"SEGUE_ROUTER=" + router()});
   ASSERT_EQ(pipe.wait(), 0);
   EXPECT_NE(pipe.stdout_text().find("10\ndone"), std::string::npos) << pipe.stdout_text();
-  const Ran rest = run({"consume", "q", "--until-empty"});
+  const CommandResult rest = run({"consume", "q", "--until-empty"});
   EXPECT_EQ(rest.code, 0);
   EXPECT_GT(rest.out.size(), std::size_t{1'000'000});
-  // All of it when the reader went before the first write was whole; never more.
+  // All messages remain if the pipe closed before the first write completed.
   EXPECT_LE(rest.out.size(), text.size());
 }
 
 TEST_F(SegueToolDefaults, BenchReportsResultsAndDeletesItsQueues) {
-  const Ran ran = run({"bench", "--count", "2000", "--consumers", "1", "--queues", "3", "--json"});
-  EXPECT_EQ(ran.code, 0) << ran.out << ran.err;
+  const CommandResult result =
+      run({"bench", "--count", "2000", "--consumers", "1", "--queues", "3", "--json"});
+  EXPECT_EQ(result.code, 0) << result.out << result.err;
   for (const char* field :
        {"\"published\":2000", "\"confirmed\":2000", "\"rejected\":0", "\"consumed\":2000",
         "\"publish_per_s\":", "\"consume_per_s\":", "\"confirm_latency_us\":{\"p50\":",
         "\"end_to_end_latency_us\":{\"p50\":", "\"cpu_seconds\":"}) {
-    EXPECT_NE(ran.out.find(field), std::string::npos) << field << " in " << ran.out;
+    EXPECT_NE(result.out.find(field), std::string::npos) << field << " in " << result.out;
   }
-  // Of this cluster's own processes, whatever else runs on this machine.
+  // CPU time is reported for each process of this cluster.
   for (const char* process : {"\"n1\":", "\"r1\":"}) {
-    EXPECT_NE(ran.out.find(process, ran.out.find("cluster_cpu_seconds")), std::string::npos)
-        << process << " in " << ran.out;
+    EXPECT_NE(result.out.find(process, result.out.find("cluster_cpu_seconds")), std::string::npos)
+        << process << " in " << result.out;
   }
   EXPECT_EQ(run({"queue", "list", "--names"}).out, "");
 }
@@ -559,7 +567,7 @@ TEST_F(SegueToolDefaults, KillingUpLeavesNoChildProcess) {
   const std::string log = file_contents(directory_.path() + "/data/logs/n1.log");
   EXPECT_NE(log.find("node_ready"), std::string::npos) << log;
   up_.kill_now();
-  // The node's lock is free again only when the node is gone.
+  // The second start can lock the data directory only if the old node has exited.
   Process again("segue", {"up", "--data-dir", directory_.path() + "/data", "--endpoint", router()});
   EXPECT_TRUE(again.wait_for_stdout("READY")) << again.stderr_text();
 }

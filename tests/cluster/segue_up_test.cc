@@ -1,4 +1,4 @@
-// `segue up` beside other clusters, against real processes.
+// Tests `segue up` with a configuration file while another cluster is running.
 
 #include <gtest/gtest.h>
 
@@ -13,13 +13,13 @@ class SegueUp : public testing::Test {
   SegueUp() : other_({.routers = 1, .nodes = 1, .shards = 2}) { other_.start_all(); }
   void SetUp() override { ASSERT_TRUE(other_.wait_ready()) << other_.logs(); }
 
-  // A configuration with data of its own.
+  // Writes a one-node configuration and returns its path.
   std::string config(const std::string& router, const std::string& data_dir) const {
     const std::string& path = directory_.path();
-    return directory_.write("cluster.yaml", "cluster: mine\nshards: 2\nrouters:\n  - {id: r1, " +
-                                                router +
-                                                "}\nnodes:\n  - {id: n1, endpoint: 'ipc://" + path +
-                                                "/n1'}\n" + kSmallWal + "  data_dir: " + data_dir + "\n");
+    return directory_.write("cluster.yaml",
+                            "cluster: mine\nshards: 2\nrouters:\n  - {id: r1, " + router +
+                                "}\nnodes:\n  - {id: n1, endpoint: 'ipc://" + path + "/n1'}\n" +
+                                kSmallWal + "  data_dir: " + data_dir + "\n");
   }
   std::string logs() const { return directory_.path() + "/up"; }
 
@@ -38,7 +38,7 @@ TEST_F(SegueUp, IsNotReadyWhenAnotherClusterAnswersAtItsEndpoint) {
       << up.stderr_text();
 }
 
-TEST_F(SegueUp, MakesWhatADocumentHasAndTellsWhatIsDifferent) {
+TEST_F(SegueUp, AppliesDefinitionsAndReportsDifferences) {
   const std::string router = "ipc://" + directory_.path() + "/r1";
   const std::string file = config("endpoint: '" + router + "'", directory_.path() + "/data");
   const std::string document =
@@ -63,7 +63,7 @@ TEST_F(SegueUp, MakesWhatADocumentHasAndTellsWhatIsDifferent) {
   EXPECT_EQ(up.terminate(), 0);
 }
 
-TEST_F(SegueUp, DoesNotStartWithADocumentThatIsWrong) {
+TEST_F(SegueUp, RefusesInvalidDefinitions) {
   const std::string file =
       config("endpoint: 'ipc://" + directory_.path() + "/r1'", directory_.path() + "/data");
   const std::string document = directory_.write("definitions.json", "{\"segue_definitions\": 1,}");
@@ -73,17 +73,17 @@ TEST_F(SegueUp, DoesNotStartWithADocumentThatIsWrong) {
       << up.stderr_text();
 }
 
-TEST_F(SegueUp, EndsWithTheExitCodeAndTheLastWordsOfTheProcessThatDied) {
+TEST_F(SegueUp, ReportsTheExitCodeAndLogOfAFailedProcess) {
   const std::string file = config("endpoint: 'ipc://" + directory_.path() + "/r1'", "/proc/none");
   for (int run = 0; run < 2; ++run) {
     Process up("segue", {"up", "-c", file, "-d", logs()});
     EXPECT_EQ(up.wait(), 78) << up.stderr_text();
-    const std::string told = up.stderr_text();
-    EXPECT_NE(told.find("segue: node n1 ended: exit code 78 (/proc/none/n1: "), std::string::npos)
-        << told;
-    const std::size_t word = told.find("node_not_started");
-    ASSERT_NE(word, std::string::npos) << told;
-    EXPECT_EQ(told.find("node_not_started", word + 1), std::string::npos) << told;
+    const std::string err = up.stderr_text();
+    EXPECT_NE(err.find("segue: node n1 ended: exit code 78 (/proc/none/n1: "), std::string::npos)
+        << err;
+    const std::size_t word = err.find("node_not_started");
+    ASSERT_NE(word, std::string::npos) << err;
+    EXPECT_EQ(err.find("node_not_started", word + 1), std::string::npos) << err;
   }
 }
 

@@ -1,5 +1,4 @@
-// Clients that do not keep up: they take nothing off the wire, or settle nothing. Memory of router
-// and node stays bounded and the others go on.
+// Clients that never read or never ack must not exhaust router or node memory, or stall others.
 
 #include <gtest/gtest.h>
 
@@ -8,7 +7,7 @@
 #include <string>
 
 #include "common/base/status.h"
-#include "tests/fakes/process_figures.h"
+#include "tests/fakes/process_usage.h"
 #include "tests/fakes/steady_traffic.h"
 #include "tests/fakes/zmtp_client.h"
 
@@ -29,19 +28,17 @@ class SlowClients : public testing::Test {
     options.max_in_flight_messages = 10'000;
     filler_.emplace(client::Connection::open(options).value());
     traffic_.emplace(cluster_);
-    ASSERT_TRUE(traffic_->goes_on()) << traffic_->failure();
-    router_before_ = figures("r1");
+    ASSERT_TRUE(traffic_->makes_progress()) << traffic_->failure();
+    router_before_ = usage("r1");
   }
   void TearDown() override {
-    EXPECT_TRUE(traffic_->goes_on()) << traffic_->failure();
+    EXPECT_TRUE(traffic_->makes_progress()) << traffic_->failure();
     EXPECT_EQ(traffic_->reconnects(), 0u);
     EXPECT_TRUE(cluster_.check().empty()) << cluster_.logs();
   }
-  ProcessFigures figures(const std::string& id) {
-    return ProcessFigures::of(cluster_.process(id).pid());
-  }
+  ProcessUsage usage(const std::string& id) { return ProcessUsage::of(cluster_.process(id).pid()); }
   void expect_router_grew_at_most(std::uint64_t kib) {
-    EXPECT_LE(figures("r1").peak_kib, router_before_.resident_kib + kib);
+    EXPECT_LE(usage("r1").peak_kib, router_before_.resident_kib + kib);
   }
   void fill(const std::string& queue, std::size_t count, std::size_t size) {
     ASSERT_TRUE(filler_->admin().declare_queue(queue));
@@ -57,7 +54,8 @@ class SlowClients : public testing::Test {
     return filler_->admin().queue_status(queue).value().ready;
   }
 
-  // What is on its way to a node takes an eighth of its memory, or a message of the largest size.
+  // In-flight publishes can use an eighth of the node's memory or one maximum-size message,
+  // whichever is larger, so lower the message limit too.
   static constexpr const char* kLimits =
       "memory_limit: 64MiB\nlimits: {max_message_bytes: 4MiB, max_frame_bytes: 8MiB}\n";
   explicit SlowClients(const std::string& yaml = kLimits)
@@ -66,7 +64,7 @@ class SlowClients : public testing::Test {
   TestCluster cluster_;
   std::optional<client::Connection> filler_;
   std::optional<SteadyTraffic> traffic_;
-  ProcessFigures router_before_;
+  ProcessUsage router_before_;
 };
 
 TEST_F(SlowClients, AConsumerThatNeverReadsGetsNoMoreThanItsWindow) {
@@ -78,7 +76,7 @@ TEST_F(SlowClients, AConsumerThatNeverReadsGetsNoMoreThanItsWindow) {
   request.mutable_consume()->set_consumer(1);
   request.mutable_consume()->set_no_ack(true);
   ASSERT_TRUE(client.request(1, request));
-  ASSERT_TRUE(traffic_->goes_on(100)) << traffic_->failure();
+  ASSERT_TRUE(traffic_->makes_progress(100)) << traffic_->failure();
   // The window is 16 MiB.
   EXPECT_GE(ready("large"), 720u);
   expect_router_grew_at_most(80 * kMiB);
@@ -94,7 +92,7 @@ TEST_F(SlowClients, ManyConsumersOfASessionThatNeverReadsShareAWindow) {
     request.mutable_consume()->set_consumer(number);
     ASSERT_TRUE(client.request(number, request));
   }
-  ASSERT_TRUE(traffic_->goes_on(100)) << traffic_->failure();
+  ASSERT_TRUE(traffic_->makes_progress(100)) << traffic_->failure();
   expect_router_grew_at_most(200 * kMiB);
 }
 
@@ -104,7 +102,7 @@ class SlowClientsOfARouter : public SlowClients {
       : SlowClients("memory_limit: 64MiB\nlimits:\n  router_delivery_bytes: 64MiB\n") {}
 };
 
-TEST_F(SlowClientsOfARouter, ManySessionsThatNeverReadShareABudgetAndOthersGoOn) {
+TEST_F(SlowClientsOfARouter, StalledSessionsShareABudgetAndDoNotBlockOthers) {
   fill("large", 1600, kLarge);  // 400 MiB
   fill("other", 200, kLarge);   // 50 MiB
   std::deque<ZmtpClient> clients;
@@ -117,8 +115,8 @@ TEST_F(SlowClientsOfARouter, ManySessionsThatNeverReadShareABudgetAndOthersGoOn)
     request.mutable_consume()->set_no_ack(true);
     ASSERT_TRUE(client.request(1, request));
   }
-  ASSERT_TRUE(traffic_->goes_on(100)) << traffic_->failure();
-  // One that reads gets everything.
+  ASSERT_TRUE(traffic_->makes_progress(100)) << traffic_->failure();
+  // A client that does read still receives all its messages.
   auto consumer = filler_->subscribe("other", {.prefetch = 10});
   ASSERT_TRUE(consumer) << consumer.error().to_string();
   for (std::size_t taken = 0; taken < 200;) {
@@ -128,7 +126,7 @@ TEST_F(SlowClientsOfARouter, ManySessionsThatNeverReadShareABudgetAndOthersGoOn)
     batch.value().ack();
   }
   EXPECT_GE(ready("large"), 1600u - 64 * 4 - 60);
-  // The clients' own buffers and the wire's are beside the budget.
+  // Per-client and socket buffers are not counted in the budget.
   expect_router_grew_at_most(120 * kMiB);
 }
 
@@ -141,12 +139,12 @@ TEST_F(SlowClients, PollingWithoutReadingEndsTheSession) {
   for (std::uint64_t number = 1; number <= 2000; ++number) {
     if (!client.request(number, request)) break;
   }
-  ASSERT_TRUE(traffic_->goes_on(100)) << traffic_->failure();
+  ASSERT_TRUE(traffic_->makes_progress(100)) << traffic_->failure();
   expect_router_grew_at_most(160 * kMiB);
-  client.vanish();
+  client.disconnect();
 }
 
-TEST_F(SlowClients, ReturnsThatNobodyReadsEndTheSession) {
+TEST_F(SlowClients, UnreadReturnedMessagesEndTheSession) {
   ZmtpClient client(cluster_.endpoint("r1"));
   ASSERT_TRUE(client.open(600'000));
   for (std::uint64_t seq = 1; seq <= 1600; ++seq) {
@@ -158,11 +156,11 @@ TEST_F(SlowClients, ReturnsThatNobodyReadsEndTheSession) {
     batch.add_sizes(kLarge);
     if (!client.send(frame, std::string(kLarge, 'r'))) break;
   }
-  ASSERT_TRUE(traffic_->goes_on(100)) << traffic_->failure();
+  ASSERT_TRUE(traffic_->makes_progress(100)) << traffic_->failure();
   expect_router_grew_at_most(160 * kMiB);
 }
 
-TEST_F(SlowClients, AConsumerThatNeverAcksCostsTheNodeNoMoreThanItsLimit) {
+TEST_F(SlowClients, UnackedMessagesStayWithinTheNodeMemoryLimit) {
   const std::uint64_t count = 300'000;
   fill("backlog", count, 1024);
   auto consumer = filler_->subscribe("backlog", {.prefetch = 0});
@@ -173,10 +171,10 @@ TEST_F(SlowClients, AConsumerThatNeverAcksCostsTheNodeNoMoreThanItsLimit) {
     ASSERT_TRUE(batch) << taken << ": " << batch.error().to_string();
     taken += batch.value().size();
   }
-  EXPECT_LE(figures("n1").peak_kib, 64 * kMiB);
+  EXPECT_LE(usage("n1").peak_kib, 64 * kMiB);
   expect_router_grew_at_most(80 * kMiB);
-  ASSERT_TRUE(traffic_->goes_on()) << traffic_->failure();
-  // All of it is still there.
+  ASSERT_TRUE(traffic_->makes_progress()) << traffic_->failure();
+  // Closing the connection requeues every message.
   consumer.value().close();
   EXPECT_TRUE(filler_->close());
   filler_.emplace(cluster_.connect("filler"));

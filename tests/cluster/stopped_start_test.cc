@@ -1,4 +1,4 @@
-// A signal to stop that comes while a node starts.
+// Sends SIGTERM to a node that is still starting.
 
 #include <gtest/gtest.h>
 
@@ -7,15 +7,16 @@
 #include <fstream>
 #include <string>
 
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
-#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
 
-/// Whether the process has SIGTERM blocked, to take it when it wants: before, it dies of it.
-bool takes_signals(pid_t pid) {
+/// Returns true once the process has blocked SIGTERM in order to handle it. An earlier SIGTERM
+/// would kill the process.
+bool handles_sigterm(pid_t pid) {
   std::ifstream status("/proc/" + std::to_string(pid) + "/status");
   for (std::string line; std::getline(status, line);) {
     if (!line.starts_with("SigBlk:")) continue;
@@ -24,13 +25,13 @@ bool takes_signals(pid_t pid) {
   return false;
 }
 
-TEST(StoppedStart, EndsAtOnce) {
+TEST(StoppedStart, ExitsImmediately) {
   TestCluster cluster({.routers = 1, .nodes = 1, .shards = 1});
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
-  // It waits some seconds for the directory that the first one has, and then gives up.
+  // The second node stays in startup for several seconds, waiting for the directory lock.
   Process second("segue-node", {"--config", cluster.config(), "--id", "n1", "--log-level", "info"});
-  ASSERT_TRUE(eventually([&] { return takes_signals(second.pid()); })) << second.stderr_text();
+  ASSERT_TRUE(eventually([&] { return handles_sigterm(second.pid()); })) << second.stderr_text();
   EXPECT_EQ(second.terminate(), 0) << second.stderr_text();
   EXPECT_NE(second.stderr_text().find("event=startup_interrupted"), std::string::npos)
       << second.stderr_text();

@@ -1,4 +1,4 @@
-// Clients that come and go without a word, many of them.
+// Tests many clients that disconnect without closing their sessions.
 
 #include <gtest/gtest.h>
 
@@ -6,11 +6,11 @@
 #include <optional>
 
 #include "common/process/descriptor_limit.h"
-#include "tests/fakes/process_figures.h"
+#include "tests/fakes/eventually.h"
+#include "tests/fakes/process_usage.h"
 #include "tests/fakes/sanitized.h"
 #include "tests/fakes/steady_traffic.h"
 #include "tests/fakes/zmtp_client.h"
-#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -28,8 +28,8 @@ class VanishingSessions : public testing::Test {
     ASSERT_TRUE(watcher_->admin().declare_queue("left"));
   }
 
-  // What a session leaves behind without saying goodbye differs from one to the next.
-  bool visit(ZmtpClient& client, int number) {
+  // Opens a session and creates some state in it. `number` selects the kind of state.
+  bool use_session(ZmtpClient& client, int number) {
     if (!client.greet() || !client.send_hello(100)) return false;
     if (number % 8 == 0) return true;  // HelloOk is not waited for
     if (!client.next().has_hello_ok()) return false;
@@ -49,49 +49,49 @@ class VanishingSessions : public testing::Test {
         return client.request(1, request);
     }
   }
-  void visit_all() {
+  void abandon_sessions() {
     std::deque<ZmtpClient> present;
     for (int i = 0; i < kSessions; ++i) {
       if (present.size() >= kAtATime) present.pop_front();
       ZmtpClient& client =
           present.emplace_back(cluster_.endpoint("r1"), static_cast<std::uint64_t>(i + 1));
-      ASSERT_TRUE(visit(client, i)) << i << cluster_.logs();
+      ASSERT_TRUE(use_session(client, i)) << i << cluster_.logs();
     }
   }
-  // Sessions that vanished are noticed by their silence.
+  // Waits until heartbeat timeouts have removed the abandoned sessions.
   void wait_until_gone() {
     std::uint32_t sessions = 0;
     EXPECT_TRUE(eventually([&] {
-    sessions = watcher_->admin().cluster_status().value().routers.at(0).sessions;
-    return sessions <= 2;
+      sessions = watcher_->admin().cluster_status().value().routers.at(0).sessions;
+      return sessions <= 2;
     }));
     EXPECT_EQ(sessions, 2u) << "only the watcher and the background traffic should remain";
   }
-  ProcessFigures figures() { return ProcessFigures::of(cluster_.process("r1").pid()); }
+  ProcessUsage usage() { return ProcessUsage::of(cluster_.process("r1").pid()); }
 
   TestCluster cluster_{{.nodes = 1, .shards = 4}};
   std::optional<client::Connection> watcher_;
 };
 
-TEST_F(VanishingSessions, AThousandLeaveNothingInTheRouterAndOthersGoOn) {
+TEST_F(VanishingSessions, LeakNoRouterResourcesAndDoNotAffectOthers) {
   SteadyTraffic traffic(cluster_);
-  ASSERT_TRUE(traffic.goes_on()) << traffic.failure();
-  const ProcessFigures before = figures();
-  visit_all();
-  ASSERT_TRUE(traffic.goes_on()) << traffic.failure();
+  ASSERT_TRUE(traffic.makes_progress()) << traffic.failure();
+  const ProcessUsage before = usage();
+  abandon_sessions();
+  ASSERT_TRUE(traffic.makes_progress()) << traffic.failure();
   wait_until_gone();
-  const ProcessFigures after_one = figures();
-  visit_all();
+  const ProcessUsage after_one = usage();
+  abandon_sessions();
   wait_until_gone();
-  const ProcessFigures after_two = figures();
-  // Closed connections are taken off by ZeroMQ's thread, not at the very moment.
+  const ProcessUsage after_two = usage();
+  // ZeroMQ's I/O thread closes sockets asynchronously, so allow a few extra descriptors.
   EXPECT_LE(after_two.descriptors, before.descriptors + 2);
-  // The allocator keeps some of what went through (some hundred megabytes of deliveries).
+  // The allocator retains some memory after hundreds of megabytes of deliveries.
   EXPECT_LE(after_one.resident_kib, before.resident_kib + kKeptKib);
   EXPECT_LE(after_two.resident_kib, before.resident_kib + kKeptKib);
-  EXPECT_TRUE(traffic.goes_on()) << traffic.failure();
+  EXPECT_TRUE(traffic.makes_progress()) << traffic.failure();
   EXPECT_EQ(traffic.reconnects(), 0u);
-  // Exclusive queues went with their sessions, what was unsettled is ready again.
+  // Exclusive queues were deleted and unacked messages were requeued.
   const auto queues = watcher_->admin().list_all_queues();
   ASSERT_TRUE(queues) << queues.error().to_string();
   EXPECT_EQ(queues.value().size(), 2u);
@@ -102,29 +102,30 @@ TEST_F(VanishingSessions, AThousandLeaveNothingInTheRouterAndOthersGoOn) {
   }
 }
 
-TEST_F(VanishingSessions, WhatManyAtOnceTookIsGivenBackToTheSystem) {
-  if (kSanitized) GTEST_SKIP() << "the memory is the sanitizer's";
+TEST_F(VanishingSessions, RouterReleasesMemoryAfterAConnectionSpike) {
+  if (kSanitized) GTEST_SKIP() << "memory usage is not meaningful under a sanitizer";
   constexpr std::uint64_t kAtOnce = 3000;
-  constexpr std::uint64_t kLittleKib = 32 * 1024;
+  constexpr std::uint64_t kSlackKib = 32 * 1024;
   ASSERT_GT(raise_descriptor_limit(), kAtOnce + 100);
-  const ProcessFigures before = figures();
+  const ProcessUsage before = usage();
   {
     std::deque<ZmtpClient> present;
     for (std::uint64_t i = 1; i <= kAtOnce; ++i) {
       ASSERT_TRUE(present.emplace_back(cluster_.endpoint("r1"), i).open()) << i;
     }
-    EXPECT_GT(figures().resident_kib, before.resident_kib + 2 * kLittleKib);
+    EXPECT_GT(usage().resident_kib, before.resident_kib + 2 * kSlackKib);
     v1::ClientFrame close;
     close.mutable_close();
     for (ZmtpClient& client : present) client.send(close);
   }
   EXPECT_TRUE(eventually([&] {
-  EXPECT_TRUE(watcher_->admin().cluster_status());  // the router stays responsive
-  return figures().resident_kib <= before.resident_kib + kLittleKib;
-  })) << figures().resident_kib << " KiB resident, initially " << before.resident_kib;
+    EXPECT_TRUE(watcher_->admin().cluster_status());  // the router stays responsive
+    return usage().resident_kib <= before.resident_kib + kSlackKib;
+  })) << usage().resident_kib
+      << " KiB resident, initially " << before.resident_kib;
 }
 
-TEST_F(VanishingSessions, MoreClientsThanTheShellsSoftLimitOfFilesFindRoom) {
+TEST_F(VanishingSessions, RouterRaisesItsSoftDescriptorLimit) {
   cluster_.kill("r1");
   Process router("/bin/sh", {"-c", "ulimit -Sn 64 && exec \"$0\" --config \"$1\" --id r1",
                              std::string(SEGUE_BIN_DIR) + "/segue-router", cluster_.config()});

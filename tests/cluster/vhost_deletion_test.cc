@@ -1,4 +1,4 @@
-// A virtual host whose deletion outlives the node that began it.
+// The deletion of a virtual host must resume after the catalog leader restarts.
 
 #include <gtest/gtest.h>
 
@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
 #include "tests/fakes/test_cluster.h"
-#include "tests/fakes/eventually.h"
 
 namespace segue {
 namespace {
@@ -44,7 +44,8 @@ class VhostDeletion : public testing::Test {
     }
     ASSERT_TRUE(connection.publisher().wait_for_confirms());
   }
-  /// As the list has it; nothing while nobody answers, and when it is not in the list.
+  /// Returns the named virtual host, or nullopt if it is absent or the request failed. Sets
+  /// `*answered` if the request succeeded.
   static std::optional<client::VhostDescription> find(client::Connection& connection,
                                                       const std::string& name, bool* answered) {
     const auto all = connection.admin().list_all_vhosts();
@@ -55,66 +56,67 @@ class VhostDeletion : public testing::Test {
     }
     return std::nullopt;
   }
-  /// Kills the leader while it deletes "shop". Who asked for it, and the router, are gone then,
-  /// too: they would ask again. False if it was too fast.
-  bool kill_while_it_deletes(client::Connection& admin) {
-    client::Connection asker = cluster_.connect("asker");
-    auto answer = asker.admin().delete_vhost_async("shop");
+  /// Kills the leader while it deletes "shop". Also stops the router and the requesting client,
+  /// which would otherwise retry. Returns false if the deletion finished first.
+  bool kill_during_deletion(client::Connection& admin) {
+    client::Connection requester = cluster_.connect("asker");
+    auto deletion = requester.admin().delete_vhost_async("shop");
     std::optional<client::VhostDescription> shop;
     const auto deletion_started = [&] {
-    bool answered = false;
-    shop = find(admin, "shop", &answered);
-    return answered && (!shop || shop->closing);
+      bool answered = false;
+      shop = find(admin, "shop", &answered);
+      return answered && (!shop || shop->closing);
     };
     EXPECT_TRUE(eventually(deletion_started, kLong)) << cluster_.logs();
     if (!shop || !shop->closing) return false;
     cluster_.kill("n1");
     cluster_.kill("r1");
-    return answer.wait_for(std::chrono::seconds(0)) != std::future_status::ready;
+    return deletion.wait_for(std::chrono::seconds(0)) != std::future_status::ready;
   }
 
   TestCluster cluster_{{.routers = 1, .nodes = 2, .shards = 8, .log_level = "info"}};
 };
 
-TEST_F(VhostDeletion, GoesOnWhenTheLeaderIsKilledInTheMiddle) {
+TEST_F(VhostDeletion, ResumesAfterTheLeaderIsKilled) {
   client::Connection admin = cluster_.connect();
   ASSERT_TRUE(admin.admin().declare_vhost("beside"));
-  client::Connection beside = open("beside");
-  declare(beside, 50);
-  publish(beside, 50);
-  bool in_the_middle = false;
-  for (int attempt = 0; attempt < 5 && !in_the_middle; ++attempt) {
+  client::Connection unrelated = open("beside");
+  declare(unrelated, 50);
+  publish(unrelated, 50);
+  bool interrupted = false;
+  for (int attempt = 0; attempt < 5 && !interrupted; ++attempt) {
     ASSERT_TRUE(admin.admin().declare_vhost("shop"));
     {
       client::Connection shop = open("shop");
       declare(shop, kQueues);
       publish(shop, 50);
     }
-    in_the_middle = kill_while_it_deletes(admin);
+    interrupted = kill_during_deletion(admin);
     if (cluster_.process("n1").running()) continue;
     cluster_.start("n1");
     cluster_.start("r1");
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
     bool answered = false;
-    ASSERT_TRUE(eventually([&] { return !find(admin, "shop", &answered) && answered; }, kLong)) << cluster_.logs();
-    in_the_middle =
-        in_the_middle && cluster_.process("n1").stderr_text().find(
-                             "event=vhost_deletion_resumed vhost=shop") != std::string::npos;
+    ASSERT_TRUE(eventually([&] { return !find(admin, "shop", &answered) && answered; }, kLong))
+        << cluster_.logs();
+    interrupted =
+        interrupted && cluster_.process("n1").stderr_text().find(
+                           "event=vhost_deletion_resumed vhost=shop") != std::string::npos;
   }
-  EXPECT_TRUE(in_the_middle) << "never killed in time";
-  // A new one of the name has nothing of it, and the other one lacks nothing.
+  EXPECT_TRUE(interrupted) << "the deletion always finished before the kill";
+  // A new virtual host with the same name is empty, and the unrelated one is intact.
   ASSERT_TRUE(admin.admin().declare_vhost("shop"));
   EXPECT_TRUE(open("shop").admin().list_all_queues().value().empty());
-  const auto queues = beside.admin().list_all_queues();
+  const auto queues = unrelated.admin().list_all_queues();
   ASSERT_TRUE(queues) << queues.error().to_string();
   ASSERT_EQ(queues->size(), 50u);
   for (const client::QueueDescription& queue : *queues) EXPECT_EQ(queue.ready, 1u) << queue.name;
-  // The other node may be a moment behind the catalog.
+  // The follower may briefly lag the catalog.
   bool answered = false;
   std::optional<client::VhostDescription> shop;
   ASSERT_TRUE(eventually([&] {
-  shop = find(admin, "shop", &answered);
-  return shop && shop->bytes == 0;
+    shop = find(admin, "shop", &answered);
+    return shop && shop->bytes == 0;
   }));
   EXPECT_FALSE(shop->closing);
   EXPECT_EQ(find(admin, "beside", &answered)->bytes, 200u);

@@ -8,7 +8,7 @@
 namespace segue::conformance {
 namespace {
 
-/// Whether what nodes do with dead letters may be different after it.
+/// Returns true if the operation can change how nodes route dead letters.
 bool changes_topology(const Operation& operation) {
   return !std::holds_alternative<Publish>(operation) && !std::holds_alternative<Get>(operation) &&
          !std::holds_alternative<Settle>(operation) && !std::holds_alternative<Purge>(operation) &&
@@ -21,23 +21,23 @@ bool changes_policies(const Operation& operation) {
          std::holds_alternative<DeletePolicy>(operation);
 }
 
-/// Lines of both that are not in the other.
+/// Lists the lines that occur in only one of the two sets.
 std::string compare(const std::set<std::string>& expected, const std::set<std::string>& observed) {
   std::string difference;
   for (const std::string& line : expected) {
-    if (!observed.contains(line)) difference += "not there: " + line + "\n";
+    if (!observed.contains(line)) difference += "missing: " + line + "\n";
   }
   for (const std::string& line : observed) {
-    if (!expected.contains(line)) difference += "should not be there: " + line + "\n";
+    if (!expected.contains(line)) difference += "unexpected: " + line + "\n";
   }
   return difference;
 }
 
-std::string text_of(const Model::Numbers& numbers) {
-  return std::to_string(numbers.ready) + " ready, " + std::to_string(numbers.unacked) +
-         " unacked, " + std::to_string(numbers.letters) + " dead letters, " +
-         std::to_string(numbers.consumers) + " consumers, " + std::to_string(numbers.delayed) +
-         " delayed, " + std::to_string(numbers.ids) + " ids";
+std::string text_of(const Model::Counters& counters) {
+  return std::to_string(counters.ready) + " ready, " + std::to_string(counters.unacked) +
+         " unacked, " + std::to_string(counters.letters) + " dead letters, " +
+         std::to_string(counters.consumers) + " consumers, " + std::to_string(counters.delayed) +
+         " delayed, " + std::to_string(counters.ids) + " ids";
 }
 
 std::string differs(const std::string& what, const std::string& expected,
@@ -47,16 +47,16 @@ std::string differs(const std::string& what, const std::string& expected,
 
 }  // namespace
 
-Driver::Driver(Arena& arena, const std::string& prefix, const Options& options)
-    : arena_(arena), names_(prefix), options_(options), model_(options.mistake) {
+Driver::Driver(SharedCluster& shared_cluster, const std::string& prefix, const Options& options)
+    : shared_cluster_(shared_cluster), names_(prefix), options_(options), model_(options.bug) {
   if (!options_.vhost.empty()) {
     client::VhostOptions limits;
     limits.max_queues = options_.max_queues;
-    (void)arena_.admin().declare_vhost(options_.vhost, limits);
+    (void)shared_cluster_.admin().declare_vhost(options_.vhost, limits);
   }
   model_.limit_queues(options_.max_queues);
   watcher_ = std::make_unique<client::Connection>(
-      arena_.connect(names_.prefix() + "watcher", options_.vhost));
+      shared_cluster_.connect(names_.prefix() + "watcher", options_.vhost));
   for (int session = 0; session < 2; ++session) open(session);
 }
 
@@ -64,35 +64,35 @@ Driver::~Driver() {
   for (int session = 0; session < 2; ++session) close(session);
   if (!options_.vhost.empty()) {
     (void)watcher_->close();
-    (void)arena_.admin().delete_vhost(options_.vhost);
+    (void)shared_cluster_.admin().delete_vhost(options_.vhost);
     return;
   }
   client::Admin& admin = watcher_->admin();
   for (const std::string& name : declared_) {
-    const std::string there = names_.there(name);
+    const std::string full_name = names_.qualify(name);
     if (is_queue_name(name)) {
-      (void)admin.delete_queue(there);
+      (void)admin.delete_queue(full_name);
     } else {
-      (void)admin.delete_exchange(there);
+      (void)admin.delete_exchange(full_name);
     }
   }
   for (const std::string& name : policies_) (void)admin.delete_policy(names_.prefix() + name);
 }
 
 void Driver::open(int session) {
-  Session& of = sessions_.at(static_cast<std::size_t>(session));
-  of.connection = std::make_unique<client::Connection>(
-      arena_.connect(names_.prefix() + "s" + std::to_string(session), options_.vhost));
-  of.told = std::make_shared<Told>();
-  of.told->listen(of.connection->publisher(), of.told);
+  Session& state = sessions_.at(static_cast<std::size_t>(session));
+  state.connection = std::make_unique<client::Connection>(
+      shared_cluster_.connect(names_.prefix() + "s" + std::to_string(session), options_.vhost));
+  state.recorder = std::make_shared<PublishRecorder>();
+  state.recorder->listen(state.connection->publisher(), state.recorder);
 }
 
 void Driver::close(int session) {
-  Session& of = sessions_.at(static_cast<std::size_t>(session));
-  if (of.connection) (void)of.connection->close();
+  Session& state = sessions_.at(static_cast<std::size_t>(session));
+  if (state.connection) (void)state.connection->close();
   std::erase_if(consumers_,
                 [&](const auto& entry) { return session_of_.at(entry.first) == session; });
-  of.connection.reset();
+  state.connection.reset();
 }
 
 std::string Driver::run(const Program& program) {
@@ -109,10 +109,10 @@ std::string Driver::finish() {
     return "at the end: " + difference;
   }
   std::string difference = empty_queues();
-  return difference.empty() ? "" : "after the end: " + difference;
+  return difference.empty() ? "" : "while draining the queues: " + difference;
 }
 
-/// Ends sessions, and looks at and takes all that queues hold.
+/// Reopens both sessions, then browses and drains every queue.
 std::string Driver::empty_queues() {
   Program rest;
   for (int session = 0; session < 2; ++session) rest.push_back(Reopen{session});
@@ -121,7 +121,7 @@ std::string Driver::empty_queues() {
     if (std::string difference = step(operation); !difference.empty()) return difference;
   }
   for (const auto& queue : std::map(model_.queues())) {
-    // What comes to it meanwhile, comes from the letters of others.
+    // Dead letters from other queues can keep arriving, so bound the loop.
     for (int i = 0; i < 200; ++i) {
       const auto now = model_.queues().find(queue.first);
       if (now == model_.queues().end() || now->second.ready.empty()) break;
@@ -147,32 +147,33 @@ std::string Driver::step(const Operation& operation) {
   deliveries_.resize(model_.handles().size());
   if (got_ && difference.empty()) deliveries_[model_.handle()] = got_;
   if (difference.empty()) difference = take_deliveries();
-  if (difference.empty()) difference = see_ends();
-  if (difference.empty()) difference = wait_for_numbers();
-  // Until it is logged that they died, letters are not counted yet: as if they were gone already.
+  if (difference.empty()) difference = check_cancellations();
+  if (difference.empty()) difference = wait_for_counters();
+  // Dead letters are counted only once they are logged, so the counters may have matched too early.
   if (difference.empty() && model_.lost_letters()) {
-    if (const auto synced = arena_.sync_logs(); !synced) difference = synced.error().to_string();
-    if (difference.empty()) difference = wait_for_numbers();
+    if (const auto synced = shared_cluster_.sync_logs(); !synced)
+      difference = synced.error().to_string();
+    if (difference.empty()) difference = wait_for_counters();
   }
-  if (difference.empty()) difference = see_nothing_more();
+  if (difference.empty()) difference = check_no_extra_deliveries();
   const bool syncs = changes_policies(operation) ||
                      (changes_topology(operation) && model_.has_dead_letter_exchanges());
   if (difference.empty() && syncs) {
-    if (const auto synced = arena_.sync_catalogs(); !synced)
+    if (const auto synced = shared_cluster_.sync_catalogs(); !synced)
       difference = synced.error().to_string();
   }
-  if (const auto dead = arena_.cluster().check(); !dead.empty()) {
-    difference += dead.front() + " ended by itself\n";
+  if (const auto dead = shared_cluster_.cluster().check(); !dead.empty()) {
+    difference += dead.front() + " exited unexpectedly\n";
   }
   return difference.empty() ? "" : to_text(operation) + "\n  " + difference;
 }
 
 std::string Driver::take_deliveries() {
   for (const Model::Delivered& expected : model_.delivered()) {
-    const std::string to = "what c" + std::to_string(expected.consumer) + " is given";
-    const auto delivery = consumers_.at(expected.consumer).next(options_.patience);
+    const std::string to = "the delivery to c" + std::to_string(expected.consumer);
+    const auto delivery = consumers_.at(expected.consumer).next(options_.timeout);
     if (!delivery) return differs(to, to_text(expected.seen), delivery.error().to_string());
-    const Seen observed = names_.seen(*delivery);
+    const ObservedMessage observed = names_.seen(*delivery);
     if (!fits(expected.seen, observed)) {
       return differs(to, to_text(expected.seen), to_text(observed));
     }
@@ -181,11 +182,11 @@ std::string Driver::take_deliveries() {
   return "";
 }
 
-std::string Driver::see_ends() {
+std::string Driver::check_cancellations() {
   for (const int consumer : model_.ended()) {
-    const auto delivery = consumers_.at(consumer).next(options_.patience);
+    const auto delivery = consumers_.at(consumer).next(options_.timeout);
     if (delivery || delivery.error().code != ErrorCode::kNotFound) {
-      return differs("what c" + std::to_string(consumer) + " is told", "NOT_FOUND",
+      return differs("the cancellation of c" + std::to_string(consumer), "NOT_FOUND",
                      delivery ? to_text(names_.seen(*delivery)) : delivery.error().to_string());
     }
     consumers_.erase(consumer);
@@ -193,36 +194,37 @@ std::string Driver::see_ends() {
   return "";
 }
 
-std::string Driver::see_nothing_more() const {
+std::string Driver::check_no_extra_deliveries() const {
   for (const auto& [number, consumer] : consumers_) {
     if (consumer.buffered() > 0) {
-      return "c" + std::to_string(number) + " is given more than expected\n";
+      return "c" + std::to_string(number) + " received an unexpected delivery\n";
     }
   }
   return "";
 }
 
-std::string Driver::wait_for_numbers() {
+std::string Driver::wait_for_counters() {
   std::string difference;
   const auto matches = [&] {
-  difference = compare_numbers();
-  return difference.empty();
+    difference = compare_counters();
+    return difference.empty();
   };
-  return eventually(matches, options_.patience) ? "" : difference;
+  return eventually(matches, options_.timeout) ? "" : difference;
 }
 
-std::string Driver::compare_numbers() {
-  std::vector<std::pair<std::string, std::future<client::Result<client::QueueDescription>>>> asked;
+std::string Driver::compare_counters() {
+  std::vector<std::pair<std::string, std::future<client::Result<client::QueueDescription>>>>
+      requests;
   for (const std::string& name : declared_) {
     if (!is_queue_name(name)) continue;
-    asked.emplace_back(name, watcher_->admin().queue_status_async(names_.there(name)));
+    requests.emplace_back(name, watcher_->admin().queue_status_async(names_.qualify(name)));
   }
   std::string difference;
-  for (auto& [name, answer] : asked) {
-    const auto status = answer.get();
+  for (auto& [name, reply] : requests) {
+    const auto status = reply.get();
     const auto known = model_.queues().find(name);
     const std::string expected =
-        known == model_.queues().end() ? "NOT_FOUND" : text_of(model_.numbers(known->second));
+        known == model_.queues().end() ? "NOT_FOUND" : text_of(model_.counters(known->second));
     std::string observed;
     if (!status) {
       observed = client::error_code_name(status.error().code);
@@ -250,7 +252,7 @@ std::string Driver::compare_lists() {
                                              exchange.auto_delete, exchange.internal, arguments}));
   };
   for (const auto& [name, queue] : model_.queues()) {
-    expected.insert(queue_line(queue.as, name, queue.as.arguments));
+    expected.insert(queue_line(queue.declared, name, queue.declared.arguments));
   }
   for (const auto& [name, exchange] : model_.topology().exchanges()) {
     expected.insert(exchange_line(exchange, name, exchange.arguments));
@@ -262,23 +264,24 @@ std::string Driver::compare_lists() {
   const auto queues = watcher_->admin().list_all_queues(true);
   const auto exchanges = watcher_->admin().list_all_exchanges();
   const auto bindings = watcher_->admin().list_all_bindings();
-  if (!queues || !exchanges || !bindings) return "the lists are not to be had\n";
+  if (!queues || !exchanges || !bindings) return "cannot list queues, exchanges or bindings\n";
   const auto ours = [&](const std::string& name) { return name.starts_with(names_.prefix()); };
   for (const auto& queue : *queues) {
     if (!ours(queue.name)) continue;
-    observed.insert(queue_line(queue, names_.here(queue.name), names_.here(queue.arguments)));
+    observed.insert(
+        queue_line(queue, names_.unqualify(queue.name), names_.unqualify(queue.arguments)));
   }
   for (const auto& exchange : *exchanges) {
     if (!ours(exchange.name)) continue;
-    observed.insert(
-        exchange_line(exchange, names_.here(exchange.name), names_.here(exchange.arguments)));
+    observed.insert(exchange_line(exchange, names_.unqualify(exchange.name),
+                                  names_.unqualify(exchange.arguments)));
   }
   for (const auto& binding : *bindings) {
     if (!ours(binding.exchange)) continue;
     const std::string& to = binding.to_exchange.empty() ? binding.queue : binding.to_exchange;
-    observed.insert(
-        to_text(Operation(Bind{0, false, names_.here(binding.exchange), names_.here(to),
-                               names_.here(binding.routing_key), names_.here(binding.arguments)})));
+    observed.insert(to_text(Operation(
+        Bind{0, false, names_.unqualify(binding.exchange), names_.unqualify(to),
+             names_.unqualify(binding.routing_key), names_.unqualify(binding.arguments)})));
   }
   return compare(expected, observed) + compare_policies();
 }
@@ -292,23 +295,23 @@ std::string Driver::compare_policies() {
     expected.insert(to_text(Operation(shown)));
   }
   const auto policies = watcher_->admin().list_all_policies();
-  if (!policies) return "the policies are not to be had\n";
+  if (!policies) return "cannot list policies\n";
   for (const auto& policy : *policies) {
     if (!policy.name.starts_with(names_.prefix())) continue;
-    observed.insert(to_text(
-        Operation(SetPolicy{0, names_.here(policy.name), names_.pattern_here(policy.pattern),
-                            policy.apply_to, policy.priority, names_.here(policy.definition)})));
+    observed.insert(to_text(Operation(
+        SetPolicy{0, names_.unqualify(policy.name), names_.unqualify_pattern(policy.pattern),
+                  policy.apply_to, policy.priority, names_.unqualify(policy.definition)})));
   }
   for (const auto& [name, queue] : model_.queues()) {
-    for (const auto& [argument, value] : queue.in_force) {
+    for (const auto& [argument, value] : queue.effective) {
       expected.insert(name + " has " + argument + " " + to_text(value));
     }
-    const auto status = watcher_->admin().queue_status(names_.there(name));
+    const auto status = watcher_->admin().queue_status(names_.qualify(name));
     if (!status) continue;
     for (const client::EffectiveSetting& setting : status->effective) {
       const auto* text = setting.value.as<std::string>();
       observed.insert(name + " has " + setting.name + " " +
-                      to_text(text == nullptr ? setting.value : Value(names_.here(*text))));
+                      to_text(text == nullptr ? setting.value : Value(names_.unqualify(*text))));
     }
   }
   return compare(expected, observed);

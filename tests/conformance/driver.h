@@ -9,50 +9,50 @@
 #include <string>
 #include <vector>
 
-#include "tests/conformance/arena.h"
 #include "tests/conformance/model.h"
 #include "tests/conformance/names.h"
-#include "tests/conformance/told.h"
+#include "tests/conformance/publish_recorder.h"
+#include "tests/conformance/shared_cluster.h"
 
 namespace segue::conformance {
 
-/// Runs one program on an arena, and compares what comes of each operation with the model. Nothing
-/// of it is left when the object goes. One thread.
+/// Runs one program on a cluster and compares each operation's outcome with the model. The
+/// destructor deletes the objects that the program created. Not thread-safe.
 class Driver {
  public:
   struct Options {
-    Mistake mistake = Mistake::kNone;
-    /// For what happens a moment later.
-    std::chrono::milliseconds patience{20'000};
-    /// Made for the program; empty: the one that is always there.
+    InjectedBug bug = InjectedBug::kNone;
+    /// How long to wait for asynchronous effects such as deliveries.
+    std::chrono::milliseconds timeout{20'000};
+    /// A virtual host to create for the program. Empty selects the default virtual host.
     std::string vhost{};
-    /// Of the virtual host.
+    /// The queue limit of that virtual host.
     std::optional<std::uint64_t> max_queues{};
   };
-  /// `prefix`: of the names of queues and exchanges, another for each program.
-  Driver(Arena& arena, const std::string& prefix, const Options& options);
+  /// `prefix` is prepended to queue and exchange names and must be unique to the program.
+  Driver(SharedCluster& shared_cluster, const std::string& prefix, const Options& options);
   ~Driver();
   Driver(const Driver&) = delete;
   Driver& operator=(const Driver&) = delete;
 
-  /// The first difference, for people; empty: there is none.
+  /// Returns a description of the first mismatch, or an empty string if there is none.
   std::string run(const Program& program);
-  /// The same bit by bit: one operation, and what is left to compare at the end.
+  /// Incremental form of run(): call step() for each operation, then finish().
   std::string step(const Operation& operation);
   std::string finish();
-  /// Operations of programs that were carried out; the others made no sense, or left it open what
-  /// comes of them.
+  /// Returns the number of operations executed. Inapplicable or nondeterministic operations are
+  /// skipped.
   int performed() const { return performed_; }
 
  private:
   struct Session {
     std::unique_ptr<client::Connection> connection;
-    std::shared_ptr<Told> told;
+    std::shared_ptr<PublishRecorder> recorder;
   };
 
   std::string empty_queues();
   std::string compare_lists();
-  /// Of policies, and of what is in force.
+  /// Compares the policies and each queue's effective arguments with the model.
   std::string compare_policies();
 
   Outcome perform(const DeclareExchange& op);
@@ -80,24 +80,24 @@ class Driver {
   void open(int session);
   void close(int session);
 
-  /// Takes what the model says that consumers are given; a difference, or nothing.
+  /// Receives the deliveries that the model predicts. Returns the first mismatch, if any.
   std::string take_deliveries();
-  std::string see_ends();
-  std::string see_nothing_more() const;
-  /// Waits until the queues' numbers are those of the model.
-  std::string wait_for_numbers();
-  /// How the numbers differ now.
-  std::string compare_numbers();
+  std::string check_cancellations();
+  std::string check_no_extra_deliveries() const;
+  /// Waits until the queue counters match the model. Returns the mismatch on timeout.
+  std::string wait_for_counters();
+  /// Returns a current mismatch in the queue counters, if any.
+  std::string compare_counters();
 
-  Arena& arena_;
+  SharedCluster& shared_cluster_;
   Names names_;
   const Options options_;
   Model model_;
   std::unique_ptr<client::Connection> watcher_;
   std::array<Session, 2> sessions_;
   std::map<int, client::Consumer> consumers_;
-  std::map<int, int> session_of_;                            // of a consumer
-  std::vector<std::optional<client::Delivery>> deliveries_;  // as the model's handles
+  std::map<int, int> session_of_;                            // keyed by consumer
+  std::vector<std::optional<client::Delivery>> deliveries_;  // indexed like Model::handles()
   std::optional<client::Delivery> got_;
   std::set<std::string> declared_;
   std::set<std::string> policies_;

@@ -1,4 +1,4 @@
-// The operations of programs, through the client library.
+// Executes program operations through the client library.
 
 #include <future>
 #include <utility>
@@ -44,12 +44,12 @@ Outcome Driver::perform(const DeclareExchange& op) {
   options.durable = op.durable;
   options.auto_delete = op.auto_delete;
   options.internal = op.internal;
-  options.arguments = names_.there(op.arguments);
-  return success_of(admin(op.session).declare_exchange(names_.there(op.name), options));
+  options.arguments = names_.qualify(op.arguments);
+  return success_of(admin(op.session).declare_exchange(names_.qualify(op.name), options));
 }
 
 Outcome Driver::perform(const DeleteExchange& op) {
-  return success_of(admin(op.session).delete_exchange(names_.there(op.name), op.if_unused));
+  return success_of(admin(op.session).delete_exchange(names_.qualify(op.name), op.if_unused));
 }
 
 Outcome Driver::perform(const DeclareQueue& op) {
@@ -59,8 +59,8 @@ Outcome Driver::perform(const DeclareQueue& op) {
   options.exclusive = op.exclusive;
   options.auto_delete = op.auto_delete;
   options.update = op.update;
-  options.arguments = names_.there(op.arguments);
-  const auto declared = admin(op.session).declare_queue(names_.there(op.name), options);
+  options.arguments = names_.qualify(op.arguments);
+  const auto declared = admin(op.session).declare_queue(names_.qualify(op.name), options);
   if (!declared) return failure(declared);
   Outcome outcome;
   outcome.facts["created"] = yes_or_no(declared->created);
@@ -74,22 +74,22 @@ Outcome Driver::perform(const DeclareQueue& op) {
 
 Outcome Driver::perform(const DeleteQueue& op) {
   const auto deleted =
-      admin(op.session).delete_queue(names_.there(op.name), {op.if_unused, op.if_empty});
+      admin(op.session).delete_queue(names_.qualify(op.name), {op.if_unused, op.if_empty});
   if (!deleted) return failure(deleted);
   return {{}, {{"messages", std::to_string(*deleted)}}, {}};
 }
 
 Outcome Driver::perform(const Purge& op) {
-  const auto purged = admin(op.session).purge_queue(names_.there(op.queue));
+  const auto purged = admin(op.session).purge_queue(names_.qualify(op.queue));
   if (!purged) return failure(purged);
   return {{}, {{"purged", std::to_string(*purged)}}, {}};
 }
 
 Outcome Driver::perform(const Bind& op) {
   client::Binding binding;
-  binding.exchange = names_.there(op.exchange);
-  (is_queue_name(op.to) ? binding.queue : binding.to_exchange) = names_.there(op.to);
-  binding.routing_key = names_.there(op.key);
+  binding.exchange = names_.qualify(op.exchange);
+  (is_queue_name(op.to) ? binding.queue : binding.to_exchange) = names_.qualify(op.to);
+  binding.routing_key = names_.qualify(op.key);
   binding.arguments = op.arguments;
   return success_of(op.unbind ? admin(op.session).unbind(binding)
                               : admin(op.session).bind(binding));
@@ -97,13 +97,13 @@ Outcome Driver::perform(const Bind& op) {
 
 Outcome Driver::perform(const Publish& op) {
   client::Publisher& publisher = connection(op.session).publisher();
-  Told& told = *sessions_.at(static_cast<std::size_t>(op.session)).told;
+  PublishRecorder& recorder = *sessions_.at(static_cast<std::size_t>(op.session)).recorder;
   const std::uint64_t first = publisher.next_seq();
-  std::vector<std::future<client::Result<client::Confirmation>>> fates;
+  std::vector<std::future<client::Result<client::Confirmation>>> results;
   const auto bodies = model_.published();
   for (const std::string& body : bodies) {
     auto message =
-        client::Message::to_exchange(names_.there(op.exchange), names_.there(op.key), body);
+        client::Message::to_exchange(names_.qualify(op.exchange), names_.qualify(op.key), body);
     message.header.mandatory = op.mandatory;
     message.header.properties.headers = op.headers;
     message.header.properties.priority = static_cast<std::uint32_t>(op.priority);
@@ -112,28 +112,28 @@ Outcome Driver::perform(const Publish& op) {
     if (op.expiration) {
       message.header.properties.expiration = std::chrono::milliseconds(*op.expiration);
     }
-    fates.push_back(publisher.publish_confirmed(std::move(message)));
+    results.push_back(publisher.publish_confirmed(std::move(message)));
   }
   Outcome outcome;
-  for (std::size_t i = 0; i < fates.size(); ++i) {
-    const auto fate = fates[i].get();
+  for (std::size_t i = 0; i < results.size(); ++i) {
+    const auto result = results[i].get();
     const std::uint64_t seq = first + i;
     std::string& text = outcome.facts[bodies[i].substr(0, bodies[i].find('.'))];
-    if (!fate && fate.error().code != ErrorCode::kQueueFull) return failure(fate);
-    if (!fate) {
-      text = told.wait_for(seq, kLong) ? "overflow of" : "not told of";
-      for (const std::string& queue : told.refusing(seq)) text += " " + names_.here(queue);
-    } else if (fate->unroutable) {
-      text = told.is_returned(seq) ? "unroutable, returned" : "unroutable";
+    if (!result && result.error().code != ErrorCode::kQueueFull) return failure(result);
+    if (!result) {
+      text = recorder.wait_for(seq, kLong) ? "overflow of" : "no rejection event for";
+      for (const std::string& queue : recorder.refusing(seq)) text += " " + names_.unqualify(queue);
+    } else if (result->unroutable) {
+      text = recorder.is_returned(seq) ? "unroutable, returned" : "unroutable";
     } else {
-      text = "confirmed, " + name_of(fate->durability);
+      text = "confirmed, " + name_of(result->durability);
     }
   }
   return outcome;
 }
 
 Outcome Driver::perform(const Get& op) {
-  const auto got = connection(op.session).get(names_.there(op.queue), op.no_ack);
+  const auto got = connection(op.session).get(names_.qualify(op.queue), op.no_ack);
   if (!got) return failure(got);
   Outcome outcome;
   outcome.facts["found"] = yes_or_no(got->has_value());
@@ -149,7 +149,7 @@ Outcome Driver::perform(const Consume& op) {
   options.no_ack = op.no_ack;
   options.exclusive = op.exclusive;
   options.priority = op.priority;
-  auto consumer = connection(op.session).subscribe(names_.there(op.queue), options);
+  auto consumer = connection(op.session).subscribe(names_.qualify(op.queue), options);
   if (!consumer) return failure(consumer);
   consumers_.insert_or_assign(op.consumer, *std::move(consumer));
   session_of_[op.consumer] = op.session;
@@ -185,8 +185,9 @@ Outcome Driver::perform(const Browse& op) {
   Outcome outcome;
   client::Admin::BrowsePage page;
   do {
-    auto next = op.delayed ? admin(op.session).browse_delayed(names_.there(op.queue), page.through)
-                           : admin(op.session).browse(names_.there(op.queue), page.through);
+    auto next = op.delayed
+                    ? admin(op.session).browse_delayed(names_.qualify(op.queue), page.through)
+                    : admin(op.session).browse(names_.qualify(op.queue), page.through);
     if (!next) return failure(next);
     page = *std::move(next);
     for (const client::Message& message : page.messages) {
@@ -197,20 +198,20 @@ Outcome Driver::perform(const Browse& op) {
 }
 
 Outcome Driver::perform(const CancelDelayed& op) {
-  const std::string queue = names_.there(op.queue);
-  std::uint64_t place = 0;
+  const std::string queue = names_.qualify(op.queue);
+  std::uint64_t position = 0;
   client::Admin::BrowsePage page;
-  for (std::size_t i = model_.cancelled(); place == 0; i -= page.messages.size()) {
+  for (std::size_t i = model_.cancelled(); position == 0; i -= page.messages.size()) {
     auto next = admin(op.session).browse_delayed(queue, page.through);
     if (!next) return failure(next);
     page = *std::move(next);
     if (i < page.places.size()) {
-      place = page.places[i];
+      position = page.places[i];
     } else if (!page.more) {
       return {{}, {{"cancelled", "not found"}}, {}};
     }
   }
-  const auto cancelled = admin(op.session).cancel_delayed(queue, {{place, place}});
+  const auto cancelled = admin(op.session).cancel_delayed(queue, {{position, position}});
   if (!cancelled) return failure(cancelled);
   return {{}, {{"cancelled", std::to_string(*cancelled)}}, {}};
 }
@@ -219,10 +220,10 @@ Outcome Driver::perform(const SetPolicy& op) {
   policies_.insert(op.name);
   client::PolicyDescription policy;
   policy.name = names_.prefix() + op.name;
-  policy.pattern = names_.pattern_there(op.pattern);
+  policy.pattern = names_.qualify_pattern(op.pattern);
   policy.apply_to = op.apply_to;
   policy.priority = op.priority;
-  policy.definition = names_.there(op.definition);
+  policy.definition = names_.qualify(op.definition);
   return success_of(admin(op.session).set_policy(policy));
 }
 
@@ -237,11 +238,11 @@ Outcome Driver::perform(const Reopen& op) {
 }
 
 Outcome Driver::perform(const Restart& op) {
-  TestCluster& cluster = arena_.cluster();
+  TestCluster& cluster = shared_cluster_.cluster();
   std::vector<std::string> ids = cluster.router_ids();
   if (op.nodes) {
     ids = cluster.node_ids();
-    if (const auto synced = arena_.sync_logs(); !synced) return failure(synced);
+    if (const auto synced = shared_cluster_.sync_logs(); !synced) return failure(synced);
   }
   for (const std::string& id : ids) cluster.kill(id);
   for (const int session : {0, 1}) close(session);

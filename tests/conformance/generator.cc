@@ -44,7 +44,7 @@ void Generator::add_limits(Table& arguments) {
         any_of<const char*>({"drop-head", "reject-publish", "reject-publish-dlx"});
 }
 
-void Generator::add_odd_argument(Table& arguments) {
+void Generator::add_invalid_argument(Table& arguments) {
   switch (number(0, 5)) {
     case 0:
       arguments["x-max-length"] = -1;
@@ -66,7 +66,7 @@ void Generator::add_odd_argument(Table& arguments) {
   }
 }
 
-/// So that a rest is either over while the program waits, or longer than the program.
+/// Adds a retry backoff that either elapses almost immediately or outlasts the test.
 void Generator::add_back_off(Table& arguments) {
   arguments["x-retry-delay"] = one_in(2) ? kShortDelay : kLongTime;
   if (one_in(3)) arguments["x-retry-delay-max"] = one_in(2) ? kShortDelay : kLongTime;
@@ -97,7 +97,7 @@ Table Generator::queue_arguments() {
   if (one_in(10)) arguments["x-expires"] = kLongTime;
   if (one_in(10)) arguments["x-consumer-timeout"] = kLongTime;
   if (one_in(8)) arguments["x-durability"] = one_in(2) ? Value("sync") : Value(20);
-  if (one_in(25)) add_odd_argument(arguments);
+  if (one_in(25)) add_invalid_argument(arguments);
   return arguments;
 }
 
@@ -106,7 +106,7 @@ Operation Generator::declare_queue() {
   op.session = session();
   op.name = one_in(60) ? "amq.mine" : queue();
   if (const auto known = queues_.find(op.name); known != queues_.end() && one_in(2)) {
-    // Equal, but perhaps for one thing.
+    // Repeat the declaration, sometimes with a conflicting setting.
     op = known->second;
     op.session = session();
     if (one_in(4)) op.durable = !op.durable;
@@ -277,7 +277,7 @@ Operation Generator::operation() {
   return Reopen{session()};
 }
 
-/// What makes letters, and letters of letters.
+/// Appends operations that are likely to dead-letter a message.
 void Generator::add_death(Program& program) {
   const std::string source = queue();
   if (one_in(2)) program.push_back(Publish{.session = 0, .key = source});

@@ -9,11 +9,11 @@
 
 namespace segue::conformance {
 
-/// Random programs; the same for the same seed and options.
+/// Generates random programs. The result depends only on the seed and the options.
 class Generator {
  public:
   struct Options {
-    /// Operations of a program, after some that set it up.
+    /// Number of operations after the initial declarations.
     int operations = 40;
     /// Whether nodes and routers are killed.
     bool restarts = false;
@@ -24,15 +24,15 @@ class Generator {
 
  private:
   bool one_in(std::uint64_t n) { return random_.below(n) == 0; }
-  int number(int least, int most) {
-    return least + static_cast<int>(random_.below(static_cast<std::uint64_t>(most - least + 1)));
+  int number(int min, int max) {
+    return min + static_cast<int>(random_.below(static_cast<std::uint64_t>(max - min + 1)));
   }
   template <typename T>
   T any_of(std::initializer_list<T> values) {
     return *(values.begin() + random_.below(values.size()));
   }
   int session() { return one_in(3) ? 1 : 0; }
-  /// Mostly of those that programs declare.
+  /// These return a random name, usually one that the program has declared.
   std::string queue();
   std::string exchange();
   std::string key();
@@ -51,11 +51,11 @@ class Generator {
   Table queue_arguments();
   void add_limits(Table& arguments);
   void add_back_off(Table& arguments);
-  void add_odd_argument(Table& arguments);
+  void add_invalid_argument(Table& arguments);
 
   SeededRandom random_;
   const Options options_;
-  // As they were declared last, to be declared again.
+  // The latest declaration of each name, used to generate redeclarations.
   std::map<std::string, DeclareQueue> queues_;
   std::map<std::string, DeclareExchange> exchanges_;
 };

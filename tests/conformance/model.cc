@@ -9,20 +9,20 @@ Outcome failed(std::set<ErrorCode> errors) {
   return {std::move(errors), {}, {}};
 }
 
-/// How durable a message is in the queue when it is confirmed: the least of several counts.
+/// Returns the weakest durability among the named queues, which is the one a confirm reports.
 std::string least_durability(const std::set<std::string>& names,
                              const std::map<std::string, ModelQueue>& queues) {
   bool interval = false;
   for (const std::string& name : names) {
     const ModelQueue& queue = queues.at(name);
-    if (!queue.as.durable) return "transient";
+    if (!queue.declared.durable) return "transient";
     interval = interval || queue.number("x-durability");
   }
   return interval ? "interval" : "sync";
 }
 
-/// Arguments that cannot be changed in place.
-Table fixed(const Table& arguments) {
+/// Returns the arguments that an update cannot change.
+Table immutable_arguments(const Table& arguments) {
   Table table;
   for (const auto& [name, value] : arguments) {
     if (!can_change(name)) table[name] = value;
@@ -36,43 +36,44 @@ std::optional<Outcome> Model::apply(const Operation& operation) {
   events_.clear();
   delivered_.clear();
   ended_.clear();
-  deleted_ = forwarded_ = lost_letters_ = left_open_ = false;
+  deleted_ = forwarded_ = lost_letters_ = nondeterministic_ = false;
   auto outcome = std::visit([this](const auto& op) { return perform(op); }, operation);
   if (!outcome) return std::nullopt;
-  put_in_force();
-  settle_down();
-  if (left_open_ || is_a_race()) return std::nullopt;
+  apply_policies();
+  run_until_stable();
+  if (nondeterministic_ || is_a_race()) return std::nullopt;
   return outcome;
 }
 
 bool Model::is_a_race() const {
-  // A letter may come before or after a queue is gone.
+  // Forwarding a dead letter races with queue deletion.
   if (deleted_ && forwarded_) return true;
-  // And before or after a policy is in force where it goes.
+  // It also races with a policy change at its destination.
   if (alternates_changed_ && forwarded_) return true;
   for (const std::string& queue : changed_) {
     if (changed_.size() > 1 && events_.contains(queue) && events_.at(queue).arrived > 0)
       return true;
   }
   return std::any_of(events_.begin(), events_.end(), [](const auto& entry) {
-    const Events& of = entry.second;
-    const bool shows = of.delivered || of.died;
-    return (of.arrived > 0 && of.sources.size() > 1) || (of.came_back > 1 && shows) ||
-           (of.came_back > 0 && of.arrived > 0 && shows);
+    const Events& events = entry.second;
+    const bool observable = events.delivered || events.died;
+    return (events.arrived > 0 && events.sources.size() > 1) ||
+           (events.requeued > 1 && observable) ||
+           (events.requeued > 0 && events.arrived > 0 && observable);
   });
 }
 
-Model::Numbers Model::numbers(const ModelQueue& queue) const {
-  Numbers numbers;
-  numbers.ready = queue.ready.size();
-  numbers.letters = queue.letter_count();
-  numbers.consumers = queue.consumers.size();
-  numbers.delayed = queue.resting.size() + queue.backing_off.size();
-  numbers.ids = queue.window.size();
+Model::Counters Model::counters(const ModelQueue& queue) const {
+  Counters counters;
+  counters.ready = queue.ready.size();
+  counters.letters = queue.letter_count();
+  counters.consumers = queue.consumers.size();
+  counters.delayed = queue.delayed.size() + queue.backing_off.size();
+  counters.ids = queue.window.size();
   for (const Handle& handle : handles_) {
-    if (handle.queue_id == queue.id && handle.state == Handle::State::kOpen) ++numbers.unacked;
+    if (handle.queue_id == queue.id && handle.state == Handle::State::kOpen) ++counters.unacked;
   }
-  return numbers;
+  return counters;
 }
 
 bool Model::has_dead_letter_exchanges() const {
@@ -81,10 +82,10 @@ bool Model::has_dead_letter_exchanges() const {
   });
 }
 
-std::set<ErrorCode> Model::cannot_use(const std::string& queue, int session) const {
+std::set<ErrorCode> Model::access_errors(const std::string& queue, int session) const {
   const auto found = queues_.find(queue);
   if (found == queues_.end()) return {ErrorCode::kNotFound};
-  if (found->second.as.exclusive && found->second.as.session != session) {
+  if (found->second.declared.exclusive && found->second.declared.session != session) {
     return {ErrorCode::kResourceLocked};
   }
   return {};
@@ -100,7 +101,7 @@ std::optional<Outcome> Model::perform(const DeleteExchange& op) {
 
 std::optional<Outcome> Model::perform(const Bind& op) {
   std::set<ErrorCode> queue_errors;
-  if (is_queue_name(op.to)) queue_errors = cannot_use(op.to, op.session);
+  if (is_queue_name(op.to)) queue_errors = access_errors(op.to, op.session);
   const bool locked = queue_errors.contains(ErrorCode::kResourceLocked);
   ModelTopology changed = topology_;
   std::set<ErrorCode> errors =
@@ -110,38 +111,40 @@ std::optional<Outcome> Model::perform(const Bind& op) {
   return failed(errors);
 }
 
-std::set<ErrorCode> Model::cannot_declare(const DeclareQueue& wanted) const {
+std::set<ErrorCode> Model::declare_errors(const DeclareQueue& wanted) const {
   std::set<ErrorCode> errors;
   if (wanted.name.starts_with("amq.")) errors.insert(ErrorCode::kAccessRefused);
-  if (!make_sense(wanted.arguments)) errors.insert(ErrorCode::kPreconditionFailed);
+  if (!valid_queue_arguments(wanted.arguments)) errors.insert(ErrorCode::kPreconditionFailed);
   const auto found = queues_.find(wanted.name);
   if (found == queues_.end()) {
     if (max_queues_ && queues_.size() >= *max_queues_) errors.insert(ErrorCode::kResourceError);
     return errors;
   }
-  const DeclareQueue& is = found->second.as;
-  if (is.exclusive && is.session != wanted.session) errors.insert(ErrorCode::kResourceLocked);
-  const bool equal_arguments = wanted.update ? fixed(is.arguments) == fixed(wanted.arguments)
-                                             : is.arguments == wanted.arguments;
-  const bool equal = is.durable == wanted.durable && is.exclusive == wanted.exclusive &&
-                     is.auto_delete == wanted.auto_delete && equal_arguments;
+  const DeclareQueue& current = found->second.declared;
+  if (current.exclusive && current.session != wanted.session)
+    errors.insert(ErrorCode::kResourceLocked);
+  const bool equal_arguments = wanted.update ? immutable_arguments(current.arguments) ==
+                                                   immutable_arguments(wanted.arguments)
+                                             : current.arguments == wanted.arguments;
+  const bool equal = current.durable == wanted.durable && current.exclusive == wanted.exclusive &&
+                     current.auto_delete == wanted.auto_delete && equal_arguments;
   if (!equal) errors.insert(ErrorCode::kPreconditionFailed);
   return errors;
 }
 
 std::optional<Outcome> Model::perform(const DeclareQueue& op) {
-  if (auto errors = cannot_declare(op); !errors.empty()) return failed(std::move(errors));
+  if (auto errors = declare_errors(op); !errors.empty()) return failed(std::move(errors));
   const auto [at, created] = queues_.try_emplace(op.name);
   ModelQueue& queue = at->second;
   Outcome outcome;
   outcome.facts["created"] = yes_or_no(created);
-  const bool updated = !created && queue.as.arguments != op.arguments;
+  const bool updated = !created && queue.declared.arguments != op.arguments;
   outcome.facts["updated"] = yes_or_no(updated);
   if (created) {
-    queue.as = op;
+    queue.declared = op;
     queue.id = next_id_++;
   }
-  queue.as.arguments = op.arguments;
+  queue.declared.arguments = op.arguments;
   if (!updated) {
     outcome.facts["ready"] = std::to_string(queue.ready.size());
     outcome.facts["consumers"] = std::to_string(queue.consumers.size());
@@ -154,30 +157,31 @@ std::optional<Outcome> Model::perform(const DeleteQueue& op) {
   outcome.facts["messages"] = "0";
   const auto found = queues_.find(op.name);
   if (found == queues_.end()) return outcome;
-  std::set<ErrorCode> errors = cannot_use(op.name, op.session);
-  const Numbers is = numbers(found->second);
-  const bool refused = (op.if_unused && is.consumers > 0) ||
-                       (op.if_empty && is.ready + is.unacked + is.letters + is.delayed > 0);
+  std::set<ErrorCode> errors = access_errors(op.name, op.session);
+  const Counters current = counters(found->second);
+  const bool refused =
+      (op.if_unused && current.consumers > 0) ||
+      (op.if_empty && current.ready + current.unacked + current.letters + current.delayed > 0);
   if (refused) errors.insert(ErrorCode::kPreconditionFailed);
   if (!errors.empty()) return failed(std::move(errors));
-  outcome.facts["messages"] = std::to_string(is.ready);
+  outcome.facts["messages"] = std::to_string(current.ready);
   delete_queue(op.name);
   return outcome;
 }
 
 std::optional<Outcome> Model::perform(const Purge& op) {
-  if (auto errors = cannot_use(op.queue, op.session); !errors.empty()) {
+  if (auto errors = access_errors(op.queue, op.session); !errors.empty()) {
     return failed(std::move(errors));
   }
   ModelQueue& queue = queues_.at(op.queue);
-  const Numbers is = numbers(queue);
+  const Counters current = counters(queue);
   Outcome outcome;
   outcome.facts["purged"] =
-      std::to_string(is.ready + queue.backing_off.size() +
-                     (mistake_ == Mistake::kPurgeCountsUnacked ? is.unacked : 0));
+      std::to_string(current.ready + queue.backing_off.size() +
+                     (bug_ == InjectedBug::kPurgeCountsUnacked ? current.unacked : 0));
   queue.ready.clear();
   queue.backing_off.clear();
-  if (mistake_ == Mistake::kDelayedCanBePurged) queue.resting.clear();
+  if (bug_ == InjectedBug::kDelayedCanBePurged) queue.delayed.clear();
   return outcome;
 }
 
@@ -202,7 +206,7 @@ std::optional<Outcome> Model::perform(const Publish& op) {
     }
   }
   if (!errors.empty()) return failed(std::move(errors));
-  Seen message;
+  ObservedMessage message;
   message.exchange = op.exchange;
   message.key = op.key;
   message.headers = op.headers;
@@ -210,9 +214,9 @@ std::optional<Outcome> Model::perform(const Publish& op) {
   message.expiration = op.expiration;
   message.delay = op.delay;
   message.group = op.group;
-  std::set<std::string> there;
-  for (const auto& [name, queue] : queues_) there.insert(name);
-  const auto targets = topology_.route(message, there);
+  std::set<std::string> queue_names;
+  for (const auto& [name, queue] : queues_) queue_names.insert(name);
+  const auto targets = topology_.route(message, queue_names);
   if (!targets) return std::nullopt;
   Outcome outcome;
   for (const std::string& body : published_) {
@@ -224,26 +228,26 @@ std::optional<Outcome> Model::perform(const Publish& op) {
 }
 
 std::string Model::publish_one(const Publish& op, const std::set<std::string>& targets,
-                               const Seen& message, bool first) {
+                               const ObservedMessage& message, bool first) {
   if (targets.empty()) return op.mandatory ? "unroutable, returned" : "unroutable";
   std::string refused;
   for (const std::string& name : targets) {
     ModelQueue& queue = queues_.at(name);
-    if (queue.remembers(op.headers) && mistake_ != Mistake::kRepeatsAreLetIn) continue;
+    if (queue.remembers(op.headers) && bug_ != InjectedBug::kDuplicatesAreAccepted) continue;
     if (op.delay > 0) {
       queue.remember(op.headers);
-      queue.resting.push_back(queue.arrived(message));
-      queue.resting.back().due = op.delay < kRestsForever;
+      queue.delayed.push_back(queue.arrived(message));
+      queue.delayed.back().due = op.delay < kInfiniteDelayMs;
       continue;
     }
     if (queue.rejects() && !queue.has_room(message.body.size())) {
       refused += " " + name;
-      // The first ones may have left before this one came, and have made room.
+      // Earlier messages of the batch may already have been consumed or have expired, freeing room.
       if (!first && (next_consumer(queue) != nullptr || op.expiration == 0 ||
                      queue.number("x-message-ttl") == 0)) {
-        left_open_ = true;
+        nondeterministic_ = true;
       }
-      if (queue.buries()) die(queue, queue.arrived(message), "maxlen");
+      if (queue.dead_letters_overflow()) dead_letter(queue, queue.arrived(message), "maxlen");
       continue;
     }
     queue.remember(op.headers);
@@ -256,12 +260,13 @@ std::string Model::publish_one(const Publish& op, const std::set<std::string>& t
 }
 
 std::optional<Outcome> Model::perform(const Get& op) {
-  if (auto errors = cannot_use(op.queue, op.session); !errors.empty()) {
+  if (auto errors = access_errors(op.queue, op.session); !errors.empty()) {
     return failed(std::move(errors));
   }
   ModelQueue& queue = queues_.at(op.queue);
-  const bool exclusive = std::any_of(queue.consumers.begin(), queue.consumers.end(),
-                                     [](const auto& entry) { return entry.second.as.exclusive; });
+  const bool exclusive =
+      std::any_of(queue.consumers.begin(), queue.consumers.end(),
+                  [](const auto& entry) { return entry.second.declared.exclusive; });
   if (exclusive) return std::nullopt;
   queue.used = true;
   Outcome outcome;
@@ -286,13 +291,13 @@ std::optional<Outcome> Model::perform(const Consume& op) {
   for (const auto& [name, queue] : queues_) {
     if (queue.consumers.contains(op.consumer)) return std::nullopt;
   }
-  if (auto errors = cannot_use(op.queue, op.session); !errors.empty()) {
+  if (auto errors = access_errors(op.queue, op.session); !errors.empty()) {
     return failed(std::move(errors));
   }
   ModelQueue& queue = queues_.at(op.queue);
   const bool is_exclusive =
       std::any_of(queue.consumers.begin(), queue.consumers.end(),
-                  [](const auto& entry) { return entry.second.as.exclusive; });
+                  [](const auto& entry) { return entry.second.declared.exclusive; });
   if (is_exclusive || (op.exclusive && !queue.consumers.empty())) {
     return failed({ErrorCode::kAccessRefused});
   }
@@ -304,7 +309,7 @@ std::optional<Outcome> Model::perform(const Consume& op) {
 std::optional<Outcome> Model::perform(const Cancel& op) {
   for (auto& [name, queue] : queues_) {
     if (queue.consumers.erase(op.consumer) == 0) continue;
-    if (queue.as.auto_delete && queue.consumers.empty()) delete_queue(std::string(name));
+    if (queue.declared.auto_delete && queue.consumers.empty()) delete_queue(std::string(name));
     return Outcome{};
   }
   return std::nullopt;
@@ -312,7 +317,7 @@ std::optional<Outcome> Model::perform(const Cancel& op) {
 
 std::optional<Outcome> Model::perform(const Settle& op) {
   const auto wanted = op.again ? Handle::State::kSettled : Handle::State::kOpen;
-  if (op.again && op.how != Settle::How::kAck) return std::nullopt;  // nobody is told
+  if (op.again && op.how != Settle::How::kAck) return std::nullopt;  // only acks get a reply
   int before = 0;
   std::size_t at = handles_.size();
   while (at > 0 && (handles_[at - 1].state != wanted || before++ < op.newest)) --at;
@@ -322,20 +327,20 @@ std::optional<Outcome> Model::perform(const Settle& op) {
   Handle& handle = handles_[handle_];
   handle.state = Handle::State::kSettled;
   if (ModelConsumer* consumer = consumer_of(handle)) --consumer->unsettled;
-  if (op.how == Settle::How::kReject) die(*queue_of(handle), handle.message, "rejected");
-  if (op.how == Settle::How::kRequeue) give_back(handle, true, op.delay);
-  if (op.how == Settle::How::kRelease) give_back(handle, false);
+  if (op.how == Settle::How::kReject) dead_letter(*queue_of(handle), handle.message, "rejected");
+  if (op.how == Settle::How::kRequeue) requeue(handle, true, op.delay);
+  if (op.how == Settle::How::kRelease) requeue(handle, false);
   return Outcome{};
 }
 
 std::optional<Outcome> Model::perform(const Browse& op) {
-  if (auto errors = cannot_use(op.queue, op.session); !errors.empty()) {
+  if (auto errors = access_errors(op.queue, op.session); !errors.empty()) {
     return failed(std::move(errors));
   }
   ModelQueue all = queues_.at(op.queue);
   if (op.delayed) {
     Outcome outcome;
-    for (const ModelMessage& message : all.resting) outcome.messages.push_back(message.seen);
+    for (const ModelMessage& message : all.delayed) outcome.messages.push_back(message.seen);
     return outcome;
   }
   for (const Handle& handle : handles_) {
@@ -344,20 +349,20 @@ std::optional<Outcome> Model::perform(const Browse& op) {
   for (const ModelMessage& message : all.backing_off) all.put(message);
   Outcome outcome;
   for (const ModelMessage& message : all.ready) {
-    // One whose time is over is not seen, although it is kept while somebody holds it.
+    // Browsing hides an expired message, even if it is still unacked.
     if (!all.expires_at_once(message)) outcome.messages.push_back(message.seen);
   }
   return outcome;
 }
 
 std::optional<Outcome> Model::perform(const CancelDelayed& op) {
-  if (auto errors = cannot_use(op.queue, op.session); !errors.empty()) {
+  if (auto errors = access_errors(op.queue, op.session); !errors.empty()) {
     return failed(std::move(errors));
   }
-  std::vector<ModelMessage>& resting = queues_.at(op.queue).resting;
-  if (static_cast<std::size_t>(op.newest) >= resting.size()) return std::nullopt;
-  cancelled_ = resting.size() - 1 - static_cast<std::size_t>(op.newest);
-  resting.erase(resting.begin() + static_cast<std::ptrdiff_t>(cancelled_));
+  std::vector<ModelMessage>& delayed = queues_.at(op.queue).delayed;
+  if (static_cast<std::size_t>(op.newest) >= delayed.size()) return std::nullopt;
+  cancelled_ = delayed.size() - 1 - static_cast<std::size_t>(op.newest);
+  delayed.erase(delayed.begin() + static_cast<std::ptrdiff_t>(cancelled_));
   Outcome outcome;
   outcome.facts["cancelled"] = "1";
   return outcome;
@@ -370,11 +375,11 @@ std::optional<Outcome> Model::perform(const Reopen& op) {
 
 std::optional<Outcome> Model::perform(const Restart& op) {
   for (const auto& [name, queue] : queues_) {
-    // Such a queue waits for a while whether its consumers come back.
-    if (queue.as.auto_delete && !queue.consumers.empty()) return std::nullopt;
+    // After a restart, an auto-delete queue waits some time for its consumers to reconnect.
+    if (queue.declared.auto_delete && !queue.consumers.empty()) return std::nullopt;
     if (!op.nodes) continue;
     for (const auto& [lane, letters] : queue.letters) {
-      // A transient queue that has the letter of a durable one, and others do not yet.
+      // A partly forwarded dead letter may or may not be resent to a transient target.
       if (!letters.empty() && !letters.front().at.empty()) return std::nullopt;
     }
   }

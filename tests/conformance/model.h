@@ -14,80 +14,80 @@
 
 namespace segue::conformance {
 
-/// What the model gets wrong on purpose, to see that it is found.
-enum class Mistake {
+/// A bug injected into the model to check that the harness detects mismatches.
+enum class InjectedBug {
   kNone,
   kPurgeCountsUnacked,
   kRequeuedGoLast,
   kNewestAreDropped,
   kGroupsAreForgotten,
-  kPoliciesGoFirst,
+  kPoliciesOverrideArguments,
   kDelayedCanBePurged,
-  kRepeatsAreLetIn,
-  kRetriesDoNotRest,
+  kDuplicatesAreAccepted,
+  kRetriesSkipBackoff,
 };
 
-/// A cluster as docs/semantics.md describes it: plain maps and vectors, nothing takes time. A
-/// value: a copy goes its own way.
+/// An in-memory reference implementation of docs/reference/semantics/. Operations take effect
+/// instantly. Copies are independent.
 class Model {
  public:
-  explicit Model(Mistake mistake = Mistake::kNone) : mistake_(mistake) {}
+  explicit Model(InjectedBug bug = InjectedBug::kNone) : bug_(bug) {}
 
-  /// Something that was delivered, to be settled.
+  /// A delivery that requires settlement.
   struct Handle {
     enum class State { kOpen, kSettled, kVoid };
     int session = 0;
-    /// Of a consumer's deliveries.
+    /// The receiving consumer's number. Empty for a get.
     std::optional<std::uint64_t> consumer{};
     std::string queue{};
     std::uint64_t queue_id = 0;
     ModelMessage message{};
     State state = State::kOpen;
   };
-  /// A message that a consumer was given.
+  /// A message delivered to a consumer.
   struct Delivered {
     int consumer = 0;
-    /// Unless it is settled by that: where it is in handles().
+    /// Index into handles(). Empty for a no-ack delivery.
     std::optional<std::size_t> handle{};
-    Seen seen{};
+    ObservedMessage seen{};
   };
-  struct Numbers {
+  struct Counters {
     std::uint64_t ready = 0;
     std::uint64_t unacked = 0;
     std::uint64_t letters = 0;
     std::uint64_t consumers = 0;
     std::uint64_t delayed = 0;
-    /// In the deduplication window.
+    /// Number of ids in the deduplication window.
     std::uint64_t ids = 0;
 
-    bool operator==(const Numbers&) const = default;
+    bool operator==(const Counters&) const = default;
   };
 
-  /// No more queues than these are declared.
-  void limit_queues(std::optional<std::uint64_t> most) { max_queues_ = most; }
+  /// Sets the virtual host's queue limit.
+  void limit_queues(std::optional<std::uint64_t> max) { max_queues_ = max; }
 
-  /// Does it, and says what comes of it. Nothing when the operation makes no sense now, or when the
-  /// semantics leave open what comes of it; the model is of no use any more then.
+  /// Applies the operation and returns its expected outcome. Returns nullopt if the operation is
+  /// inapplicable or its outcome is nondeterministic; the model must then be discarded.
   std::optional<Outcome> apply(const Operation& operation);
 
-  /// What the last operation gave to consumers, in the order of each.
+  /// Returns the deliveries caused by the last operation, in order for each consumer.
   const std::vector<Delivered>& delivered() const { return delivered_; }
-  /// Consumers that the last operation ended, by deleting their queue.
+  /// Returns the consumers whose queue the last operation deleted.
   const std::set<int>& ended() const { return ended_; }
-  /// The delivery that the last operation was about: which it settled, or got.
+  /// Returns the index in handles() of the delivery that the last operation settled or fetched.
   std::size_t handle() const { return handle_; }
   const std::vector<Handle>& handles() const { return handles_; }
-  /// Where what the last operation cancels stands among those that are delayed.
+  /// Returns the index, among the delayed messages, of the one that was last cancelled.
   std::size_t cancelled() const { return cancelled_; }
-  /// Whether a dead letter of the last operation went nowhere.
+  /// Returns true if the last operation produced an unroutable dead letter.
   bool lost_letters() const { return lost_letters_; }
-  /// The bodies of what the last operation published.
+  /// Returns the message bodies of the last publish.
   const std::vector<std::string>& published() const { return published_; }
 
   const std::map<std::string, ModelQueue>& queues() const { return queues_; }
   const ModelTopology& topology() const { return topology_; }
   const std::map<std::string, SetPolicy>& policies() const { return policies_; }
-  Numbers numbers(const ModelQueue& queue) const;
+  Counters counters(const ModelQueue& queue) const;
   bool has_dead_letter_exchanges() const;
 
  private:
@@ -109,45 +109,45 @@ class Model {
   std::optional<Outcome> perform(const Reopen& op);
   std::optional<Outcome> perform(const Restart& op);
 
-  std::set<ErrorCode> cannot_use(const std::string& queue, int session) const;
+  std::set<ErrorCode> access_errors(const std::string& queue, int session) const;
   std::string publish_one(const Publish& op, const std::set<std::string>& targets,
-                          const Seen& message, bool first);
-  /// The values of policies in force for the name.
-  Table said_of(const std::string& name, const std::string& kind) const;
-  /// What policies and arguments say is in force from now on.
-  void put_in_force();
-  std::set<ErrorCode> cannot_declare(const DeclareQueue& wanted) const;
+                          const ObservedMessage& message, bool first);
+  /// Returns the merged settings of all policies that match `name`.
+  Table policy_settings(const std::string& name, const std::string& kind) const;
+  /// Recomputes the effective settings from policies and declared arguments.
+  void apply_policies();
+  std::set<ErrorCode> declare_errors(const DeclareQueue& wanted) const;
   void delete_queue(const std::string& name);
   void end_session(int session);
   void crash_nodes();
 
-  /// What happens by itself, until nothing does: deliveries, expiry, limits, dead letters.
-  void settle_down();
+  /// Applies deliveries, expiry, length limits and dead-lettering until nothing changes.
+  void run_until_stable();
   bool dispatch(ModelQueue& queue);
-  bool fire(ModelQueue& queue);
-  bool end_rests(ModelQueue& queue);
+  bool enqueue_due(ModelQueue& queue);
+  bool end_backoffs(ModelQueue& queue);
   bool expire(ModelQueue& queue);
-  bool keep_limit(ModelQueue& queue);
+  bool enforce_max_length(ModelQueue& queue);
   bool forward(ModelQueue& source);
-  /// Whether the first letter has left.
+  /// Forwards the lane's oldest dead letter. Returns true if it left the source queue.
   bool forward_first(ModelQueue& source, int lane);
   bool waits_for_earlier(const ModelQueue& queue, const ModelConsumer& consumer) const;
   ModelConsumer* next_consumer(ModelQueue& queue);
   void deliver(ModelQueue& queue, std::size_t at, ModelConsumer& consumer);
-  /// A delivery that the message's group is bound to; null: the group is nobody's.
+  /// Returns an unsettled delivery from the message's group, or null if there is none.
   const Handle* holder_of(const ModelQueue& queue, const ModelMessage& message) const;
-  /// Who is given the message, and whether it waits for its group's consumer.
-  ModelConsumer* taker_of(ModelQueue& queue, const ModelMessage& message);
+  /// Returns the consumer that should receive `message`, or null if the message must wait.
+  ModelConsumer* consumer_for(ModelQueue& queue, const ModelMessage& message);
   Handle& hold(ModelQueue& queue, ModelMessage message, int session);
-  void die(ModelQueue& queue, ModelMessage message, const char* reason);
-  /// `delay`: as the requeue says.
-  void give_back(Handle& handle, bool counts, int delay = 0);
+  void dead_letter(ModelQueue& queue, ModelMessage message, const char* reason);
+  /// Requeues a delivery. A positive `delay`, in milliseconds, overrides the queue's retry backoff.
+  void requeue(Handle& handle, bool counts, int delay = 0);
   ModelQueue* queue_of(const Handle& handle);
   ModelConsumer* consumer_of(const Handle& handle);
-  /// Whether what came of the operation depends on what came first.
+  /// Returns true if the last operation's outcome depends on the order of concurrent events.
   bool is_a_race() const;
 
-  Mistake mistake_;
+  InjectedBug bug_;
   std::optional<std::uint64_t> max_queues_;
   ModelTopology topology_;
   std::map<std::string, ModelQueue> queues_;
@@ -156,12 +156,13 @@ class Model {
   std::uint64_t next_id_ = 1;
   std::uint64_t publish_count_ = 0;
 
-  // Of the last operation.
-  /// What happened to a queue.
+  // The remaining members describe the last operation.
+
+  /// The operation's effects on one queue.
   struct Events {
-    std::set<std::string> sources;  // of what came, or waits to come
+    std::set<std::string> sources;  // origins of new or waiting messages
     int arrived = 0;
-    int came_back = 0;
+    int requeued = 0;
     bool delivered = false;
     bool died = false;
   };
@@ -170,13 +171,13 @@ class Model {
   std::set<int> ended_;
   std::size_t handle_ = 0;
   std::size_t cancelled_ = 0;
-  std::set<std::string> changed_;  // queues, by policies
+  std::set<std::string> changed_;  // queues whose effective arguments changed
   bool alternates_changed_ = false;
   std::vector<std::string> published_;
   bool deleted_ = false;
   bool forwarded_ = false;
   bool lost_letters_ = false;
-  bool left_open_ = false;
+  bool nondeterministic_ = false;
 };
 
 }  // namespace segue::conformance

@@ -1,4 +1,4 @@
-// Policies of the model: line 34 of docs/semantics.md.
+// Policies in the model (rule 34 of docs/reference/semantics/).
 
 #include <algorithm>
 #include <regex>
@@ -15,7 +15,7 @@ const std::set<std::string>& limits() {
   return kLimits;
 }
 
-bool makes_sense(const SetPolicy& policy) {
+bool is_valid(const SetPolicy& policy) {
   if (policy.definition.empty()) return false;
   for (const auto& [key, value] : policy.definition) {
     if (key == "alternate-exchange") {
@@ -23,11 +23,12 @@ bool makes_sense(const SetPolicy& policy) {
       if (policy.apply_to == "queues" || text == nullptr || text->empty()) return false;
       continue;
     }
-    // What it needs beside it may come from elsewhere.
+    // A setting's prerequisite may come from another policy or from the queue's arguments.
     Table alone = {{"x-" + key, value}};
     if (key == "dead-letter-routing-key") alone["x-dead-letter-exchange"] = "";
     if (key == "deduplication-max") alone["x-deduplication-window"] = 1;
-    if (policy.apply_to == "exchanges" || !make_sense(alone) || !can_change("x-" + key)) {
+    if (policy.apply_to == "exchanges" || !valid_queue_arguments(alone) ||
+        !can_change("x-" + key)) {
       return false;
     }
   }
@@ -37,7 +38,7 @@ bool makes_sense(const SetPolicy& policy) {
 }  // namespace
 
 std::optional<Outcome> Model::perform(const SetPolicy& op) {
-  if (!makes_sense(op)) return Outcome{{ErrorCode::kPreconditionFailed}, {}, {}};
+  if (!is_valid(op)) return Outcome{{ErrorCode::kPreconditionFailed}, {}, {}};
   policies_.insert_or_assign(op.name, op);
   return Outcome{};
 }
@@ -47,7 +48,7 @@ std::optional<Outcome> Model::perform(const DeletePolicy& op) {
   return Outcome{};
 }
 
-Table Model::said_of(const std::string& name, const std::string& kind) const {
+Table Model::policy_settings(const std::string& name, const std::string& kind) const {
   std::vector<const SetPolicy*> all;  // by name
   for (const auto& [policy_name, policy] : policies_) {
     const bool matches =
@@ -57,35 +58,35 @@ Table Model::said_of(const std::string& name, const std::string& kind) const {
   std::stable_sort(all.begin(), all.end(), [](const auto* one, const auto* other) {
     return one->priority > other->priority;
   });
-  Table said;
+  Table settings;
   for (const SetPolicy* policy : all) {
-    for (const auto& [key, value] : policy->definition) said.try_emplace(key, value);
+    for (const auto& [key, value] : policy->definition) settings.try_emplace(key, value);
   }
-  return said;
+  return settings;
 }
 
-void Model::put_in_force() {
+void Model::apply_policies() {
   changed_.clear();
   for (auto& [name, queue] : queues_) {
-    Table in_force = queue.as.arguments;
-    for (const auto& [key, value] : said_of(name, "queues")) {
+    Table effective = queue.declared.arguments;
+    for (const auto& [key, value] : policy_settings(name, "queues")) {
       if (key == "alternate-exchange") continue;
-      const auto [own, none] = in_force.try_emplace("x-" + key, value);
-      if (none) continue;
-      if (mistake_ == Mistake::kPoliciesGoFirst) own->second = value;
+      const auto [own, inserted] = effective.try_emplace("x-" + key, value);
+      if (inserted) continue;
+      if (bug_ == InjectedBug::kPoliciesOverrideArguments) own->second = value;
       if (!limits().contains(key)) continue;
       if (*value.as<std::int64_t>() < *own->second.as<std::int64_t>()) own->second = value;
     }
-    if (!in_force.contains("x-dead-letter-exchange")) in_force.erase("x-dead-letter-routing-key");
-    if (in_force != queue.in_force) changed_.insert(name);
-    queue.in_force = std::move(in_force);
-    queue.keep_window();
+    if (!effective.contains("x-dead-letter-exchange")) effective.erase("x-dead-letter-routing-key");
+    if (effective != queue.effective) changed_.insert(name);
+    queue.effective = std::move(effective);
+    queue.trim_window();
   }
   std::map<std::string, std::string> alternates;
   for (const auto& [name, exchange] : topology_.exchanges()) {
-    const Table said = said_of(name, "exchanges");
-    const auto found = said.find("alternate-exchange");
-    if (found != said.end()) alternates[name] = *found->second.as<std::string>();
+    const Table settings = policy_settings(name, "exchanges");
+    const auto found = settings.find("alternate-exchange");
+    if (found != settings.end()) alternates[name] = *found->second.as<std::string>();
   }
   alternates_changed_ = topology_.set_alternates(std::move(alternates));
 }

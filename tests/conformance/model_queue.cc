@@ -8,12 +8,12 @@ namespace {
 
 constexpr std::int64_t kTenYears = 315'360'000'000;
 
-struct Numbers {
-  std::int64_t least;
-  std::int64_t most;
+struct IntegerRange {
+  std::int64_t min;
+  std::int64_t max;
 };
 
-const std::map<std::string, Numbers> kNumbers = {
+const std::map<std::string, IntegerRange> kIntegerArguments = {
     {"x-expires", {1, kTenYears}},
     {"x-delivery-limit", {0, 1'000'000'000}},
     {"x-message-ttl", {0, kTenYears}},
@@ -28,11 +28,11 @@ const std::map<std::string, Numbers> kNumbers = {
     {"x-retry-factor", {1, 100}},
 };
 
-bool makes_sense(const std::string& name, const Value& value) {
+bool is_valid(const std::string& name, const Value& value) {
   const auto* text = value.as<std::string>();
   const auto* number = value.as<std::int64_t>();
-  if (const auto found = kNumbers.find(name); found != kNumbers.end()) {
-    return number != nullptr && *number >= found->second.least && *number <= found->second.most;
+  if (const auto found = kIntegerArguments.find(name); found != kIntegerArguments.end()) {
+    return number != nullptr && *number >= found->second.min && *number <= found->second.max;
   }
   if (name == "x-durability") {
     return number != nullptr ? *number >= 1 && *number <= 60'000
@@ -49,16 +49,16 @@ bool makes_sense(const std::string& name, const Value& value) {
   return is_name && text != nullptr && text->size() <= 255;
 }
 
-std::string about(const std::string& queue, const std::string& reason,
-                  const std::string& exchange) {
+std::string describe_death(const std::string& queue, const std::string& reason,
+                           const std::string& exchange) {
   return queue + " " + reason + " '" + exchange + "'";
 }
 
 }  // namespace
 
-bool make_sense(const Table& queue_arguments) {
+bool valid_queue_arguments(const Table& queue_arguments) {
   for (const auto& [name, value] : queue_arguments) {
-    if (!makes_sense(name, value)) return false;
+    if (!is_valid(name, value)) return false;
   }
   const auto groups = queue_arguments.find("x-message-groups");
   const bool has_groups = groups != queue_arguments.end() && groups->second == Value(true);
@@ -82,22 +82,22 @@ bool can_change(const std::string& queue_argument) {
 }
 
 std::optional<std::int64_t> ModelQueue::number(const char* argument) const {
-  const auto found = in_force.find(argument);
-  if (found == in_force.end()) return std::nullopt;
+  const auto found = effective.find(argument);
+  if (found == effective.end()) return std::nullopt;
   const auto* number = found->second.as<std::int64_t>();
   return number == nullptr ? std::nullopt : std::optional(*number);
 }
 
 std::optional<std::string> ModelQueue::text(const char* argument) const {
-  const auto found = in_force.find(argument);
-  if (found == in_force.end()) return std::nullopt;
+  const auto found = effective.find(argument);
+  if (found == effective.end()) return std::nullopt;
   const auto* text = found->second.as<std::string>();
   return text == nullptr ? std::nullopt : std::optional(*text);
 }
 
 bool ModelQueue::flag(const char* argument) const {
-  const auto found = in_force.find(argument);
-  return found != in_force.end() && found->second == Value(true);
+  const auto found = effective.find(argument);
+  return found != effective.end() && found->second == Value(true);
 }
 
 std::size_t ModelQueue::ready_bytes() const {
@@ -113,50 +113,51 @@ std::size_t ModelQueue::letter_count() const {
 }
 
 bool ModelQueue::has_room(std::size_t bytes) const {
-  const auto most = number("x-max-length");
-  const auto most_bytes = number("x-max-length-bytes");
-  return (!most || static_cast<std::int64_t>(ready.size()) < *most) &&
-         (!most_bytes || static_cast<std::int64_t>(ready_bytes() + bytes) <= *most_bytes);
+  const auto max = number("x-max-length");
+  const auto max_bytes = number("x-max-length-bytes");
+  return (!max || static_cast<std::int64_t>(ready.size()) < *max) &&
+         (!max_bytes || static_cast<std::int64_t>(ready_bytes() + bytes) <= *max_bytes);
 }
 
 bool ModelQueue::is_over_limit() const {
-  const auto most = number("x-max-length");
-  const auto most_bytes = number("x-max-length-bytes");
-  return (most && static_cast<std::int64_t>(ready.size()) > *most) ||
-         (most_bytes && static_cast<std::int64_t>(ready_bytes()) > *most_bytes);
+  const auto max = number("x-max-length");
+  const auto max_bytes = number("x-max-length-bytes");
+  return (max && static_cast<std::int64_t>(ready.size()) > *max) ||
+         (max_bytes && static_cast<std::int64_t>(ready_bytes()) > *max_bytes);
 }
 
 bool ModelQueue::expires_at_once(const ModelMessage& message) const {
   return number("x-message-ttl") == 0 || message.seen.expiration == 0;
 }
 
-// Line 31.
+// Rule 31.
 std::int64_t ModelQueue::back_off(std::uint32_t deliveries) const {
-  const std::int64_t most = number("x-retry-delay-max").value_or(kTenYears);
-  std::int64_t rest = std::min(number("x-retry-delay").value_or(0), most);
+  const std::int64_t max = number("x-retry-delay-max").value_or(kTenYears);
+  std::int64_t backoff_ms = std::min(number("x-retry-delay").value_or(0), max);
   for (; deliveries > 1; --deliveries) {
-    rest = std::min(rest * number("x-retry-factor").value_or(1), most);
+    backoff_ms = std::min(backoff_ms * number("x-retry-factor").value_or(1), max);
   }
-  return rest;
+  return backoff_ms;
 }
 
 void ModelQueue::put(ModelMessage message) {
   const auto at = std::find_if(ready.begin(), ready.end(), [&](const ModelMessage& other) {
-    return other.lane < message.lane || (other.lane == message.lane && other.place > message.place);
+    return other.lane < message.lane ||
+           (other.lane == message.lane && other.position > message.position);
   });
   ready.insert(at, std::move(message));
 }
 
-void ModelQueue::append(Seen seen) {
+void ModelQueue::append(ObservedMessage seen) {
   append(arrived(std::move(seen)));
 }
 
 void ModelQueue::append(ModelMessage message) {
-  message.place = next_place++;
+  message.position = next_position++;
   put(std::move(message));
 }
 
-ModelMessage ModelQueue::arrived(Seen seen) const {
+ModelMessage ModelQueue::arrived(ObservedMessage seen) const {
   ModelMessage message;
   const auto highest = number("x-max-priority");
   message.lane = highest ? std::min(seen.priority, static_cast<int>(*highest)) : 0;
@@ -166,7 +167,7 @@ ModelMessage ModelQueue::arrived(Seen seen) const {
   return message;
 }
 
-// Line 7.
+// Rule 7.
 bool ModelQueue::remembers(const Table& headers) const {
   const auto stamp = headers.find("x-deduplication-id");
   return stamp != headers.end() &&
@@ -177,16 +178,16 @@ void ModelQueue::remember(const Table& headers) {
   const auto stamp = headers.find("x-deduplication-id");
   if (stamp == headers.end() || !number("x-deduplication-window")) return;
   window.push_back(*stamp->second.as<std::string>());
-  keep_window();
+  trim_window();
 }
 
-void ModelQueue::keep_window() {
+void ModelQueue::trim_window() {
   if (!number("x-deduplication-window")) window.clear();
-  const auto most = static_cast<std::size_t>(number("x-deduplication-max").value_or(100'000));
-  while (window.size() > most) window.pop_front();
+  const auto max = static_cast<std::size_t>(number("x-deduplication-max").value_or(100'000));
+  while (window.size() > max) window.pop_front();
 }
 
-bool goes_round(const std::vector<Death>& deaths, const std::string& queue) {
+bool forms_cycle(const std::vector<Death>& deaths, const std::string& queue) {
   for (const Death& death : deaths) {
     if (death.reason == "rejected") return false;
     if (death.queue == queue) return true;
@@ -194,9 +195,9 @@ bool goes_round(const std::vector<Death>& deaths, const std::string& queue) {
   return false;
 }
 
-Seen letter_of(const ModelLetter& letter, const ModelQueue& source) {
-  Seen seen = letter.message.seen;
-  Death death{source.as.name, letter.reason, 1, seen.exchange, seen.key, ""};
+ObservedMessage as_dead_letter(const ModelDeadLetter& letter, const ModelQueue& source) {
+  ObservedMessage seen = letter.message.seen;
+  Death death{source.declared.name, letter.reason, 1, seen.exchange, seen.key, ""};
   const auto same = std::find_if(seen.deaths.begin(), seen.deaths.end(), [&](const Death& other) {
     return other.queue == death.queue && other.reason == death.reason;
   });
@@ -210,7 +211,7 @@ Seen letter_of(const ModelLetter& letter, const ModelQueue& source) {
   seen.expiration.reset();
   seen.delay = 0;
   seen.deaths.insert(seen.deaths.begin(), death);
-  seen.last_death = about(source.as.name, letter.reason, seen.exchange);
+  seen.last_death = describe_death(source.declared.name, letter.reason, seen.exchange);
   if (seen.first_death.empty()) seen.first_death = seen.last_death;
   seen.exchange = source.text("x-dead-letter-exchange").value_or("");
   seen.key = source.text("x-dead-letter-routing-key").value_or(seen.key);

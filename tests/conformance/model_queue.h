@@ -15,57 +15,59 @@ namespace segue::conformance {
 
 /// A message in a queue of the model.
 struct ModelMessage {
-  /// Where it stands among those of its priority in the queue.
-  std::uint64_t place = 0;
-  /// Its priority as the queue counts it.
+  /// Sort key among the queue's messages of equal priority.
+  std::uint64_t position = 0;
+  /// The message's priority, capped at the queue's maximum.
   int lane = 0;
-  Seen seen{};
-  /// It has been on its way to somebody; of which a crash of the node leaves traces.
+  ObservedMessage seen{};
+  /// Whether the message has been sent to a client.
   bool delivered = false;
-  /// Of one that rests: its time comes while the program waits. There may be no room for it.
+  /// Whether the message's delay or backoff is short enough to elapse during the current operation.
   bool due = false;
 };
 
-/// A message that died, and waits until all queues that it goes to have it.
-struct ModelLetter {
+/// A dead letter, which stays in its source queue until every target has accepted it.
+struct ModelDeadLetter {
   ModelMessage message;
   std::string reason;
-  /// Queues that have it, by id.
+  /// Ids of the target queues that have accepted the message.
   std::set<std::uint64_t> at{};
 };
 
 /// A consumer of a queue of the model.
 struct ModelConsumer {
-  Consume as{};
-  /// Of its deliveries, what is not settled.
+  Consume declared{};
+  /// Number of unsettled deliveries.
   int unsettled = 0;
   std::uint64_t next_tag = 1;
-  /// In the order in which they came.
+  /// Increases in subscription order.
   std::uint64_t number = 0;
 
-  bool has_credit() const { return as.no_ack || as.prefetch == 0 || unsettled < as.prefetch; }
+  bool has_credit() const {
+    return declared.no_ack || declared.prefetch == 0 || unsettled < declared.prefetch;
+  }
 };
 
-/// A queue of the model, as it is declared, and what is in it.
+/// A queue's declaration and contents in the model.
 struct ModelQueue {
-  DeclareQueue as{};
-  /// No two have the same, also of one name after the other.
+  DeclareQueue declared{};
+  /// Unique id. A recreated queue gets a new one.
   std::uint64_t id = 0;
-  std::uint64_t next_place = 1;
-  /// Highest priority first, then by place.
+  std::uint64_t next_position = 1;
+  /// Sorted by descending priority, then by position.
   std::vector<ModelMessage> ready{};
-  /// By priority, in the order of their deaths.
-  std::map<int, std::vector<ModelLetter>> letters{};
+  /// Pending dead letters for each priority, oldest first.
+  std::map<int, std::vector<ModelDeadLetter>> letters{};
   std::map<int, ModelConsumer> consumers{};
-  /// Delayed, in the order in which they came.
-  std::vector<ModelMessage> resting{};
-  /// Those that came back and rest before they are ready again.
+  /// Delayed messages in arrival order.
+  std::vector<ModelMessage> delayed{};
+  /// Requeued messages that are waiting for their retry backoff.
   std::vector<ModelMessage> backing_off{};
   /// Ids of the deduplication window, the oldest first.
   std::deque<std::string> window{};
-  /// The arguments that are in force, with what policies say.
-  Table in_force{};
-  /// Something was delivered from it, or could have been.
+  /// The declared arguments merged with matching policies.
+  Table effective{};
+  /// Whether the queue has ever had a consumer or a get.
   bool used = false;
 
   std::optional<std::int64_t> number(const char* argument) const;
@@ -74,37 +76,37 @@ struct ModelQueue {
   bool has_groups() const { return flag("x-message-groups"); }
   bool flag(const char* argument) const;
   bool rejects() const { return text("x-overflow").value_or("").starts_with("reject-publish"); }
-  bool buries() const { return text("x-overflow") == "reject-publish-dlx"; }
-  /// Whether one more of this size has room; only where a queue rejects.
+  bool dead_letters_overflow() const { return text("x-overflow") == "reject-publish-dlx"; }
+  /// Returns true if another message of `bytes` fits within the length limits.
   bool has_room(std::size_t bytes) const;
   bool is_over_limit() const;
   bool expires_at_once(const ModelMessage& message) const;
-  /// Milliseconds that a message rests when so many of its deliveries ended without an ack.
+  /// Returns the retry backoff in milliseconds after `deliveries` failed deliveries.
   std::int64_t back_off(std::uint32_t deliveries) const;
   std::size_t ready_bytes() const;
   std::size_t letter_count() const;
-  /// To its place.
+  /// Inserts `message` into `ready` at its original position.
   void put(ModelMessage message);
-  void append(Seen seen);
-  /// A message that has come now.
-  ModelMessage arrived(Seen seen) const;
-  /// To the end.
+  void append(ObservedMessage seen);
+  /// Returns the initial state of a newly enqueued message.
+  ModelMessage arrived(ObservedMessage seen) const;
+  /// Inserts `message` after all others of its priority.
   void append(ModelMessage message);
-  /// Whether a message with these headers came not long ago.
+  /// Returns true if the deduplication id in `headers` is in the window.
   bool remembers(const Table& headers) const;
   void remember(const Table& headers);
-  /// Forgets what is too much.
-  void keep_window();
+  /// Evicts the oldest ids until the deduplication window is within its limit.
+  void trim_window();
 };
 
-/// Whether the arguments of a queue make sense: the table of arguments in docs/semantics.md.
-bool make_sense(const Table& queue_arguments);
-/// Whether an argument can be changed in place.
+/// Returns true if the arguments are valid according to docs/reference/semantics/.
+bool valid_queue_arguments(const Table& queue_arguments);
+/// Returns true if an update may change the argument.
 bool can_change(const std::string& queue_argument);
 
-/// Whether a letter would go round in a circle, if it went to the queue.
-bool goes_round(const std::vector<Death>& deaths, const std::string& queue);
-/// The message as a letter that died in the queue, for its dead-letter exchange.
-Seen letter_of(const ModelLetter& letter, const ModelQueue& source);
+/// Returns true if dead-lettering to `queue` would form a cycle that involves no client rejection.
+bool forms_cycle(const std::vector<Death>& deaths, const std::string& queue);
+/// Returns the message as `source` republishes it to its dead-letter exchange.
+ObservedMessage as_dead_letter(const ModelDeadLetter& letter, const ModelQueue& source);
 
 }  // namespace segue::conformance

@@ -12,7 +12,7 @@ bool is_reserved(const std::string& name) {
   return name.starts_with("amq.");
 }
 
-/// The empty key has none.
+/// Splits a routing key at its dots. An empty key has no words.
 Words words_of(const std::string& key) {
   Words words;
   if (key.empty()) return words;
@@ -63,7 +63,7 @@ bool is_weight(const std::string& key) {
   return error == std::errc() && end == key.data() + key.size() && weight >= 1 && weight <= 1000;
 }
 
-bool makes_sense(const DeclareExchange& exchange) {
+bool is_valid(const DeclareExchange& exchange) {
   static const std::set<std::string> kTypes = {"direct", "fanout", "topic", "headers",
                                                "x-consistent-hash"};
   if (!kTypes.contains(exchange.type)) return false;
@@ -92,12 +92,12 @@ bool ModelTopology::set_alternates(std::map<std::string, std::string> by_policy)
 ModelTopology::Errors ModelTopology::declare(const DeclareExchange& wanted) {
   Errors errors;
   if (wanted.name.empty() || is_reserved(wanted.name)) errors.insert(ErrorCode::kAccessRefused);
-  if (!makes_sense(wanted)) errors.insert(ErrorCode::kPreconditionFailed);
+  if (!is_valid(wanted)) errors.insert(ErrorCode::kPreconditionFailed);
   if (const auto found = exchanges_.find(wanted.name); found != exchanges_.end()) {
-    const DeclareExchange& is = found->second;
-    const bool equal = is.type == wanted.type && is.durable == wanted.durable &&
-                       is.auto_delete == wanted.auto_delete && is.internal == wanted.internal &&
-                       is.arguments == wanted.arguments;
+    const DeclareExchange& current = found->second;
+    const bool equal = current.type == wanted.type && current.durable == wanted.durable &&
+                       current.auto_delete == wanted.auto_delete &&
+                       current.internal == wanted.internal && current.arguments == wanted.arguments;
     if (!equal) errors.insert(ErrorCode::kPreconditionFailed);
   }
   if (errors.empty()) exchanges_.emplace(wanted.name, wanted);
@@ -115,11 +115,11 @@ ModelTopology::Errors ModelTopology::remove(const DeleteExchange& wanted) {
   return {};
 }
 
-ModelTopology::Errors ModelTopology::bind(const Bind& wanted, bool there) {
+ModelTopology::Errors ModelTopology::bind(const Bind& wanted, bool target_exists) {
   Errors errors;
   if (wanted.exchange.empty()) errors.insert(ErrorCode::kAccessRefused);
-  if (is_exchange_name(wanted.to)) there = exchanges_.contains(wanted.to);
-  if (!there) errors.insert(ErrorCode::kNotFound);
+  if (is_exchange_name(wanted.to)) target_exists = exchanges_.contains(wanted.to);
+  if (!target_exists) errors.insert(ErrorCode::kNotFound);
   const auto exchange = exchanges_.find(wanted.exchange);
   if (exchange == exchanges_.end()) {
     errors.insert(ErrorCode::kNotFound);
@@ -141,15 +141,15 @@ ModelTopology::Errors ModelTopology::bind(const Bind& wanted, bool there) {
 ModelTopology::Errors ModelTopology::unbind(const Bind& wanted) {
   if (wanted.exchange.empty()) return {ErrorCode::kAccessRefused};
   const Binding gone{wanted.exchange, wanted.to, wanted.key, wanted.arguments};
-  delete_if_bare(erase_bindings([&](const Binding& binding) { return binding == gone; }));
+  delete_if_unbound(erase_bindings([&](const Binding& binding) { return binding == gone; }));
   return {};
 }
 
-template <typename Goes>
-std::set<std::string> ModelTopology::erase_bindings(Goes goes) {
+template <typename Predicate>
+std::set<std::string> ModelTopology::erase_bindings(Predicate predicate) {
   std::set<std::string> from;
   std::erase_if(bindings_, [&](const Binding& binding) {
-    if (!goes(binding)) return false;
+    if (!predicate(binding)) return false;
     from.insert(binding.exchange);
     return true;
   });
@@ -157,16 +157,16 @@ std::set<std::string> ModelTopology::erase_bindings(Goes goes) {
 }
 
 void ModelTopology::forget_queue(const std::string& queue) {
-  delete_if_bare(erase_bindings([&](const Binding& binding) { return binding.to == queue; }));
+  delete_if_unbound(erase_bindings([&](const Binding& binding) { return binding.to == queue; }));
 }
 
 void ModelTopology::delete_exchange(const std::string& name) {
   exchanges_.erase(name);
-  delete_if_bare(erase_bindings(
+  delete_if_unbound(erase_bindings(
       [&](const Binding& binding) { return binding.exchange == name || binding.to == name; }));
 }
 
-void ModelTopology::delete_if_bare(const std::set<std::string>& names) {
+void ModelTopology::delete_if_unbound(const std::set<std::string>& names) {
   for (const std::string& name : names) {
     const auto found = exchanges_.find(name);
     if (found == exchanges_.end() || !found->second.auto_delete) continue;
@@ -178,7 +178,7 @@ void ModelTopology::delete_if_bare(const std::set<std::string>& names) {
 }
 
 std::optional<std::set<std::string>> ModelTopology::matches(const DeclareExchange& exchange,
-                                                            const Seen& message) const {
+                                                            const ObservedMessage& message) const {
   std::set<std::string> targets;
   for (const Binding& binding : bindings_) {
     if (binding.exchange != exchange.name) continue;
@@ -195,7 +195,7 @@ std::optional<std::set<std::string>> ModelTopology::matches(const DeclareExchang
 }
 
 std::optional<std::set<std::string>> ModelTopology::route(
-    const Seen& message, const std::set<std::string>& queues) const {
+    const ObservedMessage& message, const std::set<std::string>& queues) const {
   if (message.exchange.empty()) {
     if (queues.contains(message.key)) return std::set<std::string>{message.key};
     return std::set<std::string>{};
@@ -219,7 +219,7 @@ std::optional<std::set<std::string>> ModelTopology::route(
         is_queue_name(target) ? (void)reached.insert(target) : visit(target);
       }
     }
-    // Without any queue, the alternates of all exchanges that it came to.
+    // If no queue matched, try the alternates of every visited exchange.
     if (!reached.empty()) break;
     for (const std::size_t end = walked.size(); asked < end; ++asked) {
       visit(alternate_of(exchanges_.at(walked[asked])));

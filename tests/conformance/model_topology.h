@@ -11,7 +11,7 @@
 
 namespace segue::conformance {
 
-/// Exchanges and bindings of the model: lines 8 to 12 of docs/semantics.md, written down plainly.
+/// The model's exchanges and bindings (rules 8 to 12 of docs/reference/semantics/).
 class ModelTopology {
  public:
   using Errors = std::set<ErrorCode>;
@@ -27,18 +27,18 @@ class ModelTopology {
 
   Errors declare(const DeclareExchange& wanted);
   Errors remove(const DeleteExchange& wanted);
-  /// `there`: whether the queue that it leads to is there, if it leads to a queue.
-  Errors bind(const Bind& wanted, bool there);
+  /// Adds a binding. `target_exists` is used only if the target is a queue.
+  Errors bind(const Bind& wanted, bool target_exists);
   Errors unbind(const Bind& wanted);
-  /// Takes the bindings to a queue that is deleted along.
+  /// Removes the bindings to a deleted queue.
   void forget_queue(const std::string& queue);
-  /// What policies say of alternate exchanges, by exchange; their own arguments go before it.
-  /// Whether that changes anything.
+  /// Sets the alternate exchanges assigned by policies. An exchange's own argument takes
+  /// precedence. Returns true if the assignment changed.
   bool set_alternates(std::map<std::string, std::string> by_policy);
 
-  /// The queues that a message of the exchange comes to; nothing where that is left open (which of
-  /// several queues a hash chooses).
-  std::optional<std::set<std::string>> route(const Seen& message,
+  /// Returns the queues that receive `message`, or nullopt if a consistent-hash exchange makes the
+  /// result unpredictable.
+  std::optional<std::set<std::string>> route(const ObservedMessage& message,
                                              const std::set<std::string>& queues) const;
 
   const std::map<std::string, DeclareExchange>& exchanges() const { return exchanges_; }
@@ -46,14 +46,14 @@ class ModelTopology {
 
  private:
   std::optional<std::set<std::string>> matches(const DeclareExchange& exchange,
-                                               const Seen& message) const;
+                                               const ObservedMessage& message) const;
   std::string alternate_of(const DeclareExchange& exchange) const;
   void delete_exchange(const std::string& name);
-  /// Exchanges that are auto-delete and have no binding from them any more.
-  void delete_if_bare(const std::set<std::string>& names);
-  /// Deletes the bindings for which `goes` holds; the exchanges that they were from.
-  template <typename Goes>
-  std::set<std::string> erase_bindings(Goes goes);
+  /// Deletes each named exchange that is auto-delete and has no outgoing bindings left.
+  void delete_if_unbound(const std::set<std::string>& names);
+  /// Deletes the bindings that satisfy `predicate` and returns their source exchanges.
+  template <typename Predicate>
+  std::set<std::string> erase_bindings(Predicate predicate);
 
   std::map<std::string, DeclareExchange> exchanges_;
   std::map<std::string, std::string> alternates_;  // by policy

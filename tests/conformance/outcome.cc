@@ -5,8 +5,8 @@
 namespace segue::conformance {
 namespace {
 
-/// What must be equal.
-std::string essence_of(const Seen& seen) {
+/// Formats the fields that must match exactly.
+std::string exact_fields(const ObservedMessage& seen) {
   std::string text = seen.body + " by '" + seen.exchange + "' key '" + seen.key + "'";
   if (seen.priority != 0) text += " priority " + std::to_string(seen.priority);
   if (seen.expiration) text += " expiration " + std::to_string(*seen.expiration);
@@ -30,8 +30,8 @@ bool fits(const std::optional<T>& expected, const std::optional<T>& observed) {
 
 }  // namespace
 
-std::string to_text(const Seen& seen) {
-  std::string text = essence_of(seen);
+std::string to_text(const ObservedMessage& seen) {
+  std::string text = exact_fields(seen);
   if (seen.redelivered == Flag::kYes) text += ", redelivered";
   if (seen.delivery_count) text += ", count " + std::to_string(*seen.delivery_count);
   if (seen.tag) text += ", tag " + std::to_string(*seen.tag);
@@ -45,20 +45,22 @@ std::string to_text(const Outcome& outcome) {
   }
   if (outcome.errors.empty()) text = "success";
   for (const auto& [name, value] : outcome.facts) text += "; " + name + ": " + value;
-  for (const Seen& seen : outcome.messages) text += "\n      " + to_text(seen);
+  for (const ObservedMessage& seen : outcome.messages) text += "\n      " + to_text(seen);
   return text;
 }
 
-bool fits(const Seen& expected, const Seen& observed) {
+bool fits(const ObservedMessage& expected, const ObservedMessage& observed) {
   const bool flag = expected.redelivered == Flag::kMaybe || observed.redelivered == Flag::kMaybe ||
                     expected.redelivered == observed.redelivered;
-  return flag && essence_of(expected) == essence_of(observed) &&
+  return flag && exact_fields(expected) == exact_fields(observed) &&
          fits(expected.delivery_count, observed.delivery_count) && fits(expected.tag, observed.tag);
 }
 
-bool fits(const std::vector<Seen>& expected, const std::vector<Seen>& observed) {
-  return std::equal(expected.begin(), expected.end(), observed.begin(), observed.end(),
-                    [](const Seen& one, const Seen& other) { return fits(one, other); });
+bool fits(const std::vector<ObservedMessage>& expected,
+          const std::vector<ObservedMessage>& observed) {
+  return std::equal(
+      expected.begin(), expected.end(), observed.begin(), observed.end(),
+      [](const ObservedMessage& one, const ObservedMessage& other) { return fits(one, other); });
 }
 
 bool fits(const Outcome& expected, const Outcome& observed) {

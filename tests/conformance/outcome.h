@@ -13,7 +13,7 @@ namespace segue::conformance {
 
 using client::ErrorCode;
 
-/// An entry of x-death, but for its time.
+/// An entry of the x-death header, without its timestamp.
 struct Death {
   std::string queue;
   std::string reason;
@@ -25,15 +25,15 @@ struct Death {
   bool operator==(const Death&) const = default;
 };
 
-inline const char* yes_or_no(bool truth) {
-  return truth ? "yes" : "no";
+inline const char* yes_or_no(bool value) {
+  return value ? "yes" : "no";
 }
 
-/// `kMaybe` for what the semantics leave open.
+/// A boolean that is `kMaybe` where the semantics allow either value.
 enum class Flag { kNo, kYes, kMaybe };
 
 /// A message, as a client sees it.
-struct Seen {
+struct ObservedMessage {
   std::string body;
   std::string exchange;
   std::string key;
@@ -41,33 +41,34 @@ struct Seen {
   std::optional<std::int64_t> expiration{};
   int delay = 0;
   std::string group{};
-  /// Without those that tell of deaths.
+  /// Excludes the dead-letter headers, which are parsed into the fields below.
   Table headers{};
   std::vector<Death> deaths{};
-  /// "queue reason exchange"; empty: none.
+  /// Formatted as "queue reason exchange". Empty if the message was never dead-lettered.
   std::string first_death{};
   std::string last_death{};
   Flag redelivered = Flag::kMaybe;
-  /// Not set: not shown, or left open.
+  /// Empty if the count is unavailable or unspecified.
   std::optional<std::uint32_t> delivery_count{};
-  /// Of a consumer's deliveries.
+  /// The delivery tag, if a consumer received the message.
   std::optional<std::uint64_t> tag{};
 };
 
-/// What an operation gave.
+/// The result of an operation.
 struct Outcome {
-  /// Empty: it succeeded. Of an expected outcome: any of these.
+  /// Empty on success. An expected outcome lists every acceptable error.
   std::set<ErrorCode> errors{};
   std::map<std::string, std::string> facts{};
-  std::vector<Seen> messages{};
+  std::vector<ObservedMessage> messages{};
 };
 
-std::string to_text(const Seen& seen);
+std::string to_text(const ObservedMessage& seen);
 std::string to_text(const Outcome& outcome);
 
-/// Whether what was observed is what was expected.
-bool fits(const Seen& expected, const Seen& observed);
-bool fits(const std::vector<Seen>& expected, const std::vector<Seen>& observed);
+/// These return true if `observed` is one of the results that `expected` allows.
+bool fits(const ObservedMessage& expected, const ObservedMessage& observed);
+bool fits(const std::vector<ObservedMessage>& expected,
+          const std::vector<ObservedMessage>& observed);
 bool fits(const Outcome& expected, const Outcome& observed);
 
 }  // namespace segue::conformance

@@ -11,7 +11,7 @@ std::string in_quotes(const std::string& text) {
   return "'" + text + "'";
 }
 
-/// A line of words.
+/// Builds a line of space-separated words.
 class Line {
  public:
   explicit Line(std::string text) : text_(std::move(text)) {}
@@ -20,8 +20,8 @@ class Line {
     return *this;
   }
   Line& flag(bool set, const char* word) { return add(set ? word : ""); }
-  Line& number(const char* word, std::int64_t number, std::int64_t usual) {
-    return add(number == usual ? "" : std::string(word) + " " + std::to_string(number));
+  Line& number(const char* word, std::int64_t number, std::int64_t default_value) {
+    return add(number == default_value ? "" : std::string(word) + " " + std::to_string(number));
   }
   Line& table(const char* word, const Table& table) {
     return add(table.empty() ? "" : std::string(word) + to_text(table));
@@ -100,7 +100,7 @@ struct Printer {
         op.newest == 0 ? "latest" : std::to_string(op.newest) + " before the latest";
     return std::string(kNames[static_cast<int>(op.how)]) + " the " + which +
            (op.again ? " settled" : " unsettled") + " delivery" +
-           (op.delay > 0 ? " to rest for " + std::to_string(op.delay) + " ms" : "");
+           (op.delay > 0 ? " with a delay of " + std::to_string(op.delay) + " ms" : "");
   }
   std::string operator()(const Browse& op) const {
     return Line("browse " + op.queue).flag(op.delayed, "delayed").text(op.session);
@@ -127,7 +127,7 @@ struct Printer {
   }
 };
 
-/// Collects what differs from the operation in one thing each.
+/// Collects copies of an operation that each differ from it in one field.
 template <typename Op>
 class Variants {
  public:
@@ -269,7 +269,7 @@ bool is_exchange_name(const std::string& name) {
 std::string to_text(const Value& value) {
   if (const auto* text = value.as<std::string>()) return in_quotes(*text);
   if (const auto* number = value.as<std::int64_t>()) return std::to_string(*number);
-  if (const auto* truth = value.as<bool>()) return *truth ? "true" : "false";
+  if (const auto* boolean = value.as<bool>()) return *boolean ? "true" : "false";
   return value.is_void() ? "void" : "(other)";
 }
 

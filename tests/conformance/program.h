@@ -13,12 +13,12 @@ namespace segue::conformance {
 using client::Table;
 using client::Value;
 
-/// A delay of so many milliseconds ends after every test; a shorter one while the program waits.
-constexpr int kRestsForever = 1'000'000;
+/// The model treats delays of at least this many milliseconds as infinite, and shorter ones as
+/// elapsing before the next operation.
+constexpr int kInfiniteDelayMs = 1'000'000;
 
-/// Operations of clients. Queues are named q0 to q9, exchanges e0 to e9, sessions 0 and 1,
-/// consumers by a number too, policies p0 to p9; names of queues and exchanges may stand in keys
-/// and arguments.
+// Client operations. Queues are named q0 to q9, exchanges e0 to e9 and policies p0 to p9. Sessions
+// and consumers are numbered. Queue and exchange names may appear in routing keys and arguments.
 
 struct DeclareExchange {
   int session = 0;
@@ -58,7 +58,7 @@ struct Purge {
   std::string queue{};
 };
 
-/// Binds, or takes such a binding away.
+/// Creates or removes a binding.
 struct Bind {
   int session = 0;
   bool unbind = false;
@@ -69,7 +69,7 @@ struct Bind {
   Table arguments{};
 };
 
-/// `count` messages that are alike but for their bodies.
+/// Publishes `count` messages that differ only in their bodies.
 struct Publish {
   int session = 0;
   std::string exchange{};
@@ -77,12 +77,12 @@ struct Publish {
   int count = 1;
   bool mandatory = false;
   int priority = 0;
-  /// Of each body.
+  /// Size of each body.
   int bytes = 4;
   Table headers{};
-  /// Milliseconds.
+  /// Per-message TTL in milliseconds.
   std::optional<std::int64_t> expiration{};
-  /// Milliseconds: a few, so that it comes by itself, or more than any test takes.
+  /// Delivery delay in milliseconds; see kInfiniteDelayMs.
   int delay = 0;
   std::string group{};
 };
@@ -107,25 +107,25 @@ struct Cancel {
   int consumer = 0;
 };
 
-/// What becomes of a delivery: of those that are unsettled the `newest`-th latest; with `again` of
-/// those that were settled, which is an error.
+/// Settles the unsettled delivery at index `newest`, where 0 is the most recent. With `again`,
+/// picks an already settled delivery instead, which must fail.
 struct Settle {
   enum class How { kAck, kReject, kRequeue, kRelease };
   How how = How::kAck;
   int newest = 0;
   bool again = false;
-  /// Of a requeue, as Publish::delay.
+  /// Requeue delay in milliseconds; see kInfiniteDelayMs.
   int delay = 0;
 };
 
 struct Browse {
   int session = 0;
   std::string queue{};
-  /// Those that are delayed.
+  /// Browses the delayed messages instead.
   bool delayed = false;
 };
 
-/// Takes out the `newest`-th latest that is delayed.
+/// Cancels the delayed message at index `newest`, where 0 is the most recent.
 struct CancelDelayed {
   int session = 0;
   std::string queue{};
@@ -147,12 +147,12 @@ struct DeletePolicy {
   std::string name{};
 };
 
-/// The session ends, and another one begins.
+/// Closes the session and opens a new one.
 struct Reopen {
   int session = 0;
 };
 
-/// kill -9 of all nodes, or of the router, and a new start.
+/// Kills either all nodes or the router with SIGKILL, then restarts them.
 struct Restart {
   bool nodes = true;
 };
@@ -162,17 +162,17 @@ using Operation = std::variant<DeclareExchange, DeleteExchange, DeclareQueue, De
                                SetPolicy, DeletePolicy, Reopen, Restart>;
 using Program = std::vector<Operation>;
 
-/// For people.
+/// These format a value for failure messages.
 std::string to_text(const Value& value);
 std::string to_text(const Table& table);
 std::string to_text(const Operation& operation);
-/// One operation in a line.
+/// Formats one operation per line.
 std::string to_text(const Program& program);
 
-/// Variants of the operation that say a little less.
+/// Returns slightly simpler variants of `operation`, for shrinking.
 std::vector<Operation> simpler(const Operation& operation);
 
-/// Whether the name is one of a queue, an exchange.
+/// These return true for the names q0 to q9 and e0 to e9, respectively.
 bool is_queue_name(const std::string& name);
 bool is_exchange_name(const std::string& name);
 

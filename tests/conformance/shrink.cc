@@ -25,8 +25,8 @@ class Shrinker {
     return true;
   }
 
-  /// Half of it, quarters, and so on to single operations; from the end, whose operations nothing
-  /// depends on.
+  /// Tries removing halves, then quarters, down to single operations. Starts at the end, because no
+  /// other operation depends on the last ones.
   bool remove_parts() {
     bool any = false;
     for (std::size_t part = std::max<std::size_t>(program_.size() / 2, 1); part > 0; part /= 2) {

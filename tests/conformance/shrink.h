@@ -6,8 +6,7 @@
 
 namespace segue::conformance {
 
-/// Makes a program that fails as short and plain as it can with `attempts` calls of `fails`, so
-/// that it still fails.
+/// Returns the simplest failing variant of `program` found within `attempts` calls of `fails`.
 Program shrink(Program program, const std::function<bool(const Program&)>& fails, int attempts);
 
 }  // namespace segue::conformance

@@ -1,6 +1,8 @@
-// Preloaded into a process by a test: once the file $SEGUE_TEST_SYNC_FAILS exists, syncing a file
-// whose path holds the text in it fails with EIO, as on a disk that lost what it had taken. As long
-// as somebody else has $SEGUE_TEST_SYNC_WAITS locked (flock), syncing such a file waits.
+// An LD_PRELOAD library that injects faults into fsync() and fdatasync().
+//
+// Two environment variables each name a control file that contains a path substring. Syncs of
+// matching files fail with EIO while the SEGUE_TEST_SYNC_FAILS file exists, and block while another
+// process holds an flock() on the SEGUE_TEST_SYNC_WAITS file.
 
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -14,26 +16,26 @@
 
 namespace {
 
-bool is_meant(const char* variable, int descriptor, bool waits = false) {
-  const char* order = std::getenv(variable);
-  const int file = order == nullptr ? -1 : open(order, O_RDONLY | O_CLOEXEC);
+bool is_targeted(const char* variable, int descriptor, bool waits = false) {
+  const char* control_path = std::getenv(variable);
+  const int file = control_path == nullptr ? -1 : open(control_path, O_RDONLY | O_CLOEXEC);
   if (file < 0) return false;
   char text[256] = {};
   const ssize_t length = read(file, text, sizeof text - 1);
   char link[64];
   char path[4096] = {};
   std::snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
-  const bool meant =
+  const bool targeted =
       length > 0 && readlink(link, path, sizeof path - 1) > 0 && std::strstr(path, text) != nullptr;
-  while (meant && waits && flock(file, LOCK_SH) != 0 && errno == EINTR) {
+  while (targeted && waits && flock(file, LOCK_SH) != 0 && errno == EINTR) {
   }
   close(file);
-  return meant;
+  return targeted;
 }
 
-int sync_by(const char* name, int descriptor) {
-  is_meant("SEGUE_TEST_SYNC_WAITS", descriptor, true);
-  if (is_meant("SEGUE_TEST_SYNC_FAILS", descriptor)) {
+int faulty_sync(const char* name, int descriptor) {
+  is_targeted("SEGUE_TEST_SYNC_WAITS", descriptor, true);
+  if (is_targeted("SEGUE_TEST_SYNC_FAILS", descriptor)) {
     errno = EIO;
     return -1;
   }
@@ -44,9 +46,9 @@ int sync_by(const char* name, int descriptor) {
 
 extern "C" {
 int fsync(int descriptor) {
-  return sync_by("fsync", descriptor);
+  return faulty_sync("fsync", descriptor);
 }
 int fdatasync(int descriptor) {
-  return sync_by("fdatasync", descriptor);
+  return faulty_sync("fdatasync", descriptor);
 }
 }

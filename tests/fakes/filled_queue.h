@@ -1,4 +1,4 @@
-// A queue of a real cluster that is filled.
+// Fills a queue of a running cluster with messages.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -10,8 +10,7 @@
 
 namespace segue::client {
 
-/// Publishes `count` messages of 1,000 bytes straight to the queue, and waits until all are
-/// confirmed.
+/// Publishes `count` messages of 1,000 bytes to `queue` and waits for their confirms.
 inline testing::AssertionResult fill(Connection& connection, const std::string& queue, int count) {
   MessageHeader header;
   header.routing_key = queue;
@@ -20,7 +19,7 @@ inline testing::AssertionResult fill(Connection& connection, const std::string& 
     if (!published) return testing::AssertionFailure() << published.error().to_string();
   }
   const auto confirmed = connection.publisher().wait_for_confirms(std::chrono::minutes(1));
-  if (!confirmed) return testing::AssertionFailure() << "not all are confirmed";
+  if (!confirmed) return testing::AssertionFailure() << confirmed.error().to_string();
   return testing::AssertionSuccess();
 }
 

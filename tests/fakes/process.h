@@ -23,7 +23,7 @@
 
 namespace segue {
 
-/// A directory of a test's own under the system's temporary one; removed with all in it.
+/// A temporary directory. The destructor deletes it with its contents.
 class TempDir {
  public:
   TempDir() {
@@ -42,7 +42,7 @@ class TempDir {
   TempDir& operator=(const TempDir&) = delete;
 
   const std::string& path() const { return path_; }
-  /// Writes a file of the directory and gives its path.
+  /// Writes a file in the directory and returns its path.
   std::string write(const std::string& name, std::string_view text) const {
     const std::string file = path_ + "/" + name;
     std::ofstream(file, std::ios::binary) << text;
@@ -53,16 +53,17 @@ class TempDir {
   std::string path_;
 };
 
-/// A program of ours that a test runs: started from SEGUE_BIN_DIR, its output collected, waited for
-/// by conditions with deadlines. Killed (SIGKILL) when the object goes, or when the thread that
-/// made it ends. A sanitizer's report on its standard error fails the test. Output is read while a
-/// call waits, so a child that writes much should be waited for. One thread.
+/// A child process whose output is captured. Not thread-safe.
+///
+/// The child gets SIGKILL when this object is destroyed or the creating thread exits. A sanitizer
+/// report on its stderr fails the test. Output is read only during calls on this object, so a child
+/// can block on a full pipe between calls.
 class Process {
  public:
   using Milliseconds = std::chrono::milliseconds;
 
-  /// `program` is a name in SEGUE_BIN_DIR or a path; `environment` ("NAME=value") comes on top of
-  /// ours.
+  /// Starts `program`, which is a path or a name in SEGUE_BIN_DIR. `environment` lists "NAME=value"
+  /// entries to add to the inherited environment.
   explicit Process(const std::string& program, const std::vector<std::string>& arguments = {},
                    const std::vector<std::string>& environment = {}) {
     int out[2];
@@ -86,7 +87,7 @@ class Process {
       kill(SIGKILL);
       wait(Milliseconds(10'000));
     }
-    expect_no_report();
+    expect_no_sanitizer_report();
     close_input();
     if (stdout_.fd >= 0) close(stdout_.fd);
     if (stderr_.fd >= 0) close(stderr_.fd);
@@ -95,25 +96,26 @@ class Process {
   Process& operator=(const Process&) = delete;
 
   pid_t pid() const { return pid_; }
-  /// Not yet ended, or ended and not yet noticed by wait().
+  /// Returns true until wait() has observed the exit.
   bool running() const { return pid_ > 0 && !exit_.has_value(); }
 
-  /// Sends a signal to this process alone.
+  /// Sends a signal to the process, but not to its children.
   void kill(int signal) const {
     if (running()) ::kill(pid_, signal);
   }
-  /// SIGKILL, and waits for the end.
+  /// Sends SIGKILL and waits for the process to exit.
   void kill_now() {
     kill(SIGKILL);
     wait(Milliseconds(10'000));
   }
-  /// SIGTERM, and waits for the end; the exit code as wait() gives it.
+  /// Sends SIGTERM and returns the result of wait().
   std::optional<int> terminate(Milliseconds timeout = Milliseconds(20'000)) {
     kill(SIGTERM);
     return wait(timeout);
   }
 
-  /// Waits for the end: the exit code, or 128 + the signal that ended it; nothing after `timeout`.
+  /// Waits for the process to exit. Returns its exit code, 128 plus the signal that killed it, or
+  /// nullopt after `timeout`.
   std::optional<int> wait(Milliseconds timeout = Milliseconds(20'000)) {
     if (exit_.has_value()) return exit_;
     const auto deadline = std::chrono::steady_clock::now() + timeout;
@@ -131,8 +133,8 @@ class Process {
     }
   }
 
-  /// Waits until standard output, or standard error, has `text` in it (in what came since the last
-  /// find by the same call). False when the process ends or the time is up before.
+  /// These wait for `text` to appear after the previous match on the same stream. They return false
+  /// if the process exits or `timeout` elapses first.
   bool wait_for_stdout(std::string_view text, Milliseconds timeout = Milliseconds(20'000)) {
     return wait_for(stdout_, text, timeout);
   }
@@ -140,7 +142,7 @@ class Process {
     return wait_for(stderr_, text, timeout);
   }
 
-  /// What came so far.
+  /// These return the output captured so far.
   const std::string& stdout_text() {
     read_some(Milliseconds(0));
     return stdout_.text;
@@ -150,7 +152,7 @@ class Process {
     return stderr_.text;
   }
 
-  /// Writes to standard input; waits while the pipe is full. False when the process does not read.
+  /// Writes to stdin, blocking while the pipe is full. Returns false if the write fails.
   bool write_input(std::string_view text) {
     while (!text.empty()) {
       const ssize_t written = ::write(input_, text.data(), text.size());
@@ -199,8 +201,8 @@ class Process {
     _exit(127);
   }
 
-  // The exit code does not tell: a killed process has none of its own, and many go unread.
-  void expect_no_report() const {
+  // Scans stderr because killed processes have no exit code, and many tests do not check it.
+  void expect_no_sanitizer_report() const {
     for (const std::string_view mark : {"Sanitizer: ", "runtime error: "}) {
       const std::size_t at = stderr_.text.find(mark);
       if (at == std::string::npos) continue;
@@ -224,11 +226,11 @@ class Process {
     }
   }
 
-  /// Waits for output for at most `timeout` and takes what is there. True when something came.
+  /// Reads available output, waiting up to `timeout`. Returns true if it read any bytes.
   bool read_some(Milliseconds timeout) {
     pollfd fds[2] = {{stdout_.fd, POLLIN, 0}, {stderr_.fd, POLLIN, 0}};
     if (poll(fds, 2, static_cast<int>(timeout.count())) <= 0) return false;
-    bool some = false;
+    bool received = false;
     for (int i = 0; i < 2; ++i) {
       if (fds[i].revents == 0) continue;
       Output& output = i == 0 ? stdout_ : stderr_;
@@ -236,13 +238,13 @@ class Process {
       const ssize_t count = read(output.fd, buffer, sizeof buffer);
       if (count > 0) {
         output.text.append(buffer, static_cast<std::size_t>(count));
-        some = true;
+        received = true;
       } else if (count == 0) {
         close(output.fd);
         output.fd = -1;  // poll() skips it from here on
       }
     }
-    return some;
+    return received;
   }
 
   pid_t pid_ = -1;

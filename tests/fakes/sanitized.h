@@ -1,10 +1,9 @@
-// Whether this is a sanitizer's build.
 #pragma once
 
 namespace segue {
 
-/// Under a sanitizer everything takes many times as long, and memory is mostly the sanitizer's. Set
-/// by the build, since compilers say it in different ways.
+/// True in sanitizer builds, which are much slower and use more memory. CMake defines the macro
+/// because GCC and Clang expose sanitizers differently.
 inline constexpr bool kSanitized = SEGUE_SANITIZED != 0;
 
 }  // namespace segue

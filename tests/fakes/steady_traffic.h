@@ -12,9 +12,8 @@
 
 namespace segue {
 
-/// A producer and a consumer of one queue that go on while a test does its worst: each message is
-/// published, confirmed, consumed and acked before a few later ones are. Starts at once, ends with
-/// the object.
+/// Publishes and consumes numbered messages in the background and checks their order. Tests use it
+/// to show that a well-behaved client is unaffected by faults. Runs until it is destroyed.
 class SteadyTraffic {
  public:
   explicit SteadyTraffic(const TestCluster& cluster, const std::string& queue = "steady")
@@ -24,8 +23,8 @@ class SteadyTraffic {
       fail("declare: " + declared.error().to_string());
       return;
     }
-    auto consumer = connection_.subscribe(queue_, {.prefetch = 16},
-                                          [this](const client::Delivery& one) { take(one); });
+    auto consumer = connection_.subscribe(
+        queue_, {.prefetch = 16}, [this](const client::Delivery& one) { on_delivery(one); });
     if (!consumer) {
       fail("subscribe: " + consumer.error().to_string());
       return;
@@ -43,9 +42,9 @@ class SteadyTraffic {
     if (consumer_) consumer_->close();
   }
 
-  /// Waits until `messages` more have gone all the way; false when that takes longer.
-  bool goes_on(std::uint64_t messages = 50,
-               std::chrono::milliseconds timeout = std::chrono::seconds(20)) {
+  /// Waits until `messages` more are consumed. Returns false on timeout or if the traffic failed.
+  bool makes_progress(std::uint64_t messages = 50,
+                      std::chrono::milliseconds timeout = std::chrono::seconds(20)) {
     std::unique_lock lock(mutex_);
     const std::uint64_t target = consumed_ + messages;
     return changed_.wait_for(lock, timeout, [&] {
@@ -59,14 +58,15 @@ class SteadyTraffic {
   std::uint64_t reconnects() const { return connection_.reconnects(); }
 
  private:
-  static constexpr std::uint64_t kAhead = 8;
+  static constexpr std::uint64_t kMaxInFlight = 8;
 
   void produce() {
     for (std::uint64_t number = 1;; ++number) {
       {
         std::unique_lock lock(mutex_);
-        changed_.wait(
-            lock, [&] { return stopping_ || !failure_.empty() || number <= consumed_ + kAhead; });
+        changed_.wait(lock, [&] {
+          return stopping_ || !failure_.empty() || number <= consumed_ + kMaxInFlight;
+        });
         if (stopping_ || !failure_.empty()) return;
       }
       const auto published = connection_.publisher().publish(
@@ -74,7 +74,7 @@ class SteadyTraffic {
       if (!published) return fail("publish: " + published.error().to_string());
     }
   }
-  void take(const client::Delivery& delivery) {
+  void on_delivery(const client::Delivery& delivery) {
     const std::uint64_t number = std::stoull(std::string(delivery.body()));
     {
       const std::lock_guard lock(mutex_);

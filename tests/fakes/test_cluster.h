@@ -7,11 +7,11 @@
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
-#include <random>
-#include <sstream>
 #include <map>
 #include <memory>
 #include <optional>
+#include <random>
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -22,17 +22,20 @@
 
 namespace segue {
 
-/// Configuration with small WAL files and message limits that fit them. A node zero-fills several WAL files at startup, which at the production size dominates a short test. Callers may append more `storage` keys.
+/// Configuration with small WAL files and message limits that fit them. A node zero-fills several
+/// WAL files at startup, which at the production size dominates a short test. Callers may append
+/// more `storage` keys.
 inline constexpr char kSmallWal[] =
-"limits: {max_message_bytes: 512KiB, max_frame_bytes: 1MiB}\n"
-"storage:\n"
-"  wal_file_bytes: 2MiB\n"
-"  wal_reserve_bytes: 2MiB\n";
+    "limits: {max_message_bytes: 512KiB, max_frame_bytes: 1MiB}\n"
+    "storage:\n"
+    "  wal_file_bytes: 2MiB\n"
+    "  wal_reserve_bytes: 2MiB\n";
 
 /// Configuration that makes processes reconnect soon after a peer starts listening.
 inline constexpr char kFastReconnect[] = "timeouts: {reconnect_min: 5ms, reconnect_max: 50ms}\n";
 
-/// Configuration under which a few megabytes of messages fill several segments and cause the WAL to be truncated. Callers may append more `storage` keys.
+/// Configuration under which a few megabytes of messages fill several segments and cause the WAL to
+/// be truncated. Callers may append more `storage` keys.
 inline constexpr char kSmallFiles[] =
     "limits: {max_message_bytes: 64KiB, max_frame_bytes: 128KiB}\n"
     "storage:\n"
@@ -42,44 +45,45 @@ inline constexpr char kSmallFiles[] =
     "  checkpoint_wal_bytes: 2MiB\n"
     "  segment_bytes: 1MiB\n";
 
-/// For what a slow machine may take long for, and a broken program forever.
+/// A timeout that only a failing test reaches, even on a slow machine.
 inline constexpr std::chrono::milliseconds kLong{60'000};
 
 /// Prints and returns the seed of a crash test: SEGUE_CRASH_SEED if set, otherwise a random one.
 inline std::uint64_t crash_seed() {
-const std::uint64_t seed = number_from_environment("SEGUE_CRASH_SEED", std::random_device{}());
-fmt::print("SEGUE_CRASH_SEED={}\n", seed);
-std::fflush(stdout);
-return seed;
+  const std::uint64_t seed = number_from_environment("SEGUE_CRASH_SEED", std::random_device{}());
+  fmt::print("SEGUE_CRASH_SEED={}\n", seed);
+  std::fflush(stdout);
+  return seed;
 }
 
 /// Returns the bytes of a file, or an empty string if it cannot be read.
 inline std::string file_contents(const std::filesystem::path& path) {
-std::ostringstream bytes;
-bytes << std::ifstream(path, std::ios::binary).rdbuf();
-return bytes.str();
+  std::ostringstream bytes;
+  bytes << std::ifstream(path, std::ios::binary).rdbuf();
+  return bytes.str();
 }
 
 /// The exit code and output of a command. `code` is empty if the command timed out.
-struct Ran {
+struct CommandResult {
   std::optional<int> code;
   std::string out;
   std::string err;
 };
 
-/// A cluster of real processes for one test: routers r1.. and nodes n1.., on ipc endpoints in a
-/// directory of its own, which goes with it. One thread.
+/// A cluster of real processes: routers r1, r2, ... and nodes n1, n2, ... Their data and IPC
+/// sockets are in a temporary directory. Not thread-safe.
 class TestCluster {
  public:
   struct Options {
     int routers = 1;
     int nodes = 3;
     int shards = 12;
-    /// Additional top-level YAML. A `storage` or `limits` key replaces kSmallWal, and a `timeouts` key replaces kFastReconnect. A `storage` key should set `data_dir: ${DATA}`.
+    /// Additional top-level YAML. A `storage` or `limits` key replaces kSmallWal, and a `timeouts`
+    /// key replaces kFastReconnect. A `storage` key should set `data_dir: ${DATA}`.
     std::string yaml = {};
     std::string log_level = "warn";
-  /// Omits kSmallWal and kFastReconnect.
-  bool production_defaults = false;
+    /// Omits kSmallWal and kFastReconnect.
+    bool production_defaults = false;
   };
 
   explicit TestCluster(const Options& options) : options_(options) {
@@ -91,8 +95,8 @@ class TestCluster {
     for (const std::string& id : node_ids_) text += entry(id);
     const auto has = [&](const char* key) { return options.yaml.find(key) != std::string::npos; };
     if (!has("storage:")) {
-    text += options.production_defaults || has("limits:") ? "storage:\n" : kSmallWal;
-    text += "  data_dir: " + dir_.path() + "/data\n";
+      text += options.production_defaults || has("limits:") ? "storage:\n" : kSmallWal;
+      text += "  data_dir: " + dir_.path() + "/data\n";
     }
     if (!has("timeouts:") && !options.production_defaults) text += kFastReconnect;
     if (!has("logging:")) {
@@ -105,11 +109,11 @@ class TestCluster {
     config_ = dir_.write("cluster.yaml", text + more);
   }
 
-  /// Fails the test when a process has ended by itself.
+  /// Fails the test if a process exited unexpectedly.
   ~TestCluster() {
     for (const std::string& id : check()) {
       Process& process = *processes_.at(id);
-      ADD_FAILURE() << id << " ended by itself with " << process.wait().value_or(-1) << ": "
+      ADD_FAILURE() << id << " exited unexpectedly with " << process.wait().value_or(-1) << ": "
                     << process.stderr_text();
     }
   }
@@ -128,7 +132,7 @@ class TestCluster {
     return endpoints;
   }
 
-  /// `environment`: "NAME=value", on top of the test's.
+  /// Starts a router or node. `environment` lists additional "NAME=value" entries.
   void start(const std::string& id, const std::vector<std::string>& environment = {}) {
     const std::string program = id[0] == 'r' ? "segue-router" : "segue-node";
     processes_[id] = std::make_unique<Process>(
@@ -138,15 +142,15 @@ class TestCluster {
     for (const std::string& id : node_ids_) start(id);
     for (const std::string& id : router_ids_) start(id);
   }
-  /// SIGKILL; returns when it is dead. Fails the test when it was dead before.
+  /// Sends SIGKILL and waits for the exit. Fails the test if the process had already exited.
   void kill(const std::string& id) {
     Process& process = *processes_.at(id);
     process.kill_now();
     EXPECT_EQ(process.wait(), 128 + SIGKILL) << id << " had ended: " << process.stderr_text();
   }
   Process& process(const std::string& id) { return *processes_.at(id); }
-  /// Takes what the processes wrote, so that none waits for a full pipe; dead is who died by
-  /// itself.
+  /// Returns the ids of processes that exited unexpectedly. Also reads pending output, so that no
+  /// process blocks on a full pipe.
   std::vector<std::string> check() {
     std::vector<std::string> dead;
     for (auto& [id, process] : processes_) {
@@ -155,7 +159,7 @@ class TestCluster {
     }
     return dead;
   }
-  /// The last part of what every process wrote to its log.
+  /// Returns the tail of each process's log.
   std::string logs() {
     std::string all;
     for (auto& [id, process] : processes_) {
@@ -171,8 +175,8 @@ class TestCluster {
     options.client_name = name;
     options.connect_timeout = std::chrono::seconds(30);
     if (!options_.production_defaults) {
-    options.reconnect_min = std::chrono::milliseconds(5);
-    options.reconnect_max = std::chrono::milliseconds(100);
+      options.reconnect_min = std::chrono::milliseconds(5);
+      options.reconnect_max = std::chrono::milliseconds(100);
     }
     return options;
   }
@@ -180,27 +184,28 @@ class TestCluster {
     return client::Connection::open(connection_options(name)).value();
   }
 
-  /// Waits until the catalog and every shard is available; false after `timeout`.
+  /// Waits until the catalog and all shards are available. Returns false on timeout or if a process
+  /// exits.
   bool wait_ready(std::chrono::seconds timeout = std::chrono::seconds(60)) {
     std::optional<client::Connection> probe;
     bool exited = false;
     const auto ready_or_exited = [&] {
-    if (!probe) {
-    auto opened = client::Connection::open(connection_options("probe"));
-    if (opened) probe.emplace(*std::move(opened));
-    }
-    if (probe) {
-    const auto status = probe->admin().cluster_status();
-    if (status) {
-    int available = 0;
-    for (const auto& shard : status->shards) available += shard.available ? 1 : 0;
-    if (status->catalog_available && available == options_.shards) return true;
-    } else {
-    probe.reset();
-    }
-    }
-    exited = !check().empty();
-    return exited;
+      if (!probe) {
+        auto opened = client::Connection::open(connection_options("probe"));
+        if (opened) probe.emplace(*std::move(opened));
+      }
+      if (probe) {
+        const auto status = probe->admin().cluster_status();
+        if (status) {
+          int available = 0;
+          for (const auto& shard : status->shards) available += shard.available ? 1 : 0;
+          if (status->catalog_available && available == options_.shards) return true;
+        } else {
+          probe.reset();
+        }
+      }
+      exited = !check().empty();
+      return exited;
     };
     return eventually(ready_or_exited, timeout) && !exited;
   }

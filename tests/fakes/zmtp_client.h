@@ -19,16 +19,17 @@
 
 namespace segue {
 
-/// A client that speaks ZeroMQ's wire protocol (ZMTP 3.0, NULL) over a plain unix socket, so that a
-/// test decides on every byte: frames cut off, a third frame, sizes that are lies, nothing read at
-/// all. Reads only while a call waits for something. One thread; every wait has a deadline.
+/// A raw ZeroMQ client (ZMTP 3.0, NULL mechanism) on a Unix socket.
+///
+/// Tests use it to send truncated or malformed frames, or to stop reading. It reads only during
+/// blocking calls, all of which have a deadline. Not thread-safe.
 class ZmtpClient {
  public:
   using Milliseconds = std::chrono::milliseconds;
-  static constexpr Milliseconds kPatience{20'000};
+  static constexpr Milliseconds kDefaultTimeout{20'000};
 
-  /// `endpoint` is "ipc://<path>". `receive_buffer`: bytes that the system takes in for us, 0 for
-  /// its default. connected() says whether it worked; nothing is said yet.
+  /// Connects to `endpoint` ("ipc://<path>") without sending anything; check connected()
+  /// afterwards. `receive_buffer` sets SO_RCVBUF unless it is 0.
   explicit ZmtpClient(const std::string& endpoint, std::uint64_t epoch = 77, int receive_buffer = 0)
       : epoch_(epoch) {
     const std::string path = endpoint.substr(std::string_view("ipc://").size());
@@ -40,24 +41,24 @@ class ZmtpClient {
     if (receive_buffer > 0) {
       setsockopt(fd_, SOL_SOCKET, SO_RCVBUF, &receive_buffer, sizeof receive_buffer);
     }
-    if (::connect(fd_, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) vanish();
+    if (::connect(fd_, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) disconnect();
   }
-  ~ZmtpClient() { vanish(); }
+  ~ZmtpClient() { disconnect(); }
   ZmtpClient(const ZmtpClient&) = delete;
   ZmtpClient& operator=(const ZmtpClient&) = delete;
 
   bool connected() const { return fd_ >= 0; }
   std::uint64_t epoch() const { return epoch_; }
-  /// Ends the connection without a word.
-  void vanish() {
+  /// Closes the socket without sending a Close frame.
+  void disconnect() {
     if (fd_ >= 0) ::close(fd_);
     fd_ = -1;
   }
 
   // ---- bytes
 
-  /// Sends bytes as they are; false when the other end takes no more within the deadline.
-  bool send_bytes(std::string_view bytes, Milliseconds timeout = kPatience) {
+  /// Sends raw bytes. Returns false on error or timeout.
+  bool send_bytes(std::string_view bytes, Milliseconds timeout = kDefaultTimeout) {
     const auto deadline = std::chrono::steady_clock::now() + timeout;
     while (!bytes.empty()) {
       const ssize_t sent =
@@ -71,7 +72,7 @@ class ZmtpClient {
     }
     return true;
   }
-  /// ZMTP's greeting and READY, and those of the other end read.
+  /// Exchanges the ZMTP greeting and READY command with the peer.
   bool greet() {
     std::string greeting("\xff\0\0\0\0\0\0\0\0\x7f\x03\0NULL", 16);
     greeting.resize(64, '\0');
@@ -82,7 +83,7 @@ class ZmtpClient {
     }
     return read_exactly(64, deadline()).has_value() && read_frame(deadline()).has_value();
   }
-  /// One ZMTP frame; with `more` another of the same message follows.
+  /// Encodes a ZMTP frame. `more` means that the message has another frame.
   static std::string frame(std::string_view body, bool more) {
     std::string out;
     if (body.size() < 256) {
@@ -94,7 +95,7 @@ class ZmtpClient {
     }
     return out.append(body);
   }
-  /// The 8 bytes of a long frame's size.
+  /// Encodes the 8-byte size field of a long frame.
   static std::string size_field(std::uint64_t size) {
     std::string out;
     for (int shift = 56; shift >= 0; shift -= 8) out += static_cast<char>(size >> shift);
@@ -108,7 +109,7 @@ class ZmtpClient {
 
   // ---- Segue's frames
 
-  /// Gives the frame the epoch and the next sequence.
+  /// Returns `frame` with this link's epoch and next sequence number.
   v1::ClientFrame stamped(v1::ClientFrame frame) {
     frame.mutable_link()->set_epoch(epoch_);
     frame.mutable_link()->set_sequence(++sequence_);
@@ -127,11 +128,11 @@ class ZmtpClient {
     frame.mutable_hello()->set_heartbeat_ms(heartbeat_ms);
     return send(frame);
   }
-  /// Greets, says hello and waits for HelloOk.
+  /// Completes the ZMTP handshake, sends Hello and waits for HelloOk.
   bool open(std::uint32_t heartbeat_ms = 0) {
     return greet() && send_hello(heartbeat_ms) && next().has_hello_ok();
   }
-  /// A batch of `count` equal messages to a queue.
+  /// Publishes a batch of `count` identical messages to `queue`.
   bool publish(const std::string& queue, std::uint64_t first_seq, std::uint32_t count,
                const std::string& body) {
     v1::ClientFrame frame;
@@ -152,9 +153,9 @@ class ZmtpClient {
     return send(frame);
   }
 
-  /// The next frame that is no heartbeat; an empty one when none comes within the deadline or the
-  /// connection ends (ended() tells).
-  v1::RouterFrame next(Milliseconds timeout = kPatience) {
+  /// Returns the next frame, skipping heartbeats. Returns an empty frame on timeout or disconnect;
+  /// ended() distinguishes the two.
+  v1::RouterFrame next(Milliseconds timeout = kDefaultTimeout) {
     const auto until = std::chrono::steady_clock::now() + timeout;
     for (;;) {
       v1::RouterFrame frame;
@@ -163,8 +164,8 @@ class ZmtpClient {
       if (!frame.has_heartbeat()) return frame;
     }
   }
-  /// The code of the Close that comes, whatever comes before it; 0 when none comes.
-  std::uint32_t next_close(Milliseconds timeout = kPatience) {
+  /// Skips to the next Close frame and returns its code, or 0 if none arrives.
+  std::uint32_t next_close(Milliseconds timeout = kDefaultTimeout) {
     const auto until = std::chrono::steady_clock::now() + timeout;
     for (;;) {
       v1::RouterFrame frame;
@@ -176,10 +177,10 @@ class ZmtpClient {
       }
     }
   }
-  /// What the last Close said.
+  /// Returns the text of the last Close frame.
   const std::string& last_text() const { return last_text_; }
-  /// Waits until the other end closes the connection, reading what comes before.
-  bool wait_ended(Milliseconds timeout = kPatience) {
+  /// Discards input until the peer disconnects. Returns false on timeout.
+  bool wait_ended(Milliseconds timeout = kDefaultTimeout) {
     const auto until = std::chrono::steady_clock::now() + timeout;
     while (!ended_ && read_exactly(1, until)) {
     }
@@ -193,7 +194,7 @@ class ZmtpClient {
   static std::string size_byte(std::string_view body) {
     return std::string(1, static_cast<char>(body.size()));
   }
-  static TimePoint deadline() { return std::chrono::steady_clock::now() + kPatience; }
+  static TimePoint deadline() { return std::chrono::steady_clock::now() + kDefaultTimeout; }
 
   bool wait_for(short events, TimePoint until) {
     const auto left = std::chrono::ceil<Milliseconds>(until - std::chrono::steady_clock::now());

@@ -1,6 +1,6 @@
-// Any bytes as a checkpoint: read or refused, never a crash; what is read is written as the same
-// bytes again. With an odd first byte the checksums are made right, which leads to the list behind
-// them.
+// Fuzzes the checkpoint decoder. Any accepted checkpoint must survive an encode/decode round trip.
+// If the first input byte is odd, the checksums are fixed up so that the fuzzer gets past the
+// header.
 #include <cstdint>
 #include <cstring>
 #include <string>
@@ -15,7 +15,7 @@ namespace {
 
 constexpr std::size_t kHeaderBytes = 64;
 
-// The header drawn in docs/storage-format.md, for a list and no state behind it.
+// Writes a valid header (docs/reference/storage-format.md) that declares an empty state section.
 std::string with_right_checksums(std::string file) {
   if (file.size() < kHeaderBytes) file.resize(kHeaderBytes);
   const segue::storage::Checkpoint empty;

@@ -1,7 +1,8 @@
-// Any frames of a client, some of them behind a proper Hello: never a crash, and nothing is left
-// behind when the client has gone. An input is a row of frames, each as: u16 size of frame 1, u16
-// size of frame 2 (little-endian), frame 1, frame 2. Frame 1 gets a correct link header at its end,
-// which goes before what it says itself.
+// Fuzzes the router with client frames after a valid Hello. No state may remain once the session
+// closes.
+//
+// The input is a sequence of messages: u16 header size, u16 body size (both little-endian), header,
+// bodies. A valid link field is appended to each header and overrides any in the input.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -22,7 +23,7 @@ namespace v1 = segue::v1;
 
 constexpr std::uint64_t kEpoch = 77;
 
-class StandingClock final : public segue::Clock {
+class FakeClock final : public segue::Clock {
  public:
   segue::TimePoint now() const override { return time; }
   std::int64_t wall_ms() const override { return 1'700'000'000'000; }
@@ -40,14 +41,14 @@ class Clients final : public segue::router::ClientOutput {
   }
 };
 
-/// Takes every publish, fails every request.
+/// A fake node that confirms every publish and never replies to requests.
 class Node final : public segue::router::NodeChannel {
  public:
   void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override {
     std::uint64_t size = 0;
-    for (const SharedBytes& piece : bodies) size += piece.size();
+    for (const SharedBytes& chunk : bodies) size += chunk.size();
     for (const v1::ShardPublish& publish : frame.publishes().publishes()) {
-      answers.mutable_confirms()->add_confirms()->set_batch_id(publish.batch_id());
+      replies.mutable_confirms()->add_confirms()->set_batch_id(publish.batch_id());
       SEGUE_CHECK(publish.body_bytes() <= size);
       size -= publish.body_bytes();
       v1::MessageBatch batch;
@@ -55,14 +56,14 @@ class Node final : public segue::router::NodeChannel {
     }
     SEGUE_CHECK(size == 0);
   }
-  void answer(segue::router::Router& router) {
+  void send_replies(segue::router::Router& router) {
     v1::NodeFrame frame;
-    frame.Swap(&answers);
+    frame.Swap(&replies);
     if (frame.has_confirms()) (void)router.on_node_frame("n1", frame, {});
   }
 
  private:
-  v1::NodeFrame answers;
+  v1::NodeFrame replies;
 };
 
 void create_cluster(segue::router::Router& router) {
@@ -114,7 +115,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   config.shards = 2;
   Clients clients;
   Node node;
-  StandingClock clock;
+  FakeClock clock;
   segue::SeededRandom random(1);
   segue::Logger log(segue::null_log_sink(), clock, {segue::LogLevel::kOff, 0});
   segue::router::Router router(config, "r1", clients, clock, random, log);
@@ -139,13 +140,13 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     const std::string_view bodies = rest.substr(0, bodies_size);
     rest.remove_prefix(bodies.size());
     send(router, std::string(header), bodies, ++sequence);
-    node.answer(router);
+    node.send_replies(router);
     clock.time += std::chrono::milliseconds(100);
     router.on_tick();
     router.end_iteration();
   }
   router.close_sessions();
-  node.answer(router);
+  node.send_replies(router);
   router.on_node_down("n1", "the end");
   clock.time += std::chrono::minutes(1);
   router.on_tick();

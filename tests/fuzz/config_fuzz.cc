@@ -1,5 +1,5 @@
-// Any bytes as a cluster's configuration: never a crash, always a configuration that keeps its
-// promises or a message that has a place.
+// Fuzzes the configuration parser. The result must be a valid configuration or an error that names
+// the file.
 #include <cstddef>
 #include <cstdint>
 #include <optional>

@@ -1,6 +1,6 @@
-// Any bytes as a stream of `segue export`: read or refused, never a crash, in one piece as in many;
-// what is read is written as the same messages again. With an odd first byte the rest is one block
-// whose checksums are right, which leads to the messages in it.
+// Fuzzes the parser of `segue export` streams. The result must not depend on how the input is split
+// into chunks. If the first input byte is odd, the rest is wrapped in a block with valid checksums
+// so that the fuzzer reaches the message decoder.
 #include <algorithm>
 #include <cstdint>
 #include <string>
@@ -31,8 +31,8 @@ std::string as_block(std::string_view content) {
   return begin + head + std::string(content);
 }
 
-/// What was read, as text; ends with the error, if any.
-std::string read(std::string_view stream, std::size_t piece) {
+/// Parses `stream` in chunks. Returns the concatenated messages, followed by any error text.
+std::string read(std::string_view stream, std::size_t chunk_bytes) {
   segue::ExportParser parser;
   std::string got;
   bool finished = false;
@@ -44,7 +44,7 @@ std::string read(std::string_view stream, std::size_t piece) {
     }
     if (event->kind == segue::ExportParser::Kind::kMore) {
       if (finished) return got;
-      const std::size_t size = std::min(piece, stream.size());
+      const std::size_t size = std::min(chunk_bytes, stream.size());
       parser.add(stream.substr(0, size));
       stream.remove_prefix(size);
       if (stream.empty()) parser.finish();

@@ -1,6 +1,5 @@
-// Any frames of a peer at a node's queues: answered or refused, never a crash, and the node goes
-// on. An input is a row of items, each as: u8 kind, u16 size (little-endian), a serialized message
-// of that kind, u16 size, bodies.
+// Fuzzes a node's queues with peer messages. The input is a sequence of items: u8 kind, u16 size, a
+// serialized message of that kind, u16 size, bodies. Sizes are little-endian.
 #include <algorithm>
 #include <cstdint>
 #include <string>
@@ -18,7 +17,7 @@ namespace {
 using namespace segue;
 using node::PeerId;
 
-constexpr std::uint64_t kMostItems = 64;
+constexpr std::uint64_t kMaxItems = 64;
 
 class Output final : public node::PeerOutput {
  public:
@@ -34,12 +33,13 @@ class Output final : public node::PeerOutput {
   void catalog_feed(PeerId, v1::CatalogFeed) override {}
 
  private:
-  // What goes out is whole, whatever came in.
+  // Deliveries must be well-formed regardless of the input.
   static void check(const v1::NodeDelivery& delivery, const std::vector<SharedBytes>& bodies) {
     std::uint64_t size = 0;
     for (const SharedBytes& body : bodies) size += body.size();
     SEGUE_CHECK(size == delivery.body_bytes());
-    // Read by its fields' numbers: headers are handed through, and these peers do not check them.
+    // Parse as a raw batch, because the node passes message headers through without validating
+    // them.
     v1::RawMessageBatch outer;
     SEGUE_CHECK(outer.ParseFromString(delivery.batch()) && outer.headers_size() == 1);
     v1::RawMessageBatch batch;
@@ -55,9 +55,9 @@ std::string_view take(std::string_view& rest) {
   }
   const std::size_t size =
       std::min<std::size_t>(load_le<std::uint16_t>(rest.data()), rest.size() - 2);
-  const std::string_view piece = rest.substr(2, size);
+  const std::string_view chunk = rest.substr(2, size);
   rest.remove_prefix(2 + size);
-  return piece;
+  return chunk;
 }
 
 template <typename Message>
@@ -65,8 +65,8 @@ bool parse(Message& message, std::string_view bytes) {
   return message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
 }
 
-void give(node::MemoryDataCenter& host, std::uint8_t kind, std::string_view message,
-          std::string_view bodies) {
+void dispatch_item(node::MemoryDataCenter& host, std::uint8_t kind, std::string_view message,
+                   std::string_view bodies) {
   const PeerId peer{1u + kind / 128};
   switch (kind % 5) {
     case 0: {
@@ -121,11 +121,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
     host.add_queue(definition);
   }
   host.end_of_catalog_load();
-  for (std::uint64_t items = 0; !rest.empty() && items < kMostItems; ++items) {
+  for (std::uint64_t items = 0; !rest.empty() && items < kMaxItems; ++items) {
     const auto kind = static_cast<std::uint8_t>(rest[0]);
     rest.remove_prefix(1);
     const std::string_view message = take(rest);
-    give(host, kind, message, take(rest));
+    dispatch_item(host, kind, message, take(rest));
     host.end_iteration(clock.now(), clock.wall_ms());
     disk.flush();
     for (const storage::Committed& committed : disk.poll())

@@ -1,6 +1,5 @@
-// Runs a fuzz target once on each file of the folders and files that it is given: the corpus as a
-// test in builds without libFuzzer. Also on the empty input, and on each file cut short and with
-// single bytes changed, since that costs little.
+// Replays a fuzz corpus in builds without libFuzzer. The arguments are files or directories. Also
+// runs the empty input, and truncated and bit-flipped variants of each file.
 #include <cstddef>
 #include <cstdint>
 #include <cstdio>
@@ -40,7 +39,7 @@ bool run_file(const std::filesystem::path& path) {
     std::fprintf(stderr, "cannot read %s\n", path.c_str());
     return false;
   }
-  // Names the file before it runs, so that a crash shows which one it was.
+  // Print the path first, so that a crash can be traced to its input.
   std::printf("%s\n", path.c_str());
   std::fflush(stdout);
   run_with_mutations({std::istreambuf_iterator<char>(file), {}});

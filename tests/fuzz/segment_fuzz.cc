@@ -1,7 +1,6 @@
-// Any bytes as a segment's files: entries and records are read, rebuilt or refused, never a crash.
-// An input is a byte of choices, a u16 (little-endian) with the size of the index, the index, the
-// data. By the choices, headers, entries and record headers get right checksums over what the input
-// says.
+// Fuzzes segment reading and index rebuilding. The input is a flags byte, the index size as a
+// little-endian u16, the index file and the data file. The flags select which structures get valid
+// checksums: the index header, the index entries or the records.
 #include <algorithm>
 #include <cstdint>
 #include <cstring>
@@ -110,7 +109,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   (void)read_index(**index_file, kFirst, 0, count);
   auto rebuilt = rebuild_index(**data_file, index_file->get(), kQueue, kFirst, data.size());
   if (!rebuilt.is_ok()) return 0;
-  // What was rebuilt is an index that can be read.
+  // A rebuilt index must read back with the same entries.
   SEGUE_CHECK(write_index(**index_file, kQueue, kFirst, rebuilt->entries).is_ok());
   std::vector<IndexEntry> seen;
   const auto scanned =

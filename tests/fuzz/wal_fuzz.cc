@@ -1,7 +1,7 @@
-// Any bytes as a WAL file: recovery gives records or an error, never a crash, and gives the same
-// twice. An input is an even byte and the file's bytes behind its header; or an odd byte and a row
-// of groups whose checksums are right and whose numbers are the input's, which leads past the
-// checks that random bytes fail.
+// Fuzzes WAL recovery, which must be deterministic and must not modify the file.
+//
+// If the first input byte is even, the rest follows a valid file header verbatim. If it is odd, the
+// rest supplies the fields of groups with valid checksums, which reaches the deeper checks.
 #include <cstdint>
 #include <cstring>
 #include <string>
@@ -19,7 +19,7 @@ using namespace segue::storage;
 using segue::LogIndex;
 using segue::ShardId;
 
-constexpr std::size_t kMostBytes = 256 << 10;
+constexpr std::size_t kMaxFileBytes = 256 << 10;
 
 class Input {
  public:
@@ -31,7 +31,7 @@ class Input {
     rest_.remove_prefix(1);
     return first;
   }
-  // Mostly 0, sometimes a little more or less, seldom anything.
+  // Returns an offset that perturbs a valid field: usually 0, sometimes small, rarely arbitrary.
   std::uint64_t delta() {
     const std::uint8_t kind = byte();
     if (kind < 200) return 0;
@@ -65,7 +65,7 @@ std::string groups(Input& input, std::uint64_t seed) {
   std::string file;
   std::uint64_t sequence = 0;
   std::uint64_t index = 0;
-  while (!input.empty() && file.size() < kMostBytes) {
+  while (!input.empty() && file.size() < kMaxFileBytes) {
     WalGroupHeader group;
     group.sequence = ++sequence + input.delta();
     group.synced = sequence - 1 + input.delta();
@@ -104,16 +104,16 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   FaultyFileSystem files;
   files.set_content("/wal/" + wal_file_name(1), file);
   std::uint64_t records[2] = {0, 0};
-  std::string said[2];
-  for (int turn = 0; turn < 2; ++turn) {
+  std::string statuses[2];
+  for (int pass = 0; pass < 2; ++pass) {
     const auto recovered = recover_wal(files, options, [&](const ReplayedRecord& record) {
       SEGUE_CHECK(record.command.size() + record.bodies.size() <= file.size());
-      ++records[turn];
+      ++records[pass];
       return segue::Status::ok();
     });
-    said[turn] = recovered.status().to_string();
+    statuses[pass] = recovered.status().to_string();
   }
-  SEGUE_CHECK(records[0] == records[1] && said[0] == said[1]);
+  SEGUE_CHECK(records[0] == records[1] && statuses[0] == statuses[1]);
   SEGUE_CHECK(files.content("/wal/" + wal_file_name(1)) == file);
   return 0;
 }

@@ -1,4 +1,4 @@
-// Two features at once: the matrix in docs/semantics.md.
+// Tests the interactions between pairs of features described in docs/reference/semantics/.
 
 #include <optional>
 
@@ -9,8 +9,9 @@ namespace {
 
 class Combinations : public Semantics {
  protected:
-  Fate publish_to(const std::string& name, const std::string& body, std::uint32_t priority,
-                  std::optional<std::chrono::milliseconds> expiration = {}) {
+  PublishOutcome publish_to(const std::string& name, const std::string& body,
+                            std::uint32_t priority,
+                            std::optional<std::chrono::milliseconds> expiration = {}) {
     Message message = Message::to_queue(name, body);
     message.header.properties.priority = priority;
     message.header.properties.expiration = expiration;
@@ -42,8 +43,8 @@ TEST_F(Combinations, PriorityAndLimit) {
   publish_to("q", "2a", 2);
   publish_to("q", "1a", 1);
   publish_to("q", "1b", 1);
-  publish_to("q", "5a", 5);  // the oldest of the lowest goes
-  publish_to("q", "0a", 0);  // and so it is itself
+  publish_to("q", "5a", 5);  // drops 1a, the oldest of the lowest priority
+  publish_to("q", "0a", 0);  // is dropped itself
   wait_for_ready("q", 3);
   EXPECT_EQ(take("q"), (Bodies{"5a", "2a", "1b"}));
 }
@@ -52,7 +53,7 @@ TEST_F(Combinations, PriorityAndRejectPublish) {
   queue("q", {{"x-max-priority", 5}, {"x-max-length", 2}, {"x-overflow", "reject-publish"}});
   EXPECT_TRUE(publish_to("q", "1a", 1).confirmed);
   EXPECT_TRUE(publish_to("q", "2a", 2).confirmed);
-  EXPECT_FALSE(publish_to("q", "5a", 5).confirmed);  // room is room, whatever the priority
+  EXPECT_FALSE(publish_to("q", "5a", 5).confirmed);  // priority does not bypass the limit
   EXPECT_EQ(take("q"), (Bodies{"2a", "1a"}));
 }
 
@@ -73,7 +74,7 @@ TEST_F(Combinations, DeadLettersAndTtl) {
   publish_to("q", "1", 0, std::chrono::milliseconds(50));
   const Delivery letter = next_of("dead");
   EXPECT_EQ(reason_of(letter), "expired");
-  EXPECT_FALSE(letter.properties().expiration);  // else it would expire there, too
+  EXPECT_FALSE(letter.properties().expiration);  // or it would expire again in "dead"
 }
 
 TEST_F(Combinations, DeadLettersAndPriority) {
@@ -87,7 +88,7 @@ TEST_F(Combinations, DeadLettersAndPriority) {
     delivery.reject();
   }
   wait_for_ready("dead", 2);
-  EXPECT_EQ(take("dead"), (Bodies{"high", "low"}));  // with the priorities that they had
+  EXPECT_EQ(take("dead"), (Bodies{"high", "low"}));  // dead letters keep their priority
 }
 
 TEST_F(Combinations, DeliveryLimitAndConsumerTimeout) {
@@ -117,7 +118,7 @@ TEST_F(Combinations, SingleActiveConsumerAndConsumerTimeout) {
   ASSERT_TRUE(active && waiting);
   publish_to("q", "1", 0);
   EXPECT_TRUE(active->next(kLong));
-  const auto again = active->next(kLong);  // it stays the active one
+  const auto again = active->next(kLong);  // the timeout does not cause a failover
   ASSERT_TRUE(again);
   EXPECT_TRUE(again->redelivered());
   again->ack();
@@ -129,7 +130,7 @@ TEST_F(Combinations, TtlAndRequeue) {
   publish_to("q", "1", 0);
   const Delivery out = next_of("q");
   update("q", {{"x-message-ttl", 1}});
-  out.requeue();  // its time is over
+  out.requeue();  // the TTL has elapsed
   wait_for("q", [](const QueueDescription& status) { return status.ready + status.unacked == 0; });
 }
 
@@ -149,14 +150,14 @@ TEST_F(Combinations, RetryBackOffAndLimit) {
   publish_to("q", "1", 0);
   next_of("q").requeue();
   wait_for("q", [](const QueueDescription& status) { return status.delayed == 1; });
-  publish_to("q", "2", 0);  // what rests does not count
+  publish_to("q", "2", 0);  // messages in backoff do not count toward the limit
   EXPECT_EQ(admin().queue_status("q")->dropped_total, 0u);
   EXPECT_EQ(take("q"), (Bodies{"2"}));
 
   queue("soon", {{"x-retry-delay", 1}, {"x-max-length", 1}});
   publish_to("soon", "1", 0);
   next_of("soon").requeue();
-  publish_to("soon", "2", 0);  // when the other is back, it is the oldest, and goes
+  publish_to("soon", "2", 0);  // "1" is dropped as the oldest when its backoff ends
   wait_for("soon", [](const QueueDescription& status) { return status.dropped_total == 1; });
   EXPECT_EQ(take("soon"), (Bodies{"2"}));
 }
@@ -169,7 +170,7 @@ TEST_F(Combinations, UnusedQueueAndDelay) {
   QueueOptions unused;
   unused.arguments["x-expires"] = 1;
   unused.update = true;
-  (void)admin().declare_queue("q", unused);  // it may be gone before it can be described
+  (void)admin().declare_queue("q", unused);  // the queue may expire before the reply
   EXPECT_TRUE(is_gone("q"));
 }
 

@@ -1,9 +1,9 @@
-// Lines 17 to 23 of docs/semantics.md: consuming.
+// Rules 17 to 23 of docs/reference/semantics/: consuming.
 
 #include <optional>
 
-#include "tests/semantics/semantics_fixture.h"
 #include "tests/fakes/eventually.h"
+#include "tests/semantics/semantics_fixture.h"
 
 namespace segue::client {
 namespace {
@@ -31,7 +31,7 @@ class Consuming : public Semantics {
     EXPECT_TRUE(delivery) << delivery.error().to_string();
     return *delivery;
   }
-  /// Whether the consumer is given nothing, while another one surely would be.
+  /// Returns true if the consumer has no buffered delivery.
   static bool has_nothing(Consumer& consumer) {
     const auto delivery = consumer.next(std::chrono::milliseconds(0));
     return !delivery && delivery.error().code == ErrorCode::kTimeout;
@@ -51,10 +51,10 @@ TEST_F(Consuming, Line17TagsRiseByOneAndAreSettledOnce) {
   const Status again = deliveries[1].ack_confirmed().get();
   ASSERT_FALSE(again);
   EXPECT_EQ(again.error().code, ErrorCode::kPreconditionFailed);
-  EXPECT_TRUE(deliveries[0].ack_confirmed().get());  // the session goes on
+  EXPECT_TRUE(deliveries[0].ack_confirmed().get());  // the session is still usable
 }
 
-TEST_F(Consuming, Line18ConsumersTakeTurnsAsLongAsTheyHaveCredit) {
+TEST_F(Consuming, Line18DeliversRoundRobinToConsumersWithCredit) {
   queue("q");
   Consumer a = subscribe("q", with_prefetch(4));
   Consumer b = subscribe("q", with_prefetch(4));
@@ -68,7 +68,7 @@ TEST_F(Consuming, Line18ConsumersTakeTurnsAsLongAsTheyHaveCredit) {
   EXPECT_EQ(admin().queue_status("q")->unacked, 8u);
   EXPECT_TRUE(has_nothing(a));
   EXPECT_TRUE(has_nothing(b));
-  // Only one settles: all that is left is its.
+  // Only b acks, so it receives all remaining messages.
   for (const Delivery& delivery : of_b) delivery.ack();
   for (int i = 0; i < 12; ++i) next(b).ack();
   EXPECT_TRUE(has_nothing(a));
@@ -87,7 +87,7 @@ TEST_F(Consuming, Line18PrefetchCountsBytesToo) {
   EXPECT_TRUE(has_nothing(consumer));
   ASSERT_TRUE(first.ack_confirmed().get());
   next(consumer);
-  // No limit, and one that is ignored.
+  // A no-ack consumer ignores its prefetch limit.
   ConsumerOptions unlimited;
   unlimited.prefetch = 1;
   unlimited.no_ack = true;
@@ -108,7 +108,7 @@ TEST_F(Consuming, Line18HigherPriorityIsServedFirstWhileItHasCredit) {
   for (int i = 5; i < 12; ++i) EXPECT_EQ(next(slow).body(), std::to_string(i));
 }
 
-TEST_F(Consuming, Line19AnExclusiveConsumerIsTheOnlyOne) {
+TEST_F(Consuming, Line19ExclusiveConsumerExcludesAllOthers) {
   queue("q");
   ConsumerOptions exclusive;
   exclusive.exclusive = true;
@@ -129,7 +129,7 @@ TEST_F(Consuming, Line19AnExclusiveConsumerIsTheOnlyOne) {
   EXPECT_NE(late.error().text.find("exclusive"), std::string::npos) << late.error().text;
 }
 
-TEST_F(Consuming, Line19OneOfTheConsumersIsActiveAndTheNextTakesOver) {
+TEST_F(Consuming, Line19SingleActiveConsumerFailsOverToTheNext) {
   QueueOptions options;
   options.arguments = {{"x-single-active-consumer", true}};
   ASSERT_TRUE(admin().declare_queue("q", options));
@@ -139,11 +139,11 @@ TEST_F(Consuming, Line19OneOfTheConsumersIsActiveAndTheNextTakesOver) {
   Consumer third = subscribe("q");
   fill("q", 10);
   for (int i = 0; i < 3; ++i) EXPECT_EQ(next(*active).body(), std::to_string(i));
-  // It has no credit left; the others wait all the same.
+  // The standby consumers get nothing even though the active one has no credit.
   EXPECT_EQ(admin().queue_status("q")->unacked, 3u);
   EXPECT_TRUE(has_nothing(second));
   EXPECT_TRUE(has_nothing(third));
-  // With its session the messages that it had go back, and the second gets all in order.
+  // Closing the session requeues its messages, and the second consumer receives all ten in order.
   active.reset();
   ASSERT_TRUE(first->close());
   first.reset();
@@ -165,7 +165,7 @@ TEST_F(Consuming, Line19ATakeOverByClosingTheConsumerKeepsTheOrder) {
   for (int i = 0; i < 4; ++i) next(active).ack();
   const Delivery held = next(active);
   EXPECT_EQ(held.body(), "4");
-  active.close();  // five that were fetched go back
+  active.close();  // releases the prefetched messages
   EXPECT_EQ(admin().queue_status("q")->consumers, 1u);
   EXPECT_TRUE(has_nothing(second));
   held.ack();
@@ -176,7 +176,7 @@ TEST_F(Consuming, Line19ATakeOverByClosingTheConsumerKeepsTheOrder) {
   }
 }
 
-TEST_F(Consuming, Line19TheActiveOneStaysThatWhenItsNodeRestarts) {
+TEST_F(Consuming, Line19ActiveConsumerStaysActiveAcrossNodeRestarts) {
   queue("q", {{"x-single-active-consumer", true}});
   std::vector<Consumer> consumers;
   for (int i = 0; i < 8; ++i) consumers.push_back(subscribe("q"));
@@ -187,7 +187,7 @@ TEST_F(Consuming, Line19TheActiveOneStaysThatWhenItsNodeRestarts) {
   }
 }
 
-TEST_F(Consuming, Line20RequeuedMessagesComeBackInTheirPlace) {
+TEST_F(Consuming, Line20RequeuedMessagesKeepTheirPosition) {
   queue("q");
   fill("q", 6);
   {
@@ -208,10 +208,10 @@ TEST_F(Consuming, Line20RequeuedMessagesComeBackInTheirPlace) {
     EXPECT_EQ(next(consumer).body(), "3");
     ASSERT_TRUE(again.ack_confirmed().get());
   }
-  EXPECT_EQ(take("q"), (Bodies{"4", "5"}));  // 3 was handed out, and can still be settled
+  EXPECT_EQ(take("q"), (Bodies{"4", "5"}));  // message 3 is still unacked
 }
 
-TEST_F(Consuming, Line20ReleaseDoesNotCount) {
+TEST_F(Consuming, Line20ReleaseDoesNotIncrementTheDeliveryCount) {
   queue("q");
   fill("q", 2);
   Consumer consumer = subscribe("q", with_prefetch(1));
@@ -226,7 +226,7 @@ TEST_F(Consuming, Line20ReleaseDoesNotCount) {
   EXPECT_EQ(third.delivery_count(), 1u);
 }
 
-TEST_F(Consuming, Line20WhatASessionHadComesBackWhenItEnds) {
+TEST_F(Consuming, Line20ClosingASessionRequeuesItsMessages) {
   queue("q");
   fill("q", 4);
   {
@@ -235,7 +235,7 @@ TEST_F(Consuming, Line20WhatASessionHadComesBackWhenItEnds) {
     ASSERT_TRUE(consumer);
     EXPECT_EQ(next(*consumer).body(), "0");
     EXPECT_EQ(next(*consumer).body(), "1");
-    consumer->close();  // keeps what was handed out
+    consumer->close();  // messages returned by next() stay unacked
     EXPECT_EQ(admin().queue_status("q")->unacked, 2u);
     ASSERT_TRUE(other.close());
   }
@@ -249,7 +249,7 @@ TEST_F(Consuming, Line20WhatASessionHadComesBackWhenItEnds) {
   }
 }
 
-TEST_F(Consuming, Line20CountsOutliveTheNode) {
+TEST_F(Consuming, Line20DeliveryCountsSurviveANodeRestart) {
   queue("q");
   fill("q", 1);
   {
@@ -260,7 +260,7 @@ TEST_F(Consuming, Line20CountsOutliveTheNode) {
     delivery.requeue();
     EXPECT_EQ(next(consumer).delivery_count(), 4u);
   }
-  // When it is confirmed, all that came before it is in the log as well.
+  // This confirm implies that the earlier requeues are durable too.
   publish_routed("", "q", "last");
   for (const char* const id : {"n1", "n2"}) cluster().kill(id);
   for (const char* const id : {"n1", "n2"}) cluster().start(id);
@@ -272,14 +272,14 @@ TEST_F(Consuming, Line20CountsOutliveTheNode) {
   delivery.ack();
 }
 
-TEST_F(Consuming, Line21WhatIsNotSettledInTimeGoesBackAndNothingIsClosed) {
+TEST_F(Consuming, Line21ConsumerTimeoutRequeuesAndKeepsTheConsumer) {
   queue("q");
   fill("q", 2);
   ConsumerOptions slow = with_prefetch(1);
   slow.arguments["x-consumer-timeout"] = std::int64_t{200};
   Consumer consumer = subscribe("q", slow);
   const Delivery late = next(consumer);
-  const Delivery again = next(consumer);  // the only credit came back with the time
+  const Delivery again = next(consumer);  // the timeout restored the credit
   EXPECT_EQ(again.body(), late.body());
   EXPECT_TRUE(again.redelivered());
   EXPECT_EQ(again.delivery_count(), 1u);
@@ -288,7 +288,7 @@ TEST_F(Consuming, Line21WhatIsNotSettledInTimeGoesBackAndNothingIsClosed) {
   next(consumer).ack();
 }
 
-TEST_F(Consuming, Line21ADeliveryThatIsExtendedIsKept) {
+TEST_F(Consuming, Line21ExtendPostponesTheConsumerTimeout) {
   queue("q");
   fill("q", 2);
   ConsumerOptions slow = with_prefetch(2);
@@ -296,20 +296,20 @@ TEST_F(Consuming, Line21ADeliveryThatIsExtendedIsKept) {
   Consumer consumer = subscribe("q", slow);
   const Delivery kept = next(consumer);
   const Delivery left = next(consumer);
-  // Until the other one has come back, and was extended itself for a while.
+  // Keep extending the first delivery until the second times out and is redelivered.
   std::optional<Delivery> back;
   ASSERT_TRUE(eventually([&] {
-  kept.extend();
-  auto delivery = consumer.next(std::chrono::milliseconds(100));
-  if (delivery) back = *delivery;
-  return back.has_value();
+    kept.extend();
+    auto delivery = consumer.next(std::chrono::milliseconds(100));
+    if (delivery) back = *delivery;
+    return back.has_value();
   }));
   EXPECT_EQ(back->body(), left.body());
   EXPECT_TRUE(kept.ack_confirmed().get());
   back->ack();
 }
 
-TEST_F(Consuming, Line21ANewTimeHoldsForWhatIsOut) {
+TEST_F(Consuming, Line21UpdatedTimeoutAppliesToUnackedMessages) {
   queue("q");
   fill("q", 1);
   Consumer consumer = subscribe("q", with_prefetch(1));
@@ -321,7 +321,7 @@ TEST_F(Consuming, Line21ANewTimeHoldsForWhatIsOut) {
   again.ack();
 }
 
-TEST_F(Consuming, Line21ArgumentsOfConsumersThatMakeNoSenseAreRefused) {
+TEST_F(Consuming, Line21InvalidConsumerArgumentsAreRefused) {
   queue("q");
   for (const auto& [name, value] :
        std::map<std::string, Value>{{"x-consumer-timeout", std::int64_t{0}},
@@ -336,7 +336,7 @@ TEST_F(Consuming, Line21ArgumentsOfConsumersThatMakeNoSenseAreRefused) {
   }
 }
 
-TEST_F(Consuming, Line22AConsumerIsToldWhenItsQueueIsDeleted) {
+TEST_F(Consuming, Line22DeletingAQueueCancelsItsConsumers) {
   queue("q");
   Consumer consumer = subscribe("q");
   ASSERT_TRUE(admin().delete_queue("q"));
@@ -346,7 +346,7 @@ TEST_F(Consuming, Line22AConsumerIsToldWhenItsQueueIsDeleted) {
   ASSERT_TRUE(consumer.cancelled());
 }
 
-TEST_F(Consuming, Line22AConsumerOutlivesItsNodeAndItsRouter) {
+TEST_F(Consuming, Line22ConsumerSurvivesNodeAndRouterRestarts) {
   queue("q");
   Consumer consumer = subscribe("q");
   for (const char* const id : {"n1", "n2", "r1"}) {

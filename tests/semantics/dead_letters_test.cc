@@ -1,4 +1,4 @@
-// Lines 27 to 29 of docs/semantics.md: delivery limits and dead letters.
+// Rules 27 to 29 of docs/reference/semantics/: delivery limits and dead letters.
 
 #include <algorithm>
 #include <atomic>
@@ -53,12 +53,12 @@ class DeadLetters : public Semantics {
   }
 };
 
-TEST_F(DeadLetters, Line27TheDeliveryAfterTheLimitIsTheLast) {
+TEST_F(DeadLetters, Line27ExceedingTheDeliveryLimitDeadLetters) {
   queue("dead");
   queue("q", with(kToDead, "x-delivery-limit", 2));
   publish_routed("", "q", "a");
   for (std::uint32_t count = 0; count < 3; ++count) {
-    next_of("q").release();  // does not count
+    next_of("q").release();  // does not count toward the limit
     const Delivery delivery = next_of("q");
     EXPECT_EQ(delivery.delivery_count(), count);
     delivery.requeue();
@@ -77,7 +77,7 @@ TEST_F(DeadLetters, Line27LostSessionsCountAndWithoutAnExchangeTheMessageIsDropp
     auto consumer = other.subscribe("q");
     ASSERT_TRUE(consumer) << consumer.error().to_string();
     ASSERT_TRUE(consumer->next(kLong));
-    // Its session ends without an ack.
+    // The session closes without acking.
   }
   const auto empty =
       wait_for("q", [](const QueueDescription& now) { return now.ready == 0 && now.unacked == 0; });
@@ -102,7 +102,7 @@ TEST_F(DeadLetters, Line28ARejectedMessageGoesToTheDeadLetterExchange) {
   EXPECT_EQ(status.dead_letter_dropped, 0u);
 }
 
-TEST_F(DeadLetters, Line28ItGoesToQueuesOfAllShardsAndThroughAlternateAndInternalExchanges) {
+TEST_F(DeadLetters, Line28RoutesAcrossShardsAndThroughAlternateAndInternalExchanges) {
   ExchangeOptions internal;
   internal.internal = true;
   internal.arguments = {{"alternate-exchange", "other"}};
@@ -128,7 +128,7 @@ TEST_F(DeadLetters, Line28ItGoesToQueuesOfAllShardsAndThroughAlternateAndInterna
   for (const std::string& target : targets) EXPECT_EQ(take(target), Bodies{});
 }
 
-TEST_F(DeadLetters, Line28OneThatNoQueueTakesIsDroppedAndCounted) {
+TEST_F(DeadLetters, Line28UnroutableDeadLettersAreDroppedAndCounted) {
   queue("q", {{"x-dead-letter-exchange", "missing"}});
   queue("plain", {});
   for (const char* name : {"q", "plain"}) {
@@ -142,8 +142,8 @@ TEST_F(DeadLetters, Line28OneThatNoQueueTakesIsDroppedAndCounted) {
   EXPECT_EQ(admin().queue_status("plain")->dead_letter_dropped, 0u);
 }
 
-TEST_F(DeadLetters, Line28LettersWaitForATargetThatIsDownAndDelayNoAnswer) {
-  // A source on one node and a target on the other.
+TEST_F(DeadLetters, Line28WaitForAnUnavailableTargetWithoutBlockingTheSource) {
+  // Find a source queue on n1 and a target queue on n2.
   std::string source;
   std::string target;
   for (int i = 0; source.empty() || target.empty(); ++i) {
@@ -167,7 +167,7 @@ TEST_F(DeadLetters, Line28LettersWaitForATargetThatIsDownAndDelayNoAnswer) {
     return now.dead_lettering == kMessages && now.unacked == 0;
   });
   EXPECT_EQ(waiting.ready, 0u);
-  // The source's node goes too, once as it likes and once without warning.
+  // Restart the source's node twice: cleanly, then with SIGKILL.
   EXPECT_EQ(cluster().process("n1").terminate(), 0);
   cluster().start("n1");
   wait_for(source, [](const QueueDescription& now) { return now.dead_lettering == kMessages; });
@@ -192,7 +192,7 @@ TEST_F(DeadLetters, Line28ATransientQueueHasDeadLettersToo) {
   wait_for("q", [](const QueueDescription& now) { return now.dead_lettering == 0; });
 }
 
-TEST_F(DeadLetters, Line28OddArgumentsAreRefused) {
+TEST_F(DeadLetters, Line28InvalidArgumentsAreRefused) {
   EXPECT_EQ(refusal({{"x-dead-letter-exchange", 7}}), ErrorCode::kPreconditionFailed);
   EXPECT_EQ(refusal({{"x-dead-letter-routing-key", "key"}}), ErrorCode::kPreconditionFailed);
   EXPECT_EQ(refusal({{"x-dead-letter-exchange", ""}, {"x-dead-letter-routing-key", true}}),
@@ -201,7 +201,7 @@ TEST_F(DeadLetters, Line28OddArgumentsAreRefused) {
   EXPECT_EQ(refusal({{"x-delivery-limit", "3"}}), ErrorCode::kPreconditionFailed);
 }
 
-TEST_F(DeadLetters, Line29TheLetterTellsOfItsDeaths) {
+TEST_F(DeadLetters, Line29HeadersRecordTheDeadLetterHistory) {
   exchange("ex", "topic");
   exchange("dlx", "fanout");
   queue("q", {{"x-dead-letter-exchange", "dlx"}});
@@ -233,7 +233,7 @@ TEST_F(DeadLetters, Line29TheLetterTellsOfItsDeaths) {
     EXPECT_NE(deaths[0].at("time").as<Timestamp>(), nullptr);
     letter.reject();
   }
-  reject_next("q");  // which it has come back to
+  reject_next("q");  // "dead" dead-lettered it back to "q"
   const Delivery letter = next_of("dead");
   EXPECT_EQ(letter.routing_key(), "q");
   const auto deaths = deaths_of(letter);
@@ -247,7 +247,7 @@ TEST_F(DeadLetters, Line29TheLetterTellsOfItsDeaths) {
   EXPECT_EQ(text(headers_of(letter), "x-last-death-exchange"), "");
 }
 
-TEST_F(DeadLetters, Line29ACycleThatTurnsByItselfEnds) {
+TEST_F(DeadLetters, Line29CycleWithoutARejectionDropsTheMessage) {
   queue("rejects", {{"x-dead-letter-exchange", ""}});
   publish_routed("", "rejects", "a");
   for (std::int64_t count = 0; count < 4; ++count) {
@@ -268,7 +268,7 @@ TEST_F(DeadLetters, Line29ACycleThatTurnsByItselfEnds) {
 }
 
 /// Nodes are killed while messages are published, rejected and forwarded.
-TEST_F(DeadLetters, Line28EachLetterArrivesOnceWhateverNodeIsKilled) {
+TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
   const auto rounds = static_cast<int>(number_from_environment("SEGUE_CRASH_ROUNDS", 6));
   std::mt19937_64 random(crash_seed());
   exchange("dlx", "fanout");
@@ -281,7 +281,7 @@ TEST_F(DeadLetters, Line28EachLetterArrivesOnceWhateverNodeIsKilled) {
   for (const std::string& source : sources) {
     queue(source, {{"x-dead-letter-exchange", "dlx"}});
   }
-  // Rejects everything that it is given.
+  // A background thread rejects every delivery.
   Connection rejecting = cluster().connect("rejecting");
   std::atomic<bool> stopping = false;
   std::thread rejecter([&] {
@@ -333,8 +333,8 @@ TEST_F(DeadLetters, Line28EachLetterArrivesOnceWhateverNodeIsKilled) {
   }
 }
 
-/// Letters with gaps between them, on disk: what is read of them counts once in the node's memory.
-TEST_F(DeadLetters, Line28ManyLettersThatWaitOnDiskGoWhenThereIsRoom) {
+/// Reading non-contiguous dead letters from disk must count against the node's memory only once.
+TEST_F(DeadLetters, Line28BacklogOnDiskIsForwardedWhenTheTargetHasRoom) {
   constexpr int kMessages = 4'000;
   queue("dead", {{"x-max-length", 0}, {"x-overflow", "reject-publish"}});
   queue("q", kToDead);
@@ -364,7 +364,7 @@ TEST_F(DeadLetters, Line28ManyLettersThatWaitOnDiskGoWhenThereIsRoom) {
     });
   }
   for (const std::string& id : cluster().node_ids()) {
-    EXPECT_EQ(cluster().process(id).terminate(), 0);  // they are in segments then
+    EXPECT_EQ(cluster().process(id).terminate(), 0);  // flushes the messages to segments
     cluster().start(id);
   }
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();

@@ -1,4 +1,4 @@
-// Line 7 of docs/semantics.md, second half: deduplication by ids of the application.
+// Rule 7 of docs/reference/semantics/: deduplication by application-supplied ids.
 
 #include <algorithm>
 
@@ -15,8 +15,8 @@ class Deduplication : public Semantics {
     return message;
   }
   void send(const std::string& to, const std::string& id, const std::string& body) {
-    const Fate fate = publish(with_id(to, id, body));
-    EXPECT_TRUE(fate.confirmed) << body << ": " << fate.text;
+    const PublishOutcome outcome = publish(with_id(to, id, body));
+    EXPECT_TRUE(outcome.confirmed) << body << ": " << outcome.text;
   }
 };
 
@@ -39,7 +39,7 @@ TEST_F(Deduplication, Line07AMessageWithAnIdIsEnqueuedOnceInTheWindow) {
   }
 }
 
-TEST_F(Deduplication, Line07EachQueueGoesByItsOwnWindow) {
+TEST_F(Deduplication, Line07EachQueueHasItsOwnWindow) {
   queue("with", kWindow);
   queue("short", {{"x-deduplication-window", 1}});
   queue("without");
@@ -48,7 +48,7 @@ TEST_F(Deduplication, Line07EachQueueGoesByItsOwnWindow) {
     Message message = Message::to_exchange("amq.fanout", "", body);
     message.header.properties.headers["x-deduplication-id"] = std::string("1");
     ASSERT_TRUE(publish(std::move(message)).confirmed);
-    // The short window is over.
+    // Wait for the short window to expire.
     wait_for("short", [](const QueueDescription& status) { return status.dedupe_entries == 0; });
   }
   EXPECT_EQ(take("with"), (Bodies{"a"}));
@@ -56,7 +56,7 @@ TEST_F(Deduplication, Line07EachQueueGoesByItsOwnWindow) {
   EXPECT_EQ(take("without"), (Bodies{"a", "b"}));
 }
 
-TEST_F(Deduplication, Line07AnotherProducerRepeatsAfterACrash) {
+TEST_F(Deduplication, Line07DetectsDuplicatesFromAnotherProducerAfterACrash) {
   queue("q", kWindow);
   send("q", "1", "first");
   crash_nodes();
@@ -73,7 +73,7 @@ TEST_F(Deduplication, Line07AnotherProducerRepeatsAfterACrash) {
   EXPECT_EQ(take("q"), (Bodies{}));
 }
 
-TEST_F(Deduplication, Line07WhatWasOnItsWayInACrashIsThereOnceWhoeverSendsItAgain) {
+TEST_F(Deduplication, Line07MessagesInFlightDuringACrashAreEnqueuedOnce) {
   queue("q", kWindow);
   constexpr int kMessages = 300;
   Bodies expected;
@@ -93,13 +93,13 @@ TEST_F(Deduplication, Line07WhatWasOnItsWayInACrashIsThereOnceWhoeverSendsItAgai
   EXPECT_EQ(taken, expected);
 }
 
-TEST_F(Deduplication, Line07IdsThatMakeNoSenseAreRejectedAndArgumentsRefused) {
+TEST_F(Deduplication, Line07InvalidIdsAndArgumentsAreRefused) {
   queue("q", kWindow);
   for (const Value& bad : {Value(std::string(256, 'x')), Value(std::string()), Value(7)}) {
-    const Fate fate = publish(with_id("q", bad, "body"));
-    EXPECT_FALSE(fate.confirmed);
-    EXPECT_EQ(fate.error, ErrorCode::kPreconditionFailed);
-    EXPECT_NE(fate.text.find("x-deduplication-id"), std::string::npos) << fate.text;
+    const PublishOutcome outcome = publish(with_id("q", bad, "body"));
+    EXPECT_FALSE(outcome.confirmed);
+    EXPECT_EQ(outcome.error, ErrorCode::kPreconditionFailed);
+    EXPECT_NE(outcome.text.find("x-deduplication-id"), std::string::npos) << outcome.text;
   }
   send("q", std::string(255, 'x'), "longest");
   EXPECT_EQ(take("q"), (Bodies{"longest"}));
@@ -118,7 +118,7 @@ TEST_F(Deduplication, Line07TheWindowIsChangedInPlace) {
   queue("q");
   send("q", "1", "a");
   update("q", kWindow);
-  send("q", "1", "b");  // it was not remembered before
+  send("q", "1", "b");  // the id was not recorded before the update
   send("q", "1", "c");
   update("q", {});
   send("q", "1", "d");
@@ -136,7 +136,7 @@ TEST_F(Deduplication, Line07ARejectedMessageIsNotRemembered) {
   EXPECT_EQ(take("q"), (Bodies{"b"}));
 }
 
-TEST_F(Deduplication, Line07DeadLettersAreLetInWhateverTheirId) {
+TEST_F(Deduplication, Line07DeadLettersBypassDeduplication) {
   queue("dead", kWindow);
   queue("q", {{"x-dead-letter-exchange", ""}, {"x-dead-letter-routing-key", "dead"}});
   send("dead", "1", "direct");

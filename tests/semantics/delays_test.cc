@@ -1,4 +1,4 @@
-// Line 31 of docs/semantics.md: delayed messages.
+// Rule 31 of docs/reference/semantics/: delayed messages.
 
 #include <functional>
 
@@ -9,18 +9,19 @@ namespace segue::client {
 namespace {
 
 using std::chrono::milliseconds;
-using Clock = std::chrono::system_clock;  // the one that nodes go by
+using Clock = std::chrono::system_clock;  // nodes use the wall clock
 
 class Delays : public Semantics {
  protected:
-  Fate publish_delayed(const std::string& queue, const std::string& body, milliseconds delay,
-                       std::uint32_t priority = 0) {
+  PublishOutcome publish_delayed(const std::string& queue, const std::string& body,
+                                 milliseconds delay, std::uint32_t priority = 0) {
     Message message = Message::to_queue(queue, body);
     message.header.properties.delay = delay;
     message.header.properties.priority = priority;
     return publish(std::move(message));
   }
-  Fate publish_at(const std::string& queue, const std::string& body, milliseconds from_now) {
+  PublishOutcome publish_at(const std::string& queue, const std::string& body,
+                            milliseconds from_now) {
     Message message = Message::to_queue(queue, body);
     message.header.properties.deliver_at =
         std::chrono::time_point_cast<milliseconds>(std::chrono::system_clock::now()) + from_now;
@@ -37,7 +38,7 @@ class Delays : public Semantics {
   }
 };
 
-TEST_F(Delays, Line31AMessageRestsUntilItsTimeAndComesInOrderOfTime) {
+TEST_F(Delays, Line31MessagesBecomeReadyInDueTimeOrder) {
   for (const bool durable : {true, false}) {
     const std::string name = durable ? "durable" : "transient";
     queue(name, {}, durable);
@@ -48,7 +49,7 @@ TEST_F(Delays, Line31AMessageRestsUntilItsTimeAndComesInOrderOfTime) {
     publish_routed("", name, "at once");
     EXPECT_EQ(take(name), Bodies{"at once"});
     EXPECT_EQ(std::string(next_of(name).body()), "first");
-    // Arrivals are whole milliseconds, and the wall clock may be adjusted meanwhile.
+    // Allow 10 ms for timestamp rounding and wall-clock adjustments.
     EXPECT_GE(Clock::now() - begin, milliseconds(490));
     EXPECT_EQ(std::string(next_of(name).body()), "second");
     EXPECT_GE(Clock::now() - begin, milliseconds(990));
@@ -58,13 +59,13 @@ TEST_F(Delays, Line31AMessageRestsUntilItsTimeAndComesInOrderOfTime) {
   }
 }
 
-TEST_F(Delays, Line31TimesThatMakeNoSenseAreRejected) {
+TEST_F(Delays, Line31InvalidTimesAreRejected) {
   queue("q");
   const auto wrong = [&](Message message) {
-    const Fate fate = publish(std::move(message));
-    EXPECT_FALSE(fate.confirmed);
-    EXPECT_EQ(fate.error, ErrorCode::kPreconditionFailed);
-    EXPECT_NE(fate.text.find("milliseconds"), std::string::npos) << fate.text;
+    const PublishOutcome outcome = publish(std::move(message));
+    EXPECT_FALSE(outcome.confirmed);
+    EXPECT_EQ(outcome.error, ErrorCode::kPreconditionFailed);
+    EXPECT_NE(outcome.text.find("milliseconds"), std::string::npos) << outcome.text;
   };
   Message message = Message::to_queue("q", "m");
   message.header.properties.delay = milliseconds(-1);
@@ -79,10 +80,10 @@ TEST_F(Delays, Line31TimesThatMakeNoSenseAreRejected) {
   EXPECT_EQ(delayed("q"), 0u);
 }
 
-TEST_F(Delays, Line31PendingOnesSurviveKilledNodesAndFiringOnesComeOnce) {
+TEST_F(Delays, Line31MessagesSurviveNodeKillsAndAreDeliveredOnce) {
   queue("q");
   constexpr int kCount = 3000;
-  // Most fire while nodes are killed; that their times are spread makes that so on any machine.
+  // Spread the due times so that some coincide with the kills on any machine.
   for (int i = 0; i < kCount; ++i) {
     Message message = Message::to_queue("q", std::to_string(i));
     message.header.properties.delay = milliseconds(i % 2 == 0 ? 1000 + i : 600'000);
@@ -104,7 +105,7 @@ TEST_F(Delays, Line31PendingOnesSurviveKilledNodesAndFiringOnesComeOnce) {
   for (const int number : numbers) EXPECT_EQ(number % 2, 0);
 }
 
-TEST_F(Delays, Line31AreSeenAndCancelled) {
+TEST_F(Delays, Line31MessagesCanBeBrowsedAndCancelled) {
   queue("q");
   const std::int64_t before = SystemClock().wall_ms();
   for (const char* body : {"a", "b", "c"}) {
@@ -121,7 +122,7 @@ TEST_F(Delays, Line31AreSeenAndCancelled) {
   EXPECT_EQ(page->places, (std::vector<std::uint64_t>{1, 2, 3}));
   ASSERT_EQ(page->due_ms.size(), 3u);
   for (const std::int64_t due : page->due_ms) {
-    EXPECT_GE(due, before + 2000 - 500);  // the node's clock is that of its turn's begin
+    EXPECT_GE(due, before + 2000 - 500);  // the node reads the clock once per loop iteration
     EXPECT_LE(due, after + 2000);
   }
   EXPECT_EQ(*admin().cancel_delayed("q", {{2, 2}, {7, 9}}), 1u);
@@ -130,7 +131,7 @@ TEST_F(Delays, Line31AreSeenAndCancelled) {
   EXPECT_EQ(take_when_ready("q", 2), (Bodies{"a", "c"}));
 }
 
-TEST_F(Delays, Line31APurgeLeavesThemIfEmptySeesThemAndADeletionTakesThem) {
+TEST_F(Delays, Line31MessagesSurvivePurgeAndBlockDeleteIfEmpty) {
   queue("q");
   ASSERT_TRUE(publish_delayed("q", "later", milliseconds(600'000)).confirmed);
   publish_routed("", "q", "now");
@@ -144,7 +145,7 @@ TEST_F(Delays, Line31APurgeLeavesThemIfEmptySeesThemAndADeletionTakesThem) {
   EXPECT_EQ(delayed("q"), 0u);
 }
 
-TEST_F(Delays, Line31WithLimitsTheyCountWhenTheyAreReady) {
+TEST_F(Delays, Line31MessagesCountTowardLengthLimitsOnceDue) {
   queue("drops", {{"x-max-length", 1}});
   queue("rejects", {{"x-max-length", 1}, {"x-overflow", "reject-publish"}});
   for (const char* name : {"drops", "rejects"}) {
@@ -153,7 +154,7 @@ TEST_F(Delays, Line31WithLimitsTheyCountWhenTheyAreReady) {
   }
   wait_for("drops", [](const QueueDescription& status) { return status.dropped_total == 1; });
   EXPECT_EQ(take("drops"), Bodies{"b"});
-  // What finds no room waits until there is some.
+  // With reject-publish, a due message stays delayed until the queue has room.
   wait_for_ready("rejects", 1);
   const Delivery first = next_of("rejects");
   EXPECT_EQ(std::string(first.body()), "a");
@@ -161,14 +162,14 @@ TEST_F(Delays, Line31WithLimitsTheyCountWhenTheyAreReady) {
   EXPECT_EQ(take_when_ready("rejects", 1), Bodies{"b"});
 }
 
-TEST_F(Delays, Line31WithPrioritiesTheyTakeTheirPlaceWhenTheyAreReady) {
+TEST_F(Delays, Line31DueMessagesAreOrderedByPriority) {
   queue("q", {{"x-max-priority", 3}});
   ASSERT_TRUE(publish_delayed("q", "low", milliseconds(100), 0).confirmed);
   ASSERT_TRUE(publish_delayed("q", "high", milliseconds(200), 3).confirmed);
   EXPECT_EQ(take_when_ready("q", 2), (Bodies{"high", "low"}));
 }
 
-TEST_F(Delays, Line31TimeToLiveBeginsWhenTheyAreReadyAndADeadLetterIsNotDelayedAgain) {
+TEST_F(Delays, Line31TtlStartsWhenDueAndDeadLettersAreNotDelayedAgain) {
   queue("dead");
   queue("q", {{"x-message-ttl", 300},
               {"x-dead-letter-exchange", ""},

@@ -1,22 +1,23 @@
-// Line 25 of docs/semantics.md: time to live.
+// Rule 25 of docs/reference/semantics/: time to live.
 
 #include <functional>
 
-#include "tests/semantics/semantics_fixture.h"
 #include "tests/fakes/eventually.h"
+#include "tests/semantics/semantics_fixture.h"
 
 namespace segue::client {
 namespace {
 
 using std::chrono::milliseconds;
-using Clock = std::chrono::system_clock;  // the one that nodes go by
+using Clock = std::chrono::system_clock;  // nodes use the wall clock
 
 class Expiry : public Semantics {
  protected:
   void queue_with_ttl(const std::string& name, int ttl_ms, bool durable = true) {
     queue(name, {{"x-message-ttl", ttl_ms}}, durable);
   }
-  Fate publish_timed(const std::string& queue, const std::string& body, milliseconds expiration) {
+  PublishOutcome publish_timed(const std::string& queue, const std::string& body,
+                               milliseconds expiration) {
     Message message = Message::to_queue(queue, body);
     message.header.properties.expiration = expiration;
     return publish(std::move(message));
@@ -28,7 +29,7 @@ class Expiry : public Semantics {
   }
 };
 
-TEST_F(Expiry, Line25TheLesserOfQueueAndMessageCountsFromArrival) {
+TEST_F(Expiry, Line25ShorterOfQueueAndMessageTtlApplies) {
   for (const bool durable : {true, false}) {
     const std::string name = durable ? "durable" : "transient";
     queue_with_ttl(name, 3000, durable);
@@ -36,15 +37,15 @@ TEST_F(Expiry, Line25TheLesserOfQueueAndMessageCountsFromArrival) {
     publish_routed("", name, "by the queue");
     ASSERT_TRUE(publish_timed(name, "by itself", milliseconds(200)).confirmed);
     ASSERT_TRUE(publish_timed(name, "by the queue, too", milliseconds(60'000)).confirmed);
-    // Nobody reads: it goes from between the others.
+    // The middle message expires although it is not at the head and there is no consumer.
     ASSERT_TRUE(eventually([&] { return ready(name) == 2; }));
-    // Arrivals are whole milliseconds, and the wall clock may be adjusted meanwhile.
+    // Allow 10 ms for timestamp rounding and wall-clock adjustments.
     EXPECT_GE(Clock::now() - begin, milliseconds(190));
     ASSERT_TRUE(eventually([&] { return ready(name) == 0; }));
     EXPECT_GE(Clock::now() - begin, milliseconds(2990));
     const auto status = admin().queue_status(name);
     EXPECT_EQ(status->expired_total, 3u);
-    // They are away when that is logged.
+    // The byte count drops once the expiry is logged.
     EXPECT_TRUE(eventually([&] { return admin().queue_status(name)->bytes == 0; }));
     EXPECT_TRUE(take(name).empty());
   }
@@ -55,12 +56,12 @@ TEST_F(Expiry, Line25AnExpiredMessageIsNotDelivered) {
   ASSERT_TRUE(publish_timed("q", "short", milliseconds(50)).confirmed);
   const auto begin = Clock::now();
   ASSERT_TRUE(publish_timed("q", "long", milliseconds(600'000)).confirmed);
-  // The sweep may not have come yet; what asks for a message does not see it all the same.
+  // A get must skip the expired message even if the expiry scan has not run yet.
   ASSERT_TRUE(eventually([&] { return Clock::now() - begin > milliseconds(60); }));
   EXPECT_EQ(take("q"), (Bodies{"long"}));
 }
 
-TEST_F(Expiry, Line25TimeGoesOnWhileNodesAreDownAndForMessagesThatCameBack) {
+TEST_F(Expiry, Line25TtlKeepsRunningAcrossRestartsAndRequeues) {
   queue_with_ttl("q", 4000);
   queue_with_ttl("kept", 600'000);
   publish_routed("", "kept", "m");
@@ -71,7 +72,7 @@ TEST_F(Expiry, Line25TimeGoesOnWhileNodesAreDownAndForMessagesThatCameBack) {
     publish_routed("", "q", "m");
     const auto held = other.get("q");
     ASSERT_TRUE(held && *held);
-    // In somebody's hands it does not expire; it comes back with the crash.
+    // An unacked message does not expire, but the crash requeues it.
     crash_nodes();
   }
   ASSERT_TRUE(eventually([&] { return ready("q") == 0; }));
@@ -79,7 +80,7 @@ TEST_F(Expiry, Line25TimeGoesOnWhileNodesAreDownAndForMessagesThatCameBack) {
   EXPECT_EQ(take("kept"), (Bodies{"m"}));
 }
 
-TEST_F(Expiry, Line25UnackedMessagesExpireWhenTheyComeBack) {
+TEST_F(Expiry, Line25UnackedMessagesExpireWhenRequeued) {
   queue("q");
   publish_routed("", "q", "first");
   publish_routed("", "q", "second");
@@ -87,7 +88,7 @@ TEST_F(Expiry, Line25UnackedMessagesExpireWhenTheyComeBack) {
   const auto second = connection().get("q");
   ASSERT_TRUE(first && *first && second && *second);
   update("q", {{"x-message-ttl", 1}});
-  // Now a sweep has passed over them.
+  // Once the third message expires, the expiry scan has passed the first two.
   publish_routed("", "q", "third");
   ASSERT_TRUE(eventually([&] { return ready("q") == 0; }));
   EXPECT_EQ(admin().queue_status("q")->unacked, 2u);
@@ -98,7 +99,7 @@ TEST_F(Expiry, Line25UnackedMessagesExpireWhenTheyComeBack) {
   EXPECT_EQ(admin().queue_status("q")->expired_total, 2u);
 }
 
-TEST_F(Expiry, Line25WithZeroAMessageIsDeliveredAtOnceOrNotAtAll) {
+TEST_F(Expiry, Line25ZeroTtlDeliversImmediatelyOrExpires) {
   queue_with_ttl("q", 0);
   publish_routed("", "q", "nobody is there");
   EXPECT_TRUE(take("q").empty());
@@ -110,7 +111,7 @@ TEST_F(Expiry, Line25WithZeroAMessageIsDeliveredAtOnceOrNotAtAll) {
   EXPECT_EQ(delivery->body(), "somebody is there");
 }
 
-TEST_F(Expiry, Line25AWrongTimeToLiveIsRefused) {
+TEST_F(Expiry, Line25InvalidTtlIsRefused) {
   for (const Value& value : {Value(-1), Value("soon"), Value(315'360'000'001)}) {
     QueueOptions options;
     options.arguments = {{"x-message-ttl", value}};
@@ -121,11 +122,11 @@ TEST_F(Expiry, Line25AWrongTimeToLiveIsRefused) {
   }
   EXPECT_EQ(admin().find_queue("q").error().code, ErrorCode::kNotFound);
   queue("q");
-  const Fate fate = publish_timed("q", "m", milliseconds(-1));
-  EXPECT_FALSE(fate.confirmed);
-  EXPECT_EQ(fate.error, ErrorCode::kPreconditionFailed);
-  EXPECT_NE(fate.text.find("expiration is '-1'"), std::string::npos) << fate.text;
-  // Of that message only.
+  const PublishOutcome outcome = publish_timed("q", "m", milliseconds(-1));
+  EXPECT_FALSE(outcome.confirmed);
+  EXPECT_EQ(outcome.error, ErrorCode::kPreconditionFailed);
+  EXPECT_NE(outcome.text.find("expiration is '-1'"), std::string::npos) << outcome.text;
+  // The rejection does not affect later messages.
   publish_routed("", "q", "next");
   EXPECT_EQ(take("q"), (Bodies{"next"}));
 }

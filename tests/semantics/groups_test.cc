@@ -1,4 +1,4 @@
-// Line 24 of docs/semantics.md: message groups.
+// Rule 24 of docs/reference/semantics/: message groups.
 
 #include <map>
 #include <vector>
@@ -10,7 +10,7 @@ namespace {
 
 class Groups : public Semantics {
  protected:
-  /// "a1" is of group a, "-1" of none.
+  /// Publishes each body with its first character as the group id. A leading '-' means no group.
   void send(const std::string& name, const Bodies& bodies) {
     for (const std::string& body : bodies) {
       Message message = Message::to_queue(name, body);
@@ -39,7 +39,7 @@ class Groups : public Semantics {
 
 const Table kGroups{{"x-message-groups", true}};
 
-TEST_F(Groups, Line24OneGroupIsAtOneConsumerAndOthersInParallel) {
+TEST_F(Groups, Line24EachGroupHasOneConsumerAndGroupsRunInParallel) {
   for (const bool durable : {true, false}) {
     const std::string name = durable ? "durable" : "transient";
     queue(name, kGroups, durable);
@@ -47,7 +47,7 @@ TEST_F(Groups, Line24OneGroupIsAtOneConsumerAndOthersInParallel) {
     Consumer two = subscribe(name, 1);
     send(name, {"a1"});
     send(name, {"a2", "b1", "-1", "b2"});
-    // Whoever has a1, the other one gets what is next of others.
+    // One consumer holds a1, so the other skips a2 and receives b1.
     wait_for(name, [](const QueueDescription& status) { return status.unacked == 2; });
     Delivery a = next(one);
     Delivery other = next(two);
@@ -58,14 +58,14 @@ TEST_F(Groups, Line24OneGroupIsAtOneConsumerAndOthersInParallel) {
     EXPECT_EQ(admin().queue_status(name)->ready, 3u);
     ASSERT_TRUE(other.ack_confirmed().get());
     ASSERT_TRUE(a.ack_confirmed().get());
-    // a2 and one more, at the two of them.
+    // The consumers now hold a2 and one other message.
     wait_for(name, [](const QueueDescription& status) {
       return status.unacked == 2 && status.ready == 1;
     });
   }
 }
 
-TEST_F(Groups, Line24WhatComesBackOfAGroupComesFirst) {
+TEST_F(Groups, Line24RequeuedMessagePrecedesTheRestOfItsGroup) {
   queue("q", kGroups);
   send("q", {"a1", "a2", "a3"});
   Consumer consumer = subscribe("q", 2);
@@ -83,7 +83,7 @@ TEST_F(Groups, Line24WhatComesBackOfAGroupComesFirst) {
   EXPECT_EQ(next(consumer).body(), "a3");
 }
 
-TEST_F(Groups, Line24ALostConsumersGroupGoesOnFromItsFirstMessage) {
+TEST_F(Groups, Line24GroupFailsOverFromItsFirstUnackedMessage) {
   queue("q", kGroups);
   send("q", {"a1", "a2", "a3", "b1"});
   Connection other = cluster().connect("other");
@@ -133,7 +133,7 @@ TEST_F(Groups, Line24EachGroupIsInOrderThroughACrash) {
   for (const char group : {'a', 'b', 'c', 'd'}) EXPECT_EQ(acked[group], "ABCDEFGHIJKL") << group;
 }
 
-TEST_F(Groups, Line24AGetTakesWhatNoOtherHoldsAndBrowsingSeesAll) {
+TEST_F(Groups, Line24GetSkipsGroupsHeldByOtherConsumers) {
   queue("q", kGroups);
   send("q", {"a1", "a2", "b1"});
   Consumer consumer = subscribe("q", 1);
@@ -146,7 +146,7 @@ TEST_F(Groups, Line24AGetTakesWhatNoOtherHoldsAndBrowsingSeesAll) {
   EXPECT_EQ(admin().queue_status("q")->ready, 1u);
 }
 
-TEST_F(Groups, Line24AndTheTimeForADelivery) {
+TEST_F(Groups, Line24WithAConsumerTimeout) {
   queue("q", with(kGroups, "x-consumer-timeout", 200));
   send("q", {"a1", "a2"});
   Consumer consumer = subscribe("q", 1);
@@ -158,7 +158,7 @@ TEST_F(Groups, Line24AndTheTimeForADelivery) {
   EXPECT_EQ(next(consumer).body(), "a2");
 }
 
-TEST_F(Groups, Line24AndASingleActiveConsumer) {
+TEST_F(Groups, Line24WithASingleActiveConsumer) {
   queue("q", with(kGroups, "x-single-active-consumer", true));
   send("q", {"a1", "b1", "a2"});
   auto first = std::make_unique<Consumer>(subscribe("q", 1));
@@ -167,13 +167,13 @@ TEST_F(Groups, Line24AndASingleActiveConsumer) {
   EXPECT_EQ(held.body(), "a1");
   first.reset();
   EXPECT_EQ(admin().queue_status("q")->consumers, 1u);
-  EXPECT_TRUE(has_nothing(second)) << "all waits for what the first one has";
+  EXPECT_TRUE(has_nothing(second)) << "failover must wait until a1 is settled";
   held.ack();
   EXPECT_EQ(next(second).body(), "b1");
   EXPECT_EQ(next(second).body(), "a2");
 }
 
-TEST_F(Groups, Line24AndAnExclusiveConsumerHasAllOfThem) {
+TEST_F(Groups, Line24ExclusiveConsumerReceivesEveryGroup) {
   queue("q", kGroups);
   send("q", {"a1", "b1", "a2", "c1"});
   ConsumerOptions options;
@@ -184,7 +184,7 @@ TEST_F(Groups, Line24AndAnExclusiveConsumerHasAllOfThem) {
   EXPECT_EQ(connection().subscribe("q").error().code, ErrorCode::kAccessRefused);
 }
 
-TEST_F(Groups, Line24AndDeadLettersAndTheDeliveryLimit) {
+TEST_F(Groups, Line24WithDeadLettersAndADeliveryLimit) {
   queue("dead");
   queue("q",
         with(with(with(kGroups, "x-dead-letter-exchange", ""), "x-dead-letter-routing-key", "dead"),
@@ -192,13 +192,13 @@ TEST_F(Groups, Line24AndDeadLettersAndTheDeliveryLimit) {
   send("q", {"a1", "a2", "a3"});
   Consumer consumer = subscribe("q", 1);
   next(consumer).reject();
-  next(consumer).requeue();  // one delivery too many
+  next(consumer).requeue();  // exceeds the delivery limit
   EXPECT_EQ(next(consumer).body(), "a3");
   EXPECT_EQ(next_of("dead").body(), "a1");
   EXPECT_EQ(next_of("dead").body(), "a2");
 }
 
-TEST_F(Groups, Line24AndTheTimeToLive) {
+TEST_F(Groups, Line24WithAMessageTtl) {
   queue("q", with(kGroups, "x-message-ttl", 300));
   send("q", {"a1", "a2"});
   Consumer consumer = subscribe("q", 1);
@@ -210,7 +210,7 @@ TEST_F(Groups, Line24AndTheTimeToLive) {
   EXPECT_EQ(next(consumer).body(), "a3");
 }
 
-TEST_F(Groups, Line24AndPrioritiesContradictEachOther) {
+TEST_F(Groups, Line24CannotBeCombinedWithPriorities) {
   QueueOptions options;
   options.arguments = with(kGroups, "x-max-priority", 3);
   const auto declared = admin().declare_queue("q", options);

@@ -1,16 +1,16 @@
-// Line 26 of docs/semantics.md: limits of a queue's length.
+// Rule 26 of docs/reference/semantics/: limits of a queue's length.
 
 #include <memory>
 #include <mutex>
 
-#include "tests/semantics/semantics_fixture.h"
 #include "tests/fakes/eventually.h"
+#include "tests/semantics/semantics_fixture.h"
 
 namespace segue::client {
 namespace {
 
-/// What a publisher was told; its handler may still run when the answer to a publish is known.
-struct Told {
+/// Records confirm events. The handler may still be running after a publish's future is ready.
+struct ConfirmRecorder {
   std::mutex mutex;
   std::uint64_t confirmed = 0;
   std::vector<Rejection> rejections;
@@ -29,26 +29,28 @@ struct Told {
 
 class Limits : public Semantics {
  protected:
-  std::shared_ptr<Told> listen() {
-    auto told = std::make_shared<Told>();
-    connection().publisher().on_confirm([told](const ConfirmEvent& event) { told->add(event); });
-    return told;
+  std::shared_ptr<ConfirmRecorder> listen() {
+    auto recorder = std::make_shared<ConfirmRecorder>();
+    connection().publisher().on_confirm(
+        [recorder](const ConfirmEvent& event) { recorder->add(event); });
+    return recorder;
   }
-  /// Waits until so many messages were settled.
-  static void wait_until_told(Told& told, std::uint64_t settled) {
+  /// Waits until `settled` messages are confirmed or rejected.
+  static void wait_until_settled(ConfirmRecorder& recorder, std::uint64_t settled) {
     EXPECT_TRUE(eventually([&] {
-    const std::lock_guard lock(told.mutex);
-    return told.confirmed + told.rejected() >= settled;
-    })) << "fewer than " << settled << " publishes were confirmed or rejected";
+      const std::lock_guard lock(recorder.mutex);
+      return recorder.confirmed + recorder.rejected() >= settled;
+    })) << "fewer than "
+        << settled << " publishes were confirmed or rejected";
   }
 };
 
-TEST_F(Limits, Line26TheOldestGoBeyondTheLimit) {
+TEST_F(Limits, Line26DropHeadRemovesTheOldestMessages) {
   for (const bool durable : {true, false}) {
     const std::string name = durable ? "durable" : "transient";
     queue(name, {{"x-max-length", 3}}, durable);
     for (int i = 1; i <= 5; ++i) publish_routed("", name, std::to_string(i));
-    // The last one goes a moment after the confirm: a consumer could have taken it.
+    // The drop happens shortly after the confirm, so that consumers get a chance first.
     wait_for_ready(name, 3);
     EXPECT_EQ(admin().queue_status(name)->dropped_total, 2u);
     EXPECT_EQ(take(name), (Bodies{"3", "4", "5"}));
@@ -59,7 +61,7 @@ TEST_F(Limits, Line26TheOldestGoBeyondTheLimit) {
   EXPECT_EQ(take("bytes"), (Bodies{"4444", "55555"}));
 }
 
-TEST_F(Limits, Line26WhatIsUnackedDoesNotCountAndComesBackAsTheOldest) {
+TEST_F(Limits, Line26UnackedMessagesCountOnlyOnceRequeued) {
   queue("q", {{"x-max-length", 2}});
   for (const char* body : {"1", "2"}) publish_routed("", "q", body);
   const auto held = connection().get("q");
@@ -70,7 +72,7 @@ TEST_F(Limits, Line26WhatIsUnackedDoesNotCountAndComesBackAsTheOldest) {
   EXPECT_EQ(take("q"), (Bodies{"2", "3"}));
 }
 
-TEST_F(Limits, Line26WithZeroAMessageIsTakenAtOnceOrGone) {
+TEST_F(Limits, Line26ZeroLengthDeliversImmediatelyOrDrops) {
   queue("q", {{"x-max-length", 0}});
   publish_routed("", "q", "nobody is there");
   wait_for_ready("q", 0);
@@ -82,22 +84,22 @@ TEST_F(Limits, Line26WithZeroAMessageIsTakenAtOnceOrGone) {
   EXPECT_EQ(delivery->body(), "somebody is there");
 }
 
-TEST_F(Limits, Line26RejectPublishNamesTheQueueAndOthersKeepTheirs) {
+TEST_F(Limits, Line26RejectPublishNamesTheFullQueueAndOthersAccept) {
   queue("full", {{"x-max-length", 1}, {"x-overflow", "reject-publish"}});
-  for (int i = 0; i < 4; ++i) queue("other" + std::to_string(i));  // on its shard, and others
+  for (int i = 0; i < 4; ++i) queue("other" + std::to_string(i));  // spread over the shards
   bind({"amq.fanout", "full", ""});
   for (int i = 0; i < 4; ++i) bind({"amq.fanout", "other" + std::to_string(i), ""});
-  const auto told = listen();
+  const auto recorder = listen();
   EXPECT_TRUE(publish("amq.fanout", "", "first").confirmed);
-  const Fate fate = publish("amq.fanout", "", "second");
-  EXPECT_FALSE(fate.confirmed);
-  EXPECT_EQ(fate.error, ErrorCode::kQueueFull);
-  EXPECT_EQ(fate.text.rfind("overflow", 0), 0u) << fate.text;
-  wait_until_told(*told, 2);
+  const PublishOutcome outcome = publish("amq.fanout", "", "second");
+  EXPECT_FALSE(outcome.confirmed);
+  EXPECT_EQ(outcome.error, ErrorCode::kQueueFull);
+  EXPECT_EQ(outcome.text.rfind("overflow", 0), 0u) << outcome.text;
+  wait_until_settled(*recorder, 2);
   {
-    const std::lock_guard lock(told->mutex);
-    ASSERT_EQ(told->rejections.size(), 1u);
-    EXPECT_EQ(told->rejections[0].queues, std::vector<std::string>{"full"});
+    const std::lock_guard lock(recorder->mutex);
+    ASSERT_EQ(recorder->rejections.size(), 1u);
+    EXPECT_EQ(recorder->rejections[0].queues, std::vector<std::string>{"full"});
   }
   EXPECT_EQ(take("full"), (Bodies{"first"}));
   for (int i = 0; i < 4; ++i) {
@@ -106,27 +108,27 @@ TEST_F(Limits, Line26RejectPublishNamesTheQueueAndOthersKeepTheirs) {
   EXPECT_TRUE(publish("amq.fanout", "", "third").confirmed);
 }
 
-TEST_F(Limits, Line26OfABatchIsTakenWhatHasRoomInOrderAndAfterACrash) {
+TEST_F(Limits, Line26BatchIsAcceptedUpToTheLimitAndSurvivesACrash) {
   queue("q", {{"x-max-length", 30}, {"x-overflow", "reject-publish"}});
-  const auto told = listen();
+  const auto recorder = listen();
   Bodies expected;
   for (int i = 0; i < 100; ++i) {
     ASSERT_TRUE(connection().publisher().publish(Message::to_queue("q", std::to_string(i))));
     if (i < 30) expected.push_back(std::to_string(i));
   }
   EXPECT_EQ(connection().publisher().wait_for_confirms(kLong).error().code, ErrorCode::kQueueFull);
-  wait_until_told(*told, 100);
+  wait_until_settled(*recorder, 100);
   {
-    const std::lock_guard lock(told->mutex);
-    EXPECT_EQ(told->confirmed, 30u);
-    EXPECT_EQ(told->rejected(), 70u);
+    const std::lock_guard lock(recorder->mutex);
+    EXPECT_EQ(recorder->confirmed, 30u);
+    EXPECT_EQ(recorder->rejected(), 70u);
   }
   crash_nodes();
   EXPECT_EQ(publish("", "q", "more").error, ErrorCode::kQueueFull);
   EXPECT_EQ(take("q"), expected);
 }
 
-TEST_F(Limits, Line26WhatIsRejectedCanBeADeadLetterToo) {
+TEST_F(Limits, Line26RejectPublishDlxDeadLettersTheMessage) {
   for (const bool durable : {true, false}) {
     const std::string name = durable ? "q" : "t";
     queue(name + "-dead");
@@ -138,10 +140,10 @@ TEST_F(Limits, Line26WhatIsRejectedCanBeADeadLetterToo) {
           durable);
     EXPECT_TRUE(publish("", name, "first").confirmed);
     for (const char* const body : {"second", "third"}) {
-      const Fate fate = publish("", name, body);
-      EXPECT_FALSE(fate.confirmed);
-      EXPECT_EQ(fate.error, ErrorCode::kQueueFull);
-      EXPECT_EQ(fate.text.rfind("overflow", 0), 0u) << fate.text;
+      const PublishOutcome outcome = publish("", name, body);
+      EXPECT_FALSE(outcome.confirmed);
+      EXPECT_EQ(outcome.error, ErrorCode::kQueueFull);
+      EXPECT_EQ(outcome.text.rfind("overflow", 0), 0u) << outcome.text;
     }
     wait_for_ready(name + "-dead", 2);
     const Delivery letter = next_of(name + "-dead");
@@ -156,7 +158,7 @@ TEST_F(Limits, Line26WhatIsRejectedCanBeADeadLetterToo) {
   }
 }
 
-TEST_F(Limits, Line26WhatWasRejectedIsDeadThroughACrash) {
+TEST_F(Limits, Line26RejectPublishDlxSurvivesACrash) {
   queue("q", {{"x-max-length", 1},
               {"x-overflow", "reject-publish-dlx"},
               {"x-dead-letter-exchange", ""},
@@ -169,8 +171,10 @@ TEST_F(Limits, Line26WhatWasRejectedIsDeadThroughACrash) {
   EXPECT_TRUE(publish("", "q", "stays").confirmed);
   EXPECT_FALSE(publish("", "q", "dies").confirmed);
   crash_nodes();
-  // Where it has no room a letter waits, and does not die again.
-  wait_for("q", [](const QueueDescription& is) { return is.dead_lettering == 1 && is.ready == 1; });
+  // A dead letter waits for room in a full target instead of being dead-lettered again.
+  wait_for("q", [](const QueueDescription& status) {
+    return status.dead_lettering == 1 && status.ready == 1;
+  });
   update("dead", {});
   wait_for_ready("dead", 1);
   EXPECT_EQ(take("dead"), (Bodies{"dies"}));
@@ -178,7 +182,7 @@ TEST_F(Limits, Line26WhatWasRejectedIsDeadThroughACrash) {
   EXPECT_EQ(take("end"), (Bodies{}));
 }
 
-TEST_F(Limits, Line26WordsThatMakeNoSenseAreRefused) {
+TEST_F(Limits, Line26InvalidArgumentsAreRefused) {
   for (const Table& arguments : {Table{{"x-max-length", -1}}, Table{{"x-max-length-bytes", "much"}},
                                  Table{{"x-overflow", "drop-tail"}}, Table{{"x-overflow", true}}}) {
     QueueOptions options;

@@ -1,4 +1,4 @@
-// Line 4 of docs/semantics.md: one copy of a body in the log of each shard.
+// Rule 4 of docs/reference/semantics/: a message body is written to the WAL once per shard.
 
 #include <algorithm>
 #include <filesystem>
@@ -16,14 +16,16 @@ namespace {
 class LogCopies : public Semantics {
  protected:
   // The tests compare WAL offsets, so all their records must fit in one file.
-  LogCopies() : Semantics("limits: {max_message_bytes: 512KiB, max_frame_bytes: 1MiB}\n"
-  "storage:\n  data_dir: ${DATA}\n  wal_file_bytes: 8MiB\n  wal_reserve_bytes: 8MiB\n") {}
+  LogCopies()
+      : Semantics(
+            "limits: {max_message_bytes: 512KiB, max_frame_bytes: 1MiB}\n"
+            "storage:\n  data_dir: ${DATA}\n  wal_file_bytes: 8MiB\n  wal_reserve_bytes: 8MiB\n") {}
 
   /// Declares queues until `count` of them share a shard, and returns their names.
   std::vector<std::string> queues_of_a_shard(std::size_t count, const Table& arguments = {}) {
     std::map<std::uint32_t, std::vector<std::string>> by_shard;
     while (true) {
-      const std::string name = "q" + std::to_string(++made_);
+      const std::string name = "q" + std::to_string(++queue_count_);
       queue(name, arguments);
       const auto status = admin().queue_status(name);
       auto& queues = by_shard[status->shard];
@@ -32,51 +34,50 @@ class LogCopies : public Semantics {
       if (queues.size() == count) return queues;
     }
   }
-  /// Where the text stands in the log of the last queue's node: offsets in its files, one after the
-  /// other.
-  std::vector<std::size_t> places_of(const std::string& text) {
+  /// Returns the offsets of `text` in the concatenated WAL files of `node_`.
+  std::vector<std::size_t> wal_offsets(const std::string& text) {
     std::vector<std::filesystem::path> files;
     const std::filesystem::path directory = cluster().data_dir(node_) + "/wal";
     for (const auto& entry : std::filesystem::directory_iterator(directory)) {
       files.push_back(entry.path());
     }
     std::sort(files.begin(), files.end());
-    std::vector<std::size_t> places;
+    std::vector<std::size_t> offsets;
     std::size_t before = 0;
     for (const auto& path : files) {
       const std::string bytes = file_contents(path);
       for (std::size_t at = bytes.find(text); at != std::string::npos;
            at = bytes.find(text, at + 1)) {
-        places.push_back(before + at);
+        offsets.push_back(before + at);
       }
       before += bytes.size();
     }
-    return places;
+    return offsets;
   }
   static std::string body_of(const std::string& marker) {
     return "<" + marker + ">" + std::string(100'000, 'x');
   }
 
   std::string node_;
-  int made_ = 0;
+  int queue_count_ = 0;
 };
 
-TEST_F(LogCopies, Line04FiftyQueuesOfAShardCostTheLogOneBody) {
+TEST_F(LogCopies, Line04FanoutToFiftyQueuesOfAShardLogsOneBody) {
   const std::vector<std::string> queues = queues_of_a_shard(50);
   for (const std::string& name : queues) bind({"amq.fanout", name, ""});
   publish_routed("", queues[0], body_of("one queue"));
   publish_routed("amq.fanout", "", body_of("fifty queues"));
   publish_routed("", queues[0], body_of("the end"));
-  const auto one = places_of("<one queue>");
-  const auto fifty = places_of("<fifty queues>");
-  const auto end = places_of("<the end>");
+  const auto one = wal_offsets("<one queue>");
+  const auto fifty = wal_offsets("<fifty queues>");
+  const auto end = wal_offsets("<the end>");
   ASSERT_EQ(one.size(), 1u);
   ASSERT_EQ(fifty.size(), 1u);
   ASSERT_EQ(end.size(), 1u);
   const std::size_t for_one = fifty[0] - one[0];
   const std::size_t for_fifty = end[0] - fifty[0];
   EXPECT_GT(for_one, 100'000u);
-  // Some numbers for each queue, and nothing else.
+  // Each additional queue adds only a few bytes of metadata.
   EXPECT_LT(for_fifty, for_one + 50 * 100);
   for (const std::string& name : queues) wait_for_ready(name, name == queues[0] ? 3 : 1);
 }
@@ -87,7 +88,7 @@ TEST_F(LogCopies, Line04OneBodyAlsoWithPrioritiesTransientQueuesAndRefusals) {
   const std::uint32_t shard = admin().queue_status(plain[0])->shard;
   const auto add = [&](const Table& arguments, bool durable) {
     while (true) {
-      const std::string name = "q" + std::to_string(++made_);
+      const std::string name = "q" + std::to_string(++queue_count_);
       queue(name, arguments, durable);
       if (admin().queue_status(name)->shard == shard) return name;
     }
@@ -99,12 +100,12 @@ TEST_F(LogCopies, Line04OneBodyAlsoWithPrioritiesTransientQueuesAndRefusals) {
   for (const std::string& name : others) bind({"amq.fanout", name, ""});
   Message message = Message::to_exchange("amq.fanout", "", body_of("mixed"));
   message.header.properties.priority = 3;
-  EXPECT_EQ(publish(std::move(message)).error, ErrorCode::kQueueFull) << "one has no room";
+  EXPECT_EQ(publish(std::move(message)).error, ErrorCode::kQueueFull) << "one queue is full";
   for (const std::string& name : {plain[0], plain[1], others[0], others[1]}) {
     EXPECT_EQ(take(name).size(), 1u) << name;
   }
   node_ = node;
-  EXPECT_EQ(places_of("<mixed>").size(), 1u);
+  EXPECT_EQ(wal_offsets("<mixed>").size(), 1u);
 }
 
 }  // namespace

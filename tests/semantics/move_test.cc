@@ -2,21 +2,21 @@
 
 #include <algorithm>
 
-#include "tests/semantics/tool_fixture.h"
 #include "tests/fakes/eventually.h"
+#include "tests/semantics/tool_fixture.h"
 
 namespace segue::client {
 namespace {
 
 class Move : public ToolSemantics {
  protected:
-  /// Moves until nothing is left, and says whether messages 0 to count - 1 are all at the target.
+  /// Runs `segue move` until `source` is empty, then expects `count` distinct messages in `target`.
   void expect_all_arrive(const std::string& source, const std::string& target, int count) {
     ASSERT_TRUE(eventually([&] {
-    const Ran ran = segue({"move", source, "--to-queue", target});
-    if (ran.code == 0 || ran.code == 1) return false;
-    EXPECT_EQ(ran.code, 3) << ran.err;  // the source is empty
-    return true;
+      const CommandResult result = segue({"move", source, "--to-queue", target});
+      if (result.code == 0 || result.code == 1) return false;
+      EXPECT_EQ(result.code, 3) << result.err;  // the source is empty
+      return true;
     }));
     EXPECT_EQ(admin().queue_status(source).value().ready, 0u);
     std::set<std::string> bodies;
@@ -25,16 +25,16 @@ class Move : public ToolSemantics {
   }
 };
 
-TEST_F(Move, Line32DeadLettersGoBackInOrderAsTheyWere) {
+TEST_F(Move, Line32RedrivesDeadLettersInOrderWithOriginalHeaders) {
   queue_with_dead_letters("work");
   ASSERT_NO_FATAL_FAILURE(publish_numbers("work", 40));
   reject_all("work");
-  const Ran rehearsal = segue({"move", "work-dlq", "--dry-run"});
-  EXPECT_EQ(rehearsal.code, 0) << rehearsal.err;
-  EXPECT_EQ(rehearsal.out, "would move 40 messages of 'work-dlq': 40 to queue 'work'\n");
+  const CommandResult dry_run = segue({"move", "work-dlq", "--dry-run"});
+  EXPECT_EQ(dry_run.code, 0) << dry_run.err;
+  EXPECT_EQ(dry_run.out, "would move 40 messages of 'work-dlq': 40 to queue 'work'\n");
   EXPECT_EQ(admin().queue_status("work-dlq").value().ready, 40u);
 
-  const Ran moved = segue({"move", "work-dlq"});
+  const CommandResult moved = segue({"move", "work-dlq"});
   EXPECT_EQ(moved.code, 0) << moved.err;
   EXPECT_EQ(moved.out, "moved 40 messages of 'work-dlq': 40 to queue 'work'\n");
   EXPECT_EQ(admin().queue_status("work-dlq").value().ready, 0u);
@@ -47,20 +47,20 @@ TEST_F(Move, Line32DeadLettersGoBackInOrderAsTheyWere) {
   EXPECT_EQ(segue({"move", "work-dlq"}).code, 3);
 }
 
-TEST_F(Move, Line32AQueueThatWouldDropMessagesGetsNoMoreThanItHasRoomFor) {
+TEST_F(Move, Line32StopsBeforeOverflowingTheTarget) {
   queue("few", {{"x-max-length", 3}});
   queue("many");
   ASSERT_NO_FATAL_FAILURE(publish_numbers("many", 20));
-  const Ran rehearsal = segue({"move", "many", "--to-queue", "few", "--dry-run"});
-  EXPECT_EQ(rehearsal.code, 1) << rehearsal.out;
-  const Ran moved = segue({"move", "many", "--to-queue", "few"});
+  const CommandResult dry_run = segue({"move", "many", "--to-queue", "few", "--dry-run"});
+  EXPECT_EQ(dry_run.code, 1) << dry_run.out;
+  const CommandResult moved = segue({"move", "many", "--to-queue", "few"});
   EXPECT_EQ(moved.code, 1) << moved.out;
   EXPECT_NE(moved.err.find("is full and would drop"), std::string::npos) << moved.err;
   EXPECT_EQ(take("few"), (std::vector<std::string>{"0", "1", "2"}));
   EXPECT_EQ(admin().queue_status("many").value().ready, 17u);
 }
 
-TEST_F(Move, Line32AWindowThatRemembersAMessageDoesNotSwallowIt) {
+TEST_F(Move, Line32MovedMessagesAreNotDeduplicated) {
   queue("work-dlq");
   queue("work", {{"x-dead-letter-exchange", ""},
                  {"x-dead-letter-routing-key", "work-dlq"},
@@ -74,18 +74,18 @@ TEST_F(Move, Line32AWindowThatRemembersAMessageDoesNotSwallowIt) {
     reject_all("work");
     std::vector<std::string> command{"move", "work-dlq"};
     command.insert(command.end(), where.begin(), where.end());
-    const Ran moved = segue(command);
+    const CommandResult moved = segue(command);
     EXPECT_EQ(moved.code, 0) << moved.err;
     EXPECT_EQ(take("work"), Bodies{"m"}) << where.size();
   }
 }
 
-TEST_F(Move, Line32WhatTheFilterLeavesKeepsItsPlaceAndDoesNotCount) {
+TEST_F(Move, Line32SkippedMessagesKeepTheirPositionAndDeliveryCount) {
   queue_with_dead_letters("work");
   ASSERT_NO_FATAL_FAILURE(publish_numbers("work", 30));
   reject_all("work");
-  const Ran moved = segue({"move", "work-dlq", "--filter", "header.odd=1", "--filter",
-                           "reason=rejected", "--max", "5"});
+  const CommandResult moved = segue({"move", "work-dlq", "--filter", "header.odd=1", "--filter",
+                                     "reason=rejected", "--max", "5"});
   EXPECT_EQ(moved.code, 0) << moved.err;
   EXPECT_EQ(take("work"), (Bodies{"1", "3", "5", "7", "9"}));
   wait_for_ready("work-dlq", 25);
@@ -97,11 +97,11 @@ TEST_F(Move, Line32WhatTheFilterLeavesKeepsItsPlaceAndDoesNotCount) {
   }
 }
 
-TEST_F(Move, Line32ThousandsThatTheFilterLeavesAreLookedAtOnce) {
+TEST_F(Move, Line32FilterExaminesEachMessageOnce) {
   queue("source");
   queue("target");
   ASSERT_NO_FATAL_FAILURE(publish_numbers("source", 9000));
-  const Ran moved =
+  const CommandResult moved =
       segue({"move", "source", "--to-queue", "target", "--filter", "header.odd=1", "--json"});
   EXPECT_EQ(moved.code, 0) << moved.err;
   EXPECT_NE(moved.out.find("\"looked_at\":9000,\"moved\":4500,"), std::string::npos) << moved.out;
@@ -109,7 +109,7 @@ TEST_F(Move, Line32ThousandsThatTheFilterLeavesAreLookedAtOnce) {
   wait_for_ready("target", 4500);
 }
 
-TEST_F(Move, Line32CopiesToAnExchangeWithTheFirstKeyAndLeavesTheQueue) {
+TEST_F(Move, Line32CopyUsesTheOriginalRoutingKeyAndKeepsTheSource) {
   exchange("topics", "topic");
   queue_with_dead_letters("work");
   queue("eu");
@@ -119,8 +119,8 @@ TEST_F(Move, Line32CopiesToAnExchangeWithTheFirstKeyAndLeavesTheQueue) {
   reject_all("work");
   bind({"topics", "eu", "*.eu"});
   ASSERT_TRUE(admin().unbind({"topics", "work", "#"}));
-  const Ran copied = segue({"move", "work-dlq", "--to-exchange", "topics", "--copy"});
-  EXPECT_EQ(copied.code, 1) << copied.err;  // nobody wants the second one
+  const CommandResult copied = segue({"move", "work-dlq", "--to-exchange", "topics", "--copy"});
+  EXPECT_EQ(copied.code, 1) << copied.err;  // the second message is unroutable
   EXPECT_EQ(copied.out, "copied 1 message of 'work-dlq': 1 to exchange 'topics'\n");
   EXPECT_NE(copied.err.find("1 message not moved: unroutable"), std::string::npos) << copied.err;
   EXPECT_EQ(admin().queue_status("work-dlq").value().ready, 2u);
@@ -130,19 +130,19 @@ TEST_F(Move, Line32CopiesToAnExchangeWithTheFirstKeyAndLeavesTheQueue) {
   EXPECT_TRUE(copy.properties().headers.contains("x-death"));
 }
 
-TEST_F(Move, Line32WhatNoQueueTakesOrComesFromNowhereStays) {
+TEST_F(Move, Line32MessagesWithoutADestinationStayInTheSource) {
   queue("q");
   exchange("nowhere", "fanout");
   ASSERT_NO_FATAL_FAILURE(publish_numbers("q", 3));
-  const Ran back = segue({"move", "q"});
+  const CommandResult back = segue({"move", "q"});
   EXPECT_EQ(back.code, 1);
   EXPECT_NE(back.err.find("3 messages not moved: no dead-letter header"), std::string::npos)
       << back.err;
-  const Ran unroutable = segue({"move", "q", "--to-exchange", "nowhere"});
+  const CommandResult unroutable = segue({"move", "q", "--to-exchange", "nowhere"});
   EXPECT_EQ(unroutable.code, 1);
   EXPECT_NE(unroutable.err.find("3 messages not moved: unroutable"), std::string::npos)
       << unroutable.err;
-  const Ran missing = segue({"move", "q", "--to-exchange", "missing"});
+  const CommandResult missing = segue({"move", "q", "--to-exchange", "missing"});
   EXPECT_EQ(missing.code, 1);
   EXPECT_NE(missing.err.find("NOT_FOUND"), std::string::npos) << missing.err;
   wait_for_ready("q", 3);
@@ -166,7 +166,7 @@ TEST_F(Move, Line32NothingIsLostWhenTheToolIsKilled) {
     tool.kill_now();
   }
   ASSERT_LT(admin().queue_status("target").value().ready, std::uint64_t{kMessages});
-  // What it had comes back when its session is over.
+  // The tool's unacked messages are requeued when its session expires.
   wait_for("source", [](const QueueDescription& status) { return status.unacked == 0; });
   expect_all_arrive("source", "target", kMessages);
 }

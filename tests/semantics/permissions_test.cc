@@ -1,27 +1,27 @@
-// Line 5 of docs/semantics.md: what users may not do is refused (403).
+// Rule 5 of docs/reference/semantics/: operations without permission are refused (403).
 
 #include <fstream>
 #include <optional>
 
-#include "tests/semantics/tool_fixture.h"
 #include "tests/fakes/eventually.h"
+#include "tests/semantics/tool_fixture.h"
 
 namespace segue::client {
 namespace {
 
 class Permissions : public ToolSemantics {
  protected:
-  /// The cluster has an administrator from now on, as whom the fixture's session goes on.
+  /// Creates the first administrator. The fixture's session continues as that user.
   void SetUp() override {
     ToolSemantics::SetUp();
     user("ann", {.password = "a", .administrator = true});
   }
 
   void user(const std::string& name, const UserOptions& options) {
-    const Status made = admin().set_user(name, options);
-    ASSERT_TRUE(made) << made.error().to_string();
+    const Status created = admin().set_user(name, options);
+    ASSERT_TRUE(created) << created.error().to_string();
   }
-  void may(const std::string& name, const Permission& permission) {
+  void grant(const std::string& name, const Permission& permission) {
     const Status set = admin().set_permission(name, permission);
     ASSERT_TRUE(set) << set.error().to_string();
   }
@@ -31,32 +31,33 @@ class Permissions : public ToolSemantics {
     options.password = password;
     return Connection::open(options);
   }
-  /// Why it was rejected; nothing if it was taken.
-  static std::optional<ErrorCode> fate(Connection& connection, Message message) {
+  /// Publishes `message`. Returns the rejection code, or nullopt if it was confirmed.
+  static std::optional<ErrorCode> publish_error(Connection& connection, Message message) {
     const auto settled = connection.publisher().publish_confirmed(std::move(message)).get();
     return settled ? std::nullopt : std::optional(settled.error().code);
   }
 };
 
-TEST_F(Permissions, Line05APublishWithoutPermissionIsRejectedAndOthersAreTaken) {
+TEST_F(Permissions, Line05OnlyPublishesWithoutPermissionAreRejected) {
   queue("orders");
   queue("secret");
   exchange("events", "fanout");
   bind({"events", "secret", ""});
   user("shop", {.password = "s"});
-  may("shop", {.write = "^orders$"});
+  grant("shop", {.write = "^orders$"});
   auto shop = log_in("shop", "s");
   ASSERT_TRUE(shop) << shop.error().to_string();
-  EXPECT_EQ(fate(*shop, Message::to_queue("orders", "taken")), std::nullopt);
-  EXPECT_EQ(fate(*shop, Message::to_queue("secret", "no")), ErrorCode::kAccessRefused);
-  EXPECT_EQ(fate(*shop, Message::to_exchange("events", "", "no")), ErrorCode::kAccessRefused);
-  Message pretended = Message::to_queue("orders", "no");
-  pretended.header.properties.user_id = "ann";
-  EXPECT_EQ(fate(*shop, std::move(pretended)), ErrorCode::kPreconditionFailed);
-  // In force at once, for sessions that there are.
-  may("shop", {.write = "^events$"});
-  EXPECT_EQ(fate(*shop, Message::to_exchange("events", "", "taken too")), std::nullopt);
-  EXPECT_EQ(fate(*shop, Message::to_queue("orders", "no")), ErrorCode::kAccessRefused);
+  EXPECT_EQ(publish_error(*shop, Message::to_queue("orders", "taken")), std::nullopt);
+  EXPECT_EQ(publish_error(*shop, Message::to_queue("secret", "no")), ErrorCode::kAccessRefused);
+  EXPECT_EQ(publish_error(*shop, Message::to_exchange("events", "", "no")),
+            ErrorCode::kAccessRefused);
+  Message spoofed = Message::to_queue("orders", "no");
+  spoofed.header.properties.user_id = "ann";
+  EXPECT_EQ(publish_error(*shop, std::move(spoofed)), ErrorCode::kPreconditionFailed);
+  // Permission changes apply immediately to open sessions.
+  grant("shop", {.write = "^events$"});
+  EXPECT_EQ(publish_error(*shop, Message::to_exchange("events", "", "taken too")), std::nullopt);
+  EXPECT_EQ(publish_error(*shop, Message::to_queue("orders", "no")), ErrorCode::kAccessRefused);
   EXPECT_EQ(take("orders"), (Bodies{"taken"}));
   EXPECT_EQ(take("secret"), (Bodies{"taken too"}));
 }
@@ -64,7 +65,7 @@ TEST_F(Permissions, Line05APublishWithoutPermissionIsRejectedAndOthersAreTaken) 
 TEST_F(Permissions, Line05RequestsWithoutPermissionAreRefused) {
   queue("orders");
   user("shop", {.password = "s"});
-  may("shop", {.configure = "^shop\\.", .write = "^shop\\.", .read = "^(shop\\.|amq.topic)"});
+  grant("shop", {.configure = "^shop\\.", .write = "^shop\\.", .read = "^(shop\\.|amq.topic)"});
   auto shop = log_in("shop", "s");
   ASSERT_TRUE(shop) << shop.error().to_string();
   EXPECT_EQ(shop->get("orders").error().code, ErrorCode::kAccessRefused);
@@ -82,17 +83,17 @@ TEST_F(Permissions, Line05RequestsWithoutPermissionAreRefused) {
   EXPECT_TRUE(admin().queue_status("orders"));
 }
 
-TEST_F(Permissions, Line05WhoeverConnectsLogsInAsLongAsThereAreUsers) {
+TEST_F(Permissions, Line05LoginIsRequiredWhileAnyUserExists) {
   EXPECT_EQ(Connection::open(cluster().connection_options()).error().code,
             ErrorCode::kAccessRefused);
   EXPECT_EQ(log_in("ann", "wrong").error().code, ErrorCode::kAccessRefused);
   EXPECT_EQ(log_in("eve", "a").error().code, ErrorCode::kAccessRefused);
   EXPECT_TRUE(log_in("ann", "a"));
   user("shop", {.password = "s"});
-  EXPECT_EQ(log_in("shop", "s").error().code, ErrorCode::kAccessRefused);  // nowhere to be
+  EXPECT_EQ(log_in("shop", "s").error().code, ErrorCode::kAccessRefused);  // has no vhost access
   user("ann", {.password = "new"});
   EXPECT_EQ(log_in("ann", "a").error().code, ErrorCode::kAccessRefused);
-  // They outlive the nodes and the router.
+  // Users survive a restart of every process.
   for (const std::string& id : cluster().node_ids()) cluster().kill(id);
   cluster().kill("r1");
   cluster().start_all();
@@ -106,50 +107,50 @@ TEST_F(Permissions, Line05WhoeverConnectsLogsInAsLongAsThereAreUsers) {
   EXPECT_TRUE(Connection::open(cluster().connection_options()));
 }
 
-TEST_F(Permissions, Line05SessionsEndWithTheirUserAndWithTheirPermission) {
+TEST_F(Permissions, Line05DeletingAUserOrPermissionClosesItsSessions) {
   user("shop", {.password = "s"});
-  for (const bool whole : {true, false}) {
+  for (const bool remove_user : {true, false}) {
     user("shop", {.password = "s"});
-    may("shop", {.read = "."});
+    grant("shop", {.read = "."});
     auto shop = log_in("shop", "s");
     ASSERT_TRUE(shop) << shop.error().to_string();
     shop->admin().set_timeout(std::chrono::seconds(1));
     EXPECT_TRUE(shop->admin().cluster_status());
-    EXPECT_TRUE(whole ? admin().delete_user("shop") : admin().delete_permission("shop"));
+    EXPECT_TRUE(remove_user ? admin().delete_user("shop") : admin().delete_permission("shop"));
     EXPECT_FALSE(shop->admin().cluster_status());
   }
 }
 
-TEST_F(Permissions, Line05TheToolMakesUsersAndLogsIn) {
+TEST_F(Permissions, Line05CliManagesUsersAndLogsIn) {
   const std::string file = cluster().directory() + "/password";
   std::ofstream(file) << "a\n";
   const auto as_ann = [&](std::vector<std::string> arguments) {
     arguments.insert(arguments.end(), {"--user", "ann", "--password-file", file});
     return segue(arguments);
   };
-  const Ran refused = segue({"queue", "list"});
+  const CommandResult refused = segue({"queue", "list"});
   EXPECT_EQ(refused.code, 1);
   EXPECT_NE(refused.err.find("log in"), std::string::npos) << refused.err;
 
-  const Ran made = as_ann({"user", "create", "shop"});
-  ASSERT_EQ(made.code, 0) << made.err;
-  const std::string password = made.out.substr(made.out.find("password: ") + 10, 24);
-  const Ran may = as_ann({"permission", "set", "shop", "--write", "^orders$"});
-  ASSERT_EQ(may.code, 0) << may.err;
+  const CommandResult created = as_ann({"user", "create", "shop"});
+  ASSERT_EQ(created.code, 0) << created.err;
+  const std::string password = created.out.substr(created.out.find("password: ") + 10, 24);
+  const CommandResult grant = as_ann({"permission", "set", "shop", "--write", "^orders$"});
+  ASSERT_EQ(grant.code, 0) << grant.err;
   auto shop = log_in("shop", password);
-  ASSERT_TRUE(shop) << made.out << shop.error().to_string();
+  ASSERT_TRUE(shop) << created.out << shop.error().to_string();
   EXPECT_EQ(as_ann({"user", "create", "shop"}).code, 1);
   EXPECT_EQ(as_ann({"user", "change", "none", "--new-password"}).code, 1);
   EXPECT_EQ(as_ann({"user", "change", "shop", "--set-password", file}).code, 0);
   EXPECT_TRUE(log_in("shop", "a"));
-  const Ran list = as_ann({"user", "list", "--json"});
+  const CommandResult list = as_ann({"user", "list", "--json"});
   EXPECT_EQ(list.out,
             R"([{"name":"ann","administrator":true,"permissions":[]},)"
             R"({"name":"shop","administrator":false,"permissions":[{"vhost":"/","configure":"",)"
             R"("write":"^orders$","read":""}]}])"
             "\n");
 
-  // A password that nobody saw locks nobody out.
+  // The user is not created if the generated password cannot be printed.
   Process unseen(
       "/bin/sh", {"-c", "exec \"$0\" user create unseen > /dev/full", SEGUE_BIN_DIR "/segue"},
       {"SEGUE_ROUTER=" + cluster().endpoint("r1"), "SEGUE_USER=ann", "SEGUE_PASSWORD=a"});
@@ -160,16 +161,16 @@ TEST_F(Permissions, Line05TheToolMakesUsersAndLogsIn) {
   EXPECT_EQ(as_ann({"definitions", "import", cluster().directory() + "/may.json"}).code, 1);
   EXPECT_EQ(as_ann({"user", "list", "--json"}).out, list.out);
 
-  // A document of one cluster makes the users of another.
+  // Exported definitions restore the users and their passwords.
   const std::string document = cluster().directory() + "/all.json";
-  const Ran exported = as_ann({"definitions", "export", "--all-vhosts"});
+  const CommandResult exported = as_ann({"definitions", "export", "--all-vhosts"});
   ASSERT_EQ(exported.code, 0) << exported.err;
   std::ofstream(document) << exported.out;
   EXPECT_EQ(as_ann({"definitions", "diff", document}).out, "no difference\n");
   EXPECT_EQ(as_ann({"permission", "delete", "shop"}).code, 0);
   EXPECT_EQ(as_ann({"user", "delete", "shop"}).code, 0);
   EXPECT_EQ(as_ann({"user", "delete", "ann"}).code, 0);
-  const Ran imported = segue({"definitions", "import", document});
+  const CommandResult imported = segue({"definitions", "import", document});
   EXPECT_EQ(imported.code, 0) << imported.out << imported.err;
   EXPECT_TRUE(log_in("ann", "a"));
   EXPECT_TRUE(log_in("shop", "a"));

@@ -1,4 +1,4 @@
-// Line 34 of docs/semantics.md: policies.
+// Rule 34 of docs/reference/semantics/: policies.
 
 #include <algorithm>
 
@@ -7,19 +7,19 @@
 namespace segue::client {
 namespace {
 
-class PoliciesOf : public Semantics {
+class QueuePolicies : public Semantics {
  protected:
   void policy(const std::string& name, const std::string& pattern, const Table& definition,
               int priority = 0, const std::string& apply_to = "all") {
     const Status set = admin().set_policy({name, pattern, apply_to, priority, definition});
     ASSERT_TRUE(set) << set.error().to_string();
   }
-  void no_policy(const std::string& name) {
+  void delete_policy(const std::string& name) {
     const Status gone = admin().delete_policy(name);
     ASSERT_TRUE(gone) << gone.error().to_string();
   }
-  /// "value (origin)" of an argument that is in force; empty when none is.
-  std::string in_force(const std::string& queue, const std::string& argument) {
+  /// Returns an effective argument as "value (origin)", or an empty string if it is unset.
+  std::string effective(const std::string& queue, const std::string& argument) {
     const auto status = admin().queue_status(queue);
     if (!status) return status.error().to_string();
     for (const EffectiveSetting& setting : status->effective) {
@@ -32,7 +32,7 @@ class PoliciesOf : public Semantics {
   }
 };
 
-TEST_F(PoliciesOf, Line34APolicyIsInForceAtOnceForWhatExistsAndWhatIsMadeLater) {
+TEST_F(QueuePolicies, Line34ApplyImmediatelyToExistingAndNewQueues) {
   for (const bool durable : {true, false})
     queue(durable ? "q.durable" : "q.transient", {}, durable);
   queue("other");
@@ -44,46 +44,46 @@ TEST_F(PoliciesOf, Line34APolicyIsInForceAtOnceForWhatExistsAndWhatIsMadeLater) 
   for (const char* body : {"1", "2", "3"}) publish_routed("", "q.later", body);
   for (const char* name : {"q.durable", "q.transient", "q.later"}) {
     wait_for_ready(name, 2);
-    EXPECT_EQ(in_force(name, "x-max-length"), "2 (policy short)");
+    EXPECT_EQ(effective(name, "x-max-length"), "2 (policy short)");
     EXPECT_EQ(take(name), (Bodies{"2", "3"})) << name;
   }
   EXPECT_EQ(take("other"), (Bodies{"1", "2", "3"}));
-  no_policy("short");
-  EXPECT_EQ(in_force("q.durable", "x-max-length"), "");
+  delete_policy("short");
+  EXPECT_EQ(effective("q.durable", "x-max-length"), "");
   for (const char* body : {"1", "2", "3"}) publish_routed("", "q.durable", body);
   EXPECT_EQ(take("q.durable"), (Bodies{"1", "2", "3"}));
 }
 
-TEST_F(PoliciesOf, Line34ManyMergeKeyByKeyAndTheHighestPriorityCounts) {
+TEST_F(QueuePolicies, Line34MergeByKeyAndTheHighestPriorityWins) {
   queue("q");
   policy("b", ".", {{"max-length", 10}, {"expires", 600000}}, 1);
   policy("a", "q", {{"max-length", 20}}, 1);
   policy("low", "q", {{"max-length", 5}, {"delivery-limit", 3}}, -1);
   policy("elsewhere", "^x", {{"max-length", 1}}, 100);
-  EXPECT_EQ(in_force("q", "x-max-length"), "20 (policy a)");  // of equal ones the first name
-  EXPECT_EQ(in_force("q", "x-expires"), "600000 (policy b)");
-  EXPECT_EQ(in_force("q", "x-delivery-limit"), "3 (policy low)");
-  no_policy("a");
-  EXPECT_EQ(in_force("q", "x-max-length"), "10 (policy b)");
+  EXPECT_EQ(effective("q", "x-max-length"), "20 (policy a)");  // ties are broken by name
+  EXPECT_EQ(effective("q", "x-expires"), "600000 (policy b)");
+  EXPECT_EQ(effective("q", "x-delivery-limit"), "3 (policy low)");
+  delete_policy("a");
+  EXPECT_EQ(effective("q", "x-max-length"), "10 (policy b)");
 }
 
-TEST_F(PoliciesOf, Line34OfLimitsTheLowerCountsOfTheRestTheArgument) {
+TEST_F(QueuePolicies, Line34LowerLimitWinsAndOtherwiseTheArgumentWins) {
   queue("q", {{"x-max-length", 10}, {"x-message-ttl", 50}, {"x-dead-letter-exchange", "mine"}});
   policy("p", ".",
          {{"max-length", 3},
           {"message-ttl", 900000},
           {"dead-letter-exchange", "theirs"},
           {"dead-letter-routing-key", "k"}});
-  EXPECT_EQ(in_force("q", "x-max-length"), "3 (policy p)");
-  EXPECT_EQ(in_force("q", "x-message-ttl"), "50 (argument)");
-  EXPECT_EQ(in_force("q", "x-dead-letter-exchange"), "mine (argument)");
-  EXPECT_EQ(in_force("q", "x-dead-letter-routing-key"), "k (policy p)");
+  EXPECT_EQ(effective("q", "x-max-length"), "3 (policy p)");
+  EXPECT_EQ(effective("q", "x-message-ttl"), "50 (argument)");
+  EXPECT_EQ(effective("q", "x-dead-letter-exchange"), "mine (argument)");
+  EXPECT_EQ(effective("q", "x-dead-letter-routing-key"), "k (policy p)");
 }
 
-TEST_F(PoliciesOf, Line34ADeclareComparesArgumentsAlone) {
+TEST_F(QueuePolicies, Line34RedeclareIgnoresPolicies) {
   policy("p", ".", {{"max-length", 3}});
   queue("q");
-  queue("q");  // not different for what the policy says
+  queue("q");  // the policy does not cause a conflict
   QueueOptions options;
   options.arguments = {{"x-max-length", 3}};
   const auto other = admin().declare_queue("q", options);
@@ -92,7 +92,7 @@ TEST_F(PoliciesOf, Line34ADeclareComparesArgumentsAlone) {
   EXPECT_TRUE(admin().queue_status("q")->arguments.empty());
 }
 
-TEST_F(PoliciesOf, Line34ExclusiveQueuesAndThoseWithANameOfTheServerToo) {
+TEST_F(QueuePolicies, Line34ApplyToExclusiveAndServerNamedQueues) {
   policy("p", "^amq\\.gen-", {{"max-length", 1}}, 0, "queues");
   QueueOptions options;
   options.exclusive = true;
@@ -103,7 +103,7 @@ TEST_F(PoliciesOf, Line34ExclusiveQueuesAndThoseWithANameOfTheServerToo) {
   EXPECT_EQ(take(declared->name), (Bodies{"2"}));
 }
 
-TEST_F(PoliciesOf, Line34DeadLettersAndExpiryByPolicy) {
+TEST_F(QueuePolicies, Line34DeadLettersAndExpiryByPolicy) {
   queue("dead");
   queue("work");
   policy("p", "^work$",
@@ -113,7 +113,7 @@ TEST_F(PoliciesOf, Line34DeadLettersAndExpiryByPolicy) {
   EXPECT_EQ(take("dead"), (Bodies{"m"}));
 }
 
-TEST_F(PoliciesOf, Line34AnAlternateExchangeByPolicy) {
+TEST_F(QueuePolicies, Line34AnAlternateExchangeByPolicy) {
   exchange("events", "direct");
   exchange("lost", "fanout");
   exchange("own", "direct", {{"alternate-exchange", "amq.fanout"}});
@@ -124,14 +124,14 @@ TEST_F(PoliciesOf, Line34AnAlternateExchangeByPolicy) {
   policy("p", "^(events|own)$", {{"alternate-exchange", "lost"}}, 0, "exchanges");
   publish_routed("events", "k", "1");
   publish_unrouted("own", "k", "its argument counts");
-  publish_routed("", "dead", "2");  // dead letters go the same way
+  publish_routed("", "dead", "2");  // dead letters also use the alternate exchange
   wait_for_ready("caught", 2);
   EXPECT_EQ(take("caught"), (Bodies{"1", "2"}));
-  no_policy("p");
+  delete_policy("p");
   publish_unrouted("events", "k", "after");
 }
 
-TEST_F(PoliciesOf, Line34WrongOnesAreRefusedAndChangeNothing) {
+TEST_F(QueuePolicies, Line34InvalidPoliciesAreRefused) {
   const auto refused = [&](const PolicyDescription& policy, const std::string& word) {
     const Status status = admin().set_policy(policy);
     ASSERT_FALSE(status) << word;
@@ -147,11 +147,11 @@ TEST_F(PoliciesOf, Line34WrongOnesAreRefusedAndChangeNothing) {
   EXPECT_TRUE(admin().list_all_policies()->empty());
 }
 
-TEST_F(PoliciesOf, Line34PoliciesOutliveTheirNodes) {
+TEST_F(QueuePolicies, Line34SurviveNodeRestarts) {
   queue("q");
   policy("p", "^q$", {{"max-length", 2}}, 7, "queues");
   policy("gone", ".", {{"max-length", 1}});
-  no_policy("gone");
+  delete_policy("gone");
   crash_nodes();
   const auto policies = admin().list_all_policies();
   ASSERT_TRUE(policies);
@@ -159,13 +159,13 @@ TEST_F(PoliciesOf, Line34PoliciesOutliveTheirNodes) {
   EXPECT_EQ(policies->front().pattern, "^q$");
   EXPECT_EQ(policies->front().apply_to, "queues");
   EXPECT_EQ(policies->front().priority, 7);
-  EXPECT_EQ(in_force("q", "x-max-length"), "2 (policy p)");
+  EXPECT_EQ(effective("q", "x-max-length"), "2 (policy p)");
   for (const char* body : {"1", "2", "3"}) publish_routed("", "q", body);
   wait_for_ready("q", 2);
 }
 
-TEST_F(PoliciesOf, Line34ANodeThatWasDownCatchesUp) {
-  std::map<std::string, std::string> on;  // a queue of each node
+TEST_F(QueuePolicies, Line34ANodeThatWasDownCatchesUp) {
+  std::map<std::string, std::string> on;  // node id -> a queue on that node
   for (int i = 0; on.size() < 2; ++i) {
     const std::string name = "q" + std::to_string(i);
     queue(name);
@@ -180,11 +180,11 @@ TEST_F(PoliciesOf, Line34ANodeThatWasDownCatchesUp) {
   for (const auto& [node, name] : on) {
     for (const char* body : {"1", "2", "3"}) publish_routed("", name, body);
     wait_for_ready(name, 2);
-    EXPECT_EQ(in_force(name, "x-max-length"), "2 (policy p)") << node;
+    EXPECT_EQ(effective(name, "x-max-length"), "2 (policy p)") << node;
   }
 }
 
-TEST_F(PoliciesOf, Line34ThousandsOfQueuesGetAPolicyWithoutAStall) {
+TEST_F(QueuePolicies, Line34ThousandsOfQueuesGetAPolicyWithoutAStall) {
   constexpr int kQueues = 2000;
   std::vector<std::future<Result<DeclaredQueue>>> declared;
   for (int i = 0; i < kQueues; ++i) {
@@ -197,7 +197,7 @@ TEST_F(PoliciesOf, Line34ThousandsOfQueuesGetAPolicyWithoutAStall) {
     }
   }
   policy("p", "^many\\.", {{"max-length", 1}});
-  // What is used is in force before the others may be.
+  // A queue that is used must get the policy at once, even if others are still being updated.
   for (const int i : {0, 999, kQueues - 1}) {
     const std::string name = "many." + std::to_string(i);
     for (const char* body : {"1", "2"}) publish_routed("", name, body);

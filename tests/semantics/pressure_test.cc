@@ -1,4 +1,4 @@
-// Line 35 of docs/semantics.md: pressure on one node's shards.
+// Rule 35 of docs/reference/semantics/: backpressure affects only the overloaded node's shards.
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -9,38 +9,38 @@
 #include <future>
 #include <mutex>
 
-#include "tests/semantics/semantics_fixture.h"
 #include "tests/fakes/eventually.h"
+#include "tests/semantics/semantics_fixture.h"
 
 namespace segue::client {
 namespace {
 
-/// What a client is told of shards whose publishes wait. Any thread.
-class Blockings {
+/// Records a connection's blocked and unblocked notifications. Thread-safe.
+class BlockedRecorder {
  public:
   void listen(ConnectionOptions& options) {
     options.on_blocked = [this](const BlockedState& state) {
       const std::lock_guard lock(mutex_);
-      told_.push_back(state);
+      states_.push_back(state);
     };
   }
-  /// Waits until the latest says so.
+  /// Waits until the latest notification matches `blocked`, and returns it.
   BlockedState wait_for(bool blocked, std::chrono::milliseconds timeout) {
     if (!eventually([&] { return is(blocked); }, timeout)) {
-    ADD_FAILURE() << "the client was never " << (blocked ? "blocked" : "unblocked");
-    return {};
+      ADD_FAILURE() << "the client was never " << (blocked ? "blocked" : "unblocked");
+      return {};
     }
     const std::lock_guard lock(mutex_);
-    return told_.back();
+    return states_.back();
   }
   bool is(bool blocked) {
     const std::lock_guard lock(mutex_);
-    return !told_.empty() && told_.back().blocked == blocked;
+    return !states_.empty() && states_.back().blocked == blocked;
   }
 
  private:
   std::mutex mutex_;
-  std::vector<BlockedState> told_;
+  std::vector<BlockedState> states_;
 };
 
 class Pressure : public Semantics {
@@ -54,49 +54,49 @@ class Pressure : public Semantics {
             "  segment_bytes: 1MiB\n"
             "limits:\n  max_message_bytes: 256KiB\n  max_frame_bytes: 1MiB\n") {}
 
-  /// A queue of each node, and its shard.
-  struct Place {
+  /// A queue and its shard.
+  struct Placement {
     std::string queue;
     std::uint32_t shard = 0;
   };
-  std::map<std::string, Place> a_queue_of_each_node() {
-    std::map<std::string, Place> places;
-    for (int i = 0; places.size() < 2; ++i) {
+  std::map<std::string, Placement> a_queue_of_each_node() {
+    std::map<std::string, Placement> placements;
+    for (int i = 0; placements.size() < 2; ++i) {
       const std::string name = "q" + std::to_string(i);
       queue(name);
       const auto status = admin().queue_status(name);
-      places[status->node] = {name, status->shard};
+      placements[status->node] = {name, status->shard};
     }
-    return places;
+    return placements;
   }
-  /// The node that does not lead the catalog.
+  /// Returns the node that is not the catalog leader.
   std::string other_node() { return cluster().node_ids()[1]; }
 };
 
-TEST_F(Pressure, Line35WithoutDiskSpaceOneNodeRefusesAndTheOthersGoOn) {
-  const auto places = a_queue_of_each_node();
-  const Place blocked = places.at(other_node());
-  const Place free = places.at(cluster().node_ids()[0]);
+TEST_F(Pressure, Line35OnlyTheNodeWithoutDiskSpaceRejects) {
+  const auto placements = a_queue_of_each_node();
+  const Placement blocked = placements.at(other_node());
+  const Placement free = placements.at(cluster().node_ids()[0]);
   publish_routed("", blocked.queue, "before");
   cluster().kill(other_node());
   cluster().start(other_node(), {"TEST_FREE_DISK_LIMIT=16TiB"});
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
-  const Fate fate = publish("", blocked.queue, "refused");
-  EXPECT_FALSE(fate.confirmed);
-  EXPECT_EQ(fate.error, ErrorCode::kShardBlocked);
-  EXPECT_NE(fate.text.find("shard " + std::to_string(blocked.shard)), std::string::npos)
-      << fate.text;
-  EXPECT_NE(fate.text.find("disk"), std::string::npos) << fate.text;
+  const PublishOutcome outcome = publish("", blocked.queue, "refused");
+  EXPECT_FALSE(outcome.confirmed);
+  EXPECT_EQ(outcome.error, ErrorCode::kShardBlocked);
+  EXPECT_NE(outcome.text.find("shard " + std::to_string(blocked.shard)), std::string::npos)
+      << outcome.text;
+  EXPECT_NE(outcome.text.find("disk"), std::string::npos) << outcome.text;
   publish_routed("", free.queue, "taken");
   EXPECT_EQ(take(free.queue), (Bodies{"taken"}));
-  // What is there can be consumed.
+  // The blocked queue can still be consumed.
   EXPECT_EQ(take(blocked.queue), (Bodies{"before"}));
   const auto status = admin().cluster_status();
   ASSERT_TRUE(status);
   for (const ShardDescription& shard : status->shards) {
     EXPECT_EQ(shard.blocked_reason.empty(), shard.node != other_node()) << shard.shard;
   }
-  // With space it goes on. (A kill might take back that the message was settled when it was sent.)
+  // Restart with the normal disk limit. Stop cleanly, because a kill could undo the no-ack get.
   ASSERT_EQ(cluster().process(other_node()).terminate(), 0) << cluster().logs();
   cluster().start(other_node());
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
@@ -104,33 +104,33 @@ TEST_F(Pressure, Line35WithoutDiskSpaceOneNodeRefusesAndTheOthersGoOn) {
   EXPECT_EQ(take(blocked.queue), (Bodies{"after"}));
 }
 
-TEST_F(Pressure, Line35TheClientIsToldWhichShardsWaitAndWhy) {
-  const auto places = a_queue_of_each_node();
-  const Place waits = places.at(other_node());
-  const Place free = places.at(cluster().node_ids()[0]);
-  Blockings told;
+TEST_F(Pressure, Line35ClientIsNotifiedOfBlockedShardsAndTheReason) {
+  const auto placements = a_queue_of_each_node();
+  const Placement waits = placements.at(other_node());
+  const Placement free = placements.at(cluster().node_ids()[0]);
+  BlockedRecorder recorder;
   ConnectionOptions options = cluster().connection_options("publisher");
-  told.listen(options);
+  recorder.listen(options);
   auto publisher = Connection::open(options);
   ASSERT_TRUE(publisher);
   cluster().kill(other_node());
-  auto fate = publisher->publisher().publish_confirmed(Message::to_queue(waits.queue, "waits"));
-  const BlockedState state = told.wait_for(true, kLong);
+  auto outcome = publisher->publisher().publish_confirmed(Message::to_queue(waits.queue, "waits"));
+  const BlockedState state = recorder.wait_for(true, kLong);
   EXPECT_EQ(state.shards, (std::vector<std::uint32_t>{waits.shard}));
   EXPECT_NE(state.reason.find(other_node()), std::string::npos) << state.reason;
-  // Publishes of the same session to other shards go on.
+  // The same session can still publish to other shards.
   EXPECT_TRUE(publisher->publisher().publish_confirmed(Message::to_queue(free.queue, "m")).get());
   cluster().start(other_node());
-  EXPECT_TRUE(fate.get());
-  told.wait_for(false, kLong);
+  EXPECT_TRUE(outcome.get());
+  recorder.wait_for(false, kLong);
   EXPECT_EQ(take(waits.queue), (Bodies{"waits"}));
 }
 
-// A node whose disk is stuck keeps what comes in memory, until that is full.
-TEST_F(Pressure, Line35AFullMemoryBlocksOneNodesShardsAndConsumingHealsIt) {
-  const auto places = a_queue_of_each_node();
-  const Place full = places.at(other_node());
-  const Place free = places.at(cluster().node_ids()[0]);
+// A node that cannot flush segments keeps new messages in memory until it reaches its limit.
+TEST_F(Pressure, Line35MemoryLimitBlocksOneNodeUntilMessagesAreConsumed) {
+  const auto placements = a_queue_of_each_node();
+  const Placement full = placements.at(other_node());
+  const Placement free = placements.at(cluster().node_ids()[0]);
   const std::string stuck = cluster().directory() + "/sync-waits";
   const char* asan = std::getenv("ASAN_OPTIONS");
   cluster().kill(other_node());
@@ -144,20 +144,21 @@ TEST_F(Pressure, Line35AFullMemoryBlocksOneNodesShardsAndConsumingHealsIt) {
   ASSERT_GE(lock, 0);
   ASSERT_EQ(::flock(lock, LOCK_EX), 0);
   ASSERT_EQ(::write(lock, ".data", 5), 5);
-  Blockings told;
+  BlockedRecorder recorder;
   ConnectionOptions options = cluster().connection_options("publisher");
-  told.listen(options);
+  recorder.listen(options);
   auto publisher = Connection::open(options);
   ASSERT_TRUE(publisher);
-  std::vector<std::future<Result<Confirmation>>> fates;
+  std::vector<std::future<Result<Confirmation>>> outcomes;
   const std::string body(16 << 10, 'x');
   constexpr std::size_t kTooMany = 4'000;  // as much as memory_limit
-  while (!told.is(true) && fates.size() < kTooMany) {
-    fates.push_back(publisher->publisher().publish_confirmed(Message::to_queue(full.queue, body)));
-    // Some at a time, so that few are on their way when it is told.
-    if (fates.size() % 16 == 0) fates.back().wait_for(std::chrono::milliseconds(200));
+  while (!recorder.is(true) && outcomes.size() < kTooMany) {
+    outcomes.push_back(
+        publisher->publisher().publish_confirmed(Message::to_queue(full.queue, body)));
+    // Pace the publishes so that few are in flight when the node blocks.
+    if (outcomes.size() % 16 == 0) outcomes.back().wait_for(std::chrono::milliseconds(200));
   }
-  const BlockedState state = told.wait_for(true, kLong);
+  const BlockedState state = recorder.wait_for(true, kLong);
   EXPECT_EQ(state.shards, (std::vector<std::uint32_t>{full.shard}));
   EXPECT_NE(state.reason.find("memory"), std::string::npos) << state.reason;
   EXPECT_NE(state.reason.find(other_node()), std::string::npos) << state.reason;
@@ -168,27 +169,27 @@ TEST_F(Pressure, Line35AFullMemoryBlocksOneNodesShardsAndConsumingHealsIt) {
     EXPECT_EQ(shard.blocked_reason.find("memory") != std::string::npos, shard.node == other_node())
         << shard.shard << ": " << shard.blocked_reason;
   }
-  // The same session publishes to other shards, and what is there can be consumed.
+  // The session can still publish to other shards and consume from the blocked one.
   EXPECT_TRUE(publisher->publisher().publish_confirmed(Message::to_queue(free.queue, "m")).get());
   EXPECT_EQ(take(free.queue), (Bodies{"m"}));
-  EXPECT_TRUE(told.is(true));
+  EXPECT_TRUE(recorder.is(true));
   auto consumer = connection().subscribe(full.queue, ConsumerOptions{});
   ASSERT_TRUE(consumer);
   std::size_t taken = 0;
   const auto deadline = std::chrono::steady_clock::now() + kLong;
-  while (!told.is(false) && std::chrono::steady_clock::now() < deadline) {
+  while (!recorder.is(false) && std::chrono::steady_clock::now() < deadline) {
     const auto delivery = consumer->next(std::chrono::milliseconds(10));
     if (!delivery) continue;
     delivery->ack();
     ++taken;
   }
-  EXPECT_TRUE(told.is(false)) << taken << " of " << fates.size() << " taken";
-  for (auto& fate : fates) EXPECT_TRUE(fate.get());
-  // What the node had put away already comes when its disk is back.
+  EXPECT_TRUE(recorder.is(false)) << taken << " of " << outcomes.size() << " taken";
+  for (auto& outcome : outcomes) EXPECT_TRUE(outcome.get());
+  // Messages that were being flushed are delivered once the disk responds again.
   ::close(lock);
-  for (; taken < fates.size(); ++taken) {
+  for (; taken < outcomes.size(); ++taken) {
     const auto delivery = consumer->next(kLong);
-    ASSERT_TRUE(delivery) << taken << " of " << fates.size();
+    ASSERT_TRUE(delivery) << taken << " of " << outcomes.size();
     delivery->ack();
   }
   EXPECT_TRUE(

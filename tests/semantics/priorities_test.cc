@@ -1,4 +1,4 @@
-// Line 30 of docs/semantics.md: priorities.
+// Rule 30 of docs/reference/semantics/: priorities.
 
 #include <string>
 
@@ -9,8 +9,8 @@ namespace {
 
 class Priorities : public Semantics {
  protected:
-  void priority_queue(const std::string& name, std::int64_t most) {
-    queue(name, {{"x-max-priority", most}});
+  void priority_queue(const std::string& name, std::int64_t max_priority) {
+    queue(name, {{"x-max-priority", max_priority}});
   }
   void publish_with(const std::string& to, std::uint32_t priority, const std::string& body) {
     Message message = Message::to_queue(to, body);
@@ -19,19 +19,19 @@ class Priorities : public Semantics {
   }
 };
 
-TEST_F(Priorities, Line30TheHighestFirstAndOneLevelInOrder) {
+TEST_F(Priorities, Line30HighestFirstAndFifoWithinALevel) {
   priority_queue("q", 5);
   publish_with("q", 1, "1a");
   publish_with("q", 5, "5a");
   publish_with("q", 0, "0a");
   publish_with("q", 1, "1b");
-  publish_with("q", 200, "5b");  // above the highest is the highest
+  publish_with("q", 200, "5b");  // capped at x-max-priority
   publish_routed("", "q", "0b");
   EXPECT_EQ(admin().queue_status("q")->ready, 6u);
   EXPECT_EQ(take("q"), (Bodies{"5a", "5b", "1a", "1b", "0a", "0b"}));
 }
 
-TEST_F(Priorities, Line30NothingIsLostOrMixedUpByARestart) {
+TEST_F(Priorities, Line30OrderSurvivesARestart) {
   priority_queue("q", 3);
   for (int i = 0; i < 300; ++i) {
     publish_with("q", static_cast<std::uint32_t>(i % 4),
@@ -51,9 +51,9 @@ TEST_F(Priorities, Line30NothingIsLostOrMixedUpByARestart) {
 }
 
 TEST_F(Priorities, Line30APriorityOutOfRangeIsRefusedAtDeclare) {
-  for (const std::int64_t most : {-1, 0, 256}) {
+  for (const std::int64_t max_priority : {-1, 0, 256}) {
     QueueOptions options;
-    options.arguments["x-max-priority"] = most;
+    options.arguments["x-max-priority"] = max_priority;
     const auto declared = admin().declare_queue("q", options);
     ASSERT_FALSE(declared);
     EXPECT_EQ(declared.error().code, ErrorCode::kPreconditionFailed);

@@ -1,4 +1,4 @@
-// Lines 1 to 6 of docs/semantics.md: publishing.
+// Rules 1 to 6 of docs/reference/semantics/: publishing.
 
 #include <algorithm>
 #include <mutex>
@@ -26,7 +26,7 @@ TEST_F(Semantics, Line01EveryPublishIsSettledOnce) {
   });
   constexpr std::uint64_t kCount = 5'000;
   for (std::uint64_t i = 1; i <= kCount; ++i) {
-    // Over all shards and both nodes; each tenth to an exchange that there is not.
+    // Spread the messages over all shards, and send every tenth to a missing exchange.
     const bool wrong = i % 10 == 0;
     Message message = wrong ? Message::to_exchange("nosuch", "k", "x")
                             : Message::to_queue("q" + std::to_string(i % 8), std::to_string(i));
@@ -74,11 +74,11 @@ TEST_F(Semantics, Line02AConfirmNamesTheDurability) {
 
 TEST_F(Semantics, Line03AnUnroutableMessageIsConfirmedAndReturnedIfMandatory) {
   exchange("x", "direct");
-  const Fate mandatory = publish("x", "k", "body");
+  const PublishOutcome mandatory = publish("x", "k", "body");
   EXPECT_TRUE(mandatory.confirmed);
   EXPECT_TRUE(mandatory.unroutable);
   EXPECT_TRUE(mandatory.returned);
-  const Fate other = publish(Message::to_exchange("x", "k", "body"));
+  const PublishOutcome other = publish(Message::to_exchange("x", "k", "body"));
   EXPECT_TRUE(other.confirmed);
   EXPECT_TRUE(other.unroutable);
   EXPECT_FALSE(other.returned);
@@ -94,7 +94,7 @@ TEST_F(Semantics, Line04AMessageToSeveralShardsIsConfirmedWhenAllHaveIt) {
     bind({"x", name, ""});
     bind({"onward", name, ""});
   }
-  bind(onward("x", "onward", ""));
+  bind(exchange_binding("x", "onward", ""));
   EXPECT_EQ(nodes.size(), 2u);
   for (int i = 0; i < 100; ++i) {
     Message message = Message::to_exchange("x", "", std::to_string(i));
@@ -112,20 +112,20 @@ TEST_F(Semantics, Line04AMessageToSeveralShardsIsConfirmedWhenAllHaveIt) {
 }
 
 class ProductionDefaults : public Semantics {
-protected:
-ProductionDefaults() : Semantics("", /*production_defaults=*/true) {}
+ protected:
+  ProductionDefaults() : Semantics("", /*production_defaults=*/true) {}
 };
 
 TEST_F(ProductionDefaults, Line05RejectionsGiveAReason) {
   queue("q");
-  const Fate missing = publish("nosuch", "k", "m");
+  const PublishOutcome missing = publish("nosuch", "k", "m");
   EXPECT_EQ(missing.error, ErrorCode::kNotFound);
   EXPECT_NE(missing.text.find("nosuch"), std::string::npos);
   ExchangeOptions internal;
   internal.internal = true;
   ASSERT_TRUE(admin().declare_exchange("inner", internal));
   EXPECT_EQ(publish("inner", "k", "m").error, ErrorCode::kAccessRefused);
-  const Fate large = publish("", "q", std::string((16 << 20) + 1, 'x'));
+  const PublishOutcome large = publish("", "q", std::string((16 << 20) + 1, 'x'));
   EXPECT_FALSE(large.confirmed);
   EXPECT_EQ(large.error, ErrorCode::kContentTooLarge);
   publish_routed("", "q", std::string(16 << 20, 'x'));
@@ -137,25 +137,25 @@ TEST_F(Semantics, Line05AMessageToAQueueThatIsDeletedMeanwhileIsConfirmed) {
   for (int round = 0; round < 20; ++round) {
     queue("gone");
     bind({"x", "gone", ""});
-    std::vector<std::future<Result<Confirmation>>> fates;
+    std::vector<std::future<Result<Confirmation>>> outcomes;
     for (int i = 0; i < 50; ++i) {
-      fates.push_back(
+      outcomes.push_back(
           connection().publisher().publish_confirmed(Message::to_exchange("x", "", "m")));
     }
     auto deleted = admin().delete_queue_async("gone");
     for (int i = 0; i < 50; ++i) {
-      fates.push_back(
+      outcomes.push_back(
           connection().publisher().publish_confirmed(Message::to_exchange("x", "", "m")));
     }
     ASSERT_TRUE(deleted.get());
-    for (auto& fate : fates) {
-      const auto settled = fate.get();
+    for (auto& outcome : outcomes) {
+      const auto settled = outcome.get();
       EXPECT_TRUE(settled) << settled.error().to_string();
     }
   }
 }
 
-/// Publishes wait for a shard that is away for a second only.
+/// A cluster in which publishes wait only one second for an unavailable shard.
 class ShortDeadline : public Semantics {
  protected:
   ShortDeadline() : Semantics("timeouts:\n  shard_unavailable_timeout: 1s\n") {}
@@ -163,50 +163,50 @@ class ShortDeadline : public Semantics {
   void SetUp() override {
     Semantics::SetUp();
     exchange("both", "fanout");
-    for (int i = 0; away.empty() || there.empty(); ++i) {
+    for (int i = 0; follower_queue_.empty() || leader_queue_.empty(); ++i) {
       const std::string name = "q" + std::to_string(i);
       const std::string node = admin().declare_queue(name)->node;
-      std::string& place = node == other_node() ? away : there;
-      if (place.empty()) bind({"both", place = name, ""});
+      std::string& slot = node == other_node() ? follower_queue_ : leader_queue_;
+      if (slot.empty()) bind({"both", slot = name, ""});
     }
   }
-  /// The node that does not lead the catalog.
+  /// Returns the node that is not the catalog leader.
   std::string other_node() { return cluster().node_ids()[1]; }
 
-  std::string away;   // a queue of that node
-  std::string there;  // one of the leader
+  std::string follower_queue_;
+  std::string leader_queue_;
 };
 
-TEST_F(ShortDeadline, Line05AMessageWhoseShardStaysAwayIsRejected) {
+TEST_F(ShortDeadline, Line05PublishToAnUnavailableShardTimesOut) {
   cluster().kill(other_node());
   for (const std::string exchange : {"", "both"}) {
-    const Fate late = publish(exchange, away, "late");
+    const PublishOutcome late = publish(exchange, follower_queue_, "late");
     EXPECT_FALSE(late.confirmed);
     EXPECT_EQ(late.error, ErrorCode::kShardUnavailable) << late.text;
     EXPECT_NE(late.text.find(other_node()), std::string::npos) << late.text;
   }
-  EXPECT_EQ(take(there), (Bodies{"late"}));
+  EXPECT_EQ(take(leader_queue_), (Bodies{"late"}));
   cluster().start(other_node());
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   publish_routed("both", "", "after");
-  EXPECT_EQ(take(away), (Bodies{"after"}));
-  EXPECT_EQ(take(there), (Bodies{"after"}));
+  EXPECT_EQ(take(follower_queue_), (Bodies{"after"}));
+  EXPECT_EQ(take(leader_queue_), (Bodies{"after"}));
 }
 
-TEST_F(ShortDeadline, Line05ARejectSaysWhenTheMessageMayBeThereAllTheSame) {
-  // It hangs: what is sent to it is on its way until the router gives the link up.
+TEST_F(ShortDeadline, Line05RejectionWarnsThatTheMessageMayBeStored) {
+  // Freeze the node, so that the publish stays in flight until the link times out.
   cluster().process(other_node()).kill(SIGSTOP);
-  const Fate late = publish("", away, "late");
+  const PublishOutcome late = publish("", follower_queue_, "late");
   cluster().process(other_node()).kill(SIGCONT);
   EXPECT_EQ(late.error, ErrorCode::kShardUnavailable) << late.text;
   EXPECT_NE(late.text.find("may have been stored"), std::string::npos) << late.text;
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
-  publish_routed("", away, "after");
-  const Bodies bodies = take(away);
+  publish_routed("", follower_queue_, "after");
+  const Bodies bodies = take(follower_queue_);
   EXPECT_TRUE(bodies == Bodies{"after"} || bodies == (Bodies{"late", "after"}));
 }
 
-TEST_F(Semantics, Line06OrderOfOneProducerIsKeptInEachQueueWhileNodesDie) {
+TEST_F(Semantics, Line06ProducerOrderIsKeptAcrossNodeKills) {
   exchange("x", "topic");
   const std::vector<std::string> names{"a", "b", "c", "d", "e"};
   for (const std::string& name : names) {
@@ -243,7 +243,7 @@ TEST_F(Semantics, Line06OrderOfOneProducerIsKeptInEachQueueWhileNodesDie) {
       ++taken;
     }
   }
-  // Of 25 keys, 5 name one queue, and 20 two.
+  // Of the 25 routing keys, 5 match one queue and 20 match two.
   EXPECT_EQ(taken, static_cast<std::size_t>(kCount) * 45 / 25);
 }
 

@@ -1,4 +1,4 @@
-// Lines 13 to 16 of docs/semantics.md: queues.
+// Rules 13 to 16 of docs/reference/semantics/: queues.
 
 #include <algorithm>
 
@@ -7,12 +7,12 @@
 namespace segue::client {
 namespace {
 
-TEST_F(Semantics, Line13DeclaringAgainGivesCountsOrNamesTheDifference) {
+TEST_F(Semantics, Line13RedeclareReturnsCountsOrReportsTheConflict) {
   QueueOptions options;
   options.arguments = {{"x-durability", "sync"}};
-  const auto made = admin().declare_queue("q", options);
-  ASSERT_TRUE(made);
-  EXPECT_TRUE(made->created);
+  const auto declared = admin().declare_queue("q", options);
+  ASSERT_TRUE(declared);
+  EXPECT_TRUE(declared->created);
   publish_routed("", "q", "1");
   publish_routed("", "q", "2");
   const auto consumer = connection().subscribe("q");
@@ -53,7 +53,7 @@ TEST_F(Semantics, Line13AnUpdateChangesAQueueInPlace) {
   EXPECT_FALSE(changed->created);
   EXPECT_EQ(changed->ready, 1u);
   EXPECT_FALSE(admin().declare_queue("q", options)->updated);
-  // It is in force at once, and after a restart.
+  // The update survives a restart.
   const std::string node = changed->node;
   cluster().kill(node);
   cluster().start(node);
@@ -72,7 +72,7 @@ TEST_F(Semantics, Line13AnUpdateChangesAQueueInPlace) {
   EXPECT_EQ(refused.error().code, ErrorCode::kPreconditionFailed);
 }
 
-TEST_F(Semantics, Line13LimitsAndTtlChangedInPlaceHoldForWhatIsThere) {
+TEST_F(Semantics, Line13UpdatedLimitsAndTtlApplyToExistingMessages) {
   queue("q");
   for (const char* body : {"1", "2", "3", "4"}) publish_routed("", "q", body);
   update("q", {{"x-max-length", 2}});
@@ -84,7 +84,7 @@ TEST_F(Semantics, Line13LimitsAndTtlChangedInPlaceHoldForWhatIsThere) {
   EXPECT_EQ(take("q"), (Bodies{"5", "6", "7"}));
 }
 
-TEST_F(Semantics, Line14AQueueThatNobodyUsesExpires) {
+TEST_F(Semantics, Line14UnusedQueueExpires) {
   QueueOptions options;
   options.arguments = {{"x-expires", std::int64_t{1}}};
   ASSERT_TRUE(admin().declare_queue("idle", options));
@@ -99,7 +99,7 @@ TEST_F(Semantics, Line14AQueueThatNobodyUsesExpires) {
   EXPECT_TRUE(is_gone("used"));
 }
 
-TEST_F(Semantics, Line14AnExclusiveQueueIsItsSessionsAndGoesWithIt) {
+TEST_F(Semantics, Line14ExclusiveQueueIsPrivateAndDeletedWithItsSession) {
   auto owner = std::make_unique<Connection>(cluster().connect("owner"));
   QueueOptions exclusive;
   exclusive.exclusive = true;
@@ -114,18 +114,18 @@ TEST_F(Semantics, Line14AnExclusiveQueueIsItsSessionsAndGoesWithIt) {
   locked(admin().purge_queue("mine"));
   locked(admin().delete_queue("mine"));
   locked(admin().bind({"amq.direct", "mine", "k"}));
-  publish_routed("", "mine", "1");  // publishing is for everybody
+  publish_routed("", "mine", "1");  // any session may publish to the queue
   EXPECT_TRUE(owner->get("mine"));
   ASSERT_TRUE(owner->close());
-  // It goes a moment after its session.
+  // The queue is deleted asynchronously after its session closes.
   EXPECT_TRUE(is_gone("mine"));
 }
 
-TEST_F(Semantics, Line14AnAutoDeleteQueueGoesWithItsLastConsumer) {
+TEST_F(Semantics, Line14AutoDeleteQueueIsDeletedWithItsLastConsumer) {
   QueueOptions options;
   options.auto_delete = true;
   ASSERT_TRUE(admin().declare_queue("q", options));
-  ASSERT_TRUE(connection().get("q"));  // a get is no consumer
+  ASSERT_TRUE(connection().get("q"));  // a get does not count as a consumer
   EXPECT_TRUE(admin().queue_status("q"));
   {
     auto first = connection().subscribe("q");
@@ -138,13 +138,13 @@ TEST_F(Semantics, Line14AnAutoDeleteQueueGoesWithItsLastConsumer) {
   EXPECT_TRUE(is_gone("q"));
 }
 
-TEST_F(Semantics, Line15TheServerMakesANameAndDeletesAreForgiving) {
-  const auto made = admin().declare_queue("");
-  ASSERT_TRUE(made);
-  EXPECT_EQ(made->name.rfind("amq.gen-", 0), 0u) << made->name;
-  EXPECT_NE(admin().declare_queue("")->name, made->name);
-  publish_routed("", made->name, "1");
-  EXPECT_EQ(take(made->name), (Bodies{"1"}));
+TEST_F(Semantics, Line15ServerGeneratesNamesAndDeleteIsIdempotent) {
+  const auto declared = admin().declare_queue("");
+  ASSERT_TRUE(declared);
+  EXPECT_EQ(declared->name.rfind("amq.gen-", 0), 0u) << declared->name;
+  EXPECT_NE(admin().declare_queue("")->name, declared->name);
+  publish_routed("", declared->name, "1");
+  EXPECT_EQ(take(declared->name), (Bodies{"1"}));
   EXPECT_EQ(admin().declare_queue("amq.mine").error().code, ErrorCode::kAccessRefused);
 
   EXPECT_EQ(admin().find_queue("nosuch").error().code, ErrorCode::kNotFound);
@@ -163,7 +163,7 @@ TEST_F(Semantics, Line15TheServerMakesANameAndDeletesAreForgiving) {
   EXPECT_TRUE(admin().find_queue("q"));
 }
 
-TEST_F(Semantics, Line15PurgeRemovesWhatIsReady) {
+TEST_F(Semantics, Line15PurgeRemovesOnlyReadyMessages) {
   queue("q");
   for (int i = 0; i < 5; ++i) publish_routed("", "q", std::to_string(i));
   const auto held = connection().get("q");
@@ -176,8 +176,8 @@ TEST_F(Semantics, Line15PurgeRemovesWhatIsReady) {
   EXPECT_EQ(admin().delete_queue("q").value(), 1u);
 }
 
-// More of them than a turn of the node's loop deals with.
-TEST_F(Semantics, Line15PurgeOfMessagesFarApartCountsThoseThatWereThere) {
+// The purge covers more message ranges than the node processes in one loop iteration.
+TEST_F(Semantics, Line15PurgeCountsNonContiguousMessages) {
   constexpr std::uint64_t kMessages = 20'000;
   queue("q");
   for (std::uint64_t i = 0; i < kMessages; ++i) {
@@ -205,7 +205,7 @@ TEST_F(Semantics, Line15PurgeOfMessagesFarApartCountsThoseThatWereThere) {
   EXPECT_EQ(take("q"), Bodies{});
 }
 
-TEST_F(Semantics, Line16AnArgumentThatMakesNoSenseIsRefusedAndNothingMade) {
+TEST_F(Semantics, Line16InvalidArgumentsAreRefusedAndCreateNoQueue) {
   const auto refused = [&](const Table& arguments, const std::string& word) {
     QueueOptions options;
     options.arguments = arguments;

@@ -7,15 +7,15 @@
 #include <string>
 #include <vector>
 
-#include "tests/semantics/tool_fixture.h"
 #include "tests/fakes/eventually.h"
+#include "tests/semantics/tool_fixture.h"
 
 namespace segue::client {
 namespace {
 
 constexpr std::chrono::milliseconds kLong{60'000};
 
-/// Whoever asks is at the first router, who answers at the second.
+/// Connects the requester to the first router and the responder to the second.
 class DirectReplyTo : public ::testing::Test {
  protected:
   DirectReplyTo() : cluster_({.routers = 2, .nodes = 2, .shards = 4}) {}
@@ -23,7 +23,7 @@ class DirectReplyTo : public ::testing::Test {
   void SetUp() override {
     cluster_.start_all();
     ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
-    asker_.emplace(connect("r1"));
+    client_.emplace(connect("r1"));
     server_.emplace(connect("r2"));
     ASSERT_TRUE(server_->admin().declare_queue("requests"));
   }
@@ -33,7 +33,7 @@ class DirectReplyTo : public ::testing::Test {
     options.routers = {cluster_.endpoint(router)};
     return Connection::open(options).value();
   }
-  /// Answers each request with its body and a '!'.
+  /// Replies to each request with its body followed by '!'.
   Consumer serve() {
     return server_
         ->subscribe("requests", {},
@@ -54,18 +54,18 @@ class DirectReplyTo : public ::testing::Test {
     return message;
   }
   Result<Confirmation> publish(Message message) {
-    return asker_->publisher().publish_confirmed(std::move(message)).get();
+    return client_->publisher().publish_confirmed(std::move(message)).get();
   }
 
   TestCluster cluster_;
-  std::optional<Connection> asker_;
+  std::optional<Connection> client_;
   std::optional<Connection> server_;
 };
 
-TEST_F(DirectReplyTo, RepliesComeThroughAnotherRouterAndNothingIsLeftDeclared) {
+TEST_F(DirectReplyTo, RepliesCrossRoutersAndLeaveNoQueue) {
   const Consumer serving = serve();
   {
-    auto requester = Requester::open(*asker_);
+    auto requester = Requester::open(*client_);
     ASSERT_TRUE(requester) << requester.error().to_string();
     std::vector<std::future<Result<Delivery>>> replies;
     for (int i = 0; i < 500; ++i) {
@@ -74,28 +74,28 @@ TEST_F(DirectReplyTo, RepliesComeThroughAnotherRouterAndNothingIsLeftDeclared) {
     for (int i = 0; i < 500; ++i) {
       auto& reply = replies[static_cast<std::size_t>(i)];
       ASSERT_EQ(reply.wait_for(kLong), std::future_status::ready) << i << cluster_.logs();
-      const auto answer = reply.get();
-      ASSERT_TRUE(answer) << answer.error().to_string();
-      EXPECT_EQ(answer->body(), std::to_string(i) + "!");
+      const auto response = reply.get();
+      ASSERT_TRUE(response) << response.error().to_string();
+      EXPECT_EQ(response->body(), std::to_string(i) + "!");
     }
     const auto nobody = requester->request(Message::to_queue("none", "x"), kLong);
     ASSERT_FALSE(nobody);
     EXPECT_EQ(nobody.error().code, ErrorCode::kNoRoute);
   }
-  ASSERT_TRUE(asker_->close());
+  ASSERT_TRUE(client_->close());
   EXPECT_TRUE(eventually([&] { return server_->admin().list_all_queues(true)->size() == 1; }));
 }
 
-TEST_F(DirectReplyTo, OnlyTheHeadersThatAskAreRewritten) {
-  auto replies = asker_->subscribe("amq.rabbitmq.reply-to", no_ack());
+TEST_F(DirectReplyTo, RewritesOnlyPseudoQueueAddresses) {
+  auto replies = client_->subscribe("amq.rabbitmq.reply-to", no_ack());
   ASSERT_TRUE(replies) << replies.error().to_string();
   for (int i = 0; i < 60; ++i) {
     const std::string to = i % 3 == 0   ? "amq.rabbitmq.reply-to"
                            : i % 3 == 1 ? "amq.reply-to"
                                         : "mine";
-    ASSERT_TRUE(asker_->publisher().publish(asking(std::to_string(i), to)));
+    ASSERT_TRUE(client_->publisher().publish(asking(std::to_string(i), to)));
   }
-  ASSERT_TRUE(asker_->publisher().wait_for_confirms(kLong));
+  ASSERT_TRUE(client_->publisher().wait_for_confirms(kLong));
   Consumer consumer = server_->subscribe("requests").value();
   for (int i = 0; i < 60; ++i) {
     const auto request = consumer.next(kLong);
@@ -114,43 +114,44 @@ TEST_F(DirectReplyTo, OnlyTheHeadersThatAskAreRewritten) {
   }
 }
 
-TEST_F(DirectReplyTo, RefusesWhatMakesNoSense) {
+TEST_F(DirectReplyTo, RefusesInvalidUse) {
   const auto early = publish(asking("x", "amq.reply-to"));
   ASSERT_FALSE(early);
   EXPECT_EQ(early.error().code, ErrorCode::kPreconditionFailed);
   EXPECT_NE(early.error().text.find("consume from amq.reply-to first"), std::string::npos)
       << early.error().text;
-  const auto acked = asker_->subscribe("amq.reply-to");
+  const auto acked = client_->subscribe("amq.reply-to");
   ASSERT_FALSE(acked);
   EXPECT_EQ(acked.error().code, ErrorCode::kPreconditionFailed);
-  std::optional<Consumer> first(asker_->subscribe("amq.reply-to", no_ack()).value());
-  const auto second = asker_->subscribe("amq.reply-to", no_ack());
+  std::optional<Consumer> first(client_->subscribe("amq.reply-to", no_ack()).value());
+  const auto second = client_->subscribe("amq.reply-to", no_ack());
   ASSERT_FALSE(second);
   EXPECT_EQ(second.error().code, ErrorCode::kAccessRefused);
   EXPECT_TRUE(publish(asking("x", "amq.reply-to")));
   first.reset();
-  EXPECT_TRUE(asker_->subscribe("amq.reply-to", no_ack()));
+  EXPECT_TRUE(client_->subscribe("amq.reply-to", no_ack()));
 }
 
 TEST_F(DirectReplyTo, WorksAgainAfterAReconnect) {
   const Consumer serving = serve();
-  auto requester = Requester::open(*asker_);
+  auto requester = Requester::open(*client_);
   ASSERT_TRUE(requester);
   ASSERT_TRUE(requester->request(Message::to_queue("requests", "before"), kLong));
   cluster_.kill("r1");
   cluster_.start("r1");
   // Requests are rejected until the reply consumer has resubscribed.
   EXPECT_TRUE(eventually([&] {
-  const auto response = requester->request(Message::to_queue("requests", "after"), std::chrono::milliseconds(2000));
-  if (!response) return false;
-  EXPECT_EQ(response->body(), "after!");
-  return true;
+    const auto response =
+        requester->request(Message::to_queue("requests", "after"), std::chrono::milliseconds(2000));
+    if (!response) return false;
+    EXPECT_EQ(response->body(), "after!");
+    return true;
   })) << cluster_.logs();
 }
 
-using RequestOfTheTool = ToolSemantics;
+using RequestCommand = ToolSemantics;
 
-TEST_F(RequestOfTheTool, ExpiresWhenNobodyWaitsForTheReplyAnyMore) {
+TEST_F(RequestCommand, ExpirationDefaultsToTheReplyTimeout) {
   queue("requests");
   Consumer server = connection().subscribe("requests").value();
   const auto expiration_of = [&](const std::vector<std::string>& options) {

@@ -1,4 +1,4 @@
-// Line 31 of docs/semantics.md: retry back-off.
+// Rule 31 of docs/reference/semantics/: retry back-off.
 
 #include <optional>
 
@@ -8,7 +8,7 @@ namespace segue::client {
 namespace {
 
 using std::chrono::milliseconds;
-using Clock = std::chrono::system_clock;  // the one that nodes go by
+using Clock = std::chrono::system_clock;  // nodes use the wall clock
 
 class Retries : public Semantics {
  protected:
@@ -20,12 +20,12 @@ class Retries : public Semantics {
   std::optional<Delivery> last_;
 };
 
-TEST_F(Retries, Line31ARequeuedMessageRestsLongerEachTimeAndOthersDoNotWait) {
+TEST_F(Retries, Line31BackoffGrowsAndDoesNotBlockOtherMessages) {
   queue("q", {{"x-retry-delay", 400}, {"x-retry-factor", 3}, {"x-retry-delay-max", 900}});
   publish_routed("", "q", "a");
   publish_routed("", "q", "b");
   time_to_next("q");
-  for (const int rest : {400, 900, 900}) {
+  for (const int backoff_ms : {400, 900, 900}) {
     last_->requeue();
     const auto status =
         wait_for("q", [](const QueueDescription& queue) { return queue.delayed == 1; });
@@ -34,16 +34,16 @@ TEST_F(Retries, Line31ARequeuedMessageRestsLongerEachTimeAndOthersDoNotWait) {
     const Delivery other = next_of("q");
     EXPECT_EQ(std::string(other.body()), "b");
     other.release();
-    wait_for_ready("q", 2);  // both: what rested is back
-    EXPECT_GE(Clock::now() - begin, milliseconds(rest - 150));
+    wait_for_ready("q", 2);  // the backoff has elapsed
+    EXPECT_GE(Clock::now() - begin, milliseconds(backoff_ms - 150));
     time_to_next("q");
-    EXPECT_EQ(std::string(last_->body()), "a");  // at its place, not at the end
+    EXPECT_EQ(std::string(last_->body()), "a");  // "a" kept its position
   }
   EXPECT_EQ(last_->delivery_count(), 3u);
   last_->ack();
 }
 
-TEST_F(Retries, Line31ARequeueMayNameItsOwnDelayInAnyQueue) {
+TEST_F(Retries, Line31RequeueCanSpecifyADelayInAnyQueue) {
   queue("q");
   publish_routed("", "q", "m");
   time_to_next("q");
@@ -53,7 +53,7 @@ TEST_F(Retries, Line31ARequeueMayNameItsOwnDelayInAnyQueue) {
   wait_for_ready("q", 1);
 }
 
-TEST_F(Retries, Line31WhatRestsGoesOnRestingWhenItsNodeIsKilled) {
+TEST_F(Retries, Line31BackoffSurvivesANodeKill) {
   queue("q", {{"x-retry-delay", 600'000}});
   for (const char* const body : {"a", "b", "c", "d"}) publish_routed("", "q", body);
   auto consumer = connection().subscribe("q");
@@ -64,7 +64,7 @@ TEST_F(Retries, Line31WhatRestsGoesOnRestingWhenItsNodeIsKilled) {
   taken[0].requeue(milliseconds(8'000));
   taken[1].requeue();
   taken[2].requeue(milliseconds(8'000));
-  EXPECT_TRUE(taken[3].ack_confirmed().get());  // what stands before it in the log is durable
+  EXPECT_TRUE(taken[3].ack_confirmed().get());  // makes the earlier requeues durable too
   for (const char* const id : {"n1", "n2"}) {
     cluster().kill(id);
     cluster().start(id);
@@ -81,7 +81,7 @@ TEST_F(Retries, Line31WhatRestsGoesOnRestingWhenItsNodeIsKilled) {
   wait_for("q", [](const QueueDescription& now) { return now.delayed == 1 && now.unacked == 0; });
 }
 
-TEST_F(Retries, Line31TheBackOffChangesInPlaceAndRejectsAreFinal) {
+TEST_F(Retries, Line31BackoffCanBeUpdatedAndRejectsAreFinal) {
   queue("q", {{"x-retry-delay", 600'000}});
   update("q", {{"x-retry-delay", 100}});
   publish_routed("", "q", "m");
@@ -89,7 +89,7 @@ TEST_F(Retries, Line31TheBackOffChangesInPlaceAndRejectsAreFinal) {
     Connection other = cluster().connect("other");
     ASSERT_TRUE(other.get("q"));
   }
-  // It was lost with its session, and comes back after its rest.
+  // Closing the session requeued the message with the updated backoff.
   time_to_next("q");
   EXPECT_EQ(std::string(last_->body()), "m");
   last_->reject();
@@ -98,7 +98,7 @@ TEST_F(Retries, Line31TheBackOffChangesInPlaceAndRejectsAreFinal) {
   });
 }
 
-TEST_F(Retries, Line31WithADeliveryLimitTheLastOneIsDeadWithoutARest) {
+TEST_F(Retries, Line31ExceedingTheDeliveryLimitSkipsTheBackoff) {
   queue("dead");
   queue("q", {{"x-retry-delay", 100},
               {"x-delivery-limit", 1},

@@ -1,4 +1,4 @@
-// What is declared, bound or deleted through one router, and used through another at once.
+// A catalog change made through one router must be visible through another as soon as it returns.
 
 #include <gtest/gtest.h>
 
@@ -16,7 +16,7 @@ class TwoRouters : public ::testing::Test {
  protected:
   static constexpr int kTimes = 30;
 
-  // A link that ends because the machine is busy would end the promise, too.
+  // The guarantee holds only while links stay up, so avoid timeouts on a loaded machine.
   TwoRouters()
       : cluster_({.routers = 2,
                   .nodes = 2,
@@ -45,7 +45,7 @@ class TwoRouters : public ::testing::Test {
     options.routers = {cluster_.endpoint(router)};
     return Connection::open(options).value();
   }
-  /// Whether a queue takes what is published through the other router.
+  /// Publishes through the second router. Returns true if the message reached a queue.
   bool is_routed(const Message& message) {
     const auto settled = other_->publisher().publish_confirmed(message).get();
     EXPECT_TRUE(settled) << settled.error().to_string();
@@ -60,12 +60,12 @@ class TwoRouters : public ::testing::Test {
   TestCluster cluster_;
   std::optional<Connection> one_;
   std::optional<Connection> other_;
-  // The other router has much to do, and so is late with news.
+  // Keeps the second router busy so that it is slow to apply catalog changes.
   std::thread load_;
   std::atomic<bool> stops_{false};
 };
 
-TEST_F(TwoRouters, AQueueIsThereForAllWhenItsDeclareIsAnswered) {
+TEST_F(TwoRouters, QueueChangesAreVisibleImmediately) {
   for (int i = 0; i < kTimes; ++i) {
     const std::string queue = "q" + std::to_string(i);
     ASSERT_TRUE(one_->admin().declare_queue(queue));
@@ -78,7 +78,7 @@ TEST_F(TwoRouters, AQueueIsThereForAllWhenItsDeclareIsAnswered) {
   }
 }
 
-TEST_F(TwoRouters, MessagesGoByTheBindingsThatWereAnswered) {
+TEST_F(TwoRouters, BindingChangesAreVisibleImmediately) {
   ExchangeOptions fanout;
   fanout.type = "fanout";
   ASSERT_TRUE(one_->admin().declare_exchange("e", fanout));

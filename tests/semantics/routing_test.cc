@@ -1,4 +1,4 @@
-// Lines 8 to 12 of docs/semantics.md: exchanges and bindings.
+// Rules 8 to 12 of docs/reference/semantics/: exchanges and bindings.
 
 #include <algorithm>
 #include <set>
@@ -23,7 +23,7 @@ TEST_F(Semantics, Line08DirectComparesTheKey) {
   EXPECT_EQ(take("b"), (Bodies{"2"}));
 }
 
-TEST_F(Semantics, Line08FanoutTakesAll) {
+TEST_F(Semantics, Line08FanoutRoutesToEveryBoundQueue) {
   exchange("x", "fanout");
   queue("a");
   queue("b");
@@ -82,8 +82,8 @@ TEST_F(Semantics, Line08HeadersMatchValuesOrPresence) {
   EXPECT_EQ(refused.error().code, ErrorCode::kPreconditionFailed);
 }
 
-// Messages of one batch with different headers, and equal keys, go different ways.
-TEST_F(Semantics, Line08HeadersCountForEachMessageOfABatch) {
+// The messages share a batch and a routing key, and differ only in their headers.
+TEST_F(Semantics, Line08HeadersAreMatchedPerMessageInABatch) {
   exchange("x", "headers");
   queue("even");
   queue("odd");
@@ -160,7 +160,7 @@ TEST_F(Semantics, Line08ConsistentHashOfAHeader) {
   EXPECT_EQ(std::min(a, b), 0u);
 }
 
-TEST_F(Semantics, Line09TheDefaultExchangeLeadsToQueuesByName) {
+TEST_F(Semantics, Line09DefaultExchangeRoutesByQueueName) {
   queue("a");
   publish_routed("", "a", "1");
   publish_unrouted("", "b", "2");
@@ -172,10 +172,10 @@ TEST_F(Semantics, Line09TheDefaultExchangeLeadsToQueuesByName) {
   EXPECT_TRUE(refused(admin().delete_exchange("")));
   EXPECT_TRUE(refused(admin().bind({"", "a", "k"})));
   EXPECT_TRUE(refused(admin().unbind({"", "a", "a"})));
-  EXPECT_FALSE(admin().bind(onward("amq.direct", "", "k")));
+  EXPECT_FALSE(admin().bind(exchange_binding("amq.direct", "", "k")));
 }
 
-TEST_F(Semantics, Line09PredeclaredExchangesAreThereAndTheBrokersOwn) {
+TEST_F(Semantics, Line09PredeclaredExchangesExistAndAreReserved) {
   queue("a");
   bind({"amq.direct", "a", "k"});
   bind({"amq.fanout", "a", ""});
@@ -218,7 +218,7 @@ TEST_F(Semantics, Line10RedeclaringComparesEverything) {
   differs([](ExchangeOptions& other) { other.arguments.clear(); }, "alternate-exchange");
 }
 
-TEST_F(Semantics, Line10WhatAnExchangeCannotBeIsRefused) {
+TEST_F(Semantics, Line10InvalidExchangeSettingsAreRefused) {
   const auto refused = [&](const std::string& type, const Table& arguments,
                            const std::string& what) {
     ExchangeOptions options;
@@ -238,16 +238,16 @@ TEST_F(Semantics, Line10WhatAnExchangeCannotBeIsRefused) {
   EXPECT_FALSE(admin().find_exchange("x"));
 }
 
-TEST_F(Semantics, Line11ExchangesLeadToExchangesAroundCyclesToo) {
+TEST_F(Semantics, Line11ExchangeToExchangeBindingsAllowCycles) {
   exchange("in", "topic");
   exchange("audit", "fanout");
   queue("work");
   queue("log");
   bind({"in", "work", "order.#"});
-  bind(onward("in", "audit", "order.*"));
+  bind(exchange_binding("in", "audit", "order.*"));
   bind({"audit", "log", ""});
-  bind(onward("audit", "in", ""));  // and back
-  bind({"audit", "work", ""});      // by another way: still one copy
+  bind(exchange_binding("audit", "in", ""));  // forms a cycle
+  bind({"audit", "work", ""});                // a second path must not duplicate messages
   publish_routed("in", "order.new", "1");
   publish_routed("in", "order.a.b", "2");
   EXPECT_EQ(take("work"), (Bodies{"1", "2"}));
@@ -264,7 +264,7 @@ TEST_F(Semantics, Line11ExchangesLeadToExchangesAroundCyclesToo) {
   EXPECT_EQ(take("log"), (Bodies{}));
 }
 
-TEST_F(Semantics, Line11AnInternalExchangeTakesMessagesOfExchangesOnly) {
+TEST_F(Semantics, Line11InternalExchangeRefusesDirectPublishes) {
   ExchangeOptions internal;
   internal.type = "fanout";
   internal.internal = true;
@@ -272,36 +272,36 @@ TEST_F(Semantics, Line11AnInternalExchangeTakesMessagesOfExchangesOnly) {
   exchange("in", "fanout");
   queue("a");
   bind({"inner", "a", ""});
-  bind(onward("in", "inner", ""));
+  bind(exchange_binding("in", "inner", ""));
   publish_routed("in", "", "1");
-  const Fate fate = publish("inner", "", "2");
-  EXPECT_FALSE(fate.confirmed);
-  EXPECT_EQ(fate.error, ErrorCode::kAccessRefused);
+  const PublishOutcome outcome = publish("inner", "", "2");
+  EXPECT_FALSE(outcome.confirmed);
+  EXPECT_EQ(outcome.error, ErrorCode::kAccessRefused);
   EXPECT_EQ(take("a"), (Bodies{"1"}));
 }
 
-TEST_F(Semantics, Line11TheAlternateTakesWhatNoQueueGets) {
+TEST_F(Semantics, Line11AlternateExchangeReceivesUnroutableMessages) {
   exchange("in", "direct", {{"alternate-exchange", "second"}});
   queue("a");
   queue("rest");
   bind({"in", "a", "k"});
-  publish_unrouted("in", "l", "1");  // the alternate is not there yet
+  publish_unrouted("in", "l", "1");  // the alternate exchange does not exist yet
   exchange("second", "direct", {{"alternate-exchange", "third"}});
-  exchange("third", "fanout", {{"alternate-exchange", "in"}});  // and around
+  exchange("third", "fanout", {{"alternate-exchange", "in"}});  // forms a cycle
   publish_unrouted("in", "l", "2");
   bind({"third", "rest", ""});
-  publish_routed("in", "l", "3");  // by a chain; counts as routed
+  publish_routed("in", "l", "3");  // routed through two alternate exchanges
   publish_routed("in", "k", "4");
   EXPECT_EQ(take("rest"), (Bodies{"3"}));
   EXPECT_EQ(take("a"), (Bodies{"4"}));
 
   exchange("empty", "fanout");
-  bind(onward("in", "empty", "m"));
+  bind(exchange_binding("in", "empty", "m"));
   publish_routed("in", "m", "5");  // a binding matched, but no queue
   EXPECT_EQ(take("rest"), (Bodies{"5"}));
 }
 
-TEST_F(Semantics, Line12DifferentBindingsCoexistAndTheSameAgainIsNone) {
+TEST_F(Semantics, Line12DistinctBindingsCoexistAndBindIsIdempotent) {
   exchange("x", "direct");
   exchange("y", "fanout");
   queue("a");
@@ -309,20 +309,20 @@ TEST_F(Semantics, Line12DifferentBindingsCoexistAndTheSameAgainIsNone) {
   bind({"x", "a", "k"});
   bind({"x", "a", "l"});
   bind({"x", "a", "k", {{"note", 1}}});
-  bind(onward("x", "y", "k"));
-  bind(onward("x", "y", "k"));
+  bind(exchange_binding("x", "y", "k"));
+  bind(exchange_binding("x", "y", "k"));
   EXPECT_EQ(admin().list_all_bindings("x")->size(), 4u);
   publish_routed("x", "k", "1");
   EXPECT_EQ(take("a"), (Bodies{"1"}));
   ASSERT_TRUE(admin().unbind({"x", "a", "k"}));
-  publish_routed("x", "k", "2");  // the one with an argument is left
+  publish_routed("x", "k", "2");  // the binding with an argument remains
   ASSERT_TRUE(admin().unbind({"x", "a", "k", {{"note", 1}}}));
-  ASSERT_TRUE(admin().unbind({"x", "a", "k", {{"note", 1}}}));  // gone: fine
+  ASSERT_TRUE(admin().unbind({"x", "a", "k", {{"note", 1}}}));  // unbind is idempotent
   publish_unrouted("x", "k", "3");
   EXPECT_EQ(take("a"), (Bodies{"2"}));
 }
 
-TEST_F(Semantics, Line12BindingWhatIsMissingIsNotFound) {
+TEST_F(Semantics, Line12BindingAMissingObjectIsNotFound) {
   exchange("x", "direct");
   queue("a");
   const auto missing = [](const Status& status, const std::string& what) {
@@ -332,15 +332,15 @@ TEST_F(Semantics, Line12BindingWhatIsMissingIsNotFound) {
   };
   missing(admin().bind({"nosuch", "a", ""}), "nosuch");
   missing(admin().bind({"x", "nosuch", ""}), "nosuch");
-  missing(admin().bind(onward("x", "nosuch", "")), "nosuch");
-  Binding both = onward("x", "amq.direct", "");
+  missing(admin().bind(exchange_binding("x", "nosuch", "")), "nosuch");
+  Binding both = exchange_binding("x", "amq.direct", "");
   both.queue = "a";
   const Status refused = admin().bind(both);
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, ErrorCode::kPreconditionFailed);
 }
 
-TEST_F(Semantics, Line12AnAutoDeleteExchangeGoesWithItsLastBinding) {
+TEST_F(Semantics, Line12AutoDeleteExchangeIsDeletedWithItsLastBinding) {
   ExchangeOptions options;
   options.type = "fanout";
   options.auto_delete = true;
@@ -350,12 +350,12 @@ TEST_F(Semantics, Line12AnAutoDeleteExchangeGoesWithItsLastBinding) {
   queue("a");
   queue("b");
   bind({"three", "a", ""});
-  bind(onward("two", "three", ""));
-  bind(onward("one", "two", ""));
+  bind(exchange_binding("two", "three", ""));
+  bind(exchange_binding("one", "two", ""));
   bind({"one", "b", ""});
   EXPECT_TRUE(admin().find_exchange("one"));
   ASSERT_TRUE(admin().delete_queue("a"));
-  // With it went three's last binding; with three the last one of two.
+  // The deletion cascades: "three" loses its last binding, and then "two" does.
   EXPECT_FALSE(admin().find_exchange("three"));
   EXPECT_FALSE(admin().find_exchange("two"));
   EXPECT_TRUE(admin().find_exchange("one"));
@@ -363,17 +363,17 @@ TEST_F(Semantics, Line12AnAutoDeleteExchangeGoesWithItsLastBinding) {
   EXPECT_FALSE(admin().find_exchange("one"));
 }
 
-TEST_F(Semantics, Line12ExchangesAndBindingsOutliveEveryProcess) {
+TEST_F(Semantics, Line12ExchangesAndBindingsSurviveAFullRestart) {
   exchange("in", "headers", {{"alternate-exchange", "rest"}});
   exchange("hash", "x-consistent-hash", {{"hash-property", "message_id"}});
   exchange("rest", "fanout");
   queue("a");
   queue("b");
   bind({"hash", "a", "2"});
-  bind(onward("in", "hash", ""));
+  bind(exchange_binding("in", "hash", ""));
   bind({"rest", "b", ""});
-  ASSERT_TRUE(admin().unbind(onward("in", "hash", "")));
-  Binding conditions = onward("in", "hash", "");
+  ASSERT_TRUE(admin().unbind(exchange_binding("in", "hash", "")));
+  Binding conditions = exchange_binding("in", "hash", "");
   conditions.arguments = {{"kind", "a"}};
   bind(conditions);
   for (const char* const id : {"n1", "n2", "r1"}) cluster().kill(id);

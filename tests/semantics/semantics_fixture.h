@@ -11,31 +11,31 @@
 #include <utility>
 #include <vector>
 
-#include "tests/fakes/test_cluster.h"
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/test_cluster.h"
 
 namespace segue::client {
 
-/// For queues whose dead letters go to the queue "dead".
+/// Queue arguments that route dead letters to the queue "dead".
 inline const Table kToDead{{"x-dead-letter-exchange", ""}, {"x-dead-letter-routing-key", "dead"}};
 
-/// The table with one entry more, or another value of it.
+/// Returns `table` with `name` set to `value`.
 inline Table with(Table table, const std::string& name, Value value) {
   table[name] = std::move(value);
   return table;
 }
 
-/// A router and two nodes, and what tests of messaging semantics do with them. A test's name begins
-/// with the number of its line in docs/semantics.md.
+/// Runs a router and two nodes. The prefix "LineNN" of a test's name is the number of the rule in
+/// docs/reference/semantics/ that it checks.
 class Semantics : public ::testing::Test {
  protected:
   static constexpr std::chrono::milliseconds kLong{60'000};
 
-  /// What became of a publish.
-  struct Fate {
+  /// The outcome of a publish.
+  struct PublishOutcome {
     bool confirmed = false;
     bool unroutable = false;
-    bool returned = false;  // before it was confirmed
+    bool returned = false;  // a return arrived before the confirm
     ErrorCode error = ErrorCode::kInternalError;
     std::string text;
   };
@@ -43,7 +43,11 @@ class Semantics : public ::testing::Test {
   Semantics() : Semantics("") {}
   /// See TestCluster::Options for the parameters.
   explicit Semantics(const std::string& yaml, bool production_defaults = false)
-  : cluster_({.routers = 1, .nodes = 2, .shards = 4, .yaml = yaml, .production_defaults = production_defaults}) {}
+      : cluster_({.routers = 1,
+                  .nodes = 2,
+                  .shards = 4,
+                  .yaml = yaml,
+                  .production_defaults = production_defaults}) {}
 
   void SetUp() override {
     cluster_.start_all();
@@ -64,7 +68,7 @@ class Semantics : public ::testing::Test {
     const auto declared = admin().declare_queue(name, options);
     ASSERT_TRUE(declared) << declared.error().to_string();
   }
-  /// The queue has these arguments from now on.
+  /// Replaces the arguments of an existing queue.
   void update(const std::string& name, const Table& arguments) {
     QueueOptions options;
     options.arguments = arguments;
@@ -83,82 +87,84 @@ class Semantics : public ::testing::Test {
     const Status bound = admin().bind(binding);
     ASSERT_TRUE(bound) << bound.error().to_string();
   }
-  /// A binding to an exchange.
-  static Binding onward(const std::string& from, const std::string& to, const std::string& key) {
+  /// Returns an exchange-to-exchange binding.
+  static Binding exchange_binding(const std::string& from, const std::string& to,
+                                  const std::string& key) {
     Binding binding{from, "", key};
     binding.to_exchange = to;
     return binding;
   }
 
-  /// Publishes and waits for the message's fate.
-  Fate publish(const std::string& to, const std::string& key, const std::string& body,
-               const Table& headers = {}) {
+  /// Publishes a mandatory message and waits until it is confirmed or rejected.
+  PublishOutcome publish(const std::string& to, const std::string& key, const std::string& body,
+                         const Table& headers = {}) {
     Message message = Message::to_exchange(to, key, body);
     message.header.mandatory = true;
     message.header.properties.headers = headers;
     return publish(std::move(message));
   }
-  Fate publish(Message message) {
+  PublishOutcome publish(Message message) {
     const std::uint64_t seq = connection_->publisher().next_seq();
     const auto settled = connection_->publisher().publish_confirmed(std::move(message)).get();
-    Fate fate;
-    fate.confirmed = static_cast<bool>(settled);
+    PublishOutcome outcome;
+    outcome.confirmed = static_cast<bool>(settled);
     if (settled) {
-      fate.unroutable = settled->unroutable;
+      outcome.unroutable = settled->unroutable;
     } else {
-      fate.error = settled.error().code;
-      fate.text = settled.error().text;
+      outcome.error = settled.error().code;
+      outcome.text = settled.error().text;
     }
-    fate.returned = returned_.contains(seq);
-    return fate;
+    outcome.returned = returned_.contains(seq);
+    return outcome;
   }
-  /// The fate of one that a queue took.
+  /// Publishes a message and expects it to reach a queue.
   void publish_routed(const std::string& to, const std::string& key, const std::string& body,
                       const Table& headers = {}) {
-    const Fate fate = publish(to, key, body, headers);
-    EXPECT_TRUE(fate.confirmed) << body << ": " << fate.text;
-    EXPECT_FALSE(fate.unroutable) << body;
-    EXPECT_FALSE(fate.returned) << body;
+    const PublishOutcome outcome = publish(to, key, body, headers);
+    EXPECT_TRUE(outcome.confirmed) << body << ": " << outcome.text;
+    EXPECT_FALSE(outcome.unroutable) << body;
+    EXPECT_FALSE(outcome.returned) << body;
   }
   void publish_unrouted(const std::string& to, const std::string& key, const std::string& body,
                         const Table& headers = {}) {
-    const Fate fate = publish(to, key, body, headers);
-    EXPECT_TRUE(fate.confirmed) << body << ": " << fate.text;
-    EXPECT_TRUE(fate.unroutable) << body;
-    EXPECT_TRUE(fate.returned) << body;
+    const PublishOutcome outcome = publish(to, key, body, headers);
+    EXPECT_TRUE(outcome.confirmed) << body << ": " << outcome.text;
+    EXPECT_TRUE(outcome.unroutable) << body;
+    EXPECT_TRUE(outcome.returned) << body;
   }
 
-  /// Waits until the condition holds for the queue's numbers, and gives these.
+  /// Waits until the queue's status satisfies `condition`, and returns that status.
   template <typename Condition>
   QueueDescription wait_for(const std::string& queue, Condition condition) {
     QueueDescription result;
     const auto satisfied = [&] {
-    const auto status = admin().queue_status(queue);
-    if (!status || !status->available) return false;
-    result = *status;
-    return condition(result);
+      const auto status = admin().queue_status(queue);
+      if (!status || !status->available) return false;
+      result = *status;
+      return condition(result);
     };
-    EXPECT_TRUE(eventually(satisfied)) << queue << " never reached the expected state\n" << cluster().logs();
+    EXPECT_TRUE(eventually(satisfied)) << queue << " never reached the expected state\n"
+                                       << cluster().logs();
     return result;
   }
   void wait_for_ready(const std::string& queue, std::uint64_t count) {
     wait_for(queue, [=](const QueueDescription& status) { return status.ready == count; });
   }
-  /// Waits until there is no such queue.
+  /// Waits until the queue is deleted. Returns false on timeout.
   bool is_gone(const std::string& queue) {
     return eventually([&] {
-    const auto status = admin().queue_status(queue);
-    return !status && status.error().code == ErrorCode::kNotFound;
+      const auto status = admin().queue_status(queue);
+      return !status && status.error().code == ErrorCode::kNotFound;
     });
   }
-  /// Takes the next message of the queue, waiting for it.
+  /// Waits for the queue's next message and returns it unacked. Throws on timeout.
   Delivery next_of(const std::string& from) {
     std::optional<Delivery> delivery;
     const auto received = [&] {
-    auto got = connection().get(from, false);
-    EXPECT_TRUE(got) << got.error().to_string();
-    if (got) delivery = *got;
-    return delivery.has_value();
+      auto got = connection().get(from, false);
+      EXPECT_TRUE(got) << got.error().to_string();
+      if (got) delivery = *got;
+      return delivery.has_value();
     };
     if (eventually(received)) return *delivery;
     throw std::runtime_error("no message arrived in " + from + "\n" + cluster().logs());
@@ -169,7 +175,7 @@ class Semantics : public ::testing::Test {
     ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
   }
 
-  /// Takes everything that is in the queue now.
+  /// Removes all ready messages from the queue and returns their bodies.
   std::vector<std::string> take(const std::string& from) {
     std::vector<std::string> bodies;
     while (true) {

@@ -8,21 +8,21 @@
 
 namespace segue::client {
 
-/// The semantics that the `segue` tool gives to its users.
+/// Extends Semantics with helpers that run the `segue` command.
 class ToolSemantics : public Semantics {
  protected:
   std::vector<std::string> with_router(std::vector<std::string> arguments) {
     arguments.insert(arguments.end(), {"--router", cluster().endpoint("r1")});
     return arguments;
   }
-  Ran segue(const std::vector<std::string>& arguments) {
+  CommandResult segue(const std::vector<std::string>& arguments) {
     Process process("segue", with_router(arguments));
     process.close_input();
     const auto code = process.wait(kLong);
     return {code, process.stdout_text(), process.stderr_text()};
   }
 
-  /// Queue `name` whose dead letters go to the queue `name`-dlq.
+  /// Declares the queue `name` and its dead-letter queue `name`-dlq.
   void queue_with_dead_letters(const std::string& name) {
     queue(name + "-dlq");
     queue(name, {{"x-dead-letter-exchange", ""}, {"x-dead-letter-routing-key", name + "-dlq"}});
@@ -35,7 +35,7 @@ class ToolSemantics : public Semantics {
     }
     ASSERT_TRUE(connection().publisher().wait_for_confirms(kLong));
   }
-  /// Rejects all that is in the queue, and waits until it has become dead letters.
+  /// Rejects all ready messages and waits until they reach the dead-letter queue.
   void reject_all(const std::string& from) {
     std::uint64_t count = 0;
     while (auto got = *connection().get(from, false)) {

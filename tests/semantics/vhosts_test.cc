@@ -1,7 +1,7 @@
-// Line 33 of docs/semantics.md: virtual hosts.
+// Rule 33 of docs/reference/semantics/: virtual hosts.
 
-#include "tests/semantics/semantics_fixture.h"
 #include "tests/fakes/eventually.h"
+#include "tests/semantics/semantics_fixture.h"
 
 namespace segue::client {
 namespace {
@@ -9,15 +9,15 @@ namespace {
 class Vhosts : public Semantics {
  protected:
   void vhost(const std::string& name, const VhostOptions& options = {}) {
-    const Status made = admin().declare_vhost(name, options);
-    ASSERT_TRUE(made) << made.error().to_string();
+    const Status declared = admin().declare_vhost(name, options);
+    ASSERT_TRUE(declared) << declared.error().to_string();
   }
   Result<Connection> open(const std::string& vhost) {
     ConnectionOptions options = cluster().connection_options("in " + vhost);
     options.vhost = vhost;
     return Connection::open(options);
   }
-  static std::string taken_of(Connection& connection, const std::string& queue) {
+  static std::string drain_bodies(Connection& connection, const std::string& queue) {
     std::string bodies;
     while (true) {
       const auto got = connection.get(queue, true);
@@ -26,22 +26,22 @@ class Vhosts : public Semantics {
     }
   }
   static bool confirmed(Connection& connection, Message message) {
-    const auto fate = connection.publisher().publish_confirmed(std::move(message)).get();
-    return fate && !fate->unroutable;
+    const auto outcome = connection.publisher().publish_confirmed(std::move(message)).get();
+    return outcome && !outcome->unroutable;
   }
-/// Publishes `message` repeatedly until it is rejected. Returns the error text.
-static std::string publish_until_rejected(Connection& connection, const Message& message) {
-std::string error;
-EXPECT_TRUE(eventually([&] {
-const auto result = connection.publisher().publish_confirmed(message).get();
-if (!result) error = result.error().text;
-return !result;
-}));
-return error;
-}
+  /// Publishes `message` repeatedly until it is rejected. Returns the error text.
+  static std::string publish_until_rejected(Connection& connection, const Message& message) {
+    std::string error;
+    EXPECT_TRUE(eventually([&] {
+      const auto result = connection.publisher().publish_confirmed(message).get();
+      if (!result) error = result.error().text;
+      return !result;
+    }));
+    return error;
+  }
 };
 
-TEST_F(Vhosts, Line33NamesInTwoVirtualHostsAreDifferentThings) {
+TEST_F(Vhosts, Line33HaveSeparateNamespaces) {
   vhost("shop");
   auto shop = open("shop");
   ASSERT_TRUE(shop) << shop.error().to_string();
@@ -55,13 +55,13 @@ TEST_F(Vhosts, Line33NamesInTwoVirtualHostsAreDifferentThings) {
   EXPECT_TRUE(confirmed(*shop, Message::to_exchange("e", "k", "there")));
   EXPECT_TRUE(confirmed(*shop, Message::to_queue("q", "there too")));
   EXPECT_EQ(take("q"), (Bodies{"here"}));
-  EXPECT_EQ(taken_of(*shop, "q"), "there;there too;");
+  EXPECT_EQ(drain_bodies(*shop, "q"), "there;there too;");
   EXPECT_EQ(shop->admin().list_all_queues()->size(), 1u);
   ASSERT_TRUE(shop->admin().delete_queue("q"));
   EXPECT_TRUE(admin().queue_status("q"));
 }
 
-TEST_F(Vhosts, Line33PredeclaredExchangesAndDeadLettersStayInTheirs) {
+TEST_F(Vhosts, Line33IsolatePredeclaredExchangesAndDeadLetters) {
   vhost("shop");
   auto shop = open("shop");
   ASSERT_TRUE(shop);
@@ -74,12 +74,12 @@ TEST_F(Vhosts, Line33PredeclaredExchangesAndDeadLettersStayInTheirs) {
   ASSERT_TRUE(shop->admin().declare_queue("short", options));
   EXPECT_TRUE(confirmed(*shop, Message::to_queue("short", "m")));
   std::string got;
-  EXPECT_TRUE(eventually([&] { return !(got = taken_of(*shop, "dead")).empty(); }));
+  EXPECT_TRUE(eventually([&] { return !(got = drain_bodies(*shop, "dead")).empty(); }));
   EXPECT_EQ(got, "m;");
   EXPECT_EQ(take("dead"), Bodies{});
 }
 
-TEST_F(Vhosts, Line33PoliciesAreForTheirVirtualHost) {
+TEST_F(Vhosts, Line33IsolatePolicies) {
   vhost("shop");
   auto shop = open("shop");
   ASSERT_TRUE(shop);
@@ -91,7 +91,7 @@ TEST_F(Vhosts, Line33PoliciesAreForTheirVirtualHost) {
   EXPECT_TRUE(admin().list_all_policies()->empty());
 }
 
-TEST_F(Vhosts, Line33AVirtualHostThatIsNotThereIsRefused) {
+TEST_F(Vhosts, Line33UnknownVhostIsRefused) {
   const auto nowhere = open("nowhere");
   ASSERT_FALSE(nowhere);
   EXPECT_EQ(nowhere.error().code, ErrorCode::kNotFound) << nowhere.error().to_string();
@@ -103,7 +103,7 @@ TEST_F(Vhosts, Line33AVirtualHostThatIsNotThereIsRefused) {
   EXPECT_TRUE(admin().delete_vhost("nowhere"));
 }
 
-TEST_F(Vhosts, Line33DeletingOneTakesAllThatIsInItAndEndsItsSessions) {
+TEST_F(Vhosts, Line33DeletionRemovesContentsAndClosesSessions) {
   constexpr int kQueues = 1500;
   vhost("shop");
   queue("q");
@@ -130,20 +130,20 @@ TEST_F(Vhosts, Line33DeletingOneTakesAllThatIsInItAndEndsItsSessions) {
     ASSERT_TRUE(shop->admin().declare_exchange("e", {.type = "direct"}));
     ASSERT_TRUE(shop->admin().bind({"e", "q1", "k"}));
     ASSERT_TRUE(shop->admin().bind({"amq.topic", "q1", "k"}));
-    Binding onward{"amq.topic", "", "k"};
-    onward.to_exchange = "amq.fanout";
-    ASSERT_TRUE(shop->admin().bind(onward));
+    Binding exchange_binding{"amq.topic", "", "k"};
+    exchange_binding.to_exchange = "amq.fanout";
+    ASSERT_TRUE(shop->admin().bind(exchange_binding));
     ASSERT_TRUE(shop->admin().set_policy({"p", ".", "all", 0, {{"max-length", 1}}}));
     const Status gone = admin().delete_vhost("shop");
     ASSERT_TRUE(gone) << gone.error().to_string();
     EXPECT_TRUE(eventually([&] {
-    const std::lock_guard lock(mutex);
-    return !why.empty();
+      const std::lock_guard lock(mutex);
+      return !why.empty();
     }));
     const std::lock_guard lock(mutex);
     EXPECT_NE(why.find("'shop' was deleted"), std::string::npos) << why;
   }
-  // A new one of the name is empty.
+  // A new virtual host with the same name is empty.
   vhost("shop");
   auto again = open("shop");
   ASSERT_TRUE(again);
@@ -159,7 +159,7 @@ TEST_F(Vhosts, Line33LimitsOfQueuesAndSessions) {
   auto small = open("small");
   ASSERT_TRUE(small);
   for (const char* name : {"a", "b"}) ASSERT_TRUE(small->admin().declare_queue(name));
-  ASSERT_TRUE(small->admin().declare_queue("a"));  // it is there
+  ASSERT_TRUE(small->admin().declare_queue("a"));  // redeclaring is allowed at the limit
   const auto third = small->admin().declare_queue("c");
   ASSERT_FALSE(third);
   EXPECT_NE(third.error().text.find("max_queues is 2"), std::string::npos) << third.error().text;
@@ -176,7 +176,7 @@ TEST_F(Vhosts, Line33LimitsOfQueuesAndSessions) {
   EXPECT_TRUE(open("small"));
 }
 
-TEST_F(Vhosts, Line33DelayedMessagesFillOneToo) {
+TEST_F(Vhosts, Line33DelayedMessagesCountTowardMaxBytes) {
   vhost("small", {.max_bytes = 1000});
   auto small = open("small");
   ASSERT_TRUE(small);
@@ -187,15 +187,16 @@ TEST_F(Vhosts, Line33DelayedMessagesFillOneToo) {
   EXPECT_NE(refused.find("max_bytes is 1000"), std::string::npos) << refused;
 }
 
-TEST_F(Vhosts, Line33AFullOneTakesNoPublishesUntilItHasRoom) {
+TEST_F(Vhosts, Line33FullVhostRejectsPublishesUntilPurged) {
   vhost("small", {.max_bytes = 1000});
   auto small = open("small");
   ASSERT_TRUE(small);
   ASSERT_TRUE(small->admin().declare_queue("q"));
-  const std::string refused = publish_until_rejected(*small, Message::to_queue("q", std::string(600, 'x')));
+  const std::string refused =
+      publish_until_rejected(*small, Message::to_queue("q", std::string(600, 'x')));
   EXPECT_NE(refused.find("max_bytes is 1000"), std::string::npos) << refused;
   queue("q");
-  publish_routed("", "q", std::string(2000, 'x'));  // others go on
+  publish_routed("", "q", std::string(2000, 'x'));  // other virtual hosts are unaffected
   const auto all = admin().list_all_vhosts();
   ASSERT_TRUE(all);
   ASSERT_EQ(all->size(), 2u);
@@ -207,7 +208,7 @@ TEST_F(Vhosts, Line33AFullOneTakesNoPublishesUntilItHasRoom) {
   EXPECT_TRUE(eventually([&] { return confirmed(*small, Message::to_queue("q", "m")); }));
 }
 
-TEST_F(Vhosts, Line33TheyOutliveTheirNodes) {
+TEST_F(Vhosts, Line33SurviveNodeRestarts) {
   vhost("shop", {.max_queues = 7});
   vhost("gone");
   ASSERT_TRUE(admin().delete_vhost("gone"));
@@ -220,7 +221,7 @@ TEST_F(Vhosts, Line33TheyOutliveTheirNodes) {
   ASSERT_TRUE(all);
   ASSERT_EQ(all->size(), 2u);
   EXPECT_EQ(all->at(1).max_queues, 7u);
-  EXPECT_EQ(taken_of(*shop, "q"), "m;");
+  EXPECT_EQ(drain_bodies(*shop, "q"), "m;");
 }
 
 }  // namespace

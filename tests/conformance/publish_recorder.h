@@ -15,17 +15,17 @@
 
 namespace segue::conformance {
 
-/// What a publisher was told of its messages, by their seqs. Any thread.
-class Told {
+/// Records a publisher's confirms, rejections and returns by sequence number. Thread-safe.
+class PublishRecorder {
  public:
-  void listen(client::Publisher& publisher, const std::shared_ptr<Told>& self) {
+  void listen(client::Publisher& publisher, const std::shared_ptr<PublishRecorder>& self) {
     publisher.on_confirm([self](const client::ConfirmEvent& event) { self->add(event); });
     publisher.on_return([self](const client::ReturnedMessage& returned) {
       const std::lock_guard lock(self->mutex_);
       self->returned_.insert(returned.seq);
     });
   }
-  /// Waits until it was told of all up to this one; false after `timeout`.
+  /// Waits until `seq` messages are confirmed or rejected. Returns false on timeout.
   bool wait_for(std::uint64_t seq, std::chrono::milliseconds timeout) {
     std::unique_lock lock(mutex_);
     return more_.wait_for(lock, timeout, [&] { return settled_ >= seq; });
@@ -34,7 +34,7 @@ class Told {
     const std::lock_guard lock(mutex_);
     return returned_.contains(seq);
   }
-  /// The queues that refused it, in order.
+  /// Returns the sorted names of the queues that rejected message `seq`.
   std::vector<std::string> refusing(std::uint64_t seq) const {
     const std::lock_guard lock(mutex_);
     const auto found = refused_.find(seq);
@@ -57,7 +57,7 @@ class Told {
 
   mutable std::mutex mutex_;
   std::condition_variable more_;
-  std::uint64_t settled_ = 0;  // seqs count from 1, so it is the last one's when all are settled
+  std::uint64_t settled_ = 0;  // number of confirmed or rejected messages
   std::set<std::uint64_t> returned_;
   std::map<std::uint64_t, std::vector<std::string>> refused_;
 };

@@ -9,26 +9,26 @@
 
 namespace segue::conformance {
 
-/// A router and two nodes on which programs run one after the other. One thread.
-class Arena {
+/// A router and two nodes, reused by successive test programs. Not thread-safe.
+class SharedCluster {
  public:
-  Arena() : cluster_({.routers = 1, .nodes = 2, .shards = 4}) {}
+  SharedCluster() : cluster_({.routers = 1, .nodes = 2, .shards = 4}) {}
 
-  /// Whether all is up.
+  /// Starts the cluster. Returns false if it does not become ready.
   bool start();
   TestCluster& cluster() { return cluster_; }
   client::Admin& admin() { return connection_->admin(); }
   client::Connection connect(const std::string& name, const std::string& vhost = "") const;
 
-  /// Every node knows all exchanges, queues and bindings that were there before the call.
+  /// Waits until every node has applied all earlier catalog changes.
   client::Status sync_catalogs();
-  /// What nodes logged before the call is on their disks.
+  /// Waits until every node has synced all earlier WAL records.
   client::Status sync_logs();
 
  private:
   TestCluster cluster_;
   std::unique_ptr<client::Connection> connection_;
-  std::map<std::string, std::string> queues_;  // one on each node, by node
+  std::map<std::string, std::string> queues_;  // node id -> a queue on that node
   int changes_ = 0;
 };
 

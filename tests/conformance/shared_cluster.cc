@@ -1,11 +1,11 @@
-#include "tests/conformance/arena.h"
+#include "tests/conformance/shared_cluster.h"
 
 #include <future>
 #include <vector>
 
 namespace segue::conformance {
 
-bool Arena::start() {
+bool SharedCluster::start() {
   cluster_.start_all();
   if (!cluster_.wait_ready()) return false;
   connection_ = std::make_unique<client::Connection>(connect("arena"));
@@ -18,31 +18,31 @@ bool Arena::start() {
   return true;
 }
 
-client::Connection Arena::connect(const std::string& name, const std::string& vhost) const {
+client::Connection SharedCluster::connect(const std::string& name, const std::string& vhost) const {
   client::ConnectionOptions options = cluster_.connection_options(name);
   options.vhost = vhost;
   options.close_timeout = std::chrono::seconds(1);
   return client::Connection::open(std::move(options)).value();
 }
 
-client::Status Arena::sync_catalogs() {
-  // A change in place is answered when the queue's node has come to it.
+client::Status SharedCluster::sync_catalogs() {
+  // A queue update returns only after the queue's node has applied it.
   client::QueueOptions options;
   options.update = true;
   options.arguments = {{"x-max-length", 1 + ++changes_}, {"x-overflow", "drop-head"}};
-  std::vector<std::future<client::Result<client::DeclaredQueue>>> answers;
+  std::vector<std::future<client::Result<client::DeclaredQueue>>> replies;
   for (const auto& [node, name] : queues_) {
-    answers.push_back(admin().declare_queue_async(name, options));
+    replies.push_back(admin().declare_queue_async(name, options));
   }
   client::Status all;
-  for (auto& answer : answers) {
-    if (const auto declared = answer.get(); !declared) all = declared.error();
+  for (auto& reply : replies) {
+    if (const auto declared = reply.get(); !declared) all = declared.error();
   }
   return all;
 }
 
-client::Status Arena::sync_logs() {
-  // A node has one log, and confirms when it is synced.
+client::Status SharedCluster::sync_logs() {
+  // Each node has one WAL, so a confirm implies that all earlier records are synced.
   client::Status all;
   for (const auto& [node, name] : queues_) {
     auto confirmed =
