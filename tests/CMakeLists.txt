@@ -69,7 +69,8 @@ if(SEGUE_SANITIZE MATCHES "thread")
   segue_tests(smoke LIBRARIES segue_storage segue_client
     SOURCES client/publisher_test.cc client/consumer_test.cc client/connection_test.cc client/wakeup_test.cc
             storage/background_thread_test.cc storage/file_releaser_test.cc storage/wal_writer_test.cc
-            storage/segment_prefetcher_test.cc storage/file_disk_data_center_test.cc storage/segmented_queue_test.cc)
+            storage/segment_prefetcher_test.cc storage/file_disk_data_center_test.cc storage/segmented_queue_test.cc
+            storage/segmented_queue_wakeup_test.cc)
 elseif(SEGUE_SANITIZE)
   # Code that parses untrusted input, and random workloads that exercise object lifetimes.
   segue_tests(smoke LIBRARIES segue_node_core segue_router_core

@@ -28,8 +28,10 @@ constexpr std::size_t kCopyBelow = 4096;
 constexpr std::uint64_t kLagging = 256 << 10;
 constexpr std::size_t kCopyOfLaggingBelow = 256 << 10;
 
+}  // namespace
+
 /// Bytes queued for one peer. ZeroMQ's I/O thread decrements the counters.
-struct Unread {
+struct UnreadBytes {
   std::atomic<std::uint64_t> by_bound[2] = {0, 0};
 
   std::atomic<std::uint64_t>& of(ZmqSocket::Bound bound) {
@@ -39,8 +41,8 @@ struct Unread {
 };
 
 /// Selects the counter that a queued frame is charged to. A null `unread` disables accounting.
-struct Counted {
-  std::shared_ptr<Unread> unread;
+struct CountedFrame {
+  std::shared_ptr<UnreadBytes> unread;
   ZmqSocket::Bound bound = ZmqSocket::Bound::kWindow;
 
   bool exceeds(std::uint64_t bytes) const {
@@ -48,9 +50,11 @@ struct Counted {
   }
 };
 
+namespace {
+
 /// Keeps a frame's buffer alive, and its bytes counted, until ZeroMQ releases it.
 struct FrameOwner {
-  FrameOwner(std::shared_ptr<const void> kept, std::size_t size, Counted where)
+  FrameOwner(std::shared_ptr<const void> kept, std::size_t size, CountedFrame where)
       : owner(std::move(kept)), bytes(size), counted(std::move(where)) {
     if (counted.unread != nullptr) counted.unread->of(counted.bound) += bytes;
   }
@@ -62,7 +66,7 @@ struct FrameOwner {
 
   const std::shared_ptr<const void> owner;
   const std::size_t bytes;
-  const Counted counted;
+  const CountedFrame counted;
 };
 
 void release_owner(void* /*data*/, void* owner) {
@@ -70,13 +74,13 @@ void release_owner(void* /*data*/, void* owner) {
 }
 
 zmq::message_t shared_frame(const char* data, std::size_t size, std::shared_ptr<const void> owner,
-                            const Counted& counted) {
+                            const CountedFrame& counted) {
   // ZeroMQ does not write into a frame that it sends.
   return zmq::message_t(const_cast<char*>(data), size, release_owner,
                         new FrameOwner(std::move(owner), size, counted));
 }
 
-zmq::message_t frame_of(std::string text, const Counted& counted) {
+zmq::message_t frame_of(std::string text, const CountedFrame& counted) {
   if (text.size() < kCopyBelow) return zmq::message_t(text.data(), text.size());
   auto kept = std::make_shared<const std::string>(std::move(text));
   const char* data = kept->data();
@@ -84,7 +88,7 @@ zmq::message_t frame_of(std::string text, const Counted& counted) {
   return shared_frame(data, size, std::move(kept), counted);
 }
 
-zmq::message_t frame_of(const std::vector<SharedBytes>& chunks, const Counted& counted) {
+zmq::message_t frame_of(const std::vector<SharedBytes>& chunks, const CountedFrame& counted) {
   const std::size_t copy_below =
       counted.bound == ZmqSocket::Bound::kWindow && counted.exceeds(kLagging) ? kCopyOfLaggingBelow
                                                                               : kCopyBelow;
@@ -109,15 +113,17 @@ zmq::message_t frame_of(const std::vector<SharedBytes>& chunks, const Counted& c
   return frame;
 }
 
+}  // namespace
+
 /// Queued-byte counters for each peer of a ROUTER socket.
-class UnreadOfPeers {
+class PeerUnreadBytes {
  public:
-  const std::shared_ptr<Unread>& of(std::string_view peer) {
+  const std::shared_ptr<UnreadBytes>& of(std::string_view peer) {
     key_.assign(peer);
     const auto found = peers_.find(key_);
     if (found != peers_.end()) return found->second;
     if (peers_.size() >= sweep_at_) sweep();
-    return peers_.emplace(key_, std::make_shared<Unread>()).first->second;
+    return peers_.emplace(key_, std::make_shared<UnreadBytes>()).first->second;
   }
 
  private:
@@ -129,10 +135,12 @@ class UnreadOfPeers {
     sweep_at_ = std::max(kMinSweepSize, 2 * peers_.size());
   }
 
-  std::unordered_map<std::string, std::shared_ptr<Unread>> peers_;
+  std::unordered_map<std::string, std::shared_ptr<UnreadBytes>> peers_;
   std::string key_;
   std::size_t sweep_at_ = kMinSweepSize;
 };
+
+namespace {
 
 SharedBytes bytes_of(zmq::message_t frame) {
   auto owner = std::make_shared<zmq::message_t>(std::move(frame));
@@ -168,7 +176,7 @@ struct ZmqSocket::Holder {
   zmq::socket_t socket;
   Kind kind;
   const std::uint64_t max_unread_bytes;
-  UnreadOfPeers unread;
+  PeerUnreadBytes unread;
   zmq::socket_t events;  // receives monitor events if Options::watch is set
   Failure failure = Failure::kNone;
 };
@@ -265,7 +273,7 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
                      const std::vector<SharedBytes>& bodies, bool with_bodies, Bound bound) {
   zmq::socket_t& socket = holder_->socket;
   const bool more = with_bodies || !bodies.empty();
-  Counted counted;
+  CountedFrame counted;
   if (holder_->max_unread_bytes > 0) {
     counted = {holder_->unread.of(peer), bound};
     if (bound == Bound::kReading && counted.exceeds(holder_->max_unread_bytes)) return false;

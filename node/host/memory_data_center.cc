@@ -40,6 +40,8 @@ namespace {
 /// threshold.
 constexpr std::uint64_t kMaxWalBacklogFactor = 3;
 
+}  // namespace
+
 /// Components that need the DiskDataCenter, and so are created in restore().
 struct DiskBackedParts {
   DiskBackedParts(const MemoryDataCenter::Options& options, storage::DiskDataCenter& disk_center,
@@ -88,8 +90,6 @@ struct DiskBackedParts {
   DelayScheduler delays;
   MaxLengthEnforcer length;
 };
-
-}  // namespace
 
 struct MemoryDataCenter::Parts {
   Parts(const Options& given, PeerOutput& out, Logger& logger, DeleteQueueRequest request_delete)
