@@ -26,7 +26,7 @@ class NoDisk final : public storage::DiskDataCenter {
   }
   void load(QueueId, Sequence, Sequence, std::size_t,
             std::function<void(Result<storage::LoadedMessages>)> done) override {
-    done(Status(Code::kNotFound, "nothing is kept"));
+    done(Status(Code::kNotFound, "this store discards all messages"));
   }
   std::uint64_t settle(QueueId, Sequence, Sequence) override { return 0; }
   bool has_expired(QueueId, const storage::ExpiryScan&) const override { return false; }

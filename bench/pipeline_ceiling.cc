@@ -38,8 +38,8 @@ void declare(cli::OptionTable& options, Settings& settings) {
   options.number(settings.load.count, {"count", 'n', "N", "messages; 0: until --seconds (0)"}, 0,
                  UINT64_MAX);
   options.number(settings.load.rate,
-                 {"rate", 'r', "N", "messages per second, one in a frame; 0: no limit (0)"}, 0,
-                 1'000'000);
+                 {"rate", 'r', "N", "messages per second, one per frame (default: 0, unlimited)"},
+                 0, 1'000'000);
   options.duration(settings.load.duration, {"seconds", 0, "TIME", "duration (5s)"});
   options.choice(settings.transport, {"transport", 't', "KIND", "tcp or ipc (tcp)"},
                  {"tcp", "ipc"});

@@ -121,7 +121,7 @@ Status check_value(const std::string& name, const Value& value, int depth) {
 Status check_table(const Table& table, int depth) {
   if (depth > kMaxDepth) return too_deep();
   for (const auto& [name, value] : table) {
-    if (Status checked = check_string("name in a table", name); !checked) return checked;
+    if (Status checked = check_string("table key", name); !checked) return checked;
     if (Status checked = check_value(name, value, depth); !checked) return checked;
   }
   return {};

@@ -70,7 +70,7 @@ class PublishWindow {
   /// enough, or a thread is waiting on it. Returns true if an open batch remains.
   bool take(bool eager, std::vector<std::unique_ptr<PublishBatch>>& batches);
   void set_max_message_bytes(std::uint64_t bytes);
-  /// Frees room, runs callbacks and handlers, then lets wait_for_confirms() return.
+  /// Frees window space, runs callbacks and handlers, then wakes wait_for_confirms().
   void settle(const Settlement& settlement);
   void message_returned(const ReturnedMessage& message);
   /// Returns true if publishers are blocked although there is some room. To get larger batches,

@@ -51,7 +51,7 @@ std::string_view RouterLink::broken() {
   switch (connection_.failure()) {
     case ZmqSocket::Failure::kRefused:
       broken_ = connection_.lookup_failure();
-      return broken_.empty() ? std::string_view("nothing listens there") : broken_;
+      return broken_.empty() ? std::string_view("nothing is listening") : broken_;
     case ZmqSocket::Failure::kLost:
       return "the connection ended";
     case ZmqSocket::Failure::kNone:

@@ -44,7 +44,7 @@ Status publish_all(client::Connection& connection, std::uint64_t count,
     const auto passed = std::chrono::duration_cast<milliseconds>(now - begin);
     const milliseconds at =
         kLead + milliseconds(random() % static_cast<std::uint64_t>(kSpan.count()));
-    if (passed >= kLead) return Status(Code::kTimeout, "publishing takes too long");
+    if (passed >= kLead) return Status(Code::kTimeout, "publishing took too long");
     client::Message message = client::Message::to_queue(kQueue, std::string(kBodyBytes, 'x'));
     message.header.properties.expiration = at - passed;
     due.push_back(now + (at - passed));

@@ -195,12 +195,12 @@ std::string cluster_json(const client::ClusterDescription& cluster) {
 
 std::string cluster_text(const client::ClusterDescription& cluster, bool shards) {
   const std::size_t down = unavailable_shards(cluster);
-  std::string out = fmt::format(
-      "Cluster {}, version {}, {}{}\nCatalog index {}, leader {}{}\n\n", printable(cluster.cluster),
-      printable(cluster.version), counted(cluster.shard_count, "shard"),
-      down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "",
-      grouped(cluster.catalog_index), printable(cluster.catalog_leader),
-      cluster.catalog_available ? "" : " (DOWN: nothing can be declared)");
+  std::string out = fmt::format("Cluster {}, version {}, {}{}\nCatalog index {}, leader {}{}\n\n",
+                                printable(cluster.cluster), printable(cluster.version),
+                                counted(cluster.shard_count, "shard"),
+                                down > 0 ? fmt::format(", {} of them DOWN", grouped(down)) : "",
+                                grouped(cluster.catalog_index), printable(cluster.catalog_leader),
+                                cluster.catalog_available ? "" : " (DOWN: declares unavailable)");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
   if (shards) {

@@ -237,14 +237,14 @@ class BackupCommand final : public SessionCommand {
     if (current->state == BackupDescription::State::kDone && current->target == target)
       return kExitOk;
     if (cancelled) {
-      console.note("segue: interrupted; nothing was left in " + target);
+      console.note("segue: interrupted; no files were left in " + target);
       return kExitInterrupted;
     }
     if (current->failure && current->target == target) {
       if (current->failure->code != client::ErrorCode::kConnectionForced) {
         return report(console, what, *current->failure);
       }
-      console.note(fmt::format("segue: cannot {}: {} by another client; nothing was left in {}",
+      console.note(fmt::format("segue: cannot {}: {} by another client; no files were left in {}",
                                what, printable(current->failure->text), printable(target)));
       return kExitRefused;
     }

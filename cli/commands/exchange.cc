@@ -70,7 +70,7 @@ class ExchangeDeclare final : public SessionCommand {
 
 /// An exchange's effective alternate exchange and the source of that setting.
 struct Alternate {
-  std::string name;  // empty: none
+  std::string name;  // empty if unset
   std::string origin;
 };
 

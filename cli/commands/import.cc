@@ -101,7 +101,7 @@ class ImportCommand final : public SessionCommand {
     }
     console.note(
         fmt::format("segue: imported {}{}{}", counted(confirmed_prefix_, "message"),
-                    counts.published > confirmed_prefix_ ? ", and perhaps more" : "",
+                    counts.published > confirmed_prefix_ ? ", possibly more" : "",
                     skip_ + confirmed_prefix_ == 0
                         ? std::string()
                         : fmt::format("; to resume, use --skip {}", skip_ + confirmed_prefix_)));

@@ -105,8 +105,7 @@ class PublishCommand final : public SessionCommand {
     options.text(header_.properties.group_id, {"group-id", 0, "ID", "the message group"});
     options.text(header_.properties.correlation_id,
                  {"correlation-id", 0, "ID", "an id that matches a reply to its request"});
-    options.text(header_.properties.reply_to,
-                 {"reply-to", 0, "QUEUE", "the queue that replies go to"});
+    options.text(header_.properties.reply_to, {"reply-to", 0, "QUEUE", "the reply queue"});
     options.offer("reply-to", OptionTable::Names::kQueues);
     options.number(window_, {"window", 'w', "N", "maximum unconfirmed messages (default: 10000)"},
                    1, 1'000'000);
@@ -153,8 +152,8 @@ class PublishCommand final : public SessionCommand {
 
   int publish_input(Console& console, client::Connection& connection, PublishFeed& feed) {
     Result<InputFile> input = InputFile::open(console, file_,
-                                              lines_    ? "messages (one on each line)"
-                                              : ndjson_ ? "messages (one on each line, as JSON)"
+                                              lines_    ? "messages (one per line)"
+                                              : ndjson_ ? "messages (one per line, as JSON)"
                                                         : "the message's body");
     if (!input) return fail_input(console, input.status());
     std::size_t limit = std::size_t{16} << 20;

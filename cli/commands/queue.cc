@@ -311,7 +311,7 @@ class QueueShow final : public SessionCommand {
 class QueueDelete final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(names_, {"NAME", "the queues' names", true, OptionTable::Names::kQueues});
+    options.positional(names_, {"NAME", "the queue names", true, OptionTable::Names::kQueues});
     options.flag(settings_.if_unused, {"if-unused", 0, "", "fail if the queue has consumers"});
     options.flag(settings_.if_empty, {"if-empty", 0, "", "fail if the queue has messages"});
   }
@@ -406,7 +406,8 @@ CommandEntry queue_delete_command() {
 
 CommandEntry purge_command(std::string path) {
   const bool alias = path == "queue purge";
-  return {std::move(path), alias ? "the same as purge" : "remove the ready messages of a queue",
+  return {std::move(path),
+          alias ? "alias for `segue purge`" : "remove the ready messages of a queue",
           "Messages that are delivered but unacknowledged are kept.\n\n"
           "Example:\n"
           "  segue purge orders\n",

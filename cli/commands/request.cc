@@ -67,8 +67,9 @@ class RequestCommand final : public SessionCommand {
     while (reply.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
       if (console.stop_requested()) return kExitInterrupted;
       if (std::chrono::steady_clock::now() < end) continue;
-      return report(console, what,
-                    {client::ErrorCode::kTimeout, queue_, "no reply came in time (--wait)"});
+      return report(
+          console, what,
+          {client::ErrorCode::kTimeout, queue_, "timed out waiting for a reply (--wait)"});
     }
     const auto delivery = reply.get();
     if (!delivery) return report(console, what, delivery.error());

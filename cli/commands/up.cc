@@ -310,7 +310,7 @@ class UpCommand final : public Command {
       out += " (port 5680 is in use)";
     }
     if (login_refused_) {
-      console.write(out + "\n\nCtrl-C stops it.\n");
+      console.write(out + "\n\nPress Ctrl-C to stop the cluster.\n");
       console.flush();
       return;
     }
@@ -319,7 +319,8 @@ class UpCommand final : public Command {
     const std::string segue = own_directory() + "/segue";
     out += fmt::format("  {} queue declare hello\n", segue);
     out += fmt::format("  {} publish --queue hello --body 'Hello, world'\n", segue);
-    out += fmt::format("  {} consume hello --count 1\n\nCtrl-C stops it.\n", segue);
+    out +=
+        fmt::format("  {} consume hello --count 1\n\nPress Ctrl-C to stop the cluster.\n", segue);
     console.write(out);
     console.flush();
   }
@@ -349,7 +350,7 @@ class UpCommand final : public Command {
     } else if (!clean) {
       console.note("segue: some processes did not stop in time and were killed");
     }
-    console.note("stopped; the data stays in its directory");
+    console.note("stopped; the data directory is kept");
     if (code == kExitOk && !clean) return kExitRefused;
     return code;
   }

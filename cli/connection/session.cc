@@ -58,7 +58,7 @@ std::string_view hint_of(const client::Error& error) {
       return "is the router up? `segue up` starts a local cluster";
     case client::ErrorCode::kShardUnavailable:
     case client::ErrorCode::kCatalogUnavailable:
-      return "`segue status` shows what is not available";
+      return "`segue status` shows which components are down";
     case client::ErrorCode::kShardBlocked:
       return "the node is low on memory or disk; consume messages or add capacity (see `segue "
              "status`)";

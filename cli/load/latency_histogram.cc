@@ -8,7 +8,7 @@ namespace segue::cli {
 
 namespace {
 
-// Values below 2^8 have a bucket each; every doubling above is cut into 2^7 buckets.
+// Values below 2^8 have one bucket each. Each higher power-of-two range has 2^7 buckets.
 constexpr int kExactBits = 8;
 constexpr int kStepBits = kExactBits - 1;
 constexpr std::size_t kExact = std::size_t{1} << kExactBits;
@@ -25,7 +25,7 @@ std::size_t LatencyHistogram::bucket_count() {
 
 std::size_t LatencyHistogram::bucket_of(std::uint64_t value) {
   if (value < kExact) return static_cast<std::size_t>(value);
-  const int shift = std::bit_width(value) - kExactBits;  // 1 for the first doubling
+  const int shift = std::bit_width(value) - kExactBits;  // 1 for [2^8, 2^9)
   const auto step = static_cast<std::size_t>(value >> shift) - kSteps;
   return kExact + static_cast<std::size_t>(shift - 1) * kSteps + step;
 }

@@ -12,7 +12,7 @@ bool has_no_newline(const client::Properties& properties);
 /// Returns the body followed by the newline that `publish --lines` removed.
 std::string line_text(const client::Delivery& delivery);
 
-/// How `consume` and `get` write messages.
+/// The output format of `consume` and `get`.
 enum class OutputForm {
   kLines,   // line_text()
   kRaw,     // the body and nothing else

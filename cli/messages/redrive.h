@@ -8,7 +8,7 @@
 
 namespace segue::cli {
 
-/// Where `segue move` publishes a message, and with which headers.
+/// The destination and headers of a message published by `segue move`.
 struct RedrivePlan {
   /// If neither is set, the message returns to the last (or first) queue that dead-lettered it.
   std::optional<std::string> to_queue;

@@ -17,7 +17,7 @@ class Lines {
  public:
   explicit Lines(bool with_vhosts) : with_vhosts_(with_vhosts) {}
 
-  /// Begins an object's line.
+  /// Starts the output line for an object.
   JsonWriter& begin() { return json_.begin_object(); }
   void vhost(const std::string& vhost) {
     if (with_vhosts_) json_.field("vhost", vhost);

@@ -336,7 +336,7 @@ class RabbitReader {
     if (hashing != kHashing || !check_password_hash(user.password_hash())) {
       why =
           fmt::format("its password cannot be imported ({}): recreate the user (segue user create)",
-                      hashing == kHashing ? "there is none" : printable(hashing));
+                      hashing == kHashing ? "no password hash" : printable(hashing));
     } else if (user.name() == kGuest && verify_password(kGuest, user.password_hash())) {
       why = "has the well-known default password: create your own user (segue user create)";
     }

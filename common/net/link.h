@@ -14,7 +14,7 @@ class Link {
   enum class Verdict {
     kAccept,      // the next frame of this epoch
     kOtherEpoch,  // from another incarnation of the link
-    kGap,         // frames were lost: this epoch is over
+    kGap,         // frames were lost, which ends the epoch
   };
 
   /// Requires a nonzero `epoch`. The link expires after two `heartbeat` intervals of silence.

@@ -65,7 +65,7 @@ Result<std::vector<std::string>> NameLookup::system_resolver(const std::string& 
     }
   }
   freeaddrinfo(found);
-  if (addresses.empty()) return Status(Code::kInvalidConfig, "it has no address");
+  if (addresses.empty()) return Status(Code::kInvalidConfig, "no addresses returned");
   return addresses;
 }
 

@@ -315,7 +315,7 @@ Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition&
   // Suggest an update only if it would succeed.
   const bool can_be_changed = check_update(current, wanted).is_ok();
   if (can_be_changed)
-    comparison.set_hint(", or change it in place (update; on the command line --update)");
+    comparison.set_hint(", or change it in place with the update option (--update)");
   comparison.add(current.arguments(), wanted.arguments());
   return comparison.result();
 }

@@ -77,7 +77,7 @@ void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& o
       decision.status =
           Status(Code::kPreconditionFailed,
                  fmt::format("virtual host {} exists and differs in {}; create it with its current "
-                             "limits, or change it in place (update; on the command line --update)",
+                             "limits, or change it in place with the update option (--update)",
                              quoted_name(wanted.name()), differs));
       return;
     }

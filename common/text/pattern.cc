@@ -31,8 +31,7 @@ Result<Pattern> Pattern::compile(std::string_view expression) {
                               compiled->ProgramSize(), kMaxSteps));
   }
   if (compiled->ok()) return Pattern(std::move(compiled));
-  return Status(Code::kPreconditionFailed,
-                "it is not a regular expression in the syntax of RE2: " + compiled->error());
+  return Status(Code::kPreconditionFailed, "invalid RE2 regular expression: " + compiled->error());
 }
 
 int Pattern::steps() const {

@@ -41,7 +41,7 @@ class MessageGroups {
 
   /// Who may receive a group's next untracked message.
   struct Claim {
-    bool waits = false;         // nobody may, because earlier messages of the group are held
+    bool waits = false;         // blocked while earlier messages of the group are held
     Consumer* owner = nullptr;  // null if any consumer may
   };
   Claim claim(Key key) const;

@@ -53,7 +53,7 @@ class MessageWindow {
 
   // ---- Lookup
 
-  /// Returns the run that starts at `range.first`, if that message is in memory.
+  /// Returns consecutive messages starting at `range.first`, if that message is in memory.
   std::optional<MessageRun> find_in_memory(NumberRange range) const;
   /// Returns the first consecutive unsettled messages at or after `from`, in memory or in the gap.
   std::optional<NumberRange> first_range(QueueId lane, Sequence from,

@@ -178,7 +178,7 @@ class Queue {
   }
 
  private:
-  /// The messages whose state does not follow from the cursor.
+  /// Exceptions to the rule that messages before the cursor are delivered and the rest are ready.
   struct Sets {
     RangeSet requeued;  // before the cursor, but ready
     RangeSet removing;  // after the cursor, but their removal is waiting to commit

@@ -93,7 +93,7 @@ int print_backup_result(const Result<BackupManifest>& result, const CopyProgress
   progress.clear();
   if (!result.is_ok()) {
     if (progress.stopped()) {
-      print_program_error("segue-node", "interrupted; nothing was left in " + where);
+      print_program_error("segue-node", "interrupted; no files were left in " + where);
       return kExitInterrupted;
     }
     print_program_error("segue-node", result.status().message());

@@ -68,7 +68,7 @@ class DeliveryPath {
   /// The consumers and Get deliveries of one session.
   struct SessionConsumers {
     std::unordered_map<std::uint64_t, ConsumerId> by_number;
-    /// Every consumer number used so far, minus one because RangeSet cannot hold 2^64 - 1.
+    /// Consumer numbers used so far. N is stored as N - 1, because RangeSet cannot hold 2^64 - 1.
     RangeSet used_numbers;
     GetDeliveries gets;
     /// Maps a cancelled consumer's number to the last tag that a link reset made stale.

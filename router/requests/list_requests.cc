@@ -55,7 +55,7 @@ void ListRequests::fetch_counts(const std::shared_ptr<PendingPage>& page) {
   for (int i = 0; i < page->list.queues_size(); ++i) {
     const QueueId id(page->list.queues(i).id());
     const v1::QueueDefinition* queue = lookup_.catalog().state().find_queue(id);
-    if (queue == nullptr) {  // deleted while the list waited
+    if (queue == nullptr) {  // deleted while the list request was pending
       finish_one(page);
       continue;
     }

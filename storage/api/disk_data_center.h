@@ -66,7 +66,7 @@ struct VerifiedLog {
   std::uint64_t catalog_history = 0;
 };
 
-/// Where and how a node keeps its data.
+/// A node's storage location and settings.
 struct DiskOptions {
   std::string directory;
   std::string cluster;

@@ -81,7 +81,7 @@ class EmbeddedQueue {
   }
   /// Returns the message that ready() found. The view is valid until the next call.
   std::string_view front() const;
-  /// Takes up to `max` messages, beginning with front(); settles them, or counts them as unacked.
+  /// Dequeues up to `max` messages starting at front(), and settles them or marks them unacked.
   PolledBatch take(std::size_t max, bool settle);
   /// Removes and settles front(). Its view stays valid until the next call.
   void pop() {

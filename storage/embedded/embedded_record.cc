@@ -70,7 +70,7 @@ Result<EmbeddedRecord> decode_offer(Reader reader, std::uint64_t body_bytes) {
   const auto count = reader.take<std::uint32_t>();
   auto number = reader.take<std::uint64_t>();
   if (count == 0 || reader.left() != std::uint64_t{count} * 2 * sizeof(std::uint32_t)) {
-    return damaged("the number of blocks is wrong");
+    return damaged("invalid block count");
   }
   std::uint64_t bytes = 0;
   for (std::uint32_t i = 0; i < count; ++i) {
@@ -119,7 +119,7 @@ std::string encode(const EmbeddedState& state) {
 }
 
 Result<EmbeddedRecord> decode_record(std::string_view bytes, std::uint64_t body_bytes) {
-  if (bytes.empty()) return damaged("it is empty");
+  if (bytes.empty()) return damaged("the record is empty");
   Reader reader(bytes.substr(1));
   if (bytes[0] == kOffer) return decode_offer(reader, body_bytes);
   if (bytes[0] != kSettle) return damaged("unknown record type, possibly from a newer version");

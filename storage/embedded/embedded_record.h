@@ -36,7 +36,7 @@ struct SettleRecord {
 /// The queue state stored in a checkpoint. The messages themselves are in segments.
 struct EmbeddedState {
   std::uint64_t head = 1;            // all earlier messages are settled
-  std::uint64_t next = 1;            // the number of the message offered next
+  std::uint64_t next = 1;            // the number of the next offered message
   std::vector<NumberRange> settled;  // settled ranges after `head`
 };
 

@@ -273,7 +273,7 @@ Status SegmentedQueue::Impl::Call::checkpoint() {
   return *result;
 }
 
-/// Waits until it is known whether there is a message.
+/// Waits until a message is available or the queue is known to be empty.
 EmbeddedQueue::Ready SegmentedQueue::Impl::ready(Call& call, Status& status) {
   EmbeddedQueue::Ready ready = queue_.ready();
   if (ready == EmbeddedQueue::Ready::kWait) {

@@ -48,7 +48,7 @@ Result<bool> GcReserve::fill_some() {
     if (!free.is_ok()) return free.status();
     // Leave the last free space to messages.
     if (*free < bytes_ + bytes_ / 4) {
-      return Status(Code::kNoSpace, context_.root + ": has too little free space");
+      return Status(Code::kNoSpace, context_.root + ": not enough free space");
     }
     auto file = context_.files.open(path_, OpenMode::kReadWrite);
     if (!file.is_ok()) return file.status();

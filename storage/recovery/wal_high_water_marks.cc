@@ -132,7 +132,8 @@ Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
         "{3}/shards/{0}/checkpoint {4}, and the log in {3}/wal {5}",
         shard.value, index.value, found.value, directory_,
         has_checkpoint ? fmt::format("ends at {}", applied.value) : "is missing",
-        end == log.end() ? "has none of them" : fmt::format("ends at {}", end->up_to.value));
+        end == log.end() ? "has no records for this shard"
+                         : fmt::format("ends at {}", end->up_to.value));
   }
   if (problem.empty()) return {};
   if (others > 0) problem += fmt::format(" ({} other shards are also affected)", others);

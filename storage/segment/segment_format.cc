@@ -167,7 +167,7 @@ Result<IndexHeader> IndexHeader::decode(std::string_view bytes) {
   IndexHeader header;
   header.timed = is_timed(bytes);
   if (load_le<std::uint32_t>(bytes.data() + 12) != IndexEntry::size(header.timed)) {
-    return Status(Code::kCorruption, "the index's entries have a wrong size");
+    return Status(Code::kCorruption, "invalid index entry size");
   }
   header.queue = QueueId{load_le<std::uint64_t>(bytes.data() + 16)};
   header.first = Sequence{load_le<std::uint64_t>(bytes.data() + 24)};

@@ -142,7 +142,7 @@ std::uint32_t SegmentTable::take(Segment& segment, const MessageRun& run,
     const std::uint64_t bytes =
         record_head + run.batch->header(message).size() + std::uint64_t{body};
     const bool fits = segment.data_bytes + bytes <= limit && run.first.value + taken <= range_end;
-    // An empty segment takes a message of any size.
+    // An empty segment accepts a message of any size.
     if (!fits && segment.data_bytes > SegmentHeader::kSize) break;
     segment.data_bytes += bytes;
     segment.body_bytes += body;

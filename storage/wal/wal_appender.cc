@@ -12,7 +12,7 @@ WalAppender::WalAppender(WalFiles& files, std::uint64_t last_group,
     : files_(files), stopping_(stopping), next_sequence_(last_group + 1), synced_(last_group) {}
 
 Status WalAppender::start() {
-  if (files_.prepared_bytes() == 0) return Status::ok();  // add() waits for one
+  if (files_.prepared_bytes() == 0) return Status::ok();  // add() waits for a prepared file
   SEGUE_RETURN_IF_ERROR(next_file());
   SEGUE_RETURN_IF_ERROR(write_mark());
   return sync();

@@ -121,7 +121,7 @@ void WalFiles::prepare() {
   Status status = recycle_released();
   while (status && prepared_bytes() < wanted_bytes_) {
     status = prepare_one();
-    wake();  // the writer may be waiting for this one
+    wake();  // the writer may be waiting for this file
   }
   if (status) status = drop_surplus();
   if (status) {

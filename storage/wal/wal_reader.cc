@@ -24,7 +24,7 @@ Result<std::unique_ptr<WalReader>> WalReader::open(FileSystem& files, const std:
   SEGUE_RETURN_IF_ERROR(reader->check_header(node_hash));
   if (reader->missing_bytes_ == 0) return reader;
   return Status(Code::kCorruption,
-                fmt::format("{}: offset {}: the file is cut off; expected at least {} bytes. "
+                fmt::format("{}: offset {}: the file is truncated; expected at least {} bytes. "
                             "Restore it from a backup",
                             path, reader->size_, reader->size_ + reader->missing_bytes_));
 }
@@ -65,7 +65,7 @@ Status WalReader::open_file(FileSystem& files, WalReading reading, const OnBadBl
 
 Status WalReader::check_header(std::uint64_t node_hash) {
   if (size_ < WalFileHeader::kBytes) {
-    return Status(Code::kCorruption, path_ + ": offset 0: the file header is cut off");
+    return Status(Code::kCorruption, path_ + ": offset 0: the file header is truncated");
   }
   auto raw = bytes(0, WalFileHeader::kBytes);
   if (!raw) return raw.status();

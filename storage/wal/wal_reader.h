@@ -28,7 +28,7 @@ struct WalGroupView {
   std::uint64_t next_offset = 0;  // where the next group would start
 };
 
-/// Where a file's bytes are read from.
+/// The source of a WAL file's bytes.
 enum class WalReading {
   kPastCache,  // the disk, using O_DIRECT where it is supported
   kCached,     // the page cache, after WalPrefetch has evicted any stale pages

@@ -44,7 +44,7 @@ class WalWriter {
   /// release() with the checkpoint index of every shard.
   static Result<std::unique_ptr<WalWriter>> open(FileSystem& files, WalOptions options,
                                                  const RecoveredWal& recovered);
-  /// Stops, if stop() was not called.
+  /// Calls stop() if needed.
   ~WalWriter();
   WalWriter(const WalWriter&) = delete;
   WalWriter& operator=(const WalWriter&) = delete;

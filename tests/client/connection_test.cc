@@ -63,7 +63,7 @@ TEST_F(Connecting, SkipsARefusedConnectionImmediately) {
     Connection connection = open(settings);
     EXPECT_EQ(connection.server()->endpoint, "two");
   }
-  EXPECT_EQ(failed, std::vector<std::string>{"one: nothing listens there"});
+  EXPECT_EQ(failed, std::vector<std::string>{"one: nothing is listening"});
 }
 
 TEST_F(Connecting, FailsOverWhenTheConnectionDrops) {

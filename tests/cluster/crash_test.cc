@@ -165,7 +165,7 @@ class Received {
   std::string failures_;
 };
 
-// Consumes a queue all the time, acking everything.
+// Consumes a queue continuously and acknowledges every message.
 class LiveConsumer {
  public:
   LiveConsumer(const TestCluster& cluster, const std::string& queue)

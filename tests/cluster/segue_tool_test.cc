@@ -339,7 +339,7 @@ TEST_F(SegueTool, NamesTheReasonOnceWhenNoRouterAnswers) {
     const CommandResult lost = run(words);
     EXPECT_EQ(lost.code, 69);
     EXPECT_EQ(lost.err.substr(0, lost.err.find('\n')),
-              "segue: cannot connect to ipc:///no/such (from --router): nothing listens there "
+              "segue: cannot connect to ipc:///no/such (from --router): nothing is listening "
               "(DISCONNECTED)");
   }
 }
@@ -505,8 +505,7 @@ TEST_F(SegueTool, StatusShowsAKilledNodeImmediately) {
   CommandResult down;
   EXPECT_TRUE(eventually([&] { return (down = run(status)).code != 0; }, std::chrono::seconds(20)));
   EXPECT_EQ(down.code, 1);
-  EXPECT_NE(down.out.find("leader n1 (DOWN: nothing can be declared)"), std::string::npos)
-      << down.out;
+  EXPECT_NE(down.out.find("leader n1 (DOWN: declares unavailable)"), std::string::npos) << down.out;
   EXPECT_NE(down.out.find("n1    DOWN for "), std::string::npos) << down.out;
   EXPECT_NE(down.out.find(" on n1 are blocked: node n1 is not reachable"), std::string::npos)
       << down.out;

@@ -31,7 +31,7 @@ class VanishingSessions : public testing::Test {
   // Opens a session and creates some state in it. `number` selects the kind of state.
   bool use_session(ZmtpClient& client, int number) {
     if (!client.greet() || !client.send_hello(100)) return false;
-    if (number % 8 == 0) return true;  // HelloOk is not waited for
+    if (number % 8 == 0) return true;  // do not wait for HelloOk
     if (!client.next().has_hello_ok()) return false;
     v1::Request request;
     switch (number % 4) {

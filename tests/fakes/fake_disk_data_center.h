@@ -31,7 +31,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
   /// The results reported by store() and checkpoint().
   Status store_result;
   Status checkpoint_result;
-  /// Calls of stored() so far.
+  /// The number of calls to stored().
   mutable std::uint64_t stored_calls = 0;
   /// If this is an error, load() fails with it.
   Status load_result;

@@ -40,7 +40,7 @@ class FakeRouter {
     bool answer_requests = true;
     /// If false, confirmed settlements get no SettleOk.
     bool answer_settles = true;
-    /// Hello is answered with this Close if its code is not 0.
+    /// The Close frame sent in reply to Hello. Ignored if its code is 0.
     v1::Close refusal;
     v1::HelloOk hello_ok = default_hello_ok();
     /// Sent immediately after the next HelloOk, if its code is not 0.
@@ -351,7 +351,7 @@ class FakeTransport : public RouterTransport {
   }
   bool receive(WireMessage& message) override { return inbox_ && inbox_->pop(message); }
   std::string_view broken() override {
-    return router_ != nullptr && router_->refuses() ? "nothing listens there" : "";
+    return router_ != nullptr && router_->refuses() ? "nothing is listening" : "";
   }
   void wait(Duration timeout) override {
     if (!broken().empty()) return;

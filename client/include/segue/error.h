@@ -26,7 +26,7 @@ enum class ErrorCode : std::uint16_t {
   kQueueFull = 601,         // the queue is at its length limit and rejects publishes
   kNoCredit = 602,
   kStaleEpoch = 603,
-  kCatalogUnavailable = 604,  // nothing can be declared or deleted at the moment
+  kCatalogUnavailable = 604,  // declares and deletes are temporarily unavailable
   kTimeout = 605,             // no reply in time; the operation may have taken effect
   kShardBlocked = 606,        // the queue's node is low on memory or disk space
 

@@ -50,7 +50,7 @@ TEST(ClusterText, GroupsShardsOfDownNodeAndShowsDowntime) {
   }
   const std::string text = cluster_text(dead, false);
   EXPECT_TRUE(has(text, "8 shards, 4 of them DOWN")) << text;
-  EXPECT_TRUE(has(text, "leader n1 (DOWN: nothing can be declared)")) << text;
+  EXPECT_TRUE(has(text, "leader n1 (DOWN: declares unavailable)")) << text;
   EXPECT_TRUE(has(text, "n1    DOWN for 12s")) << text;
   EXPECT_TRUE(
       has(text, "\npublishes to shards 0-2, 7 on n1 are blocked: node n1 is not reachable\n"))

@@ -55,11 +55,11 @@ TEST(LoadReport, IsJsonWithTheFieldsThatScriptsRelyOn) {
 
 TEST(LoadReport, TextShowsRatesLatenciesAndProblems) {
   LoadReport report = some_report();
-  report.problem = "10 messages never got a confirm";
+  report.problem = "10 messages remained unconfirmed";
   const std::string text = load_report_text({}, report);
   for (const char* part : {"confirmed 990, refused 10", "495/s, 0.5 MB/s", "200 us", "n1",
                            "0.50 s, 505.05 us per message", "QUEUE_FULL: full",
-                           "PROBLEM: 10 messages never got a confirm"}) {
+                           "PROBLEM: 10 messages remained unconfirmed"}) {
     EXPECT_NE(text.find(part), std::string::npos) << part << " in\n" << text;
   }
 }

@@ -85,7 +85,7 @@ Progress run_and_kill(const std::string& directory, Progress progress, int itera
   ::close(ends[0]);
   int status = 0;
   ::waitpid(child, &status, 0);
-  EXPECT_TRUE(WIFSIGNALED(status)) << "the child ended by itself: " << WEXITSTATUS(status);
+  EXPECT_TRUE(WIFSIGNALED(status)) << "the child exited unexpectedly: " << WEXITSTATUS(status);
   return reported;
 }
 

@@ -208,7 +208,7 @@ TEST(SegmentGcCrash, KeepsTheBoundAndTheMessagesThroughRestarts) {
       workload.run(node, 150);
       ASSERT_FALSE(node.dead());
       if (incarnation == 1) {
-        files.kill_process();  // all that was written is there, nothing is finished
+        files.kill_process();  // all writes survive, but pending work is abandoned
         continue;
       }
       for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {

@@ -212,7 +212,7 @@ TEST(LostFiles, RefusesAWalFileTruncatedAtAnyOffset) {
         disk.files.set_content(path, content.substr(0, keep));
         const Status refused = refused_start(disk.files);
         EXPECT_EQ(refused.code(), Code::kCorruption);
-        EXPECT_THAT(refused.message(), AllOf(HasSubstr(path), HasSubstr("cut off")));
+        EXPECT_THAT(refused.message(), AllOf(HasSubstr(path), HasSubstr("truncated")));
         ++cut;
       }
     }

@@ -341,7 +341,7 @@ TEST(DataRepair, RefusesSwappedOrRenamedWalFiles) {
   const std::vector<std::vector<Move>> damages{
       {{log[0], spare}, {log[1], log[0]}, {spare, log[1]}},                     // swapped
       {{log[0], spare}},                                                        // renamed
-      {{log[0], spare}, {log[1], log[0]}, {log[2], log[1]}, {spare, log[2]}}};  // in a circle
+      {{log[0], spare}, {log[1], log[0]}, {log[2], log[1]}, {spare, log[2]}}};  // rotated
   for (const auto& moves : damages) {
     disk.files.restore(image);
     for (const auto& [from, to] : moves) ASSERT_TRUE(disk.files.rename(from, to).is_ok());
