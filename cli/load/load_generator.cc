@@ -4,7 +4,6 @@
 #include <sys/resource.h>
 
 #include <atomic>
-#include <charconv>
 #include <memory>
 #include <optional>
 #include <thread>
@@ -69,8 +68,7 @@ class LoadRun {
  private:
   client::Status declare_queues() {
     SystemRandom random;
-    char prefix[32];
-    const auto end = std::to_chars(prefix, prefix + sizeof prefix, random.next_u64(), 36).ptr;
+    const std::uint64_t run_id = random.next_u64();
     client::QueueOptions queue;
     queue.durable = !options_.transient;
     if (options_.durability == "sync") {
@@ -80,7 +78,7 @@ class LoadRun {
     }
     std::vector<std::future<client::Result<client::DeclaredQueue>>> replies;
     for (std::uint64_t i = 0; i < options_.queues; ++i) {
-      queues_.push_back(fmt::format("bench-{}-{}", prefix, end, i));
+      queues_.push_back(fmt::format("bench-{:x}-{}", run_id, i));
       replies.push_back(control_.admin().declare_queue_async(queues_.back(), queue));
     }
     for (auto& reply : replies) {
