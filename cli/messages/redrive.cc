@@ -111,8 +111,8 @@ std::optional<client::MessageHeader> redriven(const RedrivePlan& plan,
     if (!queue) return std::nullopt;
     to.routing_key = *std::move(queue);
   }
-  if (!plan.keep_headers && !plan.to_exchange && !plan.to_queue) {
-    keep_origin(to.routing_key, to.properties.headers);
+  if (!plan.keep_headers) {
+    if (!plan.to_exchange && !plan.to_queue) keep_origin(to.routing_key, to.properties.headers);
     strip_deaths(to.properties.headers);
   }
   // A deduplication window that remembers this id would confirm the message but discard it.

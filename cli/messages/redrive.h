@@ -16,7 +16,7 @@ struct RedrivePlan {
   bool back_to_first = false;
   /// The key for `to_exchange`. Defaults to the original key from x-death, or else the current key.
   std::optional<std::string> routing_key;
-  /// Keeps the dead-letter headers on a redrive. They are normally removed, because they could make
+  /// Keeps the dead-letter headers. A redrive normally removes them, because they could make
   /// the next dead-lettering look like a cycle and drop the message.
   bool keep_headers = false;
 };

@@ -98,6 +98,15 @@ TEST(Redrive, UsesOriginalKeyUnlessOverridden) {
   EXPECT_EQ(redriven(plan, dead_letter())->properties.headers.size(), 4u);
 }
 
+TEST(Redrive, StripsDeathHeadersForAnExplicitDestination) {
+  RedrivePlan plan;
+  plan.to_queue = "q";
+  EXPECT_EQ(redriven(plan, dead_letter())->properties.headers, (client::Table{{"mine", 1}}));
+  plan.to_queue.reset();
+  plan.to_exchange = "x";
+  EXPECT_EQ(redriven(plan, dead_letter())->properties.headers, (client::Table{{"mine", 1}}));
+}
+
 TEST(Redrive, FailsWithoutValidDeathHeaders) {
   EXPECT_FALSE(redriven({}, {"", "q", false, {}}));
   client::MessageHeader odd = dead_letter();
