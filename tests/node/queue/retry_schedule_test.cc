@@ -40,8 +40,8 @@ TEST(RetrySchedule, ReturnsDueRangesEarliestFirst) {
 RC_GTEST_PROP(RetrySchedule, MatchesReferenceModel, ()) {
   RetrySchedule schedule;
   std::map<std::uint64_t, std::int64_t> model;
-  using Step = std::tuple<int, std::uint8_t, std::uint8_t, int>;
-  const auto steps = *rc::gen::container<std::vector<Step>>(
+  using ScheduleOperation = std::tuple<int, std::uint8_t, std::uint8_t, int>;
+  const auto steps = *rc::gen::container<std::vector<ScheduleOperation>>(
       rc::gen::tuple(rc::gen::inRange(0, 4), rc::gen::inRange<std::uint8_t>(1, 60),
                      rc::gen::inRange<std::uint8_t>(0, 20), rc::gen::inRange(1, 9)));
   for (const auto& [kind, first, length, time] : steps) {
