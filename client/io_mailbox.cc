@@ -39,14 +39,15 @@ std::vector<std::shared_ptr<ConsumerCore>> IoMailbox::take_dirty() {
 }
 
 bool IoMailbox::begin_sleep() {
-State expected = State::kWorking;
-return state_.compare_exchange_strong(expected, State::kSleeping);
+  State expected = State::kWorking;
+  return state_.compare_exchange_strong(expected, State::kSleeping);
 }
 
 void IoMailbox::end_sleep() {
-state_.exchange(State::kNotified);
-// Always clear: a signal meant for an earlier sleep may have arrived late, and would otherwise end every sleep immediately.
-wakeup_.clear();
+  state_.exchange(State::kNotified);
+  // Always clear: a signal meant for an earlier sleep may have arrived late, and would otherwise
+  // end every sleep immediately.
+  wakeup_.clear();
 }
 
 void IoMailbox::close() {

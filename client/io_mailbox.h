@@ -15,7 +15,8 @@ class ConsumerCore;
 
 /// Passes work from other threads to the I/O thread and wakes it.
 ///
-/// Deliveries can outlive the connection, so the mailbox can outlive the I/O thread. The lock is held only to push or swap a vector.
+/// Deliveries can outlive the connection, so the mailbox can outlive the I/O thread. The lock is
+/// held only to push or swap a vector.
 class IoMailbox {
  public:
   using Command = std::function<void()>;
@@ -26,7 +27,8 @@ class IoMailbox {
   bool post(Command command);
   /// Reports that `consumer` has settlements or receipts to send.
   void add_dirty(std::shared_ptr<ConsumerCore> consumer);
-  /// Guarantees that the I/O thread starts a new round of work, which sees every write made before this call. Makes a system call only if the thread is asleep.
+  /// Guarantees that the I/O thread starts a new round of work, which sees every write made before
+  /// this call. Makes a system call only if the thread is asleep.
   void wake();
   bool on_io_thread() const {
     return io_thread_.load(std::memory_order_relaxed) == std::this_thread::get_id();
@@ -36,10 +38,12 @@ class IoMailbox {
 
   Wakeup& wakeup() { return wakeup_; }
   void set_io_thread(std::thread::id id) { io_thread_.store(id); }
-  /// Starts a round of work and returns its commands. Call before checking any other shared state, because this consumes earlier wake() calls.
+  /// Starts a round of work and returns its commands. Call before checking any other shared state,
+  /// because this consumes earlier wake() calls.
   std::vector<Command> take_commands();
   std::vector<std::shared_ptr<ConsumerCore>> take_dirty();
-  /// Returns true if the thread may now block on wakeup(), after which it must call end_sleep(). Returns false if wake() was called since take_commands().
+  /// Returns true if the thread may now block on wakeup(), after which it must call end_sleep().
+  /// Returns false if wake() was called since take_commands().
   bool begin_sleep();
   void end_sleep();
   /// Rejects further work. Commands that were already posted remain available to take_commands().
@@ -47,7 +51,7 @@ class IoMailbox {
 
  private:
   enum class State { kWorking, kNotified, kSleeping };
-  
+
   Wakeup wakeup_;
   std::atomic<State> state_{State::kWorking};
   std::atomic<std::thread::id> io_thread_{};

@@ -47,7 +47,8 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
         std::pair("password", &endpoint.password)}) {
     if (name != setting) continue;
     const auto* text = as_string(value);
-    if (text == nullptr) return invalid_setting(endpoint.source, fmt::format("\"{}\" must be a string", name));
+    if (text == nullptr)
+      return invalid_setting(endpoint.source, fmt::format("\"{}\" must be a string", name));
     *target = *text;
     return Status::ok();
   }
@@ -57,10 +58,12 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
         fmt::format("unknown setting \"{}\"; expected routers, vhost, user or password", name));
   }
   if (const auto* one = as_string(value)) return add_routers(endpoint, *one);
-  if (!value.is_array()) return invalid_setting(endpoint.source, "\"routers\" must be a list of endpoints");
+  if (!value.is_array())
+    return invalid_setting(endpoint.source, "\"routers\" must be a list of endpoints");
   for (const JsonValue& item : value) {
     const auto* text = as_string(item);
-    if (text == nullptr) return invalid_setting(endpoint.source, "\"routers\" must be a list of strings");
+    if (text == nullptr)
+      return invalid_setting(endpoint.source, "\"routers\" must be a list of strings");
     SEGUE_RETURN_IF_ERROR(add_router(endpoint, *text));
   }
   return Status::ok();

@@ -180,8 +180,7 @@ Result<client::Message> parse_message(std::string_view line,
                                       const client::MessageHeader& defaults) {
   const Result<JsonValue> json = parse_json(line);
   if (!json) return json.status();
-  if (!json->is_object())
-    return wrong_line("expected an object, got " + describe_type(*json));
+  if (!json->is_object()) return wrong_line("expected an object, got " + describe_type(*json));
   if ((find_member(*json, "body") == nullptr) == (find_member(*json, "body_base64") == nullptr)) {
     return wrong_line("exactly one of \"body\" and \"body_base64\" is required");
   }

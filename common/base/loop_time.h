@@ -6,7 +6,8 @@
 
 namespace segue {
 
-/// The current time, cached by an event loop. The loop updates it before it handles events, so a handler sees one constant time and does not have to read the system clock.
+/// The current time, cached by an event loop. The loop updates it before it handles events, so a
+/// handler sees one constant time and does not have to read the system clock.
 struct LoopTime {
   TimePoint now{};
   /// Milliseconds since 1970-01-01 UTC.

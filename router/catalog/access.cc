@@ -82,7 +82,7 @@ std::optional<std::string> string_argument(const Arguments& arguments, std::stri
 /// Returns true if the message targets an exclusive queue with a server-generated name. Such a name
 /// cannot be guessed, so knowing it counts as permission to reply.
 bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
-                       const v1::MessageHeader& header) {
+                         const v1::MessageHeader& header) {
   if (!header.exchange().empty() || !header.routing_key().starts_with(kGeneratedNamePrefix))
     return false;
   const v1::QueueDefinition* const queue = catalog.find_queue(vhost, header.routing_key());

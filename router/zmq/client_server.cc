@@ -170,7 +170,8 @@ Status ClientServer::check_hello(const v1::LinkHeader& link, const v1::Hello& he
     return field_too_long("virtual host name", hello.vhost().size(), kMaxVhostName);
   }
   if (std::max(hello.user().size(), hello.password().size()) > kMaxPasswordBytes) {
-    return Status(Code::kFrameError,
+    return Status(
+        Code::kFrameError,
         fmt::format("the user name or password is longer than {} bytes", kMaxPasswordBytes));
   }
   return check_login(hello);

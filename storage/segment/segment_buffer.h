@@ -6,8 +6,8 @@
 #include <cstring>
 #include <string_view>
 
-#include "storage/segment/segment_files.h"
 #include "storage/io/aligned_buffer.h"
+#include "storage/segment/segment_files.h"
 
 namespace segue::storage {
 
@@ -39,7 +39,8 @@ class SegmentBuffer {
     const std::size_t zeros = SegmentFiles::kBlock - past;
     std::memset(extend(zeros), 0, zeros);
   }
-  /// Frees the buffer if it has grown beyond `capacity`, so that one huge message cannot pin memory.
+  /// Frees the buffer if it has grown beyond `capacity`, so that one huge message cannot pin
+  /// memory.
   void shrink(std::size_t capacity) {
     if (memory_.size() > capacity) *this = {};
   }

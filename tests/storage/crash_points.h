@@ -2,31 +2,34 @@
 
 #include <gtest/gtest.h>
 
-#include <set>
 #include <cinttypes>
 #include <cstdint>
 #include <cstdio>
+#include <set>
 
 #include "tests/fakes/sanitized.h"
 
 namespace segue::storage {
 
-/// Measures the coverage of a crash test. A crash site is a point in a workload at which the power fails. One site can leave several disk images, depending on which unsynced writes survive, and several sites can leave the same image.
+/// Measures the coverage of a crash test. A crash site is a point in a workload at which the power
+/// fails. One site can leave several disk images, depending on which unsynced writes survive, and
+/// several sites can leave the same image.
 class CrashCounter {
-public:
-void add_site() { ++sites_; }
-/// Records an image that the test recovers from, given its FaultyFileSystem::fingerprint().
-void add_image(std::uint64_t fingerprint) { images_.insert(fingerprint); }
+ public:
+  void add_site() { ++sites_; }
+  /// Records an image that the test recovers from, given its FaultyFileSystem::fingerprint().
+  void add_image(std::uint64_t fingerprint) { images_.insert(fingerprint); }
 
-/// Prints the totals in the format that the test script adds up, and expects at least `min_sites` sites. Sanitizer builds run shorter sweeps and are exempt.
-void report(std::uint64_t min_sites) const {
-std::printf("crash sites: %" PRIu64 ", distinct disk images: %zu\n", sites_, images_.size());
-EXPECT_TRUE(kSanitized || sites_ >= min_sites) << "expected at least " << min_sites << " sites";
-}
+  /// Prints the totals in the format that the test script adds up, and expects at least `min_sites`
+  /// sites. Sanitizer builds run shorter sweeps and are exempt.
+  void report(std::uint64_t min_sites) const {
+    std::printf("crash sites: %" PRIu64 ", distinct disk images: %zu\n", sites_, images_.size());
+    EXPECT_TRUE(kSanitized || sites_ >= min_sites) << "expected at least " << min_sites << " sites";
+  }
 
-private:
-std::uint64_t sites_ = 0;
-std::set<std::uint64_t> images_;
+ private:
+  std::uint64_t sites_ = 0;
+  std::set<std::uint64_t> images_;
 };
 
 }  // namespace segue::storage

@@ -53,8 +53,8 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, CrashCounter& cr
   }
   if (!crashed) return false;
   check_outcomes(crashes, files, workload, random,
-                           "seed " + std::to_string(seed) + " call " + std::to_string(nth),
-                           [&] { return std::make_unique<ModelNode>(files); });
+                 "seed " + std::to_string(seed) + " call " + std::to_string(nth),
+                 [&] { return std::make_unique<ModelNode>(files); });
   files.crash(random);
   if (random.below(3) == 0) {
     files.halt_at(1 + random.below(30));

@@ -235,8 +235,8 @@ TEST_P(WalCrash, AtEveryCallOfAShortRunLosesNothingThatWasSynced) {
       halted = model.files().halted();
       model.crash();
       if (halted) {
-      crashes.add_site();
-      crashes.add_image(model.files().fingerprint());
+        crashes.add_site();
+        crashes.add_image(model.files().fingerprint());
       }
       model.run(15);
       model.stop();
