@@ -151,7 +151,10 @@ class PlacementCheck {
     }
     const auto segment = segment_of_file_name(name, claim->extension);
     if (directory == queue.directory && segment && name_matches(*segment, *claim, queue)) return;
-    const SegmentName expected{claim->first, expected_generation(*claim, queue)};
+    // An index that was moved together with its data file has that file's generation.
+    const auto data = read_segment_claim(files_, path.substr(0, path.rfind('.')) + ".data");
+    const bool paired = data && data->queue == claim->queue && data->first == claim->first;
+    const SegmentName expected{claim->first, expected_generation(paired ? *data : *claim, queue)};
     expect_path(path, queue.directory + "/" + segment_file_name(expected, claim->extension),
                 fmt::format("segment {} of queue {}", claim->first.value, claim->queue.value));
     if (directory == queue.directory && segment && segment->first == claim->first) {
