@@ -4,6 +4,7 @@
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 
 #include "common/text/suggestion.h"
 
@@ -90,6 +91,16 @@ Status parse_arguments(OptionTable& table, std::span<const std::string> argument
   }
   for (const std::string& extra : app.remaining()) {
     if (extra != "--") return unknown_option(table, unescape_argument(extra));
+  }
+  // CLI11 treats malformed options such as "-5" and "---x" as positional. Allow them only after
+  // "--".
+  const auto separator = std::ranges::find(arguments, "--");
+  for (const std::string& escaped : positionals->results()) {
+    const std::string text = unescape_argument(escaped);
+    if (text.size() > 1 && text[0] == '-' &&
+        std::find(separator, arguments.end(), text) == arguments.end()) {
+      return unknown_option(table, text);
+    }
   }
   for (auto& entry : table.options()) {
     SEGUE_RETURN_IF_ERROR(store_option(entry, app.get_option("--" + entry.name)->results()));

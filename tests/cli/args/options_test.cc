@@ -141,6 +141,8 @@ TEST(OptionTable, SuggestsClosestOption) {
   EXPECT_EQ(error_of({"--jsn", "q"}), "unknown option '--jsn'; did you mean --json?");
   EXPECT_EQ(error_of({"--completely-else", "q"}), "unknown option '--completely-else'");
   EXPECT_EQ(error_of({"-x", "q"}), "unknown option '-x'");
+  EXPECT_EQ(error_of({"q", "-5"}), "unknown option '-5'");
+  EXPECT_EQ(error_of({"q", "---typo"}), "unknown option '---typo'");
 }
 
 TEST(OptionTable, DescribesExpectedValue) {
