@@ -144,7 +144,7 @@ TEST_F(Export, ImportStopsAtCorruptionAndResumesWithSkip) {
       segue({"import", "copy", "--skip", std::to_string(kExported + 1)}, result.out);
   EXPECT_EQ(beyond.code, 64);
   EXPECT_NE(beyond.err.find("--skip " + std::to_string(kExported + 1)), std::string::npos);
-  EXPECT_NE(beyond.err.find("has: "), std::string::npos) << beyond.err;
+  EXPECT_NE(beyond.err.find("exceeds the 6,000 messages"), std::string::npos) << beyond.err;
 
   const CommandResult cut = segue({"import", "copy"}, result.out.substr(0, result.out.size() - 10));
   EXPECT_EQ(cut.code, 74) << cut.err;

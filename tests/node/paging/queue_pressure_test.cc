@@ -132,13 +132,17 @@ TEST_F(Pressure, BlocksPublishesWhileSpillingIsStalled) {
 TEST_F(Pressure, FastSpillUnblocksPublishersWithoutWaitingForTick) {
   publish(std::vector<std::string>(3000, std::string(1024, 'x')), {1});
   publish({"refused"}, {1});
-  run_until_idle();  // the write completes before the spiller may run again
-  ASSERT_TRUE(center->blocked());
-  const std::optional<Duration> wait = center->next_timer_in();
-  ASSERT_TRUE(wait.has_value());
-  EXPECT_LT(*wait, std::chrono::milliseconds(10));
-  clock.advance(*wait);
-  run_iteration();
+  run_until_idle();
+  // The first spill pass ran before the batch was committed. The next pass writes the batch and the
+  // one after that evicts it. Each must be scheduled by a timer, because the test runs no tick.
+  for (int pass = 0; pass < 2; ++pass) {
+    ASSERT_TRUE(center->blocked());
+    const std::optional<Duration> wait = center->next_timer_in();
+    ASSERT_TRUE(wait.has_value());
+    EXPECT_LT(*wait, std::chrono::milliseconds(10));
+    clock.advance(*wait);
+    run_until_idle();
+  }
   EXPECT_FALSE(center->blocked());
   EXPECT_FALSE(center->next_timer_in().has_value());
 }
