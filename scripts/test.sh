@@ -97,7 +97,7 @@ run_release() {
     return 1
   fi
   [ -z "$only" ] || return 0
-  awk -v min_sites=2000 -v min_images=10000 '
+  awk -v min_sites=2000 -v min_images=20000 '
     /^crash sites: / { sites += $3; images += $NF }
     END {
       printf "Simulated power failures: %d crash sites (minimum %d), ", sites, min_sites
@@ -142,7 +142,7 @@ phase_release() {
 
 phase_crash() {
   step 'build release' build release &&
-    SEGUE_SOAK=1 SEGUE_CRASH_ROUNDS=200 step 'long crash tests' run_release -R '^storage/|Crash'
+    SEGUE_SOAK=1 SEGUE_CRASH_ROUNDS=200 step 'long crash tests' run_release -R '^storage/|Crash|Property'
 }
 
 smoke_tests() {

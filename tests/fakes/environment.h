@@ -17,4 +17,9 @@ inline std::uint64_t effort() {
   return std::max<std::uint64_t>(1, number_from_environment("SEGUE_TEST_EFFORT", 1));
 }
 
+/// Returns true under `./dev soak`, where the slowest tests run in full instead of taking a sample.
+inline bool is_soak() {
+  return number_from_environment("SEGUE_SOAK", 0) == 1;
+}
+
 }  // namespace segue

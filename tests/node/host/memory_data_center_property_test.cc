@@ -482,7 +482,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
 };
 
 TEST_F(MemoryDataCenterProperty, KeepsGuaranteesAcrossCrashesAndCheckpoints) {
-  for (std::uint64_t seed = 1; seed <= 150 * effort(); ++seed) {
+  for (std::uint64_t seed = 1; seed <= (is_soak() ? 150 : 30) * effort(); ++seed) {
     std::cout << "seed " << seed << std::endl;
     SCOPED_TRACE("seed " + std::to_string(seed));
     start(seed);

@@ -9,6 +9,7 @@
 
 #include "storage/catalog/catalog_db.h"
 #include "storage/io/posix_file_system.h"
+#include "tests/fakes/environment.h"
 #include "tests/fakes/process.h"
 #include "tests/storage/check/check_fixture.h"
 #include "tests/storage/repair/repair_fixture.h"
@@ -90,7 +91,8 @@ TEST_F(HostileCatalog, EveryFlippedBitIsReportedOrHarmless) {
   SeededRandom random(5);
   std::size_t reported = 0;
   constexpr std::size_t kPage = 4096;
-  for (int i = 0; i < 1'500; ++i) {
+  const std::size_t flips = is_soak() ? 1'500 : 450;
+  for (std::size_t i = 0; i < flips; ++i) {
     // The schema is stored in the first page.
     const std::size_t bytes = i % 2 == 0 ? kPage : original.size();
     const std::uint64_t bit = random.below(8 * bytes);
@@ -99,7 +101,7 @@ TEST_F(HostileCatalog, EveryFlippedBitIsReportedOrHarmless) {
     reported += is_reported(changed, "bit " + std::to_string(bit) + ": ");
     if (HasFailure()) break;
   }
-  EXPECT_GT(reported, 100u);
+  EXPECT_GT(reported, flips / 15);
 }
 
 TEST_F(HostileCatalog, HandlesTruncatedAndRandomContents) {

@@ -13,6 +13,7 @@
 #include "storage/check/queue_check.h"
 #include "storage/wal/wal_format.h"
 #include "storage/wal/wal_reader.h"
+#include "tests/fakes/environment.h"
 #include "tests/storage/check/check_fixture.h"
 #include "tests/storage/model_workload.h"
 
@@ -219,8 +220,7 @@ TEST(DataCheck, FindsAnyFlippedBit) {
         ++harmless;
         continue;
       }
-      // Sanitizer builds are ten times slower, so they test only a sample.
-      if (kSanitized && offset % 7 != 0) continue;
+      if (!is_soak() && offset % 7 != 0) continue;
       for (std::uint64_t bit = offset * 8; bit < offset * 8 + 8; ++bit) {
         const std::uint64_t chosen = (offset / 7 + seed) % 8;
         if (bit % 8 != chosen && (kSanitized || !is_header_byte(path, offset))) continue;
@@ -238,7 +238,7 @@ TEST(DataCheck, FindsAnyFlippedBit) {
       }
     }
   }
-  EXPECT_GT(flipped, kSanitized ? 100u : 5'000u);
+  EXPECT_GT(flipped, is_soak() ? 5'000u : 100u);
   EXPECT_GT(harmless, 10'000u);
 }
 

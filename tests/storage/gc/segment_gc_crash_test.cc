@@ -306,7 +306,7 @@ std::uint64_t seed_with_copies(std::uint64_t nth, int steps) {
 /// Returns the distance between crash sites. The sweeps are slow, so only SEGUE_SOAK=1 tests every
 /// call.
 std::uint64_t site_stride() {
-  return number_from_environment("SEGUE_SOAK", 0) == 1 ? 1 : 3;
+  return is_soak() ? 1 : 5;
 }
 
 /// The seeds are divided among this many tests, which can run in parallel.
