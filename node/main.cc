@@ -75,36 +75,36 @@ struct Arguments : segue::ServerArguments {
   bool json = false;
 };
 
-void complain(const std::string& text) {
+void print_error(const std::string& text) {
   segue::print_program_error("segue-node", text);
 }
 
 /// Validates combinations of options. Returns an exit code if they are invalid.
 std::optional<int> check(const Arguments& arguments) {
   if (arguments.dry_run && !arguments.repair) {
-    complain("--dry-run requires --repair");
+    print_error("--dry-run requires --repair");
     return kExitUsage;
   }
   if (!arguments.back_up.empty() || !arguments.restore.empty()) {
     if (!arguments.to.empty()) return std::nullopt;
-    complain("--back-up and --restore require --to, the destination directory");
+    print_error("--back-up and --restore require --to, the destination directory");
     return kExitUsage;
   }
   if (!arguments.check_data.empty()) return std::nullopt;
   if (arguments.repair) {
-    complain("--repair requires --check-data");
+    print_error("--repair requires --check-data");
     return kExitUsage;
   }
   if (arguments.config.empty()) {
-    complain("--config is required; see --help");
+    print_error("--config is required; see --help");
     return kExitUsage;
   }
   if (arguments.json) {
-    complain("--json requires --check-data, --back-up or --restore");
+    print_error("--json requires --check-data, --back-up or --restore");
     return kExitUsage;
   }
   if (const Status valid = segue::check_server_arguments(arguments); !valid) {
-    complain(valid.message());
+    print_error(valid.message());
     return kExitUsage;
   }
   return std::nullopt;
@@ -150,7 +150,7 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return app.exit(error);
-    complain(std::string(error.what()) + "; see --help");
+    print_error(std::string(error.what()) + "; see --help");
     return kExitUsage;
   }
   return check(arguments);
@@ -200,7 +200,7 @@ std::optional<std::vector<DefinitionsDocument>> load_definitions(const ClusterCo
   paths.insert(paths.end(), arguments.definitions.begin(), arguments.definitions.end());
   auto documents = segue::node::load_definitions_documents(paths);
   if (documents) return std::move(documents).value();
-  complain(documents.status().message());
+  print_error(documents.status().message());
   return std::nullopt;
 }
 
@@ -251,7 +251,7 @@ int main(int argc, char** argv) {
   }
   const auto config = segue::load_server_config(segue::ServerRole::kNode, arguments);
   if (!config) {
-    complain(config.status().message());
+    print_error(config.status().message());
     return kExitConfig;
   }
   auto definitions = load_definitions(*config, arguments);

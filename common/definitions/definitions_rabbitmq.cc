@@ -396,8 +396,8 @@ class RabbitReader {
       std::set<std::string> keys;
     };
     std::map<Definitions::Key, Joins> joining;
-    const auto look_at = [&](Policies::Target target, const Definitions::Key& key,
-                             const char* kind) {
+    const auto check_object = [&](Policies::Target target, const Definitions::Key& key,
+                                  const char* kind) {
       const Policies::Values values = rabbitmq_policies_.values_of(target, key.first, key.second);
       const auto priority_of = [&](const Policies::Value& setting) {
         return rabbitmq_policies_.find(key.first, setting.policy)->priority();
@@ -413,10 +413,10 @@ class RabbitReader {
       }
     };
     for (const auto& [key, queue] : to_.definitions.queues) {
-      look_at(Policies::Target::kQueue, key, "queue");
+      check_object(Policies::Target::kQueue, key, "queue");
     }
     for (const auto& [key, exchange] : to_.definitions.exchanges) {
-      look_at(Policies::Target::kExchange, key, "exchange");
+      check_object(Policies::Target::kExchange, key, "exchange");
     }
     for (const auto& [policy, joins] : joining) {
       std::string keys;

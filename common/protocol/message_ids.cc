@@ -42,7 +42,7 @@ std::string_view find_group_id(std::string_view header) {
 
 std::string_view find_deduplication_id(std::string_view header) {
   std::string_view id;
-  const auto look_at_entry = [&](std::string_view entry) {
+  const auto scan_entry = [&](std::string_view entry) {
     std::string_view name;
     std::string_view value;
     for_each_field(entry, [&](std::uint64_t number, std::string_view bytes) {
@@ -54,7 +54,7 @@ std::string_view find_deduplication_id(std::string_view header) {
   const bool valid = for_each_field(header, [&](std::uint64_t number, std::string_view bytes) {
     if (number != kMessagePropertiesField) return;
     for_each_field(bytes, [&](std::uint64_t field, std::string_view value) {
-      if (field == kHeadersField) look_at_entry(value);
+      if (field == kHeadersField) scan_entry(value);
     });
   });
   return valid ? id : std::string_view();

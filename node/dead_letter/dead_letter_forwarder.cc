@@ -318,7 +318,7 @@ DeadLetterStream* DeadLetterForwarder::complete_batch(std::uint64_t batch_id, Ba
   if (was_full) wake_all();
   const auto stream = streams_.find(batch.queue);
   if (stream == streams_.end()) return nullptr;
-  stream->second->batch_answered(batch.bytes);
+  stream->second->on_batch_result(batch.bytes);
   wake(batch.queue, *stream->second);
   return stream->second->generation() == batch.generation ? stream->second.get() : nullptr;
 }

@@ -71,7 +71,7 @@ void DeadLetterStream::batch_sent(std::uint64_t bytes) {
   bytes_ += bytes;
 }
 
-void DeadLetterStream::batch_answered(std::uint64_t bytes) {
+void DeadLetterStream::on_batch_result(std::uint64_t bytes) {
   --batches_;
   bytes_ -= bytes;
 }

@@ -62,7 +62,7 @@ class DeadLetterStream {
   std::uint64_t bytes() const { return bytes_; }
   std::uint32_t batches() const { return batches_; }
   void batch_sent(std::uint64_t bytes);
-  void batch_answered(std::uint64_t bytes);
+  void on_batch_result(std::uint64_t bytes);
 
   // ---- Reading
 

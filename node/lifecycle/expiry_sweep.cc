@@ -119,7 +119,7 @@ void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMe
   Lane* lane = queues_.find(cursor.queue);
   if (lane != nullptr && !result.is_ok()) lane->queue.expiry().schedule_rescan(cursor.rescan);
   if (lane != nullptr && result.is_ok()) {
-    cost_ns_ += result->looked_at * kDiskScanNs;
+    cost_ns_ += result->scanned * kDiskScanNs;
     shards_.of(*lane).settler.expire(*lane, result->ranges);
     if (result->more) {
       cursor.from = result->scanned_through.next();

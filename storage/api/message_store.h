@@ -48,7 +48,7 @@ struct ExpiredMessages {
   std::vector<NumberRange> ranges;  // sequences of expired, valid messages, in order
   Sequence scanned_through;         // last sequence scanned
   bool more = false;                // more expired messages may follow `scanned_through`
-  std::uint64_t looked_at = 0;      // number of messages scanned
+  std::uint64_t scanned = 0;        // number of messages scanned
 };
 
 /// A message in a queue's delay lane and its due time, in milliseconds since the Unix epoch.

@@ -255,7 +255,7 @@ void SegmentStore::find_expired(QueueId id, const ExpiryScan& request,
   run_scan(scan, [scan, request, done = std::move(done)](Queue* queue) {
     ExpiredMessages found;
     found.scanned_through = Sequence{std::max<std::uint64_t>(request.from.value, 1) - 1};
-    found.looked_at = scan->findings.examined;
+    found.scanned = scan->findings.examined;
     if (queue == nullptr) return done(found);
     scan->findings.scanned_end = scan->plan.first + scan->scanned;
     queue->table.finish_expiry(scan->plan, scan->findings, request, found);

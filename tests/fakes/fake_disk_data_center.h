@@ -440,7 +440,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     const auto& messages = queue->second.messages;
     for (auto at = messages.lower_bound(scan.from); at != messages.end(); ++at) {
       const auto& [sequence, entry] = *at;
-      ++found.looked_at;
+      ++found.scanned;
       found.scanned_through = sequence;
       // As on disk, a message stored without an arrival time has no per-message TTL.
       const std::int64_t own =

@@ -78,7 +78,7 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, CrashCounter& cr
 constexpr std::uint64_t kShares = 4;
 class FileDiskDataCenterCrash : public ::testing::TestWithParam<std::uint64_t> {};
 
-TEST_P(FileDiskDataCenterCrash, LosesNothingConfirmedWhenThePowerGoesAtAnyCall) {
+TEST_P(FileDiskDataCenterCrash, LosesNothingConfirmedOnPowerLossAtAnyCall) {
   std::uint64_t points = 0;
   CrashCounter crashes;
   for (std::uint64_t seed = GetParam(); seed <= kShares * effort(); seed += kShares) {
