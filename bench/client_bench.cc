@@ -178,6 +178,6 @@ int main(int argc, char** argv) {
   bench_publish("publish 100 B, prepared header", 100, seconds, false);
   bench_publish("publish 100 B, MessageHeader", 100, seconds, true);
   bench_publish("publish 1 KiB, prepared header", 1024, seconds, false);
-  bench_publish("publish 16 KiB, prepared header", 16 * 1024, seconds, false);
+  bench_publish("publish 16 KiB, prepared header", 16 << 10, seconds, false);
   bench_consume(seconds);
 }

@@ -19,6 +19,7 @@ namespace segue::client {
 /// Sends `request` and converts the reply to a T. A `repeatable` request is resent after a
 /// reconnect.
 template <typename T, typename Convert>
+// NOLINTNEXTLINE(performance-unnecessary-value-param): `request` is moved
 std::future<Result<T>> send_request(ConnectionCore& core, v1::Request request, bool repeatable,
                                     Convert convert) {
   auto promise = std::make_shared<std::promise<Result<T>>>();

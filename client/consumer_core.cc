@@ -14,7 +14,7 @@ constexpr Duration kMaxAckDelay = std::chrono::milliseconds(1);
 // This many pending settlements are sent immediately. A small prefetch lowers the threshold.
 constexpr std::uint64_t kUrgentTags = 512;
 // A Received frame is sent without delay once this many bytes are unreported.
-constexpr std::uint64_t kReceivedStep = 64 * 1024;
+constexpr std::uint64_t kReceivedStep = 64 << 10;
 // Above this buffer size, receipts are withheld, which makes the router stop sending.
 constexpr std::uint64_t kBufferBytes = std::uint64_t{16} << 20;
 

@@ -139,7 +139,8 @@ void ConsumerSet::send_cancel(std::uint64_t number, TimePoint now, RequestTable:
   requests_.submit({std::move(request), false, now + request_timeout_, std::move(done)});
 }
 
-void ConsumerSet::cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoint now, Done done) {
+void ConsumerSet::cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoint now,
+                         const Done& done) {
   const auto at = subscriptions_.find(consumer->number());
   if (at == subscriptions_.end() || session_ == 0) {
     if (at != subscriptions_.end()) subscriptions_.erase(at);
@@ -156,7 +157,7 @@ void ConsumerSet::cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoin
 }
 
 void ConsumerSet::set_prefetch(std::uint64_t consumer, std::uint32_t messages, std::uint64_t bytes,
-                               TimePoint deadline, Done done) {
+                               TimePoint deadline, const Done& done) {
   const auto at = subscriptions_.find(consumer);
   if (at == subscriptions_.end()) {
     done->set_value(Error{ErrorCode::kClosed, {}, "the consumer is closed or cancelled"});

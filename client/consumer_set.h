@@ -31,9 +31,9 @@ class ConsumerSet final : public ConsumerOwner {
   /// error.
   void subscribe(std::shared_ptr<ConsumerCore> consumer, TimePoint now, Done done);
   /// Cancels the subscription. Completes `done` once no further delivery can arrive.
-  void cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoint now, Done done);
+  void cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoint now, const Done& done);
   void set_prefetch(std::uint64_t consumer, std::uint32_t messages, std::uint64_t bytes,
-                    TimePoint deadline, Done done);
+                    TimePoint deadline, const Done& done);
   void settle_confirmed(std::uint64_t consumer, std::uint64_t session, SettledRange range,
                         Done done) override;
   /// Sends all pending settlements. Completes `done` when they are durable or the session ends.

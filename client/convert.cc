@@ -11,7 +11,7 @@ namespace segue::client {
 namespace {
 
 constexpr std::size_t kMaxNameBytes = 255;
-constexpr std::size_t kMaxSerializedHeaderBytes = 256 * 1024;
+constexpr std::size_t kMaxSerializedHeaderBytes = 256 << 10;
 // Protobuf limits nesting to 100 messages, and each table level uses three.
 constexpr int kMaxDepth = 24;
 

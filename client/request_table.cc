@@ -81,15 +81,12 @@ void RequestTable::on_session_lost(const Error& reason) {
   std::vector<Submission> lost;
   for (auto at = requests_.begin(); at != requests_.end();) {
     const auto now = at++;
-    if (now->second.submission.this_session_only) {
+    auto& request = now->second;
+    if (request.submission.this_session_only || (request.sent && !request.submission.repeatable)) {
       lost.push_back(take(now));
-    } else if (!now->second.sent) {
-      continue;
-    } else if (now->second.submission.repeatable) {
-      now->second.sent = false;
+    } else if (request.sent) {
+      request.sent = false;
       waiting_.insert(now->first);
-    } else {
-      lost.push_back(take(now));
     }
   }
   for (const Submission& submission : lost) {

@@ -23,7 +23,7 @@ class Requester::State {
 
   std::string add(std::future<Result<Delivery>>& reply) {
     const std::lock_guard lock(mutex_);
-    const std::string id = std::to_string(++last_id_);
+    std::string id = std::to_string(++last_id_);
     reply = open_[id].get_future();
     return id;
   }

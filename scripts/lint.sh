@@ -15,7 +15,7 @@ END
 }
 
 # Files that cannot share a translation unit with the rest of their folder.
-standalone=('*/main.cc' '*/examples/*.cc' 'bench/*.cc' common/base/checksum_avx2.cc)
+standalone='/examples/|^bench/[^/]*$|_avx2'
 style_only=false
 files=()
 for word in "$@"; do
@@ -45,21 +45,21 @@ scripts/check_layers.sh || failed=1
 
 if ! $style_only; then
   scripts/deps.sh --quiet build
-  build separate segue_proto
+  build release segue_proto
   if [ ${#files[@]} -eq 0 ]; then
     # Check each folder as one translation unit, so that library headers are parsed only once. Clang's
     # static analyzer follows included .cc files only if the file name contains "UnifiedSource".
     for folder in storage node common cli router client demo bench/{matrix,ceiling,pauses}; do
-      files+=("build/separate/UnifiedSource-${folder##*/}.cc")
-      git ls-files -- "$folder/*.cc" "${standalone[@]/#/:(glob,exclude)}" |
+      files+=("build/release/UnifiedSource-${folder##*/}.cc")
+      git ls-files -- "$folder/*.cc" | grep -Ev "$standalone" |
         sed 's|.*|#include "&"  // NOLINT(bugprone-suspicious-include)|' >"${files[-1]}"
     done
-    mapfile -t -O ${#files[@]} files < <(git ls-files -- "${standalone[@]/#/:(glob)}")
+    mapfile -t -O ${#files[@]} files < <(git ls-files -- '*.cc' | grep -E "$standalone")
   fi
   say "clang-tidy over ${#files[@]} files"
   printf '%s\0' "${files[@]}" |
     xargs -0 -P "$jobs" -I{} clang-tidy --quiet {} -- -std=c++20 -I. -I{common,storage,client}/include \
-      -isystem build/separate/common/proto -DSEGUE_VERSION='"0"' -DSPDLOG_COMPILED_LIB -DSPDLOG_FMT_EXTERNAL \
+      -isystem build/release/common/proto -DSEGUE_VERSION='"0"' -DSPDLOG_COMPILED_LIB -DSPDLOG_FMT_EXTERNAL \
       -march=native -Xclang -analyzer-config -Xclang mode=shallow,max-nodes=10000 || failed=1
 fi
 exit "$failed"

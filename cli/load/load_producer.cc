@@ -135,13 +135,13 @@ client::Status LoadProducer::run(const std::atomic<bool>& stop) {
   if (options_.interval_ns > 0) ::prctl(PR_SET_TIMERSLACK, 1UL);
   publisher.on_confirm([this](const client::ConfirmEvent& event) { on_confirm(event); });
   std::this_thread::sleep_until(options_.start);
-  const client::Status published_all = publish_all(publisher, stop);
+  client::Status published_all = publish_all(publisher, stop);
   const TimePoint deadline = clock_.now() + kConfirmTimeout;
   while (confirmed() + rejected() < published() && clock_.now() < deadline && published_all) {
     (void)publisher.wait_for_confirms(std::chrono::milliseconds(200));
     if (stop.load(std::memory_order_relaxed)) break;
   }
-  const client::Status closed = connection->close();
+  client::Status closed = connection->close();
   if (!published_all) return published_all;
   if (confirmed() + rejected() < published() && !closed) return closed;
   return {};

@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <cmath>
 #include "cli/terminal/table_output.h"
 #include "common/text/json_output.h"
 
@@ -48,7 +49,7 @@ std::string cpu_text(double seconds, std::uint64_t messages) {
 }
 
 std::string rate_text(double per_s, std::uint64_t size) {
-  return fmt::format("{}/s, {:.1f} MB/s", grouped(static_cast<std::uint64_t>(per_s + 0.5)),
+  return fmt::format("{}/s, {:.1f} MB/s", grouped(std::llround(per_s)),
                      per_s * static_cast<double>(size) / 1e6);
 }
 

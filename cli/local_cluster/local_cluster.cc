@@ -103,7 +103,7 @@ Status LocalCluster::launch(Slot& slot, TimePoint now) {
 Status LocalCluster::start() {
   const TimePoint now = SystemClock().now();
   for (Slot& slot : slots_) {
-    const Status status = launch(slot, now);
+    Status status = launch(slot, now);
     if (!status.is_ok()) {
       stop(std::chrono::seconds(1));
       return status;

@@ -15,6 +15,7 @@ struct StrongId {
   constexpr StrongId() = default;
   constexpr explicit StrongId(Number number) : value(number) {}
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   constexpr auto operator<=>(const StrongId&) const = default;
   /// Returns this id plus `steps`.
   constexpr StrongId next(Number steps = 1) const {

@@ -118,7 +118,7 @@ Compared compared(const Definition& wanted, const Definition* current) {
 
 Compared compared_vhost(const v1::VhostDefinition& wanted, const CatalogState& current) {
   const v1::VhostDefinition* const existing = current.find_vhost(wanted.name());
-  if (existing != nullptr && existing->closing()) return {};
+  if (existing == nullptr || existing->closing()) return {};
   Compared result = compared(wanted, existing);
   if (result.state == Compared::State::kDifferent && wanted.name() == kDefaultVhost &&
       difference(*existing, v1::VhostDefinition()).empty()) {

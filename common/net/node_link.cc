@@ -7,7 +7,7 @@ namespace segue {
 namespace {
 
 // Large enough to parse most frames without allocating.
-constexpr std::size_t kArenaBlock = 64 * 1024;
+constexpr std::size_t kArenaBlock = 64 << 10;
 // Caps the backoff exponent to prevent overflow.
 constexpr std::uint32_t kMaxDoublings = 16;
 // Time allowed for sending the final Close frame.

@@ -98,9 +98,10 @@ std::int64_t MessageRun::min_own_expiration(std::uint32_t position, std::uint32_
 
 std::size_t MessageBatch::memory_bytes() const {
   return sizeof(*this) + serialized_.size() + bodies_.size() +
-         headers_.size() * sizeof(headers_[0]) + header_index_.size() * sizeof(header_index_[0]) +
-         offsets_.size() * sizeof(offsets_[0]) + expirations_.size() * sizeof(expirations_[0]) +
-         delays_.size() * sizeof(delays_[0]) + header_store_->size();
+         headers_.size() * sizeof(std::string_view) +
+         header_index_.size() * sizeof(header_index_[0]) + offsets_.size() * sizeof(offsets_[0]) +
+         expirations_.size() * sizeof(expirations_[0]) + delays_.size() * sizeof(delays_[0]) +
+         header_store_->size();
 }
 
 void MessageBatchBuilder::add(const MessageBatchPtr& batch, std::uint32_t first,

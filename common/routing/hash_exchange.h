@@ -44,6 +44,7 @@ class HashExchange final : public ExchangeRouter {
   struct Point {
     std::uint64_t position = 0;
     RouteTarget target;
+    // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
     auto operator<=>(const Point&) const = default;
   };
 

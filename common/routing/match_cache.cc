@@ -20,6 +20,7 @@ void MatchCache::put(std::string_view routing_key, const std::vector<RouteTarget
   insert(std::string(routing_key), targets);
 }
 
+// NOLINTBEGIN(performance-unnecessary-value-param): try_emplace() moves `targets`
 const std::vector<RouteTarget>* MatchCache::insert(std::string key,
                                                    std::vector<RouteTarget> targets) {
   if (young_.entries.size() >= limits_.entries ||
@@ -30,6 +31,7 @@ const std::vector<RouteTarget>* MatchCache::insert(std::string key,
   if (is_new) young_.targets += entry->second.size();
   return &entry->second;
 }
+// NOLINTEND(performance-unnecessary-value-param)
 
 void MatchCache::clear() {
   if (size() == 0) return;

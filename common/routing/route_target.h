@@ -23,6 +23,7 @@ class RouteTarget {
   constexpr ExchangeNumber exchange() const {
     return ExchangeNumber(static_cast<std::uint32_t>(value_));
   }
+  // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   constexpr auto operator<=>(const RouteTarget&) const = default;
 
  private:

@@ -16,7 +16,7 @@ namespace segue {
 /// Maximum length of a name or routing key.
 inline constexpr std::size_t kMaxNameBytes = 255;
 /// Maximum total size of one object's arguments.
-inline constexpr std::size_t kMaxArgumentBytes = 64 * 1024;
+inline constexpr std::size_t kMaxArgumentBytes = 64 << 10;
 
 using Arguments = google::protobuf::Map<std::string, v1::FieldValue>;
 

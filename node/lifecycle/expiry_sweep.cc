@@ -109,9 +109,10 @@ void ExpirySweep::scan_disk(Cursor cursor, Lane& lane) {
     return;
   }
   ++scans_;
-  disk_.find_expired(cursor.queue, scan, [this, cursor](Result<storage::ExpiredMessages> result) {
-    on_disk_scanned(cursor, result);
-  });
+  disk_.find_expired(cursor.queue, scan,
+                     [this, cursor](const Result<storage::ExpiredMessages>& result) {
+                       on_disk_scanned(cursor, result);
+                     });
 }
 
 void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMessages>& result) {

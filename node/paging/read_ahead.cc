@@ -44,9 +44,8 @@ void ReadAhead::consider(Lane& lane) {
   const std::uint64_t bytes =
       low_memory ? kMinWindow : std::clamp(wanted / 2, kMinWindow, kMaxLoad);
   disk_.load(lane.queue.id(), plan->from, plan->through, bytes,
-             [this, id = lane.queue.id(), plan = *plan](Result<storage::LoadedMessages> result) {
-               finished(id, plan, result);
-             });
+             [this, id = lane.queue.id(), plan = *plan](
+                 const Result<storage::LoadedMessages>& result) { finished(id, plan, result); });
 }
 
 // With a full disk nothing can spill, so only consuming frees memory. That may require reading the

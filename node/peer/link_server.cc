@@ -12,7 +12,7 @@ namespace segue::node {
 namespace {
 
 constexpr std::uint32_t kProtocolVersion = 1;
-constexpr std::size_t kArenaBlock = 256 * 1024;
+constexpr std::size_t kArenaBlock = 256 << 10;
 // Overhead charged per held frame, in addition to its size.
 constexpr std::size_t kHeldFrameBytes = 256;
 

@@ -126,7 +126,7 @@ Status EnqueuePlan::propose(ShardLeader& leader, EnqueueCommand command) {
   if (has_durable()) command.batch = batch_;
   command.targets = std::exchange(durable_, {});
   ShardCommand proposed(std::move(command));
-  const Status status = leader.propose(proposed, sync_);
+  Status status = leader.propose(proposed, sync_);
   if (!status) {
     durable_ = std::move(std::get<EnqueueCommand>(proposed).targets);
     abandon();

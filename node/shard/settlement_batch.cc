@@ -38,8 +38,8 @@ std::vector<std::vector<QueueRanges>> SettlementBatch::take(std::size_t max_rang
   return chunks;
 }
 
-void SettlementBatch::put_back(std::vector<QueueRanges> chunk) {
-  for (QueueRanges& queue : chunk) {
+void SettlementBatch::put_back(const std::vector<QueueRanges>& chunk) {
+  for (const QueueRanges& queue : chunk) {
     for (const NumberRange& range : queue.sequences) {
       add(queue.queue, range, queue.retry_at_ms);
     }

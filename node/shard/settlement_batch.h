@@ -22,7 +22,7 @@ class SettlementBatch {
   /// fits in a log record.
   std::vector<std::vector<QueueRanges>> take(std::size_t max_ranges);
   /// Restores a chunk that could not be proposed.
-  void put_back(std::vector<QueueRanges> chunk);
+  void put_back(const std::vector<QueueRanges>& chunk);
 
  private:
   std::map<std::pair<QueueId, std::int64_t>, std::vector<NumberRange>> queues_;

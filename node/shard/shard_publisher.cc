@@ -174,7 +174,7 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
     command.producer_session = publish.producer_session();
     command.settled_below = publish.settled_below();
     command.seqs = seqs;
-    if (const Status status = work.plan.propose(leader_, std::move(command)); !status) {
+    if (Status status = work.plan.propose(leader_, std::move(command)); !status) {
       if (status.code() != Code::kNoSpace) return status;
       context_.admission.on_wal_full();
       return Status(Code::kShardBlocked,

@@ -202,7 +202,7 @@ void ShardSettler::propose_batch(SettlementBatch& batch, bool sync) {
     ShardCommand command(Command{std::move(chunk)});
     if (leader_.propose(command, sync)) continue;
     // Even the log's reserve is full. Retry on the next tick.
-    batch.put_back(std::move(std::get<Command>(command).queues));
+    batch.put_back(std::get<Command>(command).queues);
   }
 }
 

@@ -278,7 +278,7 @@ void DeliveryPath::ended(ConsumerId id, const v1::Error& reason) {
   }
 }
 
-void DeliveryPath::qos(Session& session, const v1::Qos& qos, Callback callback) {
+void DeliveryPath::qos(Session& session, const v1::Qos& qos, const Callback& callback) {
   Consumer* consumer = find(session, qos.consumer());
   if (consumer == nullptr || consumer->state == Consumer::State::kCancelling ||
       consumer->state == Consumer::State::kCancelled) {

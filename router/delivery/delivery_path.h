@@ -38,7 +38,7 @@ class DeliveryPath {
   void consume(Session& session, const v1::Consume& consume, const v1::QueueDefinition& queue,
                Callback callback);
   void cancel(Session& session, std::uint64_t number, Callback callback);
-  void qos(Session& session, const v1::Qos& qos, Callback callback);
+  void qos(Session& session, const v1::Qos& qos, const Callback& callback);
   void get(Session& session, const v1::QueueDefinition& queue, bool no_ack, GetCallback callback);
   void on_settle(Session& session, const v1::Settle& settle);
   void on_received(Session& session, const v1::Received& received);

@@ -45,7 +45,8 @@ void NodeOutbox::publish(const v1::ShardPublish& publish, const SharedBytes& bod
                          CatalogIndex required_index) {
   const bool own_frame = bodies.size() >= kMinZeroCopyBytes;
   const std::size_t bytes =
-      own_frame ? kFrameBytes : bodies.size() + publish.batch().size() + 8 * publish.targets_size();
+      own_frame ? kFrameBytes
+                : bodies.size() + publish.batch().size() + std::size_t{8} * publish.targets_size();
   Frame& frame = frame_for(Kind::kPublishes, bytes, required_index);
   *frame.frame.mutable_publishes()->add_publishes() = publish;
   if (!bodies.empty()) frame.bodies.push_back(bodies);

@@ -57,6 +57,7 @@ struct DueMessage {
   std::int64_t due_ms = 0;
   Sequence sequence;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   auto operator<=>(const DueMessage&) const = default;
 };
 

@@ -108,7 +108,7 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
     if (!names.is_ok()) return names.status();
     for (const std::string& name : *names) {
       if (segment_of_file_name(name, ".data") || segment_of_file_name(name, ".index")) {
-        paths.push_back(queue + "/" + name);
+        paths.push_back(fmt::format("{}/{}", queue, name));
       }
     }
     return true;
@@ -120,7 +120,7 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
   auto queues = list(shard + "/queues");
   if (!queues.is_ok()) return queues.status();
   for (const std::string& name : *queues) {
-    if (queue_of_directory_name(name)) queues_.push_back(shard + "/queues/" + name);
+    if (queue_of_directory_name(name)) queues_.push_back(fmt::format("{}/queues/{}", shard, name));
   }
   return true;
 }
@@ -172,7 +172,7 @@ Status remove_tree(FileSystem& files, const std::string& path) {
   const auto names = files.list(path);
   if (!names.is_ok()) return files.remove(path);
   for (const std::string& name : *names) {
-    SEGUE_RETURN_IF_ERROR(remove_tree(files, path + "/" + name));
+    SEGUE_RETURN_IF_ERROR(remove_tree(files, fmt::format("{}/{}", path, name)));
   }
   return files.remove_directory(path);
 }

@@ -169,7 +169,7 @@ Result<BackupManifest> read_backup_manifest(FileSystem& files, const std::string
     const auto names = files.list(directory);
     if (!names.is_ok()) return names.status();
     for (const std::string& name : *names) {
-      if (files.exists(directory + "/" + name + "/" + kBackupManifestName)) {
+      if (files.exists(fmt::format("{}/{}/{}", directory, name, kBackupManifestName))) {
         hint += (hint.empty() ? "" : ", ") + name;
       }
     }

@@ -125,7 +125,7 @@ Result<Identity> identity_of(FileSystem& files, const std::string& directory) {
   std::string nodes;
   if (const auto names = files.list(directory); names.is_ok()) {
     for (const std::string& name : *names) {
-      if (files.exists(directory + "/" + name + "/identity")) {
+      if (files.exists(fmt::format("{}/{}/identity", directory, name))) {
         nodes += (nodes.empty() ? "" : ", ") + name;
       }
     }
@@ -153,7 +153,7 @@ Result<std::uint64_t> total_bytes(FileSystem& files, const std::string& director
                                   const std::vector<std::string>& paths) {
   std::uint64_t total = 0;
   for (const std::string& path : paths) {
-    auto file = files.open(directory + "/" + path, OpenMode::kRead);
+    auto file = files.open(fmt::format("{}/{}", directory, path), OpenMode::kRead);
     if (!file.is_ok()) return file.status();
     auto size = (*file)->size();
     if (!size.is_ok()) return size.status();
@@ -189,7 +189,7 @@ Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std:
   SEGUE_RETURN_IF_ERROR(check_free_space(files, target.path(), *total, paths->size(), 0));
   BackupCopier copier(files, target, progress, *total);
   for (const std::string& path : *paths) {
-    auto file = copier.copy(root + "/" + path, path);
+    auto file = copier.copy(fmt::format("{}/{}", root, path), path);
     if (!file.is_ok()) return file.status();
     manifest.files.push_back(std::move(*file));
   }

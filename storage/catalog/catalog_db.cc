@@ -126,7 +126,7 @@ Status SqliteCatalogDb::verify() {
 }
 
 Status SqliteCatalogDb::create() {
-  const Status created = transaction([this] {
+  Status created = transaction([this] {
     SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchema, "creating the tables"));
     const std::string id = "PRAGMA application_id=" + std::to_string(kCatalogApplicationId);
     SEGUE_RETURN_IF_ERROR(database_->execute(id.c_str(), "setting the application id"));

@@ -129,7 +129,7 @@ Status CatalogSqlite::error(int result, const std::string& action) const {
   const bool image = is_image_ && (result & 0xFF) != SQLITE_NOMEM;
   const Code code = image ? Code::kCorruption : code_of(result);
   if (code == Code::kCorruption) return damaged(action + ": " + reason);
-  const Status status(code, fmt::format("{}: {}: {}", path_, action, reason));
+  Status status(code, fmt::format("{}: {}: {}", path_, action, reason));
   if (fatal_ && failed_to_sync()) fatal_(status);
   return status;
 }

@@ -118,7 +118,7 @@ class PlacementCheck {
       return expect_path(directory, shards_ + "/<shard number>", "the queues of an unknown shard");
     }
     for (const std::string& queue : list(queues)) {
-      queue_directories_.push_back(queues + "/" + queue);
+      queue_directories_.push_back(fmt::format("{}/{}", queues, queue));
       const auto id = queue_of_directory_name(queue);
       if (id) queues_.try_emplace(*id, KnownQueue{queue_directories_.back(), {}});
     }

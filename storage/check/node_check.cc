@@ -173,11 +173,12 @@ void NodeCheck::check_shards() {
     for (const std::string& name : *names) {
       const auto shard = shard_of_folder_name(name);
       if (!shard || (identity_ && shard->value >= identity_->shard_count)) {
-        report_.problem(shards + "/" + name, "is not a shard of this node and is ignored");
+        report_.problem(fmt::format("{}/{}", shards, name),
+                        "is not a shard of this node and is ignored");
         continue;
       }
       applied_.emplace(*shard, LogIndex{0});
-      check_shard(*shard, shards + "/" + name);
+      check_shard(*shard, fmt::format("{}/{}", shards, name));
     }
   }
   for (std::uint32_t shard = 0; identity_ && shard < identity_->shard_count; ++shard) {
@@ -194,10 +195,10 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
   if (!names.is_ok()) return report_.problem(directory, names.status());
   for (const std::string& name : *names) {
     if (name == "checkpoint.new") {
-      report_.note(directory + "/" + name,
+      report_.note(fmt::format("{}/{}", directory, name),
                    "is an unfinished checkpoint; the next startup removes it");
     } else if (name != "checkpoint" && name != "queues") {
-      report_.problem(directory + "/" + name, "is not a Segue file and is ignored");
+      report_.problem(fmt::format("{}/{}", directory, name), "is not a Segue file and is ignored");
     }
   }
   const std::string path = directory + "/checkpoint";
@@ -238,12 +239,13 @@ void NodeCheck::check_queue_names(const std::string& queues, const Checkpoint& c
     if (const auto id = queue_of_directory_name(name)) {
       CheckFinding note;
       note.kind = CheckFinding::Kind::kNote;
-      note.file = queues + "/" + name;
+      note.file = fmt::format("{}/{}", queues, name);
       note.queue = queue_name_of_directory(name);
       note.what = "this queue is not in the checkpoint (flushed later, or deleted)";
-      unlisted_.push_back({std::move(note), *id, queues + "/" + name, Sequence{0}});
+      unlisted_.push_back({std::move(note), *id, fmt::format("{}/{}", queues, name), Sequence{0}});
     } else {
-      report_.problem(queues + "/" + name, "is not a queue directory; the next startup removes it");
+      report_.problem(fmt::format("{}/{}", queues, name),
+                      "is not a queue directory; the next startup removes it");
     }
   }
 }

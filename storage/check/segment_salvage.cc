@@ -57,7 +57,7 @@ Status read_entries(FileSystem& files, File& data, QueueId queue, const std::str
     index = std::move(*opened);
   }
   if (index != nullptr && messages) {
-    const Status scanned =
+    Status scanned =
         scan_index(*index, queue, segment.metadata.first, *messages, records_end,
                    [&](std::span<const IndexEntry> entries) {
                      segment.entries.insert(segment.entries.end(), entries.begin(), entries.end());

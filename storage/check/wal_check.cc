@@ -78,7 +78,7 @@ std::optional<std::uint64_t> node_hash_in_wal(FileSystem& files, const std::stri
   if (!names.is_ok()) return {};
   for (const std::string& name : *names) {
     if (!parse_wal_file_name(name)) continue;
-    const std::string path = directory + "/" + name;
+    const std::string path = fmt::format("{}/{}", directory, name);
     auto file = files.open(path, OpenMode::kRead);
     if (!file.is_ok()) continue;
     char bytes[WalFileHeader::kBytes];

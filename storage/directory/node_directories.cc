@@ -1,5 +1,7 @@
 #include "storage/directory/node_directories.h"
 
+#include <fmt/core.h>
+
 #include <array>
 #include <charconv>
 #include <utility>
@@ -37,7 +39,8 @@ Result<std::vector<std::string>> find_node_directories(FileSystem& files,
   if (has_node_data(files, directory)) return std::vector<std::string>{directory};
   std::vector<std::string> nodes;
   for (const std::string& name : *names) {
-    if (has_node_data(files, directory + "/" + name)) nodes.push_back(directory + "/" + name);
+    if (has_node_data(files, fmt::format("{}/{}", directory, name)))
+      nodes.push_back(fmt::format("{}/{}", directory, name));
   }
   if (!nodes.empty()) return nodes;
   return Status(

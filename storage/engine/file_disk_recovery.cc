@@ -163,7 +163,7 @@ Status FileDiskDataCenter::load_log_ends() {
         {{"path", directory_->path_of("log_ends")},
          {"effect", "this start may not detect missing or outdated checkpoints and WAL files"}});
   }
-  const Status loaded = log_ends_.load();
+  Status loaded = log_ends_.load();
   if (loaded.code() != Code::kCorruption) return loaded;
   // The file only serves to detect other damage, so the node can start without it.
   context_.log.error("log_ends_damaged",

@@ -194,7 +194,7 @@ Status SegmentCopier::write_chunk(bool last) {
   const std::size_t tail_bytes = last ? 0 : chunk_.size() - aligned_bytes;
   if (last) chunk_.pad();
   const std::string_view bytes = chunk_.view().substr(0, chunk_.size() - tail_bytes);
-  if (const Status written = data_->write(chunk_offset_, std::span(&bytes, 1)); !written.is_ok()) {
+  if (Status written = data_->write(chunk_offset_, std::span(&bytes, 1)); !written.is_ok()) {
     return written;
   }
   chunk_offset_ += bytes.size();

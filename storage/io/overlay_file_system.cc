@@ -1,5 +1,7 @@
 #include "storage/io/overlay_file_system.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstring>
 #include <span>
@@ -141,7 +143,7 @@ Result<std::vector<std::string>> OverlayFileSystem::list(const std::string& path
     auto base = base_.list(path);
     if (!base.is_ok()) return base.status();
     for (std::string& name : *base) {
-      if (!deleted_.contains(path + "/" + name)) names.insert(std::move(name));
+      if (!deleted_.contains(fmt::format("{}/{}", path, name))) names.insert(std::move(name));
     }
   } else if (!directories_.contains(path)) {
     return not_found(path);
@@ -233,7 +235,7 @@ Status OverlayFileSystem::rename_directory(const std::string& from, const std::s
   if (!names.is_ok()) return names.status();
   SEGUE_RETURN_IF_ERROR(make_directories(to));
   for (const std::string& name : *names) {
-    SEGUE_RETURN_IF_ERROR(rename(from + "/" + name, to + "/" + name));
+    SEGUE_RETURN_IF_ERROR(rename(fmt::format("{}/{}", from, name), fmt::format("{}/{}", to, name)));
   }
   mark_deleted(from);
   return {};

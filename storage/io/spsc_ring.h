@@ -11,7 +11,7 @@ namespace segue::storage {
 /// A bounded, lock-free, single-producer single-consumer queue. Writes made before push() are
 /// visible after the matching pop().
 template <typename T>
-class SpscRing {
+class SpscRing {  // NOLINT(*.Padding): the padding prevents false sharing
  public:
   /// `capacity` is rounded up to a power of two.
   explicit SpscRing(std::size_t capacity) : slots_(std::bit_ceil(capacity)) {}

@@ -19,7 +19,7 @@ struct Source {
   std::vector<std::pair<Sequence, Sequence>> parts;
 
   explicit Source(NamedSegment segment)
-      : named(std::move(segment)), parts{{named.segment.first, named.segment.last}} {}
+      : named(segment), parts{{named.segment.first, named.segment.last}} {}
 
   bool is_source_of(const FoundCopy& copy) const {
     return named.segment.generation < copy.segment.generation &&
@@ -146,7 +146,7 @@ Result<std::vector<FoundCopy>> find_copies(SegmentContext& context, QueueId queu
                     [&](const CheckpointSegment& segment) { return segment.name() == *name; })) {
       continue;
     }
-    auto copy = read_copy(context, queue, directory + "/" + file, *name);
+    auto copy = read_copy(context, queue, fmt::format("{}/{}", directory, file), *name);
     if (!copy.is_ok()) return copy.status();
     copies.push_back(*copy);
   }

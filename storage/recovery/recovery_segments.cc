@@ -41,7 +41,8 @@ Result<std::vector<RecoveredShard>> SegmentRecovery::run() {
   if (!names.is_ok()) return names.status();
   for (const std::string& name : *names) {
     const auto shard = shard_of_directory_name(name);
-    if (shard) SEGUE_RETURN_IF_ERROR(recover_shard(*shard, root + "/" + name, shards));
+    if (shard)
+      SEGUE_RETURN_IF_ERROR(recover_shard(*shard, fmt::format("{}/{}", root, name), shards));
   }
   return shards;
 }
@@ -77,7 +78,7 @@ Status SegmentRecovery::recover_shard(ShardId shard, const std::string& director
     if (store_.table(queue.id) != nullptr) recovered.queues.push_back(store_.stored(queue.id));
   }
   for (const std::string& name : *names) {
-    if (!listed.contains(name)) unlisted_directories_.push_back(queues + "/" + name);
+    if (!listed.contains(name)) unlisted_directories_.push_back(fmt::format("{}/{}", queues, name));
   }
   if (read->has_value()) shards.push_back(std::move(recovered));
   return {};
@@ -230,7 +231,7 @@ Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegmen
   segment.timed = timed.is_ok() && *timed;
   const std::uint64_t expected = IndexEntry::file_offset(listed.messages, segment.timed);
   if (timed.is_ok() && *size > expected) plan_truncation(path, expected);
-  const Status scanned =
+  Status scanned =
       scan_index(index, queue->id, listed.first, listed.messages, records_end(listed),
                  [&](std::span<const IndexEntry> entries) { segment.append_recovered(entries); });
   if (scanned.is_ok() && segment.validity.valid() > listed.valid) {
@@ -317,7 +318,8 @@ void SegmentRecovery::remove_file(const std::string& path, const char* reason) {
 void SegmentRecovery::remove_directory(const std::string& path) {
   const auto names = list_if_exists(context_.files, path);
   if (names.is_ok()) {
-    for (const std::string& name : *names) (void)context_.files.remove(path + "/" + name);
+    for (const std::string& name : *names)
+      (void)context_.files.remove(fmt::format("{}/{}", path, name));
   }
   const Status status = context_.files.remove_directory(path);
   context_.log.info(

@@ -65,7 +65,7 @@ Status NodeRepair::run() {
   }
   identity_ = std::move(*identity);
   SEGUE_RETURN_IF_ERROR(finish_interrupted());
-  const Status noted = log_ends_.load();  // the next startup rebuilds a corrupt file
+  Status noted = log_ends_.load();  // the next startup rebuilds a corrupt file
   if (!noted.is_ok() && noted.code() != Code::kCorruption) return noted;
   SEGUE_RETURN_IF_ERROR(read_checkpoints());
   const Status log = read_log();
@@ -339,7 +339,7 @@ Status NodeRepair::remove_rebuilt_log() {
   auto names = context_.files().list(rebuilt);
   if (!names.is_ok()) return names.status();
   for (const std::string& name : *names) {
-    SEGUE_RETURN_IF_ERROR(context_.files().remove(rebuilt + "/" + name));
+    SEGUE_RETURN_IF_ERROR(context_.files().remove(fmt::format("{}/{}", rebuilt, name)));
   }
   SEGUE_RETURN_IF_ERROR(context_.files().remove_directory(rebuilt));
   return context_.files().sync_directory(context_.directory());
@@ -369,7 +369,7 @@ Status NodeRepair::install_log() {
   const bool installing = files.exists(rebuilt + kInstallingMarker);
   for (const std::string& name : *names) {
     if (installing || !parse_wal_file_name(name)) continue;
-    SEGUE_RETURN_IF_ERROR(context_.move_aside(log + "/" + name));
+    SEGUE_RETURN_IF_ERROR(context_.move_aside(fmt::format("{}/{}", log, name)));
   }
   auto mark = files.open(rebuilt + kInstallingMarker, OpenMode::kReadWrite);
   if (!mark.is_ok()) return mark.status();
@@ -377,7 +377,8 @@ Status NodeRepair::install_log() {
   SEGUE_RETURN_IF_ERROR(files.sync_directory(rebuilt));
   for (const std::string& name : *rebuilt_names) {
     if (!parse_wal_file_name(name)) continue;
-    SEGUE_RETURN_IF_ERROR(files.rename(rebuilt + "/" + name, log + "/" + name));
+    SEGUE_RETURN_IF_ERROR(
+        files.rename(fmt::format("{}/{}", rebuilt, name), fmt::format("{}/{}", log, name)));
   }
   SEGUE_RETURN_IF_ERROR(files.sync_directory(log));
   SEGUE_RETURN_IF_ERROR(files.sync_directory(rebuilt));

@@ -219,7 +219,8 @@ Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& dir
   auto names = list_if_exists(context_.files(), directory);
   if (!names.is_ok()) return names.status();
   for (const std::string& file : *names) {
-    if (!context_.files().exists(directory + "/" + file)) continue;  // moved by an earlier step
+    if (!context_.files().exists(fmt::format("{}/{}", directory, file)))
+      continue;  // moved by an earlier step
     const auto found =
         find_copies(context_.segment_context(), queue.id, directory, {file}, queue.segments);
     if (found.is_ok()) continue;
@@ -232,7 +233,7 @@ Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& dir
       continue;
     }
     context_.report_step(
-        directory + "/" + file,
+        fmt::format("{}/{}", directory, file),
         fmt::format("is a corrupt compacted copy whose source segments all exist; moving it to {}",
                     context_.folder()),
         queue_name(directory));
@@ -300,8 +301,8 @@ Status ShardRepair::repair_index(const CheckpointQueue& queue, const std::string
     auto opened = context_.files().open(path, OpenMode::kRead);
     if (!opened.is_ok()) return opened.status();
     index = std::move(*opened);
-    const Status scanned = scan_index(*index, queue.id, listed.first, listed.messages, records_end,
-                                      [](std::span<const IndexEntry>) {});
+    Status scanned = scan_index(*index, queue.id, listed.first, listed.messages, records_end,
+                                [](std::span<const IndexEntry>) {});
     if (scanned.code() != Code::kCorruption) return scanned;
   }
   auto data = context_.files().open(data_path(directory, listed.name()), OpenMode::kRead);

@@ -24,13 +24,14 @@ inline constexpr std::uint32_t kTimedSegmentVersion = 2;
 struct SegmentName {
   SegmentName() = default;
   // Implicit, so that a plain sequence identifies a segment of generation 0.
-  SegmentName(Sequence first_sequence,
-              std::uint32_t copy_generation = 0)  // NOLINT(google-explicit-constructor)
+  // NOLINTNEXTLINE(google-explicit-constructor)
+  SegmentName(Sequence first_sequence, std::uint32_t copy_generation = 0)
       : first(first_sequence), generation(copy_generation) {}
 
   Sequence first;
   std::uint32_t generation = 0;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): false positive on a defaulted comparison
   auto operator<=>(const SegmentName&) const = default;
 };
 

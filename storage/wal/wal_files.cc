@@ -211,7 +211,7 @@ Result<std::string> WalFiles::next_spare() {
 Status WalFiles::drop_bad_spares() {
   while (!spares_.empty() && !spares_.front().was_read) {
     const std::string path = path_of(spares_.front().name);
-    const Status read = check_readable(path);
+    Status read = check_readable(path);
     if (read) {
       spares_.front().was_read = true;
     } else if (read.code() == Code::kCorruption) {
@@ -242,7 +242,7 @@ Status WalFiles::make_spare() {
   const std::string path = path_of(name);
   auto file = open_file(path);
   if (!file) return file.status();
-  if (const Status filled = fill(**file); !filled) {
+  if (Status filled = fill(**file); !filled) {
     // Free the space of the partial file. If that fails too, the next open() deletes it.
     static_cast<void>(files_.remove(path));
     return filled;

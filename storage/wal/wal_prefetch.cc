@@ -1,5 +1,7 @@
 #include "storage/wal/wal_prefetch.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <deque>
@@ -59,7 +61,7 @@ WalPrefetch::WalPrefetch(FileSystem& files, const std::string& directory,
   std::deque<std::string> paths;
   for (const std::string& name : *names) {
     if (!parse_wal_file_name(name)) continue;
-    paths.push_back(directory + "/" + name);
+    paths.push_back(fmt::format("{}/{}", directory, name));
     static_cast<void>(files.open(paths.back(), OpenMode::kReadFresh));
   }
   if (executor == nullptr) return;

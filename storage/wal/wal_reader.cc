@@ -57,7 +57,7 @@ Status WalReader::open_file(FileSystem& files, WalReading reading, const OnBadBl
     if (!size) return size.status();
     size_ = *size;
     // Some file systems accept O_DIRECT on open but reject it on read.
-    const Status first = bytes(0, std::min(size_, kWalBlock)).status();
+    Status first = bytes(0, std::min(size_, kWalBlock)).status();
     if (first || mode != OpenMode::kReadDirect) return first;
   }
   return Status::ok();

@@ -38,7 +38,7 @@ struct WalUsage {
 /// Call only from the reactor thread, except wants_files() and prepare_files(). Groups and their
 /// results travel to and from a dedicated WAL thread through lock-free rings. A write that fails
 /// for lack of space is retried; any other write or sync failure is fatal.
-class WalWriter {
+class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
  public:
   /// Syncs the recovered log and continues it in a new file. Blocks on I/O. Afterwards, call
   /// release() with the checkpoint index of every shard.
