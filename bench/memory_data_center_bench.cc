@@ -170,11 +170,11 @@ void publish(benchmark::State& state) {
   const auto messages = static_cast<std::uint32_t>(state.range(0));
   Bench bench(messages, static_cast<std::uint32_t>(state.range(1)), false);
   std::int64_t done = 0;
-  for (auto _ : state) {
+  for ([[maybe_unused]] auto _ : state) {
     bench.publish_batch(messages);
     bench.run_iteration();
     done += messages;
-    if (done % (messages * 4096) == 0) {
+    if (done % (messages * 4096L) == 0) {
       v1::QueueRequest purge;
       purge.set_queue_id(1);
       purge.mutable_purge();
@@ -193,7 +193,7 @@ void publish_deliver_settle(benchmark::State& state) {
   const auto messages = static_cast<std::uint32_t>(state.range(0));
   Bench bench(messages, static_cast<std::uint32_t>(state.range(1)), true);
   std::int64_t done = 0;
-  for (auto _ : state) {
+  for ([[maybe_unused]] auto _ : state) {
     bench.publish_batch(messages);
     bench.run_iteration();
     bench.settle_all();

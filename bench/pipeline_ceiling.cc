@@ -14,7 +14,8 @@
 #include "bench/ceiling/load_client.h"
 #include "bench/ceiling/stages.h"
 #include "bench/ceiling/sync_file.h"
-#include "cli/args/options.h"
+#include "cli/args/help.h"
+#include "cli/args/parser.h"
 #include "common/text/json_output.h"
 
 namespace segue::bench {
@@ -177,13 +178,14 @@ int run(std::span<const std::string> arguments) {
   Settings settings;
   cli::OptionTable options;
   declare(options, settings);
-  const Status parsed = options.parse(arguments);
+  const Status parsed = cli::parse_arguments(options, arguments);
   if (!parsed.is_ok()) {
     std::fprintf(stderr, "pipeline_ceiling: %s\n", parsed.message().c_str());
     return 64;
   }
   if (settings.help) {
-    std::printf("Usage: pipeline_ceiling%s\n\n%s", options.usage().c_str(), options.help().c_str());
+    std::printf("Usage: pipeline_ceiling%s\n\n%s", cli::usage_text(options).c_str(),
+                cli::options_help(options).c_str());
     return 0;
   }
   if (settings.load.rate > 0) settings.load.batch = 1;
