@@ -64,9 +64,9 @@ Result<json> run_broker(const BenchmarkOptions& options, const std::string& bina
 
 /// Returns the CPU time per message of the client, router and node together, in microseconds.
 double cpu_per_message(const json& run) {
-  double seconds = run.at("cpu_seconds");
-  for (const double member : run.at("cluster_cpu_seconds")) seconds += member;
-  return seconds * 1e6 / run.at("confirmed").get<double>();
+  double total = run.at("cpu_seconds");
+  for (const double member : run.at("cluster_cpu_seconds")) total += member;
+  return total * 1e6 / run.at("confirmed").get<double>();
 }
 
 struct Workload {
