@@ -279,8 +279,9 @@ NodeCatalog::Options Node::catalog_options() {
   options.link = outgoing_link();
   options.link.node_id = leader_of(config).id;
   options.link.endpoint = leader_of(config).endpoint;
-  // Allow a running node one reconnect backoff plus a handshake, but no longer than routers hold
-  // their first sessions, which is half the request timeout.
+  // A starting catalog leader gives the other nodes one reconnect backoff plus a handshake to
+  // connect. The cap is half the request timeout, which is how long routers keep their first
+  // clients waiting for the catalog.
   options.follower_timeout = std::min(
       config.timeouts.reconnect_max + config.timeouts.link_heartbeat, config.timeouts.request / 2);
   return options;

@@ -47,7 +47,8 @@ bool Reactor::run_iteration() {
   // An idle log may have committed the flush synchronously.
   more |= take_commits();
   parts_.catalog.publish(now_);
-  // Frames released here have missed the disk flush above, so they need another iteration.
+  // This dispatches frames that were waiting for the catalog. They have missed the disk flush
+  // above, so they need another iteration.
   more |= parts_.links.set_catalog(parts_.catalog.position(), now_);
   parts_.links.flush(now_);
   return more || parts_.memory.has_pending_work() || parts_.catalog.has_pending_work() ||

@@ -22,7 +22,7 @@ class MemoryBudget {
   /// Returns `bytes`, charged to the budget along with `extra` bytes of overhead. Copies small
   /// slices, which would otherwise keep their entire network frame alive.
   SharedBytes track(SharedBytes bytes, std::size_t extra);
-  /// Returns `loaded`, charged to the budget. A batch shared by several runs counts once.
+  /// Returns `loaded`, with each of its message batches charged to the budget once.
   storage::LoadedMessages tracked(const storage::LoadedMessages& loaded);
 
   /// Charges or releases memory that is not a message buffer.

@@ -102,7 +102,7 @@ void CatalogFeed::update(PeerId peer, Follower& follower, std::vector<v1::Catalo
 void CatalogFeed::send_tail(PeerId peer, CatalogIndex after) {
   v1::CatalogFeed feed;
   std::size_t bytes = 0;
-  // The tail has no gaps, so the first entry to send can be found by counting from the end.
+  // Cached entries have consecutive indexes, so count back from the newest to the first to send.
   const std::size_t missing = state_.index().value - after.value;
   for (auto entry = tail_.end() - static_cast<std::ptrdiff_t>(missing); entry != tail_.end();
        ++entry) {

@@ -40,7 +40,7 @@ class CatalogFeed {
   void set_standing(v1::CatalogStanding standing);
   /// Sends `reply` once every follower has applied its catalog index, so that the client sees the
   /// change through any router. Waits for a stalled follower until its link closes. Ignores
-  /// followers whose history has diverged.
+  /// diverged followers: those that are ahead of the leader or hold an unrelated catalog.
   void reply_when_applied(PeerId peer, v1::CatalogReply reply);
   /// Queues an entry for the followers. Requires that it has been applied to the state.
   void on_entry(const v1::CatalogEntry& entry);

@@ -18,8 +18,9 @@ class CatalogFollower final : public NodeLink::Events {
   /// Called each time the replica has applied an update from the leader.
   using CaughtUp = std::function<void()>;
 
-  /// `messages_history` is the history id of the catalog that this node's stored messages belong
-  /// to, or 0 if there are no messages. The references must outlive this object.
+  /// `messages_history` identifies the catalog that this node's stored messages belong to, by the
+  /// random history id chosen at its creation. It is 0 if there are no messages. The references
+  /// must outlive this object.
   CatalogFollower(CatalogReplica& replica, std::uint64_t messages_history, const Clock& clock,
                   Logger& log, CaughtUp caught_up)
       : replica_(replica),
@@ -39,8 +40,8 @@ class CatalogFollower final : public NodeLink::Events {
   void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
 
  private:
-  /// Returns the replica's position or, if the replica is empty, the history id of the stored
-  /// messages.
+  /// Returns the replica's history id and index. If the replica is empty, returns
+  /// `messages_history_` with index 0.
   CatalogPosition position() const;
   void on_feed(v1::CatalogFeed& feed);
   void on_snapshot(v1::CatalogFeed& feed);

@@ -15,7 +15,7 @@ namespace {
 
 // An entry that reaches this size is logged without waiting for the end of the loop iteration.
 constexpr std::size_t kEntryBytes = 1 << 20;
-// Approximate max objects deleted from a closing virtual host per loop iteration.
+// Approximate max objects removed per loop iteration while deleting a virtual host.
 constexpr std::size_t kDeletesPerIteration = 500;
 // Delay before retrying a deletion that could not be logged.
 constexpr Duration kDeletionBackoff = std::chrono::seconds(1);

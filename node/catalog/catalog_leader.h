@@ -55,8 +55,8 @@ class CatalogLeader final : public LogFollower {
   /// Logs the queued changes as one entry. Call once per loop iteration.
   void end_iteration();
   void on_committed(LogIndex index) override;
-  /// Deletes a bounded number of objects from a closing virtual host. Call once per loop iteration,
-  /// before end_iteration().
+  /// Deletes a bounded number of objects from a virtual host that is being deleted. Call once per
+  /// loop iteration, before end_iteration().
   void step();
   /// Returns true if step() can make progress.
   bool has_pending_work() const { return !closing_vhosts_.empty() && !deletion_deferred_; }

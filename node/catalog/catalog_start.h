@@ -14,12 +14,12 @@ namespace segue::node {
 /// Facts gathered at startup, against which catalog.db is validated.
 struct CatalogStart {
   std::vector<v1::CatalogEntry> logged;  // entries in the log; may overlap catalog.db
-  LogIndex durable_end;                  // an index known to have been durable
+  LogIndex durable_end;                  // the catalog was durable at least up to this index
   bool leads = false;                    // this node leads the catalog
   std::string cluster;                   // from the configuration
   std::uint32_t shard_count = 0;
   QueueId highest_queue;      // highest queue id with messages on this node
-  std::uint64_t history = 0;  // history id of the catalog that the messages belong to
+  std::uint64_t history = 0;  // random id of the catalog that the stored messages belong to
 };
 
 /// Checks that the node can start with `stored`, the contents of catalog.db. Returns CORRUPTION if
@@ -37,8 +37,8 @@ Status check_reaches_durable_end(const CatalogState& state, LogIndex durable_end
 /// Fails if the node stores a queue whose id the catalog has not allocated yet. Such a queue cannot
 /// have been deleted, so the catalog must be missing or outdated.
 Status check_knows_queues(const CatalogState& state, QueueId highest_queue);
-/// Fails if the stored messages belong to a different catalog history. A recreated catalog reuses
-/// queue ids for unrelated queues.
+/// Fails if the stored messages belong to a different catalog. `history` is the random id that
+/// their catalog got at creation. A recreated catalog reuses queue ids for unrelated queues.
 Status check_same_history(const CatalogState& state, std::uint64_t history, QueueId highest_queue);
 
 }  // namespace segue::node

@@ -39,8 +39,8 @@ class DefinitionsAtStart {
   bool has_pending_work() const {
     return state_ == State::kSubmitting && (can_submit() || in_flight_ == 0);
   }
-  /// Returns true during the first pass over the objects, when followers must not receive the
-  /// catalog yet.
+  /// Returns true while followers must not receive the catalog yet: until every object has been
+  /// processed, or one could not be logged and needs a retry.
   bool holds_catalog_back() const { return first_pass_; }
 
  private:

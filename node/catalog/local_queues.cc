@@ -35,7 +35,7 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
       if (state_.node_of(shard) != node_id_) break;
       const auto [at, added] = queues_.try_emplace(QueueId(queue.id()));
       if (added) add(queue, at->second);
-      // A running sweep will visit the new queue too.
+      // If a policy change is still being applied, step() has one more queue to visit.
       if (added && remaining_ > 0) ++remaining_;
       break;
     }
@@ -54,7 +54,7 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
       break;
     case v1::CatalogChange::kPolicySet:
     case v1::CatalogChange::kPolicyDeleted:
-      // A running sweep makes another full pass from its current position.
+      // Make step() revisit every queue, starting from its current position and wrapping around.
       remaining_ = queues_.size();
       break;
     default:

@@ -50,7 +50,7 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   void apply_policies(QueueId queue, PolicyState& entry);
 
   std::map<QueueId, PolicyState> queues_;
-  // The policy sweep's next queue, and the number of queues it still has to visit.
+  // Progress of applying a policy change: the next queue to update, and how many remain.
   QueueId next_{0};
   std::size_t remaining_ = 0;
 };

@@ -28,7 +28,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
       check_catalog_matches(state_, options_.leader.cluster, options_.leader.shard_count));
   SEGUE_RETURN_IF_ERROR(
       check_same_history(state_, parts_.disk.catalog_history(), parts_.memory.highest_queue()));
-  // Record the history id before storing any message that belongs to this catalog.
+  // Save the catalog's random id (its history) before storing any message under it.
   if (!state_.position().is_empty() &&
       !parts_.disk.set_catalog_history(state_.position().history)) {
     file_->replace();
@@ -58,7 +58,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
 
 Status NodeCatalog::start_leader(LogIndex log_end) {
   SEGUE_RETURN_IF_ERROR(check_reaches_durable_end(state_, options_.durable_end));
-  // If the entire log was released, only catalog.db has the last index.
+  // The log may have dropped all its catalog records. Then only catalog.db has the last index.
   const LogIndex end(std::max(log_end.value, state_.index().value));
   log_.emplace(parts_.disk, kCatalogShard, end);
   leader_.emplace(options_.leader, *log_, parts_.random, parts_.log,

@@ -30,7 +30,7 @@ class NodeCatalog {
     NodeLink::Options link;                        // to the leader; link.node_id is the leader's id
     std::string node_id;                           // this node's id
     std::vector<DefinitionsDocument> definitions;  // applied only on the leader
-    LogIndex durable_end;         // an index known to have been durable before this start
+    LogIndex durable_end;         // the catalog was durable at least up to this index
     Duration follower_timeout{};  // how long a starting leader waits for other nodes to connect
   };
   struct Parts {

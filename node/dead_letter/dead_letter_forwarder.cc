@@ -29,8 +29,8 @@ constexpr Duration kMaxForwardBackoff = std::chrono::seconds(1);
 constexpr std::int64_t kUnroutableGraceMs = 1000;
 constexpr Duration kUnroutableGrace = std::chrono::milliseconds(kUnroutableGraceMs);
 
-/// Every incarnation of the node sends the same messages in the same order, so no session fencing
-/// is needed.
+/// The producer session number never changes. A restarted node resends the same messages in the
+/// same order, so targets need not reject publishes from before the restart.
 constexpr std::uint64_t kSession = 1;
 
 /// Returns the producer id prefix for a queue's dead letters. The caller appends the target queue
@@ -161,7 +161,7 @@ DeadLetterForwarder::ForwardResult DeadLetterForwarder::send_run(Lane& lane,
     const std::uint64_t number = range.first_number + i;
     const Sequence sequence = run.first.next(i);
     if (i > 0) {
-      // Stop if the send window ends within this run.
+      // Stop if this message falls outside the send window, which limits the messages in flight.
       const auto next = stream.next(lane.queue.dead());
       if (!next || next->first_number != number) return ForwardResult::kProgress;
     }

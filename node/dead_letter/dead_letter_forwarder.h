@@ -20,8 +20,8 @@
 namespace segue::node {
 
 /// Publishes each queue's dead letters to its dead-letter exchange, in the order they died, and
-/// removes them from the queue once every target has stored them. Each publish carries a per-queue
-/// producer id and the dead-letter number, so resending after a crash creates no duplicates.
+/// removes them from the queue once every target has stored them. Each queue acts as an idempotent
+/// producer that numbers its dead letters, so resending after a crash creates no duplicates.
 /// Messages that cannot be sent yet are not buffered; they are read again later.
 ///
 /// An unavailable target blocks the later dead letters of the same source queue, but no other
@@ -120,8 +120,8 @@ class DeadLetterForwarder final : public DeadLetterListener {
   void send_parts(Lane& lane, DeadLetterStream& stream);
   void send_part(Lane& lane, DeadLetterStream& stream, QueueId target, Part& part);
   void settle(Lane& lane, Sequence sequence);
-  /// Moves an in-flight batch into `batch`. Returns its stream, or null if the stream has since
-  /// been rewound or removed.
+  /// Moves an in-flight batch into `batch`. Returns the forwarding state of its source queue, or
+  /// null if that state has since been removed or reset by DeadLetterStream::rewind().
   DeadLetterStream* complete_batch(std::uint64_t batch_id, Batch& batch);
 
   const Options options_;

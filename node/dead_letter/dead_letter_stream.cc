@@ -7,7 +7,7 @@ namespace segue::node {
 
 namespace {
 
-/// One load may span gaps of up to this many messages.
+/// Dead letters at most this many sequence numbers apart can share one disk read.
 constexpr std::uint64_t kMaxLoadGap = 64;
 constexpr std::uint64_t kMaxDeadLettersPerLoad = 16'384;
 

@@ -16,8 +16,8 @@
 namespace segue::node {
 
 /// Forwarding progress of one queue's dead letters: the messages in flight and the messages read
-/// from disk. A sliding window over the dead-letter numbers limits how many are in flight, and
-/// shrinks after a failure. Reactor thread only.
+/// from disk. Dead letters are numbered in the order they died. A sliding window over these numbers
+/// limits how many are in flight, and shrinks after a failure. Reactor thread only.
 class DeadLetterStream {
  public:
   /// Max window size. It bounds the out-of-order numbers a target must track for deduplication.
@@ -67,8 +67,8 @@ class DeadLetterStream {
   // ---- Reading
 
   enum class Found : std::uint8_t { kHere, kLoading, kMissing };
-  /// Sets `run` to the start of `range`, taken from the queue's memory or the last load. Returns
-  /// kLoading if the caller must first load the range given by plan_load().
+  /// Sets `run` to the first messages of `range`, taken from the queue's memory or the last disk
+  /// read. Returns kLoading if the caller must first load the range given by plan_load().
   Found find(const Queue& queue, NumberRange range, MessageRun* run) const;
   /// Returns the sequences to read from disk for `range` and nearby dead letters.
   static NumberRange plan_load(const Queue& queue, const DeadLetters::Range& range);

@@ -30,8 +30,8 @@ class ProducerDedupe {
   /// Returns STALE_EPOCH if the shard has seen a newer session of this producer.
   Status check_session(std::string_view producer, std::uint64_t session) const;
 
-  /// Appends to `fresh` the position of each seq that was never enqueued. Requires ascending
-  /// `seqs`.
+  /// Appends to `fresh` the index of each entry of `seqs` that was never enqueued. Requires
+  /// ascending `seqs`. The producer already has a reply for every seq below `settled_below`.
   void find_fresh(std::string_view producer, std::uint64_t settled_below,
                   const std::vector<std::uint64_t>& seqs, std::vector<std::uint32_t>& fresh) const;
   /// Returns true if no seq in the range has been enqueued or proposed.

@@ -78,7 +78,7 @@ bool Delivery::serve_slice(HostedQueue& hosted) {
   const std::uint64_t limit = std::min(slice_, kQueueMessages - queue_messages_);
   Queue::Next next = shards_.of(lane).settler.next(lane, static_cast<std::uint32_t>(limit));
   if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);
-  // This priority lane is empty, so continue with the next lower one.
+  // No message is ready at this priority, so continue with the next lower one.
   if (next.wait == Queue::Wait::kEmpty && &lane != &hosted) return true;
   if (next.wait != Queue::Wait::kNothing) return false;
   const std::uint64_t room = kQueueBytes - queue_bytes_;

@@ -42,7 +42,7 @@ class Delivery {
   bool serve(HostedQueue& hosted);
   /// Returns how many messages one consumer gets before the round-robin moves on.
   static std::uint64_t slice_for(HostedQueue& hosted);
-  /// Delivers one slice to the next consumer. Returns false if nothing is deliverable now.
+  /// Gives the next consumer its round-robin turn. Returns false if nothing is deliverable now.
   bool serve_slice(HostedQueue& hosted);
   /// Serves a queue with message groups. Returns true if more could be delivered immediately.
   bool serve_groups(HostedQueue& hosted);

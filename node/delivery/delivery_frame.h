@@ -18,8 +18,8 @@ class DeliveryFrame {
   std::uint32_t count() const { return builder_.count(); }
   std::uint64_t body_bytes() const { return builder_.body_bytes(); }
 
-  /// Appends `run`, whose delivery numbers start at `first_number`. Takes the redelivered flags and
-  /// delivery counts from `queue`.
+  /// Appends the messages in `run`, with delivery numbers (tags) starting at `first_number`. Takes
+  /// the redelivered flags and delivery counts from `queue`.
   void add(std::uint64_t first_number, const Queue& queue, const MessageRun& run);
 
   struct Built {

@@ -20,15 +20,16 @@ class GroupReader {
   struct Next {
     Queue::Next next;               // kEmpty means that nothing is deliverable now
     Consumer* recipient = nullptr;  // the requesting consumer, or the owner of the group
-    bool cut = false;               // the recipient ran out of credit; the run may be empty
+    bool cut = false;               // lack of credit shortened next.run, possibly to no messages
   };
-  /// Returns the next run to deliver, preferring `consumer`. The run has at most `limit` messages
-  /// and `room` body bytes, except that its first message may be larger.
+  /// Returns the next run (consecutive messages) to deliver. Its recipient is `consumer`, unless
+  /// another consumer owns the group. The run has at most `limit` messages and `room` body bytes,
+  /// except that its first message may be larger.
   Next next_for(HostedQueue& hosted, Consumer& consumer, std::uint32_t limit, std::uint64_t room);
   /// Returns one message for a get, skipping all groups owned by other consumers.
   Queue::Next next_for_get(HostedQueue& hosted, Consumer& consumer);
-  /// Assigns the groups in `run` to `consumer` until it settles them. Requires the last returned
-  /// run or a prefix of it.
+  /// Makes `consumer` own the groups of the messages in `run` until it settles those messages.
+  /// `run` must be the last result of next_for() or next_for_get(), or a prefix of it.
   void on_delivered(HostedQueue& hosted, Consumer& consumer, const MessageRun& run);
 
  private:

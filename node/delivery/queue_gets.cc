@@ -33,7 +33,7 @@ bool QueueGets::serve(HostedQueue& hosted) {
     if (consumer != nullptr) {
       Lane& lane = hosted.front_lane();
       const Queue::Next next = this->next(lane, *consumer);
-      // This priority lane is empty, so continue with the next lower one.
+      // No message is ready at this priority, so continue with the next lower one.
       if (next.wait == Queue::Wait::kEmpty && &lane != &hosted) continue;
       if (next.wait == Queue::Wait::kDisk) read_ahead_.consider(lane);
       if (next.wait == Queue::Wait::kMark) shards_.of(lane).leader.propose_mark(lane);

@@ -125,7 +125,7 @@ void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& wor
   if (tags.outcome == v1::OUTCOME_REQUEUE) {
     subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms), work.paused);
   }
-  // A release needs no log record: a restart makes all unsettled messages ready anyway.
+  // A release (an uncounted requeue) is not logged: a restart requeues unsettled messages anyway.
   if (tags.outcome == v1::OUTCOME_RELEASE) return subscriptions_.release(runs, work.paused);
   for (const Unacked::Run& run : runs) {
     Lane* lane = queues_.find(run.queue);

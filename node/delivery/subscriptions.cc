@@ -166,8 +166,8 @@ void Subscriptions::forget(Consumer& consumer) {
   const auto peer = peers_.find(consumer.peer());
   if (peer == peers_.end()) return;
   const auto found = peer->second.consumers.find(consumer.number());
-  // A cancelled consumer can outlive its entry while its tasks finish, and its number can be
-  // reused.
+  // A cancelled consumer stays alive until its tasks finish. By then its map entry may be gone, or
+  // belong to a new consumer with the same number.
   if (found == peer->second.consumers.end() || found->second.get() != &consumer) return;
   peer->second.consumers.erase(found);
 }

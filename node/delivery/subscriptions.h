@@ -82,7 +82,7 @@ class Subscriptions {
   /// The queues that a task is requeueing messages to. To preserve order, they deliver nothing
   /// until end_requeue().
   using PausedQueues = std::set<QueueId>;
-  /// Requeues runs obtained from take(), and adds their queues to `queues`.
+  /// Requeues the deliveries obtained from take(), and adds their queues to `queues`.
   void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
                PausedQueues& queues);
   /// Acts like requeue(), but does not increment the delivery counts.
@@ -124,8 +124,8 @@ class Subscriptions {
                                 bool timed_out);
   /// Requeues all of the consumer's unsettled deliveries.
   void requeue_all(Consumer& consumer);
-  /// Pauses the queue and adds it to `queues`. Returns the queue or lane, or null if it was
-  /// deleted.
+  /// Pauses the queue and adds it to `queues`. Returns the lane (per-priority sub-queue) with id
+  /// `queue`, or null if it was deleted.
   Lane* begin_requeue(QueueId queue, PausedQueues& queues);
   /// Returns why exclusivity forbids the subscription, or an empty string if it is allowed.
   static std::string refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms);

@@ -114,7 +114,8 @@ struct MemoryDataCenter::Parts {
   AutoDelete auto_delete;
   UnusedQueues unused;
   std::unique_ptr<DiskBackedParts> with_disk;
-  // After a refused publish, its peer and shard stay here until the peer sets ShardPublish.resumes.
+  // The (peer, shard) pairs that had a publish refused. To preserve order, their later publishes
+  // are refused too, until one sets ShardPublish.resumes.
   std::set<std::pair<PeerId, std::uint32_t>> refusing;
   DeadLetterTransport* dead_letter_transport = nullptr;
   PolicySource* policies = nullptr;
@@ -241,7 +242,7 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   Parts& parts = *parts_;
   const ShardId shard{static_cast<std::uint16_t>(definition.shard())};
   const QueueId id{definition.id()};
-  if (id.value >= kQueueIdLimit) return;  // a lane id, which the catalog never assigns
+  if (id.value >= kQueueIdLimit) return;  // such ids are reserved for internal sub-queues
   ShardStateMachine& machine = parts.shard(shard).state;
   HostedQueue& hosted = *machine.add_lane(id).as_queue();
   const bool first_time = !hosted.defined;

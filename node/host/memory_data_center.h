@@ -110,8 +110,9 @@ class MemoryDataCenter {
   void on_committed(ShardId shard, LogIndex up_to);
   /// Runs timeouts and periodic maintenance. Call about every 100 ms.
   void on_tick(TimePoint now, std::int64_t wall_ms);
-  /// Delivers messages and logs settles and delivery marks. Call once per loop iteration, after
-  /// handling events and before DiskDataCenter::flush().
+  /// Delivers messages, and logs settlements and how far each queue may deliver (see
+  /// DeliveryHistory). Call once per loop iteration, after handling events and before
+  /// DiskDataCenter::flush().
   void end_iteration(TimePoint now, std::int64_t wall_ms);
   /// Returns true if end_iteration() has pending work, so the loop must not sleep.
   bool has_pending_work() const;

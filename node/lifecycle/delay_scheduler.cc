@@ -19,7 +19,7 @@ constexpr std::size_t kMaxDueLoads = 128;
 constexpr std::size_t kMaxDueExamined = 4096;
 /// Max bytes per read of consecutive messages.
 constexpr std::size_t kDueLoadBytes = 256 << 10;
-/// Max ranges per lane whose removal is awaiting commit.
+/// Max ranges of due messages per queue whose move into that queue has not committed yet.
 constexpr std::size_t kMaxUncommittedDue = 20'000;
 /// Delay before retrying messages that could not be enqueued.
 constexpr std::int64_t kRetryMs = 100;
@@ -58,7 +58,7 @@ std::optional<std::int64_t> DelayScheduler::next_in_ms() const {
 void DelayScheduler::step(Lane& lane, LaneState& state) {
   const QueueId id = lane.queue.id();
   DelaySchedule& schedule = *lane.schedule;
-  // The catalog has not defined the lane's queue yet.
+  // These delayed messages were recovered, but their queue's definition has not been loaded yet.
   if (lane.parent == nullptr || !lane.defined) return set_timer(id, state, 0);
   if (lane.queue.ready() == 0 && !schedule.scanning()) schedule.clear();
   if (schedule.wants_scan()) begin_scan(lane, state);
@@ -84,7 +84,8 @@ void DelayScheduler::set_timer(QueueId id, LaneState& state, std::int64_t wake_m
 
 std::int64_t DelayScheduler::next_step(const Lane& lane, const LaneState& state) const {
   const Due* const first = lane.schedule->first();
-  // Skipping cancelled messages can empty the schedule without causing a commit or a disk read.
+  // Skipping cancelled messages can empty the schedule with no commit or disk read pending to
+  // trigger the next step(). If the schedule needs refilling, step again immediately.
   if (first == nullptr) return lane.schedule->wants_scan() ? clock_.wall_ms : 0;
   std::int64_t next = first->due_ms;
   if (next <= clock_.wall_ms) {

@@ -18,10 +18,10 @@
 
 namespace segue::node {
 
-/// Moves delayed messages from a queue's delay lane into the queue, ordered by due time and then by
-/// arrival. Prefetches spilled messages shortly before they are due, and rescans the lane when its
-/// in-memory schedule runs low. Checks the wall clock in every loop iteration, so clock changes
-/// take effect promptly. Reactor thread only.
+/// Moves due messages into their queue from its delay lane, the sub-queue where delayed messages
+/// wait. Orders them by due time and then by arrival. Prefetches spilled messages shortly before
+/// they are due, and rescans the lane when its DelaySchedule has few entries left. Checks the wall
+/// clock in every loop iteration, so clock changes take effect promptly. Reactor thread only.
 class DelayScheduler {
  public:
   struct Options {

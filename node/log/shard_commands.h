@@ -21,8 +21,8 @@ struct EnqueueTarget {
   QueueId queue;
   Sequence first;
   std::vector<std::uint32_t> positions;  // indexes into the batch; empty means all
-  Sequence mark;                         // new delivery mark, or 0
-  DedupeLimits dedupe{};                 // limits of the window that records the ids, if any
+  Sequence mark;                         // allows delivery up to this sequence; 0: no change
+  DedupeLimits dedupe{};                 // the queue's deduplication limits, if enabled
   std::uint64_t first_dead_number = 0;   // if not 0, the messages are enqueued as dead letters
 
   std::uint32_t count(const MessageBatch& batch) const {
@@ -44,7 +44,8 @@ struct EnqueueCommand {
   std::vector<NumberRange> seqs;
   std::vector<EnqueueTarget> targets;
   MessageBatchPtr batch;  // null if there are no targets and only `seqs` is recorded
-  /// If not empty, the due messages that this command moves out of a delay lane.
+  /// If not empty, the delayed messages that this command enqueues because they are due. It also
+  /// removes them from the sub-queue where they waited.
   QueueRanges taken{};
 };
 

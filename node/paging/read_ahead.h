@@ -13,9 +13,9 @@
 
 namespace segue::node {
 
-/// Prefetches spilled messages so that consumers do not wait for the disk. Each consumed queue has
-/// one read in flight at most, until its window is full. All windows share a fixed fraction of the
-/// memory budget. Reactor thread only.
+/// Prefetches spilled messages so that consumers do not wait for the disk. Each consumed queue
+/// issues one read at a time until it has prefetched window() bytes. All queues share a fixed
+/// fraction of the memory budget. Reactor thread only.
 class ReadAhead {
  public:
   /// The references must outlive this object and its pending disk reads.

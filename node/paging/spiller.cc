@@ -18,7 +18,7 @@ void Spiller::end_iteration() {
   const bool needed = memory_.should_spill();
   postponed_ = needed && clock_.now < next_try_;
   if (!needed || postponed_) return;
-  // A pass visits every queue, so run it less often when there are many.
+  // spill() visits every queue in memory, so call it less often when there are many.
   next_try_ = clock_.now + kSpillInterval + kSpillIntervalPerQueue * queues_.in_memory().size();
   spill();
 }

@@ -12,9 +12,9 @@
 
 namespace segue::node {
 
-/// Keeps memory within budget by flushing the largest queues and evicting flushed messages. Evicts
-/// the tails of long queues first, then unacknowledged messages, then the read-ahead windows.
-/// Reactor thread only.
+/// Keeps memory within budget by writing the largest queues to disk and evicting the written
+/// messages. Evicts the tails of long queues first, then unacknowledged messages, then messages
+/// prefetched for delivery. Reactor thread only.
 class Spiller {
  public:
   /// The references must outlive this object.
@@ -30,7 +30,8 @@ class Spiller {
   void end_iteration();
   /// Frees the buffers of idle queues, a bounded number of queues per call.
   void on_tick();
-  /// Returns the time until a rate-limited spill pass may run, or nullopt if none is pending.
+  /// Returns the time until a spill postponed by the rate limit may start, or nullopt if none is
+  /// waiting.
   std::optional<Duration> next_pass_in() const {
     if (!postponed_) return std::nullopt;
     return next_try_ - clock_.now;

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::uint32_t kProtocolVersion = 1;
 constexpr std::size_t kArenaBlock = 256 << 10;
-// Overhead charged per held frame, in addition to its size.
+// Overhead charged per frame that waits for the catalog to catch up, in addition to its size.
 constexpr std::size_t kHeldFrameBytes = 256;
 
 google::protobuf::ArenaOptions arena_options(std::vector<char>& block) {
@@ -111,7 +111,7 @@ void LinkServer::on_message(WireMessage& message) {
   } else if (peer != nullptr && frame->link().epoch() == peer->link.epoch()) {
     on_peer_message(*peer, message, *frame);
   } else if (!frame->has_close()) {
-    // The link epoch is unknown: this node restarted, or the connection was re-established.
+    // The frame's connection id (epoch) is unknown: this node restarted, or the socket reconnected.
     send_close(message.peer, frame->link().epoch(),
                Status(Code::kStaleEpoch,
                       fmt::format("node {} does not recognize this link", options_.node_id)));

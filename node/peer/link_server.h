@@ -98,7 +98,8 @@ class LinkServer final : public PeerOutput {
   Status check_hello(const v1::PeerFrame& frame) const;
   void on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame& frame);
   bool must_wait(Peer& peer, const v1::PeerFrame& frame);
-  /// Fails the link and returns true if the frame refers to a different catalog history.
+  /// Fails the link and returns true if the peer uses an unrelated catalog, such as one from before
+  /// the cluster was recreated.
   bool refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame);
   void hold(Peer& peer, WireMessage message);
   void dispatch(Peer& peer, v1::PeerFrame& frame, SharedBytes bodies);

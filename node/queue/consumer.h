@@ -23,8 +23,8 @@ struct HostedQueue;
 std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, std::uint64_t limit,
                               std::uint64_t overhead = 0);
 
-/// Counts delivered bytes that are still buffered on the way to the client. A run's bytes are
-/// released together, when its last message is received.
+/// Counts delivered bytes that are still buffered on the way to the client. The bytes of one add()
+/// call are released together, when delivery `last_number` is received.
 class DeliveryWindow {
  public:
   void add(std::uint64_t last_number, std::uint64_t bytes) {
@@ -85,8 +85,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Stops the consumer because its queue was deleted. Late settlements are then not errors.
   void on_queue_deleted();
   bool queue_gone() const { return queue_gone_; }
-  /// Returns the single-active-consumer queue whose QueueReaders::line holds this consumer, or
-  /// null. A cancelled consumer can still be in the line.
+  /// Returns the single-active-consumer queue on which this consumer is active or on standby, or
+  /// null. A cancelled consumer can still be listed there; see QueueReaders::line.
   HostedQueue* in_line_of() const { return in_line_of_; }
   bool for_gets() const { return queue_ == nullptr && !stopped_; }
   bool no_ack() const { return no_ack_; }
@@ -97,8 +97,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   bool has_credit() const;
   /// Returns how many messages from the start of `run` fit in the current credit.
   std::uint32_t admits(const MessageRun& run) const;
-  /// Assigns delivery numbers to `run` and returns the first. If `needs_ack`, tracks the messages
-  /// as unacknowledged.
+  /// Assigns delivery numbers (tags) to the messages in `run` and returns the first. If
+  /// `needs_ack`, tracks the messages as unacknowledged.
   std::uint64_t deliver(QueueId queue, const MessageRun& run, bool needs_ack);
 
   std::uint64_t next_number() const { return next_number_; }
@@ -106,7 +106,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   const Unacked& unacked() const { return unacked_; }
   /// Returns the pending settle and requeue tasks, which run one at a time, in order.
   std::list<IncrementalTaskQueue::Task>& tasks() { return tasks_; }
-  /// Restores window credit for the deliveries up to and including `number`.
+  /// Stops counting the deliveries up to and including `number` as bytes in flight.
   void received(std::uint64_t number);
 
   /// Returns the consumer's own acknowledgement timeout, or else `queue_timeout`. 0 means none.
@@ -123,10 +123,10 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
     if (deadlines_ != nullptr) deadlines_->settled_below(*this, unacked_.lowest(next_number_));
   }
 
-  /// Returns true if the consumer is in its queue's ConsumerRing.
+  /// Returns true if the consumer is in its queue's round-robin of consumers with credit.
   bool in_ring() const { return in_ring_; }
-  /// Joins the link budget's wait list if that budget alone blocks deliveries. Call this when the
-  /// consumer leaves the ring.
+  /// Joins the LinkBudget's wait list if only the router's limit on bytes in flight blocks
+  /// deliveries. Call this when the consumer leaves its queue's ConsumerRing.
   void wait_for_room();
   void end_wait();
 

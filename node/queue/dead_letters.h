@@ -11,9 +11,9 @@
 
 namespace segue::node {
 
-/// The messages of a lane that are waiting to be published to the dead-letter exchange. Each gets a
-/// dead-letter number, which increases in the order they were dead-lettered. Stored as ranges, so a
-/// mass expiry costs one entry. Reactor thread only.
+/// The messages of a lane (per-priority sub-queue) that are waiting to be published to the
+/// dead-letter exchange. Each gets a dead-letter number, which increases in the order they were
+/// dead-lettered. Stored as ranges, so a mass expiry costs one entry. Reactor thread only.
 class DeadLetters {
  public:
   /// Messages with consecutive sequences and numbers that were dead-lettered together.

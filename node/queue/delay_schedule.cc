@@ -25,7 +25,7 @@ void DelaySchedule::add(Due due) {
   }
   entries_.insert(due);
   if (entries_.size() <= capacity_) return;
-  // Evict a quarter at a time, so that not every add() has to move the horizon.
+  // Evict the quarter that is due last, so that not every add() has to evict.
   const auto first_evicted = std::prev(
       entries_.end(), static_cast<std::ptrdiff_t>(std::max<std::size_t>(capacity_ / 4, 1)));
   horizon_ = *first_evicted;

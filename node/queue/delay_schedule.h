@@ -10,10 +10,10 @@
 
 namespace segue::node {
 
-/// A bounded in-memory index of the messages in a delay lane, ordered by due time. It holds every
-/// message due before the horizon. When it runs low, a scan of the lane refills it and advances the
-/// horizon. Entries can be stale, so callers must check that a message still exists. Reactor thread
-/// only.
+/// A bounded in-memory index, by due time, of a delay lane: the sub-queue where a queue's delayed
+/// messages wait. It holds every message due before a cutoff, the horizon. When few entries remain,
+/// a scan of the lane refills the index and advances the horizon. Entries can be stale, so callers
+/// must check that a message still exists. Reactor thread only.
 class DelaySchedule {
  public:
   using Due = storage::DueMessage;

@@ -12,10 +12,10 @@
 
 namespace segue::node {
 
-/// Tracks which messages of a lane may have been delivered before, and how often.
+/// Tracks which messages of a Queue may have been delivered before, and how often.
 ///
-/// Single deliveries are not logged. The log holds a delivery mark instead: only messages up to the
-/// mark may be delivered, and after a restart all of them are flagged as redelivered
+/// Single deliveries are not logged. The log holds a delivery mark instead: the highest sequence
+/// that may be delivered. After a restart, every message up to the mark is flagged as redelivered
 /// (docs/decisions/0004). Reactor thread only.
 class DeliveryHistory {
  public:

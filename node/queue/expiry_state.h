@@ -11,7 +11,8 @@
 
 namespace segue::node {
 
-/// Decides which messages of a lane have expired. Times are Unix milliseconds.
+/// Decides which messages have expired in a lane: the sub-queue for one priority, or for delayed
+/// messages. Times are Unix milliseconds.
 ///
 /// A message with a TTL of 0 gets one chance at immediate delivery: it does not count as expired
 /// until end_zero_ttl_grace() is called. Reactor thread only.

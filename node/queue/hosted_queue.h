@@ -18,7 +18,7 @@ namespace segue::node {
 
 struct HostedQueue;
 
-/// The slot value of an entry that is not in the corresponding QueueList.
+/// Each `*_slot` member below is an index into a QueueList, or kNoSlot when not in that list.
 inline constexpr std::uint32_t kNoSlot = std::numeric_limits<std::uint32_t>::max();
 
 /// One FIFO sequence of messages, with its own id in the log and on disk. A queue has a lane for
@@ -42,21 +42,21 @@ struct Lane {
   std::uint32_t backoff_slot = kNoSlot;
   bool defined = false;  // the catalog's definition has been applied
 
-  /// Returns the queue if this is its lane 0, and null otherwise.
+  /// Returns the owning queue if this is its lane for priority 0 ("lane 0"), and null otherwise.
   HostedQueue* as_queue() const { return priority_of_lane(queue.id()) == 0 ? parent : nullptr; }
   /// Returns the queue's settings, or the defaults while the lane has no parent.
   const QueueSettings& queue_settings() const;
   /// Returns the queue's name, which is empty until the queue is defined.
   std::string queue_name() const;
-  /// Returns the quoted queue name for messages, or the id until the queue is defined.
+  /// Returns the quoted queue name for errors and logs, or the id until the queue is defined.
   std::string display_name() const;
   /// Returns true if a consumer with credit or a get request is waiting on the queue.
   bool has_waiting_readers() const;
 };
 
-/// A queue as clients see it: the name, settings, readers and deduplication window that its lanes
-/// share. The queue is also its own lane 0, so a plain queue is a single object. Reactor thread
-/// only.
+/// A queue as clients see it: the name, settings, consumers, gets and deduplication window that its
+/// lanes share. It doubles as its own lane for priority 0, so a plain queue is a single object.
+/// Reactor thread only.
 struct HostedQueue : Lane {
   HostedQueue(QueueId id, ShardId shard, QueueTotals& totals) : Lane(id, shard, totals) {
     parent = this;

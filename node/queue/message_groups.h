@@ -39,7 +39,7 @@ class MessageGroups {
 
   static Key key_of(std::string_view header);
 
-  /// Who may receive a group's next untracked message.
+  /// Who may receive a message of this group that delivery reaches for the first time.
   struct Claim {
     bool waits = false;         // blocked while earlier messages of the group are held
     Consumer* owner = nullptr;  // null if any consumer may
@@ -48,13 +48,13 @@ class MessageGroups {
 
   /// Returns true if no more messages may be skipped.
   bool is_full() const { return held_ >= kWindow; }
-  /// Holds an untracked message that delivery skipped.
+  /// Records that delivery skipped this message, so that first_for() offers it later.
   void hold(Key key, Sequence sequence);
   /// Records an unacknowledged delivery, which makes `consumer` the group's owner.
   void deliver(Consumer& consumer, Key key, Sequence sequence);
   /// Stops tracking removed messages. Returns true if that may unblock a delivery.
   bool on_removed(NumberRange sequences);
-  /// Holds delivered messages that are ready again.
+  /// Records that delivered messages are ready again, so that first_for() offers them.
   void on_requeued(NumberRange sequences);
 
   /// Returns the first held message that `consumer` may receive, or 0 if there is none.

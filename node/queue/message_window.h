@@ -16,15 +16,17 @@
 
 namespace segue::node {
 
-/// Tracks where a lane's unsettled messages are: in memory, on disk, or both. A long queue keeps
+/// Tracks where a Queue's unsettled messages are: in memory, on disk, or both. A long queue keeps
 /// only its head and its newest messages in memory. The messages in between, the gap, are only on
 /// disk.
 ///
 ///     1 ........... cursor ............ gap_begin ~~~~~~~~~~~~ gap_end ......... end
 ///       delivered          read ahead             only on disk         in memory
 ///
-/// The cursor belongs to Queue. Invariant: written_through <= stored_through < end. Reactor thread
-/// only.
+/// The cursor, kept by Queue, is the next sequence to deliver. A message is "stored" once its disk
+/// write is submitted, and "written" once that write completes.
+///
+/// Invariant: written_through <= stored_through < end. Reactor thread only.
 class MessageWindow {
  public:
   /// Returns the sequence after the last applied message.
@@ -55,7 +57,7 @@ class MessageWindow {
 
   /// Returns consecutive messages starting at `range.first`, if that message is in memory.
   std::optional<MessageRun> find_in_memory(NumberRange range) const;
-  /// Returns the first consecutive unsettled messages at or after `from`, in memory or in the gap.
+  /// Returns the first consecutive unsettled messages at or after `from`, in memory or on disk.
   std::optional<NumberRange> first_range(QueueId lane, Sequence from,
                                          const storage::MessageStore& disk) const;
   /// Appends about `max_bytes` of the in-memory messages after `after` to `runs`. Returns the last
@@ -70,13 +72,13 @@ class MessageWindow {
   bool has_gap() const { return gap_begin_ < gap_end_; }
   Sequence gap_begin() const { return gap_begin_; }
   Sequence gap_end() const { return gap_end_; }
-  /// Makes all stored messages from `first` on the gap. Used after recovery.
+  /// Records that the stored messages from `first` on are only on disk. Used after recovery.
   void open_gap(Sequence first);
-  /// Moves the start of the gap up to `begin`, closing the gap if nothing remains.
+  /// Moves the start of the disk-only range up to `begin`, clearing the range if nothing remains.
   void shrink_gap(Sequence begin);
-  /// Adds messages that were loaded from the start of the gap. Requires a gap.
+  /// Adds messages that were loaded from the start of the disk-only range. Requires has_gap().
   void fill_gap(const storage::LoadedMessages& loaded);
-  /// Returns an estimate of the body bytes between the cursor and the gap.
+  /// Returns the estimated body bytes that can be delivered before reaching the disk-only range.
   std::uint64_t read_ahead_bytes() const { return read_ahead_bytes_; }
   void consume_read_ahead(std::uint64_t bytes) {
     read_ahead_bytes_ -= std::min(read_ahead_bytes_, bytes);
@@ -87,10 +89,10 @@ class MessageWindow {
 
   // ---- Storing and evicting
 
-  /// Returns about `max_bytes` of the oldest unstored messages and counts them as stored. Unless
-  /// the result is empty, finish_store() must be called before the next call.
+  /// Returns about `max_bytes` of the oldest messages not yet submitted to the disk, for the caller
+  /// to write. Unless the result is empty, finish_store() must be called before the next call.
   std::vector<MessageRun> begin_store(std::uint64_t max_bytes, const ExpiryState& expiry);
-  /// Completes a store. If the write failed, its messages count as unstored again.
+  /// Reports the result of the write. If it failed, begin_store() returns its messages again.
   void finish_store(bool written);
   bool storing() const { return storing_; }
   bool has_unstored() const { return messages_->highest() > stored_through_; }

@@ -12,16 +12,17 @@
 
 namespace segue::node {
 
-/// Applies the limits of a reject-publish queue, counting proposed messages as present. Moves the
-/// messages that do not fit from `positions` (all if empty) to `refused`. Returns false if none
-/// fits.
+/// Applies the limits of a reject-publish queue, counting uncommitted messages as present. Moves
+/// the messages that do not fit from `positions` (indexes into `batch`; all if empty) to `refused`.
+/// Returns false if none fits.
 bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch,
                      std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused);
 
 /// Returns the body bytes of the messages at `positions` (all if empty).
 std::uint64_t body_bytes_at(const MessageBatch& batch, const std::vector<std::uint32_t>& positions);
 
-/// Removes `target` from the lane's proposed counts, after it was applied or abandoned.
+/// Stops counting the messages of `target` as uncommitted, once their enqueue is applied or
+/// abandoned.
 void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatch& batch);
 
 /// Returns the QUEUE_FULL error that the producer receives.

@@ -8,10 +8,10 @@
 
 namespace segue::node {
 
-/// The shard leader's view of a lane, including commands that are proposed but not yet applied.
+/// A Queue's counters including proposed commands: those submitted to the log but not yet applied.
 struct ProposalState {
   Sequence next_sequence{1};           // assigned to the next proposed message
-  Sequence mark{0};                    // highest proposed delivery mark
+  Sequence mark{0};                    // highest sequence that proposed commands allow to deliver
   std::uint64_t next_dead_number = 1;  // assigned to the next proposed dead letter
   std::uint64_t bytes = 0;             // pending body bytes; counted only under a byte limit
   std::uint32_t dead = 0;              // pending messages that will be enqueued as dead letters
@@ -21,8 +21,8 @@ struct ProposalState {
     SEGUE_CHECK(next_sequence > applied_through);
     return next_sequence.value - 1 - applied_through.value - dead;
   }
-  /// Subtract the share of a command that was applied or abandoned. Both saturate, because the
-  /// queue may have gained its limit, or been recreated, after the command was proposed.
+  /// These subtract a command's bytes or dead letters once it is applied or abandoned. They stop at
+  /// 0, because the queue may have gained its limit, or been recreated, since the proposal.
   void release_bytes(std::uint64_t count) { bytes -= std::min(count, bytes); }
   void release_dead(std::uint32_t count) { dead -= std::min(count, dead); }
 };

@@ -226,7 +226,8 @@ Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms
     on_lost(ready_ - std::min(sets_->requeued.count(), ready_));
     return {};
   }
-  // Skip settled messages, so that the next delivery mark is computed from this position.
+  // Skip settled messages, because ShardLeader::propose_mark() allows delivery only a fixed number
+  // of sequences beyond `cursor_`.
   cursor_ = run->first;
   run->count = std::min(run->count, max_count);
   if (durable() && run->last() > history_.mark()) {
@@ -346,7 +347,8 @@ std::vector<NumberRange> Queue::end_backoff(std::int64_t now_ms, std::size_t& bu
       make_ready({range.first, std::min(range.last, cursor_.value - 1)});
     }
     if (range.last < cursor_.value) continue;
-    // A backoff recovered at startup can lie after the cursor, which will reach it in order.
+    // After a restart, messages in backoff can lie ahead of the delivery position. Delivery reaches
+    // them in order, so they only need to be counted as ready.
     on_requeued({std::max(range.first, cursor_.value), range.last});
   }
   return ended;
@@ -412,7 +414,8 @@ std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64
   } else {
     cursor_ = Sequence{head->last + 1};
     window_.consume_read_ahead(bytes);
-    // Moving the gap also makes finish_load() discard a load that is in progress.
+    // Exclude the taken messages from the disk-only range. That also makes finish_load() discard a
+    // load that is in progress.
     if (window_.has_gap() && cursor_ > window_.gap_begin()) {
       window_.reset_read_ahead();
       window_.shrink_gap(cursor_);
@@ -439,7 +442,7 @@ std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& fou
     count += last - first + 1;
   };
   for (const NumberRange& range : found) {
-    // Before the cursor, only requeued messages are ready.
+    // Before the delivery position (`cursor_`), only requeued messages are ready.
     NumberRange ready;
     std::uint64_t at = range.first;
     const std::uint64_t requeued_last = std::min(range.last, cursor_.value - 1);
@@ -450,7 +453,7 @@ std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& fou
       take(part.first, part.last);
       at = part.last + 1;
     }
-    // From the cursor on, every message is ready unless it is unavailable.
+    // From `cursor_` on, a message is ready unless it is dead, in backoff or being removed.
     at = std::max(range.first, cursor_.value);
     while (at <= range.last) {
       NumberRange unavailable{range.last + 1, range.last + 1};

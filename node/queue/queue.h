@@ -25,7 +25,8 @@ namespace segue::node {
 /// When a publish is confirmed: without logging it, once it is written, or once it is synced.
 enum class QueueDurability : std::uint8_t { kTransient, kInterval, kSync };
 
-/// The delivery order of one lane: which messages are ready, and which comes next.
+/// The delivery order of one lane: which messages are ready, and which comes next. A lane is the
+/// sub-queue for one priority, or for delayed messages; HostedQueue is the queue that clients see.
 ///
 /// The cursor separates messages that were handed out from those that were not. A message before
 /// the cursor is ready only if it was requeued, and is then delivered first. A message at or after
@@ -66,7 +67,7 @@ class Queue {
   std::uint64_t ready() const { return ready_; }
   std::uint64_t unacked() const { return unacked_; }
   std::uint64_t in_backoff() const { return sets_->backoff.count(); }
-  /// Returns the number of ranges after the cursor whose removal has not committed yet.
+  /// Returns the number of ranges of undelivered messages whose removal has not committed yet.
   std::size_t pending_removal_ranges() const { return sets_->removing.ranges().size(); }
   /// Returns the body bytes of the ready messages, or 0 unless track_ready_bytes() is on.
   std::uint64_t ready_bytes() const { return ready_bytes_; }
@@ -104,11 +105,11 @@ class Queue {
   // ---- Delivering
 
   enum class Wait : std::uint8_t {
-    kNothing,  // the run can be delivered
+    kNothing,  // the messages in Next::run can be delivered
     kEmpty,    // no message is ready
     kDisk,     // the next message must be loaded from disk
-    kMark,     // the next message is above the committed delivery mark
-    kExpired,  // the run has expired; pass it to take_expired()
+    kMark,     // the log must first record that the message may be delivered (DeliveryHistory)
+    kExpired,  // the messages in Next::run have expired; pass them to take_expired()
   };
   struct Next {
     Wait wait = Wait::kEmpty;
@@ -116,13 +117,14 @@ class Queue {
   };
   /// Returns the next run of at most `max_count` consecutive messages, without taking it.
   Next next(std::uint32_t max_count, std::int64_t now_ms);
-  /// Makes next() ignore ready messages before the cursor. Message groups select those with
-  /// next_at().
+  /// Makes next() ignore requeued and skipped messages. A queue with message groups selects those
+  /// with next_at().
   void select_by_sequence() { by_sequence_ = true; }
-  /// Returns the ready run that starts at `sequence`, before the cursor, or kEmpty if that message
-  /// is no longer ready.
+  /// Returns consecutive requeued or skipped messages starting at `sequence`, or kEmpty if that
+  /// message is no longer ready.
   Next next_at(Sequence sequence, std::uint32_t max_count, std::int64_t now_ms);
-  /// Moves the cursor past `run`, which stays ready. Requires a prefix of the run from next().
+  /// Skips the messages in `run`, leaving them ready for next_at(). Requires a prefix of the
+  /// messages from next().
   void skip(const MessageRun& run);
   /// Marks `run` as unacknowledged. Requires a prefix of the run from next() or next_at().
   void take(const MessageRun& run);
@@ -151,7 +153,7 @@ class Queue {
   /// messages.
   std::vector<NumberRange> take_expired(const std::vector<NumberRange>& found);
   void take_expired(const MessageRun& run);
-  /// Takes messages out of a delay lane, where waiting messages count as ready.
+  /// Takes delayed messages out of the sub-queue where they wait. Within it, they count as ready.
   void take_delayed(const std::vector<NumberRange>& ranges);
   /// Returns the messages in `range` that are still waiting in a delay lane.
   std::vector<NumberRange> find_waiting(NumberRange range, const storage::MessageStore& disk) const;
@@ -162,10 +164,10 @@ class Queue {
   struct LoadPlan {
     Sequence from;
     Sequence through;
-    bool requeued = false;  // loads requeued messages rather than the start of the gap
+    bool requeued = false;  // reloads requeued messages rather than reading ahead
   };
-  /// Returns the range to load so that about `window` bytes after the cursor are in memory. Returns
-  /// nullopt if enough is loaded or a load is in progress.
+  /// Returns the range to load so that about the next `window` bytes to deliver are in memory.
+  /// Returns nullopt if enough is loaded or a load is in progress.
   std::optional<LoadPlan> plan_load(std::uint64_t window) const;
   /// Adds the loaded messages. Returns the ranges that were missing or corrupt. They are no longer
   /// ready, and the caller must settle them.
@@ -196,7 +198,7 @@ class Queue {
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
   Next next_undelivered(std::uint32_t max_count, std::int64_t now_ms);
   Next check_expiry(MessageRun run, std::int64_t now_ms) const;
-  /// Moves the cursor past unavailable messages and returns the first in-memory run after them.
+  /// Advances `cursor_` past unavailable messages and returns the next consecutive ones in memory.
   std::optional<MessageRun> first_undelivered(Sequence through);
   /// Returns the first consecutive ready messages at or after the cursor, in memory or not.
   std::optional<NumberRange> undelivered_head(const storage::MessageStore& disk) const;
@@ -216,7 +218,7 @@ class Queue {
   /// Corrects the counts after `count` ready messages turned out to be missing or corrupt.
   void on_lost(std::uint64_t count);
   void set_ready(std::uint64_t ready);
-  /// Saturates, because recovery undercounts ready messages if dead letters are missing on disk.
+  /// Stops at 0, because recovery undercounts ready messages if dead letters are missing on disk.
   void subtract_ready(std::uint64_t count) { set_ready(ready_ - std::min(count, ready_)); }
   void subtract_ready_bytes(std::uint64_t bytes) {
     if (sizes_ != nullptr) ready_bytes_ -= std::min(bytes, ready_bytes_);

@@ -13,9 +13,10 @@
 
 namespace segue::node {
 
-/// The unsettled in-memory messages of one lane, in sequence order. They are stored as blocks, each
-/// a run from one batch. Settling at either end of a block trims it; settling in the middle sets
-/// bits. An absent message is either settled or only on disk. Reactor thread only.
+/// The unsettled in-memory messages of one Queue, in sequence order. They are stored as blocks of
+/// consecutive messages from one batch. Settling at either end of a block trims it; messages
+/// settled in the middle are flagged in a bitmap. An absent message is either settled or only on
+/// disk. Reactor thread only.
 class QueueMessages {
  public:
   bool empty() const { return blocks_.empty(); }

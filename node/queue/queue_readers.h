@@ -11,7 +11,8 @@
 
 namespace segue::node {
 
-/// A get request that is waiting for a disk read or for a delivery mark to commit.
+/// A get request that is waiting for a disk read, or for the log to record that the next message
+/// may be delivered (see DeliveryHistory).
 struct WaitingGet {
   PeerId peer;
   std::uint64_t request_id = 0;

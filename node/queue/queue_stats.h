@@ -4,7 +4,7 @@
 
 namespace segue::node {
 
-/// Message counters of one lane since the node started. They are only reported, never acted on.
+/// Message counters of one Queue since the node started. They are only reported, never acted on.
 struct QueueStats {
   std::uint64_t enqueued = 0;  // includes messages recovered at startup
   std::uint64_t delivered = 0;
@@ -16,7 +16,7 @@ struct QueueStats {
 
 /// Sums over this node's queues in one virtual host.
 struct QueueTotals {
-  std::uint64_t queues = 0;  // counts every lane
+  std::uint64_t queues = 0;  // counts each priority and delay sub-queue separately
   std::uint64_t ready = 0;   // excludes delayed messages
   std::uint64_t unacked = 0;
   /// Body bytes in memory and on disk. Meaningless for queues that the catalog has not defined yet.

@@ -46,8 +46,9 @@ class QueueList {
   std::vector<Entry*> queues_;
 };
 
-/// Owns all queues and lanes of the node. Work lists name those that need attention, so that no
-/// periodic task has to visit idle queues. Reactor thread only.
+/// Owns all queues of the node and their lanes: the sub-queues for each priority and for delayed
+/// messages. Work lists name those that need attention, so that no periodic task has to visit idle
+/// queues. Reactor thread only.
 class QueueTable {
  public:
   /// Returns the queue, or null if `id` is unknown or names a priority or delay lane.
@@ -55,7 +56,7 @@ class QueueTable {
     const auto at = queues_.find(id);
     return at == queues_.end() ? nullptr : at->second.get();
   }
-  /// Returns the lane, or null. A queue's id names its lane 0.
+  /// Returns the lane, or null. A queue shares its id with its lane for priority 0 ("lane 0").
   Lane* find(QueueId id) const {
     if (priority_of_lane(id) == 0) return find_queue(id);
     const auto at = lanes_.find(id);
@@ -80,7 +81,7 @@ class QueueTable {
 
   // ---- Work lists
 
-  /// Schedules the lane's queue for delivery if a reader is waiting.
+  /// Schedules the lane's queue for delivery if a consumer with credit or a get is waiting.
   void wake(Lane& lane) {
     if (lane.has_waiting_readers()) ready_.add(*lane.parent);
   }
@@ -88,7 +89,7 @@ class QueueTable {
   void note_expiring(Lane& lane);
   /// Schedules the lane's queue for trimming if it exceeds a length limit.
   void note_length(Lane& lane);
-  /// Does all three of the above for a lane that has gained ready messages.
+  /// Calls wake(), note_expiring() and note_length() for a lane that has gained ready messages.
   void note_ready(Lane& lane);
   void note_memory(Lane& lane) { in_memory_.add(lane); }
   void note_dead(Lane& lane) { dead_.add(lane); }

@@ -73,7 +73,8 @@ void EnqueuePlan::add(HostedQueue& hosted, Positions positions, bool dead) {
 }
 
 void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
-  // Below this backlog an enqueue carries its own delivery mark, which saves a second commit.
+  // The log must record that a message may be delivered before a consumer gets it (see
+  // DeliveryHistory). Below this backlog the enqueue records that itself, saving a second commit.
   constexpr std::uint64_t kMarkedBacklog = 10'000;
   Queue& queue = lane.queue;
   if (!queue.durable()) return transient_.push_back({&lane, std::move(positions), dead});
@@ -83,7 +84,8 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   EnqueueTarget& target = durable_.back();
   const std::uint32_t count = target.count(*batch_);
   proposed.next_sequence = target.first.next(count);
-  // Dead-letter numbers are always synced, so that a crash cannot cause their reuse.
+  // Always sync dead letters: if a crash let their numbers be reused, target queues would discard
+  // new dead letters as duplicates.
   sync_ = sync_ || dead || queue.durability() == QueueDurability::kSync;
   if (dead) {
     target.first_dead_number = proposed.next_dead_number;
@@ -135,7 +137,7 @@ Status EnqueuePlan::propose(ShardLeader& leader, EnqueueCommand command) {
 }
 
 void EnqueuePlan::abandon() {
-  // Undo in reverse order, because one lane can have several targets.
+  // Undo in reverse order, because several targets can reserve sequences in the same sub-queue.
   for (; !durable_.empty(); durable_.pop_back()) {
     const EnqueueTarget& target = durable_.back();
     Lane& lane = *context_.queues.find(target.queue);

@@ -12,11 +12,12 @@
 
 namespace segue::node {
 
-/// Works out which messages of one batch go to which lanes, and then enqueues them.
+/// Works out which messages of one batch go to which lanes (a queue's sub-queues for each priority
+/// and for delayed messages), and then enqueues them.
 ///
-/// Adding messages reserves sequences in durable lanes, so a plan that has any must end in
-/// propose() or abandon(). Everywhere, an empty `positions` means the entire batch. Reactor thread
-/// only.
+/// Adding messages to a durable queue reserves sequence numbers, so such a plan must end in
+/// propose() or abandon(). `positions` are indexes into the batch; an empty list means the entire
+/// batch. Reactor thread only.
 class EnqueuePlan {
  public:
   using Positions = std::vector<std::uint32_t>;

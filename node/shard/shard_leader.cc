@@ -21,7 +21,8 @@ Status ShardLeader::propose(ShardCommand& command, bool sync) {
     proposal.bodies.push_back(enqueue->batch->bodies());
   }
   proposal.sync = sync;
-  // Consumers must be able to drain a full disk, so only enqueues are denied the reserve.
+  // Consumers must be able to drain a full disk, so all commands except enqueues may use the
+  // reserved disk space.
   proposal.uses_reserve = enqueue == nullptr;
   auto index = log_->propose(std::move(proposal));
   if (!index) return index.status();
@@ -78,7 +79,7 @@ void ShardLeader::note_consumer(HostedQueue& hosted) {
 }
 
 void ShardLeader::propose_mark(Lane& lane) {
-  // The mark runs this many messages ahead of the cursor and is renewed when half are used.
+  // Each log record allows up to this many further deliveries. Log another when half are used.
   constexpr std::uint64_t kMarkStep = 10'000;
   Queue& queue = lane.queue;
   ProposalState& proposed = queue.proposed();

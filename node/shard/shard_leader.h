@@ -50,15 +50,16 @@ class ShardLeader final : public LogFollower {
   void reply_after_commit(DeferredReply reply);
   void send(DeferredReply reply);
 
-  /// Proposes a higher delivery mark if the lane's cursor is close to the current one.
+  /// Proposes a higher delivery mark, the highest sequence that `lane` may deliver, if deliveries
+  /// are approaching the current one. See DeliveryHistory.
   void propose_mark(Lane& lane);
   /// Logs that an auto-delete queue has had a consumer, so that the queue is deleted if no consumer
   /// returns after a restart.
   void note_consumer(HostedQueue& hosted);
-  /// Deletes `lane` with its files and logs the deletion. Deleting lane 0 deletes the entire queue,
-  /// which must have no readers.
+  /// Deletes the sub-queue `lane` with its files and logs the deletion. Deleting the lane for
+  /// priority 0 deletes the entire queue, which must have no consumers or waiting gets.
   void delete_lane(Lane& lane);
-  /// Wakes the lanes whose delivery mark did not fit in the log, so that they try again.
+  /// Reschedules delivery for the queues whose propose_mark() failed on a full log.
   void on_tick();
 
  private:

@@ -156,7 +156,8 @@ void ShardPublisher::record_partial_refusals(const v1::ShardPublish& publish, Wo
 
 Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
   const std::string& producer = publish.producer_id();
-  // Log the seqs of dropped duplicates too, so that a resend is recognized after their ids expire.
+  // Log the producer sequences of dropped duplicates too, so that a resend is still recognized
+  // after its x-deduplication-id has left the deduplication window.
   const bool logged =
       work.plan.has_durable() || (work.plan.has_durable_duplicates() && !producer.empty());
   if (!logged && !work.plan.has_transient() && !work.plan.has_duplicates()) return {};

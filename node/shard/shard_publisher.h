@@ -19,9 +19,9 @@ class ShardPublisher {
 
   /// Validates and enqueues a batch. `peer` receives one confirm, which carries any error.
   void publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
-  /// Atomically moves due messages from a delay lane to its queue. `batch` holds copies of
-  /// `sequences`, in the same order. Returns the length of the prefix that moved: a length limit
-  /// can shorten it, and it is 0 if the log is full.
+  /// Atomically moves due messages into their queue from `lane`, the sub-queue where they waited.
+  /// `batch` holds the messages listed in `sequences`, in the same order. Returns how many moved,
+  /// counted from the first: fewer than all if a length limit is reached, and 0 if the log is full.
   std::size_t end_delay(Lane& lane, const MessageBatchPtr& batch,
                         const std::vector<Sequence>& sequences);
 

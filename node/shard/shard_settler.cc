@@ -174,9 +174,10 @@ void ShardSettler::propose_dead(DeadBatch& dead) {
     }
     if (command.queues.empty()) continue;
     ShardCommand proposed(std::move(command));
-    // Always sync: a dead-letter number that a target has seen must not be reused after a crash.
+    // Always sync: if a crash let these numbers be reused, target queues would discard new dead
+    // letters as duplicates.
     if (leader_.propose(proposed, true)) continue;
-    // Even the log's reserve is full. Roll back and retry on the next tick.
+    // Even the log's reserved disk space is full. Roll back and retry on the next tick.
     for (DeadRanges& part : std::get<DeadLetterCommand>(proposed).queues) {
       context_.queues.find(part.queue)->queue.proposed().next_dead_number = part.first_number;
       for (const NumberRange& range : part.sequences) dead.messages.add(part.queue, range);
@@ -201,7 +202,7 @@ void ShardSettler::propose_batch(SettlementBatch& batch, bool sync) {
   for (auto& chunk : batch.take(kMaxRangesPerCommand)) {
     ShardCommand command(Command{std::move(chunk)});
     if (leader_.propose(command, sync)) continue;
-    // Even the log's reserve is full. Retry on the next tick.
+    // Even the log's reserved disk space is full. Retry on the next tick.
     batch.put_back(std::get<Command>(command).queues);
   }
 }

@@ -34,11 +34,11 @@ class ShardSettler {
   void remove(Lane& lane, NumberRange sequences, RemovalReason reason);
   /// Returns Queue::next(), after removing any expired messages at the head.
   Queue::Next next(Lane& lane, std::uint32_t max_count);
-  /// Returns Queue::next_at(). If that run has expired, removes it and returns kEmpty.
+  /// Returns Queue::next_at(). If those messages have expired, removes them and returns kEmpty.
   Queue::Next next_at(Lane& lane, Sequence sequence, std::uint32_t max_count);
   /// Removes those of the expired messages in `found` that are ready.
   void expire(Lane& lane, const std::vector<NumberRange>& found);
-  /// Removes the messages that are still waiting in a delay lane. Returns their number.
+  /// Removes the delayed messages in `sequences` that are still waiting. Returns their number.
   std::uint64_t cancel_delayed(Lane& lane, NumberRange sequences);
 
   /// Requeues delivered messages and counts the delivery. Removes those over the delivery limit.
@@ -48,7 +48,7 @@ class ShardSettler {
   void release(Lane& lane, NumberRange sequences);
   /// Makes messages ready whose backoff has elapsed. See Queue::end_backoff() for `budget`.
   void end_backoff(Lane& lane, std::size_t& budget);
-  /// Schedules the lane's queue for another delivery pass.
+  /// Schedules delivery from the queue that owns `lane`, if a consumer or a get is waiting.
   void wake(Lane& lane) { context_.queues.wake(lane); }
 
   /// Sends `reply` once all removals so far have committed. `sync` acts like sync_removals().

@@ -240,7 +240,8 @@ void ShardStateMachine::apply(LogIndex index, const ShardCommand& command) {
 
 Lane* ShardStateMachine::find_for_apply(QueueId id) {
   Lane* lane = context_.queues.find(id);
-  // During replay the catalog has not defined the queues yet. Later, a missing queue was deleted.
+  // Replay precedes the catalog load, so it creates queues on demand. After replay, a missing queue
+  // has been deleted.
   return lane == nullptr && replaying_ ? &add_lane(id) : lane;
 }
 
@@ -270,7 +271,7 @@ void ShardStateMachine::remember_ids(const EnqueueCommand& command) {
     if (!target.dedupe.any()) continue;
     const Lane* const lane = find_for_apply(queue_of_lane(target.queue));
     HostedQueue* const hosted = lane != nullptr ? lane->as_queue() : nullptr;
-    // The queue or its window may have been deleted since the command was proposed.
+    // The queue may have been deleted, or its deduplication disabled, since the proposal.
     if (hosted == nullptr || (!replaying_ && !hosted->dedupe)) continue;
     DedupeWindow& window = make_dedupe(*hosted);
     if (replaying_ && window.limits() != target.dedupe) {
@@ -354,7 +355,7 @@ void ShardStateMachine::apply(const DeliveryMarkCommand& command) {
 }
 
 void ShardStateMachine::apply(const DeleteQueueCommand& command) {
-  // Outside replay, the leader dropped the lane when it proposed the command.
+  // Outside replay, ShardLeader::delete_lane() has already performed the deletion.
   Lane* lane = context_.queues.find(command.queue);
   if (replaying_ && lane != nullptr) drop_lane(*lane);
 }

@@ -9,9 +9,9 @@
 
 namespace segue::node {
 
-/// The state of one shard: its lanes and its producer deduplication table. Applies committed
-/// commands in log order, and saves and restores snapshots. It never proposes commands or replies
-/// to peers. Reactor thread only.
+/// The state of one shard: its lanes (each queue's sub-queues for priorities and delayed messages)
+/// and its producer deduplication table. Applies committed commands in log order, and saves and
+/// restores snapshots. It never proposes commands or replies to peers. Reactor thread only.
 class ShardStateMachine {
  public:
   ShardStateMachine(ShardId id, const ShardContext& context) : id_(id), context_(context) {}
@@ -39,9 +39,10 @@ class ShardStateMachine {
 
   // ---- Queues
 
-  /// Returns the lane `id`, creating it undefined if necessary.
+  /// Returns the lane `id`, creating it if necessary. A new lane has no catalog settings yet.
   Lane& add_lane(QueueId id);
-  /// Returns the lane `id` of a defined queue, creating and defining it if necessary.
+  /// Returns the lane `id` of `hosted`, creating it with the queue's settings if necessary.
+  /// Requires that define() has been called for the queue.
   Lane& lane_of(HostedQueue& hosted, QueueId id);
   /// Applies `hosted.settings` to all lanes of a new or changed queue. The first call discards the
   /// messages that a transient queue spilled before a restart. `totals` belongs to the queue's

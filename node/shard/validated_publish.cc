@@ -73,7 +73,8 @@ Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBy
     return bad_publish(fmt::format("field producer_id has {} bytes; at most {} are allowed",
                                    publish.producer_id().size(), kMaxProducerId));
   }
-  // Parsing expands the one or two bytes per message into an offset and a header index.
+  // Estimate the parsed batch's memory: each message's one or two encoded bytes expand into an
+  // offset and a header index.
   const std::size_t overhead = publish.batch().size() * 6 + 512;
   auto batch = MessageBatch::parse(SharedBytes::from(publish.batch()),
                                    memory.track(std::move(bodies), overhead));
