@@ -56,11 +56,11 @@ class DiskDataCenter : public DiskLog, public MessageStore, public DiskMaintenan
 
 /// The result of verifying the entire log at startup.
 struct VerifiedLog {
-  /// Records, in order, of the shards numbered `shard_count` and up (the catalog), which keep their
-  /// state outside checkpoints.
+  /// The catalog's WAL records, in order. The catalog logs under a shard number of `shard_count` or
+  /// above, and keeps its state in catalog.db instead of a checkpoint.
   std::vector<ReplayedRecord> elsewhere;
-  /// Indexes up to which those shards were durable before this start. If recovery does not reach
-  /// them, data was lost.
+  /// The log index up to which each shard in `elsewhere` was durable before this start. If recovery
+  /// ends at a lower index, data was lost.
   std::vector<Committed> durable_elsewhere;
   /// See DiskMaintenance::catalog_history().
   std::uint64_t catalog_history = 0;
@@ -77,7 +77,7 @@ struct DiskOptions {
   std::chrono::milliseconds lock_timeout{0};
   std::uint64_t wal_file_bytes = 64ull << 20;
   std::uint64_t segment_bytes = 64ull << 20;
-  std::uint64_t wal_reserve_bytes = 64ull << 20;  // reserved for records that drain queues
+  std::uint64_t wal_reserve_bytes = 64ull << 20;  // WAL space kept for acks on a full disk
   std::uint64_t wal_spare_bytes = 128ull << 20;   // size of the files kept for recycling
   std::uint32_t sync_interval_ms = 0;  // max sync delay for records without `sync`; 0 means 1000
   bool direct_io = true;               // use O_DIRECT for the WAL where it is supported

@@ -52,7 +52,7 @@ struct DiskStats {
   /// WAL bytes written since the oldest record that no checkpoint covers.
   std::uint64_t wal_bytes_since_checkpoint = 0;
   std::uint64_t free_bytes = 0;   // free space on the file system; refreshed about once a second
-  bool wal_space_low = false;     // the WAL accepts only records that may use the reserve
+  bool wal_space_low = false;     // the WAL accepts only acks and similar records
   bool wal_out_of_space = false;  // space is low and no further WAL file can be created
   std::uint64_t quarantined = 0;  // messages in the quarantine file
   GcStats gc;
@@ -76,8 +76,8 @@ class DiskMaintenance {
   /// NO_SPACE leaves the old checkpoint in place.
   virtual void checkpoint(ShardId shard, LogIndex applied, std::string state,
                           std::function<void(Status)> done) = 0;
-  /// Releases log records up to `applied` without a checkpoint. Used for the catalog, whose state
-  /// is durable in its own database.
+  /// Lets the WAL discard the shard's records up to `applied` without a checkpoint. Used for the
+  /// catalog, whose state is durable in its own database.
   virtual void release_log(ShardId shard, LogIndex applied) = 0;
   /// Returns the shards that must be checkpointed or released before the oldest WAL file can be
   /// recycled. Returns none if only the active file is left.
@@ -115,8 +115,9 @@ class DiskMaintenance {
   /// Runs `work` on the background thread, then `done` on the reactor thread.
   virtual void run_in_background(std::function<void()> work, std::function<void()> done) = 0;
 
-  /// Returns the id of the catalog history (ClusterCreated.history) that the stored messages belong
-  /// to, or 0 if none is recorded. Call before any background work starts.
+  /// Returns the random id of the catalog that the stored messages belong to, or 0 if none is
+  /// recorded. A catalog recreated after data loss gets a new id (ClusterCreated.history). Call
+  /// before any background work starts.
   virtual std::uint64_t catalog_history() const = 0;
   /// Records the catalog history id durably. On NO_SPACE or IO_ERROR, nothing changes. Blocks, so
   /// after startup call it only on the background thread.

@@ -7,9 +7,10 @@
 
 namespace segue::storage {
 
-/// Decides when a segment has enough garbage to be compacted. Sizes are on-disk sizes.
+/// Decides when a segment has enough garbage (settled messages) to be compacted. Compaction copies
+/// the valid (unsettled) messages to a new segment. Sizes are on-disk sizes.
 struct GcThresholds {
-  std::uint64_t segment_bytes = 64ull << 20;  // max segment size; also limits one copy
+  std::uint64_t segment_bytes = 64ull << 20;  // max segment size, also for compaction output
   /// A segment above either minimum is compacted on its own.
   std::uint64_t min_bytes = 4ull << 20;
   std::uint32_t min_messages = 2000;
@@ -23,7 +24,8 @@ struct GcOverrides {
   std::optional<std::uint64_t> min_bytes;  // also overrides slack_bytes
   std::optional<std::uint32_t> min_messages;
   std::optional<std::uint32_t> valid_percent;
-  /// The number of lanes in the queue. min_bytes and slack_bytes are divided among them.
+  /// The number of lanes: internal queues that each hold one priority or the delayed messages.
+  /// min_bytes and slack_bytes are divided among them.
   std::uint32_t shared_by = 1;
 
   bool empty() const { return !min_bytes && !min_messages && !valid_percent && shared_by == 1; }
@@ -31,9 +33,9 @@ struct GcOverrides {
 
 struct GcOptions {
   GcThresholds thresholds;
-  /// The base copy rate. The actual rate rises with the amount of garbage.
+  /// The base rate limit for compaction. The limit rises with the amount of garbage.
   std::uint64_t bytes_per_second = 64ull << 20;
-  /// Reserves disk space for one copy, so that garbage can still be collected on a full disk.
+  /// Reserves disk space for the output of one compaction, so that it can run on a full disk.
   bool keeps_reserve = false;
 };
 
@@ -56,7 +58,7 @@ struct GcStats {
   std::uint64_t waiting_queues = 0;     // queues waiting to be evaluated
   std::uint64_t paused_queues = 0;      // queues paused individually
   std::uint64_t bytes_per_second = 0;   // bytes copied during the last full second
-  Duration last_pause{};                // time the reactor spent swapping in the last copy
+  Duration last_pause{};                // reactor stall to install the last compacted segment
   Duration longest_pause{};
   bool paused = false;   // collection is paused for the entire node
   bool running = false;  // a kRun command is in progress

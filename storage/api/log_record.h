@@ -16,7 +16,7 @@ struct LogRecord {
   std::string command;              // opaque to the storage layer
   std::vector<SharedBytes> bodies;  // written after the command, back to back
   bool sync = true;                 // if false, the record commits once written, before the sync
-  bool uses_reserve = false;        // may use the space reserved for draining, e.g. for acks
+  bool uses_reserve = false;        // may use the WAL space kept for acks on a full disk
 };
 
 /// A record read back during recovery. `command` and `bodies` are separate allocations, so keeping

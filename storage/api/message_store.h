@@ -51,8 +51,8 @@ struct ExpiredMessages {
   std::uint64_t scanned = 0;        // number of messages scanned
 };
 
-/// A message in a queue's delay lane and its due time, in milliseconds since the Unix epoch.
-/// Ordered by due time, then by sequence.
+/// A delayed message and its due time, in milliseconds since the Unix epoch. Ordered by due time,
+/// then by sequence.
 struct DueMessage {
   std::int64_t due_ms = 0;
   Sequence sequence;
@@ -61,7 +61,7 @@ struct DueMessage {
   auto operator<=>(const DueMessage&) const = default;
 };
 
-/// Parameters of a search for the stored messages of a delay lane that are due soonest.
+/// Parameters of a search for the stored delayed messages that are due soonest.
 struct DueScan {
   DueMessage from;   // inclusive lower bound
   DueMessage below;  // exclusive upper bound
@@ -76,7 +76,8 @@ struct FoundDue {
   Status damage;                     // an error if the scanned range could not be read
 };
 
-/// Stores the messages of queues in segment files. A stored message is "valid" until it is settled.
+/// Stores the messages of queues in segment files. A stored message is "valid" until it is
+/// "settled", that is, removed permanently, for example by an ack.
 ///
 /// Call only from the reactor thread. No call blocks: file I/O runs in the background, and `done`
 /// callbacks run from DiskLog::poll().
@@ -84,8 +85,8 @@ class MessageStore {
  public:
   virtual ~MessageStore() = default;
 
-  /// Appends `runs` to the queue's segments, creating them on first use. Requires sequences that
-  /// increase within and across calls.
+  /// Appends `runs` (slices of batches, each with consecutive sequences) to the queue's segments,
+  /// which are created on first use. Requires sequences that increase within and across calls.
   ///
   /// The messages can be settled immediately, but the caller must keep them until `done` reports
   /// that they are written (not synced) and visible to load(). On NO_SPACE or IO_ERROR, none of
@@ -111,7 +112,7 @@ class MessageStore {
   virtual void find_due(QueueId queue, const DueScan& scan, std::function<void(FoundDue)> done) = 0;
   /// Deletes the queue's files in the background. Its pending calls fail with NOT_FOUND.
   virtual void drop_queue(QueueId queue) = 0;
-  /// Returns the first run of consecutive valid sequences in [from, through]. Does no I/O.
+  /// Returns the first range of consecutive valid sequences in [from, through]. Does no I/O.
   virtual std::optional<NumberRange> valid_run(QueueId queue, Sequence from,
                                                Sequence through) const = 0;
   /// Returns the total body size of the valid messages in [first, last]. Does no I/O.

@@ -7,6 +7,8 @@
 
 namespace segue::storage {
 
+/// Settings of the scrubber, which verifies segment checksums in the background. A pass is one scan
+/// of all sealed segments.
 struct ScrubOptions {
   std::uint64_t bytes_per_second = 0;  // read rate limit; 0 disables the scrubber
   /// Minimum time between the starts of two passes, so that a small data set is not reread

@@ -17,9 +17,10 @@ struct WalOptions {
   std::uint64_t node_hash = 0;                // wal_node_hash()
   std::uint64_t file_bytes = 64ull << 20;     // rounded up to 4096
   std::uint64_t reserve_bytes = 64ull << 20;  // kept for records with `uses_reserve`
-  /// Groups up to this size are written on the caller's thread if the log is idle. 0 disables this.
+  /// Group commits up to this size are written on the caller's thread if the log is idle. 0
+  /// disables this.
   std::size_t inline_bytes = 64u << 10;
-  std::uint32_t spare_files = 2;  // released files kept for recycling, besides the prepared files
+  std::uint32_t spare_files = 2;  // obsolete WAL files kept for later reuse
   /// How long records without `sync` may remain unsynced.
   std::chrono::milliseconds sync_interval{1000};
   bool direct_io = true;  // use O_DIRECT where it is supported

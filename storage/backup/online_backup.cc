@@ -257,7 +257,8 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
       work.held.push_back({to, path, *size});
       continue;
     }
-    // Later appends rewrite the last block. Exclude them, since the copied WAL may lack them.
+    // Copy only the records indexed so far. Later appends overwrite the last block's padding with
+    // messages that the copied WAL may lack.
     auto stored = end_of_indexed(parts_.messages, parts_.root + "/" + path, *size);
     if (!stored.is_ok()) return stored.status();
     work.throttled.push_back({to, path, *stored, *size});

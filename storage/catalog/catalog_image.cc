@@ -58,7 +58,7 @@ class LogChecksum {
 Result<std::string> read_catalog_file(FileSystem& files, const std::string& path) {
   auto opened = files.open(path, OpenMode::kRead);
   if (!opened.is_ok()) return opened.status();
-  // SQLite would fail on it, too.
+  // Fail on an unreadable disk block, as SQLite would.
   const auto file = read_around_bad_blocks(std::move(*opened), refuse_bad_blocks);
   auto size = file->size();
   if (!size.is_ok()) return size.status();

@@ -14,8 +14,9 @@ namespace segue::storage {
 struct DataCheckOptions {
   CheckReport::FindingHandler found;  // called for each finding
   CheckReport::Progress progress;     // called periodically with the running totals
-  /// Decodes a WAL record to find which messages of missing segments it accounts for. If unset, all
-  /// of those messages count as lost.
+  /// Decodes a WAL record and reports the messages that it enqueues or settles, which are not lost
+  /// even if their segment file is missing. If unset, all unsettled messages of missing segments
+  /// count as lost.
   std::function<void(const ReplayedRecord&, MissingMessages&)> interpret;
   /// Decodes which messages a WAL record enqueues or settles. If unset, files that are not listed
   /// in a checkpoint are assumed to be harmless crash leftovers.

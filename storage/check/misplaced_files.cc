@@ -185,7 +185,8 @@ class PlacementCheck {
     if (!claim.is_copy.has_value()) return true;
     if (!*claim.is_copy) return name.generation == 0;
     if (name.generation == 0) return false;
-    // Recovery would discard a checkpointed copy that was renamed to an older generation.
+    // Recovery would discard a checkpointed compaction output if it was renamed to a lower
+    // generation (the "-3" suffix in its file name).
     const CheckpointSegment* const segment = find_checkpointed(claim, queue);
     return segment == nullptr || segment->generation <= name.generation ||
            files_.exists(queue.directory + "/" + segment_file_name(segment->name(), ".data"));
@@ -203,7 +204,8 @@ class PlacementCheck {
         generation = std::max(generation, partner->generation);
     }
     if (!claim.is_copy.has_value()) return generation;
-    // A copy that is not checkpointed yet must be newer than the segment it replaces.
+    // A compaction output that is not checkpointed yet must have a higher generation than the
+    // segment it replaces.
     for (const CheckpointSegment& source : queue.checkpointed) {
       if (source.first > claim.first || source.last < claim.first) continue;
       generation = std::max(generation, source.generation + 1);

@@ -253,8 +253,8 @@ void SegmentCheck::check_entry(const IndexEntry& expected) {
   report_.add(std::move(finding));
 }
 
-/// Detects an outdated index. Valid flags are only ever cleared, and are synced before the
-/// checkpoint, so the index cannot have more unsettled messages than the checkpoint.
+/// Detects an outdated index file. Entries only change from unsettled to settled, and are synced
+/// before the checkpoint, so the index cannot have more unsettled messages than the checkpoint.
 void SegmentCheck::check_flags() {
   if (unsettled_ <= listed_.valid) return;
   CheckFinding finding =
@@ -266,8 +266,8 @@ void SegmentCheck::check_flags() {
   report_.add(std::move(finding));
 }
 
-/// Returns true if `raw` mixes the settled and unsettled encodings of `expected`, split at a sector
-/// boundary.
+/// Returns true if `raw` is a partly rewritten index entry: it matches `expected` as settled on one
+/// side of a sector boundary, and as unsettled on the other.
 bool SegmentCheck::is_torn_write(const IndexEntry& expected, const char* raw) const {
   const std::uint64_t place = IndexEntry::file_offset(ordinal_, index_timed_);
   const std::size_t size = IndexEntry::size(index_timed_);

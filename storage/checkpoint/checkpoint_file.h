@@ -14,7 +14,8 @@
 
 namespace segue::storage {
 
-/// A segment's extent at a checkpoint. Recovery truncates the segment's files to this extent.
+/// A segment's size and sequence range at a checkpoint. Recovery truncates the segment's files to
+/// that size.
 struct CheckpointSegment {
   Sequence first;
   std::uint32_t generation = 0;

@@ -13,9 +13,9 @@
 
 namespace segue::storage {
 
-/// Makes a shard snapshot durable. Writes index flags and footers, syncs the segments, and finally
-/// writes the checkpoint file. Runs on the background thread, one queue per step, so that reads can
-/// run between steps.
+/// Makes a shard snapshot durable. Marks settled messages in the index files, writes the footers of
+/// full segments, syncs the segments, and finally writes the checkpoint file. Runs on the
+/// background thread, one queue per step, so that reads can run between steps.
 class CheckpointJob {
  public:
   /// `context` and `worker` must outlive the job.
@@ -25,7 +25,7 @@ class CheckpointJob {
   /// Runs the next step. Returns true when the job has finished or failed.
   bool step();
   /// Returns the result. On NO_SPACE or IO_ERROR the previous checkpoint remains. The job also
-  /// fails if a store included in the snapshot failed.
+  /// fails if the snapshot includes messages that SegmentStore::store() failed to write.
   const Status& status() const { return status_; }
   const ShardSnapshot& snapshot() const { return snapshot_; }
   /// Damaged indexes that the job rebuilt. Pass each to SegmentStore::on_index_rebuilt().

@@ -10,7 +10,7 @@
 
 namespace segue::storage {
 
-/// A sequence of blocks that share one contiguous buffer.
+/// Blocks of messages (see EmbeddedBlock) that share one contiguous buffer.
 struct EmbeddedChunk {
   SharedBytes bytes;
   std::vector<EmbeddedBlock> blocks;

@@ -133,7 +133,8 @@ bool EmbeddedQueue::begin_block() {
   return !pending_error_;
 }
 
-/// Refills the exhausted head of the window. Returns kMessage if the caller should search again.
+/// Fetches more messages after the reader has used up the cached front of the queue. Returns
+/// kMessage if the caller should search again.
 EmbeddedQueue::Ready EmbeddedQueue::end_of_head() {
   if (window_.has_gap()) {
     load_ahead();

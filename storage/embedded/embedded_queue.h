@@ -24,9 +24,9 @@ namespace segue::storage {
 
 /// The single-threaded core of a SegmentedQueue, stored as one queue in a DiskDataCenter.
 ///
-/// Offered messages are copied into a write buffer, the stage. A full stage is sealed into a chunk,
-/// which is appended to the WAL, cached in the window and later flushed to segments. Messages that
-/// are polled promptly never reach a segment.
+/// Offered messages are copied into a write buffer, the stage. A full stage becomes an immutable
+/// chunk, which is appended to the WAL, kept in an in-memory cache (the window) and later flushed
+/// to segments. Messages that are polled promptly never reach a segment.
 ///
 /// Not thread-safe. Calls block only for small WAL writes; pump() advances all other I/O.
 class EmbeddedQueue {
@@ -61,9 +61,9 @@ class EmbeddedQueue {
     stage_.add(message);
     return Offer::kTaken;
   }
-  /// Appends the staged messages to the WAL, for Durability::kEveryCall. Returns how many of the
-  /// last offers were rolled back because the WAL is full. Sets `will_sync` if committing logged()
-  /// makes the others durable; otherwise they need a checkpoint.
+  /// Appends the buffered messages to the WAL, for Durability::kEveryCall. If the WAL is full,
+  /// rolls back the newest messages and returns their count. Sets `will_sync` if the remaining
+  /// messages are durable once index logged() commits; otherwise they need a checkpoint.
   std::uint64_t log_offers_or_undo(bool& will_sync);
 
   // ---- polling
@@ -195,7 +195,7 @@ class EmbeddedQueue {
 
   bool slow_path_ = false;  // an error is pending, or released messages are waiting
 
-  // Released messages, and the location of the first one in memory.
+  // Messages requeued by release(), and the location of the first one in memory.
   RangeSet released_;
   std::shared_ptr<const void> released_owner_;
   const char* released_at_ = nullptr;

@@ -293,7 +293,7 @@ void EmbeddedQueue::load_released(std::uint64_t block) {
               });
 }
 
-/// Drops the released messages of a block that can no longer be read, and reports the loss.
+/// Drops the requeued messages of a block that can no longer be read, and reports the loss.
 void EmbeddedQueue::drop_released(std::uint64_t first) {
   const EmbeddedBlock* const open = settles_.block_of(first + 1) != nullptr
                                         ? settles_.block_of(first + 1)

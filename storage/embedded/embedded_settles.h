@@ -31,7 +31,7 @@ class EmbeddedSettles {
 
   // ---- recovery
 
-  /// Restores settlements from a checkpoint or WAL record, without marking them as unlogged.
+  /// Restores settlements from a checkpoint or WAL record, without queuing them for the WAL again.
   void recover_head(std::uint64_t head);
   void recover(NumberRange range);
   /// Returns one past the highest settled message.

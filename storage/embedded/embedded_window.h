@@ -29,7 +29,8 @@ class EmbeddedWindow {
 
   /// Appends a chunk to the end of the queue.
   void push(EmbeddedChunk chunk);
-  /// Undoes the last push(). Requires that the chunk was neither read nor submitted.
+  /// Undoes the last push(). Requires that the chunk was neither read nor returned by
+  /// next_to_store().
   void pop_last();
 
   // ---- reading
@@ -61,10 +62,10 @@ class EmbeddedWindow {
   void stored(std::uint64_t end);
   /// Records that the flush failed from message `first` onward, so that it is submitted again.
   void not_stored(std::uint64_t first);
-  /// Returns the number before which every message is submitted or settled.
+  /// Returns the number before which every message is settled or submitted to the storage engine.
   std::uint64_t submitted_end() const { return submitted_end_; }
 
-  // ---- the gap
+  // ---- the gap: messages between the head and the tail that are only on disk
 
   bool has_gap() const { return gap_.has_value(); }
   const NumberRange& gap() const { return *gap_; }

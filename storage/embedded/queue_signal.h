@@ -11,10 +11,11 @@
 namespace segue::storage {
 
 /// Delivers wake-ups from the I/O threads to a SegmentedQueue. Wakes the waiting callers or, if
-/// there are none, the queue's driver thread. Thread-safe; `mutex_` guards only `failure_`.
+/// there are none, the driver thread, which does the queue's work between calls. Thread-safe;
+/// `mutex_` guards only `failure_`.
 class QueueSignal {
  public:
-  /// Signals that I/O has completed, so some thread must pump the queue.
+  /// Signals that I/O has completed, so some thread must process it with EmbeddedQueue::pump().
   void notify() {
     needs_pump_.store(true);
     epoch_.fetch_add(1);
@@ -45,8 +46,8 @@ class QueueSignal {
     }
     ~Caller() {
       signal_.waiters_.fetch_sub(1);
-      // notify() skipped the driver while this caller was registered. A caller that waited pumps
-      // again, but one that is leaving must pass the wake-up on.
+      // notify() did not wake the driver thread while this caller was registered. A caller that
+      // waited will call pump() itself; any other caller must forward the wake-up.
       if (!waited_ && signal_.needs_pump_.load()) signal_.driver_.notify();
     }
     Caller(const Caller&) = delete;

@@ -231,7 +231,8 @@ SegmentedQueue::Impl::Call::~Call() {
   if (impl_.closed_ || impl_.signal_.failed()) return;
   const bool owes_flush = impl_.deferred_flushes_ > 0;
   if (impl_.syncs_every_call()) flush();
-  // The callers that left their flush to this one sleep until a pump sees the commit.
+  // Other callers may have left their WAL flush to this call. They sleep until pump() sees the
+  // commit.
   if (owes_flush || impl_.queue_.needs_pump()) impl_.pump();
 }
 
@@ -259,7 +260,8 @@ Status SegmentedQueue::Impl::Call::commit_offers(std::uint64_t& undone) {
 Status SegmentedQueue::Impl::Call::commit_settles() {
   if (!impl_.syncs_every_call()) return {};
   if (queue().log_settles()) return committed();
-  // Even the WAL reserve is full. A checkpoint also makes settlements durable, and frees space.
+  // Even the WAL space reserved for acks is full. A checkpoint also makes settlements durable, and
+  // frees space.
   return checkpoint();
 }
 

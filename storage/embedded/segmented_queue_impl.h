@@ -103,7 +103,8 @@ Status SegmentedQueue::Impl::Call::until(Attempt attempt, bool writes) {
     if (impl_.signal_.failed()) return impl_.signal_.failure();
     if (impl_.closed_) return Status(Code::kPreconditionFailed, "the queue was closed");
     if (attempt()) return {};
-    // The attempt may have sealed a chunk. No wake-up comes until pump() starts flushing it.
+    // The attempt may have filled the write buffer. Do not sleep: no wake-up would come, because
+    // only pump() starts writing that buffer.
     if (impl_.queue_.needs_pump()) continue;
     lock_.unlock();
     if (impl_.parts_.manual) {

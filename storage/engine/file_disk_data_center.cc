@@ -104,7 +104,7 @@ void FileDiskDataCenter::write_log_ends() {
 
 FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(const WalMarks& note) const {
   LogEndsWritten written{log_ends_.write(note)};
-  // Stale marks would prevent recycling the WAL file they name, and the disk may be full.
+  // An outdated `log_ends` would prevent recycling the WAL file it names, and the disk may be full.
   if (!written.status) written.removed = log_ends_.remove().is_ok();
   return written;
 }
@@ -113,7 +113,8 @@ namespace {
 
 constexpr std::uint64_t kNoFile = ~std::uint64_t{0};
 
-/// Returns the argument for WalWriter::keep_files_from(), given the marked file (0 if none).
+/// Returns the argument for WalWriter::keep_files_from(), given the WAL file number recorded in
+/// `log_ends` (0 if none).
 std::uint64_t kept_from(std::uint64_t noted_file) {
   return noted_file == 0 ? kNoFile : noted_file;
 }
@@ -153,7 +154,8 @@ std::vector<Committed> FileDiskDataCenter::poll() {
   if (wal_ == nullptr) return {};  // the log is being replayed
   auto committed = wal_->poll();
   if (collector_) collector_->poll(now());
-  // The WAL may have taken the space of the released GC reserve, and would keep it as a spare file.
+  // Compaction is out of disk space. The WAL may have taken the space freed for compaction, so make
+  // it delete a file that it keeps only for reuse.
   if (collector_ && collector_->take_space_request()) wal_->give_up_spare_file();
   if (scrubber_) scrubber_->poll(now());
   backup_->poll(now());

@@ -100,17 +100,19 @@ class FileDiskDataCenter final : public DiskDataCenter {
   TimePoint now() const;
   void prepare_wal_files();
   Status load_log_ends();
-  /// Updates the WAL high-water marks (the `log_ends` file) in the background, once per WAL file.
+  /// Records how far the WAL is durable in the `log_ends` file, so that the next startup can detect
+  /// lost files. Writes in the background, once per WAL file.
   void update_log_ends();
   struct LogEndsWritten {
     Status status;
     bool removed = false;  // the write failed, and the old file was deleted instead
   };
-  /// Writes the high-water marks synchronously.
+  /// Writes the `log_ends` file synchronously.
   void write_log_ends();
   /// Writes the `log_ends` file, or deletes it if the write fails. Callable from any thread.
   LogEndsWritten put_log_ends(const WalMarks& note) const;
-  /// Pins the WAL files named by both the old and the new marks until the new marks are durable.
+  /// Prevents recycling of the WAL files that the old and the new `log_ends` require, because a
+  /// crash during the update could leave either version.
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);
   void refresh_free_bytes();

@@ -8,7 +8,7 @@
 
 namespace segue::storage {
 
-/// Rate-limits the scrubber and schedules its passes. Does no I/O.
+/// Rate-limits the scrubber and schedules its passes (scans of all sealed segments). Does no I/O.
 class ScrubPolicy {
  public:
   /// Bytes verified per background job: enough to be worth a job, too few to delay other I/O.
@@ -20,7 +20,7 @@ class ScrubPolicy {
   explicit ScrubPolicy(const ScrubOptions& options) : options_(options) {}
 
   bool off() const { return options_.bytes_per_second == 0; }
-  /// Returns true if the scrubber may read another slice now.
+  /// Returns true if the scrubber may read another kSliceBytes now.
   bool may_read(TimePoint now);
   /// Charges `bytes` against the rate limit.
   void read(std::uint64_t bytes);

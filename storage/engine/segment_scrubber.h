@@ -23,7 +23,8 @@ class SegmentScrubber {
                   const ScrubOptions& options);
   ~SegmentScrubber();
 
-  /// Starts the next slice if the policy allows it. Call frequently.
+  /// Starts a background job that verifies the next slice of a segment, if the rate limit and
+  /// schedule allow it. Call frequently.
   void poll(TimePoint now);
   /// Prevents further slices from starting.
   void stop() { stopped_ = true; }
@@ -32,7 +33,8 @@ class SegmentScrubber {
  private:
   class Scan;
 
-  /// Selects the next segment. Returns false if the pass is over or the search must resume later.
+  /// Selects the next segment. Returns false if all queues have been scanned or the search must
+  /// resume later.
   bool select_segment(TimePoint now);
   void begin_slice();
 

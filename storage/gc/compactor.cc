@@ -17,7 +17,7 @@ constexpr Duration kQuietPeriod = std::chrono::seconds(5);
 /// Bytes per background job. Smaller slices waste scheduling; larger ones delay shutdown.
 constexpr double kMinSliceBytes = 1u << 20;
 constexpr double kMaxSliceBytes = 16u << 20;
-/// Each multiple of this much garbage in a queue adds the base rate to the copy rate.
+/// The compaction rate limit is the base rate * (1 + the queue's garbage / kRateDoublingBytes).
 constexpr std::uint64_t kRateDoublingBytes = 256ull << 20;
 /// Long, because a full disk rarely gains free space quickly.
 constexpr Duration kReserveRetryDelay = std::chrono::seconds(10);
@@ -245,7 +245,7 @@ bool Compactor::begin_step(QueueId queue) {
     set_debt(queue, 0);
     return false;
   }
-  // Create the reserve lazily, once there are segments that could need it.
+  // Reserve disk space for compaction lazily, once there are segments that could need it.
   if (reserve_ != nullptr && !has_reserve_ && !filling_reserve_ && now_ >= next_reserve_) {
     fill_reserve();
   }
@@ -272,8 +272,8 @@ bool Compactor::begin_step(QueueId queue) {
     if (next_gc_step(usage, configured, kNoLimit)) awaiting_credit_.insert(queue);
     return false;
   }
-  // Within the space bound, wait for consumers to stop: they may be about to settle the messages
-  // that the step would copy.
+  // Unless the step is urgent, wait for consumers to stop: they may be about to settle the messages
+  // that it would copy.
   const bool urgent = over_bound || requested || has_oversized(usage, configured);
   if (!urgent && !is_quiet(queue, *table)) return false;
   if (needs_checkpoint) wanted_checkpoints_.insert(store_.shard_of(queue));

@@ -21,9 +21,10 @@
 
 namespace segue::storage {
 
-/// Collects garbage in the segments of all queues, one step at a time. It chooses a step with
-/// next_gc_step(), runs the copy as a rate-limited, low-priority background job, and installs the
-/// result. See docs/design/garbage-collection.md.
+/// Reclaims the disk space of settled messages in all queues, one next_gc_step() at a time. A
+/// "copy" writes the unsettled messages of its source segments to new segments, which then replace
+/// the sources. It runs as a series of rate-limited, low-priority background jobs, called slices.
+/// See docs/design/garbage-collection.md.
 ///
 /// Reactor thread only.
 class Compactor {
@@ -51,7 +52,8 @@ class Compactor {
 
   /// Frees the reserved disk space. Call when a copy or a checkpoint fails with NO_SPACE.
   void release_reserve();
-  /// Returns true if, since the previous call, a copy ran out of space with no reserve to release.
+  /// Returns true if, since the previous call, a copy ran out of disk space and there was no
+  /// reserved space (GcReserve) left to free.
   bool take_space_request() { return std::exchange(needs_space_, false); }
   /// Returns and clears the list of shards that need a checkpoint before collection can continue.
   std::vector<ShardId> take_wanted_checkpoints();
@@ -61,7 +63,8 @@ class Compactor {
   static constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
   struct Copy;
   struct Removal;
-  /// A queue that has work due but is within its space bound.
+  /// A queue whose compaction can wait for consumers to go idle, because it does not use too much
+  /// disk space (see exceeds_space_bound()).
   struct Deferred {
     std::uint64_t settled_count = 0;  // SegmentTable::settled_count() at the last scan
     TimePoint quiet_at;               // when the work may start, unless more messages are settled
@@ -77,7 +80,8 @@ class Compactor {
   /// Returns true if none of the queue's stored messages was settled for a while. Otherwise
   /// arranges to check again later.
   bool is_quiet(QueueId queue, const SegmentTable& table);
-  /// Enqueues the queues that were waiting to become quiet or for copy credit.
+  /// Enqueues the queues that were waiting for their consumers to go idle, or for enough `credit`
+  /// to merge small segments (see next_gc_step()).
   void enqueue_waiting();
   void scan_queues(TimePoint now);
   /// Starts the queue's next step. Returns false if there is none to start now.
@@ -111,7 +115,7 @@ class Compactor {
   std::unordered_map<QueueId, Deferred> deferred_;
   std::set<QueueId> awaiting_quiet_;  // deferred queues whose quiet period has not ended
   TimePoint next_quiet_check_{};
-  std::set<QueueId> awaiting_credit_;  // queues with a merge that the copy credit cannot pay for
+  std::set<QueueId> awaiting_credit_;  // queues whose merge exceeds next_gc_step()'s `credit`
   bool credit_changed_ = false;
   std::set<ShardId> wanted_checkpoints_;
   /// Preferred maximum size of a copy. Set to half the size of a copy that failed with NO_SPACE.

@@ -12,11 +12,13 @@ namespace {
 
 constexpr std::uint64_t kReserveChunkBytes = 1u << 20;
 
-/// Caps the reserve. With very large segments it then suffices only for nearly empty ones.
+/// Caps the reserved space. On a full disk, a very large segment can then be compacted only if few
+/// of its messages are unsettled.
 constexpr std::uint64_t kMaxReserveBytes = 256u << 20;
 
-/// Returns the reserve size. A queue over its space bound has a segment that is less than half
-/// valid. Another quarter covers the index, and two blocks cover the padding of the two files.
+/// Returns enough space to compact one segment. A queue that exceeds_space_bound() has a segment
+/// that is mostly garbage, so half of `segment_bytes` covers the output's data. Another quarter
+/// covers its index, and two blocks cover the padding of both files.
 std::uint64_t reserved_for(std::uint64_t segment_bytes) {
   return std::min(segment_bytes / 4 * 3, kMaxReserveBytes) + 2 * SegmentFiles::kBlock;
 }

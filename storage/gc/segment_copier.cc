@@ -16,7 +16,7 @@ namespace segue::storage {
 namespace {
 
 constexpr std::uint64_t kCopyChunkBytes = 1u << 20;
-// Reading through a gap of up to this many bytes is faster than issuing another read.
+// Reading up to this many unneeded bytes between two records is faster than issuing another read.
 constexpr std::uint64_t kCopyGap = 64u << 10;
 constexpr std::uint32_t kMaxRecordsPerStep = 4096;
 // The extension of a data file until the copy is complete.

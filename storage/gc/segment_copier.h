@@ -36,7 +36,7 @@ class SegmentCopier {
   /// Returns the number of bytes produced so far.
   std::uint64_t progress_bytes() const { return done_bytes_ + chunk_offset_ + chunk_.size(); }
   const CopyPlan& plan() const { return plan_; }
-  /// Returns the sources whose index was rebuilt. Their on-disk flags may be out of date.
+  /// Returns the sources whose index was rebuilt, and may now list settled messages as unsettled.
   const std::vector<SegmentName>& rebuilt_indexes() const { return rebuilt_indexes_; }
 
  private:
@@ -57,7 +57,8 @@ class SegmentCopier {
   Status finish();
   Status sync(File& file);
   void remove_files();
-  /// Returns the first valid ordinal at or above `from`, or the source's message count if none.
+  /// Returns the position of the first unsettled message at or after `from`, or the source's
+  /// message count if there is none.
   static std::uint32_t next_valid(const CopySource& source, std::uint32_t from);
   std::string path(SegmentName name, const char* extension) const;
 

@@ -54,14 +54,14 @@ struct GcStep {
 /// `segments` are one queue's segments in order. Splitting an oversized segment takes priority, so
 /// that later steps copy at most `segment_bytes`.
 ///
-/// `credit` is the number of bytes that may be spent on merging small segments with little garbage.
-/// Earlier steps earn it, which keeps the total at no more than two bytes copied per byte
-/// reclaimed.
+/// `credit` limits the bytes copied to merge small segments with little garbage. The caller passes
+/// twice the bytes reclaimed so far, minus the bytes copied so far. This keeps the total at no more
+/// than two bytes copied per byte reclaimed.
 ///
 /// Steps that copy at most `max_bytes` are preferred. If there is none, returns the smallest step,
 /// which has the best chance of fitting on a full disk.
 ///
-/// When no step is left and no checkpoint is needed, the queue is within its space bound.
+/// When no step is left and no checkpoint is needed, exceeds_space_bound() is false.
 std::optional<GcStep> next_gc_step(
     std::span<const SegmentUsage> segments, const GcThresholds& thresholds, std::uint64_t credit,
     std::uint64_t max_bytes = std::numeric_limits<std::uint64_t>::max());

@@ -12,8 +12,9 @@ namespace segue::storage {
 
 namespace {
 
-/// A segment that may have been copied, and the parts of its range that no copy covers yet. A split
-/// produces several copies, each of which may since have been copied again or deleted.
+/// A segment that garbage collection may have replaced, and the parts of its sequence range for
+/// which no replacement (copy) has been found yet. A split produces several copies, each of which
+/// may since have been compacted again or deleted.
 struct Source {
   NamedSegment named;
   std::vector<std::pair<Sequence, Sequence>> parts;

@@ -16,7 +16,8 @@ struct NamedSegment {
   bool present = true;  // its data file exists
 };
 
-/// A complete garbage collection copy that the last checkpoint does not list.
+/// A "copy": a complete segment that garbage collection wrote to replace older segments, its
+/// "sources". The last checkpoint does not list it.
 struct FoundCopy {
   CheckpointSegment segment;
   Sequence replaced_first;
@@ -33,9 +34,9 @@ struct SegmentChoice {
 
 /// Chooses between garbage collection copies and their sources after a crash.
 ///
-/// If all sources of a copy exist, the sources win, because the copy may lack flags that a later
-/// checkpoint wrote. Otherwise the copy wins, because its flags are made durable before any source
-/// is deleted. Copies of copies are resolved in the order they were created.
+/// Keeps the sources if they all exist, because a later checkpoint may have recorded settlements
+/// only in their indexes. Otherwise keeps the copy, whose index is updated and synced before any
+/// source is deleted. Copies of copies are resolved in the order they were created.
 SegmentChoice choose_segments(std::vector<NamedSegment> named, std::vector<FoundCopy> copies);
 
 /// Returns the copies in the directory listing `names` that are not in `named`. A copy is complete

@@ -98,7 +98,7 @@ Status SegmentRecovery::recover_queue(const std::string& parent, const Checkpoin
     const std::string data = segment_file_name(segment.name(), ".data");
     checkpointed.push_back({segment, contains(*names, data)});
     if (checkpointed.back().present) continue;
-    // The segment was fully settled after the checkpoint, replaced by a copy, or lost.
+    // The segment was fully settled after the checkpoint, replaced by compaction, or lost.
     context_.log.info("segment_was_removed",
                       {{"queue", listed.id}, {"path", files->directory + "/" + data}});
   }
@@ -146,8 +146,8 @@ void SegmentRecovery::finish_copies(const Queue& queue, const SegmentChoice& cho
       remove_file(queue->data_path(segment), "redundant compaction output");
       remove_file(queue->index_path(segment), "redundant compaction output");
     }
-    // Make the deletion durable. A stale copy that reappeared after its sources were deleted would
-    // be trusted.
+    // Make the deletion durable. If a discarded compaction output reappeared after a crash,
+    // recovery would use it in place of source segments that have since been deleted.
     return context_.files.sync_directory(queue->directory);
   });
 }

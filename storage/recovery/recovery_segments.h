@@ -27,7 +27,8 @@ namespace segue::storage {
 class SegmentRecovery {
  public:
   /// Adds recovered queues to `store`. Set `settles_in_state` if the caller records settlements in
-  /// its own checkpoint state; losing an index's flags is then not an error.
+  /// its own checkpoint state; an index that no longer shows which messages are settled is then not
+  /// an error.
   SegmentRecovery(SegmentContext& context, SegmentStore& store, bool settles_in_state = false)
       : context_(context), store_(store), settles_in_state_(settles_in_state) {}
 

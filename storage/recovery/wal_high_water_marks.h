@@ -15,7 +15,7 @@
 
 namespace segue::storage {
 
-/// The minimum amount of WAL history that the next startup must find.
+/// High-water marks: how far the WAL is known to be durable, and so must reach at the next startup.
 struct WalMarks {
   /// The WAL must reach at least this file number. Zero means that no WAL file is required.
   std::uint64_t last_file = 0;
@@ -37,12 +37,12 @@ class WalHighWaterMarks {
   /// or INVALID_CONFIG for a newer format version.
   Status load();
   const WalMarks& noted() const { return marks_; }
-  /// Returns CORRUPTION if the required WAL file is missing, or if the checkpoint and WAL of one of
-  /// the first `shard_count` shards end before its mark.
+  /// Returns CORRUPTION if the required WAL file is missing, or if a shard's checkpoint and WAL
+  /// both end before its index in WalMarks::ends. Checks only the first `shard_count` shards.
   Status check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
                const RecoveredWal& log) const;
-  /// Lowers the file mark to the last WAL file that has records. Call before empty WAL files are
-  /// recycled, because a crash could precede their replacement. Succeeds on a full disk.
+  /// Lowers WalMarks::last_file to the last WAL file that has records. Call before recycling empty
+  /// WAL files, or a startup after a crash could report them as lost. Succeeds on a full disk.
   Status lower_file_mark(const RecoveredWal& log);
 
   /// Updates the marks in memory; a shard's mark never decreases. Returns true if anything changed.

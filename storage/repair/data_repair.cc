@@ -47,7 +47,8 @@ class DataRepair {
     return totals;
   }
 
-  /// Runs the repair on an overlay, and refuses it if a node would still fail to start.
+  /// Does a dry run of the repair in memory, and returns an error if a node would still fail to
+  /// start.
   Status try_in_memory() {
     OverlayFileSystem overlay(files_, OverlayFileSystem::Locks::kHeldByCaller);
     const auto totals = repair(overlay, {});

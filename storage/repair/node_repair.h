@@ -38,7 +38,7 @@ class NodeRepair {
   Status read_checkpoints();
   Status repair_shards();
   Status repair_shard(ShardId shard);
-  /// Describes how well the WAL continues from a shard's checkpoint.
+  /// Describes which of a shard's records after its checkpoint are missing from the WAL.
   struct LogCoverage {
     LogIndex applied;  // index at which a checkpoint must end for the WAL to continue from it
     RangeSet missing;  // indexes of lost records after the checkpoint

@@ -28,8 +28,8 @@ bool have_all(const std::vector<const SalvagedSegment*>& sources, const Salvaged
   return true;
 }
 
-/// Marks segments with a corrupt footer as sealed. A segment must have been sealed if a later one
-/// is and its file has exactly enough room for a footer.
+/// Marks segments with a corrupt footer as sealed. Such a segment precedes a sealed one, and has
+/// exactly a footer's worth of bytes after its last record.
 void infer_sealed(std::vector<SalvagedSegment>& segments) {
   std::size_t end = segments.size();
   while (end > 0 && !segments[end - 1].metadata.sealed) --end;

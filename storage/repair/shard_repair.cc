@@ -257,7 +257,8 @@ bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& 
                      });
 }
 
-/// Lists the copy in the checkpoint, so that recovery no longer needs its header and footer.
+/// Lists the compacted segment in the checkpoint, so that recovery no longer needs its header and
+/// footer.
 Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& directory,
                                     SegmentName name) {
   auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);

@@ -17,7 +17,8 @@ namespace segue::storage {
 
 namespace {
 
-/// A larger gap indicates a corrupt record index rather than lost records, and is not filled.
+/// The limit on no-op records written in place of lost ones. A larger jump in log indexes indicates
+/// a corrupt index rather than lost records.
 constexpr std::uint64_t kMaxFillers = 50'000'000;
 
 /// Writes a new WAL synchronously. Not thread-safe.
@@ -57,7 +58,7 @@ class LogWriter {
   std::vector<WalFileProgress> progress_;
 };
 
-/// Copies records in WAL order, filling gaps with no-ops.
+/// Copies records in WAL order, writing a no-op in place of each lost record.
 class WalRecordCopier {
  public:
   WalRecordCopier(const WalSalvage::Rules& rules, LogWriter& writer, WalSalvage::Written& written)

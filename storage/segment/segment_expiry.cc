@@ -62,7 +62,8 @@ std::optional<ExpiryPlan> SegmentTable::plan_expiry(const ExpiryScan& scan) {
   plan.end = segment.written;
   plan.records_end = segment.written_end;
   plan.valid = segment.validity.bits(0, plan.end);
-  // Reset the bound. It is recomputed from the scan's result and from concurrent appends.
+  // Reset the segment's earliest expiry time. It is recomputed from the scan's result and from
+  // concurrent appends.
   if (plan.first == 0) segment.expiry_before = std::exchange(segment.expiry, {});
   return plan;
 }
@@ -141,7 +142,7 @@ void SegmentTable::finish_due(const ExpiryPlan& plan, const SegmentExpiry& remai
     found.damage = {};
     found.scanned_through = Sequence{scan.first.value - 1};
   } else {
-    // Keep the old bound if the scan missed messages that were unwritten or unreadable.
+    // Keep the previous earliest due time if the scan missed unwritten or unreadable messages.
     const bool all = plan.end == segment->messages() && found.damage.is_ok();
     segment->expiry.add(all ? remaining : plan.before);
     found.scanned_through = segment->sequences.at(plan.end - 1);

@@ -24,11 +24,11 @@ struct SegmentExpiry {
 struct ExpiryPlan {
   SegmentName segment;
   bool timed = false;       // the index has arrival times
-  std::uint32_t first = 0;  // scan the ordinals [first, end)
+  std::uint32_t first = 0;  // scan the messages at positions [first, end)
   std::uint32_t end = 0;
   std::uint64_t records_end = 0;
   std::vector<std::uint64_t> valid;  // bit i: message with ordinal i
-  SegmentExpiry before;              // the segment's bound before the scan; set by plan_due()
+  SegmentExpiry before;              // Segment::expiry before the scan; set by plan_due()
 
   bool is_valid(std::uint32_t ordinal) const {
     return (valid[ordinal / 64] >> (ordinal % 64) & 1) != 0;
@@ -38,7 +38,7 @@ struct ExpiryPlan {
 /// The result of an expiry scan of one segment.
 struct ExpiryFindings {
   std::vector<std::pair<std::uint32_t, std::uint32_t>> expired;  // ordinals [first, end)
-  SegmentExpiry remaining;        // bound for the valid messages that have not expired
+  SegmentExpiry remaining;        // earliest expiry among the unexpired, unsettled messages
   std::uint32_t scanned_end = 0;  // the first ordinal that was not scanned
   std::uint64_t examined = 0;
 };

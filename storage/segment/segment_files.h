@@ -39,8 +39,9 @@ struct QueueFiles {
 
   // On the background thread only:
   bool created = false;  // the directory exists
-  /// After a store fails, all later stores with the same attempt number fail with `failure`. The
-  /// reactor rolls them back and increments the attempt number.
+  /// Each SegmentStore::store() call carries the queue's current attempt number. Once a call fails,
+  /// later calls with that number also fail with `failure`, so the files never skip messages. The
+  /// reactor rolls those calls back and increments the number.
   std::uint64_t failed_attempt = std::numeric_limits<std::uint64_t>::max();
   Status failure;
 

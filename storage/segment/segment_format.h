@@ -20,7 +20,7 @@ inline constexpr std::uint32_t kSegmentVersion = 1;
 inline constexpr std::uint32_t kTimedSegmentVersion = 2;
 
 /// Identifies a segment within a queue and determines its file names. New segments have generation
-/// 0. A garbage collection copy has a higher generation than all its sources.
+/// 0. A segment written by garbage collection has a higher generation than those it replaces.
 struct SegmentName {
   SegmentName() = default;
   // Implicit, so that a plain sequence identifies a segment of generation 0.
@@ -44,7 +44,7 @@ struct SegmentHeader {
 
   QueueId queue;
   Sequence first;  // also part of the file name
-  /// For a garbage collection copy, the sequence range of the segments it replaces. Otherwise zero.
+  /// If garbage collection wrote this segment, the sequence range that it replaces. Otherwise zero.
   Sequence replaced_first;
   Sequence replaced_last;
   bool timed = false;  // records may carry arrival times
@@ -172,10 +172,10 @@ std::string segment_file_name(SegmentName segment, std::string_view extension);
 /// Parses a name produced by segment_file_name(). Returns nullopt for any other name.
 std::optional<SegmentName> segment_of_file_name(std::string_view name, std::string_view extension);
 
-/// Returns a queue's directory name: "orders-7" for queue 7, "orders-7.3" for its priority 3 lane,
-/// and "orders-7.delayed" for its delay lane. The queue name is percent-encoded and truncated to
-/// 100 bytes. Only lowercase letters, digits, `_` and a non-leading `.` stay unencoded, which is
-/// safe on case-insensitive file systems.
+/// Returns a queue's directory name: "orders-7" for queue 7, "orders-7.3" for its priority 3
+/// messages, and "orders-7.delayed" for its delayed messages. The queue name is percent-encoded and
+/// truncated to 100 bytes. Only lowercase letters, digits, `_` and a non-leading `.` stay
+/// unencoded, which is safe on case-insensitive file systems.
 std::string queue_directory_name(std::string_view queue_name, QueueId id);
 /// Returns the id in a name produced by queue_directory_name(), or nullopt for any other name.
 std::optional<QueueId> queue_of_directory_name(std::string_view name);

@@ -26,7 +26,8 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
                   std::uint64_t records_end,
                   const std::function<void(std::span<const IndexEntry>)>& visit);
 
-/// Validity flags to write for the ordinals [first, end) of a segment.
+/// The flags to write to index entries [first, end). A set flag means that the message is valid
+/// (not yet settled).
 struct IndexFlags {
   std::uint32_t first = 0;  // a multiple of 64
   std::uint32_t end = 0;
@@ -40,7 +41,8 @@ Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags)
 struct RebuiltIndex {
   std::vector<IndexEntry> entries;
   std::uint32_t damaged_records = 0;  // regions of the data file that could not be decoded
-  /// Ordinals whose flags could not be recovered from the old index. They are marked valid.
+  /// Positions of the entries for which the old index no longer shows whether the message was
+  /// settled. They are marked unsettled.
   std::vector<std::uint32_t> uncertain;
 
   std::uint32_t valid() const;
@@ -49,10 +51,10 @@ struct RebuiltIndex {
   bool decide(std::uint32_t valid_at_checkpoint);
 };
 
-/// Rebuilds an index in memory by scanning `data` up to `records_end`. Takes the flags, and the
-/// entries of damaged records, from the old `index`, which may be null. An entry that fails its
-/// checksum is matched against its two possible encodings, so a single flipped bit cannot bring a
-/// settled message back.
+/// Rebuilds an index in memory by scanning `data` up to `records_end`. Takes each message's settled
+/// state, and the entries of damaged records, from the old `index`, which may be null. An entry
+/// that fails its checksum is compared with its settled and unsettled encodings, so a single
+/// flipped bit cannot bring a settled message back.
 Result<RebuiltIndex> rebuild_index(File& data, File* index, QueueId queue, Sequence segment,
                                    std::uint64_t records_end);
 

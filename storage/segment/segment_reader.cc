@@ -21,7 +21,7 @@ constexpr std::uint64_t kDirectReadBytes = (1u << 20) + (1u << 17);
 // copied.
 constexpr std::uint64_t kCachedReadBytes = 256u << 10;
 constexpr std::size_t kMaxKeptChunkBytes = 4u << 20;
-// Reading through a gap of up to this many bytes is faster than issuing another read.
+// Reading up to this many unneeded bytes between two records is faster than issuing another read.
 constexpr std::uint64_t kGapBytes = 64u << 10;
 
 std::size_t round_up_to_blocks(std::uint64_t bytes) {

@@ -25,7 +25,7 @@ struct ReadMessages {
   std::vector<MessageRun> runs;
   std::vector<Sequence> corrupt;
   std::vector<Sequence> not_quarantined;  // the corrupt messages that could not be quarantined
-  bool index_rebuilt = false;             // if set, the on-disk flags may be out of date
+  bool index_rebuilt = false;             // if set, the index file may lack settlements
 };
 
 /// Reads and verifies messages from segment files. Background thread only.

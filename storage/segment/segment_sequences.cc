@@ -42,7 +42,8 @@ std::uint32_t SegmentSequences::Bitmap::rank(std::uint32_t low, std::uint32_t to
 }
 
 std::uint32_t SegmentSequences::Bitmap::select(std::uint32_t ordinal) const {
-  // The last group with at most `ordinal` bits before it; empty groups share a rank with the next.
+  // Find the last group of words with at most `ordinal` set bits before it. Taking the last one
+  // skips empty groups, which have the same count as their successor.
   const auto* after = std::upper_bound(ranks, ranks + groups, ordinal);
   auto group = static_cast<std::uint32_t>(after - ranks) - 1;
   std::uint32_t left = ordinal - ranks[group];

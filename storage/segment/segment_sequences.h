@@ -10,8 +10,8 @@
 namespace segue::storage {
 
 /// Maps between the sequences in a segment and their ordinals (positions 0, 1, 2, ...). A block of
-/// 65,536 sequences takes about 70 bytes without gaps. With gaps it takes 4 bytes per run, up
-/// to 8.3 KiB.
+/// 65,536 sequences takes about 70 bytes if all are present. Otherwise it takes 4 bytes per run
+/// (range of consecutive sequences), at most 8.3 KiB.
 ///
 /// Not thread-safe. Lookups take logarithmic time.
 class SegmentSequences {

@@ -6,9 +6,9 @@
 
 namespace segue::storage {
 
-/// Stores each message's body size by ordinal, so that the count of valid bytes stays exact. Each
-/// block of 128 sizes holds its minimum and bit-packed differences, so equal sizes take half a bit
-/// each. Not thread-safe.
+/// Stores each message's body size by its position in the segment (ordinal), so that settling can
+/// subtract the exact size. Each block of 128 sizes holds its minimum and bit-packed differences,
+/// so equal sizes take half a bit each. Not thread-safe.
 class SegmentSizes {
  public:
   void append(std::uint32_t size);

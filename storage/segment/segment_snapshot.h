@@ -22,14 +22,14 @@ struct SegmentSnapshot {
   bool sealed = false;
   bool seal = false;     // this checkpoint writes the footer
   bool changed = false;  // modified since the last checkpoint, so it needs a sync
-  IndexFlags flags;      // flags that this checkpoint writes
+  IndexFlags flags;      // settlements that this checkpoint writes to the index
 
   std::uint64_t records_end() const { return data_bytes - (sealed ? SegmentFooter::kSize : 0); }
 };
 
 struct QueueSnapshot {
   std::shared_ptr<QueueFiles> files;
-  std::uint64_t attempt = 0;  // the checkpoint fails if a store with this attempt number fails
+  std::uint64_t attempt = 0;  // the checkpoint fails if this equals files->failed_attempt
   std::uint64_t total = 0;    // messages in the segments
   std::uint64_t valid = 0;
   bool changed = false;

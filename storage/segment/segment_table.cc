@@ -34,8 +34,8 @@ struct OrdinalRange {
   }
 };
 
-/// Applies the concatenated validity flags in `words` to the outputs of a split. All flags outside
-/// `settled_range` are known to be set.
+/// Marks the settled messages in `copies`, the outputs of a segment split. `words` has one bit per
+/// message across all outputs, set if it is unsettled. All bits outside `settled_range` are set.
 void distribute_flags(std::vector<std::unique_ptr<Segment>>& copies, std::uint32_t messages,
                       const std::vector<std::uint64_t>& words, const OrdinalRange& settled_range) {
   std::uint32_t begin = 0;  // position of this copy's first flag in `words`

@@ -32,7 +32,7 @@ enum class SegmentState {
 enum class SegmentWork { kNone, kCompacting, kMerging };
 
 /// A segment's in-memory metadata. A message's ordinal is its position in the segment. A message is
-/// valid until it is settled.
+/// valid until it is settled; a flag in its index entry records that state on disk.
 struct Segment {
   Sequence first;                // start of the segment's sequence range; ranges never overlap
   std::uint32_t generation = 0;  // see SegmentName
@@ -45,7 +45,7 @@ struct Segment {
   SegmentSizes sizes;
   bool timed = false;  // the files carry arrival times
   SegmentExpiry expiry;
-  SegmentExpiry expiry_before;  // the previous bound, while a scan recomputes `expiry`
+  SegmentExpiry expiry_before;  // the old `expiry`, while a scan recomputes it
   // The count and end offset of the messages already written. Later ones are still in flight.
   std::uint32_t written = 0;
   std::uint64_t written_end = SegmentHeader::kSize;
@@ -78,7 +78,7 @@ struct Segment {
   std::size_t memory_bytes() const;
 };
 
-/// The part of a store that goes to one segment.
+/// The messages of one SegmentStore::store() call that go to the same segment.
 struct SegmentWrite {
   Sequence segment;
   std::uint32_t first_ordinal = 0;  // 0 means that the segment's files must be created
@@ -89,7 +89,7 @@ struct SegmentWrite {
   bool timed = false;  // the segment's files carry arrival times
 };
 
-/// A snapshot of a sealed segment at the start of a copy.
+/// A snapshot of a sealed segment, taken when garbage collection starts copying its messages.
 struct CopySource {
   SegmentName name;
   Sequence last;
@@ -99,8 +99,8 @@ struct CopySource {
   bool timed = false;
 };
 
-/// One garbage collection copy. The sources are adjacent sealed segments with at least one valid
-/// message.
+/// Describes one compaction, merge or split. The sources are adjacent sealed segments with at least
+/// one valid message.
 struct CopyPlan {
   std::shared_ptr<QueueFiles> queue;
   std::vector<CopySource> sources;
@@ -146,7 +146,8 @@ class SegmentTable {
 
   /// Records that a checkpoint wrote the footer of a full segment.
   void set_sealed(SegmentName segment);
-  /// Makes the next checkpoint sync the segment and write the given range of flags.
+  /// Makes the next checkpoint sync the segment and write the settled state of the given messages
+  /// to its index.
   void mark_changed(SegmentName segment, std::uint32_t first_ordinal, std::uint32_t end_ordinal);
 
   struct Settled {
@@ -163,11 +164,12 @@ class SegmentTable {
   /// Pins the sealed segments [first, first + count) until install() or end_collecting(), and
   /// returns their snapshots.
   std::vector<CopySource> begin_collecting(std::size_t first, std::size_t count);
-  /// Replaces `sources` with `copies` and carries over the settlements made during the copy.
-  /// Returns, for each copy, the flags that must still be written to its index.
+  /// Replaces `sources` with their compacted `copies`. Messages settled during the compaction stay
+  /// settled. Returns, for each copy, the validity flags that must still be written to its index.
   std::vector<IndexFlags> install(std::vector<std::unique_ptr<Segment>> copies,
                                   const std::vector<CopySource>& sources);
-  /// Returns all flags of a segment, or an empty range if the segment does not exist.
+  /// Returns the validity flag of every message in a segment, or none if the segment does not
+  /// exist.
   IndexFlags all_flags(SegmentName name) const;
   void end_collecting(const std::vector<CopySource>& sources);
   /// Drops and returns the segments with no valid message, except the active one.
@@ -181,8 +183,9 @@ class SegmentTable {
 
   /// Returns true if any segment may hold expired messages.
   bool any_expired(const ExpiryScan& scan) const;
-  /// Plans a scan of the first segment that may hold expired messages at or above scan.from. The
-  /// caller must pass the plan to finish_expiry(), which restores the segment's expiry bound.
+  /// Plans a scan of the first segment that may hold expired messages at or above scan.from. This
+  /// can clear Segment::expiry, so the caller must pass the plan to finish_expiry() to recompute
+  /// it.
   std::optional<ExpiryPlan> plan_expiry(const ExpiryScan& scan);
   /// Appends the expired messages that are still valid to `found` and advances its scanned_through.
   void finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& findings, const ExpiryScan& scan,
@@ -195,12 +198,12 @@ class SegmentTable {
 
   /// Returns the first valid sequence at or above `from`.
   std::optional<Sequence> next_valid(Sequence from) const;
-  /// Returns the first run of consecutive valid sequences in [from, through], within one segment.
+  /// Returns the first range of consecutive valid sequences in [from, through], within one segment.
   std::optional<NumberRange> valid_run(Sequence from, Sequence through) const;
   /// Returns the total body size of the valid messages in [first, last].
   std::uint64_t body_bytes(Sequence first, Sequence last) const;
-  /// Calls `body(first, count)` for each valid run in [first, first + count). The range must lie
-  /// within one segment.
+  /// Calls `body(first, count)` for each range of consecutive valid sequences in [first, first +
+  /// count), which must lie within one segment.
   template <typename Body>
   void for_valid(Sequence first, std::uint32_t count, Body body) const {
     const Segment* segment = find(first);
@@ -221,8 +224,8 @@ class SegmentTable {
 
   /// Returns the size of the fully settled segments dropped since the previous call.
   std::uint64_t take_dropped_bytes() { return std::exchange(dropped_bytes_, 0); }
-  /// Returns the number of stored messages settled so far. It stops growing when the queue is
-  /// quiet.
+  /// Returns the number of stored messages settled so far. The compactor uses it to detect idle
+  /// consumers.
   std::uint64_t settled_count() const { return settled_count_; }
   bool empty() const { return segments_.empty(); }
   bool has(SegmentName segment) const;

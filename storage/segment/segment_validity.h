@@ -9,8 +9,8 @@
 
 namespace segue::storage {
 
-/// Tracks which messages of a segment are unsettled, by ordinal. Allocates its bitmap only when the
-/// first message is settled. Not thread-safe.
+/// Tracks which messages of a segment are valid (unsettled), by ordinal (position in the segment).
+/// Allocates its bitmap only when the first message is settled. Not thread-safe.
 class SegmentValidity {
  public:
   std::uint32_t size() const { return size_; }
@@ -41,7 +41,7 @@ class SegmentValidity {
     return ordinal < size_ && (words_.empty() || (words_[ordinal / 64] >> (ordinal % 64) & 1) != 0);
   }
 
-  /// Marks [first, end) invalid. Calls `on_run(first, end)` for each run that was previously valid.
+  /// Marks [first, end) as settled. Calls `on_run(first, end)` for each newly settled range.
   template <typename OnRun>
   void clear(std::uint32_t first, std::uint32_t end, OnRun on_run) {
     end = std::min(end, size_);

@@ -13,7 +13,7 @@ namespace segue::storage {
 /// The progress of a SegmentWrite.
 struct WriteProgress {
   std::size_t run = 0;
-  std::uint32_t message = 0;   // position within the current run
+  std::uint32_t message = 0;   // position within SegmentWrite::runs[run]
   std::uint32_t messages = 0;  // total messages written
   std::uint64_t bytes = 0;     // total record bytes written
 };

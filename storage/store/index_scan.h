@@ -26,7 +26,8 @@ class IndexScan {
  private:
   /// Returns false to end the scan early.
   virtual bool visit(std::uint32_t ordinal, const IndexEntry& entry) = 0;
-  /// Returns false if blank entries are enough, which saves reading the index file.
+  /// Returns false if visit() needs no data from the index file. The scan then skips the read and
+  /// passes default-constructed entries.
   virtual bool needs_index() const { return true; }
   virtual void finish() {}
 };

@@ -53,9 +53,9 @@ class SegmentStore {
                std::function<std::string(QueueId)> queue_name);
   ~SegmentStore();
 
-  /// A failed store also rolls back every later store of the queue that is still in flight. Their
-  /// callbacks may run in a later poll, so a retry must resend everything from the first failure
-  /// on.
+  /// If a store() call fails, the queue's later store() calls that are still in flight are rolled
+  /// back too. Their callbacks may run in a later poll, so a retry must resend everything from the
+  /// first failure on.
   void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
              std::function<void(Status)> done);
   void load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,
@@ -77,8 +77,8 @@ class SegmentStore {
   /// Marks the snapshot's changes as dirty again after a failed checkpoint.
   void put_back(const ShardSnapshot& snapshot);
 
-  /// Makes the next checkpoint write all flags of a rebuilt index. The index may lack settlements
-  /// that are no longer in the WAL.
+  /// Makes the next checkpoint write the settled state of every message to a rebuilt index. The
+  /// index may lack settlements that are no longer in the WAL.
   void on_index_rebuilt(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
 
   /// Adds a queue found by recovery.
@@ -102,12 +102,14 @@ class SegmentStore {
   void end_active(QueueId queue) { queues_.at(queue)->table.end_active(); }
   CopyPlan begin_collecting(QueueId queue, std::size_t first, std::size_t count);
   void end_collecting(const CopyPlan& plan);
-  /// Returns nullopt if the queue was deleted during the copy.
+  /// Replaces the plan's source segments with their compacted `copies`. Returns nullopt if the
+  /// queue was deleted in the meantime.
   std::optional<std::vector<IndexFlags>> install(const CopyPlan& plan,
                                                  std::vector<std::unique_ptr<Segment>> copies);
   /// Returns the first sealed segment that starts above `after` and has a valid message.
   std::optional<ScrubSegment> next_sealed(QueueId queue, Sequence after) const;
-  /// Returns all flags of a segment, or an empty range if the segment no longer exists.
+  /// Returns which of a segment's messages are unsettled, or an empty range if the segment no
+  /// longer exists.
   IndexFlags flags(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
   /// Removes segments that have no valid message left.
   void drop_consumed(const std::shared_ptr<QueueFiles>& queue);

@@ -31,8 +31,9 @@ class WalAppender {
   /// Continues after `last_group`, which must be synced. Setting `stopping` aborts waits for space.
   WalAppender(WalFiles& files, std::uint64_t last_group, const std::atomic<bool>& stopping);
 
-  /// Opens the first prepared file, if any, and syncs a marker group stating that all earlier
-  /// groups are durable. Later damage to them is then not mistaken for a torn tail.
+  /// Opens the first preallocated file, if any, and syncs a marker: an empty group whose header
+  /// states that all earlier groups are durable. Recovery then reports damage to those groups as
+  /// corruption, instead of discarding them as an interrupted write.
   Status start();
 
   /// Adds `record` to the open group, writes groups as they fill up, and updates `progress`. Blocks

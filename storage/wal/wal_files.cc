@@ -17,7 +17,8 @@ constexpr std::chrono::milliseconds kWalRetryInterval{1000};
 /// most one chunk.
 constexpr std::size_t kWalChunkBytes = 256u << 10;
 
-/// Returns enough capacity for the reserve plus one file, so that the writer need not wait.
+/// Returns how much WAL space to preallocate: the space reserved for acks, plus one file so that
+/// the writer need not wait.
 std::uint64_t bytes_to_prepare(const WalOptions& options) {
   const std::uint64_t reserve_files =
       (options.reserve_bytes + options.file_bytes - 1) / options.file_bytes;
@@ -54,8 +55,8 @@ Status WalFiles::open(const RecoveredWal& recovered) {
 }
 
 Status WalFiles::collect_spares(const RecoveredWal& recovered) {
-  // An unused file may hold unsynced remains of a torn tail. Renaming it now, and giving it a new
-  // salt on reuse, invalidates them.
+  // An unused file may hold records whose write a crash interrupted. Renaming it now, and giving it
+  // a new checksum salt on reuse, ensures that they are never replayed.
   for (const std::uint64_t number : recovered.unused) {
     SEGUE_RETURN_IF_ERROR(
         files_.rename(path_of(wal_file_name(number)), path_of(wal_spare_name(number))));

@@ -27,7 +27,9 @@ struct PreparedWalFile {
   std::unique_ptr<File> file;
 };
 
-/// Preallocates WAL files and recycles released ones.
+/// Preallocates and recycles WAL files. A file is "released" when its records are no longer needed.
+/// It is then deleted or kept as a "spare". A spare is "prepared" for writing by giving it a new
+/// header and file number.
 ///
 /// Three threads share this object: the background thread prepares files, the WAL thread takes
 /// them, and the reactor releases them. The mutex guards the file lists and is not held during I/O.

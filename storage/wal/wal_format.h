@@ -9,8 +9,8 @@
 
 namespace segue::storage {
 
-// The on-disk layout of the WAL. All numbers are little-endian. The recovery rules are in
-// docs/reference/storage-format.md.
+// The on-disk layout of the WAL. A group is a batch of records written together (group commit). All
+// numbers are little-endian. The recovery rules are in docs/reference/storage-format.md.
 //
 //   <16 decimal digits>.wal:  [file header, 1 block][group][group]...
 //   <anything>.spare:         a file kept for recycling; its content is ignored

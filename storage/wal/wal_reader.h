@@ -17,7 +17,8 @@
 
 namespace segue::storage {
 
-/// A verified group. The payloads point into the reader's buffer.
+/// A group (records written together) whose checksums have been verified. The payloads point into
+/// the reader's buffer.
 struct WalGroupView {
   struct Record {
     WalRecordHeader header;
@@ -42,7 +43,7 @@ class WalReader {
   /// match `number`, and INVALID_CONFIG for another node's file or an unsupported version.
   ///
   /// Every call reports bad sectors as CORRUPTION, because at the end of the log they could
-  /// otherwise pass for a torn tail.
+  /// otherwise be mistaken for a write that a crash interrupted.
   static Result<std::unique_ptr<WalReader>> open(FileSystem& files, const std::string& path,
                                                  std::uint64_t number, std::uint64_t node_hash,
                                                  WalReading reading = WalReading::kPastCache);

@@ -31,7 +31,7 @@ class Recovery {
       if (*next == numbers_.size()) break;
       at = *next;
     }
-    // The tail was already checked during the first pass.
+    // The end of the log was already checked when startup verified the log.
     const bool tail_checked = options_.reading == WalReading::kAgain;
     if (reader_ != nullptr && !tail_checked) SEGUE_RETURN_IF_ERROR(check_tail(at));
     return finish();
@@ -173,8 +173,9 @@ LogIndex Recovery::applied(ShardId shard) const {
   return found == options_.applied.end() ? LogIndex{0} : found->second;
 }
 
-/// Distinguishes a torn tail from corruption by scanning past the last valid group. If a later
-/// header states that the missing group had been synced, the log is corrupt.
+/// Distinguishes an interrupted last write (torn tail) from corruption by scanning past the last
+/// valid group. If a later header states that the missing group had been synced, the log is
+/// corrupt.
 Status Recovery::check_tail(std::size_t at) {
   auto remains = reader_->has_remains_at(offset_);
   if (!remains) return remains.status();

@@ -31,8 +31,8 @@ WalOptions adjusted(WalOptions options) {
   return options;
 }
 
-/// Returns true for acks and similar records that no client waits for. They are never written
-/// inline, so that a disk busy with reads does not stall the reactor.
+/// Returns true if all records are acks or similar records that no client waits for. They always go
+/// to the WAL thread, so that a disk busy with reads does not stall the reactor.
 bool has_only_acks(const std::vector<LogRecord>& records) {
   return std::all_of(records.begin(), records.end(),
                      [](const LogRecord& record) { return record.uses_reserve && !record.sync; });
@@ -70,8 +70,8 @@ WalWriter::WalWriter(FileSystem& files, WalOptions options, const RecoveredWal& 
       handovers_(kMaxInFlight),
       reports_(kMaxInFlight),
       appender_(files_, recovered.last_group, stopping_) {
-  // Every restart begins a new file. Counting the unused space of older files makes a node in a
-  // crash loop checkpoint before it fills the disk.
+  // Every restart begins a new file, so a crash loop could fill the disk with nearly empty files.
+  // Count older files at their full size to trigger a checkpoint before that happens.
   for (const WalFileUse& file : used_) {
     const bool last = &file == &used_.back();
     spans_.push_back({(last ? file.used_bytes : file.file_bytes) - kWalBlock, file.highest});
@@ -378,7 +378,7 @@ void WalWriter::run() {
       static_cast<void>(sync_if_due());
       continue;
     }
-    if (stopping) return;  // read before the ring was found empty, so no handover is missed
+    if (stopping) return;  // loaded before the ring was checked, so no records are missed
     signal_.wait(sync_if_due());
   }
 }

@@ -24,12 +24,14 @@
 
 namespace segue::storage {
 
+/// The WAL's disk usage. A record is unreleased until WalWriter::release() marks it as no longer
+/// needed, normally after a checkpoint.
 struct WalUsage {
   std::uint64_t file_bytes = 0;  // size of the active file and all files with unreleased records
   // Bytes written since the oldest unreleased record. Files from before a restart count at their
   // full size, except the last one.
   std::uint64_t written_bytes = 0;
-  bool space_low = false;     // only records that may use the reserve are accepted
+  bool space_low = false;     // only records with `uses_reserve`, such as acks, are accepted
   std::string space_problem;  // why the next file could not be created, or empty
 };
 
@@ -74,11 +76,11 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   WalUsage usage() const;
   /// Returns the number of the last file known to be in use, or 0 if there is none.
   std::uint64_t current_file() const { return used_.empty() ? 0 : used_.back().number; }
-  /// Prevents recycling of files numbered `number` and up, until the next call. Protects the file
-  /// named by the high-water marks, so call it before and after updating them.
+  /// Prevents recycling of files numbered `number` and up, until the next call. Startup requires
+  /// the WAL file recorded in `log_ends`, so call this before and after updating `log_ends`.
   void keep_files_from(std::uint64_t number) { files_.keep_from(number); }
-  /// Returns, per shard, the highest index known to be durable: released, or in a file before the
-  /// active one. After a successful stop(), covers all records.
+  /// Returns, per shard, the highest index known to be durable, because it was passed to release()
+  /// or is in a file before the active one. After a successful stop(), covers all records.
   std::map<ShardId, LogIndex> durable_ends() const;
   /// Returns true if every record in the log has been released.
   bool all_released() const;
@@ -90,7 +92,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// normally runs on the background thread. Must not be called after stop(). Failures surface
   /// through append() and usage() until a later call succeeds.
   void prepare_files() { files_.prepare(); }
-  /// Frees disk space by deleting one spare file in the next prepare_files(). Prepared files stay.
+  /// Makes the next prepare_files() free disk space by deleting one obsolete file kept for reuse.
+  /// Files already prepared for writing stay.
   void give_up_spare_file() { files_.give_up_spare(); }
 
   /// Syncs all queued records, marks a clean shutdown and joins the WAL thread. Only poll() may
@@ -158,8 +161,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   std::vector<LogRecord> queued_;
   std::uint64_t queued_bytes_ = 0;    // size of `queued_`
   bool flush_wanted_ = false;         // a flush is deferred until fewer groups are in flight
-  std::uint64_t flight_bytes_ = 0;    // handed over and not reported
-  std::uint64_t in_flight_ = 0;       // handovers not reported
+  std::uint64_t flight_bytes_ = 0;    // passed to the WAL thread, with no Report yet
+  std::uint64_t in_flight_ = 0;       // number of Handovers with no Report yet
   std::vector<Committed> committed_;  // for the next poll(); shards may repeat
   std::deque<WalFileUse> used_;       // files with unreleased records; the active file is last
   /// True if used_.back() is the active file. False after starting on a full disk, until a file is
