@@ -110,7 +110,8 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   std::optional<ServerInfo> server_;
   BlockedState blocked_;
   std::uint64_t sessions_ = 0;
-  // Each router's latest error, and the number of refusals since the last session.
+  // Each router's latest error, and the number of connection attempts that failed with a permanent
+  // error since the last successful handshake.
   std::map<std::string, Error> router_errors_;
   std::size_t refusals_ = 0;
 

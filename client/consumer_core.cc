@@ -13,9 +13,10 @@ namespace {
 constexpr Duration kMaxAckDelay = std::chrono::milliseconds(1);
 // This many pending settlements are sent immediately. A small prefetch lowers the threshold.
 constexpr std::uint64_t kUrgentTags = 512;
-// A Received frame is sent without delay once this many bytes are unreported.
+// Once this many bytes have arrived since the last Received frame, the next is sent without delay.
 constexpr std::uint64_t kReceivedStep = 64 << 10;
-// Above this buffer size, receipts are withheld, which makes the router stop sending.
+// Above this many buffered bytes, Received frames are withheld, which makes the broker stop
+// sending.
 constexpr std::uint64_t kBufferBytes = std::uint64_t{16} << 20;
 
 std::uint64_t urgent_tags(const ConsumerOptions& options) {

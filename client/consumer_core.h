@@ -28,11 +28,11 @@ class ConsumerOwner {
 };
 
 /// The state of one consumer that the I/O thread and the application share: buffered deliveries and
-/// unsent settlements. Kept alive by its Consumer and by every Delivery. The lock is never held
-/// while a handler runs.
+/// unsent settlements (acks, rejects and requeues). Kept alive by its Consumer and by every
+/// Delivery. The lock is never held while a handler runs.
 class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
  public:
-  /// An empty `handler` selects pull mode.
+  /// If `handler` is empty, the application fetches deliveries itself with next_batch().
   ConsumerCore(std::uint64_t number, std::string queue, ConsumerOptions options,
                Consumer::Handler handler, std::shared_ptr<IoMailbox> mailbox, ConsumerOwner* owner);
 
@@ -74,8 +74,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
     /// If nonzero, the tag to report in a Received frame.
     std::uint64_t received = 0;
   };
-  /// Moves pending settlements and receipts to `out` if they are due or `all` is set. Otherwise
-  /// returns the time at which they will be due.
+  /// Moves the pending settlements and the tag for a Received frame to `out`. Unless `all` is set,
+  /// may instead hold them back for batching and return the time at which to call again.
   std::optional<TimePoint> take_outgoing(std::uint64_t session, TimePoint now, bool all,
                                          Outgoing& out);
 
@@ -109,7 +109,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::uint64_t received_reported_ = 0;
   std::uint64_t unreported_bytes_ = 0;
   SettleCollector settled_;
-  bool dirty_ = false;  // listed in the mailbox or in ConsumerSet as having output
+  bool dirty_ = false;  // has output to send, and the I/O thread has been notified
   bool urgent_ = false;
   std::optional<TimePoint> dirty_since_;  // when the I/O thread first saw dirty_
   bool stopped_ = false;

@@ -13,8 +13,8 @@ namespace {
 // The delay before retrying a subscription that failed with a transient error.
 constexpr Duration kResubscribeBackoff = std::chrono::milliseconds(200);
 
-// Limits confirmed settlements in flight. Each gets its own reply, and the router treats a client
-// with thousands of queued replies as unresponsive.
+// Limits the Settle frames that await a SettleOk, because the router treats a client with thousands
+// of queued replies as unresponsive.
 constexpr std::size_t kMaxSettlesInFlight = 1000;
 
 bool is_transient(ErrorCode code) {
@@ -315,8 +315,8 @@ void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
   auto added = mailbox_->take_dirty();
   dirty_.insert(dirty_.end(), std::make_move_iterator(added.begin()),
                 std::make_move_iterator(added.end()));
-  // Each flushed settlement holds a reference to `flushing`, so the flush completes with the last
-  // reply. It starts only after all confirmed settlements have been sent.
+  // Each reply callback holds a reference to `flushing`, whose deleter completes flush() after the
+  // last reply. A flush starts only once all ack_confirmed() calls have been sent.
   std::shared_ptr<void> flushing;
   const bool may_flush = writer != nullptr && unsent_.empty();
   if (const Done done = may_flush ? std::exchange(flush_, nullptr) : nullptr) {

@@ -63,7 +63,7 @@ class ConsumerSet final : public ConsumerOwner {
     TimePoint deadline;  // deadline for that reply
     std::uint32_t prefetch = 0;
     std::uint64_t prefetch_bytes = 0;
-    bool renew = false;  // waiting for the retry timer
+    bool renew = false;  // will resubscribe when the retry timer fires
     bool cancelling = false;
   };
   using Subscriptions = std::map<std::uint64_t, Subscription>;
@@ -93,7 +93,7 @@ class ConsumerSet final : public ConsumerOwner {
     SettledRange range;
     Settled settled;
   };
-  std::deque<ConfirmedSettle> unsent_;  // confirmed settlements that are not sent yet
+  std::deque<ConfirmedSettle> unsent_;  // ack_confirmed() calls that are not sent yet
   std::uint64_t last_confirm_id_ = 0;
   std::map<std::uint64_t, Settled> unanswered_;
   Done flush_;

@@ -7,8 +7,8 @@
 
 namespace segue::client {
 
-/// Serializes a ClientFrame that publishes `run`. Encoded by hand, so that the already serialized
-/// message headers can be copied in directly.
+/// Serializes a ClientFrame that publishes the message range `run` of `batch`. Encoded by hand, so
+/// that the already serialized message headers can be copied in directly.
 std::string write_publish(std::uint64_t epoch, std::uint64_t sequence, std::uint64_t settled_below,
                           const PublishBatch& batch, PublishBatch::Run run);
 

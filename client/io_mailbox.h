@@ -25,9 +25,9 @@ class IoMailbox {
 
   /// Queues `command` for the I/O thread. After close(), drops it and returns false.
   bool post(Command command);
-  /// Reports that `consumer` has settlements or receipts to send.
+  /// Notifies the I/O thread that `consumer` has a Settle or Received frame to send.
   void add_dirty(std::shared_ptr<ConsumerCore> consumer);
-  /// Guarantees that the I/O thread starts a new round of work, which sees every write made before
+  /// Guarantees that the I/O thread starts a new loop iteration, which sees every write made before
   /// this call. Makes a system call only if the thread is asleep.
   void wake();
   bool on_io_thread() const {
@@ -38,7 +38,7 @@ class IoMailbox {
 
   Wakeup& wakeup() { return wakeup_; }
   void set_io_thread(std::thread::id id) { io_thread_.store(id); }
-  /// Starts a round of work and returns its commands. Call before checking any other shared state,
+  /// Returns the commands for this loop iteration. Call before checking any other shared state,
   /// because this consumes earlier wake() calls.
   std::vector<Command> take_commands();
   std::vector<std::shared_ptr<ConsumerCore>> take_dirty();

@@ -86,7 +86,7 @@ PublishBatch::Run PublishBatch::next_unsent() {
 void PublishBatch::settle(std::uint64_t first, std::uint64_t last, std::vector<SeqRange>& newly) {
   auto begin = static_cast<std::uint32_t>(first - first_seq_);
   const auto end = static_cast<std::uint32_t>(last - first_seq_ + 1);
-  // The gaps between already settled ranges within [begin, end) are newly settled.
+  // Report only the parts of [begin, end) that no range in settled_ covers yet.
   auto at =
       std::lower_bound(settled_.begin(), settled_.end(), begin,
                        [](const Settled& s, std::uint32_t position) { return s.end < position; });

@@ -17,8 +17,9 @@ using HeaderPtr = std::shared_ptr<const std::string>;
 
 /// Messages with consecutive sequence numbers, whose bodies share one contiguous buffer.
 ///
-/// While the batch is open, publishers append to it under the window's lock. Once sealed, it
-/// belongs to the I/O thread, which sends it in each session until every message is settled.
+/// Until seal(), the batch is open and publishers append to it under PublishWindow's lock. It then
+/// belongs to the I/O thread, which resends it after each reconnect until every message is settled
+/// (confirmed or rejected).
 class PublishBatch {
  public:
   /// The messages [begin, begin + count) of the batch, sent as one Publish frame.
@@ -57,7 +58,7 @@ class PublishBatch {
 
   /// Returns the bodies of `run` without copying them.
   SharedBytes bodies(Run run) const;
-  /// Returns the next run that is unsettled and not yet sent in this session. Its count is 0 if
+  /// Returns the next range of unsettled messages not yet sent in this session. Its count is 0 if
   /// there is none.
   Run next_unsent();
   /// Records that all unsettled messages before index `end` were sent in this session.
@@ -66,7 +67,8 @@ class PublishBatch {
   /// Schedules all unsettled messages for resending in a new session.
   void mark_unsent() { sent_ = 0; }
 
-  /// Settles the sequence numbers [first, last] and appends the newly settled ranges to `newly`.
+  /// Marks the sequence numbers [first, last] as confirmed or rejected. Appends the ranges that
+  /// were not already marked to `newly`.
   void settle(std::uint64_t first, std::uint64_t last, std::vector<SeqRange>& newly);
   std::uint32_t unsettled() const { return count() - settled_count_; }
   /// Returns the lowest unsettled sequence number, or last_seq() + 1 if all are settled.

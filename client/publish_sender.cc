@@ -23,7 +23,7 @@ constexpr std::uint64_t kMessageCost = 64;
 constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
 /// Returns true for rejections that come from the router. Unlike a node, the router cannot know
-/// whether an earlier copy of the message was stored.
+/// whether a resent message was already stored before the reconnect.
 bool is_router_rejection(ErrorCode code) {
   return code == ErrorCode::kAccessRefused || code == ErrorCode::kNotFound ||
          code == ErrorCode::kCatalogUnavailable || code == ErrorCode::kResourceError;
@@ -131,7 +131,7 @@ bool PublishSender::fits(const PublishBatch& batch, Run run) const {
 }
 
 PublishSender::Run PublishSender::within_limits(const PublishBatch& batch, Run run) const {
-  // End the run before an oversized message, which is rejected separately.
+  // Stop before an oversized message, which is rejected separately.
   if (max_message_bytes_ < batch.body_bytes()) {
     for (std::uint32_t i = 0; i < run.count; ++i) {
       if (batch.body_size(run.begin + i) > max_message_bytes_) {

@@ -12,8 +12,9 @@
 
 namespace segue::client {
 
-/// Sends publish batches within the router's credit and keeps them until they are settled. After a
-/// reconnect, resends unsettled messages before any new ones. Used only on the I/O thread.
+/// Sends publish batches, up to the number of bytes that the router has granted (the credit). Keeps
+/// them until they are settled (confirmed or rejected). After a reconnect, resends unsettled
+/// messages before any new ones. Used only on the I/O thread.
 class PublishSender {
  public:
   explicit PublishSender(PublishWindow& window, std::uint64_t first_seq)
@@ -48,7 +49,8 @@ class PublishSender {
   bool fits(const PublishBatch& batch, Run run) const;
   bool too_large(const PublishBatch& batch, std::uint32_t message) const;
   void reject_too_large(PublishBatch& batch, std::uint32_t message);
-  /// Settles the part of [first, last] that was sent. Appends newly settled ranges to `newly`.
+  /// Settles the sequence numbers [first, last], ignoring any that were never sent. Appends the
+  /// newly settled ranges to `newly`.
   void settle_range(std::uint64_t first, std::uint64_t last, std::vector<SeqRange>& newly,
                     Settlement& settlement);
   void settle_in(PublishBatch& batch, SeqRange range, std::vector<SeqRange>& newly,
@@ -57,7 +59,7 @@ class PublishSender {
   PublishWindow& window_;
   bool in_session_ = false;
   std::map<std::uint64_t, std::unique_ptr<PublishBatch>> batches_;  // unsettled, by first seq
-  std::uint64_t next_unseen_seq_;                                   // follows the last batch taken
+  std::uint64_t next_unseen_seq_;                                   // first seq still in window_
   std::uint64_t send_from_ = 0;     // batches before this seq are sent
   std::uint64_t sent_through_ = 0;  // highest seq ever sent
   std::uint64_t sent_before_ = 0;   // highest seq that was sent in an earlier session

@@ -25,7 +25,7 @@ struct Settlement {
   Durability durability = Durability::kUnknown;
   /// The total body size of the confirmed and rejected messages.
   std::uint64_t bytes = 0;
-  /// The lowest sequence number that is still unsettled.
+  /// The lowest sequence number that is neither confirmed nor rejected yet.
   std::uint64_t settled_below = 0;
 };
 
@@ -66,16 +66,18 @@ class PublishWindow {
 
   // ---- I/O thread
 
-  /// Moves the sealed batches to `batches`. Includes the open batch if `eager` is set, it is large
-  /// enough, or a thread is waiting on it. Returns true if an open batch remains.
+  /// Moves the finished batches to `batches`. Also takes the batch still being filled if `eager` is
+  /// set, it is large enough, or a thread is waiting on it. Returns true if that batch stays
+  /// behind.
   bool take(bool eager, std::vector<std::unique_ptr<PublishBatch>>& batches);
   void set_max_message_bytes(std::uint64_t bytes);
-  /// Frees window space, runs callbacks and handlers, then wakes wait_for_confirms().
+  /// Stops counting the messages as in flight, runs callbacks and handlers, then wakes
+  /// wait_for_confirms().
   void settle(const Settlement& settlement);
   void message_returned(const ReturnedMessage& message);
-  /// Returns true if publishers are blocked although there is some room. To get larger batches,
-  /// settle() wakes them only when a quarter of the window is free; wake_publishers() overrides
-  /// that.
+  /// Returns true if publishers are still blocked although the in-flight limit has room. To get
+  /// larger batches, settle() wakes them only once a quarter of the limit is free.
+  /// wake_publishers() wakes them earlier.
   bool publishers_held() const;
   void wake_publishers();
 

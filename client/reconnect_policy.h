@@ -15,8 +15,8 @@ class ReconnectPolicy {
   struct Options {
     Duration min_backoff;
     Duration max_backoff;
-    /// The timeout of one attempt. Grows with each failed round, up to 4 times, to allow for slow
-    /// routers.
+    /// The timeout of one attempt. To allow for slow routers, it grows each time all routers have
+    /// failed, up to 4 times this value.
     Duration attempt_timeout;
   };
   /// Requires at least one router. `random` must outlive the policy.

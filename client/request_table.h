@@ -48,7 +48,7 @@ class RequestTable {
   std::optional<TimePoint> deadline() const;
   /// Sets the last connection error, which is appended to TIMEOUT messages.
   void set_connection_error(std::string text) { connection_error_ = std::move(text); }
-  /// Returns the highest catalog index seen in any reply.
+  /// Returns the newest metadata version seen in any reply. See Hello.catalog_index.
   std::uint64_t catalog_index() const { return catalog_index_; }
 
  private:

@@ -11,8 +11,8 @@ constexpr int kHighWaterMarkFrames = 1'000'000;
 ZmqSocket::Options socket_options(std::size_t max_frame_bytes) {
   ZmqSocket::Options options;
   options.max_frame_bytes = static_cast<std::int64_t>(max_frame_bytes);
-  // Flow control already bounds the frames in flight. Use a very high mark, so that a briefly
-  // stalled router does not cause a disconnect.
+  // Flow control already bounds the frames in flight. Set ZeroMQ's queue limit very high, so that a
+  // briefly stalled router does not cause a disconnect.
   options.high_water_mark = kHighWaterMarkFrames;
   return options;
 }

@@ -63,8 +63,8 @@ class Session {
 
  private:
   void fail(ErrorCode code, std::string text);
-  /// Returns false if the frame has a stale epoch, or follows a sequence gap, which fails the
-  /// session.
+  /// Returns false if the frame belongs to an earlier connection or if frames before it were lost.
+  /// Lost frames also fail the session.
   bool check_link(const IncomingFrame& frame, TimePoint now);
   void dispatch(IncomingFrame& frame, const WireMessage& message, TimePoint now);
   void on_hello_ok(const v1::HelloOk& hello, TimePoint now);

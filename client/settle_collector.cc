@@ -22,7 +22,7 @@ std::vector<SettledRange> SettleCollector::take() {
   std::vector<SettledRange> sorted;
   sorted.swap(ranges_);
   tags_ = 0;
-  // An extension must reach the broker before the settlement of the same tag.
+  // An ack timeout extension must reach the broker before the same tag is settled.
   const auto sort_key = [](const SettledRange& range) {
     return std::pair(range.outcome != v1::OUTCOME_EXTEND, range.first);
   };

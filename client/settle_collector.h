@@ -23,7 +23,8 @@ class SettleCollector {
   bool empty() const { return ranges_.empty(); }
   /// Returns the number of tags collected.
   std::uint64_t tags() const { return tags_; }
-  /// Returns and clears the merged ranges, sorted by tag with timeout extensions first.
+  /// Returns and clears the merged ranges. OUTCOME_EXTEND ranges come first, and both groups are
+  /// sorted by tag.
   std::vector<SettledRange> take();
   void clear();
 

@@ -27,7 +27,7 @@ class Router {
   Router(const Router&) = delete;
   Router& operator=(const Router&) = delete;
 
-  /// Returns the random id of this router incarnation, which lets nodes detect a restart.
+  /// Returns a random id chosen at startup, which lets nodes detect that the router restarted.
   std::uint64_t incarnation() const;
   /// Registers a node. Must be called before any event. `channel` must outlive the router.
   void add_node(const std::string& id, const std::string& endpoint, NodeChannel& channel);

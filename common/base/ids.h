@@ -27,7 +27,8 @@ struct StrongId {
 using ShardId = StrongId<struct ShardIdTag, std::uint16_t>;
 /// Identifies a queue. Assigned by the catalog and never reused.
 using QueueId = StrongId<struct QueueIdTag, std::uint64_t>;
-/// A message's permanent position in its queue. Starts at 1 and may have gaps.
+/// A message's permanent position in its queue, like a Kafka offset. Starts at 1 and may skip
+/// numbers.
 using Sequence = StrongId<struct SequenceTag, std::uint64_t>;
 /// A command's position in its shard's log. Starts at 1 and has no gaps.
 using LogIndex = StrongId<struct LogIndexTag, std::uint64_t>;
@@ -35,12 +36,12 @@ using LogIndex = StrongId<struct LogIndexTag, std::uint64_t>;
 using Epoch = StrongId<struct EpochTag, std::uint64_t>;
 /// A position in the catalog's log. 0 is the empty catalog.
 using CatalogIndex = StrongId<struct CatalogIndexTag, std::uint64_t>;
-/// Identifies a consumer within one incarnation of a router.
+/// Identifies a consumer. Unique only within one router process.
 using ConsumerId = StrongId<struct ConsumerIdTag, std::uint64_t>;
 
-// A priority queue stores each priority in a separate lane. Shards, the log and storage treat a
-// lane as an ordinary queue whose id has the priority in its high bits, so queue ids must be below
-// 2^40. The lane of priority 0 has the queue's own id.
+// A lane is an internal sub-queue. A priority queue has one lane per priority. Shards, the log and
+// storage treat a lane as an ordinary queue. Its id is the queue's id with the priority in the high
+// bits, so queue ids must be below 2^40. The lane of priority 0 has the queue's own id.
 
 inline constexpr int kLaneShift = 40;
 inline constexpr std::uint64_t kQueueIdLimit = std::uint64_t{1} << kLaneShift;
@@ -48,7 +49,7 @@ inline constexpr std::uint64_t kQueueIdLimit = std::uint64_t{1} << kLaneShift;
 constexpr QueueId lane_id(QueueId queue, std::uint8_t priority) {
   return QueueId{queue.value | std::uint64_t{priority} << kLaneShift};
 }
-/// The extra lane that holds delayed messages until they are due.
+/// The pseudo-priority of the extra lane that holds a queue's delayed messages until they are due.
 inline constexpr std::uint64_t kDelayLane = 256;
 
 constexpr QueueId delay_lane_id(QueueId queue) {

@@ -15,7 +15,7 @@ struct NumberRange {
 };
 
 /// A set of integers below 2^64 - 1, stored as disjoint, non-adjacent ranges. Memory use is
-/// proportional to the number of gaps.
+/// proportional to the number of ranges.
 class RangeSet {
  public:
   using Map = std::map<std::uint64_t, std::uint64_t>;  // first -> last

@@ -18,13 +18,14 @@ namespace segue {
 
 /// The replication position of a catalog replica.
 struct CatalogPosition {
-  /// The catalog's ClusterCreated.history. Indexes from different histories are not comparable.
-  /// With index 0, the node has no catalog but stores messages that belong to this history.
+  /// The history id: a random number chosen when the catalog was created. Indexes are comparable
+  /// only under the same id. A nonzero id with index 0 describes a node that has no catalog, but
+  /// stores messages written under that catalog.
   std::uint64_t history = 0;
   CatalogIndex index;
 
   bool is_empty() const { return history == 0 && index.value == 0; }
-  /// Returns true if both positions have the same history, or either is empty.
+  /// Returns true if both positions refer to the same catalog, or either is empty.
   bool fits(const CatalogPosition& other) const {
     return history == other.history || is_empty() || other.is_empty();
   }
@@ -49,8 +50,8 @@ class CatalogState {
 
   CatalogIndex index() const { return index_; }
   CatalogPosition position() const { return {history_, index_}; }
-  /// Applies `entry`, or returns false if its index is already applied. The caller must prevent
-  /// gaps.
+  /// Applies `entry`, or returns false if its index is already applied. The caller must not skip
+  /// entries.
   bool apply(const v1::CatalogEntry& entry);
   /// Replaces the state with `snapshot`, taken at `index`.
   void reset(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index);
@@ -93,8 +94,8 @@ class CatalogState {
   std::vector<const v1::QueueDefinition*> queues_on(std::string_view node) const;
   std::size_t queue_count() const { return queues_by_id_.size(); }
   std::size_t queue_count(std::string_view vhost) const;
-  /// Returns the exclusive queues owned by any incarnation of a router, or by all routers if
-  /// `router_id` is empty.
+  /// Returns the exclusive queues owned by a router's sessions, including sessions from before a
+  /// restart. An empty `router_id` selects all routers.
   std::vector<const v1::QueueDefinition*> queues_owned_by(std::string_view router_id) const;
 
   const Policies& policies() const { return policies_; }

@@ -38,7 +38,7 @@ struct ConfigKey {
   std::string_view path;  // "limits.max_sessions"; "nodes[].id" for a key of each element
   ConfigType type;
   bool required;
-  std::string_view default_text;  // in YAML syntax; empty if the description explains it
+  std::string_view default_text;  // in YAML syntax; empty if `description` gives the default
   std::uint64_t min;              // sizes in bytes, durations in milliseconds
   std::uint64_t max;
   std::string_view choices;  // for kChoice, e.g. "a|b"

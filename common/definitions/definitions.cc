@@ -270,8 +270,8 @@ DefinitionDifferences compare_definitions(const Definitions& wanted, const Defin
   }
   const CatalogState asked = catalog_of(wanted);
   for (const DefinedObject& object : objects_of(current, home)) {
-    // Existing users or virtual hosts are surplus only if the document has such a section. The
-    // default virtual host is never surplus.
+    // Report existing users or virtual hosts as surplus only if `wanted` lists any of that kind.
+    // Never report the default virtual host.
     const bool of_users = object.operation.has_set_user() || object.operation.has_set_permission();
     const bool covered = of_users ? !wanted.users.empty()
                                   : !object.operation.has_declare_vhost() ||

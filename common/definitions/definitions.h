@@ -75,7 +75,8 @@ struct DefinedObject {
   v1::CatalogOperation operation;
 };
 
-/// Returns all objects in dependency order. Labels omit the virtual host `home`.
+/// Returns all objects in dependency order. DefinedObject::text names an object's virtual host only
+/// if it differs from `home`.
 std::vector<DefinedObject> objects_of(const Definitions& definitions, const std::string& home);
 
 /// The result of comparing a desired object with the catalog.

@@ -7,14 +7,15 @@
 
 namespace segue {
 
-/// Tracks frame sequence numbers and heartbeats for one end of a link during one epoch. Used by
-/// clients, routers and nodes. The owner handles I/O, the handshake and reconnection.
+/// Tracks frame sequence numbers and heartbeats for one end of a connection. A random id, the
+/// epoch, identifies the connection and changes on every reconnect. Used by clients, routers and
+/// nodes. The owner handles I/O, the handshake and reconnection.
 class Link {
  public:
   enum class Verdict {
-    kAccept,      // the next frame of this epoch
-    kOtherEpoch,  // from another incarnation of the link
-    kGap,         // frames were lost, which ends the epoch
+    kAccept,      // the next expected frame
+    kOtherEpoch,  // the frame belongs to another connection
+    kGap,         // frames were lost, so the connection must be reset
   };
 
   /// Requires a nonzero `epoch`. The link expires after two `heartbeat` intervals of silence.

@@ -102,7 +102,7 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
     return;
   }
   if (frame->has_close() && frame->link().epoch() == link_->epoch()) {
-    // Skip the sequence check: a restarted node does not know this epoch's sequence numbers.
+    // Skip the sequence check: a restarted node does not know this connection's frame numbers.
     reset(closed_by_node(options_.node_id, frame->close()), now);
     return;
   }

@@ -38,8 +38,8 @@ class LinkTransport {
 };
 
 /// An outgoing link from a router or node to a node. Handles the handshake, frame numbering and
-/// heartbeats. After a failure it calls on_down() and reconnects in a new epoch, with exponential
-/// backoff. Requests outstanding at that point may or may not have been processed.
+/// heartbeats. After a failure it calls on_down() and reconnects with exponential backoff. Requests
+/// outstanding at that point may or may not have been processed.
 ///
 /// Not thread-safe. The event loop must call poll() after every wake-up and at next_timer().
 class NodeLink {
@@ -51,7 +51,7 @@ class NodeLink {
     /// Called when the handshake completes. A changed `hello.incarnation()` means the node
     /// restarted.
     virtual void on_up(const v1::PeerHelloOk& hello) = 0;
-    /// Called when the epoch ends, once for each on_up().
+    /// Called when the connection ends, once for each on_up().
     virtual void on_down(const Status& reason) = 0;
     /// Called for every frame except hello, heartbeat and close. `frame` is valid only during the
     /// call and may be moved from. `bodies` may be retained.
@@ -92,7 +92,7 @@ class NodeLink {
     return send(frame, bodies, now);
   }
 
-  /// Ends the current epoch, for example after a protocol error, and schedules a reconnect.
+  /// Drops the connection, for example after a protocol error, and schedules a reconnect.
   void reset(const Status& reason, TimePoint now);
   /// Sends Close and shuts the link down permanently. Does not call on_down().
   void close(TimePoint now);

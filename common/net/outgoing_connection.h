@@ -53,7 +53,8 @@ class OutgoingConnection {
 
   /// Connects, or records the failure, if a lookup has finished.
   void progress();
-  /// Returns the first successful lookup of `name_`, else the newest one if it failed, else null.
+  /// Returns the first successful lookup of `name_`. Without one, returns the newest lookup if it
+  /// has failed, or null if it is still running.
   const NameLookup* answered() const;
   Status connect(const std::string& endpoint);
   /// Connects to the next of `addresses`, sends the buffered frames and clears `name_`.

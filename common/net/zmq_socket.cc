@@ -20,7 +20,7 @@ namespace segue {
 
 namespace {
 
-// Below this, copying into the frame is cheaper than keeping the owner alive through ZeroMQ.
+// Smaller buffers are copied into the frame, which is cheaper than a zero-copy send.
 constexpr std::size_t kCopyBelow = 4096;
 
 // A slice pins its entire parent buffer. Once a peer has kLagging bytes queued, small slices are

@@ -80,7 +80,7 @@ class MessageBatch {
 
 using MessageBatchPtr = std::shared_ptr<const MessageBatch>;
 
-/// Adjacent messages of one batch that have consecutive sequence numbers in one queue.
+/// A run is a slice of one batch whose messages have consecutive sequence numbers in one queue.
 struct MessageRun {
   Sequence first;
   MessageBatchPtr batch;
@@ -88,10 +88,11 @@ struct MessageRun {
   std::uint32_t count = 0;
   /// Enqueue time in Unix milliseconds, or 0 if unknown.
   std::int64_t arrived_ms = 0;
-  /// True in a delay lane, where storage records each message's delay in place of its TTL.
+  /// True if the messages are in a delay lane, the internal queue for messages that are not yet
+  /// due. Storage then records each message's delay in place of its TTL.
   bool delayed = false;
 
-  /// Returns the TTL (or the delay, in a delay lane) of the message at `position` in the batch.
+  /// Returns the TTL of the message at `position` in the batch, or its delay if `delayed` is set.
   std::int64_t own_expiration(std::uint32_t position) const {
     return delayed ? batch->due(position, arrived_ms) - arrived_ms : batch->expiration(position);
   }
@@ -106,8 +107,9 @@ struct MessageRun {
   }
 };
 
-/// Combines messages from several batches into one serialized MessageBatch. Shared and consecutive
-/// equal headers are stored once. Reusable after take(). Not thread-safe.
+/// Combines messages from several batches into one serialized MessageBatch. A header is stored only
+/// once if messages share it in their source batch, or if it repeats consecutively. Reusable after
+/// take(). Not thread-safe.
 class MessageBatchBuilder {
  public:
   /// Appends messages [first, first + count) of `batch`.

@@ -16,8 +16,8 @@
 
 namespace segue {
 
-/// Routes messages through a catalog's exchanges. Each exchange is compiled on first use and then
-/// updated incrementally. Not thread-safe.
+/// Routes messages through a catalog's exchanges. Compiles each exchange's bindings into a lookup
+/// index on first use, and then updates that index incrementally. Not thread-safe.
 ///
 /// A message visits each exchange at most once, even if bindings form a cycle. An exchange with no
 /// matching binding passes it to its alternate exchange. If the message still reaches no queue, the

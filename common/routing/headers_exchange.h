@@ -18,7 +18,8 @@ namespace segue {
 /// Names starting with "x-" count only in all-with-x and any-with-x. With no conditions, "all"
 /// always matches and "any" never does.
 ///
-/// An "all" binding is indexed only under its rarest condition, so a lookup examines few bindings.
+/// To keep lookups fast, an x-match=all binding is indexed under just one of its conditions: the
+/// one with the fewest bindings so far.
 class HeadersExchange final : public ExchangeRouter {
  public:
   Status bind(const ExchangeBinding& binding) override;

@@ -8,7 +8,7 @@
 
 namespace segue {
 
-/// A set of targets, reference-counted by binding.
+/// A set of binding destinations that counts the bindings to each one.
 class TargetSet {
  public:
   void add(RouteTarget target) { ++bindings_[target]; }

@@ -28,7 +28,8 @@ struct EffectiveQueue {
 /// Merges a queue's arguments with the matching policies. For limits such as length and TTL the
 /// lower value wins. Otherwise the queue's own argument wins.
 EffectiveQueue effective_of(const v1::QueueDefinition& queue, const Policies& policies);
-/// Merges `values` into the queue's arguments like effective_of(), without recording origins.
+/// Merges `values` into the queue's arguments like effective_of(), but does not record which policy
+/// supplied each setting.
 v1::QueueDefinition with_policy(const v1::QueueDefinition& queue, const Policies::Values& values);
 /// Serializes the keys and values, for detecting changes to a queue's policy settings.
 std::string identity_of(const Policies::Values& values);

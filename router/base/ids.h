@@ -6,8 +6,8 @@
 
 namespace segue::router {
 
-/// Identifies a client session. Unique across routers and restarts, because each router incarnation
-/// picks the high bits at random.
+/// Identifies a client session. Unique across routers and restarts, because a router picks the high
+/// bits at random each time it starts.
 using SessionId = StrongId<struct SessionIdTag, std::uint64_t>;
 
 }  // namespace segue::router

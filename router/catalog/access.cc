@@ -19,7 +19,7 @@ namespace {
 
 using Right = Users::Right;
 
-/// The name under which permission patterns match the default exchange, whose real name is empty.
+/// The default exchange has an empty name, so permission patterns are matched against this one.
 constexpr const char* kDefaultExchange = "amq.default";
 
 Status refused(std::string text) {

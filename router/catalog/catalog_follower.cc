@@ -41,7 +41,8 @@ void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
 
 void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
                                  std::vector<v1::CatalogEntry>& parts) {
-  // Never mix catalog histories: the same queue id refers to different queues in each.
+  // A different history id means that the catalog was recreated. Never mix entries of two such
+  // catalogs, because the same queue id refers to a different queue in each.
   const bool other_history =
       view_.index().value > 0 && feed.history() != view_.state().position().history;
   if (node.leads_catalog() && (other_history || feed.standing() == v1::CATALOG_STANDING_BEHIND)) {
@@ -73,10 +74,12 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
   parts.clear();
 }
 
-/// Stops trusting a leader that has lost data. Entries are durable on the leader before a router
-/// sees them, so a healthy leader never lags. Following it would drop existing queues and confirm
-/// their messages as unroutable. A complete view stays complete, unless the leader reports that
-/// another node has newer entries.
+/// Stops trusting a leader that has lost catalog entries. Applying its catalog would make the
+/// router forget existing queues and confirm publishes to them as unroutable. A healthy leader is
+/// never behind a router, because it persists each entry before sending it.
+///
+/// CatalogView::complete() keeps its value, unless the leader reports that another node has newer
+/// entries.
 void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& feed) {
   leader.catalog_stale = true;
   if (!view_.complete() || feed.standing() == v1::CATALOG_STANDING_BEHIND) view_.set_incomplete();

@@ -10,9 +10,9 @@
 
 namespace segue::router {
 
-/// Keeps the catalog view up to date from the catalog leader's feed. While the leader is down or
-/// stale, follows all other nodes instead, since any one of them may lag. A router can therefore
-/// start without the leader. Not thread-safe.
+/// Keeps the router's catalog replica up to date by subscribing to the catalog leader's changes.
+/// While the leader is down or has an outdated catalog, subscribes to all other nodes, since any
+/// one of them may lag. A router can therefore start without the leader. Not thread-safe.
 class CatalogFollower {
  public:
   CatalogFollower(NodeTable& nodes, CatalogView& view, Logger& log)

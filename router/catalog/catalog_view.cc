@@ -169,7 +169,7 @@ std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::s
 CatalogIndex CatalogView::required_index_for(QueueId queue) const {
   const auto created = created_at_.find(queue);
   const CatalogIndex queue_at = created == created_at_.end() ? snapshot_index_ : created->second;
-  // A policy must apply to every operation issued after the policy was set.
+  // Also require the latest policy change, so that the node never uses outdated queue settings.
   return std::max(queue_at, policies_at_);
 }
 

@@ -50,14 +50,14 @@ class CatalogView final : private CatalogState::Listener {
     virtual void on_queue_deleted(QueueId queue) = 0;
     /// Called when the deletion of a virtual host starts or finishes.
     virtual void on_vhost_closed() = 0;
-    /// Called when a user changes or loses access, and when the view becomes complete.
+    /// Called when a user changes or loses access, and when complete() becomes true.
     virtual void on_users_changed() = 0;
     /// Called after a snapshot has replaced the entire catalog.
     virtual void on_catalog_replaced() = 0;
   };
 
-  /// `leader_timeout` limits how long when_reached() waits for the leader's feed, measured from its
-  /// first call.
+  /// `leader_timeout` limits how long when_reached() waits for the catalog leader to send its
+  /// catalog. The timer starts with the first when_reached() call.
   explicit CatalogView(const LoopTime& time, Duration leader_timeout = Duration{0});
   ~CatalogView() override;
 
@@ -67,8 +67,8 @@ class CatalogView final : private CatalogState::Listener {
   CatalogIndex index() const { return state_.index(); }
   /// Returns true once the cluster's shards are known, which routing requires.
   bool ready() const { return state_.shard_count() > 0; }
-  /// Returns true if an up-to-date leader has fed the view since this process started. Other nodes
-  /// may lag, so an object that is missing from an incomplete view may still exist.
+  /// Returns true once this process has received the catalog from an up-to-date leader. Until then
+  /// the view is "incomplete": it comes from nodes that may lag, so it may lack existing objects.
   bool complete() const { return complete_; }
   void set_complete();
   /// Records that the leader's catalog is stale, and stops waiting for the leader.
@@ -77,7 +77,7 @@ class CatalogView final : private CatalogState::Listener {
   /// CATALOG_UNAVAILABLE if the view is incomplete.
   Status not_found(std::string text) const;
 
-  /// Applies all `entries`, and only then runs the when_reached() callbacks that are due.
+  /// Applies all `entries`, and only then runs the when_reached() callbacks that waited for them.
   void apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntry>& entries);
   /// Replaces the entire catalog with `snapshot`.
   void replace(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index);
@@ -92,9 +92,9 @@ class CatalogView final : private CatalogState::Listener {
   /// Returns the number of queues on each shard.
   const std::vector<std::uint64_t>& queues_by_shard() const { return queues_by_shard_; }
 
-  /// Calls `callback` exactly once, possibly before returning. Passes true when the view has
-  /// reached `index` and either is complete or has given up on the leader. Passes false if
-  /// `deadline` expires first.
+  /// Calls `callback` exactly once, possibly before returning. Passes true once the entries up to
+  /// `index` are applied, and either complete() is true or the wait for the leader has ended (see
+  /// `leader_timeout`). Passes false if `deadline` expires first.
   void when_reached(CatalogIndex index, TimePoint deadline, std::function<void(bool)> callback);
   void on_tick();
 

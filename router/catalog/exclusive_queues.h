@@ -10,8 +10,8 @@
 
 namespace segue::router {
 
-/// Deletes the exclusive queues of closed sessions, retrying until it succeeds. The catalog leader
-/// deletes the queues left by earlier incarnations of this router. Not thread-safe.
+/// Deletes the exclusive queues of closed sessions, retrying until it succeeds. Queues left over
+/// from before a router restart are deleted by the catalog leader instead. Not thread-safe.
 class ExclusiveQueues {
  public:
   ExclusiveQueues(const QueueLookup& lookup, CatalogRequests& leader, const SessionTable& sessions,

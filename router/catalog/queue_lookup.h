@@ -12,7 +12,8 @@ namespace segue::router {
 /// Resolves queue names to their definitions and hosting nodes. Not thread-safe.
 class QueueLookup {
  public:
-  /// `router_id` and `incarnation` identify this router in the owner field of exclusive queues.
+  /// `router_id` and `incarnation` (a random id chosen at startup) identify this router process as
+  /// the owner of exclusive queues.
   QueueLookup(std::string router_id, std::uint64_t incarnation, const CatalogView& catalog,
               NodeTable& nodes)
       : router_id_(std::move(router_id)),

@@ -27,7 +27,8 @@ class VhostUsage {
       : catalog_(catalog), nodes_(nodes), requests_(requests), time_(time) {}
 
   void on_tick();
-  /// Returns a route that rejects publishes if the virtual host is full, or else null.
+  /// Returns null unless the virtual host is full. Then returns a Route whose `status` is the error
+  /// for rejecting publishes.
   std::shared_ptr<const Route> refusal(std::string_view vhost) const {
     if (refusals_.empty()) return nullptr;
     const auto full = refusals_.find(vhost);

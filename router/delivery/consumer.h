@@ -12,8 +12,8 @@
 
 namespace segue::router {
 
-/// A client's consumer and its subscription on the queue's node. The consumer survives a link
-/// reset: the router resubscribes, and the client's delivery tags continue without a gap.
+/// A client's consumer and its subscription on the queue's node. If the router reconnects to the
+/// node, it resubscribes, and the delivery tags that the client sees stay consecutive.
 struct Consumer {
   enum class State {
     kWaiting,     // the node is down
@@ -31,7 +31,8 @@ struct Consumer {
   Node* node = nullptr;
   v1::Subscribe subscribe;
   State state = State::kWaiting;
-  /// Delivery n of the current subscription has the client tag base + n.
+  /// The node numbers the deliveries of each subscription from 1. The client sees delivery number n
+  /// as the tag base + n.
   std::uint64_t base = 0;
   std::uint64_t delivered = 0;
   /// The delivery numbers that the client has settled. A set, so that duplicates count once.
@@ -52,10 +53,11 @@ struct Consumer {
   }
 };
 
-/// A client's Settle, with its tags translated to delivery numbers of the current subscription.
+/// A client's Settle, with its delivery tags translated to the node's delivery numbers. See
+/// Consumer::base.
 struct TranslatedSettle {
   v1::PeerSettle settle;
-  /// True if some tags belong to an earlier subscription. Their messages will be redelivered.
+  /// True if some tags predate the last reconnect to the node, which redelivers those messages.
   bool stale = false;
   /// The error text if a range is malformed or has tags that were never delivered.
   std::string invalid;

@@ -155,8 +155,8 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   if (node->up) subscribe(added);
 }
 
-// Returns the delivery window in bytes for the session's next consumer. Later consumers get smaller
-// windows, which bounds the memory held for a client that stops reading.
+// Returns the delivery window (maximum body bytes in flight) for the session's next consumer. Later
+// consumers get smaller windows, which bounds the memory held for a client that stops reading.
 std::uint64_t DeliveryPath::next_window_bytes(const Session& session) {
   constexpr std::uint64_t kFullWindows = 4;
   constexpr std::uint64_t kMinWindowBytes = 256 << 10;
@@ -208,7 +208,8 @@ void DeliveryPath::cancel(Session& session, std::uint64_t number, Callback callb
   fence_cancel(*consumer);
 }
 
-// Sends a status request after the unsubscribe as a barrier: its reply follows the last delivery.
+// Detects the end of a cancelled consumer's deliveries by sending a status request after the
+// unsubscribe. The node's reply arrives after the last delivery.
 void DeliveryPath::fence_cancel(Consumer& consumer) {
   v1::QueueRequest request;
   request.set_queue_id(consumer.queue.value);
@@ -470,7 +471,8 @@ void DeliveryPath::send_settle_error(SessionId session_id, const v1::Error& erro
   session->send(frame);
 }
 
-// Finishes a settle once all its parts are queued for nodes. `join` holds any validation error.
+// Finishes a settle after it has been queued for all affected nodes. If `invalid` is true, `join`
+// holds the validation error.
 void DeliveryPath::finish_settle(const SettleConfirms::JoinPtr& join, bool invalid) {
   if (join->confirm_id != 0) {
     confirms_.finish(join);
@@ -502,8 +504,8 @@ void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
   finish_settle(join, !translated.invalid.empty());
 }
 
-// Handles a settle for an unknown or removed consumer. Tags from before a link reset are stale, as
-// for a live consumer. All other tags are invalid: already settled, or never delivered.
+// Handles a settle for an unknown or removed consumer. Tags delivered before a reset of the node
+// link get stale_error(). All other tags are invalid: already settled, or never delivered.
 void DeliveryPath::settle_removed(Session& session, const v1::Settle& settle) {
   std::uint64_t stale_tag = 0;
   if (const SessionConsumers* state = consumers_of(session)) {

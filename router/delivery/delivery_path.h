@@ -22,7 +22,8 @@
 namespace segue::router {
 
 /// Manages consumers and Get requests. Forwards deliveries to clients without parsing them, and
-/// settles to nodes. Consumers survive a reset of the link to their node. Not thread-safe.
+/// forwards settles (acks, rejects and requeues) to nodes. Resubscribes consumers after
+/// reconnecting to their node. Not thread-safe.
 class DeliveryPath {
  public:
   using Callback = Consumer::Callback;
@@ -68,10 +69,12 @@ class DeliveryPath {
   /// The consumers and Get deliveries of one session.
   struct SessionConsumers {
     std::unordered_map<std::uint64_t, ConsumerId> by_number;
-    /// Consumer numbers used so far. N is stored as N - 1, because RangeSet cannot hold 2^64 - 1.
+    /// The consumer numbers that the client has used, and must not reuse. N is stored as N - 1,
+    /// because RangeSet cannot hold 2^64 - 1.
     RangeSet used_numbers;
     GetDeliveries gets;
-    /// Maps a cancelled consumer's number to the last tag that a link reset made stale.
+    /// For each cancelled consumer, by number: the last tag delivered before the link to its node
+    /// was reset. Tags up to this one are stale, which means that they can no longer be settled.
     std::map<std::uint64_t, std::uint64_t> stale_tags;
   };
 
@@ -88,7 +91,8 @@ class DeliveryPath {
   void fence_cancel(Consumer& consumer);
   void cancelled(ConsumerId id);
   void remove_if_done(Consumer& consumer);
-  /// Removes a cancelled consumer, but remembers its stale tags to recognize late settles.
+  /// Removes a cancelled consumer. Records it in SessionConsumers::stale_tags if necessary, so that
+  /// a late settle gets the right error.
   void remove_cancelled(Consumer& consumer);
   void remove(ConsumerId id);
   /// Ends a consumer from the server side. Completes its pending request if there is one, and

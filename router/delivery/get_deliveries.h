@@ -12,14 +12,15 @@
 
 namespace segue::router {
 
-/// Tracks the unsettled messages that one session fetched with Get. Maps the client's tags (of
-/// consumer 0) to delivery numbers in one node subscription per queue. Not thread-safe.
+/// Tracks the unsettled messages that one session fetched with Get. The client sees a single series
+/// of delivery tags, under the reserved consumer number 0. Nodes number the deliveries separately,
+/// in one subscription per queue. This class maps tags to those numbers. Not thread-safe.
 class GetDeliveries {
  public:
   struct Subscription {
     ConsumerId id;
     Node* node = nullptr;
-    /// Incremented on each link reset, which restarts the delivery numbers.
+    /// Incremented whenever the link to the node fails, after which delivery numbers restart at 1.
     std::uint64_t incarnation = 0;
   };
   /// The part of a Settle that belongs to one subscription.

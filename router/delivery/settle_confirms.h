@@ -16,7 +16,7 @@ namespace segue::router {
 /// sent when all of them have replied. Not thread-safe.
 class SettleConfirms {
  public:
-  /// The state shared by all parts of one client Settle.
+  /// Collects the replies for one client Settle, which is forwarded as one part per subscription.
   struct Join {
     SessionId session;
     std::uint64_t confirm_id = 0;

@@ -26,7 +26,8 @@ class NodeRequests {
     bool wait_for_node = false;
     /// Together with `wait_for_node`, resend the request after a link reset instead of failing.
     bool idempotent = false;
-    /// Wait for the reply as long as the link is up, for example because it carries a message.
+    /// Wait for the reply as long as the link is up. A Get needs this, because a late reply may
+    /// carry a message.
     bool no_timeout = false;
   };
 

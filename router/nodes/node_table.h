@@ -39,7 +39,7 @@ struct Node {
   bool leads_catalog() const { return up && hello.catalog_leader() && !catalog_stale; }
 };
 
-/// Owns the state of all configured nodes. Node addresses are stable for the table's lifetime. Not
+/// Owns the state of all configured nodes. Node pointers stay valid for the table's lifetime. Not
 /// thread-safe.
 class NodeTable {
  public:

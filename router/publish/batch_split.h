@@ -16,12 +16,12 @@ struct ShardPart {
   ShardId shard;
   /// Ascending positions in the client's batch. Empty means every message.
   std::vector<std::uint32_t> positions;
-  /// The value for ShardPublish.targets. Its message positions are relative to this part.
+  /// The destination queues. Their message positions index this part, not the client's batch.
   std::vector<v1::QueueTarget> targets;
   CatalogIndex required_index;
 };
 
-/// Splits by shard a batch whose messages all have the same route.
+/// Returns one part per destination shard, for a batch whose messages all have the same `route`.
 std::vector<ShardPart> split_uniform(const Route& route);
 
 /// Groups messages by shard and returns the parts in shard order. `routes[i]` is the route of

@@ -18,12 +18,12 @@
 namespace segue::router {
 
 /// Holds unconfirmed publishes in order, per shard. Each is in flight, waiting for room in the
-/// node's window, or waiting for a shard that is down or blocked.
+/// node's window (its limit on unconfirmed bytes), or waiting for a shard that is down or blocked.
 ///
-/// Order is preserved per shard and session. After a link reset, unconfirmed publishes are resent
-/// before newer ones. A temporarily refused publish is retried only when the shard has none in
-/// flight, and is rejected if the node has meanwhile stored a newer one from the same session. Not
-/// thread-safe.
+/// Order is preserved per shard and session. After a reconnect, unconfirmed publishes are resent
+/// before newer ones. If a node refuses a publish temporarily, the retry waits until all in-flight
+/// publishes to that shard are answered. If the node has meanwhile stored a newer publish from the
+/// same session, the older one is rejected instead of retried. Not thread-safe.
 class InflightPublishes {
  public:
   /// Receives the outcome of each publish. Must not call back into InflightPublishes.
@@ -34,7 +34,8 @@ class InflightPublishes {
     /// individual queues rejected.
     virtual void on_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm) = 0;
     virtual void on_refused(const PendingPublish& publish, const v1::Error& error) = 0;
-    /// Called when the session starts waiting for the shard, and not again until on_resumed().
+    /// Called when a session's publishes start waiting for a shard that is down or blocked. Not
+    /// called again for that session and shard until after on_resumed().
     virtual void on_waiting(SessionId session, ShardId shard, const std::string& reason) = 0;
     virtual void on_resumed(SessionId session, ShardId shard) = 0;
   };
@@ -76,7 +77,7 @@ class InflightPublishes {
     bool runnable = false;  // listed in Peer::runnable
     // Sending is paused because the node refused a publish temporarily.
     bool paused = false;
-    // The next publish must acknowledge the node's refusals, so that the node accepts it.
+    // The next publish must set ShardPublish.resumes, or the node keeps refusing after a pause.
     bool resumes = false;
     std::string pause_reason;
     TimePoint retry_at{};

@@ -38,12 +38,13 @@ struct PendingPublish {
   CatalogIndex required_index;
   std::shared_ptr<PublishLedger> ledger;
   std::uint32_t count = 0;
-  /// Bytes charged to the node's window and, if `split` is null, to the session's credit.
+  /// Bytes counted against the node's limit on unconfirmed data. If `split` is null, this is also
+  /// the publish credit refunded to the session on completion.
   std::uint64_t cost = 0;
-  /// Bytes charged to the ledger's max_batch_bytes limit until the publish completes.
+  /// Metadata bytes counted against the session's max_batch_bytes until the publish completes.
   std::uint64_t held_bytes = 0;
-  /// Set if a message of the client's batch also went to other shards. `positions` then maps these
-  /// messages to the client's batch.
+  /// Set if any message of the client's batch goes to several shards. `positions` then holds the
+  /// index in the client's batch of each message in this publish.
   std::shared_ptr<SplitBatch> split;
   std::vector<std::uint32_t> positions;
 

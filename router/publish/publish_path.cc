@@ -19,11 +19,12 @@ namespace segue::router {
 
 namespace {
 
-// The maximum nesting depth of a header. Protobuf parsers stop at 100, and a delivery wraps the
-// header in four more messages.
+// The maximum nesting depth of a header. Protobuf parsers stop at depth 100, and a Deliver frame
+// nests the header four levels deeper.
 constexpr int kMaxHeaderNesting = 64;
 constexpr std::size_t kMaxHeaderBytes = 64 << 10;
-// A batch with mixed routes is processed in chunks of about this many (message, queue) pairs.
+// A batch whose messages have different routes is processed in chunks of about this many (message,
+// queue) pairs.
 constexpr std::size_t kMaxListedTargets = 256 << 10;
 // The metadata of unconfirmed batches may use up to this multiple of the session's credit.
 constexpr std::uint64_t kBatchBytesPerCredit = 4;
@@ -116,8 +117,8 @@ bool PublishPath::read_headers(Incoming& incoming) {
     if (is_reply_queue(parsed_header_.properties().reply_to())) reply_headers.push_back(i);
     header.route = catalog_.route(incoming.session.identity().vhost, header.exchange,
                                   {parsed_header_.routing_key(), parsed_header_.properties()});
-    // An incomplete catalog may lack queues and bindings, so only a route through the default
-    // exchange to a known queue can be trusted.
+    // Until the leader has sent its catalog, the router's replica may lack queues and bindings.
+    // Only a route through the default exchange to a known queue can then be trusted.
     if (!catalog_.complete() && (!header.exchange.empty() || header.route->targets.empty())) {
       auto unknown = std::make_shared<Route>();
       unknown->status =
@@ -138,8 +139,8 @@ bool PublishPath::read_headers(Incoming& incoming) {
   return reply_headers.empty() || rewrite_reply_to(incoming, reply_headers);
 }
 
-// Replaces amq.reply-to in `headers` with the name of the session's reply queue. Returns false if
-// that fails and closes the session.
+// Replaces amq.reply-to in `headers` with the name of the session's reply queue. On failure, closes
+// the session and returns false.
 bool PublishPath::rewrite_reply_to(Incoming& incoming, const std::vector<std::size_t>& headers) {
   const std::string& name = incoming.session.reply_queue().name;
   if (name.empty()) {
@@ -213,8 +214,8 @@ void PublishPath::publish_mixed(Incoming& incoming) {
   }
 }
 
-// Routes the chunk that starts at message `begin`, and completes its invalid and unroutable
-// messages. Returns the start of the next chunk.
+// Routes a chunk of the batch, starting at message `begin`. Rejects invalid messages and confirms
+// unroutable ones immediately. Returns the start of the next chunk.
 std::uint32_t PublishPath::route_chunk(Incoming& incoming, std::uint32_t begin,
                                        std::vector<const Route*>& routes) {
   routes.clear();

@@ -9,8 +9,8 @@
 
 namespace segue::router {
 
-/// Returns a copy of `batch` with `reply_to` set in the distinct headers whose indexes are listed
-/// in `headers`. The copy shares the message bodies.
+/// Returns a copy of `batch` with `reply_to` set in the selected headers. `headers` holds indexes
+/// into batch.distinct_headers(). The copy shares the message bodies.
 Result<MessageBatchPtr> with_reply_to(const MessageBatch& batch,
                                       const std::vector<std::size_t>& headers,
                                       const std::string& reply_to);

@@ -9,8 +9,8 @@ namespace segue::router {
 void TopologyRequests::change(const RequestContext& context, v1::CatalogOperation operation,
                               Done callback) {
   *operation.mutable_asker() = lookup_.owner(context.session());
-  // A session admitted without a login on an incomplete catalog must not change anything, because
-  // the cluster may have users after all.
+  // A session admitted without a login while the router's catalog may have been outdated must not
+  // change anything, because the cluster may have users after all.
   const bool no_op_only = context.provisional_login();
   leader_.send(
       std::move(operation),
@@ -100,7 +100,7 @@ void TopologyRequests::reply_declared(const RequestContext& context,
   v1::Reply reply;
   reply.set_catalog_index(index);
   const bool created = known.created();
-  // The node must apply an update before the client gets the reply.
+  // If the declare changed the queue's arguments, the node must apply them before the reply.
   const CatalogIndex needed = std::max(catalog_.required_index_for(QueueId(queue.id())),
                                        CatalogIndex(known.updated() ? index : 0));
   v1::QueueDeclareOk& declared = *reply.mutable_queue_declare_ok();

@@ -14,8 +14,8 @@
 namespace segue::router {
 
 /// Handles requests that change exchanges, queues, bindings, policies, virtual hosts and users. The
-/// catalog leader applies each change. The reply waits until this router's view includes the
-/// change, so that the session's next request sees it. Not thread-safe.
+/// catalog leader applies each change. The reply waits until this router's catalog replica includes
+/// the change, so that the session's next request sees it. Not thread-safe.
 class TopologyRequests {
  public:
   TopologyRequests(CatalogView& catalog, const QueueLookup& lookup, CatalogRequests& leader,
@@ -45,8 +45,8 @@ class TopologyRequests {
  private:
   using Done = std::function<void(const v1::CatalogOutcome& outcome)>;
 
-  /// Sends `operation` to the leader and calls `callback` once the view includes its result. On
-  /// failure, sends the error to the client instead.
+  /// Sends `operation` to the leader and calls `callback` once the router's catalog replica
+  /// includes the change. On failure, sends the error to the client instead.
   void change(const RequestContext& context, v1::CatalogOperation operation, Done callback);
   void change(const RequestContext& context, v1::CatalogOperation operation);
   /// Replies to a queue declare. `index` is the declare's catalog index, or 0 for a passive

@@ -10,7 +10,8 @@
 
 namespace segue::router {
 
-/// The credit in bytes that each message costs in addition to its body size.
+/// Publish credit is the number of bytes that a client may still send. Each message uses its body
+/// size plus this overhead.
 inline constexpr std::uint64_t kMessageCost = 64;
 
 /// Tracks one session's publishing: the next sequence number, the remaining credit and the results

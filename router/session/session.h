@@ -29,7 +29,7 @@ class Session {
     std::string peer;  // routing id of the client's socket
     std::string client_name;
     std::string vhost;
-    /// The id from Hello, until SessionTable::register_producer() sets the user-qualified id.
+    /// Initially the id from Hello. After login it is prefixed with the user name, if any.
     std::string producer_id;
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
@@ -52,8 +52,8 @@ class Session {
 
   /// Returns the logged-in user, or "" if the cluster had no users when the session opened.
   const std::string& user() const { return user_; }
-  /// Sets the user. `provisional` means that no login was required only because an incomplete
-  /// catalog listed no users.
+  /// Sets the user. `provisional` means that login was skipped because the router's catalog listed
+  /// no users, but that catalog may be outdated (see CatalogView::complete()).
   void set_user(std::string user, bool provisional) {
     user_ = std::move(user);
     provisional_login_ = provisional;
@@ -97,7 +97,8 @@ class Session {
   void drop(Status reason);
   bool ended() const { return ended_; }
   const Status& end_reason() const { return end_reason_; }
-  /// Sends a frame on an ended session, ahead of send_close(). Both do nothing after drop().
+  /// These send a last frame and then the Close frame to the client of an ended session. Both do
+  /// nothing after drop().
   void send_before_close(v1::RouterFrame& frame);
   void send_close();
 

@@ -16,7 +16,7 @@ namespace segue::router {
 /// session. Not thread-safe.
 class SessionTable {
  public:
-  /// Session ids count up from `id_base`, which must be random for each router incarnation.
+  /// Session ids count up from `id_base`, which must be chosen at random on each router start.
   explicit SessionTable(std::uint64_t id_base) : next_id_(id_base | 1) {}
 
   SessionId next_id() { return SessionId(next_id_++); }
@@ -38,8 +38,9 @@ class SessionTable {
   void for_each(const std::function<void(Session&)>& visit) const;
 
  private:
-  /// Returns a producer session number: the Unix time in milliseconds, followed by a 20-bit
-  /// counter. The numbers increase across routers, provided that their clocks agree.
+  /// Returns a number that orders a producer's sessions, like Kafka's producer epoch. It is the
+  /// Unix time in milliseconds followed by a 20-bit counter, so it also increases across routers if
+  /// their clocks agree.
   std::uint64_t next_producer_session(std::int64_t wall_ms);
 
   std::uint64_t next_id_;

@@ -22,8 +22,8 @@ constexpr std::size_t kMaxClientName = 255;
 constexpr Duration kShortSession = std::chrono::seconds(1);
 constexpr Duration kMinHeartbeat = std::chrono::milliseconds(100);
 constexpr Duration kMaxHeartbeat = std::chrono::minutes(10);
-// How long a Hello waits for the first node. Short, so that the client gets the reason for the
-// failure before its own timeout expires.
+// How long a Hello waits if no node has sent the catalog yet. Short, so that the client gets the
+// reason for the failure before its own timeout expires.
 constexpr Duration kWaitForAnyNode = std::chrono::seconds(1);
 constexpr Duration kRevocationGracePeriod = std::chrono::seconds(1);
 
@@ -138,8 +138,8 @@ void ClientServer::refuse(const std::string& peer, std::uint64_t epoch, Code cod
 
 // ---- opening sessions
 
-/// Checks the credentials early if the catalog is complete, so that unauthenticated peers cannot
-/// occupy session slots.
+/// Checks the credentials before a session is created, so that unauthenticated peers cannot occupy
+/// session slots. Skips this early check while the router's user list may be outdated.
 Status ClientServer::check_login(const v1::Hello& hello) const {
   if (!catalog_.complete()) return Status::ok();
   const Users& users = catalog_.state().users();
@@ -339,7 +339,7 @@ void ClientServer::log_opened(Session& session) {
 
 void ClientServer::on_tick() {
   sessions_.for_each([&](Session& session) {
-    // Heartbeats start after HelloOk. Until then, the catalog wait has its own timeout.
+    // Heartbeats start after HelloOk. Until then, Options::catalog_wait limits the handshake.
     if (!session.open()) return;
     close_if_revoked(session);
     if (!session.logged() && session.open_for() >= kShortSession) log_opened(session);

@@ -51,8 +51,8 @@ class ClientServer {
   void begin_drain() { draining_ = true; }
   /// Closes the sessions of virtual hosts that are deleted or being deleted.
   void on_vhost_closed();
-  /// Makes end_iteration() recheck all sessions. It closes sessions whose user lost access, and
-  /// provisional sessions if the cluster turns out to have users.
+  /// Makes end_iteration() close the sessions whose user lost access. If the cluster turns out to
+  /// have users, it also closes sessions with a provisional login (see Session::set_user()).
   void on_users_changed() { users_changed_ = true; }
   /// Closes every session and notifies its client.
   void close_all(Code code, const std::string& text);

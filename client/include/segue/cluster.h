@@ -51,7 +51,7 @@ struct QueueDescription {
   std::uint64_t delayed = 0;
   /// Messages discarded as duplicates.
   std::uint64_t deduplicated_total = 0;
-  /// The current size of the deduplication window.
+  /// The number of ids currently remembered for deduplication, and their size.
   std::uint64_t dedupe_entries = 0;
   std::uint64_t dedupe_bytes = 0;
   /// Message groups currently assigned to a consumer.
@@ -177,7 +177,7 @@ struct NodeDescription {
   /// See RouterDescription::pid.
   std::uint32_t pid = 0;
   std::string machine{};
-  /// The number of damaged messages in the node's quarantine file.
+  /// The number of damaged messages that the node has set aside in its quarantine file.
   std::uint64_t quarantined = 0;
 };
 

@@ -21,8 +21,8 @@ struct ConsumerOptions {
   /// The maximum unsettled body bytes. A single larger message is still delivered. 0 means
   /// unlimited.
   std::uint64_t prefetch_bytes = 0;
-  /// Makes the broker settle each message as it sends it. Faster, but a client crash loses
-  /// messages.
+  /// Makes the broker treat each message as acknowledged once it is sent. Faster, but a client
+  /// crash loses messages.
   bool no_ack = false;
   /// Consumers with a higher priority are served first, until their prefetch limit is reached.
   std::int32_t priority = 0;
@@ -62,7 +62,8 @@ class Consumer {
   /// Changes the prefetch limits. Blocks until the broker replies.
   Status set_prefetch(std::uint32_t messages, std::uint64_t bytes = 0);
 
-  /// Waits for a running handler, cancels the subscription and releases all buffered deliveries.
+  /// Waits for a running handler, cancels the subscription and returns all buffered deliveries to
+  /// the queue.
   ///
   /// Deliveries that the application already has can still be settled. Waits for the broker for up
   /// to the request timeout. Later calls do nothing.

@@ -11,7 +11,8 @@
 
 namespace segue::client {
 
-/// One segment of a queue: a data file and its index. A message is "valid" until it is settled.
+/// One segment of a queue: a data file and its index. A message is "valid" until it is settled
+/// (permanently removed, for example by an ack). The space it occupied is then "garbage".
 struct SegmentDescription {
   /// One of "active" (being appended to), "full" (waiting for a checkpoint), "sealed", "compacting"
   /// (being rewritten without garbage) or "merging" (being combined with its neighbours).
@@ -51,12 +52,14 @@ struct GarbageDescription {
   bool paused = false;
   /// True while a GarbageAction::kRun is in progress.
   bool running = false;
-  /// Garbage in the queues that exceed their garbage limit, as of each queue's last evaluation.
+  /// Disk space still occupied by settled messages, in queues that exceed their garbage limit.
+  /// Updated whenever the collector evaluates a queue.
   std::uint64_t debt_bytes = 0;
   /// Queues waiting for the collector to evaluate them.
   std::uint64_t waiting_queues = 0;
   /// Queues that are paused individually.
   std::uint64_t paused_queues = 0;
+  /// Completed and failed segment rewrites (compactions and merges).
   std::uint64_t copies = 0;
   std::uint64_t failed_copies = 0;
   std::uint64_t copied_bytes = 0;
@@ -72,7 +75,7 @@ struct GarbageDescription {
   /// The rate limit of the scrubber, which verifies sealed segments in the background. 0 means off.
   std::uint64_t scrub_bytes_per_second = 0;
   std::uint64_t scrubbed_bytes = 0;
-  /// Completed passes over all segments, and the time since the last one ended.
+  /// How often the scrubber has verified all segments, and the time since it last finished.
   std::uint64_t scrub_passes = 0;
   std::chrono::milliseconds last_scrub_ago{0};
   /// Damaged messages found by the scrubber.
@@ -81,9 +84,10 @@ struct GarbageDescription {
 
 enum class GarbageAction {
   kStatus,
-  /// Compacts every segment that is less than 90 % valid, regardless of the thresholds.
+  /// Compacts every segment with more than 10 % garbage, regardless of the configured thresholds.
   kRun,
-  /// Stops copying until kResume or a node restart. Fully settled segments are still deleted.
+  /// Stops compacting and merging until kResume or a node restart. Fully settled segments are still
+  /// deleted.
   kPause,
   kResume,
 };

@@ -10,8 +10,8 @@ namespace segue::client {
 
 class ConsumerCore;
 
-/// Remembers one consumer's deliveries so that they can be released later, without keeping the
-/// messages in memory. Stores only ranges of tags. Not thread-safe.
+/// Remembers one consumer's deliveries so that they can be returned to the queue later, without
+/// keeping the messages in memory. Stores only ranges of delivery tags. Not thread-safe.
 class HeldDeliveries {
  public:
   HeldDeliveries();

@@ -40,7 +40,8 @@ struct Rejection {
   std::vector<std::string> queues;
 };
 
-/// The messages settled by one confirm frame. The spans are valid only during the handler call.
+/// The publishes that one frame confirms or rejects. The spans are valid only during the handler
+/// call.
 struct ConfirmEvent {
   std::span<const SeqRange> confirmed;
   /// The confirmed messages that matched no queue.
