@@ -29,7 +29,8 @@ Arrival read_headers(const client::Table& headers) {
   Arrival arrival;
   arrival.producer = from_zero(headers, "producer");
   arrival.record = from_zero(headers, "record");
-  // A missing header wraps around to 0, which is not a valid sequence or pass.
+  // from_zero() returns the largest integer for a missing header. Adding 1 makes it 0, the invalid
+  // value.
   arrival.seq = from_zero(headers, "seq") + 1;
   arrival.pass = from_zero(headers, "pass") + 1;
   return arrival;

@@ -85,7 +85,8 @@ class Session {
   bool logged() const { return logged_; }
   void set_logged() { logged_ = true; }
 
-  /// Fills in the link header and sends the frame. Does nothing once the session has ended.
+  /// Sets the connection's epoch and next sequence number in `frame`, and sends it. Does nothing
+  /// once the session has ended.
   void send(v1::RouterFrame& frame) { send(frame, {}, false); }
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies);
   void send(v1::RawDeliverFrame& frame, const SharedBytes& bodies);

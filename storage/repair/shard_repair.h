@@ -28,8 +28,8 @@ struct RepairedQueue {
 /// Repairs the checkpoint and segment files of one shard.
 class ShardRepair {
  public:
-  /// Returns the serialized shard state for a rebuilt checkpoint with `queues`. `before` is the
-  /// previous state, or null if it is lost.
+  /// Serializes the node's state for a rebuilt checkpoint. `queues` lists the queues found on disk.
+  /// `before` is the state in the old checkpoint, or null if it is lost.
   using MakeState = std::function<std::string(const std::string* before,
                                               const std::vector<RepairedQueue>& queues)>;
 

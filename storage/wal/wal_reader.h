@@ -56,7 +56,8 @@ class WalReader {
   /// Returns the group at `offset`, or nullopt if there is no intact group. The view is valid until
   /// the next call.
   Result<std::optional<WalGroupView>> group_at(std::uint64_t offset);
-  /// Returns true if `offset` holds a damaged group header followed by a valid record header.
+  /// Returns true if part of a group commit survives at `offset`: its header is damaged, but the
+  /// header of its first record is valid.
   Result<bool> has_remains_at(std::uint64_t offset);
   /// Calls `visit` for every valid group header at or after `offset`, even if its records are
   /// damaged.

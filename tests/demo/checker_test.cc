@@ -7,8 +7,8 @@
 namespace segue::demo {
 namespace {
 
-// Three packages in two passes by two producers: producer 0 has records 0 and 2 (seqs 1, 3 and 2,
-// 4), producer 1 has record 1 (seqs 1, 2).
+// Two producers publish a file of three records twice. Producer 0 sends records 0, 2, 0, 2 as
+// sequences 1 to 4. Producer 1 sends record 1 as sequences 1 and 2.
 class DemoChecker : public testing::Test {
  protected:
   static constexpr std::size_t kAll = 0;
