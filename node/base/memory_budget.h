@@ -52,8 +52,12 @@ class MemoryBudget {
 
   /// Overhead that does not scale with the limit: the program and its log, segment and socket
   /// buffers.
-  static constexpr std::uint64_t kFixedBytes = 32 << 20;
-  std::uint64_t for_messages() const { return limit_ - std::min(limit_ / 2, kFixedBytes); }
+  static constexpr std::uint64_t kFixedBytes = 40 << 20;
+  std::uint64_t for_messages() const {
+    // A limit too small for the fixed overhead still leaves up to half of it for messages.
+    const std::uint64_t minimum = std::min<std::uint64_t>(limit_ / 2, 24 << 20);
+    return std::max(minimum, limit_ - std::min(limit_, kFixedBytes));
+  }
 
   const std::uint64_t limit_;
   Counter used_;
