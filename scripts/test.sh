@@ -145,9 +145,10 @@ phase_crash() {
     SEGUE_SOAK=1 SEGUE_CRASH_ROUNDS=200 step 'long crash tests' run_release -R '^storage/|Crash|Property'
 }
 
+# The sweeps that inject a fault at every call are slow under sanitizers, so only the soak runs them.
 smoke_tests() {
   step "build $1-smoke" build "$1" segue_smoke_tests &&
-    step "$1-smoke tests" run_sanitized "$1" -R '^smoke/'
+    step "$1-smoke tests" run_sanitized "$1" -R '^smoke/' -E AtAnyCall
 }
 phase_asan-smoke() { smoke_tests asan; }
 phase_tsan-smoke() { smoke_tests tsan; }

@@ -470,7 +470,7 @@ TEST_F(LinkServerTest, MalformedFramesDoNotAffectOtherPeers) {
       bytes[random.below(bytes.size())] = static_cast<char>(random.next_u64());
     }
     WireMessage message;
-    message.peer = "stranger-" + std::to_string(random.below(5));
+    message.peer = "unknown-" + std::to_string(random.below(5));
     message.header = SharedBytes::from(std::move(bytes));
     message.malformed = random.below(10) == 0;
     network_.inject(std::move(message));
