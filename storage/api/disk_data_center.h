@@ -41,7 +41,8 @@ struct RecoveredShard {
   LogIndex applied;   // last log index in the checkpoint; 0 without a checkpoint
   std::string state;  // the blob passed to checkpoint(); empty without a checkpoint
   std::vector<StoredQueue> queues;
-  std::vector<MissingSegment> missing = {};  // log replay determines whether these are lost
+  /// Segments whose data file is gone. Log replay determines whether their messages were lost.
+  std::vector<MissingSegment> missing = {};
 };
 
 /// A node's storage engine: everything the node keeps on disk. Created by open_disk_data_center().
@@ -59,10 +60,10 @@ struct VerifiedLog {
   /// The catalog's WAL records, in order. The catalog logs under a shard number of `shard_count` or
   /// above, and keeps its state in catalog.db instead of a checkpoint.
   std::vector<ReplayedRecord> elsewhere;
-  /// The log index up to which each shard in `elsewhere` was durable before this start. If recovery
-  /// ends at a lower index, data was lost.
+  /// The index up to which the catalog's log (see `elsewhere`) was durable before this start. If
+  /// recovery ends at a lower index, data was lost.
   std::vector<Committed> durable_elsewhere;
-  /// See DiskMaintenance::catalog_history().
+  /// The random id of the catalog that the stored messages belong to, or 0 if none is recorded.
   std::uint64_t catalog_history = 0;
 };
 
@@ -78,22 +79,23 @@ struct DiskOptions {
   std::uint64_t wal_file_bytes = 64ull << 20;
   std::uint64_t segment_bytes = 64ull << 20;
   std::uint64_t wal_reserve_bytes = 64ull << 20;  // WAL space kept for acks on a full disk
-  std::uint64_t wal_spare_bytes = 128ull << 20;   // size of the files kept for recycling
-  std::uint32_t sync_interval_ms = 0;  // max sync delay for records without `sync`; 0 means 1000
-  bool direct_io = true;               // use O_DIRECT for the WAL where it is supported
+  std::uint64_t wal_spare_bytes = 128ull << 20;   // size of the old WAL files kept for reuse
+  /// How long WAL records without LogRecord::sync may stay unsynced. 0 selects 1000 ms.
+  std::uint32_t sync_interval_ms = 0;
+  bool direct_io = true;  // use O_DIRECT for the WAL where it is supported
   /// Bypasses the page cache for segment I/O. If false, recently stored messages can be read from
   /// the cache, at the expense of other processes.
   bool segments_past_page_cache = true;
-  /// See SegmentContext. Enabled by open_disk_data_center().
+  /// Prefetches segment data on a helper thread. Enabled by open_disk_data_center().
   bool segments_read_ahead = false;
-  std::size_t kept_read_bytes = 8u << 20;     // see SegmentContext
+  std::size_t kept_read_bytes = 8u << 20;     // max size of the idle read buffers kept for reuse
   std::optional<GcOptions> gc = GcOptions();  // if unset, only fully settled segments are deleted
   ScrubOptions scrub;                         // off unless a rate is given
-  /// Set if checkpoint state records which messages are settled. A damaged index then cannot cause
-  /// redelivery, so it does not prevent opening the directory.
+  /// Set if the `state` blob that the caller passes to checkpoint() records which messages are
+  /// settled. A damaged segment index then cannot cause redelivery, so it does not prevent startup.
   bool settles_in_state = false;
-  /// Called after `shards_ready` and before any file is modified, so that the caller can run its
-  /// own startup checks. An error aborts the start.
+  /// Called once the checkpoints and the WAL are verified, before any file is modified, so that the
+  /// caller can run its own startup checks. An error aborts the start.
   std::function<Status(const VerifiedLog&)> log_verified;
   /// Returns a queue's name, which makes its directory name readable. Called on the reactor thread
   /// when the queue's first message is stored. If unset, directories are named by id only.
@@ -106,7 +108,8 @@ struct DiskOptions {
   Logger* logger = nullptr;
   /// Defaults to the system clock. Must outlive the DiskDataCenter.
   const Clock* clock = nullptr;
-  /// Source of the WAL file salts. Null selects the system generator. Must outlive the data center.
+  /// Generates the checksum salts of WAL files. Null selects the system generator. Must outlive the
+  /// DiskDataCenter.
   Random* random = nullptr;
 };
 
@@ -124,7 +127,7 @@ struct LogRecoveryTimes {
 struct OpenedDisk {
   std::unique_ptr<DiskDataCenter> disk;
   std::vector<RecoveredShard> shards;
-  /// The highest index of each shard's log, its checkpoint included.
+  /// Each shard's last log index, from its WAL records or its checkpoint, whichever is higher.
   std::vector<Committed> log_ends;
   LogRecoveryTimes log;
 };

@@ -18,8 +18,8 @@ class DiskLog {
   /// Queues `record` for the next flush(). Returns NO_SPACE, and queues nothing, if the WAL is full
   /// and cannot grow. Only records with `uses_reserve`, such as acks, may use its reserved space.
   virtual Status append(LogRecord record) = 0;
-  /// Starts writing all queued records as one group. If the log is idle, a small group is written
-  /// and synced on the calling thread, which is faster than waking the WAL thread.
+  /// Starts writing all queued records as one group commit. If the log is idle, a small group is
+  /// written and synced on the calling thread, which is faster than waking the WAL thread.
   virtual void flush() = 0;
 
   /// Runs the callbacks of all finished storage work. Returns the new commit index of each shard

@@ -22,7 +22,7 @@ struct StoredSegment {
   std::uint32_t generation = 0;
   State state = State::kActive;
   std::uint64_t bytes = 0;        // size of the data and index files together
-  std::uint64_t valid_bytes = 0;  // size the files would have without garbage
+  std::uint64_t valid_bytes = 0;  // size the files would have without settled messages
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
   std::int64_t expires_ms = kNever;  // lower bound on the expiry times of its messages
@@ -54,7 +54,7 @@ struct DiskStats {
   std::uint64_t free_bytes = 0;   // free space on the file system; refreshed about once a second
   bool wal_space_low = false;     // the WAL accepts only acks and similar records
   bool wal_out_of_space = false;  // space is low and no further WAL file can be created
-  std::uint64_t quarantined = 0;  // messages in the quarantine file
+  std::uint64_t quarantined = 0;  // damaged messages saved in the quarantine file
   GcStats gc;
   ScrubStats scrub;
 };
@@ -79,8 +79,8 @@ class DiskMaintenance {
   /// Lets the WAL discard the shard's records up to `applied` without a checkpoint. Used for the
   /// catalog, whose state is durable in its own database.
   virtual void release_log(ShardId shard, LogIndex applied) = 0;
-  /// Returns the shards that must be checkpointed or released before the oldest WAL file can be
-  /// recycled. Returns none if only the active file is left.
+  /// Returns the shards that need a checkpoint() or release_log() before the oldest WAL file can be
+  /// recycled. Returns none if that file is still being written.
   virtual std::vector<ShardId> pinning_log() const = 0;
 
   /// Returns and clears the set of shards whose garbage collection is waiting for a checkpoint.
@@ -119,8 +119,8 @@ class DiskMaintenance {
   /// recorded. A catalog recreated after data loss gets a new id (ClusterCreated.history). Call
   /// before any background work starts.
   virtual std::uint64_t catalog_history() const = 0;
-  /// Records the catalog history id durably. On NO_SPACE or IO_ERROR, nothing changes. Blocks, so
-  /// after startup call it only on the background thread.
+  /// Durably records the catalog id that catalog_history() returns. On NO_SPACE or IO_ERROR,
+  /// nothing changes. Blocks, so after startup call it only on the background thread.
   virtual Status set_catalog_history(std::uint64_t history) = 0;
   virtual DiskStats stats() const = 0;
 };

@@ -11,10 +11,11 @@ namespace segue::storage {
 /// the valid (unsettled) messages to a new segment. Sizes are on-disk sizes.
 struct GcThresholds {
   std::uint64_t segment_bytes = 64ull << 20;  // max segment size, also for compaction output
-  /// A segment above either minimum is compacted on its own.
+  /// A segment that exceeds `min_bytes` or `min_messages` is large enough to be compacted alone,
+  /// without merging it with its neighbors.
   std::uint64_t min_bytes = 4ull << 20;
   std::uint32_t min_messages = 2000;
-  std::uint32_t valid_percent = 50;        // compact when the share of valid bytes is lower
+  std::uint32_t valid_percent = 50;        // compact when less than this share is unsettled
   std::uint32_t merge_percent = 75;        // max size of a merged segment, in % of segment_bytes
   std::uint64_t slack_bytes = 4ull << 20;  // garbage tolerated per queue
 };
@@ -24,8 +25,8 @@ struct GcOverrides {
   std::optional<std::uint64_t> min_bytes;  // also overrides slack_bytes
   std::optional<std::uint32_t> min_messages;
   std::optional<std::uint32_t> valid_percent;
-  /// The number of lanes: internal queues that each hold one priority or the delayed messages.
-  /// min_bytes and slack_bytes are divided among them.
+  /// A queue keeps a separate set of segments for each priority and for its delayed messages. This
+  /// is the number of such sets; min_bytes and slack_bytes are divided among them.
   std::uint32_t shared_by = 1;
 
   bool empty() const { return !min_bytes && !min_messages && !valid_percent && shared_by == 1; }
@@ -41,24 +42,26 @@ struct GcOptions {
 
 /// Operator commands for the garbage collector.
 enum class GcCommand {
-  kRun,    // compact every segment that is less than 90 % valid, ignoring the thresholds
-  kPause,  // stop copying until kResume or a restart; fully settled segments are still deleted
+  kRun,    // compact every segment with over 10 % garbage, ignoring the thresholds
+  kPause,  // stop compacting until kResume or a restart; fully settled segments are still deleted
   kResume,
 };
 
 struct GcStats {
   std::uint64_t copies = 0;         // completed compactions and merges
-  std::uint64_t failed_copies = 0;  // aborted copies, for example on a full disk
+  std::uint64_t failed_copies = 0;  // aborted compactions and merges, e.g. on a full disk
   std::uint64_t copied_bytes = 0;
-  std::uint64_t reclaimed_bytes = 0;  // freed by copying
+  std::uint64_t reclaimed_bytes = 0;  // freed by compactions and merges
   std::uint64_t dropped_bytes = 0;    // freed by deleting fully settled segments
-  /// Garbage in the queues that exceed their garbage limit, as of each queue's last evaluation.
+  /// The compaction backlog: bytes of settled messages in the queues that use too much disk space,
+  /// as of the compactor's last check of each queue.
   std::uint64_t debt_bytes = 0;
   std::uint64_t paused_debt_bytes = 0;  // the part of debt_bytes in individually paused queues
-  std::uint64_t waiting_queues = 0;     // queues waiting to be evaluated
+  std::uint64_t waiting_queues = 0;     // queues waiting for the compactor
   std::uint64_t paused_queues = 0;      // queues paused individually
   std::uint64_t bytes_per_second = 0;   // bytes copied during the last full second
-  Duration last_pause{};                // reactor stall to install the last compacted segment
+  /// How long the reactor thread was blocked while swapping in the last compaction's output.
+  Duration last_pause{};
   Duration longest_pause{};
   bool paused = false;   // collection is paused for the entire node
   bool running = false;  // a kRun command is in progress

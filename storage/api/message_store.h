@@ -25,11 +25,13 @@ struct StoredQueue {
 
 /// Messages read back from a queue's segments.
 struct LoadedMessages {
-  std::vector<MessageRun> runs;   // in order; only messages still valid when the read finished
+  /// The messages in sequence order, except any that were settled before the read finished.
+  std::vector<MessageRun> runs;
   std::vector<Sequence> corrupt;  // messages left out of `runs` because of a checksum mismatch
-  /// Corrupt messages that could not be quarantined. Settling them destroys the only copy.
+  /// Corrupt messages that could not be saved to the quarantine file. Settling them destroys the
+  /// only copy.
   std::vector<Sequence> not_quarantined = {};
-  Sequence scanned_through;  // every valid message up to here is in `runs` or `corrupt`
+  Sequence scanned_through;  // each unsettled message up to here is in `runs` or `corrupt`
 };
 
 /// Parameters of a search for expired messages in a queue's segments.
@@ -45,7 +47,7 @@ struct ExpiryScan {
 };
 
 struct ExpiredMessages {
-  std::vector<NumberRange> ranges;  // sequences of expired, valid messages, in order
+  std::vector<NumberRange> ranges;  // sequences of expired, unsettled messages, in order
   Sequence scanned_through;         // last sequence scanned
   bool more = false;                // more expired messages may follow `scanned_through`
   std::uint64_t scanned = 0;        // number of messages scanned
@@ -93,8 +95,8 @@ class MessageStore {
   /// them is stored.
   virtual void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
                      std::function<void(Status)> done) = 0;
-  /// Reads the valid messages in [from, through], in order. Stops after about `max_bytes`, but not
-  /// before the first message.
+  /// Reads the unsettled messages in [from, through], in order. Stops after about `max_bytes`, but
+  /// not before the first message.
   virtual void load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,
                     std::function<void(Result<LoadedMessages>)> done) = 0;
   /// Marks [first, last] as settled and returns the body bytes of the affected messages. Ignores
@@ -112,10 +114,10 @@ class MessageStore {
   virtual void find_due(QueueId queue, const DueScan& scan, std::function<void(FoundDue)> done) = 0;
   /// Deletes the queue's files in the background. Its pending calls fail with NOT_FOUND.
   virtual void drop_queue(QueueId queue) = 0;
-  /// Returns the first range of consecutive valid sequences in [from, through]. Does no I/O.
+  /// Returns the first range of consecutive unsettled sequences in [from, through]. Does no I/O.
   virtual std::optional<NumberRange> valid_run(QueueId queue, Sequence from,
                                                Sequence through) const = 0;
-  /// Returns the total body size of the valid messages in [first, last]. Does no I/O.
+  /// Returns the total body size of the unsettled messages in [first, last]. Does no I/O.
   virtual std::uint64_t body_bytes(QueueId queue, Sequence first, Sequence last) const = 0;
   /// Returns the queue's totals, which are zero if it has nothing stored.
   virtual StoredQueue stored(QueueId queue) const = 0;

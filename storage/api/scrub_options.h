@@ -19,8 +19,8 @@ struct ScrubOptions {
 struct ScrubStats {
   std::uint64_t bytes_per_second = 0;  // the configured rate
   std::uint64_t bytes = 0;             // bytes read since the node started
-  std::uint64_t passes = 0;            // completed passes that verified at least one segment
-  Duration since_last_pass{};  // time since the last pass ended; meaningless if `passes` is 0
+  std::uint64_t passes = 0;            // completed full scans that verified at least one segment
+  Duration since_last_pass{};  // time since the last full scan; meaningless if `passes` is 0
   std::uint64_t found = 0;     // damaged messages first detected by the scrubber
 };
 

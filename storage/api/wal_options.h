@@ -14,14 +14,14 @@ namespace segue::storage {
 
 struct WalOptions {
   std::string directory;                      // holds the .wal files; created if missing
-  std::uint64_t node_hash = 0;                // wal_node_hash()
+  std::uint64_t node_hash = 0;                // identifies the owning node; see wal_node_hash()
   std::uint64_t file_bytes = 64ull << 20;     // rounded up to 4096
-  std::uint64_t reserve_bytes = 64ull << 20;  // kept for records with `uses_reserve`
+  std::uint64_t reserve_bytes = 64ull << 20;  // space kept for acks on a full disk
   /// Group commits up to this size are written on the caller's thread if the log is idle. 0
   /// disables this.
   std::size_t inline_bytes = 64u << 10;
   std::uint32_t spare_files = 2;  // obsolete WAL files kept for later reuse
-  /// How long records without `sync` may remain unsynced.
+  /// How long records without LogRecord::sync may remain unsynced.
   std::chrono::milliseconds sync_interval{1000};
   bool direct_io = true;  // use O_DIRECT where it is supported
   /// Called on the WAL thread when poll() has results. Must not block.
@@ -29,11 +29,12 @@ struct WalOptions {
   /// Called on the writing thread when a write or sync fails. The default prints the error and
   /// exits with code 71. If the handler returns, the writer writes nothing further.
   std::function<void(const Status&)> fatal;
-  /// Called on any thread after a spare file with bad sectors was deleted. The status names the
-  /// file and offset.
+  /// Called on any thread after an old WAL file that was kept for reuse is deleted because of bad
+  /// sectors. The status names the file and offset.
   std::function<void(const Status&)> spare_dropped;
   const Clock* clock = nullptr;  // defaults to the system clock; must outlive the writer
-  /// Generates file salts, on one thread at a time. Defaults to the system's generator.
+  /// Generates each file's checksum salt. Used by one thread at a time. Defaults to the system's
+  /// generator.
   Random* random = nullptr;
 };
 

@@ -18,8 +18,10 @@ constexpr std::uint32_t kVersion = 1;
 // Field sizes in bytes: magic 8, version 4, shard 4, applied 8, list bytes 8, state bytes 8, list
 // checksum 8, state checksum 8, header checksum 8.
 constexpr std::size_t kHeaderBytes = 64;
-constexpr std::size_t kQueueBytes = 16;  // id 8, name bytes 4, segments 4; the name follows
-// first 8, last 8, data bytes 8, messages 4, valid 4, flags 4, generation 4
+// A queue entry's field sizes in bytes: id 8, name length 4, segment count 4. The name follows.
+constexpr std::size_t kQueueBytes = 16;
+// A segment entry's field sizes in bytes: first sequence 8, last sequence 8, data size 8, message
+// count 4, unsettled count 4, flags 4, generation 4.
 constexpr std::size_t kSegmentBytes = 40;
 constexpr std::uint32_t kSealedFlag = 1;
 
@@ -179,7 +181,7 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
                         const std::function<void(const Status&)>& fatal) {
   const std::string path = directory + "/checkpoint";
   const std::string next = directory + "/checkpoint.new";
-  // Remove any leftover file, so that its tail cannot follow the new content.
+  // Opening does not truncate, so remove any checkpoint.new left by an earlier attempt.
   SEGUE_RETURN_IF_ERROR(files.remove(next));
   auto file = files.open(next, OpenMode::kReadWrite);
   if (!file.is_ok()) return file.status();
@@ -187,7 +189,7 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
   const std::string_view parts[] = {head, checkpoint.state};
   if (Status written = (*file)->write(0, parts); !written.is_ok()) {
     file->reset();
-    // Free the space. If the removal fails too, the next checkpoint retries it.
+    // Delete the partial file to free its space. If that fails too, the next checkpoint deletes it.
     (void)files.remove(next);
     return written;
   }

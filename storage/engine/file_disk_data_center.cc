@@ -78,7 +78,7 @@ FileDiskDataCenter::~FileDiskDataCenter() {
   executor_->abandon();
 }
 
-// ---- WAL high-water marks
+// ---- the `log_ends` file, which records how far the WAL is durable
 
 void FileDiskDataCenter::update_log_ends() {
   if (writing_log_ends_ || wal_->current_file() == last_marked_file_) return;
@@ -104,7 +104,8 @@ void FileDiskDataCenter::write_log_ends() {
 
 FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(const WalMarks& note) const {
   LogEndsWritten written{log_ends_.write(note)};
-  // An outdated `log_ends` would prevent recycling the WAL file it names, and the disk may be full.
+  // If the write failed, delete the outdated `log_ends` file. The WAL file it names could otherwise
+  // not be recycled, just when the disk may be full.
   if (!written.status) written.removed = log_ends_.remove().is_ok();
   return written;
 }
@@ -113,8 +114,8 @@ namespace {
 
 constexpr std::uint64_t kNoFile = ~std::uint64_t{0};
 
-/// Returns the argument for WalWriter::keep_files_from(), given the WAL file number recorded in
-/// `log_ends` (0 if none).
+/// Returns the number of the first WAL file to protect from recycling. `noted_file` is the number
+/// recorded in the `log_ends` file; 0 means that no WAL file needs protection.
 std::uint64_t kept_from(std::uint64_t noted_file) {
   return noted_file == 0 ? kNoFile : noted_file;
 }
@@ -151,11 +152,11 @@ void FileDiskDataCenter::flush() {
 
 std::vector<Committed> FileDiskDataCenter::poll() {
   executor_->poll();
-  if (wal_ == nullptr) return {};  // the log is being replayed
+  if (wal_ == nullptr) return {};  // the WAL writer is created only after log replay
   auto committed = wal_->poll();
   if (collector_) collector_->poll(now());
-  // Compaction is out of disk space. The WAL may have taken the space freed for compaction, so make
-  // it delete a file that it keeps only for reuse.
+  // If compaction ran out of disk space, free some by deleting an old WAL file that is kept only
+  // for reuse.
   if (collector_ && collector_->take_space_request()) wal_->give_up_spare_file();
   if (scrubber_) scrubber_->poll(now());
   backup_->poll(now());
@@ -399,7 +400,7 @@ void FileDiskDataCenter::stop() {
   if (collector_) collector_->stop();
   if (scrubber_) scrubber_->stop();
   backup_->cancel();
-  executor_->stop();  // stop this first, since it may be preparing WAL files
+  executor_->stop();  // stop before the WAL, since a background job may be preallocating WAL files
   segments_.worker().files.close_all();
   if (wal_ == nullptr) return;
   if (const Status stopped = wal_->stop(); !stopped.is_ok()) {

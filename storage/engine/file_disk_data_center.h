@@ -111,8 +111,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   void write_log_ends();
   /// Writes the `log_ends` file, or deletes it if the write fails. Callable from any thread.
   LogEndsWritten put_log_ends(const WalMarks& note) const;
-  /// Prevents recycling of the WAL files that the old and the new `log_ends` require, because a
-  /// crash during the update could leave either version.
+  /// Prepares to update the `log_ends` file, which names a WAL file that must exist at startup. A
+  /// crash could leave the old or the new version, so this protects both WAL files from recycling.
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);
   void refresh_free_bytes();
@@ -122,7 +122,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   std::unique_ptr<DataDirectory> directory_;
   const SystemClock clock_;
   std::unique_ptr<Logger> own_logger_;  // used if none was supplied; refers to clock_
-  BadBlocksFileSystem tolerant_files_;  // not used for the WAL, which must be fully readable
+  // Reads bad sectors as zeros. Not used for the WAL, which must be fully readable.
+  BadBlocksFileSystem tolerant_files_;
   SegmentContext context_;
   std::unique_ptr<BackgroundExecutor> executor_;
   SegmentStore segments_;
@@ -131,11 +132,11 @@ class FileDiskDataCenter final : public DiskDataCenter {
   std::unique_ptr<WalWriter> wal_;
   WalHighWaterMarks log_ends_;
   std::uint64_t last_marked_file_ = 0;
-  std::uint64_t durable_marked_file_ = 0;  // the WAL file named by `log_ends` on disk, or 0
+  std::uint64_t durable_marked_file_ = 0;  // WAL file number stored in the `log_ends` file, or 0
   bool writing_log_ends_ = false;
   // Shards with a checkpoint in progress, each with the checkpoint calls queued after it.
   std::map<ShardId, std::vector<CheckpointCall>> checkpoints_;
-  // Set while a backup requires the files to stay unchanged.
+  // Set while checkpoints are postponed, because a backup needs the files to stay unchanged.
   bool checkpoints_held_ = false;
   std::vector<std::pair<ShardId, CheckpointCall>> held_checkpoints_;
   std::unique_ptr<OnlineBackup> backup_;

@@ -19,7 +19,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
                                                const ShardsReady& shards_ready,
                                                const Replay& replay) {
   SEGUE_RETURN_IF_ERROR(expect_no_interrupted_repair(files_, directory_->path()));
-  // Measure now, or the disk would look full until the first background refresh.
+  // Measure the free space now, or the disk would look full until the first background refresh.
   const auto free = files_.free_bytes(directory_->path());
   if (free.is_ok()) free_bytes_ = *free;
   SEGUE_RETURN_IF_ERROR(load_log_ends());
@@ -130,7 +130,8 @@ Result<RecoveredWal> FileDiskDataCenter::verify_log(const std::vector<RecoveredS
     return Status();
   });
   if (log.is_ok() && log->torn) {
-    // Expected after a power failure. In any other case it may indicate damage.
+    // A partially written end of the log is expected after a power failure. In any other case it
+    // may indicate damage.
     context_.log.warn("wal_torn_tail", {{"path", log->torn->path},
                                         {"offset", log->torn->offset},
                                         {"dropped_groups", log->torn->dropped_groups},
@@ -165,7 +166,7 @@ Status FileDiskDataCenter::load_log_ends() {
   }
   Status loaded = log_ends_.load();
   if (loaded.code() != Code::kCorruption) return loaded;
-  // The file only serves to detect other damage, so the node can start without it.
+  // The `log_ends` file only serves to detect lost files, so the node can start without it.
   context_.log.error("log_ends_damaged",
                      {{"reason", loaded}, {"effect", "this start may not detect missing files"}});
   return {};

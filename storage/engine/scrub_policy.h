@@ -11,10 +11,10 @@ namespace segue::storage {
 /// Rate-limits the scrubber and schedules its passes (scans of all sealed segments). Does no I/O.
 class ScrubPolicy {
  public:
-  /// Bytes verified per background job: enough to be worth a job, too few to delay other I/O.
+  /// Bytes verified per background job. Smaller jobs add overhead; larger ones delay other I/O.
   static constexpr std::uint64_t kSliceBytes = 256u << 10;
 
-  /// The shorter interval used after a pass that found no segment to verify.
+  /// The maximum wait before the scrubber scans again after it found no segment to verify.
   static constexpr Duration kAfterEmptyPass = std::chrono::seconds(10);
 
   explicit ScrubPolicy(const ScrubOptions& options) : options_(options) {}
@@ -24,7 +24,8 @@ class ScrubPolicy {
   bool may_read(TimePoint now);
   /// Charges `bytes` against the rate limit.
   void read(std::uint64_t bytes);
-  /// Records the end of a pass. may_read() returns false until the next pass is due.
+  /// Records that all segments have been scanned. may_read() returns false until the next full scan
+  /// is due.
   void pass_ended(TimePoint now);
   void found(std::uint64_t messages) { stats_.found += messages; }
   ScrubStats stats(TimePoint now) const;
@@ -32,11 +33,11 @@ class ScrubPolicy {
  private:
   const ScrubOptions options_;
   ScrubStats stats_;
-  std::uint64_t pass_bytes_ = 0;  // bytes read by the current or most recent pass
+  std::uint64_t pass_bytes_ = 0;  // bytes read by the current or most recent full scan
   double allowance_ = 0;          // token bucket in bytes; negative after a large message
   std::optional<TimePoint> allowed_at_;
   std::optional<TimePoint> pass_began_;
-  std::optional<TimePoint> pass_ended_;  // unset while a pass is running
+  std::optional<TimePoint> pass_ended_;  // unset while a full scan is running
   std::optional<TimePoint> last_pass_;
 };
 

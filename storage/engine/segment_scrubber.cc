@@ -17,14 +17,14 @@ constexpr std::uint32_t kMaxScrubMessagesPerSlice = 4096;
 
 }  // namespace
 
-/// The verification of one segment. Owned by the background thread while a slice runs, and by the
+/// The verification of one segment. Owned by the background thread during step(), and by the
 /// reactor otherwise.
 class SegmentScrubber::Scan {
  public:
   Scan(SegmentContext& context, SegmentWorker& worker, ScrubSegment segment)
       : context_(context), worker_(worker), segment_(std::move(segment)) {}
 
-  /// Verifies about kSliceBytes more.
+  /// Verifies the segment's next messages, about ScrubPolicy::kSliceBytes of them.
   void step() {
     bytes_ = 0;
     const std::uint64_t known = worker_.quarantine.found();

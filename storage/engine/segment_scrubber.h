@@ -26,7 +26,7 @@ class SegmentScrubber {
   /// Starts a background job that verifies the next slice of a segment, if the rate limit and
   /// schedule allow it. Call frequently.
   void poll(TimePoint now);
-  /// Prevents further slices from starting.
+  /// Stops poll() from starting further verification jobs.
   void stop() { stopped_ = true; }
   ScrubStats stats(TimePoint now) const { return policy_.stats(now); }
 
@@ -45,7 +45,7 @@ class SegmentScrubber {
   SegmentStore::Position queue_;   // the queue being scrubbed
   std::optional<Sequence> after_;  // first sequence of the last segment selected in that queue
   std::shared_ptr<Scan> scan_;     // the segment being verified
-  bool running_ = false;           // a slice is running in the background
+  bool running_ = false;           // a background job is verifying part of a segment
   bool stopped_ = false;
 };
 

@@ -12,24 +12,27 @@ namespace {
 
 constexpr Duration kScanInterval = std::chrono::milliseconds(20);
 constexpr Duration kGcRetryDelay = std::chrono::seconds(1);
-/// A queue is quiet when none of its stored messages has been settled for this long.
+/// Non-urgent compaction waits until none of the queue's stored messages has been settled for this
+/// long.
 constexpr Duration kQuietPeriod = std::chrono::seconds(5);
-/// Bytes per background job. Smaller slices waste scheduling; larger ones delay shutdown.
+/// Bytes copied per background job. Smaller jobs add overhead; larger ones delay shutdown.
 constexpr double kMinSliceBytes = 1u << 20;
 constexpr double kMaxSliceBytes = 16u << 20;
 /// The compaction rate limit is the base rate * (1 + the queue's garbage / kRateDoublingBytes).
 constexpr std::uint64_t kRateDoublingBytes = 256ull << 20;
-/// Long, because a full disk rarely gains free space quickly.
+/// The wait between attempts to reserve disk space for compaction. It is long, because a full disk
+/// rarely gains free space quickly.
 constexpr Duration kReserveRetryDelay = std::chrono::seconds(10);
 constexpr int kMaxScansPerPoll = 16;
 constexpr int kSweepBatchSize = 64;
 constexpr Duration kRateWindow = std::chrono::seconds(1);
-/// `segue gc run` collects aggressively, but a copy must still reclaim a tenth of its segment.
+/// `segue gc run` compacts every segment in which less than this share of the bytes is unsettled.
 constexpr std::uint32_t kForcedValidPercent = 90;
 
 }  // namespace
 
-/// A copy in progress. The background thread owns `copier` during a slice, the reactor otherwise.
+/// A compaction, merge or split in progress. The background thread owns `copier` while one of its
+/// jobs runs, and the reactor owns it otherwise.
 struct Compactor::Copy {
   Copy(SegmentContext& context, SegmentWorker& worker, CopyPlan plan)
       : copier(context, worker.files, worker.reader, std::move(plan)) {}
@@ -37,15 +40,17 @@ struct Compactor::Copy {
   SegmentCopier copier;
   std::uint64_t planned_bytes = 0;  // expected size of the output
   std::uint64_t source_bytes = 0;   // total size of the source files
-  std::uint64_t slice_end = 0;      // the slice ends when the output reaches this size
+  std::uint64_t slice_end = 0;      // the current background job ends at this output size
   bool finished = false;
 };
 
-/// The pending deletion of source segments whose copies have been installed.
+/// The pending deletion of old segments (`sources`) that compaction has replaced with `copies`.
 struct Compactor::Removal {
   std::shared_ptr<QueueFiles> queue;
   std::vector<SegmentName> copies;
-  std::vector<IndexFlags> flags;  // one per copy; written before the sources are deleted
+  /// Which messages of each new segment are settled. Written to its index before the old segments
+  /// are deleted.
+  std::vector<IndexFlags> flags;
   std::vector<SegmentName> sources;
   Status status;
 };
@@ -232,7 +237,7 @@ void Compactor::scan_queues(TimePoint now) {
     queues_.pop_front();
     in_queues_.erase(queue);
     if (!begin_step(queue)) continue;
-    enqueue(queue);  // it may need further steps
+    enqueue(queue);  // the queue may have more segments to compact
     if (copy_ != nullptr) return;
   }
 }
@@ -272,8 +277,8 @@ bool Compactor::begin_step(QueueId queue) {
     if (next_gc_step(usage, configured, kNoLimit)) awaiting_credit_.insert(queue);
     return false;
   }
-  // Unless the step is urgent, wait for consumers to stop: they may be about to settle the messages
-  // that it would copy.
+  // Postpone non-urgent compaction until the consumers are idle: they may be about to settle the
+  // messages that would be copied.
   const bool urgent = over_bound || requested || has_oversized(usage, configured);
   if (!urgent && !is_quiet(queue, *table)) return false;
   if (needs_checkpoint) wanted_checkpoints_.insert(store_.shard_of(queue));
@@ -341,7 +346,8 @@ void Compactor::end_copy() {
     next_scan_ = now_ + kGcRetryDelay;
     if (copier.status().code() == Code::kNoSpace) {
       max_copy_bytes_ = copy->planned_bytes / 2;
-      if (has_reserve_) next_scan_ = now_;  // retry before other writers use the freed space
+      // Freeing the reserved disk space below makes room, so retry before other writers take it.
+      if (has_reserve_) next_scan_ = now_;
       needs_space_ = !has_reserve_;
       release_reserve();
     }
@@ -349,7 +355,7 @@ void Compactor::end_copy() {
     for (const SegmentName segment : copier.rebuilt_indexes()) {
       store_.on_index_rebuilt(plan.queue, segment);
     }
-    // NOT_FOUND is expected if the queue was deleted during the copy.
+    // NOT_FOUND is expected if the queue was deleted during the compaction.
     if (copier.status().code() != Code::kNotFound) {
       context_.log.warn("segments_not_collected",
                         {{"queue", plan.queue->id}, {"reason", copier.status()}});
@@ -357,8 +363,10 @@ void Compactor::end_copy() {
     return;
   }
   next_scan_ = now_;
-  if (!has_reserve_) next_reserve_ = now_;  // give the reclaimed space to the reserve first
-  // Raise the limit gradually: on a full disk, a copy that is too large is wasted work.
+  // Reserve disk space for future compactions again, before other writers take the reclaimed space.
+  if (!has_reserve_) next_reserve_ = now_;
+  // Raise the compaction size limit gradually after a NO_SPACE failure, because a compaction that
+  // does not fit on the disk is wasted work.
   if (max_copy_bytes_ < options_.thresholds.segment_bytes) {
     max_copy_bytes_ = std::max(max_copy_bytes_, copy->planned_bytes) * 2;
   } else {
@@ -409,9 +417,9 @@ void Compactor::release_reserve() {
                   {}});
 }
 
-// A settlement made during the copy may be recorded only in a source's index, if a checkpoint has
-// since released its WAL record. It must be durable in the copy's index before the source is
-// deleted.
+// Saves the settled state of messages in the new segments' indexes, then deletes the old segments.
+// The order matters: an ack that arrived during the compaction may be recorded only in an old
+// index, if a checkpoint has since let the WAL discard it.
 void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
   ++removing_;
   executor_.post({[this, removal] {
@@ -427,7 +435,7 @@ void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
                     context_.log.warn("segments_not_removed",
                                       {{"queue", removal->queue->id}, {"reason", removal->status}});
                     removal->status = Status();
-                    // Retry with up-to-date flags.
+                    // More messages may have been settled, so refresh their state for the retry.
                     for (std::size_t i = 0; i < removal->copies.size(); ++i) {
                       removal->flags[i] = store_.flags(removal->queue, removal->copies[i]);
                     }
@@ -442,7 +450,7 @@ Status Compactor::write_flags(SegmentFiles& files, const Removal& removal) {
     if (flags.first >= flags.end) continue;
     const SegmentName copy = removal.copies[i];
     auto opened = files.open(*removal.queue, copy);
-    // One output of a split may already have been fully settled and deleted.
+    // If a segment was split into several, one of them may already be fully settled and deleted.
     if (opened.status().code() == Code::kNotFound && removal.copies.size() > 1) continue;
     if (!opened.is_ok()) return opened.status();
     (*opened)->index_unsynced = true;

@@ -36,13 +36,14 @@ class Compactor {
 
   /// Starts any work that is due. Call on every loop iteration.
   void poll(TimePoint now);
-  /// Stops starting new work. A copy in progress is abandoned after its current slice.
+  /// Stops starting new work. A compaction in progress is abandoned after its current background
+  /// job.
   void stop() { stopped_ = true; }
   /// Returns true if no work is running or scheduled, except work that needs a checkpoint first.
   bool idle() const;
 
   /// Applies an operator's command to `queue`, or to all queues if it is nullopt. kRun returns
-  /// PRECONDITION_FAILED while paused. kPause lets a copy in progress finish.
+  /// PRECONDITION_FAILED while paused. kPause lets a compaction in progress finish.
   Status command(GcCommand command, std::optional<QueueId> queue);
   QueueGc queue(QueueId queue) const { return {paused_.contains(queue), forced_.contains(queue)}; }
   /// Replaces the queue's threshold overrides.
@@ -50,9 +51,10 @@ class Compactor {
   /// Discards the state of a deleted queue.
   void forget(QueueId queue);
 
-  /// Frees the reserved disk space. Call when a copy or a checkpoint fails with NO_SPACE.
+  /// Frees the disk space reserved for compaction. Call when a compaction or a checkpoint fails
+  /// with NO_SPACE.
   void release_reserve();
-  /// Returns true if, since the previous call, a copy ran out of disk space and there was no
+  /// Returns true if, since the previous call, a compaction ran out of disk space and there was no
   /// reserved space (GcReserve) left to free.
   bool take_space_request() { return std::exchange(needs_space_, false); }
   /// Returns and clears the list of shards that need a checkpoint before collection can continue.
@@ -67,7 +69,7 @@ class Compactor {
   /// disk space (see exceeds_space_bound()).
   struct Deferred {
     std::uint64_t settled_count = 0;  // SegmentTable::settled_count() at the last scan
-    TimePoint quiet_at;               // when the work may start, unless more messages are settled
+    TimePoint quiet_at;               // when compaction may start, unless more are settled first
   };
 
   void enqueue(QueueId queue);
@@ -75,16 +77,16 @@ class Compactor {
   void set_debt(QueueId queue, std::uint64_t bytes);
   GcThresholds thresholds_of(QueueId queue) const;
   static GcThresholds forced(GcThresholds thresholds);
-  /// Enqueues the next batch of queues for a kRun command that covers all queues.
+  /// Schedules the next batch of queues for compaction during a `segue gc run` on all queues.
   void sweep();
   /// Returns true if none of the queue's stored messages was settled for a while. Otherwise
   /// arranges to check again later.
   bool is_quiet(QueueId queue, const SegmentTable& table);
-  /// Enqueues the queues that were waiting for their consumers to go idle, or for enough `credit`
-  /// to merge small segments (see next_gc_step()).
+  /// Schedules another check of the queues whose compaction was postponed, either until their
+  /// consumers go idle or until the byte budget for merging small segments grows.
   void enqueue_waiting();
   void scan_queues(TimePoint now);
-  /// Starts the queue's next step. Returns false if there is none to start now.
+  /// Starts the queue's next garbage collection step. Returns false if there is none to start now.
   bool begin_step(QueueId queue);
   void begin_slice();
   void end_copy();
@@ -101,34 +103,37 @@ class Compactor {
   GcStats stats_;
   TimePoint measured_at_{};
   std::uint64_t measured_bytes_ = 0;
-  std::uint64_t slice_bytes_ = 0;  // total bytes copied, including by copies that failed
+  std::uint64_t slice_bytes_ = 0;  // total bytes copied, including by failed compactions
   std::unordered_map<QueueId, std::uint64_t> debts_;
   std::unordered_map<QueueId, GcOverrides> overrides_;
   std::set<QueueId> paused_;
-  std::set<QueueId> forced_;                     // queues with an unfinished kRun command
-  std::optional<SegmentStore::Position> sweep_;  // the last queue that sweep() enqueued
-  std::shared_ptr<Copy> copy_;                   // the copy in progress, if any
+  std::set<QueueId> forced_;                     // queues with an unfinished `segue gc run`
+  std::optional<SegmentStore::Position> sweep_;  // progress of a `segue gc run` on all queues
+  std::shared_ptr<Copy> copy_;                   // the compaction in progress, if any
   bool slice_running_ = false;
   bool stopped_ = false;
   std::deque<QueueId> queues_;  // queues to scan for work
   std::set<QueueId> in_queues_;
   std::unordered_map<QueueId, Deferred> deferred_;
-  std::set<QueueId> awaiting_quiet_;  // deferred queues whose quiet period has not ended
+  std::set<QueueId> awaiting_quiet_;  // queues to compact once their consumers go idle
   TimePoint next_quiet_check_{};
-  std::set<QueueId> awaiting_credit_;  // queues whose merge exceeds next_gc_step()'s `credit`
+  /// Queues whose small segments can be merged only after other compactions have reclaimed enough
+  /// space to justify the copying. See `credit` in next_gc_step().
+  std::set<QueueId> awaiting_credit_;
   bool credit_changed_ = false;
   std::set<ShardId> wanted_checkpoints_;
-  /// Preferred maximum size of a copy. Set to half the size of a copy that failed with NO_SPACE.
+  /// Preferred maximum output size of a compaction. After a compaction fails with NO_SPACE, this is
+  /// half of its planned size.
   std::uint64_t max_copy_bytes_ = kNoLimit;
   std::uint64_t garbage_ = 0;  // garbage bytes in the most recently scanned queue
-  double allowance_ = 0;       // bytes that may be copied now
+  double allowance_ = 0;       // bytes that the rate limit allows to be copied now
   TimePoint now_{};
   TimePoint allowed_at_{};
   TimePoint next_scan_{};
-  std::deque<std::shared_ptr<Removal>> removals_;  // failed removals awaiting a retry
+  std::deque<std::shared_ptr<Removal>> removals_;  // failed segment deletions awaiting a retry
   TimePoint next_removal_{};
   int removing_ = 0;
-  std::shared_ptr<GcReserve> reserve_;  // used by background jobs; null if disabled
+  std::shared_ptr<GcReserve> reserve_;  // disk space set aside for compaction; null if disabled
   bool has_reserve_ = false;
   bool needs_space_ = false;
   bool filling_reserve_ = false;

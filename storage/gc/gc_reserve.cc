@@ -16,9 +16,8 @@ constexpr std::uint64_t kReserveChunkBytes = 1u << 20;
 /// of its messages are unsettled.
 constexpr std::uint64_t kMaxReserveBytes = 256u << 20;
 
-/// Returns enough space to compact one segment. A queue that exceeds_space_bound() has a segment
-/// that is mostly garbage, so half of `segment_bytes` covers the output's data. Another quarter
-/// covers its index, and two blocks cover the padding of both files.
+/// Returns enough space to compact one segment that is mostly garbage. Half of `segment_bytes`
+/// covers the output's data, another quarter its index, and two blocks the padding of both files.
 std::uint64_t reserved_for(std::uint64_t segment_bytes) {
   return std::min(segment_bytes / 4 * 3, kMaxReserveBytes) + 2 * SegmentFiles::kBlock;
 }
@@ -48,7 +47,7 @@ Result<bool> GcReserve::fill_some() {
     release();  // delete a partial file left by a crash
     const auto free = context_.files.free_bytes(context_.root);
     if (!free.is_ok()) return free.status();
-    // Leave the last free space to messages.
+    // Do not reserve space on a nearly full disk, because messages need what is left.
     if (*free < bytes_ + bytes_ / 4) {
       return Status(Code::kNoSpace, context_.root + ": not enough free space");
     }

@@ -9,11 +9,11 @@
 
 namespace segue::storage {
 
-/// The name of the reserve file in the data directory.
+/// The name of the file in the data directory that reserves disk space for compaction.
 inline constexpr const char* kGcReserveName = "gc.reserve";
 
-/// A file of zeros that reserves disk space for one segment copy, so that garbage collection can
-/// run on a completely full disk. The file's content is never read.
+/// A file of zeros that reserves disk space for compacting one segment, so that garbage collection
+/// can run on a completely full disk. The file's content is never read.
 ///
 /// Background thread only.
 class GcReserve {

@@ -107,7 +107,8 @@ Status SegmentCopier::copy_some() {
   if (index_rebuilt) rebuilt_indexes_.push_back(source.name);
   if (!entries.is_ok()) return entries.status();
   if (segment_ == nullptr) {
-    // The first output also covers the settled sequences before its first message.
+    // The first output segment starts at the same sequence as the first source, even if that
+    // message is settled. Later outputs start at their own first message.
     SEGUE_RETURN_IF_ERROR(begin(segments_.empty()
                                     ? plan_.to.first
                                     : source.name.first.next(entries->front().sequence_offset)));
@@ -151,7 +152,8 @@ Status SegmentCopier::copy_records(const CopySource& source, OpenSegment& from,
   input_.pad();
   auto read = from.data->read(begin, input_.data(), input_.size());
   if (!read.is_ok()) return read.status();
-  // Zero-fill the part that a truncated file lacks, so that it reads as damage in the copy too.
+  // If the source file is truncated, zero-fill the missing part. The affected records then fail
+  // their checksums in the new segment too.
   if (*read < input_.size()) std::memset(input_.data() + *read, 0, input_.size() - *read);
   for (const std::size_t i : wanted) {
     const std::uint64_t at = entries[i].data_offset - begin;
@@ -239,7 +241,8 @@ Status SegmentCopier::finish_segment() {
   return {};
 }
 
-// Rewrites the header, because the range of a split's output is known only when the output is full.
+// Rewrites the output's header with the last sequence it covers. When a segment is split, that
+// sequence is known only once the output is full.
 Status SegmentCopier::write_header(Sequence replaced_last) {
   input_.clear();
   input_.resize(SegmentFiles::kBlock);
@@ -254,11 +257,13 @@ Status SegmentCopier::write_header(Sequence replaced_last) {
 
 Status SegmentCopier::finish() {
   SEGUE_CHECK(!segments_.empty());
-  // Once the outputs are renamed, recovery uses them if any of their sources is missing.
+  // Renaming commits the new segments: after a crash, recovery uses them if any of the segments
+  // they replace is missing.
   for (const auto& segment : segments_) {
     const Status renamed =
         context_.files.rename(path(segment->name(), kUnfinished), path(segment->name(), ".data"));
-    // A failure after the first rename leaves a partial set that only recovery can clean up.
+    // Failing with only some of the new segments renamed is fatal, because only startup recovery
+    // can clean that up.
     if (!renamed.is_ok() && renamed_) context_.fatal(renamed);
     SEGUE_RETURN_IF_ERROR(renamed);
     renamed_ = true;

@@ -14,8 +14,8 @@
 
 namespace segue::storage {
 
-/// Copies the valid messages of adjacent segments into one new segment, or splits one segment into
-/// several. The sources are not modified.
+/// Copies the unsettled messages of adjacent segments into one new segment, or splits one segment
+/// into several. The source segments are not modified.
 ///
 /// Outputs get their final names only once they are complete and durable, so recovery ignores an
 /// interrupted copy. Every record is verified. A damaged record is quarantined and also copied
@@ -36,13 +36,14 @@ class SegmentCopier {
   /// Returns the number of bytes produced so far.
   std::uint64_t progress_bytes() const { return done_bytes_ + chunk_offset_ + chunk_.size(); }
   const CopyPlan& plan() const { return plan_; }
-  /// Returns the sources whose index was rebuilt, and may now list settled messages as unsettled.
+  /// Returns the source segments whose damaged index was rebuilt. Such an index may list settled
+  /// messages as unsettled.
   const std::vector<SegmentName>& rebuilt_indexes() const { return rebuilt_indexes_; }
 
  private:
   /// Starts an output segment whose range begins at `first`.
   Status begin(Sequence first);
-  /// Copies the next group of nearby records. Sets `end_` when all sources are exhausted.
+  /// Copies the next records that one read can fetch. Sets `end_` after the last source segment.
   Status copy_some();
   Status copy_records(const CopySource& source, OpenSegment& from,
                       const std::vector<IndexEntry>& entries, std::size_t count);

@@ -78,8 +78,9 @@ class StepSelector {
 
   void offer_one(std::size_t at) {
     const SegmentUsage& segment = segments_[at];
-    if (segment.state == SegmentState::kFull) return;  // a checkpoint must seal it first
-    // A sealed segment with no valid message is deleted without a GC step.
+    // A full segment can be compacted only after a checkpoint has sealed it (written its footer).
+    if (segment.state == SegmentState::kFull) return;
+    // A sealed segment whose messages are all settled is deleted and needs no compaction.
     if (segment.state == SegmentState::kSealed && segment.valid == 0) return;
     const auto kind =
         segment.state == SegmentState::kActive ? GcStep::Kind::kSeal : GcStep::Kind::kCompact;
@@ -137,7 +138,7 @@ SegmentUsage segment_usage(const Segment& segment) {
   if (usage.valid == 0) return usage;
   const std::uint64_t fixed =
       SegmentHeader::kSize + (segment.state == SegmentState::kSealed ? SegmentFooter::kSize : 0);
-  // Assume that every record of a timed segment has an arrival time; nearly all do.
+  // If the segment stores arrival times, assume that every record has one; nearly all do.
   const std::uint64_t head = MessageRecord::size(segment.timed);
   const std::uint64_t records =
       std::min(head * usage.messages, segment.data_bytes - fixed - segment.body_bytes);

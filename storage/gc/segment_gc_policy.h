@@ -10,7 +10,8 @@
 
 namespace segue::storage {
 
-/// The policy's view of a segment. Byte counts include record and index overhead.
+/// The figures that decide whether a segment is compacted. Byte counts include record and index
+/// overhead.
 struct SegmentUsage {
   Sequence first;
   Sequence last;
@@ -25,10 +26,11 @@ struct SegmentUsage {
   std::uint64_t garbage() const { return bytes > valid_bytes ? bytes - valid_bytes : 0; }
 };
 
-/// Computes the policy's view of `segment`.
+/// Estimates how much of the segment's disk space its unsettled messages need.
 SegmentUsage segment_usage(const Segment& segment);
 
-/// Returns true if the segments exceed the space bound: twice their valid bytes plus `slack_bytes`.
+/// Returns true if a queue's segments use too much disk space: more than twice their compacted size
+/// plus `slack_bytes`.
 bool exceeds_space_bound(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
 /// Returns true if a sealed segment is larger than `segment_bytes` and can be split.
@@ -36,9 +38,9 @@ bool has_oversized(std::span<const SegmentUsage> segments, const GcThresholds& t
 
 struct GcStep {
   enum class Kind {
-    kSeal,     // close the active segment, so that it can be collected
-    kCompact,  // copy the valid messages of one sealed segment
-    kMerge,    // copy the valid messages of adjacent sealed segments into one
+    kSeal,     // close the segment being appended to, so that it can be compacted
+    kCompact,  // copy the unsettled messages of one sealed segment
+    kMerge,    // copy the unsettled messages of adjacent sealed segments into one
     kSplit,    // copy a sealed segment larger than `segment_bytes` into several
   };
   Kind kind = Kind::kCompact;
@@ -66,7 +68,8 @@ std::optional<GcStep> next_gc_step(
     std::span<const SegmentUsage> segments, const GcThresholds& thresholds, std::uint64_t credit,
     std::uint64_t max_bytes = std::numeric_limits<std::uint64_t>::max());
 
-/// Returns true if a full segment is worth collecting but must first be sealed by a checkpoint.
+/// Returns true if a full segment is worth compacting, but a checkpoint must first seal it (write
+/// its footer).
 bool waits_for_checkpoint(std::span<const SegmentUsage> segments, const GcThresholds& thresholds);
 
 }  // namespace segue::storage

@@ -7,7 +7,8 @@ namespace segue::storage {
 
 namespace {
 
-/// The maximum number of bulk jobs that run before a waiting idle job gets one step.
+/// After this many normal-priority jobs, a waiting idle-priority job runs one step, so that it
+/// cannot starve.
 constexpr int kBulkJobsPerIdleStep = 8;
 
 }  // namespace

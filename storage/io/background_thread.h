@@ -64,9 +64,10 @@ class BackgroundThread final : public BackgroundExecutor {
     BackgroundJob urgent;
     BackgroundJob bulk;
     BackgroundJob idle;
-    int since_idle = 0;  // bulk jobs started since the last step of an idle job
+    int since_idle = 0;  // jobs from post() started since a post_idle() job last ran a step
   };
-  /// Waits for the next job to step. Returns null when the thread should exit.
+  /// Waits for work and returns the job whose step() should run next, or null if the thread should
+  /// exit.
   BackgroundJob* take(Current& current);
   bool queues_empty() const { return urgent_.empty() && bulk_.empty() && idle_jobs_.empty(); }
   void push(std::deque<BackgroundJob>& lane, BackgroundJob job);

@@ -17,7 +17,7 @@ namespace {
 /// Attempts per block. Disks already retry internally, so more would rarely help. The attempts are
 /// made in rounds, so that other reads separate two attempts on one block.
 constexpr int kBlockReadAttempts = 3;
-/// If a read of this many blocks fails entirely, the cause is assumed not to be a bad sector.
+/// If every block fails in a read of at least this many blocks, the disk is assumed to be offline.
 constexpr std::size_t kOfflineDiskBlocks = 16;
 
 std::uint64_t disk_block_of(std::uint64_t offset) {

@@ -15,7 +15,7 @@ namespace {
 constexpr std::int64_t kTruncateStepBytes = 2 << 20;
 /// After each truncation step, pause for this multiple of its duration to let other I/O through.
 constexpr int kTruncatePauseFactor = 2;
-/// Throttling stops when more files than this are queued.
+/// With more files than this queued, each is freed at once instead of being truncated gradually.
 constexpr std::size_t kMaxThrottledFiles = 4;
 
 /// Returns true if nobody else has the file open, which is when the kernel grants a write lease.
@@ -78,7 +78,8 @@ void FileReleaser::run() {
 
 void FileReleaser::truncate_gradually(int descriptor) {
   struct stat info {};
-  if (::fstat(descriptor, &info) != 0 || info.st_nlink != 0) return;  // e.g. linked by a backup
+  // Do not truncate a file that still has a hard link, for example from a backup.
+  if (::fstat(descriptor, &info) != 0 || info.st_nlink != 0) return;
   if (!is_only_descriptor(descriptor)) return;
   for (std::int64_t left = info.st_size; left > kTruncateStepBytes;) {
     left -= kTruncateStepBytes;

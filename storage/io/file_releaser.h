@@ -30,7 +30,7 @@ class FileReleaser {
   /// Takes a writable descriptor of an unlinked file and closes it in the background. If the file
   /// has no other link or descriptor, it is first truncated in small steps.
   void release(FileDescriptor descriptor);
-  /// Blocks until all queued files are closed. Throttling is suspended meanwhile.
+  /// Blocks until all queued files are closed. Meanwhile, their space is freed without pauses.
   void drain();
 
  private:

@@ -110,7 +110,7 @@ void OverlayFileSystem::Content::write(std::uint64_t offset, std::string_view by
   if (bytes.empty()) return;
   const std::uint64_t end = offset + bytes.size();
   clear(offset, end);
-  // Gaps read as zeros, so zero-filling a new file needs no memory.
+  // Unwritten ranges past the base file's end read as zeros, so zeros need not be stored there.
   const bool zeros = offset >= base_size && bytes.find_first_not_of('\0') == std::string_view::npos;
   if (!zeros) chunks.emplace(offset, bytes);
   size = std::max(size, end);

@@ -94,8 +94,8 @@ Status PosixFile::write(std::uint64_t offset, std::span<const std::string_view> 
     if (put < 0) return system_error(path(), bytes_at("write", wanted, offset), errno);
     if (put == 0) return system_error(path(), bytes_at("write", wanted, offset), EIO);
     std::size_t left = static_cast<std::size_t>(put);
-    // Resume a short direct write at a block boundary. If that makes no progress, let an unaligned
-    // write report the error.
+    // O_DIRECT needs aligned offsets, so resume a short write at the last block boundary. After too
+    // many retries without progress, resume unaligned, so that the kernel returns an error.
     if (direct_ && left % kDirectAlignment != 0 && retries <= kMaxPartialBlockRetries) {
       left -= left % kDirectAlignment;
     }

@@ -101,7 +101,8 @@ Result<std::unique_ptr<File>> PosixFileSystem::open(const std::string& path, Ope
   // O_NOFOLLOW keeps writes inside the data directory. O_NONBLOCK avoids blocking on a pipe.
   const int descriptor = open_retrying(path, flags_of(mode) | O_NOFOLLOW | O_NONBLOCK);
   if (descriptor < 0) {
-    // The failed call may have created an empty file, which the buffered fallback will reuse.
+    // EINVAL means that O_DIRECT is unsupported. open() may still have created an empty file, which
+    // the caller reuses when it retries without O_DIRECT.
     if (direct && errno == EINVAL) {
       return Status(Code::kNotImplemented, path + ": open: O_DIRECT is not supported here");
     }
@@ -114,7 +115,8 @@ Result<std::unique_ptr<File>> PosixFileSystem::open(const std::string& path, Ope
   if (const std::string type = irregular_file_type(descriptor); !type.empty()) {
     return wrong_file_type(path, type);
   }
-  // Errors are ignored: an in-memory file system has no disk to reread.
+  // Evict the file from the page cache, so that reads come from the disk. Errors are ignored,
+  // because an in-memory file system has nothing to evict.
   if (mode == OpenMode::kReadFresh) {
     static_cast<void>(::posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED));
     static_cast<void>(::posix_fadvise(descriptor, 0, 0, POSIX_FADV_SEQUENTIAL));
@@ -151,7 +153,8 @@ Status PosixFileSystem::remove(const std::string& path) {
 }
 
 Status PosixFileSystem::remove_directory(const std::string& path) {
-  releaser_.drain();  // otherwise rmdir would spin in the kernel until the files are closed
+  // Finish closing deleted files first, or rmdir would spin in the kernel until they are closed.
+  releaser_.drain();
   if (::rmdir(path.c_str()) == 0 || errno == ENOENT) return Status::ok();
   return system_error(path, "remove directory", errno);
 }

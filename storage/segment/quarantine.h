@@ -47,7 +47,7 @@ class Quarantine {
   SegmentContext& context_;
   const std::string path_;
   const std::uint64_t max_bytes_;
-  std::map<Key, bool> known_;  // true if the message is saved in the file
+  std::map<Key, bool> known_;  // damaged messages seen so far; true if saved in the file
   bool logged_full_ = false;
   std::atomic<std::uint64_t> count_{0};
   std::atomic<std::uint64_t> found_{0};

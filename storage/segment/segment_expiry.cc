@@ -78,7 +78,8 @@ void SegmentTable::finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& f
   }
   segment->expiry_before = {};
   segment->expiry.add(findings.remaining);
-  // Unscanned messages may already have expired.
+  // Messages that the scan did not reach may have expired, so keep the segment due for another
+  // scan.
   const bool all = findings.scanned_end == plan.end && plan.end == segment->messages();
   if (!all) segment->expiry.own = std::min(segment->expiry.own, scan.now_ms);
   for (const auto& [first, end] : findings.expired) {

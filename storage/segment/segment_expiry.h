@@ -8,8 +8,8 @@
 
 namespace segue::storage {
 
-/// A lower bound on the earliest expiry time of a segment's valid messages. A full scan makes the
-/// bound exact; settling messages does not raise it.
+/// A lower bound on the earliest expiry time of a segment's unsettled messages. Scanning the entire
+/// index makes the bound exact; settling messages does not raise it.
 struct SegmentExpiry {
   std::int64_t arrival = kNever;  // earliest known arrival time
   std::int64_t own = kNever;      // earliest deadline from a per-message TTL
@@ -27,8 +27,8 @@ struct ExpiryPlan {
   std::uint32_t first = 0;  // scan the messages at positions [first, end)
   std::uint32_t end = 0;
   std::uint64_t records_end = 0;
-  std::vector<std::uint64_t> valid;  // bit i: message with ordinal i
-  SegmentExpiry before;              // Segment::expiry before the scan; set by plan_due()
+  std::vector<std::uint64_t> valid;  // bit i is set if the segment's message i is unsettled
+  SegmentExpiry before;              // the segment's earliest due time, saved by plan_due()
 
   bool is_valid(std::uint32_t ordinal) const {
     return (valid[ordinal / 64] >> (ordinal % 64) & 1) != 0;
@@ -37,9 +37,10 @@ struct ExpiryPlan {
 
 /// The result of an expiry scan of one segment.
 struct ExpiryFindings {
-  std::vector<std::pair<std::uint32_t, std::uint32_t>> expired;  // ordinals [first, end)
+  /// The expired messages, as ranges [first, end) of positions in the segment.
+  std::vector<std::pair<std::uint32_t, std::uint32_t>> expired;
   SegmentExpiry remaining;        // earliest expiry among the unexpired, unsettled messages
-  std::uint32_t scanned_end = 0;  // the first ordinal that was not scanned
+  std::uint32_t scanned_end = 0;  // position of the first message that was not scanned
   std::uint64_t examined = 0;
 };
 

@@ -47,7 +47,7 @@ Result<OpenSegment*> SegmentFiles::create(QueueFiles& queue, SegmentName segment
   unsynced_directories_.insert(queue.directory);
   auto files = open_or_create(queue, segment, access);
   if (!files.is_ok()) return files;
-  // Discard anything that an earlier failed store wrote.
+  // The files may be left over from a failed write, so empty them.
   SEGUE_RETURN_IF_ERROR((*files)->data->truncate(0));
   SEGUE_RETURN_IF_ERROR((*files)->index->truncate(0));
   (*files)->tail.clear();
@@ -94,8 +94,8 @@ Result<OpenSegment*> SegmentFiles::open_or_create(QueueFiles& queue, SegmentName
 void SegmentFiles::close_oldest() {
   const Key key = recent_.back();
   const OpenSegment& files = open_[key].files;
-  // Sync later through a new descriptor. If the kernel drops a writeback error in the meantime,
-  // checksums detect the damage. Data written with direct I/O is not affected.
+  // Remember files that are closed with unsynced writes, so that sync() can reopen them. The kernel
+  // may forget a writeback error while a file is closed; checksums then detect the damage.
   if (files.data_unsynced || files.index_unsynced) {
     closed_unsynced_[key] = {files.data_unsynced, files.index_unsynced};
   }

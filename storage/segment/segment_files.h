@@ -56,7 +56,8 @@ struct OpenSegment {
   std::unique_ptr<File> index;
   bool data_unsynced = false;
   bool index_unsynced = false;
-  // Caches the partial block that ends at `tail_end`, so that the next append need not read it.
+  // The data file's last partial block, which ends at offset `tail_end`. Appends rewrite entire
+  // blocks, so caching it saves a read.
   std::string tail;
   std::uint64_t tail_end = std::numeric_limits<std::uint64_t>::max();
 };
@@ -93,8 +94,8 @@ class SegmentFiles {
   Status sync_names();
   /// Syncs the entire file system, which is faster than syncing many files individually.
   Status sync_everything();
-  /// Deletes segments in an order that recovery can distinguish from damage. Failures are only
-  /// logged, because recovery retries them.
+  /// Deletes the segments' data files and then their indexes, so that recovery recognizes an
+  /// interrupted deletion. Failures are only logged, because recovery retries them.
   void remove(QueueFiles& queue, std::span<const SegmentName> segments);
   /// Removes the queue's directory with everything in it.
   void remove_queue(QueueFiles& queue);

@@ -117,7 +117,7 @@ std::optional<MessageRecord> MessageRecord::decode(std::string_view bytes, Queue
   if (timed) {
     record.arrived_ms = static_cast<std::int64_t>(load_le<std::uint64_t>(bytes.data() + 40));
     record.expiration_ms = static_cast<std::int64_t>(load_le<std::uint64_t>(bytes.data() + 48));
-    if (record.arrived_ms == 0) return {};  // a timed record must have an arrival time
+    if (record.arrived_ms == 0) return {};  // the kTimed attribute requires an arrival time
   }
   record.header_bytes = load_le<std::uint32_t>(bytes.data() + 4);
   record.body_bytes = load_le<std::uint32_t>(bytes.data() + 8);

@@ -16,7 +16,7 @@
 namespace segue::storage {
 
 inline constexpr std::uint32_t kSegmentVersion = 1;
-/// The format version of a timed segment, whose records may carry arrival times.
+/// The format version of segments whose records may carry arrival times and TTLs.
 inline constexpr std::uint32_t kTimedSegmentVersion = 2;
 
 /// Identifies a segment within a queue and determines its file names. New segments have generation
@@ -131,7 +131,7 @@ struct IndexHeader {
 /// One message's entry in an .index file. Byte offsets:
 ///
 ///     0 sequence - first sequence of the segment  4 record offset in .data  8 body length
-///     12 flags (bit 0: valid)  16 checksum (low half)
+///     12 flags (bit 0: unsettled)  16 checksum (low half)
 ///
 /// In an index with arrival times:
 ///

@@ -22,7 +22,8 @@ namespace {
 constexpr std::uint32_t kEntriesPerFlagWrite = 1u << 16;
 /// The batch size of scan_index(), small enough to stay in the CPU cache.
 constexpr std::uint32_t kEntriesScanned = 1u << 12;
-/// An entry with up to this many flipped bits can still be identified reliably.
+/// A damaged index entry with up to this many flipped bits still shows reliably whether its message
+/// was settled.
 constexpr int kMaxFlippedBits = 8;
 
 Status damaged(const File& index, std::uint64_t offset, const char* problem) {
@@ -39,7 +40,7 @@ Status write_bytes(File& file, std::uint64_t offset, std::string_view bytes) {
   return file.write(offset, std::span(&bytes, 1));
 }
 
-/// Decodes `count` entries from `bytes`, which were read starting at ordinal `first`.
+/// Decodes `count` entries from `bytes`, which start at the index's entry number `first`.
 Status decode_entries(const File& index, Sequence segment, bool timed, std::uint32_t first,
                       std::uint32_t count, std::string_view bytes,
                       std::vector<IndexEntry>& entries) {
@@ -159,8 +160,8 @@ namespace {
 /// The salvageable contents of a damaged index.
 class OldIndex {
  public:
-  /// Reads `index`, which may be null. `timed` is the format inferred from the data file, used only
-  /// if the entry size in the index header is damaged.
+  /// Reads `index`, which may be null. `timed` specifies whether the data file has arrival times.
+  /// It determines the entry size only if that field of the index header is damaged.
   static Result<OldIndex> read(File* index, Sequence segment, bool timed) {
     if (index == nullptr) return OldIndex(segment, {}, timed);
     auto size = index->size();
@@ -178,14 +179,16 @@ class OldIndex {
 
   const std::map<std::uint32_t, IndexEntry>& good() const { return good_; }
 
-  /// Returns the flags of a message found in the data file, or nullopt if they are unrecoverable.
+  /// Returns a message's flags (settled or not) from the damaged index, or nullopt if they are
+  /// unrecoverable.
   std::optional<std::uint32_t> flags_of(const IndexEntry& entry, std::uint32_t ordinal) const {
     if (const auto found = good_.find(entry.sequence_offset); found != good_.end()) {
       return found->second.flags;
     }
     if (slot(ordinal) == nullptr) return {};
-    // The entry was either valid or settled, so pick the encoding that differs in fewer bits.
-    // Either choice is safe for a torn write, because the WAL still has that settlement.
+    // The stored entry is damaged. Encode it as settled and as unsettled, and pick the version
+    // closer to the stored bytes. If a crash interrupted the entry's update, either choice is safe,
+    // because WAL replay settles the message again.
     const int settled = distance(entry, 0, ordinal);
     const int valid = distance(entry, IndexEntry::kValid, ordinal);
     if (std::min(settled, valid) > kMaxFlippedBits || settled == valid) return {};
@@ -196,7 +199,8 @@ class OldIndex {
   OldIndex(Sequence segment, std::string bytes, bool timed)
       : segment_(segment), bytes_(std::move(bytes)), timed_(timed) {
     if (bytes_.size() < IndexHeader::kSize) return;
-    // A single flipped bit cannot turn one valid entry size into the other.
+    // Trust the header's entry size if it is one of the two legal values, even without a checksum:
+    // a single flipped bit cannot turn one into the other.
     const auto size = load_le<std::uint32_t>(bytes_.data() + 12);
     if (size == IndexEntry::kSize || size == IndexEntry::kTimedSize) {
       timed_ = size == IndexEntry::kTimedSize;
@@ -221,7 +225,7 @@ class OldIndex {
   Sequence segment_;
   std::string bytes_;
   bool timed_;
-  std::map<std::uint32_t, IndexEntry> good_;  // by sequence offset
+  std::map<std::uint32_t, IndexEntry> good_;  // intact entries, by IndexEntry::sequence_offset
 };
 
 /// Returns the position of the next decodable record at or after `offset`, or the scanner's end.

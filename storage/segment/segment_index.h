@@ -31,10 +31,11 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
 struct IndexFlags {
   std::uint32_t first = 0;  // a multiple of 64
   std::uint32_t end = 0;
-  std::vector<std::uint64_t> valid;  // bit i: message first + i
+  std::vector<std::uint64_t> valid;  // bit i is set if message `first + i` is unsettled
 };
 
-/// Updates the entries' flags, rewriting only the range that changed. Fails like read_index().
+/// Records in the index which messages are settled, rewriting only the range of entries that
+/// changed. Fails like read_index().
 Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags);
 
 /// An index rebuilt from the data file.
@@ -46,8 +47,9 @@ struct RebuiltIndex {
   std::vector<std::uint32_t> uncertain;
 
   std::uint32_t valid() const;
-  /// Resolves the uncertain entries using the checkpoint's count of valid messages. Returns false
-  /// if some of them must have been settled but the count does not determine which.
+  /// Infers whether the messages in `uncertain` were settled, from the checkpoint's count of
+  /// unsettled messages. Returns false if only some of them were, since the count cannot show
+  /// which.
   bool decide(std::uint32_t valid_at_checkpoint);
 };
 
@@ -58,7 +60,7 @@ struct RebuiltIndex {
 Result<RebuiltIndex> rebuild_index(File& data, File* index, QueueId queue, Sequence segment,
                                    std::uint64_t records_end);
 
-/// Returns true if any entry has an arrival time, which requires the timed index format.
+/// Returns true if any entry has an arrival time, which requires the larger index entry format.
 bool any_timed(const std::vector<IndexEntry>& entries);
 
 /// Writes the header and the entries. Does not truncate the file.

@@ -15,7 +15,8 @@ namespace segue::storage {
 
 namespace {
 
-// Slightly over 1 MiB, so that 2 MiB of 1 KiB bodies plus record overhead takes two reads.
+// The size of one direct I/O read. It is slightly over 1 MiB, so that 2 MiB of 1 KiB bodies plus
+// their record headers take two reads, not three.
 constexpr std::uint64_t kDirectReadBytes = (1u << 20) + (1u << 17);
 // Buffered reads are smaller, so that the data stays in the CPU cache while it is verified and
 // copied.

@@ -25,7 +25,7 @@ struct ReadMessages {
   std::vector<MessageRun> runs;
   std::vector<Sequence> corrupt;
   std::vector<Sequence> not_quarantined;  // the corrupt messages that could not be quarantined
-  bool index_rebuilt = false;             // if set, the index file may lack settlements
+  bool index_rebuilt = false;  // if set, the index may list settled messages as unsettled
 };
 
 /// Reads and verifies messages from segment files. Background thread only.
@@ -74,7 +74,7 @@ class SegmentReader {
 
     std::uint64_t begin = 0;  // file offset
     SegmentBuffer bytes;
-    bool ahead = false;  // came from the prefetcher and may be stale
+    bool ahead = false;  // prefetched, so the file may have been written since
   };
 
   /// Returns the longest prefix of `wanted` that can be fetched with one read.
@@ -99,7 +99,8 @@ class SegmentReader {
   Quarantine& quarantine_;
   Chunk chunk_;
   SegmentPrefetcher prefetcher_;
-  // The end of the previous load. A load that starts there indicates sequential access.
+  // Where the previous read() ended. A read that starts there is sequential, so the data after it
+  // is worth prefetching.
   SegmentPrefetcher::Segment last_segment_;
   std::uint64_t last_end_ = 0;
   SegmentBodyPool bodies_{context_.kept_read_bytes};

@@ -10,7 +10,8 @@ namespace segue::storage {
 namespace {
 
 constexpr std::uint32_t kBlockSize = 1u << 16;
-// Above this count, runs (4 bytes each) take more memory than the bitmap (8.25 KiB).
+// A block with more ranges of consecutive sequences than this (4 bytes each) switches to a bitmap
+// (8.25 KiB).
 constexpr std::size_t kMaxRuns = 2048;
 constexpr std::uint32_t kWordsPerGroup = 8;
 constexpr std::uint32_t kBitsPerGroup = kWordsPerGroup * 64;
@@ -172,7 +173,8 @@ std::uint32_t SegmentSequences::run_end(std::uint32_t ordinal, std::uint32_t lim
   if (consecutive(limit)) return limit;
   std::uint32_t good = ordinal + 1;
   std::uint32_t bad = limit;
-  // Search exponentially first, so that short runs are cheap.
+  // Find where the sequences stop being consecutive. Doubling the step before the binary search
+  // keeps short ranges cheap.
   for (std::uint32_t step = 1; good + step < bad; step *= 2) {
     if (!consecutive(good + step)) {
       bad = good + step;

@@ -25,25 +25,26 @@ class SegmentSequences {
   /// Return the lowest and the highest sequence. Require count() > 0.
   Sequence first() const { return at(0); }
   Sequence last() const { return last_; }
-  /// Returns the ordinal of the first sequence at or above `sequence`, or count() if there is none.
+  /// Returns the position of the first sequence at or above `sequence`, or count() if none exists.
   std::uint32_t lower_bound(Sequence sequence) const;
-  /// Returns the sequence at `ordinal`. Requires ordinal < count().
+  /// Returns the sequence of the message at position `ordinal`. Requires ordinal < count().
   Sequence at(std::uint32_t ordinal) const;
-  /// Returns the ordinal just past the run of consecutive sequences starting at `ordinal`, at most
+  /// Returns the first position after `ordinal` where the sequences stop being consecutive, at most
   /// `limit`.
   std::uint32_t run_end(std::uint32_t ordinal, std::uint32_t limit) const;
   std::size_t memory_bytes() const;
 
  private:
-  // A Block holds sequences that differ only in their low 16 bits. It uses runs or a bitmap,
-  // whichever is smaller.
+  // A Block holds sequences that differ only in their low 16 bits. It stores them as Runs (ranges
+  // of consecutive sequences) or as a Bitmap, whichever is smaller.
   struct Run {
     std::uint16_t start;  // low bits of the run's first sequence
     std::uint16_t base;   // number of sequences in the block before this run
   };
   struct Bitmap {
     std::uint64_t words[1024] = {};
-    std::uint16_t ranks[128] = {};  // bits before each group of 8 words; valid up to `groups`
+    // ranks[g] counts the set bits before words[8 * g]. Only the first `groups` entries are filled.
+    std::uint16_t ranks[128] = {};
     std::uint32_t groups = 0;
 
     void set(std::uint32_t low, std::uint32_t bits_before);
@@ -52,7 +53,7 @@ class SegmentSequences {
   };
   struct Block {
     std::uint64_t key = 0;   // sequence >> 16
-    std::uint32_t base = 0;  // ordinal of the block's first sequence
+    std::uint32_t base = 0;  // number of sequences in all earlier blocks
     std::uint32_t count = 0;
     std::vector<Run> runs;
     std::unique_ptr<Bitmap> bitmap;

@@ -15,7 +15,8 @@ void SegmentSizes::append(std::uint32_t size) {
 void SegmentSizes::pack() {
   const auto [smallest, largest] = std::minmax_element(open_.begin(), open_.end());
   const auto width = static_cast<std::uint32_t>(std::bit_width(*largest - *smallest));
-  // 128 values of `width` bits fill 2 * width words exactly. A segment needs fewer than 2^26 words.
+  // A block's 128 values of `width` bits fill exactly 2 * width words. Block::layout has 26 bits
+  // for `first_word`, which is enough for any segment.
   const auto first_word = static_cast<std::uint32_t>(words_.size());
   SEGUE_CHECK(first_word < 1u << 26);
   const Block block{*smallest, first_word << 6 | width};

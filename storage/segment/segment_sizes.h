@@ -19,7 +19,7 @@ class SegmentSizes {
     return static_cast<std::uint32_t>(blocks_.size() * kBlockSize + open_.size());
   }
   std::uint32_t at(std::uint32_t ordinal) const;
-  /// Returns the total size of the ordinals [first, end).
+  /// Returns the total body size of the messages at positions [first, end).
   std::uint64_t sum(std::uint32_t first, std::uint32_t end) const;
   std::size_t memory_bytes() const;
 
@@ -27,7 +27,7 @@ class SegmentSizes {
   static constexpr std::uint32_t kBlockSize = 128;
   struct Block {
     std::uint32_t smallest;
-    std::uint32_t layout;  // (index of the first word << 6) | bit width
+    std::uint32_t layout;  // (the block's start in `words_` << 6) | bits per packed size
 
     std::uint32_t width() const { return layout & 63; }
     std::uint32_t first_word() const { return layout >> 6; }
@@ -38,7 +38,7 @@ class SegmentSizes {
 
   std::vector<Block> blocks_;
   std::vector<std::uint64_t> words_;
-  std::vector<std::uint32_t> open_;  // the last block, not packed yet
+  std::vector<std::uint32_t> open_;  // the newest sizes, unpacked until they fill a block
 };
 
 }  // namespace segue::storage

@@ -15,22 +15,24 @@ namespace segue::storage {
 struct SegmentSnapshot {
   SegmentName name;
   Sequence last;
-  std::uint64_t data_bytes = 0;  // with the footer, if sealed
+  std::uint64_t data_bytes = 0;  // data file size, including the footer if `sealed`
   std::uint64_t body_bytes = 0;
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
   bool sealed = false;
   bool seal = false;     // this checkpoint writes the footer
   bool changed = false;  // modified since the last checkpoint, so it needs a sync
-  IndexFlags flags;      // settlements that this checkpoint writes to the index
+  IndexFlags flags;      // the messages' settled state, to be written to the index
 
   std::uint64_t records_end() const { return data_bytes - (sealed ? SegmentFooter::kSize : 0); }
 };
 
 struct QueueSnapshot {
   std::shared_ptr<QueueFiles> files;
-  std::uint64_t attempt = 0;  // the checkpoint fails if this equals files->failed_attempt
-  std::uint64_t total = 0;    // messages in the segments
+  /// Identifies the segment writes that this snapshot includes. If one of them fails,
+  /// QueueFiles::failed_attempt takes this value, and the checkpoint fails too.
+  std::uint64_t attempt = 0;
+  std::uint64_t total = 0;  // messages in the segments
   std::uint64_t valid = 0;
   bool changed = false;
   std::vector<SegmentSnapshot> segments;

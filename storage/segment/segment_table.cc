@@ -14,7 +14,8 @@ namespace {
 // A fully settled active segment below this size is kept until the next checkpoint, because
 // recreating its files would cost more than the space is worth.
 constexpr std::uint64_t kKeepActiveBytes = 1u << 20;
-// Limits on one load, which also bound the amount of index it reads.
+// Limits on one read planned by plan_load(): the number of message ranges, and the number of index
+// entries from its first message to its last.
 constexpr std::size_t kMaxLoadRanges = 1024;
 constexpr std::uint32_t kMaxLoadSpan = 1u << 16;
 
@@ -22,7 +23,7 @@ Sequence after(Sequence sequence) {
   return sequence.value == std::numeric_limits<std::uint64_t>::max() ? sequence : sequence.next();
 }
 
-/// The message ordinals [first, end).
+/// The messages at positions [first, end).
 struct OrdinalRange {
   std::uint32_t first = 0;
   std::uint32_t end = 0;
@@ -38,7 +39,7 @@ struct OrdinalRange {
 /// message across all outputs, set if it is unsettled. All bits outside `settled_range` are set.
 void distribute_flags(std::vector<std::unique_ptr<Segment>>& copies, std::uint32_t messages,
                       const std::vector<std::uint64_t>& words, const OrdinalRange& settled_range) {
-  std::uint32_t begin = 0;  // position of this copy's first flag in `words`
+  std::uint32_t begin = 0;  // the bit in `words` for this output segment's first message
   for (const auto& copy : copies) {
     const std::uint32_t end = begin + copy->messages();
     SEGUE_CHECK(end <= messages);
@@ -199,7 +200,8 @@ std::vector<SegmentName> SegmentTable::rollback(const SegmentPosition& position)
   dropped_bytes_ = dropped;  // rolled-back segments do not count as reclaimed space
   if (segments_.empty() || segments_.back()->first != position.segment) return gone;
   Segment& segment = *segments_.back();
-  if (segment.state == SegmentState::kSealed) return gone;  // nothing was appended to it
+  if (segment.state == SegmentState::kSealed)
+    return gone;  // a sealed segment has no appends to undo
   const std::uint32_t keep = segment.sequences.lower_bound(after(position.last));
   segment.body_bytes -= segment.sizes.sum(keep, segment.messages());
   for (std::uint32_t at = segment.validity.next_valid(keep); at < segment.messages();
@@ -314,9 +316,10 @@ std::vector<IndexFlags> SegmentTable::install(std::vector<std::unique_ptr<Segmen
     return segment->name() == sources.front().name;
   });
   SEGUE_CHECK(segments_.end() - at >= static_cast<std::ptrdiff_t>(sources.size()));
-  // Work on 64 flags at a time: this blocks the reactor, and a segment can hold a million messages.
+  // Find the messages that were settled during the compaction. Compare the bitmaps 64 bits at a
+  // time, because this blocks the reactor and a segment can hold a million messages.
   BitWriter still_valid;
-  OrdinalRange settled_range;  // ordinals counted across all copies
+  OrdinalRange settled_range;  // message positions, numbered continuously across the new segments
   std::uint64_t valid_body_bytes = 0;
   for (std::size_t i = 0; i < sources.size(); ++i) {
     const CopySource& source = sources[i];
@@ -394,7 +397,8 @@ std::optional<SegmentLoad> SegmentTable::plan_load(Sequence from, Sequence throu
     const std::uint32_t limit = std::min(segment.written, segment.end_ordinal(through));
     std::uint32_t ordinal = segment.validity.next_valid(segment.sequences.lower_bound(from));
     if (ordinal >= limit) {
-      if (segment.validity.next_valid(ordinal) < segment.messages()) return {};  // not written yet
+      // Stop if the next unsettled message is not written yet or lies beyond `through`.
+      if (segment.validity.next_valid(ordinal) < segment.messages()) return {};
       continue;
     }
     SegmentLoad load;

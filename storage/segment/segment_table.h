@@ -35,7 +35,7 @@ enum class SegmentWork { kNone, kCompacting, kMerging };
 /// valid until it is settled; a flag in its index entry records that state on disk.
 struct Segment {
   Sequence first;                // start of the segment's sequence range; ranges never overlap
-  std::uint32_t generation = 0;  // see SegmentName
+  std::uint32_t generation = 0;  // 0 for a new segment; each compaction increases it
   SegmentState state = SegmentState::kActive;
   std::uint64_t data_bytes = SegmentHeader::kSize;  // data file size, including header and footer
   std::uint64_t body_bytes = 0;
@@ -49,9 +49,10 @@ struct Segment {
   // The count and end offset of the messages already written. Later ones are still in flight.
   std::uint32_t written = 0;
   std::uint64_t written_end = SegmentHeader::kSize;
-  // `changed` and the dirty range of ordinals track changes since the last checkpoint.
+  // `changed` is set if the segment was modified since the last checkpoint. The next checkpoint
+  // saves the settled state of the messages at positions [dirty_first, dirty_end).
   bool changed = true;
-  SegmentWork work = SegmentWork::kNone;  // a segment is never dropped while being copied
+  SegmentWork work = SegmentWork::kNone;  // a segment is never deleted while being compacted
   std::uint32_t dirty_first = 0;
   std::uint32_t dirty_end = 0;
 
@@ -66,14 +67,14 @@ struct Segment {
   std::uint64_t disk_bytes() const {
     return data_bytes + IndexEntry::file_offset(messages(), timed);
   }
-  /// Returns a lower bound on the next expiry time of a valid message, or kNever.
+  /// Returns a lower bound on the next expiry time of an unsettled message, or kNever.
   std::int64_t expires_ms(const ExpiryRule& rule) const;
   /// Appends messages that are already on disk, given their index entries.
   void append_recovered(std::span<const IndexEntry> entries);
   /// Undoes all append_recovered() calls.
   void forget_messages();
   void mark_dirty(std::uint32_t first_ordinal, std::uint32_t end_ordinal);
-  /// Returns the flags that changed since the last checkpoint.
+  /// Returns the settled state of the range of messages that changed since the last checkpoint.
   IndexFlags dirty_flags() const;
   std::size_t memory_bytes() const;
 };
@@ -81,7 +82,7 @@ struct Segment {
 /// The messages of one SegmentStore::store() call that go to the same segment.
 struct SegmentWrite {
   Sequence segment;
-  std::uint32_t first_ordinal = 0;  // 0 means that the segment's files must be created
+  std::uint32_t first_ordinal = 0;  // position in the segment; at 0, its files must be created
   std::uint64_t data_offset = 0;    // start of the first record
   std::uint64_t records_end = 0;    // end of the last record
   std::uint32_t messages = 0;
@@ -95,17 +96,18 @@ struct CopySource {
   Sequence last;
   std::uint32_t messages = 0;
   std::uint64_t records_end = 0;
-  std::vector<std::uint64_t> valid;  // bit i: message with ordinal i
+  std::vector<std::uint64_t> valid;  // bit i is set if the segment's message i is unsettled
   bool timed = false;
 };
 
 /// Describes one compaction, merge or split. The sources are adjacent sealed segments with at least
-/// one valid message.
+/// one unsettled message.
 struct CopyPlan {
   std::shared_ptr<QueueFiles> queue;
   std::vector<CopySource> sources;
   std::string queue_name = {};
-  /// The output's name: the first source's sequence, and a generation above that of every source.
+  /// The output segment's name. It starts at the same sequence as the first source, and its
+  /// generation (a version number in the file name) is above that of every source.
   SegmentName to = {};
   /// If nonzero, the single source is split into data files of at most this size. A larger message
   /// gets a file of its own.
@@ -123,15 +125,16 @@ struct SegmentPosition {
 /// Messages of one segment to be read.
 struct SegmentLoad {
   SegmentName segment;
-  std::vector<std::pair<std::uint32_t, std::uint32_t>> ranges;  // ordinals [first, end)
+  std::vector<std::pair<std::uint32_t, std::uint32_t>> ranges;  // message positions [first, end)
   std::uint64_t body_bytes = 0;
   std::uint32_t messages = 0;     // number of messages written to the segment's files
   std::uint64_t records_end = 0;  // end offset of the written messages
   Sequence last;                  // the highest sequence in `ranges`
 };
 
-/// One queue's segments, in order, and the validity of their messages. The table is authoritative
-/// while the node runs; the files are updated later. Performs no I/O. Reactor thread only.
+/// Tracks one queue's segments, in order, and which of their messages are settled. The table is
+/// authoritative while the node runs; the files are updated later. Performs no I/O. Reactor thread
+/// only.
 class SegmentTable {
  public:
   /// Appends messages and returns the writes to perform. Requires sequences above all stored ones.
@@ -151,32 +154,33 @@ class SegmentTable {
   void mark_changed(SegmentName segment, std::uint32_t first_ordinal, std::uint32_t end_ordinal);
 
   struct Settled {
-    std::vector<SegmentName> gone;  // segments to delete, because they have no valid message
+    std::vector<SegmentName> gone;  // segments to delete, because they are fully settled
     std::uint64_t body_bytes = 0;   // total body size of the newly settled messages
   };
-  /// Marks [first, last] as settled and drops segments that have no valid message left.
+  /// Marks [first, last] as settled and drops the segments that become fully settled.
   Settled settle(Sequence first, Sequence last);
-  /// Drops and returns the segments with no valid message, including the active one.
+  /// Drops and returns the fully settled segments, including the one being appended to.
   std::vector<SegmentName> drop_empty();
 
-  /// Closes the active segment, so that a checkpoint can seal it. Returns false if there is none.
+  /// Closes the newest segment to appends, so that the next checkpoint writes its footer. Returns
+  /// false if no segment was accepting appends.
   bool end_active();
-  /// Pins the sealed segments [first, first + count) until install() or end_collecting(), and
-  /// returns their snapshots.
+  /// Returns snapshots of the sealed segments [first, first + count) for compaction. Protects the
+  /// segments from deletion until install() or end_collecting().
   std::vector<CopySource> begin_collecting(std::size_t first, std::size_t count);
   /// Replaces `sources` with their compacted `copies`. Messages settled during the compaction stay
-  /// settled. Returns, for each copy, the validity flags that must still be written to its index.
+  /// settled. Returns those settlements per new segment, for the caller to write to its index.
   std::vector<IndexFlags> install(std::vector<std::unique_ptr<Segment>> copies,
                                   const std::vector<CopySource>& sources);
-  /// Returns the validity flag of every message in a segment, or none if the segment does not
-  /// exist.
+  /// Returns the settled state of every message in a segment, or an empty range if the segment does
+  /// not exist.
   IndexFlags all_flags(SegmentName name) const;
   void end_collecting(const std::vector<CopySource>& sources);
-  /// Drops and returns the segments with no valid message, except the active one.
+  /// Drops and returns the fully settled segments, except the one being appended to.
   std::vector<SegmentName> drop_consumed();
 
-  /// Plans a read of about `max_bytes` of valid, written messages in [from, through], all from one
-  /// segment. Returns nullopt if there are none.
+  /// Plans a read of about `max_bytes` of unsettled, already written messages in [from, through],
+  /// all from one segment. Returns nullopt if there are none.
   std::optional<SegmentLoad> plan_load(Sequence from, Sequence through,
                                        std::size_t max_bytes) const;
   // ---- expiry and delay scans (segment_expiry.cc)
@@ -187,7 +191,8 @@ class SegmentTable {
   /// can clear Segment::expiry, so the caller must pass the plan to finish_expiry() to recompute
   /// it.
   std::optional<ExpiryPlan> plan_expiry(const ExpiryScan& scan);
-  /// Appends the expired messages that are still valid to `found` and advances its scanned_through.
+  /// Appends the expired messages that are still unsettled to `found` and advances
+  /// found.scanned_through.
   void finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& findings, const ExpiryScan& scan,
                      ExpiredMessages& found);
 
@@ -196,14 +201,15 @@ class SegmentTable {
   void finish_due(const ExpiryPlan& plan, const SegmentExpiry& left, const DueScan& scan,
                   FoundDue& found);
 
-  /// Returns the first valid sequence at or above `from`.
+  /// Returns the sequence of the first unsettled message at or above `from`.
   std::optional<Sequence> next_valid(Sequence from) const;
-  /// Returns the first range of consecutive valid sequences in [from, through], within one segment.
+  /// Returns the first range of consecutive unsettled sequences in [from, through], within one
+  /// segment.
   std::optional<NumberRange> valid_run(Sequence from, Sequence through) const;
-  /// Returns the total body size of the valid messages in [first, last].
+  /// Returns the total body size of the unsettled messages in [first, last].
   std::uint64_t body_bytes(Sequence first, Sequence last) const;
-  /// Calls `body(first, count)` for each range of consecutive valid sequences in [first, first +
-  /// count), which must lie within one segment.
+  /// Calls `body(first, count)` for each range of consecutive unsettled sequences in
+  /// [first, first + count), which must lie within one segment.
   template <typename Body>
   void for_valid(Sequence first, std::uint32_t count, Body body) const {
     const Segment* segment = find(first);
@@ -219,7 +225,8 @@ class SegmentTable {
     }
   }
 
-  /// Returns true if no message in `load` has been settled or moved since it was planned.
+  /// Returns true if no message in `load` has been settled, or moved by compaction, since
+  /// plan_load().
   bool all_valid(const SegmentLoad& load) const;
 
   /// Returns the size of the fully settled segments dropped since the previous call.
@@ -249,7 +256,7 @@ class SegmentTable {
   Segment& begin_segment(Sequence first, bool timed);
   Iterator next_expired(const ExpiryScan& scan) const;
   Iterator next_due(const DueScan& scan) const;
-  /// Appends as many of the run's messages as fit in the segment, and returns their count.
+  /// Appends as many messages from `run` as fit in the segment, and returns their count.
   static std::uint32_t take(Segment& segment, const MessageRun& run, std::uint64_t segment_bytes);
   template <typename Predicate>
   std::vector<SegmentName> erase_if(Predicate gone);

@@ -16,7 +16,7 @@ class SegmentValidity {
   std::uint32_t size() const { return size_; }
   std::uint32_t valid() const { return valid_; }
 
-  /// Adds `count` valid messages at the end.
+  /// Adds `count` unsettled messages at the end.
   void append(std::uint32_t count) {
     if (!words_.empty()) {
       words_.resize(words_for(size_ + count), 0);
@@ -45,7 +45,8 @@ class SegmentValidity {
   template <typename OnRun>
   void clear(std::uint32_t first, std::uint32_t end, OnRun on_run) {
     end = std::min(end, size_);
-    // Never search past `end`: segments are large, and most messages are settled individually.
+    // Limit each bitmap search to `end`, so that settling one message does not scan the rest of a
+    // large segment.
     for (std::uint32_t at = next_valid(first, end); at < end; at = next_valid(at, end)) {
       const std::uint32_t run_end = valid_end(at, end);
       if (words_.empty()) make_words();
@@ -56,7 +57,7 @@ class SegmentValidity {
     }
   }
 
-  /// Replaces all flags with the first size() bits of `words`.
+  /// Replaces the bitmap with the first size() bits of `words`. A set bit means unsettled.
   void assign(std::vector<std::uint64_t> words) {
     words_ = std::move(words);
     words_.resize(words_for(size_), 0);
@@ -64,13 +65,14 @@ class SegmentValidity {
     valid_ = count_valid(0, size_);
   }
 
-  /// Returns the first valid ordinal at or above `from`, or size() if there is none.
+  /// Returns the position of the first unsettled message at or after `from`, or size() if none.
   std::uint32_t next_valid(std::uint32_t from) const { return next_valid(from, size_); }
-  /// Returns the first valid ordinal in [from, limit), or `limit`. Requires limit <= size().
+  /// Returns the position of the first unsettled message in [from, limit), or `limit` if none.
+  /// Requires limit <= size().
   std::uint32_t next_valid(std::uint32_t from, std::uint32_t limit) const {
     return words_.empty() ? std::min(from, limit) : find(from, limit, 0);
   }
-  /// Returns the first invalid ordinal at or above `from`, or size() if there is none.
+  /// Returns the position of the first settled message at or after `from`, or size() if none.
   std::uint32_t valid_end(std::uint32_t from) const { return valid_end(from, size_); }
   std::uint32_t valid_end(std::uint32_t from, std::uint32_t limit) const {
     return words_.empty() ? limit : find(from, limit, ~0ull);
@@ -86,7 +88,8 @@ class SegmentValidity {
     return count;
   }
 
-  /// Returns the flags of [first, end) as a bitmap. Requires first % 64 == 0 and end <= size().
+  /// Returns one bit per message in [first, end), set if the message is unsettled.
+  /// Requires first % 64 == 0 and end <= size().
   std::vector<std::uint64_t> bits(std::uint32_t first, std::uint32_t end) const {
     std::vector<std::uint64_t> copy(words_for(end - first), words_.empty() ? ~0ull : 0);
     for (std::size_t i = 0; i < copy.size() && !words_.empty(); ++i)
@@ -134,7 +137,7 @@ class SegmentValidity {
 
   std::uint32_t size_ = 0;
   std::uint32_t valid_ = 0;
-  std::vector<std::uint64_t> words_;  // empty while all messages are valid
+  std::vector<std::uint64_t> words_;  // bit i: message i is unsettled; empty until one is settled
 };
 
 }  // namespace segue::storage

@@ -37,7 +37,8 @@ Status SegmentWriter::end_chunk(OpenSegment& files) {
   const std::uint64_t end = chunk_offset_ + chunk_.size();
   const auto tail_begin = static_cast<std::size_t>(SegmentFiles::block_of(end) - chunk_offset_);
   files.tail.assign(chunk_.view().substr(tail_begin));
-  files.tail_end = std::numeric_limits<std::uint64_t>::max();  // unknown if the write fails
+  // Invalidate the cached last block (`tail`) until the write has succeeded.
+  files.tail_end = std::numeric_limits<std::uint64_t>::max();
   files.data_unsynced = true;
   chunk_.pad();
   SEGUE_RETURN_IF_ERROR(write_one(*files.data, chunk_offset_, chunk_.view()));

@@ -33,9 +33,10 @@ class SegmentWriter {
   Status seal(QueueFiles& queue, SegmentName segment, const SegmentFooter& footer);
 
  private:
-  /// Starts a chunk for an append at `offset`, preloaded with the earlier bytes of that block.
+  /// Prepares the write buffer `chunk_` for an append at `offset`. Writes cover entire blocks, so
+  /// the buffer starts with the block's existing bytes before `offset`.
   Status begin_chunk(OpenSegment& files, std::uint64_t offset);
-  /// Pads the chunk and writes it to the data file.
+  /// Pads the write buffer to a block boundary and writes it to the data file.
   Status end_chunk(OpenSegment& files);
   /// Encodes message number `skip` of `run`, counted from 0, and its index entry.
   void add_message(QueueId queue, const SegmentWrite& write, const MessageRun& run,

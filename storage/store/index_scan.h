@@ -10,7 +10,8 @@
 
 namespace segue::storage {
 
-/// Walks one segment's index on the background thread and passes each valid entry to visit().
+/// Walks one segment's index on the background thread and passes the entry of each unsettled
+/// message to visit().
 class IndexScan {
  public:
   virtual ~IndexScan() = default;
@@ -43,7 +44,8 @@ struct ExpiredIndexScan final : IndexScan {
 
 /// Collects the delayed messages that are due first.
 struct DueIndexScan final : IndexScan {
-  DueScan request;  // its upper bound shrinks once enough earlier messages are found
+  DueScan
+      request;  // request.below is lowered once enough messages with earlier due times are found
   FoundDue found;
   SegmentExpiry remaining;
 

@@ -148,11 +148,13 @@ void SegmentStore::end_store(StoreCall& call) {
                                  write.records_end);
       }
     } else if (call.attempt == queue->attempt) {
-      // Roll back this store and all later ones, which fail because they share its attempt number.
+      // Roll back this failed store() call and the later ones in flight, which will fail too.
+      // Incrementing `attempt` lets new calls succeed again.
       ++queue->attempt;
       remove_segments(*queue, queue->table.rollback(call.before));
     }
-    // Growing or rolling back a segment that holds garbage can take it across a GC threshold.
+    // If the segments contain settled messages, have the compactor check the queue again: the
+    // change in size may have made a segment worth compacting.
     if (queue->table.messages() < queue->table.total_messages()) touch(*queue);
     forget_if_empty(*queue);
   }
@@ -214,7 +216,8 @@ void SegmentStore::complete_load(const std::shared_ptr<LoadCall>& call, LoadedMe
     return call->done(not_found(call->queue));
   }
   loaded.scanned_through = call->through;
-  // Stop before the next valid message, which this load did not read.
+  // If unsettled messages in the requested range remain unread, end `scanned_through` just before
+  // the first of them.
   const SegmentTable* const now = table(call->queue);
   const auto next = now == nullptr ? std::nullopt : now->next_valid(call->from);
   if (next && *next <= call->through) loaded.scanned_through = Sequence{next->value - 1};
@@ -310,7 +313,7 @@ void SegmentStore::remove_segments(Queue& queue, std::vector<SegmentName> segmen
 
 void SegmentStore::forget_if_empty(Queue& queue) {
   if (!queue.table.empty() || queue.pending_stores > 0) return;
-  touch(queue);  // so that the compactor stops counting this queue's garbage
+  touch(queue);  // notify the compactor, so that it stops counting this queue's garbage
   const auto files = queue.files;
   by_shard_[files->shard].erase(files->id);
   queues_.erase(files->id);
@@ -328,7 +331,7 @@ void SegmentStore::drop_queue(QueueId id) {
   by_shard_[files->shard].erase(id);
   queues_.erase(found);
   files->dropped = true;
-  // This job runs after all the queue's pending stores and loads.
+  // The files are deleted only after the queue's pending writes and reads have finished.
   executor_.post({[this, files] {
                     worker_.files.remove_queue(*files);
                     return true;
@@ -488,7 +491,9 @@ void SegmentStore::put_back(const ShardSnapshot& snapshot) {
     Queue* const queue = saved.changed ? find(saved.files) : nullptr;
     if (queue == nullptr) continue;
     for (const SegmentSnapshot& segment : saved.segments) {
-      if (segment.seal) touch(*queue);  // so that the compactor requests the checkpoint again
+      // The failed checkpoint did not seal this full segment, so it cannot be compacted yet. Notify
+      // the compactor, which may request another checkpoint.
+      if (segment.seal) touch(*queue);
       if (segment.changed) {
         queue->table.mark_changed(segment.name, segment.flags.first, segment.flags.end);
       }

@@ -38,11 +38,11 @@ struct ScrubSegment {
   SegmentName name;
   std::uint32_t messages = 0;
   std::uint64_t records_end = 0;
-  std::vector<std::uint64_t> valid;  // bit i: message with ordinal i
+  std::vector<std::uint64_t> valid;  // bit i is set if the segment's message i is unsettled
 };
 
-/// Owns the segment table of every queue and schedules the background I/O that keeps the files in
-/// step. Implements the message operations of DiskDataCenter, where their contracts are documented.
+/// Owns the in-memory segment metadata of every queue and schedules the background I/O that updates
+/// the files. Implements the operations of MessageStore, where they are documented.
 ///
 /// Reactor thread only.
 class SegmentStore {
@@ -74,7 +74,7 @@ class SegmentStore {
   ShardSnapshot snapshot(ShardId shard);
   /// Marks the snapshot's full segments as sealed after a successful checkpoint.
   void checkpointed(const ShardSnapshot& snapshot);
-  /// Marks the snapshot's changes as dirty again after a failed checkpoint.
+  /// Makes the next checkpoint save the snapshot's changes. Call after a failed checkpoint.
   void put_back(const ShardSnapshot& snapshot);
 
   /// Makes the next checkpoint write the settled state of every message to a rebuilt index. The
@@ -96,7 +96,7 @@ class SegmentStore {
   std::optional<Position> next_queue(Position after) const;
   /// Returns the total size of the segments dropped because they were fully settled.
   std::uint64_t dropped_bytes() const { return dropped_bytes_; }
-  /// Requires that the queue has segments.
+  /// Returns the queue's shard. Requires that the queue has segments.
   ShardId shard_of(QueueId queue) const { return queues_.at(queue)->files->shard; }
   // The next four methods forward to the queue's SegmentTable.
   void end_active(QueueId queue) { queues_.at(queue)->table.end_active(); }
@@ -106,12 +106,12 @@ class SegmentStore {
   /// queue was deleted in the meantime.
   std::optional<std::vector<IndexFlags>> install(const CopyPlan& plan,
                                                  std::vector<std::unique_ptr<Segment>> copies);
-  /// Returns the first sealed segment that starts above `after` and has a valid message.
+  /// Returns the first sealed segment that starts above `after` and has an unsettled message.
   std::optional<ScrubSegment> next_sealed(QueueId queue, Sequence after) const;
   /// Returns which of a segment's messages are unsettled, or an empty range if the segment no
   /// longer exists.
   IndexFlags flags(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
-  /// Removes segments that have no valid message left.
+  /// Deletes the queue's fully settled segments, except the one being appended to.
   void drop_consumed(const std::shared_ptr<QueueFiles>& queue);
 
   SegmentWorker& worker() { return worker_; }

@@ -12,7 +12,7 @@ WalAppender::WalAppender(WalFiles& files, std::uint64_t last_group,
     : files_(files), stopping_(stopping), next_sequence_(last_group + 1), synced_(last_group) {}
 
 Status WalAppender::start() {
-  if (files_.prepared_bytes() == 0) return Status::ok();  // add() waits for a prepared file
+  if (files_.prepared_bytes() == 0) return Status::ok();  // the disk is full; add() will wait
   SEGUE_RETURN_IF_ERROR(next_file());
   SEGUE_RETURN_IF_ERROR(write_mark());
   return sync();
@@ -87,7 +87,8 @@ Status WalAppender::write_gathered(bool may_wait, std::vector<WalFileProgress>& 
 Status WalAppender::write_group(bool may_wait) {
   const std::string_view bytes = group_.finish();
   Status written = file_.file->write(position_, std::span(&bytes, 1));
-  // Rewriting the same offset is safe, because the group has not been committed.
+  // Retry while the disk is full. Overwriting a partial write is safe, because its records have not
+  // been reported as committed.
   while (written.code() == Code::kNoSpace && may_wait && !stopping_.load()) {
     files_.set_problem(written);
     files_.wait_for_space(stopping_);
@@ -103,7 +104,7 @@ Status WalAppender::write_group(bool may_wait) {
 }
 
 Status WalAppender::next_file() {
-  // Only the log's last file may hold unsynced groups.
+  // Sync before switching files, because only the log's last file may hold unsynced records.
   if (!is_synced()) SEGUE_RETURN_IF_ERROR(sync());
   auto next = files_.take(stopping_);
   if (!next) return next.status();

@@ -21,14 +21,15 @@ struct WalFileProgress {
   std::vector<Committed> highest;
 };
 
-/// Appends groups of records to the log, switching files as they fill up. Used only by the thread
-/// that currently owns the log.
+/// Appends records to the log in groups (batches written together), switching files as they fill
+/// up. Used by one thread at a time: the WAL thread or the reactor.
 ///
 /// After any error other than NO_SPACE, the end of the log is unknown and nothing more may be
 /// written.
 class WalAppender {
  public:
-  /// Continues after `last_group`, which must be synced. Setting `stopping` aborts waits for space.
+  /// Continues the log after group commit number `last_group`, which must be synced. Setting
+  /// `stopping` aborts any wait for disk space.
   WalAppender(WalFiles& files, std::uint64_t last_group, const std::atomic<bool>& stopping);
 
   /// Opens the first preallocated file, if any, and syncs a marker: an empty group whose header
@@ -36,10 +37,10 @@ class WalAppender {
   /// corruption, instead of discarding them as an interrupted write.
   Status start();
 
-  /// Adds `record` to the open group, writes groups as they fill up, and updates `progress`. Blocks
-  /// while the disk is full, and returns NO_SPACE only when stopping.
+  /// Buffers `record` for the next group commit, first writing the buffer if it is full, and
+  /// updates `progress`. Blocks while the disk is full, and returns NO_SPACE only when stopping.
   Status add(const LogRecord& record, std::vector<WalFileProgress>& progress);
-  /// Writes the open group, if any. Blocks on a full disk like add().
+  /// Writes the records that add() has buffered, if any. Blocks on a full disk like add().
   Status finish(std::vector<WalFileProgress>& progress);
   /// Writes `records` as one group. Requires fits(). Does not wait for space: on NO_SPACE, nothing
   /// was written.
@@ -49,7 +50,8 @@ class WalAppender {
 
   Status sync();
   bool is_synced() const { return synced_ + 1 == next_sequence_; }
-  /// Writes an empty marker group; see start(). Skipped if the file is full and no other is ready.
+  /// Writes a group commit without records, whose header shows recovery how far the log was synced.
+  /// Does nothing if the file is full and no preallocated file is ready.
   Status write_mark();
 
   /// Returns false if the disk was full at startup and no file has been opened since.

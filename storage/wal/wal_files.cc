@@ -13,8 +13,8 @@ namespace segue::storage {
 namespace {
 
 constexpr std::chrono::milliseconds kWalRetryInterval{1000};
-/// New files are filled, and spares read, in chunks of this size, so that a log sync waits for at
-/// most one chunk.
+/// WAL files are zero-filled and checked for bad sectors in chunks of this size, so that a
+/// concurrent log sync waits for at most one chunk.
 constexpr std::size_t kWalChunkBytes = 256u << 10;
 
 /// Returns how much WAL space to preallocate: the space reserved for acks, plus one file so that
@@ -49,14 +49,14 @@ Status WalFiles::open(const RecoveredWal& recovered) {
     prepared = prepare_one();
   }
   if (prepared.code() != Code::kNoSpace) return prepared;
-  // Start anyway, since consumers may free space. Appends fail until then.
+  // Start even though the disk is full, since consumers may free space. Appends fail until then.
   set_problem(prepared);
   return Status::ok();
 }
 
 Status WalFiles::collect_spares(const RecoveredWal& recovered) {
-  // An unused file may hold records whose write a crash interrupted. Renaming it now, and giving it
-  // a new checksum salt on reuse, ensures that they are never replayed.
+  // A file in which recovery found no records may still hold a partial write. Renaming it to .spare
+  // now, and giving it a new checksum salt on reuse, ensures that this data is never replayed.
   for (const std::uint64_t number : recovered.unused) {
     SEGUE_RETURN_IF_ERROR(
         files_.rename(path_of(wal_file_name(number)), path_of(wal_spare_name(number))));
@@ -78,7 +78,8 @@ Status WalFiles::collect_spares(const RecoveredWal& recovered) {
       SEGUE_RETURN_IF_ERROR(files_.remove(path_of(name)));
     }
   }
-  // Use verified spares first, so that startup does not have to read another file.
+  // Reuse the files that recovery has already read first, so that startup need not check another
+  // file for bad sectors.
   std::stable_partition(spares_.begin(), spares_.end(),
                         [](const Spare& spare) { return spare.was_read; });
   return files_.sync_directory(options_.directory);
@@ -207,8 +208,8 @@ Result<std::string> WalFiles::next_spare() {
   return spares_.front().name;
 }
 
-/// Deletes spares with bad sectors until the first spare is readable. Spares are not rewritten
-/// before reuse, and recovery would treat an unreadable block in a WAL file as lost data.
+/// Deletes files with bad sectors from the reuse list `spares_` until the first one is readable.
+/// Files are not rewritten before reuse, and recovery would treat an unreadable block as lost data.
 Status WalFiles::drop_bad_spares() {
   while (!spares_.empty() && !spares_.front().was_read) {
     const std::string path = path_of(spares_.front().name);
@@ -283,7 +284,7 @@ Result<std::unique_ptr<File>> WalFiles::open_file(const std::string& path) {
 }
 
 Result<PreparedWalFile> WalFiles::take(const std::atomic<bool>& stopping) {
-  bool waited = false;  // true if we have waited since the last failed attempt
+  bool waited = false;  // true if this thread has slept since it last called prepare()
   while (true) {
     bool idle = false;
     std::uint64_t seen = 0;

@@ -37,8 +37,8 @@ class WalFiles {
  public:
   WalFiles(FileSystem& files, const WalOptions& options);
 
-  /// Turns recovered files without records into spares and prepares one file. On a full disk it
-  /// succeeds and sets is_short_of_space(). Must be the first call.
+  /// Keeps the recovered files that have no records for reuse, and makes one file ready for
+  /// writing. On a full disk it succeeds and sets is_short_of_space(). Must be the first call.
   Status open(const RecoveredWal& recovered);
 
   /// Marks a file as recyclable. Files must be released in order.
@@ -47,10 +47,10 @@ class WalFiles {
   void keep_from(std::uint64_t number);
   /// Returns true if prepare() has work to do. Takes no lock.
   bool wants_preparation() const;
-  /// Recycles released files, then prepares files until there are enough. Returns immediately if
-  /// another thread is already doing so.
+  /// Recycles the files passed to release(), then preallocates files until enough are ready for
+  /// writing. Returns immediately if another thread is already doing so.
   void prepare();
-  /// Makes the next prepare() delete one spare file, if there is one. Thread-safe.
+  /// Makes the next prepare() delete one old file that is kept for reuse, if any. Thread-safe.
   void give_up_spare() { give_up_spare_.store(true); }
   /// Returns the next file to write, preparing it on this thread if no other thread is. On a full
   /// disk, retries about once a second and fails only when `stopping` is set.
@@ -60,7 +60,7 @@ class WalFiles {
   /// Makes take() and wait_for_space() recheck their condition.
   void wake();
 
-  /// Returns the total capacity of the prepared files.
+  /// Returns the total capacity of the preallocated files that are ready for writing.
   std::uint64_t prepared_bytes() const { return prepared_bytes_.load(std::memory_order_relaxed); }
   /// Returns true after preparing a file failed or a write ran out of space, until prepare()
   /// succeeds.
@@ -76,7 +76,7 @@ class WalFiles {
   };
   struct Spare {
     std::string name;
-    bool was_read;  // this process has read or written every block of the file
+    bool was_read;  // no bad-sector check is needed: this process has read or written every block
   };
 
   Status collect_spares(const RecoveredWal& recovered);
@@ -97,13 +97,13 @@ class WalFiles {
 
   FileSystem& files_;
   const WalOptions options_;
-  const std::uint64_t wanted_bytes_;  // target for prepared_bytes_
+  const std::uint64_t wanted_bytes_;  // how much preallocated space to keep ready for writing
   const SystemClock system_clock_;
   const Clock& clock_;
   SystemRandom system_random_;
   Random& random_;
 
-  // Accessed only by the thread that set preparing_.
+  // Accessed only by the one thread that is running prepare(); see preparing_.
   bool direct_;
   std::uint64_t next_number_ = 1;
   std::deque<Spare> spares_;
@@ -120,7 +120,7 @@ class WalFiles {
   std::atomic<bool> give_up_spare_{false};
   std::atomic<std::uint64_t> recyclable_{0};  // files in released_ that are below keep_from_
   std::atomic<bool> short_{false};
-  std::atomic<std::int64_t> retry_at_{0};  // time on clock_, in nanoseconds
+  std::atomic<std::int64_t> retry_at_{0};  // when to retry a failed prepare(), in ns on clock_
 };
 
 }  // namespace segue::storage

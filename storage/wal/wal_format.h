@@ -32,10 +32,11 @@ namespace segue::storage {
 // per-file seed, so data from another file, from before recycling, or inside a message body never
 // validates.
 
-/// The alignment required by O_DIRECT. Every group starts at a multiple of it.
+/// The alignment required by O_DIRECT. Every group commit starts at a multiple of it.
 inline constexpr std::uint64_t kWalBlock = 4096;
 inline constexpr std::uint32_t kWalVersion = 1;
-/// The maximum group size, unless a single record is larger. 1 MiB was fastest in measurements.
+/// The maximum size of one group commit, unless a single record is larger. 1 MiB was fastest in
+/// measurements.
 inline constexpr std::uint64_t kWalGroupBytes = 1u << 20;
 /// The maximum size of a record, including command and bodies.
 inline constexpr std::uint64_t kWalMaxPayload = 1u << 30;
@@ -49,7 +50,7 @@ struct WalFileHeader {
 
   std::uint64_t number = 0;
   std::uint64_t node_hash = 0;
-  std::uint64_t salt = 0;  // random, new each time the file is recycled
+  std::uint64_t salt = 0;  // randomizes the checksums; changes each time the file is recycled
   /// The preallocated size in units of kWalBlock, or 0 if unknown. An intact file is never shorter.
   std::uint32_t blocks = 0;
 
@@ -60,6 +61,7 @@ struct WalFileHeader {
   std::uint64_t seed() const;
 };
 
+/// The header of a group: a batch of records written together (group commit).
 struct WalGroupHeader {
   static constexpr std::size_t kBytes = 48;
 

@@ -9,9 +9,9 @@
 
 namespace segue::storage {
 
-/// Reloads the WAL files into the page cache while startup is busy with segments. Evicting them
-/// first ensures that recovery verifies the data on disk. Errors are ignored, because recovery
-/// reports them.
+/// Loads the WAL files into the page cache while startup is recovering segments. Evicts the files
+/// first, so that recovery verifies the data on disk instead of old cached pages. Errors are
+/// ignored, because recovery reports them.
 class WalPrefetch {
  public:
   /// Evicts the .wal files in `directory` from the page cache. If `executor` is not null, then

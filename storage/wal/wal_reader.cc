@@ -11,7 +11,8 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint64_t kFirstWindow = 64u << 10;  // often only a file's first group is read
+// The first read is small, because recovery often needs only the start of a file.
+constexpr std::uint64_t kFirstWindow = 64u << 10;
 constexpr std::uint64_t kLargestWindow = 4 * kWalGroupBytes;
 
 }  // namespace

@@ -53,8 +53,8 @@ class WalReader {
                                                          std::uint64_t number,
                                                          std::uint64_t node_hash);
 
-  /// Returns the group at `offset`, or nullopt if there is no intact group. The view is valid until
-  /// the next call.
+  /// Returns the records of the group commit at `offset`, or nullopt if it is missing or damaged.
+  /// The view is valid until the next call.
   Result<std::optional<WalGroupView>> group_at(std::uint64_t offset);
   /// Returns true if part of a group commit survives at `offset`: its header is damaged, but the
   /// header of its first record is valid.

@@ -60,9 +60,9 @@ class Recovery {
 
   std::vector<std::uint64_t> numbers_;  // numbers of the .wal files, ascending
   std::unique_ptr<WalReader> reader_;   // the file being read
-  std::uint64_t offset_ = 0;            // end of the valid groups read from that file
-  std::uint64_t expected_ = 0;          // sequence of the next group; 0 accepts any first group
-  std::vector<Use> used_;               // files with valid groups
+  std::uint64_t offset_ = 0;            // end of the intact data read from that file
+  std::uint64_t expected_ = 0;          // number of the next group commit; 0 until one is read
+  std::vector<Use> used_;               // files with at least one intact group commit
   std::map<ShardId, LogIndex> ends_;
   RecoveredWal result_;
 };
@@ -71,8 +71,9 @@ Status Recovery::find_files() {
   auto names = files_.list(options_.directory);
   if (!names) return names.status().code() == Code::kNotFound ? Status::ok() : names.status();
   for (const std::string& name : *names) {
-    // After a power failure a spare may have the highest number. A new file with the same number
-    // would overwrite that spare when it is recycled.
+    // Number new files above the .spare files (old files kept for reuse) too. After a power failure
+    // a .spare file may have the highest number, and recycling a .wal file with that number would
+    // overwrite it.
     const auto spare = parse_wal_spare_name(name);
     if (spare) result_.next_file = std::max(result_.next_file, *spare + 1);
     if (const auto number = parse_wal_file_name(name)) numbers_.push_back(*number);
@@ -112,8 +113,8 @@ Status Recovery::read_file(std::size_t at) {
   return Status::ok();
 }
 
-/// Returns the first file at or after `from` that starts with the expected group, or
-/// numbers_.size() if there is none.
+/// Returns the index in numbers_ of the first file at or after `from` that continues the log with
+/// group commit number `expected_`, or numbers_.size() if there is none.
 Result<std::size_t> Recovery::find_continuation(std::size_t from) {
   for (std::size_t at = from; at < numbers_.size(); ++at) {
     auto reader = open(at);
@@ -191,8 +192,8 @@ Status Recovery::check_tail(std::size_t at) {
     WalReader& reader = file == at ? *reader_ : *later;
     SEGUE_RETURN_IF_ERROR(reader.each_header(
         file == at ? offset_ : kWalBlock, [&](std::uint64_t offset, const WalGroupHeader& header) {
-          // If no valid group was found at all, any group in a later file proves that data was
-          // lost.
+          // `missing` is the number of the first group commit that could not be read. If none was
+          // read at all, it is 0 for later files, so that any header there proves data loss.
           const std::uint64_t missing = expected_ != 0 ? expected_ : file == at ? header.first : 0;
           if (header.sequence < missing) return;
           ++torn.dropped_groups;
@@ -215,7 +216,8 @@ Status Recovery::check_tail(std::size_t at) {
 RecoveredWal Recovery::finish() {
   result_.numbers = numbers_;
   if (!used_.empty()) result_.last_written = used_.back().use.number;
-  // Files after the last record contain only start and stop markers.
+  // Treat trailing files without records as unused. They hold only the empty group commits written
+  // at startup and shutdown.
   while (!used_.empty() && used_.back().use.highest.empty()) used_.pop_back();
   const std::uint64_t last_used = used_.empty() ? 0 : used_.back().use.number;
   for (const std::uint64_t number : numbers_) {

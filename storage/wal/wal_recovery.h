@@ -15,22 +15,23 @@
 
 namespace segue::storage {
 
-/// A WAL file that contains records, and the log indexes that keep it from being recycled.
+/// A WAL file that contains records. It can be recycled once no shard needs its records up to the
+/// index in `highest`.
 struct WalFileUse {
   std::uint64_t number = 0;
   std::uint64_t file_bytes = 0;         // its size on disk
-  std::uint64_t used_bytes = 0;         // end offset of the last valid group
+  std::uint64_t used_bytes = 0;         // end offset of the last intact group commit
   std::map<ShardId, LogIndex> highest;  // highest index in the file, per shard
 };
 
-/// Partially written groups left at the end of the log by a crash or power failure.
+/// Partially written group commits left at the end of the log by a crash or power failure.
 struct WalTornTail {
   std::string path;
   std::uint64_t offset = 0;  // where the log ends
-  // Groups that were started but are not known to have been synced. Zeros and stale data in a
-  // recycled file are not counted.
+  // The number of group commits after `offset` that recovery discarded. None is known to have been
+  // synced. Zeros and stale data in a recycled file are not counted.
   std::uint64_t dropped_groups = 0;
-  std::uint64_t dropped_bytes = 0;  // a lower bound
+  std::uint64_t dropped_bytes = 0;  // lower bound on the size of the discarded data
 };
 
 /// The result of recover_wal(), from which WalWriter::open() resumes.
@@ -38,11 +39,11 @@ struct RecoveredWal {
   std::vector<WalFileUse> files;       // files with records, in log order
   std::vector<std::uint64_t> unused;   // numbers of the later files, which have no records
   std::vector<std::uint64_t> numbers;  // numbers of all files, ascending
-  std::uint64_t last_written = 0;      // the last file that contains a group, or 0
+  std::uint64_t last_written = 0;      // the last file with a group commit, even an empty one, or 0
   std::uint64_t last_group = 0;
   std::uint64_t next_file = 1;  // higher than every number in the directory
   std::uint64_t records = 0;
-  std::optional<WalTornTail> torn;  // the caller should log this
+  std::optional<WalTornTail> torn;  // an interrupted last write, which the caller should log
   std::vector<Committed> ends;      // the highest index of each shard that has records
 };
 
@@ -64,8 +65,8 @@ std::uint64_t wal_node_hash(const std::string& cluster, const std::string& node_
 /// Stops if `replay` returns an error. Modifies no file, and holds one group in memory at a time.
 ///
 /// Returns CORRUPTION, with file and offset, if synced data is damaged or missing;
-/// docs/reference/storage-format.md explains how that differs from a torn tail. Returns
-/// INVALID_CONFIG for another node's files or a newer format.
+/// docs/reference/storage-format.md explains how that differs from an interrupted last write.
+/// Returns INVALID_CONFIG for another node's files or a newer format.
 Result<RecoveredWal> recover_wal(FileSystem& files, const WalRecoveryOptions& options,
                                  const std::function<Status(const ReplayedRecord&)>& replay);
 

@@ -16,11 +16,13 @@ namespace segue::storage {
 
 namespace {
 
-/// The maximum number of groups in flight. Further flushes are merged into one.
+/// The maximum number of flush() calls waiting for the WAL thread. Further ones are merged into
+/// one.
 constexpr std::size_t kMaxInFlight = 64;
 /// Space that no record may use, kept for padding and the clean-shutdown marker.
 constexpr std::uint64_t kMargin = 16 * kWalBlock;
-/// The granularity at which release() reduces the count of written bytes.
+/// WalUsage::written_bytes shrinks in steps of about this size as checkpoints make records
+/// obsolete.
 constexpr std::uint64_t kLogSpanBytes = 1 << 20;
 constexpr std::uint64_t kMinWalFileBytes = 4 * kWalBlock;
 constexpr int kFatalExitCode = 71;
@@ -192,8 +194,8 @@ std::vector<Committed> WalWriter::poll() {
 }
 
 void WalWriter::drain_reports() {
-  // Clear the flag before popping, so that a report pushed later triggers a new wake-up. The
-  // exchange also makes reports visible whose wake-up was skipped.
+  // The WAL thread does not wake the reactor while report_waits_ is set. Clear it before popping,
+  // so that a later report triggers a wake-up. Using exchange() makes all earlier reports visible.
   report_waits_.exchange(false);
   Report report;
   while (reports_.pop(report)) {
@@ -343,7 +345,7 @@ void WalWriter::finish_log() {
   stop_status_ = status;
   if (status = appender_.sync(); !status) return fail_stop(status);
   take_report(report);
-  // The records are durable without the marker, so NO_SPACE is harmless here.
+  // Write the clean-shutdown marker. The records are durable without it, so NO_SPACE is harmless.
   status = appender_.write_mark();
   if (status) status = appender_.sync();
   if (!status && status.code() != Code::kNoSpace) fail_stop(status);
@@ -374,11 +376,13 @@ void WalWriter::run() {
       own();
       write_handovers(taken);
       disown();
-      taken.clear();  // frees the bodies
+      taken.clear();  // frees the message bodies
       static_cast<void>(sync_if_due());
       continue;
     }
-    if (stopping) return;  // loaded before the ring was checked, so no records are missed
+    // `stopping` was read before take_handovers() found no work, so every record passed to this
+    // thread before stop() has been handled.
+    if (stopping) return;
     signal_.wait(sync_if_due());
   }
 }
@@ -402,7 +406,7 @@ void WalWriter::write_handovers(const std::vector<Handover>& taken) {
     ++report.handovers;
     report.bytes += handover.bytes;
   }
-  SEGUE_CHECK(reports_.push(report));  // the ring has a slot for every group in flight
+  SEGUE_CHECK(reports_.push(report));  // cannot fail: in-flight flushes never exceed its capacity
   if (!report_waits_.exchange(true) && options_.wakeup) options_.wakeup();
 }
 

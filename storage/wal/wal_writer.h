@@ -28,8 +28,8 @@ namespace segue::storage {
 /// needed, normally after a checkpoint.
 struct WalUsage {
   std::uint64_t file_bytes = 0;  // size of the active file and all files with unreleased records
-  // Bytes written since the oldest unreleased record. Files from before a restart count at their
-  // full size, except the last one.
+  // Bytes written since the oldest record that is still needed. Files from before a restart count
+  // at their full size, except the last one.
   std::uint64_t written_bytes = 0;
   bool space_low = false;     // only records with `uses_reserve`, such as acks, are accepted
   std::string space_problem;  // why the next file could not be created, or empty
@@ -64,25 +64,26 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   std::vector<Committed> poll();
 
   /// Marks the shard's records up to `applied` as no longer needed. The next prepare_files()
-  /// recycles fully released files, oldest first.
+  /// recycles the files that hold only such records, oldest first.
   void release(ShardId shard, LogIndex applied);
   /// Suspends or resumes the recycling of files.
   void hold(bool holds);
-  /// Returns the unreleased files in order, ending with the active one. The first `used_bytes` of
-  /// each make up the committed log.
+  /// Returns the WAL files that are still needed, in order, ending with the one being written. The
+  /// first `used_bytes` of each make up the committed log.
   std::vector<WalFileUse> extent() const { return {used_.begin(), used_.end()}; }
-  /// Returns the shards with unreleased records in the oldest file, unless that file is active.
+  /// Returns the shards that still need records in the oldest file, which prevents its recycling.
+  /// Returns none if that file is being written.
   std::vector<ShardId> pinning() const;
   WalUsage usage() const;
   /// Returns the number of the last file known to be in use, or 0 if there is none.
   std::uint64_t current_file() const { return used_.empty() ? 0 : used_.back().number; }
-  /// Prevents recycling of files numbered `number` and up, until the next call. Startup requires
-  /// the WAL file recorded in `log_ends`, so call this before and after updating `log_ends`.
+  /// Prevents recycling of files numbered `number` and up, until the next call. Used to protect the
+  /// WAL file that the data directory's `log_ends` file names, because startup fails without it.
   void keep_files_from(std::uint64_t number) { files_.keep_from(number); }
   /// Returns, per shard, the highest index known to be durable, because it was passed to release()
   /// or is in a file before the active one. After a successful stop(), covers all records.
   std::map<ShardId, LogIndex> durable_ends() const;
-  /// Returns true if every record in the log has been released.
+  /// Returns true if release() has marked every record in the log as no longer needed.
   bool all_released() const;
 
   /// Returns true if prepare_files() has work to do, but only about once a second after a failure.
@@ -96,8 +97,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Files already prepared for writing stay.
   void give_up_spare_file() { files_.give_up_spare(); }
 
-  /// Syncs all queued records, marks a clean shutdown and joins the WAL thread. Only poll() may
-  /// follow. Returns NO_SPACE or IO_ERROR if records could not be written.
+  /// Syncs all queued records, writes a clean-shutdown marker and joins the WAL thread. Only poll()
+  /// may be called afterwards. Returns NO_SPACE or IO_ERROR if records could not be written.
   Status stop();
 
  private:
@@ -106,7 +107,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
     std::vector<LogRecord> records;
     std::uint64_t bytes = 0;
   };
-  /// The result of writing one or more handovers.
+  /// The WAL thread's reply to the reactor after writing the records of one or more flush() calls.
   struct Report {
     std::vector<WalFileProgress> progress;
     std::uint64_t handovers = 0;
@@ -115,7 +116,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
 
   WalWriter(FileSystem& files, WalOptions options, const RecoveredWal& recovered);
 
-  // Reactor's thread.
+  // Called on the reactor thread.
   Status start(const RecoveredWal& recovered);
   Status check_space(std::uint64_t bytes, bool uses_reserve) const;
   std::uint64_t room() const;
@@ -135,14 +136,14 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   void finish_log();
   void fail_stop(const Status& status);
 
-  // WAL thread.
+  // Called on the WAL thread.
   void run();
   bool take_handovers(std::vector<Handover>& taken);
   void write_handovers(const std::vector<Handover>& taken);
   Status write_records(const std::vector<Handover>& taken, Report& report);
   std::optional<Duration> sync_if_due();
 
-  // The thread that currently owns the log (see owned_).
+  // Called on either thread. own() and disown() lock and unlock the log for writing.
   void own();
   bool try_own() { return !owned_.exchange(true, std::memory_order_acquire); }
   void disown();
@@ -160,16 +161,16 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   // Accessed only by the reactor thread.
   std::vector<LogRecord> queued_;
   std::uint64_t queued_bytes_ = 0;    // size of `queued_`
-  bool flush_wanted_ = false;         // a flush is deferred until fewer groups are in flight
-  std::uint64_t flight_bytes_ = 0;    // passed to the WAL thread, with no Report yet
-  std::uint64_t in_flight_ = 0;       // number of Handovers with no Report yet
-  std::vector<Committed> committed_;  // for the next poll(); shards may repeat
-  std::deque<WalFileUse> used_;       // files with unreleased records; the active file is last
+  bool flush_wanted_ = false;         // a flush() is deferred until the WAL thread catches up
+  std::uint64_t flight_bytes_ = 0;    // bytes passed to the WAL thread, not yet reported written
+  std::uint64_t in_flight_ = 0;       // flushes passed to the WAL thread, not yet reported written
+  std::vector<Committed> committed_;  // commit indexes for the next poll(); shards may repeat
+  std::deque<WalFileUse> used_;       // files that are still needed; the one being written is last
   /// True if used_.back() is the active file. False after starting on a full disk, until a file is
   /// available.
   bool writing_ = false;
-  // The unreleased part of the log, in spans of about 1 MiB. This tracks written_bytes_ more
-  // precisely than counting entire files would.
+  // The part of the log that is still needed, in spans of about 1 MiB. This lets release() reduce
+  // written_bytes_ in smaller steps than entire files.
   std::deque<LogSpan> spans_;
   std::uint64_t written_bytes_ = 0;  // total size of the spans
   std::map<ShardId, LogIndex> released_;
@@ -182,8 +183,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   ThreadSignal signal_;                    // wakes the WAL thread
   std::atomic<bool> report_waits_{false};  // the reactor was woken and has not polled yet
 
-  // Accessed only by the thread that set owned_: the WAL thread, or the reactor for an inline
-  // write.
+  // owned_ is a lock for the members below. The WAL thread takes it to write or sync, and the
+  // reactor takes it to write a small group commit itself.
   std::atomic<bool> owned_{false};
   WalAppender appender_;
   std::optional<TimePoint> unsynced_since_;
