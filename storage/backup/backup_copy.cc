@@ -127,7 +127,7 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
 
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
                                      std::uint64_t size) {
-  constexpr std::uint64_t kBlock = 4096;  // an unsealed segment is padded to full blocks
+  constexpr std::uint64_t kBlock = 4096;  // a segment still being written is padded to this unit
   constexpr std::string_view kData = ".data";
   const std::size_t slash = data.rfind('/');
   const auto name = segment_of_file_name(std::string_view(data).substr(slash + 1), kData);
@@ -179,7 +179,8 @@ Status remove_tree(FileSystem& files, const std::string& path) {
 
 namespace {
 
-/// Rejects a target inside a data directory or backup, because it would be lost along with it.
+/// Rejects a `path` inside a data directory or another backup, because losing the enclosing
+/// directory would then destroy both copies of the data.
 Status check_outside_data(FileSystem& files, const std::string& path) {
   for (std::size_t end = path.rfind('/'); end != std::string::npos && end > 0;
        end = path.rfind('/', end - 1)) {
@@ -234,7 +235,7 @@ Status remove_created_directories(FileSystem& files, const std::string& path,
   for (std::string at = path; at.size() > created.size();) {
     at.resize(at.rfind('/'));
     const auto names = files.list(at);
-    if (!names.is_ok() || !names->empty()) break;  // another node's backup may be there
+    if (!names.is_ok() || !names->empty()) break;  // another node's backup may share this parent
     SEGUE_RETURN_IF_ERROR(files.remove_directory(at));
   }
   return {};

@@ -66,8 +66,9 @@ class BackupWalk {
   std::vector<std::string> queues_;  // the current shard's queue directories not yet visited
 };
 
-/// Returns the end offset of the last indexed record in the file `data`. Later appends overwrite
-/// the padding after it. Returns `size` if the segment is sealed or the offset is unknown.
+/// Returns the end offset of the last record that the index lists for the segment file `data`.
+/// Later appends overwrite the padding after that record. Returns `size` if the segment is sealed
+/// (closed for appends) or the offset is unknown.
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
                                      std::uint64_t size);
 

@@ -85,7 +85,8 @@ std::optional<BackupManifest> parse_lines(std::string_view lines) {
     manifest.files.push_back(*std::move(file));
   }
   if (manifest.files.size() != *count || manifest.bytes() != *bytes) return {};
-  // The identity must be restored last, so that no node can start on a partial restore.
+  // The `identity` file must be listed, and so restored, last. A node refuses to start on data that
+  // lacks this file, so a partial restore is never used.
   if (manifest.files.empty() || manifest.files.back().path != "identity") return {};
   return manifest;
 }

@@ -23,7 +23,7 @@ std::string without_slash(std::string path) {
   return path;
 }
 
-/// Lists every file that startup reads, with the identity last.
+/// Lists every file that a node reads at startup, with the `identity` file last.
 Result<std::vector<std::string>> files_of(FileSystem& files, const std::string& directory) {
   std::vector<std::string> paths;
   if (files.exists(directory + "/wal")) {
@@ -220,7 +220,8 @@ Result<BackupManifest> restore(FileSystem& files, const std::string& source,
   SEGUE_RETURN_IF_ERROR(
       check_free_space(files, target.path(), manifest->bytes(), manifest->files.size(), 0));
   BackupCopier copier(files, target, progress, manifest->bytes());
-  // The identity is always the last entry. Sync all other files before copying it.
+  // A node can start as soon as the `identity` file exists. That file is the manifest's last entry,
+  // and is copied only after all other files are synced.
   for (const BackupFile& expected : manifest->files) {
     if (expected.path == "identity") SEGUE_RETURN_IF_ERROR(files.sync_all(target.path()));
     const std::string path = from + "/" + expected.path;

@@ -23,8 +23,8 @@ Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std:
                                const std::string& target, const BackupProgress& progress);
 
 /// Restores the backup in `source` to `directory`, which must be empty or not exist. Verifies each
-/// file against the manifest. Writes the identity last, so that no node can start on a partial
-/// restore. A failure removes the partial copy.
+/// file against the manifest. Writes the `identity` file last: a node needs that file to start, so
+/// a partial restore is never used. A failure removes the partial copy.
 ///
 /// Returns CORRUPTION, naming the damaged or missing file, or the same errors as back_up().
 Result<BackupManifest> restore(FileSystem& files, const std::string& source,

@@ -17,7 +17,8 @@ namespace {
 
 /// Approximate number of bytes copied per step.
 constexpr std::uint64_t kBackupStepBytes = 1u << 20;
-/// The rate-limited phase spreads each second's budget over this many jobs.
+/// While copying is rate-limited, each second's byte budget is split over this many background
+/// jobs.
 constexpr std::uint64_t kThrottledJobsPerSecond = 10;
 /// Bytes charged against the rate limit for each file, in addition to its size.
 constexpr std::uint64_t kFileCost = 16u << 10;
@@ -113,7 +114,8 @@ void OnlineBackup::enter(Phase phase) {
   post_next();
 }
 
-/// Posts a job that repeats `step` until the phase is finished or the job has cost `max_cost`.
+/// Posts a background job that repeats `step` until the backup's current phase is finished or the
+/// job has copied about `max_cost` bytes.
 void OnlineBackup::post(Step step, bool idle, std::uint64_t max_cost) {
   busy_ = true;
   BackgroundJob job;
@@ -201,8 +203,9 @@ void OnlineBackup::end_hold() {
                                    .count()}});
 }
 
-/// Queues the WAL to be copied first. Its end is measured after the other files were linked, so it
-/// covers every change they contain.
+/// Puts the WAL files at the front of the list of files to copy. The WAL's size is measured after
+/// the segments and checkpoints were hard-linked, so the copied WAL includes every change in those
+/// files.
 void OnlineBackup::take_log_extent() {
   std::vector<Item> log;
   for (const WalFileUse& file : parts_.log_extent()) {
@@ -257,8 +260,8 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
       work.held.push_back({to, path, *size});
       continue;
     }
-    // Copy only the records indexed so far. Later appends overwrite the last block's padding with
-    // messages that the copied WAL may lack.
+    // Copy only the records that the segment's index lists now. The running node may append more
+    // messages over the file's trailing padding, and the backup's WAL may lack those messages.
     auto stored = end_of_indexed(parts_.messages, parts_.root + "/" + path, *size);
     if (!stored.is_ok()) return stored.status();
     work.throttled.push_back({to, path, *stored, *size});
@@ -266,8 +269,8 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
   return {};
 }
 
-/// Copies the catalog before the end of the WAL is measured, so that the copied WAL covers it.
-/// Writes directly to the target, because the node's own disk may be full.
+/// Copies catalog.db. Runs before the WAL's size is measured, so that the backup's catalog is never
+/// newer than its WAL. Writes directly to the target, because the node's own disk may be full.
 Result<bool> OnlineBackup::copy_catalog_file(Work& work) const {
   const std::string from = parts_.root + "/catalog.db";
   if (!parts_.files.exists(from)) return true;
@@ -316,7 +319,8 @@ Status OnlineBackup::open_next(Work& work, const Item& item) const {
   return {};
 }
 
-/// Writes the identity and the manifest last, so that a partial backup cannot be used.
+/// Completes the backup by writing the `identity` file and the manifest. These two files come last,
+/// so that a partial backup cannot be used.
 Result<bool> OnlineBackup::finish(Work& work) const {
   SEGUE_RETURN_IF_ERROR(remove_tree(parts_.files, links()));
   const std::string& target = work.options.target;

@@ -60,21 +60,22 @@ class OnlineBackup {
     std::uint64_t bytes = 0;
     std::uint64_t padded = 0;  // the copy is padded with zeros to this size
   };
-  /// The state of one backup. Used by one job at a time, and by the reactor thread between jobs.
+  /// The state of one backup. Needs no lock: only one background job uses this state at a time, and
+  /// the reactor thread uses it only between jobs.
   struct Work {
     BackupOptions options;
     std::string created_target;  // topmost directory created for the target
     bool target_prepared = false;
-    std::vector<Item> held;  // copied while checkpoints are suspended
+    std::vector<Item> held;  // files to copy while checkpoints are suspended
     std::vector<Item> throttled;
-    std::size_t next = 0;  // position in `held` or `throttled`
+    std::size_t next = 0;  // index of the file to copy next, in `held` or `throttled`
     std::unique_ptr<FileCopy> copy;
     std::unique_ptr<BackupWalk> walk;
     BackupManifest manifest;
     std::uint64_t log_bytes = 0;
     std::uint64_t total_bytes = 0;
-    std::uint64_t job_bytes = 0;  // copied by the job that is running
-    std::uint64_t job_cost = 0;   // `job_bytes` plus a fixed cost per file
+    std::uint64_t job_bytes = 0;  // bytes copied by the current background job
+    std::uint64_t job_cost = 0;   // rate limit charge: `job_bytes` plus a cost per file
     std::string last_directory;   // most recently created directory
     Status status;
     bool finished = false;  // the current phase is complete

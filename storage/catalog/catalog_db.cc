@@ -49,7 +49,7 @@ class SqliteCatalogDb final : public CatalogDb {
   CatalogIndex applied() const override { return head_.applied; }
 
  private:
-  /// The row of the table `cluster`.
+  /// Cluster-wide settings and counters, stored as the only row of the table `cluster`.
   struct Head {
     std::string cluster;
     std::uint64_t shard_count = 0;

@@ -15,8 +15,8 @@
 namespace segue::storage {
 
 /// A node's durable copy of the catalog, stored in SQLite tables that an operator can query.
-/// Changes are committed together with their catalog index, so the file always reflects exactly one
-/// index.
+/// Each change is committed together with its sequence number, the catalog index, so the file
+/// always holds the catalog exactly as of one index.
 ///
 /// Calls block on disk I/O, so use them only at startup or on the background thread. Not
 /// thread-safe. Errors are CORRUPTION, INVALID_CONFIG (unsupported version), NO_SPACE and IO_ERROR.
@@ -28,8 +28,8 @@ class CatalogDb {
   /// terminates the process by default.
   static Result<std::unique_ptr<CatalogDb>> open(const std::string& path,
                                                  const Fatal& fatal = stop_after_failed_sync);
-  /// Opens a read-only copy of CatalogImage `bytes` and runs a full integrity check. Returns
-  /// CORRUPTION if it is damaged or has no tables.
+  /// Opens a read-only, in-memory database from `bytes` (see read_catalog_image()) and runs a full
+  /// integrity check. Returns CORRUPTION if the database is damaged or has no tables.
   static Result<std::unique_ptr<CatalogDb>> open_image(const std::string& path,
                                                        std::string_view bytes);
   /// Returns the result of open() and load() without modifying any file. Returns an empty entry

@@ -12,7 +12,8 @@ namespace segue::storage {
 
 namespace {
 
-// SQLite's formats (www.sqlite.org/fileformat2.html): big-endian numbers.
+// Layout of SQLite's database and WAL files (www.sqlite.org/fileformat2.html). Numbers are
+// big-endian.
 constexpr std::size_t kFileHeader = 100;
 constexpr std::size_t kWriteVersionAt = 18;  // 2 means WAL mode, 1 rollback-journal mode
 constexpr std::size_t kReadVersionAt = 19;
@@ -28,7 +29,7 @@ std::uint32_t big_endian(std::string_view bytes, std::size_t at) {
   return number;
 }
 
-/// The log's running checksum.
+/// Computes the cumulative checksum that SQLite stores in its WAL header and in each WAL frame.
 class LogChecksum {
  public:
   explicit LogChecksum(bool big) : big_(big) {}
@@ -106,12 +107,14 @@ class LogReader {
   }
 
  private:
-  /// Returns true if the frame's salt matches the header, so it was written since the last reset.
+  /// Returns true if the frame at offset `at` has the same salt as the WAL header. SQLite changes
+  /// the salt whenever it reuses the file, so frames with another salt are stale.
   bool is_current(std::size_t at) const {
     return std::string_view(log_).substr(at + 8, 8) == std::string_view(log_).substr(16, 8);
   }
 
-  /// Applies the pending pages. Returns false if `pages` exceeds what both files could contain.
+  /// Copies one transaction's pages into the database image and resizes the image to `pages` pages.
+  /// Returns false if that size exceeds the database and WAL files combined.
   bool commit(std::uint32_t pages) {
     if (std::size_t{pages} * page_ > image_.bytes.size() + log_.size()) return false;
     image_.bytes.resize(std::size_t{pages} * page_);
@@ -123,8 +126,9 @@ class LogReader {
     return true;
   }
 
-  /// Distinguishes a torn tail from corruption. SQLite syncs each transaction before the next, so
-  /// an invalid transaction that is followed by another one must be corrupt.
+  /// Decides whether the invalid frames from offset `end` onward are an interrupted write or
+  /// corruption. SQLite syncs each transaction before the next, so an invalid transaction that is
+  /// followed by another one must be corrupt.
   Status check_tail(std::size_t end) {
     bool committed = false;
     bool begun = false;

@@ -3,8 +3,8 @@
 namespace segue::storage {
 
 /// The schema version of catalog.db, stored in `PRAGMA user_version`. Version 2 added
-/// exchange-to-exchange bindings, 3 policies and virtual hosts, and 4 the history id, users and
-/// permissions.
+/// exchange-to-exchange bindings. Version 3 added policies and virtual hosts. Version 4 added
+/// users, permissions and `history`, an id that tells separately created catalogs apart.
 inline constexpr int kCatalogSchemaVersion = 4;
 /// The oldest readable version. Opening an older schema for writing upgrades it.
 inline constexpr int kOldestCatalogSchemaVersion = 2;

@@ -27,7 +27,8 @@ class CatalogRowChecksum {
   std::string text_;
 };
 
-/// Binds a row: values in the order of the statement's parameters, then their checksum.
+/// Binds a row's values to the parameters of a prepared statement, in order. end() binds the
+/// checksum of those values as the last parameter.
 class CatalogRowWriter {
  public:
   explicit CatalogRowWriter(sqlite3_stmt* statement) : statement_(statement) {}
@@ -85,7 +86,8 @@ class CatalogSqlite {
   /// Executes a bound statement and resets it for reuse.
   Status run(sqlite3_stmt* statement, const char* action);
   void bind(sqlite3_stmt* statement, int parameter, std::uint64_t number);
-  /// Calls `row` for each result. Returns CORRUPTION if it returns false or a checksum fails.
+  /// Calls `row` for each result row. Returns CORRUPTION if the callback returns false or a row
+  /// fails its checksum.
   Status each_row(const char* sql, const char* table,
                   const std::function<bool(CatalogRowReader&)>& row);
   /// Runs a query that returns a single number.
@@ -111,7 +113,7 @@ class CatalogSqlite {
 
   const std::string path_;
   sqlite3* database_;
-  bool is_image_ = false;  // in-memory copy, so no error can be an I/O error
+  bool is_image_ = false;  // true for an in-memory database, which cannot have I/O errors
   std::function<void(const Status&)> fatal_;
   std::map<const char*, sqlite3_stmt*> statements_;
 };

@@ -14,15 +14,16 @@ namespace segue::storage {
 /// Collects the corrupt messages found in segment files and counts the lost ones. Not thread-safe.
 class DamagedMessages {
  public:
-  /// Records that a message is already in the quarantine file, so its loss is not new.
+  /// Records that the node has already moved a corrupt message to its quarantine file, so the check
+  /// must not count that message as newly lost.
   void mark_quarantined(QueueId queue, Sequence sequence) { add(quarantined_, queue, sequence); }
   bool is_quarantined(QueueId queue, Sequence sequence) const {
     const auto found = quarantined_.find(queue);
     return found != quarantined_.end() && found->second.contains(sequence.value);
   }
 
-  /// Records a corrupt message that the index does not mark as settled. `sequence` is empty if it
-  /// is unreadable too.
+  /// Records a corrupt message that the segment's index does not mark as settled. `sequence` is
+  /// empty if the message's sequence number is unreadable too.
   void found(QueueId queue, std::optional<Sequence> sequence) {
     if (!sequence || !add(damaged_, queue, *sequence)) ++unidentified_;
   }
@@ -48,7 +49,8 @@ class DamagedMessages {
  private:
   using Queues = std::map<QueueId, RangeSet>;
 
-  /// Returns false for the maximum sequence, which RangeSet cannot store.
+  /// Adds `sequence` to the queue's set. Returns false for the maximum uint64, which RangeSet
+  /// cannot store.
   static bool add(Queues& queues, QueueId queue, Sequence sequence) {
     if (sequence.value == std::numeric_limits<std::uint64_t>::max()) return false;
     queues[queue].add({sequence.value, sequence.value});

@@ -18,8 +18,9 @@ struct DataCheckOptions {
   /// even if their segment file is missing. If unset, all unsettled messages of missing segments
   /// count as lost.
   std::function<void(const ReplayedRecord&, MissingMessages&)> interpret;
-  /// Decodes which messages a WAL record enqueues or settles. If unset, files that are not listed
-  /// in a checkpoint are assumed to be harmless crash leftovers.
+  /// Decodes which messages a WAL record enqueues or settles. The check uses the result to find
+  /// messages that exist only in segment files that no checkpoint lists. If this callback is unset,
+  /// such files are assumed to be harmless crash leftovers.
   std::function<void(const ReplayedRecord&, LogContent&)> content;
   bool catalog = true;  // whether to check catalog.db
 };

@@ -13,7 +13,7 @@ namespace segue::storage {
 class LogContent {
  public:
   struct Queue {
-    RangeSet enqueued;  // sequences
+    RangeSet enqueued;  // sequence numbers of the enqueued messages
     RangeSet settled;
     bool deleted = false;
     ShardId shard;

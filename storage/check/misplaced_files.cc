@@ -23,7 +23,7 @@ struct SegmentClaim {
   QueueId queue;
   Sequence first;
   std::string_view extension;
-  std::optional<bool> is_copy;  // written by compaction; only a .data header records this
+  std::optional<bool> is_copy;  // whether compaction wrote the file; only .data headers say
   std::uint64_t file_bytes = 0;
 };
 
@@ -92,7 +92,7 @@ class PlacementCheck {
   }
 
   void check_wal_file(const std::string& name) {
-    if (is_wal_spare_name(name)) return;  // a recycled file keeps its old header
+    if (is_wal_spare_name(name)) return;  // a WAL file awaiting reuse still has its old header
     const std::string path = wal_ + "/" + name;
     const auto file = files_.open(path, OpenMode::kRead);
     if (!file.is_ok()) return;
@@ -128,7 +128,8 @@ class PlacementCheck {
     }
   }
 
-  /// Reports the entire directory if the checkpoint's queues moved with it, else only the file.
+  /// Reports a checkpoint found in the wrong shard directory. If the queues it lists are there too,
+  /// reports the whole directory as misplaced; otherwise reports only the checkpoint file.
   void report_checkpoint(const std::string& directory, const Checkpoint& checkpoint) {
     const bool queues_moved = std::any_of(
         checkpoint.queues.begin(), checkpoint.queues.end(), [&](const CheckpointQueue& queue) {
@@ -151,7 +152,8 @@ class PlacementCheck {
     }
     const auto segment = segment_of_file_name(name, claim->extension);
     if (directory == queue.directory && segment && name_matches(*segment, *claim, queue)) return;
-    // An index that was moved together with its data file has that file's generation.
+    // An index file does not record its generation (the "-3" suffix that compaction adds to file
+    // names), so infer the generation from the matching .data file next to it, if there is one.
     const auto data = read_segment_claim(files_, path.substr(0, path.rfind('.')) + ".data");
     const bool paired = data && data->queue == claim->queue && data->first == claim->first;
     const SegmentName expected{claim->first, expected_generation(paired ? *data : *claim, queue)};
@@ -162,8 +164,9 @@ class PlacementCheck {
     }
   }
 
-  /// Reports an index that was renamed to another generation together with its data file. The
-  /// index header does not reveal this, and leaving it behind would lose acknowledgements.
+  /// Reports an index file that has the same wrong generation suffix (such as "-3") as its .data
+  /// file. The index header does not reveal the wrong name, and an operator who renamed only the
+  /// .data file back would lose the acknowledgements stored in the index.
   void check_index_generation(const std::string& directory, SegmentName actual,
                               SegmentName expected) {
     const std::string path = directory + "/" + segment_file_name(actual, ".index");
@@ -185,14 +188,16 @@ class PlacementCheck {
     if (!claim.is_copy.has_value()) return true;
     if (!*claim.is_copy) return name.generation == 0;
     if (name.generation == 0) return false;
-    // Recovery would discard a checkpointed compaction output if it was renamed to a lower
-    // generation (the "-3" suffix in its file name).
+    // Compaction wrote this file. Its name is wrong if the checkpoint lists it with a higher
+    // generation (the "-3" suffix in file names) and no file has that name. Recovery would discard
+    // the misnamed file.
     const CheckpointSegment* const segment = find_checkpointed(claim, queue);
     return segment == nullptr || segment->generation <= name.generation ||
            files_.exists(queue.directory + "/" + segment_file_name(segment->name(), ".data"));
   }
 
-  /// Infers a segment's generation, which is stored only in file names and in the checkpoint.
+  /// Infers the generation that a segment file's name should have. The generation is a counter that
+  /// compaction increases, and is stored only in file names and in the checkpoint.
   std::uint32_t expected_generation(const SegmentClaim& claim, const KnownQueue& queue) const {
     if (!claim.is_copy.value_or(true)) return 0;
     if (const auto* const segment = find_checkpointed(claim, queue)) return segment->generation;
@@ -204,8 +209,8 @@ class PlacementCheck {
         generation = std::max(generation, partner->generation);
     }
     if (!claim.is_copy.has_value()) return generation;
-    // A compaction output that is not checkpointed yet must have a higher generation than the
-    // segment it replaces.
+    // A file that compaction wrote after the checkpoint must have a higher generation (file name
+    // suffix) than the segment it replaces.
     for (const CheckpointSegment& source : queue.checkpointed) {
       if (source.first > claim.first || source.last < claim.first) continue;
       generation = std::max(generation, source.generation + 1);

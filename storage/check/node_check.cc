@@ -122,7 +122,8 @@ bool NodeCheck::check_placement() {
 
 void NodeCheck::check_log_ends_file() {
   if (!files_.exists(path_of("log_ends"))) {
-    // Every startup writes this file, unless the disk is full.
+    // Every startup writes `log_ends` unless the disk is full, so a node that has data should have
+    // this file.
     if (files_.exists(path_of("wal")) || files_.exists(path_of("shards"))) {
       report_.note(path_of("log_ends"),
                    "is missing, so lost or outdated checkpoints and WAL files cannot be detected. "
@@ -206,8 +207,9 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
   if (!checkpoint.is_ok()) {
     report_.file();
     report_.problem(path, checkpoint.status());
-    // Without the checkpoint, the expected start and end of this shard's log are unknown. Skip both
-    // checks.
+    // Without a readable checkpoint, the check cannot know where this shard's WAL records should
+    // start or end. Erasing the shard skips the start check, and the maximum index passes the end
+    // check.
     applied_.erase(shard);
     shards_.push_back({shard, LogIndex{std::numeric_limits<std::uint64_t>::max()}, {}, {}, {}});
     return;
@@ -342,7 +344,8 @@ void NodeCheck::report_unlisted(UnlistedFiles& files) {
 
 // ---- the catalog
 
-/// Only the catalog leader writes catalog changes to its WAL.
+/// Returns true if this node is the catalog leader, the only node that writes catalog changes to
+/// its WAL.
 bool NodeCheck::leads_catalog() const {
   const auto noted = log_ends_.noted().ends.find(kCatalogShard);
   if (noted != log_ends_.noted().ends.end() && noted->second > LogIndex{0}) return true;
@@ -390,7 +393,7 @@ void NodeCheck::check_catalog_content(const v1::CatalogEntry& catalog) {
   for (const v1::CatalogChange& change : catalog.changes()) {
     if (!change.has_cluster_created() || !identity_) continue;
     const v1::ClusterCreated& cluster = change.cluster_created();
-    if (cluster.cluster().empty()) continue;  // the follower has not received the catalog yet
+    if (cluster.cluster().empty()) continue;  // this node has not received the catalog yet
     if (cluster.cluster() == identity_->cluster &&
         cluster.shard_count() == identity_->shard_count) {
       continue;

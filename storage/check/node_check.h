@@ -51,7 +51,8 @@ class NodeCheck {
   bool leads_catalog() const;
   void check_catalog();
   void check_catalog_content(const v1::CatalogEntry& catalog);
-  /// Verifies that the WAL, checkpoints and catalog reach the high-water marks in `log_ends`.
+  /// Verifies that the WAL, checkpoints and catalog contain every record that the `log_ends` file
+  /// lists as durable.
   void check_ends();
   void report_losses();
   bool is_gone(QueueId queue) const { return catalog_ && catalog_->queues.is_gone(queue); }
@@ -60,9 +61,9 @@ class NodeCheck {
   void report_unlisted(UnlistedFiles& files);
   std::string path_of(const std::string& name) const { return directory_ + "/" + name; }
 
-  FileSystem& disk_;  // fails on bad blocks; used for the WAL and the catalog
+  FileSystem& disk_;  // returns errors for bad disk blocks; used for the WAL and the catalog
   CheckReport& report_;
-  std::set<std::pair<std::string, std::uint64_t>> bad_blocks_;  // already reported
+  std::set<std::pair<std::string, std::uint64_t>> bad_blocks_;  // reported (path, offset) pairs
   BadBlocksFileSystem files_;
   const std::string directory_;
   const DataCheckOptions& options_;
@@ -78,8 +79,8 @@ class NodeCheck {
   MissingMessages losses_;
   std::vector<UnlistedFiles> unlisted_;
   DamagedMessages damaged_;
-  // Summary of the WAL after the checkpoints. Filled only if there are unlisted files or corrupt
-  // messages.
+  // The messages that the WAL enqueues or settles after the checkpoints. Filled only if the check
+  // found corrupt messages, or files that no checkpoint lists.
   LogContent content_;
   std::optional<RecoveredWal> log_;
   struct Catalog {

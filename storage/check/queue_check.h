@@ -21,9 +21,10 @@ struct UnlistedFiles {
 
 /// Verifies every segment of a checkpointed queue that recovery would use.
 ///
-/// Appends listed segments that do not exist to `missing`, and existing files that are not listed
-/// to `unlisted`. The caller compares both with the WAL to decide whether messages are lost. Adds
-/// corrupt messages to `damaged`, unless they are already quarantined.
+/// Appends to `missing` the segments that the checkpoint lists but the disk lacks, and to
+/// `unlisted` the files that the checkpoint does not list. The caller compares both with the WAL to
+/// decide whether messages are lost. Adds corrupt messages to `damaged`, unless they are already in
+/// the quarantine file.
 void check_queue(SegmentContext& context, CheckReport& report, const std::string& queues_directory,
                  const CheckpointQueue& listed, std::vector<MissingSegment>& missing,
                  std::vector<UnlistedFiles>& unlisted, DamagedMessages& damaged);

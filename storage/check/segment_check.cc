@@ -98,7 +98,7 @@ Status SegmentCheck::open() {
   if (!index_size.is_ok()) return index_size.status();
   index_bytes_ = *index_size;
   report_.file();
-  // check_index_header() reports a corrupt header.
+  // An error reading the index header is ignored here, because check_index_header() reports it.
   const auto timed = index_is_timed(*index_);
   index_timed_ = timed.is_ok() && *timed;
   report_.bytes(std::min(index_bytes_, IndexEntry::file_offset(listed_.messages, index_timed_)));
@@ -266,8 +266,9 @@ void SegmentCheck::check_flags() {
   report_.add(std::move(finding));
 }
 
-/// Returns true if `raw` is a partly rewritten index entry: it matches `expected` as settled on one
-/// side of a sector boundary, and as unsettled on the other.
+/// Returns true if a power loss interrupted the update of the index entry `raw`. Such an entry
+/// spans two disk sectors: one holds the settled form of `expected`, and the other the unsettled
+/// form.
 bool SegmentCheck::is_torn_write(const IndexEntry& expected, const char* raw) const {
   const std::uint64_t place = IndexEntry::file_offset(ordinal_, index_timed_);
   const std::size_t size = IndexEntry::size(index_timed_);
@@ -314,7 +315,8 @@ void SegmentCheck::report_damaged(CheckFinding finding, bool settled) {
   report_.add(std::move(finding));
 }
 
-/// Reports a truncated data file. Readers quarantine the missing messages like corrupt ones.
+/// Reports a .data file that is shorter than the checkpoint says. Missing messages that the node
+/// has already recorded in its quarantine file do not count as new losses.
 void SegmentCheck::report_truncation() {
   CheckFinding finding = in_data(
       data_bytes_, fmt::format("is truncated: the checkpoint lists {} bytes", listed_.data_bytes));

@@ -64,7 +64,8 @@ class SegmentCheck {
   void check_entry(const IndexEntry& expected);
   void check_flags();
   bool is_torn_write(const IndexEntry& expected, const char* raw) const;
-  /// Reports a corrupt message as a problem, or as a note if it is already quarantined.
+  /// Reports a corrupt message as a problem, or as a harmless note if the node has already moved
+  /// the message to its quarantine file.
   void report_damaged(CheckFinding finding, bool settled);
   void report_truncation();
   CheckFinding in_data(std::uint64_t offset, std::string what) const;

@@ -19,7 +19,7 @@ namespace segue::storage {
 struct SalvagedSegment {
   CheckpointSegment metadata;  // the segment's entry for a new checkpoint
   std::vector<IndexEntry> entries;
-  Sequence replaced_first;  // start of the range that a compacted copy replaces
+  Sequence replaced_first;  // if compaction wrote this segment: first sequence it replaces
   Sequence replaced_last;
   std::uint64_t file_bytes = 0;  // size of the .data file
   bool has_footer = false;
@@ -36,13 +36,13 @@ struct SalvagedSegment {
   }
   /// Marks as settled every message that is settled in `other`.
   void merge_settlements(const SalvagedSegment& other);
-  /// Drops the messages from sequence `from` onward and returns their count. A sealed segment may
-  /// only be dropped entirely.
+  /// Drops the messages from sequence `from` onward and returns their count. A sealed segment (one
+  /// closed with a footer) may only be dropped entirely.
   std::uint32_t truncate_from(Sequence from);
 };
 
-/// Reads a segment, skipping corrupt records. With `complete`, treats it as sealed even if its
-/// footer is corrupt. Returns nothing if it contains no message.
+/// Reads a segment, skipping corrupt records. With `complete`, assumes that the file ends with a
+/// footer even if that footer is corrupt. Returns nothing if the segment contains no message.
 Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueId queue,
                                                        const std::string& directory,
                                                        SegmentName name, bool complete);

@@ -25,7 +25,8 @@ bool check_headers(FileSystem& files, CheckReport& report, const WalRecoveryOpti
     }
     report.file();
     if (!number) {
-      // The contents of a spare file are irrelevant, but startup must be able to open it.
+      // This is a spare WAL file, kept for later use. Its contents are irrelevant, but startup must
+      // be able to open it.
       const Status opened = files.open(path, OpenMode::kRead).status();
       if (!opened.is_ok()) report.problem(path, opened);
       continue;

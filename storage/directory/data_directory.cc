@@ -17,7 +17,7 @@ namespace segue::storage {
 
 namespace {
 
-constexpr std::uint32_t kIdentityVersion = 2;  // version 2 added the catalog history
+constexpr std::uint32_t kIdentityVersion = 2;  // version 2 added the line with the catalog's id
 constexpr std::size_t kMaxIdentityBytes = 64u << 10;
 constexpr std::string_view kIdentityName = "/identity";
 constexpr std::string_view kTemporaryName = "/identity.new";
@@ -131,7 +131,8 @@ Status check_expected(const Identity& expected) {
       "the cluster name and node id must be 1 to 1024 bytes long and contain no line break");
 }
 
-/// Accepts only the files that an interrupted first startup can leave.
+/// Returns an error unless the directory is empty, apart from `lost+found` and the files that an
+/// interrupted first startup can leave.
 Status check_empty(const std::string& path, const std::vector<std::string>& names) {
   for (const std::string& name : names) {
     if (name == kLockFile.substr(1) || name == kTemporaryName.substr(1) || name == "lost+found") {
@@ -205,7 +206,8 @@ Result<std::unique_ptr<DataDirectory>> DataDirectory::open(FileSystem& files, st
   while (path.size() > 1 && path.back() == '/') path.pop_back();
   SEGUE_RETURN_IF_ERROR(check_expected(expected));
   SEGUE_RETURN_IF_ERROR(make_durable(files, path));
-  // Verify before locking as well, to avoid creating a lock file in a foreign directory.
+  // Check the owner before locking as well as after, to avoid creating a lock file in a directory
+  // that belongs to another node or program.
   SEGUE_RETURN_IF_ERROR(verify_owner(files, path, expected).status());
   auto lock = take_lock(files, path, " or use another directory", lock_timeout);
   if (!lock) return lock.status();

@@ -15,8 +15,8 @@ struct Identity {
   std::string cluster;
   std::string node_id;
   std::uint32_t shard_count = 0;
-  /// Identifies the catalog that the stored messages belong to (ClusterCreated.history), or 0 if
-  /// not yet known. Ignored when comparing identities.
+  /// The id of the catalog that the stored messages belong to, or 0 if not yet known. Each newly
+  /// created catalog gets its own id (ClusterCreated.history). Ignored by operator==.
   std::uint64_t catalog_history = 0;
 
   bool operator==(const Identity& other) const {
@@ -51,8 +51,8 @@ class DataDirectory {
   /// Returns the full path of the entry `name` in this directory.
   std::string path_of(const std::string& name) const { return path_ + "/" + name; }
   std::uint64_t catalog_history() const { return identity_.catalog_history; }
-  /// Durably stores `history` in the identity file. Keeps the old value on NO_SPACE or IO_ERROR.
-  /// Must not run concurrently with itself or catalog_history().
+  /// Durably stores `history`, the id of the cluster's catalog, in the identity file. Keeps the old
+  /// value on NO_SPACE or IO_ERROR. Must not run concurrently with itself or catalog_history().
   Status set_catalog_history(FileSystem& files, std::uint64_t history);
   /// Returns true if open() initialized an empty directory.
   bool is_new() const { return is_new_; }

@@ -11,8 +11,8 @@ namespace segue::storage {
 inline constexpr const char* kRebuiltWalDirectory = "wal.repaired";
 inline constexpr const char* kRebuiltWalMarker = "wal.repaired/whole";
 
-/// Returns CORRUPTION if a repair was interrupted while installing a rebuilt WAL. A node started in
-/// that state would silently lose the records not yet installed.
+/// Returns CORRUPTION if a repair was interrupted while moving rebuilt WAL files into `wal/`. A
+/// node started in that state would silently lose the records in the files not yet moved.
 Status expect_no_interrupted_repair(FileSystem& files, const std::string& directory);
 
 }  // namespace segue::storage

@@ -15,8 +15,8 @@ namespace segue::storage {
 /// Returns NOT_FOUND, with the reason, unless `directory` is a readable directory.
 Status expect_directory(FileSystem& files, const std::string& directory);
 
-/// Returns `directory` if it is a data directory, or else its subdirectories that are (the layout
-/// of `segue up`). Returns INVALID_CONFIG if there are none.
+/// Returns `directory` if it is a data directory. Otherwise returns the data directories directly
+/// inside it, as `segue up` creates them. Returns INVALID_CONFIG if there are none.
 Result<std::vector<std::string>> find_node_directories(FileSystem& files,
                                                        const std::string& directory);
 

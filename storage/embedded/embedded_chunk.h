@@ -10,17 +10,19 @@
 
 namespace segue::storage {
 
-/// Blocks of messages (see EmbeddedBlock) that share one contiguous buffer.
+/// A contiguous buffer of messages, the unit in which the queue caches them. The buffer is divided
+/// into blocks, each a group of consecutive messages (see EmbeddedBlock).
 struct EmbeddedChunk {
   SharedBytes bytes;
   std::vector<EmbeddedBlock> blocks;
-  bool stored = false;  // every block is in a segment file or settled
+  bool stored = false;  // true once all unsettled messages here are in a segment file
 
   std::uint64_t first() const { return blocks.front().first; }
   std::uint64_t end() const { return blocks.back().end(); }
 };
 
-/// Converts each block for which `wanted(block)` is true into one storage engine message.
+/// Prepares `chunk` for writing to a segment file. Each block (group of messages) for which
+/// `wanted(block)` is true becomes a single message of the storage engine.
 template <typename Wanted>
 std::vector<MessageRun> runs_of(const EmbeddedChunk& chunk, Wanted wanted) {
   std::vector<MessageRun> runs;
@@ -54,7 +56,8 @@ std::vector<MessageRun> runs_of(const EmbeddedChunk& chunk, Wanted wanted) {
   return runs;
 }
 
-/// Converts loaded engine messages to chunks. Skips malformed blocks and adds them to `damaged`.
+/// Converts data loaded from segment files to in-memory chunks. Each loaded message holds one block
+/// (group) of queue messages. Skips malformed blocks and adds their sequences to `damaged`.
 std::vector<EmbeddedChunk> chunks_of(const std::vector<MessageRun>& runs,
                                      std::vector<Sequence>& damaged);
 

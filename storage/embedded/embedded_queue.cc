@@ -68,7 +68,8 @@ void EmbeddedQueue::seal(bool last) {
 }
 
 std::uint64_t EmbeddedQueue::log_offers_or_undo(bool& will_sync) {
-  // Syncing the last chunk also covers the earlier chunks of this call.
+  // Only the last WAL record requests a sync, which also makes the earlier records durable. If the
+  // write buffer is empty there is no such record, so an empty one is appended below.
   will_sync = !stage_.empty();
   seal(/*last=*/true);
   will_sync = will_sync && unlogged_.empty();
@@ -105,7 +106,8 @@ void EmbeddedQueue::skip_settled() {
   next_settled_ = settles_.next_settled(number_);
 }
 
-/// Advances to the window's next block. Returns false if there is none or an error is pending.
+/// Moves the read position to the next cached block (group of messages). Returns false if there is
+/// none or an error is pending.
 bool EmbeddedQueue::begin_block() {
   settle_run();
   if (at_ != nullptr) {
@@ -153,8 +155,8 @@ EmbeddedQueue::Ready EmbeddedQueue::end_of_head() {
   return Ready::kEmpty;
 }
 
-/// Skips messages [first, end), which are in neither memory nor segments. Reports unsettled ones as
-/// lost.
+/// Skips messages [first, end), which are in neither memory nor segment files. Any of these
+/// messages that were not settled are reported as lost.
 void EmbeddedQueue::skip_missing(std::uint64_t first, std::uint64_t end) {
   const std::uint64_t lost = (end - first) - settles_.count_settled(first, end);
   const auto corrupt = corrupt_.lower_bound(first);
@@ -249,7 +251,8 @@ void EmbeddedQueue::take_run(std::size_t max, const char*& end, std::uint64_t& c
       return;
     }
     if (count == max) return;
-    // Continue into the next block if it directly follows in the same buffer.
+    // Extend the batch into the next block of messages if that block directly follows in the same
+    // buffer.
     const auto owner = reading_;
     const std::uint64_t run = run_begin_;
     const std::uint64_t number = number_;
@@ -281,7 +284,8 @@ Status EmbeddedQueue::take_error() {
   return status;
 }
 
-/// Records the settlement of [run_begin_, number_), which pop() defers for speed.
+/// Adds the consumed messages [run_begin_, number_) to `settles_` as one range. For speed, pop()
+/// does not record each message individually.
 void EmbeddedQueue::settle_run() {
   if (run_begin_ == 0) return;
   settles_.settle(run_begin_, number_);

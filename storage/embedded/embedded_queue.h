@@ -22,7 +22,8 @@
 
 namespace segue::storage {
 
-/// The single-threaded core of a SegmentedQueue, stored as one queue in a DiskDataCenter.
+/// The single-threaded core of a SegmentedQueue, stored as one queue in the broker's storage engine
+/// (DiskDataCenter).
 ///
 /// Offered messages are copied into a write buffer, the stage. A full stage becomes an immutable
 /// chunk, which is appended to the WAL, kept in an in-memory cache (the window) and later flushed
@@ -52,8 +53,8 @@ class EmbeddedQueue {
   // ---- offering
 
   enum class Offer { kTaken, kWait, kNoSpace };
-  /// Copies `message` into the write buffer. Requires a size within the limit. On `kWait`, retry
-  /// after pump().
+  /// Copies `message` into the write buffer. The caller must enforce the message size limit.
+  /// `kWait` means that memory is full; retry after pump() has processed completed I/O.
   Offer offer(std::string_view message) {
     if (!stage_.fits(message.size())) {
       if (const Offer room = make_room(message.size()); room != Offer::kTaken) return room;
@@ -62,8 +63,9 @@ class EmbeddedQueue {
     return Offer::kTaken;
   }
   /// Appends the buffered messages to the WAL, for Durability::kEveryCall. If the WAL is full,
-  /// rolls back the newest messages and returns their count. Sets `will_sync` if the remaining
-  /// messages are durable once index logged() commits; otherwise they need a checkpoint.
+  /// removes the newest messages from the queue and returns their count. Sets `will_sync` to true
+  /// if the remaining messages become durable when the last WAL record commits, and to false if the
+  /// caller must request a checkpoint instead.
   std::uint64_t log_offers_or_undo(bool& will_sync);
 
   // ---- polling
@@ -71,7 +73,7 @@ class EmbeddedQueue {
   enum class Ready {
     kMessage,
     kEmpty,
-    kWait,   // a disk read is pending; retry after pump()
+    kWait,   // a disk read is pending; retry after pump() has processed its result
     kError,  // take_error() returns the error
   };
   /// Checks whether a message is available, and starts a disk read if one is needed.
@@ -81,9 +83,10 @@ class EmbeddedQueue {
   }
   /// Returns the message that ready() found. The view is valid until the next call.
   std::string_view front() const;
-  /// Dequeues up to `max` messages starting at front(), and settles them or marks them unacked.
+  /// Dequeues up to `max` messages starting at front(). With `settle`, removes them permanently;
+  /// otherwise they await an ack.
   PolledBatch take(std::size_t max, bool settle);
-  /// Removes and settles front(). Its view stays valid until the next call.
+  /// Permanently removes the first message. The view from front() stays valid until the next call.
   void pop() {
     if (released_at_ != nullptr || run_begin_ == 0) return pop_slow_path();
     at_ += EmbeddedStage::kFrameBytes + load_le<std::uint32_t>(at_);
@@ -102,12 +105,13 @@ class EmbeddedQueue {
 
   // ---- the disk
 
-  /// Returns true if the last call left work for pump(). Also call pump() on every disk wake-up.
+  /// Returns true if the last call may have left disk work for pump() to start. The owner must also
+  /// call pump() whenever the storage engine signals completed I/O.
   bool needs_pump() const { return needs_pump_; }
   /// Processes completed I/O and starts any flush, read-ahead or checkpoint that is due.
   void pump(TimePoint now);
-  /// Starts writing pending settlements and, unless durability is kNone, staged messages to the
-  /// WAL.
+  /// Does the periodic WAL write: pending settlements and, unless durability is kNone, the messages
+  /// in the write buffer.
   void tick();
   /// Appends pending settlements to the WAL. Returns false if it is full.
   bool log_settles();
@@ -184,16 +188,18 @@ class EmbeddedQueue {
   EmbeddedWindow window_;
   EmbeddedSettles settles_;
 
-  // The current block and the read position in it.
+  // The read position within the block (group of consecutive messages) that is being polled.
+  // `reading_` keeps that block's buffer alive.
   std::shared_ptr<const void> reading_;
   const char* at_ = nullptr;
   const char* block_end_ = nullptr;
   std::uint64_t number_ = 1;            // number of the next message to read
   std::uint64_t next_settled_ = ~0ull;  // first settled message at or after `number_`
-  std::uint64_t run_begin_ =
-      0;  // [run_begin_, number_) is settled but not yet in `settles_`; 0 if none
+  // Polling records settlements in batches: messages [run_begin_, number_) are consumed but not yet
+  // added to `settles_`. Zero if there are no such messages.
+  std::uint64_t run_begin_ = 0;
 
-  bool slow_path_ = false;  // an error is pending, or released messages are waiting
+  bool slow_path_ = false;  // an error is pending, or requeued messages must be polled first
 
   // Messages requeued by release(), and the location of the first one in memory.
   RangeSet released_;
@@ -202,12 +208,12 @@ class EmbeddedQueue {
   std::optional<EmbeddedChunk> reloaded_;
   std::uint64_t unacked_ = 0;
 
-  // Damage.
-  std::set<std::uint64_t> corrupt_;  // corrupt blocks that the reader has not reached
+  // Corruption and read errors.
+  std::set<std::uint64_t> corrupt_;  // first numbers of corrupt blocks not yet reached by polling
   std::optional<Status> pending_error_;
   std::uint64_t damaged_ = 0;
 
-  // The log.
+  // WAL state.
   std::deque<LogRecord> unlogged_;
   std::deque<InflightRecord> inflight_;
   std::size_t inflight_bytes_ = 0;
@@ -219,14 +225,14 @@ class EmbeddedQueue {
   std::uint64_t unlogged_run_ = 0;
 
   // Segments.
-  std::uint64_t generation_ = 0;  // incremented by clear() to invalidate pending loads
+  std::uint64_t generation_ = 0;  // incremented by clear() so that pending disk reads are ignored
   std::deque<StoreCall> stores_;
   std::uint64_t store_id_ = 0;
-  std::uint64_t stored_end_ = 1;  // no message at or after this number was ever flushed
+  std::uint64_t stored_end_ = 1;  // no message from this number on was ever written to a segment
   bool store_failed_ = false;
   bool loading_ = false;
-  std::uint64_t stored_bytes_ = 0;    // since the last checkpoint
-  std::uint64_t recovered_last_ = 0;  // last block that recovery found in a segment
+  std::uint64_t stored_bytes_ = 0;    // bytes sent to segment files since the last checkpoint
+  std::uint64_t recovered_last_ = 0;  // sequence of the last block in a segment at startup
   TimePoint now_{};
   TimePoint store_retry_at_{};
 

@@ -16,9 +16,10 @@ namespace {
 
 const ShardId kShard{0};
 const QueueId kQueue{1};
-constexpr std::size_t kStoreBytes = 4u << 20;  // maximum size of one store() call
+constexpr std::size_t kStoreBytes = 4u << 20;  // maximum size of one write to segment files
 constexpr std::size_t kMaxPendingStores = 4;
-// Size limits for one load. A larger load would leave the CPU cache before it is polled.
+// Size limits for one read from segment files. The messages of a larger read would be evicted from
+// the CPU cache before they are polled.
 constexpr std::size_t kMinEmbeddedLoadBytes = 4u << 10;
 constexpr std::size_t kMaxEmbeddedLoadBytes = 1u << 20;
 constexpr std::size_t kFlushBytes = EmbeddedStage::kChunkBytes;
@@ -69,7 +70,8 @@ void EmbeddedQueue::replay_offer(const ReplayedRecord& replayed, const OfferReco
   EmbeddedChunk chunk;
   std::size_t skipped = 0;
   for (const EmbeddedBlock& block : offer.blocks) {
-    // Blocks up to `recovered_last_` are already in a segment or settled.
+    // Skip leading blocks of messages that need no replay, because they are settled or already in a
+    // segment file. `recovered_last_` is the last block found in the segment files.
     const bool gone =
         block.first <= recovered_last_ || settles_.all_settled(block.first, block.end());
     if (gone && chunk.blocks.empty()) {
@@ -98,8 +100,9 @@ void EmbeddedQueue::start(OpenedDisk opened) {
   own_disk_ = std::move(opened.disk);
   disk_ = own_disk_.get();
   for (const Committed& end : opened.log_ends) index_ = committed_ = end.up_to;
-  // With Durability::kNone, the WAL may settle messages that a crash lost. Do not reuse their
-  // numbers.
+  // With Durability::kNone, the WAL records settlements but not the messages themselves, so it may
+  // refer to messages that a crash lost. New messages must not reuse those numbers, or they would
+  // count as already settled.
   const std::uint64_t next = stage_.next();
   if (settles_.end() > next) {
     stage_.set_next(settles_.end());
@@ -231,7 +234,7 @@ void EmbeddedQueue::store_some(std::size_t max_bytes) {
 void EmbeddedQueue::stored(std::uint64_t id, const Status& status) {
   const auto call = std::find_if(stores_.begin(), stores_.end(),
                                  [id](const StoreCall& one) { return one.id == id; });
-  if (call == stores_.end()) return;  // dropped when an earlier call failed
+  if (call == stores_.end()) return;  // an earlier write failed, which discarded this entry
   if (status.is_ok()) {
     call->done = true;
     store_failed_ = false;
@@ -293,7 +296,8 @@ void EmbeddedQueue::load_released(std::uint64_t block) {
               });
 }
 
-/// Drops the requeued messages of a block that can no longer be read, and reports the loss.
+/// Drops the requeued messages in the unreadable block (group of messages) that starts at message
+/// `first`. The next poll reports the loss.
 void EmbeddedQueue::drop_released(std::uint64_t first) {
   const EmbeddedBlock* const open = settles_.block_of(first + 1) != nullptr
                                         ? settles_.block_of(first + 1)

@@ -8,7 +8,8 @@ namespace segue::storage {
 
 namespace {
 
-// Numbers are little-endian.
+// Binary layouts of the two WAL record types and of the checkpoint state. Numbers are
+// little-endian, and `*` marks a repeated group.
 //
 //   offer    u8 1  u32 blocks  u64 first number  (u32 messages  u32 bytes)*
 //   settle   u8 2  u32 ranges of messages  u32 ranges of blocks  (u64 first  u64 last)*

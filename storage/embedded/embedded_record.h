@@ -10,8 +10,9 @@
 
 namespace segue::storage {
 
-/// Consecutive messages that the storage engine stores as a single message. Its sequence is
-/// `first`, its header holds `count`, and its body holds each message prefixed with a u32 length.
+/// A group of consecutive messages that the storage engine stores as one combined message. The
+/// combined message has the sequence `first`, a header that holds `count`, and a body that holds
+/// each message prefixed with a u32 length.
 struct EmbeddedBlock {
   std::uint64_t first = 0;
   std::uint32_t count = 0;
@@ -20,14 +21,15 @@ struct EmbeddedBlock {
   std::uint64_t end() const { return first + count; }
 };
 
-/// A WAL record of offered messages. The blocks are numbered consecutively, and their bytes form
-/// the record's body.
+/// A WAL record of newly enqueued messages. `blocks` describes consecutive groups of those
+/// messages, whose bytes form the record's body.
 struct OfferRecord {
   std::vector<EmbeddedBlock> blocks;
 };
 
-/// A WAL record of settled messages. Every block that starts within one of the `blocks` ranges is
-/// now fully settled.
+/// A WAL record of settled messages. Segment files store messages in groups (blocks) that can only
+/// be deleted whole. Every block that starts within one of the `blocks` ranges is now fully
+/// settled.
 struct SettleRecord {
   std::vector<NumberRange> messages;
   std::vector<NumberRange> blocks;
@@ -55,7 +57,7 @@ struct EmbeddedRecord {
 Result<EmbeddedRecord> decode_record(std::string_view bytes, std::uint64_t body_bytes);
 Result<EmbeddedState> decode_state(std::string_view bytes);
 
-/// Encodes a block's message count as an engine message header.
+/// Encodes the header that is stored with a block of messages, which is just the message count.
 std::string encode_count(std::uint32_t count);
 /// Decodes a stored block. Returns false if the count in `header` does not match `body`.
 bool decode_block(std::uint64_t first, std::string_view header, std::string_view body,

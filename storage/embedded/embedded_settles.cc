@@ -80,7 +80,8 @@ void EmbeddedSettles::add(std::uint64_t first, std::uint64_t end) {
 void EmbeddedSettles::open_block(const EmbeddedBlock& block) {
   const std::uint64_t unsettled = block.count - count_settled(block.first, block.end());
   if (unsettled == 0) {
-    // All messages are settled, but the block's own settlement never reached the WAL.
+    // Every message in this block is settled, but the WAL never recorded that the block itself can
+    // be deleted. Include the block in the next WAL record.
     new_blocks_.add({block.first, block.end() - 1});
     return;
   }
@@ -127,7 +128,8 @@ void EmbeddedSettles::note(std::uint64_t first, std::uint64_t end) {
 void EmbeddedSettles::clear(std::uint64_t end) {
   open_.clear();
   if (head_ < end) {
-    // A partly settled block can start before `head_`, so settle blocks from number 1.
+    // A block (group of messages) is identified by its first message, which can precede `head_`,
+    // the first unsettled message. The block range therefore starts at 1.
     new_messages_.add({head_, end - 1});
     new_blocks_.add({1, end - 1});
   }

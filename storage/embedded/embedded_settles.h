@@ -39,15 +39,18 @@ class EmbeddedSettles {
 
   // ---- normal operation
 
-  /// Starts tracking a block so that its messages can be settled. Call once per block.
+  /// Starts counting the unsettled messages of `block`, to detect when the whole block can be
+  /// deleted. Call once per block, before settling any of its messages.
   void open_block(const EmbeddedBlock& block);
-  /// Returns the open block that contains the message, or null.
+  /// Returns the block that contains message `number`, or null if that block was not passed to
+  /// open_block() or is fully settled.
   const EmbeddedBlock* block_of(std::uint64_t number) const;
-  /// Settles [first, end), which must be in open blocks. Ignores messages already settled.
+  /// Settles messages [first, end), whose blocks must have been passed to open_block(). Ignores
+  /// messages already settled.
   void settle(std::uint64_t first, std::uint64_t end);
-  /// Settles [first, end) and the blocks in that range, which are deleted or unreadable.
+  /// Settles messages [first, end), which are deleted or unreadable, and the blocks that held them.
   void settle_missing(std::uint64_t first, std::uint64_t end);
-  /// Settles everything below `end`, in open blocks or not.
+  /// Settles every message before `end`, including messages that were never polled.
   void clear(std::uint64_t end);
 
   /// Returns the settlements made since the previous call.
@@ -68,7 +71,7 @@ class EmbeddedSettles {
 
   std::uint64_t head_ = 1;
   RangeSet above_;                      // settled messages after `head_`
-  std::map<std::uint64_t, Open> open_;  // by first number
+  std::map<std::uint64_t, Open> open_;  // blocks with unsettled messages, by first message
   RangeSet new_messages_;
   RangeSet new_blocks_;
 };

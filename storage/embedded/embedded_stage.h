@@ -13,18 +13,21 @@
 
 namespace segue::storage {
 
-/// The write buffer for offered messages. The WAL, the segments and PolledBatch all use its
-/// framing, so a message is copied here once and never re-encoded. Not thread-safe.
+/// The write buffer for newly enqueued messages, each prefixed with its length. The WAL, the
+/// segment files and PolledBatch all use the same layout, so a message is copied here once and
+/// never re-encoded. Not thread-safe.
 class EmbeddedStage {
  public:
-  /// Large enough for efficient WAL writes, and small enough to stay in the CPU cache.
+  /// The usual size of one buffer: large enough for efficient WAL writes, and small enough to stay
+  /// in the CPU cache.
   static constexpr std::size_t kChunkBytes = 256u << 10;
-  /// The size at which a block ends. Larger blocks spread the engine's overhead over more messages,
-  /// but one unsettled message keeps its entire block on disk.
+  /// The target size of a block, a group of messages that is stored and deleted as a unit. Larger
+  /// blocks spread the storage overhead over more messages, but one unsettled message keeps its
+  /// entire block on disk.
   static constexpr std::size_t kBlockBytes = 4096;
   static constexpr std::size_t kFrameBytes = 4;
 
-  /// Chunks are sealed at `chunk_bytes`.
+  /// Each buffer holds `chunk_bytes`, unless a single message needs more.
   explicit EmbeddedStage(std::size_t chunk_bytes) : chunk_bytes_(chunk_bytes) {}
 
   /// Returns the number that the next message will get.
@@ -71,7 +74,7 @@ class EmbeddedStage {
   const std::size_t chunk_bytes_;
   SegmentBodyPool pool_{16u << 20};
   std::shared_ptr<char[]> buffer_;
-  char* begin_ = nullptr;  // start of the unsealed bytes
+  char* begin_ = nullptr;  // start of the bytes that seal() has not yet returned
   char* block_ = nullptr;  // start of the current block
   char* at_ = nullptr;
   char* limit_ = nullptr;

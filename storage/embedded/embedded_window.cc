@@ -110,7 +110,7 @@ std::vector<EmbeddedChunk*> EmbeddedWindow::next_to_store(std::size_t max_bytes)
   std::size_t bytes = 0;
   for (std::deque<EmbeddedChunk>* part : {&head_, &tail_}) {
     for (auto at = first_above(*part, submitted_end_); at != part->end(); ++at) {
-      if (at->stored) continue;  // loaded from disk
+      if (at->stored) continue;  // this chunk was loaded from a segment file
       if (bytes > 0 && bytes + size_of(*at) > max_bytes) return chunks;
       bytes += size_of(*at);
       unstored_bytes_ -= size_of(*at);
@@ -131,7 +131,8 @@ void EmbeddedWindow::stored(std::uint64_t end) {
     const std::size_t bytes = size_of(chunk);
     tail_bytes_ -= bytes;
     if (!gap_ && head_bytes_ + bytes <= head_limit_) {
-      // This chunk is read next and fits in the head, so keep it instead of reloading it.
+      // This chunk directly follows the cached front of the queue (`head_`) and fits there, so keep
+      // it in memory instead of reloading it from disk later.
       chunk.stored = true;
       head_bytes_ += bytes;
       unread_bytes_ += bytes;

@@ -16,11 +16,13 @@ namespace segue::storage {
 /// I/O.
 class EmbeddedWindow {
  public:
-  /// New chunks go to the tail once the head holds `head_bytes`.
+  /// `head_bytes` limits the cache of messages about to be polled (the head). Further messages wait
+  /// in the tail to be written to disk.
   explicit EmbeddedWindow(std::size_t head_bytes) : head_limit_(head_bytes) {}
 
   std::size_t memory_bytes() const { return head_bytes_ + tail_bytes_; }
-  /// Returns the size of the tail, whose chunks are freed once they are flushed.
+  /// Returns the size of the newest messages (the tail), which stay in memory until they are
+  /// written to a segment file.
   std::size_t tail_bytes() const { return tail_bytes_; }
   /// Returns the size of the chunks not yet submitted to the storage engine.
   std::size_t unstored_bytes() const { return unstored_bytes_; }
@@ -41,41 +43,47 @@ class EmbeddedWindow {
     EmbeddedBlock block;
     std::size_t offset = 0;  // byte offset within the chunk
   };
-  /// Returns the next unread block and advances past it, or nothing if the head is exhausted.
+  /// Returns the next unread block of messages and advances past it. Returns nothing if the cached
+  /// front of the queue has been fully read.
   std::optional<BlockLocation> next_block();
-  /// Moves chunks from the tail to the head. Requires !has_gap(). Returns false if the tail is
-  /// empty.
+  /// Makes messages readable by moving them from the cached back of the queue (the tail) to its
+  /// front. Requires that no messages between the two are only on disk (!has_gap()). Returns false
+  /// if the tail is empty.
   bool read_tail();
   /// Returns the block of a previously read message, if it is still in memory.
   std::optional<BlockLocation> find(std::uint64_t number) const;
-  /// Frees chunks that are fully read and either flushed or settled.
+  /// Frees the leading chunks whose messages have all been polled, provided that those messages are
+  /// settled or can be reloaded from a segment file.
   void evict_read(const EmbeddedSettles& settles);
-  /// Returns the number of unread bytes in the head.
+  /// Returns the number of unread bytes in the cached front of the queue.
   std::size_t unread_bytes() const { return unread_bytes_; }
 
   // ---- storing
 
-  /// Returns about `max_bytes` of the next chunks to flush and marks them as submitted. The
-  /// pointers are valid until the next call on this window.
+  /// Returns about `max_bytes` of the next chunks to write to segment files. Later calls skip these
+  /// chunks. The pointers are valid until the next call on this object.
   std::vector<EmbeddedChunk*> next_to_store(std::size_t max_bytes);
-  /// Records that all messages before `end` are flushed, and removes them from the tail.
+  /// Records that all messages before `end` are in segment files, and frees those that do not fit
+  /// in the cached front of the queue.
   void stored(std::uint64_t end);
-  /// Records that the flush failed from message `first` onward, so that it is submitted again.
+  /// Records that writing to segment files failed from message `first` onward, so that
+  /// next_to_store() returns those messages again.
   void not_stored(std::uint64_t first);
   /// Returns the number before which every message is settled or submitted to the storage engine.
   std::uint64_t submitted_end() const { return submitted_end_; }
 
-  // ---- the gap: messages between the head and the tail that are only on disk
+  // ---- the gap: messages in the middle of the queue that are only on disk
 
   bool has_gap() const { return gap_.has_value(); }
   const NumberRange& gap() const { return *gap_; }
   void set_gap(NumberRange gap) { gap_ = gap; }
-  /// Removes the messages up to `through` from the gap, after a load has scanned them.
+  /// Removes the messages up to `through` from the disk-only range (the gap), after they were read
+  /// from disk.
   void shorten_gap(std::uint64_t through);
-  /// Appends chunks loaded from the start of the gap to the head.
+  /// Appends chunks that were read from disk to the cached front of the queue.
   void add_loaded(std::vector<EmbeddedChunk> chunks);
 
-  /// Records during recovery that all messages before `end` are flushed or settled.
+  /// Records during recovery that all messages before `end` are in segment files or settled.
   void recovered(std::uint64_t end) { submitted_end_ = end_ = end; }
   /// Frees leading chunks that are fully settled. Requires that reading has not started.
   void evict_settled(const EmbeddedSettles& settles);
@@ -92,7 +100,8 @@ class EmbeddedWindow {
   std::size_t tail_bytes_ = 0;
   std::size_t unread_bytes_ = 0;
   std::size_t unstored_bytes_ = 0;
-  // The block to be read next.
+  // The read position: an index into `head_`, and the next block's index and byte offset within
+  // that chunk.
   std::size_t chunk_ = 0;
   std::size_t block_ = 0;
   std::size_t offset_ = 0;

@@ -25,19 +25,21 @@ class QueueSignal {
       driver_.notify();
     }
   }
-  /// Marks all earlier notifications as handled. Call immediately before pumping.
+  /// Marks all earlier notifications as handled. Call immediately before processing completed I/O
+  /// with EmbeddedQueue::pump().
   void begin_pump() {
     if (needs_pump_.load()) needs_pump_.exchange(false);
   }
-  /// Wakes the waiting callers, but never the driver thread.
+  /// Wakes the application threads that are blocked in a queue call, but never the queue's
+  /// background (driver) thread.
   void notify_callers() {
     if (waiters_.load() == 0) return;
     epoch_.fetch_add(1);
     epoch_.notify_all();
   }
 
-  /// Registers a caller before it checks its condition. wait() returns after any notification since
-  /// construction.
+  /// Registers an application thread as a waiter. Construct a Caller before checking the awaited
+  /// condition: wait() returns after any notification since construction, so no wake-up is lost.
   class Caller {
    public:
     explicit Caller(QueueSignal& signal) : signal_(signal) {
@@ -46,8 +48,9 @@ class QueueSignal {
     }
     ~Caller() {
       signal_.waiters_.fetch_sub(1);
-      // notify() did not wake the driver thread while this caller was registered. A caller that
-      // waited will call pump() itself; any other caller must forward the wake-up.
+      // While a caller is registered, notify() does not wake the background (driver) thread. A
+      // caller that waited processes the completed I/O itself. A caller that never waited must wake
+      // the background thread to do so.
       if (!waited_ && signal_.needs_pump_.load()) signal_.driver_.notify();
     }
     Caller(const Caller&) = delete;
@@ -63,7 +66,7 @@ class QueueSignal {
     bool waited_ = false;
   };
 
-  /// Returns the signal on which the driver thread sleeps.
+  /// Returns the signal on which the queue's background thread sleeps.
   ThreadSignal& driver() { return driver_; }
 
   /// Records a fatal I/O error, after which the state on disk is unknown. Keeps the first error.

@@ -14,7 +14,8 @@ namespace segue::storage {
 namespace {
 
 constexpr auto kMaxTickInterval = std::chrono::milliseconds(100);
-/// Limits how many calls in a row may leave the WAL flush to the next call.
+/// A call may skip its WAL flush when another call is waiting for the lock and can flush for both.
+/// This constant limits how many calls in a row may do so.
 constexpr std::uint32_t kMaxDeferredFlushes = 32;
 
 /// Forwards log lines to the application's callback.
@@ -49,7 +50,8 @@ EmbeddedQueue::Options queue_options(const SegmentedQueueOptions& options, Queue
   to.log_bytes = options.log_bytes;
   to.max_unacked = options.max_unacked;
   if (!manual) {
-    // Recovery runs before the driver thread starts, so it can use the driver's signal.
+    // Recovery runs before the background (driver) thread starts, so recovery can wait for I/O on
+    // that thread's signal.
     to.wait = [&signal] { signal.driver().wait(std::chrono::milliseconds(10)); };
   }
   return to;
@@ -146,7 +148,8 @@ void SegmentedQueue::Impl::pump() {
   const LogIndex before = queue_.committed();
   signal_.begin_pump();
   queue_.pump(now());
-  // A commit written on this thread raises no I/O wake-up, so wake the callers that share it.
+  // When this thread wrote the WAL itself, no I/O thread signals the commit. Wake the other callers
+  // whose records were part of the same write.
   if (queue_.committed() != before && syncs_every_call()) signal_.notify_callers();
 }
 
@@ -164,7 +167,7 @@ Status SegmentedQueue::Impl::close() {
     if (call.status().code() == Code::kPreconditionFailed) return {};  // already closed
     status = call.status();
     if (status.is_ok()) status = sync(call);
-    // The checkpoint only saves WAL replay at the next open(), so its failure is harmless.
+    // This checkpoint only shortens WAL replay at the next open(), so a failure is harmless.
     if (status.is_ok() && !queue_.is_checkpointed()) (void)call.checkpoint();
     if (signal_.failed()) status = signal_.failure();
     closed_ = true;
@@ -231,8 +234,8 @@ SegmentedQueue::Impl::Call::~Call() {
   if (impl_.closed_ || impl_.signal_.failed()) return;
   const bool owes_flush = impl_.deferred_flushes_ > 0;
   if (impl_.syncs_every_call()) flush();
-  // Other callers may have left their WAL flush to this call. They sleep until pump() sees the
-  // commit.
+  // Other callers may have skipped their WAL flush so that this call flushes for them. Those
+  // callers sleep until pump() notices the commit and wakes them.
   if (owes_flush || impl_.queue_.needs_pump()) impl_.pump();
 }
 

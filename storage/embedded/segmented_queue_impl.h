@@ -29,8 +29,8 @@ class SegmentedQueue::Impl {
   void abandon();
   void tick();
 
-  /// Holds the lock for one public call. With Durability::kEveryCall, concurrent calls share a
-  /// group commit, which the last of them writes.
+  /// Holds the queue's lock for one public call. With Durability::kEveryCall, concurrent calls
+  /// share one WAL write and sync, performed by the last call to get the lock.
   class Call {
    public:
     explicit Call(Impl& impl);
@@ -89,7 +89,7 @@ class SegmentedQueue::Impl {
   EmbeddedQueue queue_;
   bool closed_ = true;
   std::atomic<std::uint32_t> lock_waiters_{0};  // calls waiting for the lock; kEveryCall only
-  std::uint32_t deferred_flushes_ = 0;          // consecutive flushes left to a later call
+  std::uint32_t deferred_flushes_ = 0;          // calls in a row that skipped the WAL flush
   std::atomic<bool> stopping_{false};
   std::thread thread_;
 };
@@ -103,8 +103,8 @@ Status SegmentedQueue::Impl::Call::until(Attempt attempt, bool writes) {
     if (impl_.signal_.failed()) return impl_.signal_.failure();
     if (impl_.closed_) return Status(Code::kPreconditionFailed, "the queue was closed");
     if (attempt()) return {};
-    // The attempt may have filled the write buffer. Do not sleep: no wake-up would come, because
-    // only pump() starts writing that buffer.
+    // The attempt may have filled the write buffer. Loop again so that pump() starts writing the
+    // buffer to disk. Sleeping now would wait for I/O that has not been started.
     if (impl_.queue_.needs_pump()) continue;
     lock_.unlock();
     if (impl_.parts_.manual) {

@@ -14,21 +14,23 @@ namespace segue::storage {
 class SegmentedQueueOpener {
  public:
   struct Parts {
-    FileSystem* files = nullptr;  // outlives the queue
-    /// Defaults to a background thread.
+    FileSystem* files = nullptr;  // must outlive the queue; null selects the real file system
+    /// Runs the storage engine's background jobs. If null, the queue starts a thread for them.
     std::unique_ptr<BackgroundExecutor> executor;
     const Clock* clock = nullptr;
     GcOptions gc;
     std::uint64_t wal_file_bytes = 64ull << 20;
     std::uint64_t wal_reserve_bytes = 64ull << 20;
     bool direct_io = true;
-    /// Starts no driver thread. The test calls tick() instead.
+    /// If true, the queue starts no thread for its periodic WAL writes. The test calls tick()
+    /// instead.
     bool manual = false;
-    /// Overrides the interval of the driver thread's periodic work.
+    /// Overrides the interval between the queue's periodic WAL writes.
     std::optional<std::chrono::milliseconds> tick_interval;
   };
   static Result<std::unique_ptr<SegmentedQueue>> open(SegmentedQueueOptions options, Parts parts);
-  /// Runs the driver thread's periodic work once.
+  /// Runs the queue's periodic work once: writes buffered changes to the WAL and processes
+  /// completed I/O.
   static void tick(SegmentedQueue& queue);
   /// Releases the directory without flushing, to simulate a killed process.
   static void abandon(std::unique_ptr<SegmentedQueue> queue);

@@ -18,7 +18,7 @@ class MissingMessages {
  public:
   struct Loss {
     QueueId queue;
-    std::uint64_t messages = 0;  // a lower bound
+    std::uint64_t messages = 0;  // at least this many messages are lost
     std::uint64_t files = 0;
     std::string path;  // the first lost file
 
@@ -35,11 +35,11 @@ class MissingMessages {
   std::vector<Loss> losses() const;
 
  private:
-  using Range = std::pair<std::uint64_t, std::uint64_t>;  // inclusive
+  using Range = std::pair<std::uint64_t, std::uint64_t>;  // first and last sequence, inclusive
   struct Queue {
     std::vector<MissingSegment> segments;
     std::vector<Range> found;
-    std::size_t joined = 0;  // size of `found` after the last join()
+    std::size_t joined = 0;  // size of `found` after join() last merged its ranges
   };
   /// Sorts `ranges` and merges overlapping or adjacent ones.
   static void join(std::vector<Range>& ranges);

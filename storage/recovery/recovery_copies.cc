@@ -12,9 +12,9 @@ namespace segue::storage {
 
 namespace {
 
-/// A segment that garbage collection may have replaced, and the parts of its sequence range for
-/// which no replacement (copy) has been found yet. A split produces several copies, each of which
-/// may since have been compacted again or deleted.
+/// A segment that compaction may have replaced. `parts` holds the pieces of its sequence range for
+/// which no replacement has been found yet. One segment can be split into several replacements,
+/// each of which may since have been compacted again or deleted.
 struct Source {
   NamedSegment named;
   std::vector<std::pair<Sequence, Sequence>> parts;
@@ -28,7 +28,7 @@ struct Source {
              return part.first <= copy.replaced_last && part.second >= copy.replaced_first;
            });
   }
-  /// Removes the range that `copy` covers from this deleted segment.
+  /// Removes from `parts` the sequence range that the compacted segment `copy` replaces.
   void subtract(const FoundCopy& copy) {
     std::vector<std::pair<Sequence, Sequence>> uncovered;
     for (const auto& [first, last] : parts) {
@@ -52,7 +52,7 @@ Status damaged(const std::string& path, const std::string& problem) {
                             path, problem));
 }
 
-/// Reads a copy's header and footer.
+/// Reads and validates the header and footer of a segment that compaction wrote.
 Result<FoundCopy> read_copy(SegmentContext& context, QueueId queue, const std::string& path,
                             SegmentName name) {
   auto data = context.files.open(path, OpenMode::kRead);

@@ -98,7 +98,8 @@ Status SegmentRecovery::recover_queue(const std::string& parent, const Checkpoin
     const std::string data = segment_file_name(segment.name(), ".data");
     checkpointed.push_back({segment, contains(*names, data)});
     if (checkpointed.back().present) continue;
-    // The segment was fully settled after the checkpoint, replaced by compaction, or lost.
+    // The checkpoint lists this segment, but its file is gone. The file was deleted because all its
+    // messages were settled, was replaced by compaction, or is lost.
     context_.log.info("segment_was_removed",
                       {{"queue", listed.id}, {"path", files->directory + "/" + data}});
   }
@@ -226,7 +227,9 @@ Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegmen
   File& index = **opened;
   auto size = index.size();
   if (!size.is_ok()) return size.status();
-  // An index with a damaged header is truncated when it is rebuilt.
+  // Drop index entries written after the checkpoint. The entry size depends on whether the header
+  // says that entries carry timestamps (`timed`). If the header is damaged, the rebuild below
+  // truncates the index instead.
   const auto timed = index_is_timed(index);
   segment.timed = timed.is_ok() && *timed;
   const std::uint64_t expected = IndexEntry::file_offset(listed.messages, segment.timed);

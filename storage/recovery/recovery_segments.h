@@ -18,9 +18,10 @@
 
 namespace segue::storage {
 
-/// Restores the shard directories to the state of their checkpoints. It truncates segments to their
-/// checkpointed size, deletes unlisted files and completes interrupted deletions. It reads message
-/// data only to rebuild a damaged index. Recovery can be interrupted and repeated safely.
+/// Restores the shard directories to the state of their checkpoints. Truncates segments to their
+/// checkpointed size, deletes files that no checkpoint lists and completes interrupted deletions.
+/// Reads message data only to rebuild a damaged index. Recovery can be interrupted and repeated
+/// safely.
 ///
 /// Call run() first, and apply() once all other startup checks have passed. Then replay the WAL and
 /// call finish(). In this order, a refused startup leaves the disk unchanged.

@@ -42,7 +42,8 @@ Status check_segment_identity(const QueueFiles& queue, const CheckpointSegment& 
     return misplaced_segment_error(
         data.path(), 16, fmt::format("a segment of queue {}", header->queue.value), queue);
   }
-  // A different first sequence is not proof of a swap, because repair can extend a segment's range.
+  // An unexpected first sequence in the header does not prove that files were swapped, because a
+  // repair can extend a segment's range. In that case, check the first record instead.
   if (header->first == named.first) return {};
   return check_first_record(queue, named, data);
 }

@@ -95,7 +95,8 @@ Status WalHighWaterMarks::check(std::uint32_t shard_count,
                                 const std::vector<RecoveredShard>& checkpoints,
                                 const RecoveredWal& log) const {
   SEGUE_RETURN_IF_ERROR(check_ends(shard_count, checkpoints, log.ends));
-  // A later file counts only if it has records, not if it was merely preallocated.
+  // The WAL file recorded in `log_ends` must exist, unless a later file has records. A later file
+  // that was merely preallocated is not enough.
   const bool present = marks_.last_file == 0 || log.last_written > marks_.last_file ||
                        std::binary_search(log.numbers.begin(), log.numbers.end(), marks_.last_file);
   if (present) return {};
@@ -113,7 +114,7 @@ Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
   std::uint32_t others = 0;
   for (const auto& [noted_shard, index] : marks_.ends) {
     const ShardId shard = noted_shard;
-    if (shard.value >= shard_count) continue;  // the catalog keeps its state in catalog.db
+    if (shard.value >= shard_count) continue;  // skip the catalog, which has no checkpoint file
     const auto checkpoint =
         std::find_if(checkpoints.begin(), checkpoints.end(),
                      [&](const RecoveredShard& found) { return found.shard == shard; });

@@ -26,32 +26,35 @@ struct WalMarks {
 };
 
 /// Detects lost WAL files and checkpoints by recording the WAL's progress in a separate file,
-/// `log_ends`. A crash never undoes durable data, so finding less at startup means damage. The
-/// marks may lag behind the WAL, in which case the loss of the newest records goes undetected.
+/// `log_ends`. A crash never undoes durable data, so a WAL that ends before the recorded positions
+/// is damaged. The file may lag behind the WAL, in which case the loss of the newest records goes
+/// undetected.
 class WalHighWaterMarks {
  public:
   WalHighWaterMarks(FileSystem& files, std::string directory)
       : files_(files), directory_(std::move(directory)) {}
 
-  /// Loads the marks. They stay empty if the file is missing or on an error: CORRUPTION, IO_ERROR,
-  /// or INVALID_CONFIG for a newer format version.
+  /// Loads the recorded WAL positions from `log_ends`. No positions are loaded if the file is
+  /// missing or on an error: CORRUPTION, IO_ERROR, or INVALID_CONFIG for a newer format version.
   Status load();
   const WalMarks& noted() const { return marks_; }
-  /// Returns CORRUPTION if the required WAL file is missing, or if a shard's checkpoint and WAL
-  /// both end before its index in WalMarks::ends. Checks only the first `shard_count` shards.
+  /// Returns CORRUPTION if data recorded as durable is gone: the recorded WAL file is missing, or a
+  /// shard's checkpoint and WAL both end before the shard's recorded log index. Checks only the
+  /// first `shard_count` shards.
   Status check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
                const RecoveredWal& log) const;
   /// Lowers WalMarks::last_file to the last WAL file that has records. Call before recycling empty
   /// WAL files, or a startup after a crash could report them as lost. Succeeds on a full disk.
   Status lower_file_mark(const RecoveredWal& log);
 
-  /// Updates the marks in memory; a shard's mark never decreases. Returns true if anything changed.
+  /// Updates the recorded WAL positions in memory only. A shard's log index never decreases.
+  /// Returns true if anything changed.
   bool note(const WalMarks& now);
-  /// Replaces the file atomically. On failure the old file remains. May be called from any thread,
-  /// but not concurrently.
+  /// Atomically replaces the `log_ends` file with `noted`. On failure the old file remains. May be
+  /// called from any thread, but not concurrently.
   Status write(const WalMarks& noted) const;
-  /// Deletes the file, which disables the check and needs no disk space. Threading is as for
-  /// write().
+  /// Deletes the `log_ends` file, so the next startup does not check for lost WAL files. Works on a
+  /// full disk. May be called from any thread, but not concurrently with write().
   Status remove() const;
 
  private:

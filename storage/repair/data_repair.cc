@@ -47,8 +47,8 @@ class DataRepair {
     return totals;
   }
 
-  /// Does a dry run of the repair in memory, and returns an error if a node would still fail to
-  /// start.
+  /// Does a dry run of the repair in memory. If a node would still fail to start afterwards,
+  /// reports an unresolved problem, which cancels the real repair.
   Status try_in_memory() {
     OverlayFileSystem overlay(files_, OverlayFileSystem::Locks::kHeldByCaller);
     const auto totals = repair(overlay, {});

@@ -65,7 +65,7 @@ Status NodeRepair::run() {
   }
   identity_ = std::move(*identity);
   SEGUE_RETURN_IF_ERROR(finish_interrupted());
-  Status noted = log_ends_.load();  // the next startup rebuilds a corrupt file
+  Status noted = log_ends_.load();  // a corrupt `log_ends` is tolerated; startup rewrites it
   if (!noted.is_ok() && noted.code() != Code::kCorruption) return noted;
   SEGUE_RETURN_IF_ERROR(read_checkpoints());
   const Status log = read_log();
@@ -82,7 +82,8 @@ Status NodeRepair::run() {
 
 // ---- the catalog
 
-/// Only the catalog leader writes catalog changes to its WAL.
+/// Returns true if this node is the catalog leader, the only node that writes catalog changes to
+/// its WAL.
 bool NodeRepair::leads_catalog() const {
   const auto noted = log_ends_.noted().ends.find(kCatalogShard);
   return survey_.records.contains(kCatalogShard) ||
@@ -171,7 +172,8 @@ NodeRepair::LogCoverage NodeRepair::log_coverage(ShardId shard,
   const auto noted = log_ends_.noted().ends.find(shard);
   const std::uint64_t known = noted == log_ends_.noted().ends.end() ? 0 : noted->second.value;
   const std::uint64_t base = checkpoint == nullptr ? 0 : checkpoint->applied.value;
-  // Every startup writes `log_ends`. If it is lost, the true end of the WAL is unknown.
+  // The `log_ends` file records how far the WAL reached. Every startup writes that file, so having
+  // no recorded positions means that the file was lost and the true end of the WAL is unknown.
   LogCoverage coverage{LogIndex{std::max(base, known)}, {}, log_ends_.noted() == WalMarks{}};
   std::uint64_t end = known;
   if (in_log != survey_.records.end()) {
@@ -219,7 +221,8 @@ Status NodeRepair::repair_shard(ShardId shard) {
     const auto counted = repair.count_unlogged(checkpoint);
     if (!counted.is_ok()) return counted.status();
     unlogged = *counted;
-    // Messages that a lost checkpoint covered are expected to be absent from the WAL.
+    // Messages found in segment files but not in the WAL suggest that the end of the WAL is lost.
+    // The exception is a lost checkpoint, whose messages may have left the WAL normally.
     const bool covered = checkpoint == nullptr && coverage.applied > LogIndex{0};
     coverage.end_unknown = coverage.end_unknown || (unlogged > 0 && !covered);
   }
@@ -278,7 +281,8 @@ Status NodeRepair::repair_log_ends() {
   return context_.move_aside(context_.path_of("log_ends"));
 }
 
-/// Reports messages of queues newer than the catalog, which would stop the leader from starting.
+/// Reports an unresolved problem if messages exist for a queue that was created after the last
+/// change in catalog.db. The catalog leader refuses to start in that state.
 void NodeRepair::report_unknown_queues() {
   if (!leads_catalog() || !queues_) return;
   QueueId highest{0};
@@ -304,7 +308,8 @@ void NodeRepair::report_unknown_queues() {
 
 // ---- the WAL
 
-/// Surveys the WAL. Returns INVALID_CONFIG if another node or a newer Segue wrote it.
+/// Scans the WAL and stores a summary of its readable records in `survey_`. Returns INVALID_CONFIG
+/// if another node or a newer Segue wrote the WAL.
 Status NodeRepair::read_log() {
   const std::string directory = context_.path_of("wal");
   const std::uint64_t node_hash = wal_node_hash(identity_.cluster, identity_.node_id);
@@ -333,7 +338,8 @@ Status NodeRepair::finish_interrupted() {
 
 Status NodeRepair::remove_rebuilt_log() {
   const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
-  // Remove the marker first, so that a partly deleted WAL is never installed.
+  // First remove the file that marks the rebuilt WAL as complete, so that a later repair never uses
+  // a partly deleted WAL.
   SEGUE_RETURN_IF_ERROR(context_.files().remove(rebuilt + kCompleteMarker));
   SEGUE_RETURN_IF_ERROR(context_.files().sync_directory(rebuilt));
   auto names = context_.files().list(rebuilt);
@@ -345,7 +351,8 @@ Status NodeRepair::remove_rebuilt_log() {
   return context_.files().sync_directory(context_.directory());
 }
 
-/// Commits the rebuilt WAL: if the repair is interrupted after this, the next one installs it.
+/// Creates the file that marks the rebuilt WAL as complete. If this repair is interrupted
+/// afterwards, the next repair moves that WAL into place.
 Status NodeRepair::commit_rebuilt_log() {
   const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);
   auto mark = context_.files().open(rebuilt + kCompleteMarker, OpenMode::kReadWrite);
@@ -444,7 +451,7 @@ Status NodeRepair::rewrite_log(const std::string& reason) {
     loss.uncounted = true;
   }
   for (const WalHole& hole : written->holes) {
-    if (hole.shard != kCatalogShard) continue;  // already counted with the shard's checkpoint
+    if (hole.shard != kCatalogShard) continue;  // rebuild_checkpoint() counted other shards' losses
     loss.log_records += hole.last.value - hole.first.value + 1;
     loss.uncounted = true;
   }

@@ -40,8 +40,8 @@ class NodeRepair {
   Status repair_shard(ShardId shard);
   /// Describes which of a shard's records after its checkpoint are missing from the WAL.
   struct LogCoverage {
-    LogIndex applied;  // index at which a checkpoint must end for the WAL to continue from it
-    RangeSet missing;  // indexes of lost records after the checkpoint
+    LogIndex applied;          // WAL replay can resume after this index
+    RangeSet missing;          // indexes of lost records after the checkpoint
     bool end_unknown = false;  // more records may be lost at the end of the WAL
   };
   LogCoverage log_coverage(ShardId shard, const Checkpoint* checkpoint) const;
@@ -64,7 +64,7 @@ class NodeRepair {
   WalHighWaterMarks log_ends_;
   std::optional<WalSalvage> salvage_;
   WalSurvey survey_;
-  std::optional<LogIndex> catalog_;      // applied index of catalog.db, if it is readable
+  std::optional<LogIndex> catalog_;      // number of the last change in catalog.db, if readable
   std::optional<CatalogQueues> queues_;  // the queues listed in catalog.db
   std::map<ShardId, Result<std::optional<Checkpoint>>> checkpoints_;
   std::vector<RecoveredShard> shards_;  // shards that have a checkpoint after the repair

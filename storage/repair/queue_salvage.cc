@@ -28,8 +28,9 @@ bool have_all(const std::vector<const SalvagedSegment*>& sources, const Salvaged
   return true;
 }
 
-/// Marks segments with a corrupt footer as sealed. Such a segment precedes a sealed one, and has
-/// exactly a footer's worth of bytes after its last record.
+/// Finds segments that were sealed (closed with a footer) but whose footer is corrupt, and marks
+/// them as sealed. Such a segment precedes a sealed one, and has exactly a footer's worth of bytes
+/// after its last record.
 void infer_sealed(std::vector<SalvagedSegment>& segments) {
   std::size_t end = segments.size();
   while (end > 0 && !segments[end - 1].metadata.sealed) --end;
@@ -99,9 +100,9 @@ Result<QueueSalvage::Segments> QueueSalvage::read_segments() {
   return segments;
 }
 
-/// Chooses between each compacted copy and its sources, like choose_segments() but without a
-/// checkpoint. Keeps the copy only if the sources lack one of its messages. A message settled in
-/// either stays settled.
+/// Chooses between each segment that compaction wrote (a "copy") and the older segments that it
+/// replaces (its "sources"). Keeps the copy only if the sources lack one of its messages. A message
+/// settled in either stays settled. Unlike choose_segments(), needs no checkpoint.
 Status QueueSalvage::resolve_copies(Segments& segments) {
   Segments chosen;
   Segments copies;
@@ -135,8 +136,9 @@ Status QueueSalvage::resolve_copies(Segments& segments) {
   return {};
 }
 
-/// Replaces `sources` with `copy`. Source messages outside the copy's range, as left by an
-/// unfinished split, are written to new segments.
+/// Replaces the old segments `sources` with the compacted segment `copy`. If garbage collection was
+/// interrupted while splitting a segment, `copy` covers only part of that segment; the remaining
+/// messages are written to new segments.
 Status QueueSalvage::replace_sources(const std::vector<const SalvagedSegment*>& sources,
                                      SalvagedSegment& copy, Segments& chosen) {
   const Sequence first = copy.metadata.first;

@@ -22,9 +22,9 @@ struct SalvagedQueue {
   RepairLoss loss;
 };
 
-/// Turns the files in a queue's directory into a segment list for a new checkpoint. Together with
-/// the WAL, the list keeps as many messages as possible. Redundant files move to the repair folder.
-/// Call run() only once.
+/// Turns the files in a queue's directory into a segment list for a new checkpoint. Chooses the
+/// list so that the segments and WAL replay together recover as many messages as possible. Moves
+/// redundant files to the folder in which the repair saves originals. Call run() only once.
 class QueueSalvage {
  public:
   /// `in_log` summarizes the WAL records that will be replayed for this queue; null if none.

@@ -46,7 +46,8 @@ class RepairContext {
 
   /// Returns a file system that reads bad disk blocks as zeros, so they fail checksums.
   FileSystem& files() { return files_; }
-  /// Returns the underlying file system, on which bad blocks fail. Used for the WAL and catalog.
+  /// Returns the underlying file system, which returns an error when it reads a bad disk block.
+  /// Used for the WAL and the catalog.
   FileSystem& disk() { return disk_; }
   SegmentContext& segment_context() { return context_; }
   const std::string& directory() const { return directory_; }

@@ -44,7 +44,7 @@ class RemainderWriter {
         .encode(bytes);
     SEGUE_RETURN_IF_ERROR(write({bytes, sizeof bytes}));
     SEGUE_RETURN_IF_ERROR(data_->sync());
-    SEGUE_RETURN_IF_ERROR(write_salvaged(files_, queue_, directory_, segment_));  // the index
+    SEGUE_RETURN_IF_ERROR(write_salvaged(files_, queue_, directory_, segment_));  // writes .index
     SEGUE_RETURN_IF_ERROR(files_.rename(path(".data.new"), path(".data")));
     return files_.sync_directory(directory_);
   }

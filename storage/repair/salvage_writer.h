@@ -9,7 +9,8 @@
 
 namespace segue::storage {
 
-/// The range of a segment that is still needed after a compacted copy has replaced the rest.
+/// The sequence range of a segment that is still needed after compaction has moved the segment's
+/// other messages to a new file.
 struct Remainder {
   Sequence first;  // the range is inclusive
   Sequence last;

@@ -69,7 +69,8 @@ Result<std::vector<std::string>> ShardRepair::queue_directories() {
   return names;
 }
 
-/// Saves entries of `queues/` that are not queue directories, since startup would delete them.
+/// Moves entries of `queues/` that are not queue directories to the repair's folder of saved files,
+/// because startup would delete them.
 Status ShardRepair::move_unknown_files_aside() {
   auto names = list_if_exists(context_.files(), directory_ + "/queues");
   if (!names.is_ok()) return names.status();
@@ -220,7 +221,7 @@ Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& dir
   if (!names.is_ok()) return names.status();
   for (const std::string& file : *names) {
     if (!context_.files().exists(fmt::format("{}/{}", directory, file)))
-      continue;  // moved by an earlier step
+      continue;  // an earlier iteration moved this file out of the directory
     const auto found =
         find_copies(context_.segment_context(), queue.id, directory, {file}, queue.segments);
     if (found.is_ok()) continue;
@@ -242,11 +243,13 @@ Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& dir
   return {};
 }
 
-/// Returns true if a segment that the compacted copy may have replaced is missing.
+/// Returns true if one of the older segments that the compacted segment `name` may have replaced is
+/// missing from disk.
 bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& directory,
                                SegmentName name) {
   auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);
-  // The range of an unreadable copy is unknown, so any later segment may be a source.
+  // If the compacted segment is unreadable, the end of its sequence range is unknown. Assume that
+  // it may have replaced any later segment.
   const bool readable = copy.is_ok() && copy->has_value();
   const Sequence last = readable ? std::max((*copy)->metadata.last, (*copy)->replaced_last)
                                  : Sequence{std::numeric_limits<std::uint64_t>::max()};
@@ -257,7 +260,8 @@ bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& 
                      });
 }
 
-/// Lists the compacted segment in the checkpoint, so that recovery no longer needs its header and
+/// Lists the compacted segment `name` in the checkpoint, in place of the segments it replaced.
+/// Recovery then takes the segment's range from the checkpoint instead of its corrupt header or
 /// footer.
 Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& directory,
                                     SegmentName name) {
@@ -310,11 +314,11 @@ Status ShardRepair::repair_index(const CheckpointQueue& queue, const std::string
   if (!data.is_ok()) return data.status();
   auto rebuilt = rebuild_index(**data, index.get(), queue.id, listed.first, records_end);
   if (!rebuilt.is_ok()) return rebuilt.status();
-  if (rebuilt->decide(listed.valid)) return {};  // startup can rebuild this index exactly
+  if (rebuilt->decide(listed.valid)) return {};  // startup can rebuild this index without loss
   SalvagedSegment segment;
   segment.metadata = listed;
   segment.entries = std::move(rebuilt->entries);
-  segment.has_footer = true;  // leave the footer unchanged
+  segment.has_footer = true;  // stops write_salvaged() from rewriting the footer
   segment.write_index = true;
   segment.uncertain = static_cast<std::uint32_t>(rebuilt->uncertain.size());
   segment.metadata.messages = static_cast<std::uint32_t>(segment.entries.size());
@@ -342,8 +346,9 @@ RepairLoss ShardRepair::losses_of(const Reason& reason, LogIndex applied,
   loss.log_records = reason.missing.count();
   loss.uncounted = loss.log_records > 0 || reason.end_unknown;
   if (reason.before == nullptr) {
-    // Without the old checkpoint, a missing segment file cannot be detected. That is harmless only
-    // if the WAL is complete.
+    // Without the old checkpoint, a missing segment file cannot be detected. Report a possible
+    // loss, unless the shard has no durable queues or the WAL goes back to the shard's first
+    // record.
     const bool queues = catalog_ == nullptr || !catalog_->durable_of(shard_).empty();
     loss.uncounted = loss.uncounted || (queues && applied > LogIndex{0});
     return loss;
@@ -378,7 +383,8 @@ RepairLoss ShardRepair::loss_of_segment(const Reason& reason, QueueId queue,
   }
   const std::uint64_t accounted = all - remaining.count();
   const std::uint64_t gone = segment.valid - std::min<std::uint64_t>(segment.valid, accounted);
-  // A missing WAL record may have settled these messages, so their loss is then uncertain.
+  // The segment's messages are certainly lost only if the WAL is complete. Otherwise a missing WAL
+  // record may have settled them, so they count as unaccounted for.
   (reason.missing.empty() && !reason.end_unknown ? loss.messages : loss.unaccounted) = gone;
   return loss;
 }

@@ -53,8 +53,8 @@ class ShardRepair {
   /// Rebuilds the checkpoint from the segment files. Startup will replay the WAL records after
   /// `applied` on top of it.
   Status rebuild_checkpoint(LogIndex applied, const Reason& reason, const MakeState& state);
-  /// Repairs corrupt indexes and compacted copies. Requires an intact `checkpoint` from which the
-  /// WAL continues without a gap.
+  /// Repairs corrupt index files, and corrupt segments that compaction wrote. Requires an intact
+  /// `checkpoint`, and that the WAL has every record after that checkpoint.
   Status repair_segments(Checkpoint checkpoint);
   /// Counts the messages in segment files that startup would delete, because neither the WAL nor
   /// `checkpoint` (null if absent) has them.

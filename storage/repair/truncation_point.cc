@@ -45,14 +45,15 @@ TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& 
   const auto would_redeliver = [&](const SegmentMessageState& message) {
     return !message.valid && logged.contains(message.sequence.value);
   };
-  std::uint64_t unlogged_after = 0;     // remaining messages that only the segments have
-  std::uint64_t redelivered_after = 0;  // remaining messages settled only in the segments
+  // These counters cover the messages after the truncation point under consideration.
+  std::uint64_t unlogged_after = 0;     // unsettled messages that the WAL lacks
+  std::uint64_t redelivered_after = 0;  // settled messages that WAL replay would redeliver
   for (const SegmentMessageState& message : held) {
     unlogged_after += is_unlogged(message);
     redelivered_after += would_redeliver(message);
   }
   CountBelow logged_below(logged);
-  std::uint64_t both = 0;  // messages so far that both the segments and the WAL have
+  std::uint64_t both = 0;  // messages before the truncation point that the WAL also has
   TruncationPoint best{held.size(), ~std::uint64_t{0}, 0};
   const auto consider = [&](std::size_t kept, std::uint64_t from) {
     const std::uint64_t lost = logged_below(from) - both + unlogged_after;

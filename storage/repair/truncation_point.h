@@ -24,7 +24,8 @@ struct TruncationPoint {
   std::uint64_t redelivered = 0;  // settled messages that replay will redeliver
 };
 
-/// Chooses where to truncate a queue's segments. `held` must be sorted by sequence.
+/// Chooses where to truncate a queue's segments. `held` lists every message in those segments, and
+/// must be sorted by sequence.
 ///
 /// Replay skips every message up to the last one in the segments. Truncating too late therefore
 /// loses messages that only the WAL has, and truncating too early loses those that only the

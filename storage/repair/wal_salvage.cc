@@ -45,7 +45,8 @@ class LogWriter {
 
  private:
   std::vector<WalFileProgress>& progress() {
-    // The appender needs the progress of the current file only.
+    // The appender adds an entry to `progress_` for each WAL file. The repair never reads these
+    // entries, so keep only the current file's, which the appender needs.
     if (progress_.size() > 1) progress_.erase(progress_.begin(), progress_.end() - 1);
     if (!progress_.empty()) progress_.back().highest.clear();
     return progress_;
@@ -158,8 +159,8 @@ Status WalSalvage::find_all_groups(WalSurvey& survey) {
     survey.highest_file = file.number;
     SEGUE_RETURN_IF_ERROR(find_groups(file, survey));
   }
-  // Ignore groups that an earlier startup discarded as a torn tail. The next file reuses their
-  // sequence numbers.
+  // Ignore groups of records that an earlier startup discarded as the incompletely written end of
+  // the WAL. Such groups are recognizable because the next file reuses their sequence numbers.
   std::uint64_t limit = std::numeric_limits<std::uint64_t>::max();
   for (auto file = log_.rbegin(); file != log_.rend(); ++file) {
     std::erase_if(file->groups,

@@ -18,17 +18,17 @@ namespace segue::storage {
 
 /// Describes the readable parts of a possibly corrupt WAL.
 struct WalSurvey {
-  /// True if normal recovery can read the WAL. Otherwise the survey covers every intact record
-  /// group, including those after the corruption.
+  /// True if normal recovery can read the WAL. If false, the fields below describe every intact
+  /// group of records (one group commit), including groups after the corruption.
   bool contiguous = false;
   std::map<ShardId, RangeSet> records;       // indexes of the readable records
   LogContent content;                        // summary of the records after the checkpoints
-  std::uint64_t missing_groups = 0;          // record groups lost between readable ones
+  std::uint64_t missing_groups = 0;          // group commits lost between readable ones
   std::vector<std::string> unreadable;       // files with a corrupt header
   std::vector<std::string> truncated;        // files shorter than their header specifies
   std::vector<std::string> with_bad_blocks;  // files with unreadable disk blocks
   std::uint64_t highest_file = 0;            // highest WAL file number, or 0
-  std::uint64_t largest_file = 0;            // bytes
+  std::uint64_t largest_file = 0;            // size of the largest WAL file, in bytes
 };
 
 /// A hole in a shard's log: records that cannot be read.
@@ -38,8 +38,8 @@ struct WalHole {
   LogIndex last;
 };
 
-/// Finds every intact record group in a corrupt WAL and copies the records to a new one. Does not
-/// modify the original files. Not thread-safe.
+/// Finds every intact group of records (one group commit) in a corrupt WAL and copies the records
+/// to a new WAL. Does not modify the original files. Not thread-safe.
 class WalSalvage {
  public:
   WalSalvage(FileSystem& files, std::string directory, std::uint64_t node_hash)
@@ -56,14 +56,15 @@ class WalSalvage {
     std::map<ShardId, LogIndex> applied;  // records up to these indexes are skipped
     /// An encoded no-op command, written in place of each lost record to keep indexes contiguous.
     std::string filler;
-    /// Shards whose records depend on all earlier ones, so everything after a hole is dropped.
+    /// Shards whose records depend on all earlier ones, so every record after a lost one is
+    /// dropped.
     std::vector<ShardId> strict;
   };
   struct Written {
     std::uint64_t records = 0;
     std::vector<WalHole> holes;
     std::map<ShardId, LogIndex> ends;
-    std::map<ShardId, std::uint64_t> dropped;  // records of `strict` shards after a hole
+    std::map<ShardId, std::uint64_t> dropped;  // records dropped because earlier ones are lost
   };
   /// Writes the readable records, in order, to a new synced WAL in `directory`, numbering its files
   /// from `first_file`. Requires a previous call to survey().
@@ -78,11 +79,11 @@ class WalSalvage {
   struct LogFile {
     std::uint64_t number;
     std::string path;
-    std::vector<GroupPosition> groups;  // intact groups, in order
+    std::vector<GroupPosition> groups;  // the file's intact group commits, in order
   };
   Status find_groups(LogFile& file, WalSurvey& survey);
   Status find_all_groups(WalSurvey& survey);
-  /// Calls `take` for the records of all groups, in the order in which they were written.
+  /// Calls `take` for every readable record, in the order in which the records were written.
   Status each_record(const std::function<Status(const ReplayedRecord&)>& take);
 
   FileSystem& files_;

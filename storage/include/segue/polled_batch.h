@@ -16,7 +16,7 @@ namespace segue::storage {
 ///
 ///     for (std::string_view message : batch) ...
 ///
-/// Immutable; several threads may read one.
+/// A batch is immutable, so several threads may read it at once.
 class PolledBatch {
  public:
   class Iterator {

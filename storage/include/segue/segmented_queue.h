@@ -18,8 +18,9 @@ namespace segue::storage {
 /// Specifies when changes become durable, that is, survive a crash or power loss. In every mode,
 /// sync() and close() make all changes durable, and all reads from disk are verified by checksums.
 enum class Durability {
-  /// Changes become durable at sync(), close() and automatic checkpoints. A crash loses later
-  /// offers and may undo later settlements. This is the fastest mode.
+  /// Changes become durable at sync(), close() and automatic checkpoints. A crash loses the
+  /// messages added since then, and may redeliver messages consumed since then. This is the fastest
+  /// mode.
   kNone,
   /// Changes become durable within SegmentedQueueOptions::interval.
   kInterval,
@@ -45,7 +46,8 @@ struct SegmentedQueueOptions {
   /// Bypassing it speeds up offers and suits queues larger than RAM. Defaults to true, except with
   /// Durability::kEveryCall, where cache write-back would delay syncs.
   std::optional<bool> page_cache;
-  /// Maximum number of unacknowledged messages. Each can keep a 4 KiB block on disk.
+  /// Maximum number of unacknowledged messages. Disk space is reclaimed in blocks of about 4 KiB,
+  /// so each such message can keep a whole block on disk.
   std::uint32_t max_unacked = 65536;
   /// Optional callback for log lines about recovery and corruption. May be called on any thread.
   std::function<void(const std::string& line)> log;
@@ -93,9 +95,9 @@ class SegmentedQueue {
   /// prefix of the batch.
   Result<std::size_t> offer_batch(std::span<const std::string_view> messages);
 
-  /// Copies the first message into `to` and settles it. Returns false if no message is ready. May
-  /// block on disk I/O. Returns CORRUPTION if it skipped corrupt messages; the next call continues
-  /// after them.
+  /// Copies the first message into `to` and removes it permanently. Returns false if no message is
+  /// ready. May block on disk I/O. Returns CORRUPTION if corrupt messages were skipped; the next
+  /// call continues after them.
   Result<bool> poll(std::string& to);
   /// Works like poll(), but returns up to `max` messages without copying them. The batch may be
   /// smaller, because it includes only messages that are contiguous in memory.
