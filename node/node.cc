@@ -43,7 +43,8 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.peer_delivery_bytes = config.limits.router_delivery_bytes / config.nodes.size();
   options.peer_sessions = config.limits.max_sessions;
   options.routers = config.routers.size();
-  // A batch that fits in a frame also fits in a log file.
+  // Keep dead-letter batches well below the max frame size, so that each also fits in one
+  // write-ahead log file on the receiving node.
   options.dead_letter_batch_bytes =
       std::min<std::uint64_t>(options.dead_letter_batch_bytes, config.limits.max_frame_bytes / 2);
   return options;

@@ -19,7 +19,7 @@ class PeerDispatch final : public PeerHandler {
   struct Parts {
     MemoryDataCenter& memory;
     CatalogFeed& feed;
-    // Null on nodes that do not lead the catalog.
+    // `leader` and `stale_detector` are null unless this node is the catalog leader.
     CatalogLeader* leader;
     StaleLeaderDetector* stale_detector;
     const Clock& clock;

@@ -44,7 +44,7 @@ bool Reactor::run_iteration() {
   if (parts_.memory.blocked() != reported_blocked_) report_state();
   parts_.disk.flush();
 
-  // An idle log may have committed the flush synchronously.
+  // If the write-ahead log was idle, flush() may have committed its records synchronously.
   more |= take_commits();
   parts_.catalog.publish(now_);
   // This dispatches frames that were waiting for the catalog. They have missed the disk flush

@@ -12,8 +12,8 @@ namespace segue::node {
 StartupSignalGuard::StartupSignalGuard(ShutdownSignals& signals, Logger& log)
     : signals_(signals), log_(log), done_fd_(::eventfd(0, EFD_CLOEXEC)) {
   SEGUE_CHECK(done_fd_ >= 0);
-  // std::thread frees memory on the new thread, which would claim one of the allocator's few arenas
-  // and force the busy threads to share another.
+  // Use pthread_create(), because std::thread calls free() on the new thread. That call would
+  // assign one of the few malloc arenas to this idle thread, and force busy threads to share one.
   const auto run = [](void* self) -> void* {
     static_cast<StartupSignalGuard*>(self)->wait();
     return nullptr;
@@ -30,7 +30,7 @@ StartupSignalGuard::~StartupSignalGuard() {
 void StartupSignalGuard::wait() {
   for (;;) {
     pollfd fds[] = {{done_fd_, POLLIN, 0}, {signals_.fd(), POLLIN, 0}};
-    if (::poll(fds, std::size(fds), -1) < 0) continue;  // EINTR
+    if (::poll(fds, std::size(fds), -1) < 0) continue;  // retry if a signal interrupted poll()
     if (fds[0].revents != 0) return;
     if (signals_.take() == 0) continue;
     log_.info("startup_interrupted", {{"effect", "none; recovery runs again at the next start"}});

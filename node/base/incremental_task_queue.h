@@ -31,7 +31,7 @@ class IncrementalTaskQueue {
   /// Returns true if any task is incomplete.
   bool has_pending_work() const { return !pending_.empty(); }
 
-  /// This many ranges take a few milliseconds, including logging and applying them.
+  /// Processing this many message ranges takes a few milliseconds, including logging the changes.
   static constexpr std::size_t kRangesPerIteration = 2000;
 
  private:

@@ -54,7 +54,7 @@ class MemoryBudget {
   /// buffers.
   static constexpr std::uint64_t kFixedBytes = 40 << 20;
   std::uint64_t for_messages() const {
-    // A limit too small for the fixed overhead still leaves up to half of it for messages.
+    // Even under a very small limit, messages get 24 MiB or half the limit, whichever is less.
     const std::uint64_t minimum = std::min<std::uint64_t>(limit_ / 2, 24 << 20);
     return std::max(minimum, limit_ - std::min(limit_, kFixedBytes));
   }

@@ -109,7 +109,7 @@ void CatalogFeed::send_tail(PeerId peer, CatalogIndex after) {
     *feed.add_entries() = *entry;
     bytes += entry->ByteSizeLong();
     if (bytes < options_.feed_bytes || std::next(entry) == tail_.end()) continue;
-    // Keep the follower from treating a partial update as the complete catalog.
+    // More entries follow. UNSURE keeps the follower from treating its catalog as up to date yet.
     feed.set_standing(v1::CATALOG_STANDING_UNSURE);
     feed.set_history(state_.position().history);
     output_.catalog_feed(peer, std::exchange(feed, {}));

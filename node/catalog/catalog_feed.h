@@ -51,8 +51,10 @@ class CatalogFeed {
 
  private:
   struct Follower {
+    /// The last catalog index sent to the follower.
     CatalogIndex sent;
-    /// Set to the max index for a diverged follower, so that replies never wait for it.
+    /// The last catalog index that the follower has applied. If its catalog conflicts with this
+    /// node's, the value is UINT64_MAX, so that replies never wait for that follower.
     CatalogIndex applied;
     bool reply_due = true;
     bool snapshot_due = false;

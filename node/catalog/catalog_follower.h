@@ -40,8 +40,8 @@ class CatalogFollower final : public NodeLink::Events {
   void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
 
  private:
-  /// Returns the replica's history id and index. If the replica is empty, returns
-  /// `messages_history_` with index 0.
+  /// Returns the random id that identifies this node's catalog, and the last applied index. If the
+  /// node has no catalog yet, returns the catalog id saved with its messages, and index 0.
   CatalogPosition position() const;
   void on_feed(v1::CatalogFeed& feed);
   void on_snapshot(v1::CatalogFeed& feed);

@@ -193,7 +193,8 @@ void CatalogLeader::create_cluster() {
   std::vector<v1::CatalogChange> changes(1);
   changes[0].mutable_cluster_created()->set_cluster(options_.cluster);
   changes[0].mutable_cluster_created()->set_shard_count(options_.shard_count);
-  changes[0].mutable_cluster_created()->set_history(random_.next_u64() | 1);  // not 0
+  // Give the new catalog a random id. Setting the low bit ensures that the id is not 0.
+  changes[0].mutable_cluster_created()->set_history(random_.next_u64() | 1);
   const std::vector<std::string> nodes =
       place_shards(static_cast<std::uint16_t>(options_.shard_count), options_.node_ids);
   for (std::uint32_t shard = 0; shard < options_.shard_count; ++shard) {
@@ -235,7 +236,8 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
     }
   }
   logger_.info("vhost_deletion", {{"vhost", name}, {"queues", proposed_state_.queue_count(name)}});
-  // Use a separate entry: a full log still accepts entries that only delete.
+  // Log the queued changes first, so that the deletion gets its own log entry. An entry that only
+  // deletes may use reserved space when the disk is full.
   end_iteration();
   change(closing);
   if (const Status proposed = propose(); !proposed.is_ok()) {
@@ -249,7 +251,8 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
 
 void CatalogLeader::step() {
   if (!has_pending_work()) return;
-  // Use a separate entry: a full log still accepts entries that only delete.
+  // Log the queued changes first, so that the deletions get their own log entry. An entry that only
+  // deletes may use reserved space when the disk is full.
   end_iteration();
   ClosingVhost& target = closing_vhosts_.front();
   const bool deleted = delete_some_objects(target.name);
@@ -306,7 +309,8 @@ void CatalogLeader::end_iteration() {
     return;
   }
   if (batch_.replies.empty()) return;
-  // These operations change nothing, but may have read uncommitted state. Reply after it commits.
+  // The queued operations changed nothing, but their results may depend on uncommitted log entries.
+  // Delay the replies until those entries commit.
   if (!pending_.empty()) {
     std::vector<PendingReply>& replies = pending_.back().replies;
     std::move(batch_.replies.begin(), batch_.replies.end(), std::back_inserter(replies));
@@ -401,7 +405,8 @@ void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t ex
   if (queues.empty()) return;
   logger_.info("exclusive_queues_deleted",
                {{"router", router}, {"queues", queues.size()}, {"reason", reason}});
-  // Use a separate entry: a full log still accepts entries that only delete.
+  // Log the queued changes first, so that the deletions get their own log entry. An entry that only
+  // deletes may use reserved space when the disk is full.
   end_iteration();
   for (const v1::QueueDefinition& queue : queues) {
     std::vector<v1::CatalogChange> changes = CatalogRules::deletion(proposed_state_, queue);

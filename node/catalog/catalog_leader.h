@@ -46,7 +46,8 @@ class CatalogLeader final : public LogFollower {
   /// from submit(), end_iteration() or on_committed(). An error in the reply to a valid operation
   /// means that it could not be logged.
   Status submit(const v1::CatalogOperation& operation, Reply reply);
-  /// Returns the catalog including uncommitted changes. Its index is not a log index.
+  /// Returns the catalog including uncommitted changes. Its index() advances per change rather than
+  /// per log entry, so do not compare it with log indexes.
   const CatalogState& proposed_state() const { return proposed_state_; }
   void router_up(const std::string& router, std::uint64_t incarnation);
   void router_down(const std::string& router, TimePoint now);
@@ -103,7 +104,7 @@ class CatalogLeader final : public LogFollower {
   Pending batch_;
   std::size_t batch_bytes_ = 0;
   std::deque<ClosingVhost> closing_vhosts_;
-  bool deletion_deferred_ = false;  // the log refused the last deletion step
+  bool deletion_deferred_ = false;  // the last step of a vhost deletion could not be logged
   TimePoint deletion_tried_{};
   std::vector<v1::CatalogChange> undo_;  // inverses of this iteration's changes, oldest first
 };

@@ -141,7 +141,7 @@ void DefinitionsAtStart::submit(std::size_t number) {
 void DefinitionsAtStart::on_reply(std::size_t number, const v1::CatalogOutcome& outcome) {
   Object& object = objects_[number];
   --in_flight_;
-  if (object.outcome == Outcome::kFinished) return;  // already counted as refused
+  if (object.outcome == Outcome::kFinished) return;  // submit() already counted the refusal
   if (!outcome.has_error()) {
     ++counts_[object.document].created;
     object.outcome = Outcome::kFinished;

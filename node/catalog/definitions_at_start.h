@@ -39,8 +39,8 @@ class DefinitionsAtStart {
   bool has_pending_work() const {
     return state_ == State::kSubmitting && (can_submit() || in_flight_ == 0);
   }
-  /// Returns true while followers must not receive the catalog yet: until every object has been
-  /// processed, or one could not be logged and needs a retry.
+  /// Returns true while the catalog must not be sent to routers and other nodes, because the
+  /// definitions are only partly applied. A failed log write ends that wait early.
   bool holds_catalog_back() const { return first_pass_; }
 
  private:

@@ -8,8 +8,9 @@
 namespace segue::node {
 namespace {
 
-// Limits per step() on queues visited (a few microseconds each) and on pattern-matching steps (up
-// to a microsecond each). A typical pattern has about twenty steps.
+// These limits keep one step() call short. The first caps the queues visited (a few microseconds
+// each). The second caps the work of matching queue names against policy patterns: a typical
+// pattern costs about twenty units, and a unit takes up to a microsecond.
 constexpr std::uint64_t kQueuesPerStep = 200;
 constexpr std::uint64_t kPatternStepsPerStep = 40'000;
 

@@ -16,7 +16,7 @@ namespace segue::node {
 /// queues cannot stall the reactor. Does no I/O. Reactor thread only.
 class LocalQueues final : public CatalogState::Listener, public PolicySource {
  public:
-  /// Adds or updates a queue. The definition carries its effective arguments.
+  /// Adds or updates a queue. The definition's arguments include the values set by policies.
   using Add = std::function<void(const v1::QueueDefinition&)>;
   using Remove = std::function<void(QueueId)>;
 
@@ -42,7 +42,7 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   Add add_;
   Remove remove_;
   struct PolicyState {
-    std::uint64_t generation = 0;  // policy generation last checked
+    std::uint64_t generation = 0;  // version of the policies last applied to the queue
     std::string fingerprint;       // identifies the policy values last applied
   };
 

@@ -28,7 +28,8 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
       check_catalog_matches(state_, options_.leader.cluster, options_.leader.shard_count));
   SEGUE_RETURN_IF_ERROR(
       check_same_history(state_, parts_.disk.catalog_history(), parts_.memory.highest_queue()));
-  // Save the catalog's random id (its history) before storing any message under it.
+  // Record in the data directory which catalog (by random id) the messages belong to. If that
+  // fails, schedule a rewrite of catalog.db, which tries to record the id again.
   if (!state_.position().is_empty() &&
       !parts_.disk.set_catalog_history(state_.position().history)) {
     file_->replace();
@@ -58,7 +59,8 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
 
 Status NodeCatalog::start_leader(LogIndex log_end) {
   SEGUE_RETURN_IF_ERROR(check_reaches_durable_end(state_, options_.durable_end));
-  // The log may have dropped all its catalog records. Then only catalog.db has the last index.
+  // The write-ahead log may no longer contain any catalog record. In that case, continue numbering
+  // from the index in catalog.db.
   const LogIndex end(std::max(log_end.value, state_.index().value));
   log_.emplace(parts_.disk, kCatalogShard, end);
   leader_.emplace(options_.leader, *log_, parts_.random, parts_.log,
@@ -94,7 +96,8 @@ void NodeCatalog::start_follower() {
   follower_.emplace(*replica_, history, parts_.clock, parts_.log, [this] {
     if (loaded_) return;
     if (const Status status = check_knows_queues(); !status) {
-      // Keep the unknown queues on disk, but do not serve them.
+      // This node stores queues that the catalog never created. Keep their files, but do not serve
+      // them.
       parts_.log.error("queues_missing_from_catalog", {{"reason", status}});
       return;
     }

@@ -14,7 +14,8 @@ namespace {
 /// Max bytes in flight per source queue. A larger message is sent on its own.
 constexpr std::uint64_t kStreamBytes = 2 << 20;
 constexpr std::uint64_t kDeadLettersPerIteration = 8192;
-/// Bounds on the node-wide in-flight limit, which scales with the memory limit.
+/// Bounds on the node's limit for unconfirmed dead-letter bytes, which scales with its memory
+/// limit.
 constexpr std::uint64_t kMinDeadLetterBytes = 1 << 20;
 constexpr std::uint64_t kMaxDeadLetterBytes = 16 << 20;
 constexpr std::size_t kLoadBytes = 512 << 10;
@@ -29,8 +30,8 @@ constexpr Duration kMaxForwardBackoff = std::chrono::seconds(1);
 constexpr std::int64_t kUnroutableGraceMs = 1000;
 constexpr Duration kUnroutableGrace = std::chrono::milliseconds(kUnroutableGraceMs);
 
-/// The producer session number never changes. A restarted node resends the same messages in the
-/// same order, so targets need not reject publishes from before the restart.
+/// The producer session number (like a Kafka producer epoch) used for all dead letters. A restarted
+/// node resends the same messages in the same order, so its earlier publishes need no fencing.
 constexpr std::uint64_t kSession = 1;
 
 /// Returns the producer id prefix for a queue's dead letters. The caller appends the target queue
@@ -42,7 +43,8 @@ std::string producer_of(const Queue& queue, std::uint64_t incarnation) {
                     sizeof("queue number ") - 1 >
                 ProducerDedupe::kMaxClientIdBytes);
   id += std::to_string(queue.id().value);
-  // A transient queue restarts its dead-letter numbers at 1 when the node restarts.
+  // A transient queue numbers its dead letters from 1 again after a restart. Use a new producer id
+  // for each start of the node, so that target queues do not discard them as duplicates.
   if (!queue.durable()) id += " in life " + std::to_string(incarnation);
   return id + " to number ";
 }
@@ -220,7 +222,8 @@ DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(Lane& lane, DeadLet
                                                              std::uint64_t number,
                                                              Sequence sequence,
                                                              std::int64_t died_ms) {
-  // Measure the age by the wall clock, or by the monotonic clock if the wall clock was set back.
+  // Drop an unroutable dead letter only after a grace period, since a new binding may not have
+  // reached this node yet. If the wall clock was set back, time the period by the monotonic clock.
   if (std::exchange(stream.unroutable, number) != number) stream.unroutable_since = clock_.now;
   const bool old =
       clock_.wall_ms - died_ms >= kUnroutableGraceMs ||
@@ -240,14 +243,15 @@ bool DeadLetterForwarder::available(ShardId shard) {
   if (transport_ == nullptr || !transport_->reachable(shard)) return false;
   const auto found = flows_.find(shard);
   if (found == flows_.end() || !found->second.refusing) return true;
-  // To preserve order, wait for the replies to all batches sent after the refused one.
+  // The shard refused a batch. To preserve order, resend only when every batch in flight to that
+  // shard has been answered and the backoff has elapsed.
   return found->second.batches == 0 && clock_.now >= found->second.retry_at;
 }
 
 void DeadLetterForwarder::add_to_parts(Lane& lane, DeadLetterStream& stream, const MessageRun& run,
                                        std::uint32_t position, std::uint64_t number) {
   const SharedBytes body = run.batch->body_run(position, 1);
-  // This overestimates: the batch stores a header shared by adjacent messages only once.
+  // `bytes` is an overestimate, because adjacent messages with the same header store it only once.
   const std::uint64_t bytes = body.size() + rewritten_.header.size() + kMessageBytes;
   for (const DeadLetterTarget& target : rewritten_.targets) {
     Part& part = parts_[target.queue];
@@ -367,7 +371,8 @@ void DeadLetterForwarder::on_lost(std::uint64_t batch_id) {
   Batch batch;
   DeadLetterStream* stream = complete_batch(batch_id, batch);
   if (batch.numbers.empty()) return;
-  flows_[batch.shard].refusing = false;  // refusals do not carry over to a new link
+  // The link failed, and the target node forgets its earlier refusals when a link closes.
+  flows_[batch.shard].refusing = false;
   if (stream != nullptr) stream->rewind();
 }
 
@@ -378,7 +383,7 @@ void DeadLetterForwarder::load(const Queue& queue, DeadLetterStream& stream,
   if (clock_.now < stream.load_retry_at() || memory_.above_block_mark()) return;
   const NumberRange plan = DeadLetterStream::plan_load(queue, range);
   stream.begin_load(plan);
-  // Read less after a refusal, or when memory use is high.
+  // Read a smaller chunk if a recent send failed, or if memory use is high.
   const bool small_read = stream.is_probing() || memory_.used() > memory_.limit() / 8;
   disk_.load(queue.id(), Sequence{plan.first}, Sequence{plan.last},
              small_read ? kSmallLoadBytes : kLoadBytes,

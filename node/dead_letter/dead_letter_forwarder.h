@@ -43,8 +43,8 @@ class DeadLetterForwarder final : public DeadLetterListener {
   void start(DeadLetterTransport& transport) { transport_ = &transport; }
 
   void on_tick();
-  /// Sends pending dead letters. Call once per loop iteration, before the shards log their
-  /// removals.
+  /// Sends pending dead letters. Call once per loop iteration, before ShardSettler::flush() logs
+  /// the messages removed in that iteration.
   void end_iteration();
   /// Returns true if end_iteration() can make progress without waiting.
   bool has_pending_work() const {
@@ -120,8 +120,9 @@ class DeadLetterForwarder final : public DeadLetterListener {
   void send_parts(Lane& lane, DeadLetterStream& stream);
   void send_part(Lane& lane, DeadLetterStream& stream, QueueId target, Part& part);
   void settle(Lane& lane, Sequence sequence);
-  /// Moves an in-flight batch into `batch`. Returns the forwarding state of its source queue, or
-  /// null if that state has since been removed or reset by DeadLetterStream::rewind().
+  /// Stops tracking the in-flight batch `batch_id` and moves it into `batch`. Returns the
+  /// forwarding state of its source queue. Returns null if that state is gone, or if an earlier
+  /// failure has already scheduled the batch's messages for resending.
   DeadLetterStream* complete_batch(std::uint64_t batch_id, Batch& batch);
 
   const Options options_;
@@ -139,7 +140,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   std::uint64_t last_batch_ = 0;
   std::uint64_t bytes_ = 0;        // total size of the batches in flight
   std::uint64_t send_budget_ = 0;  // messages that this loop iteration may still send
-  std::map<QueueId, Part> parts_;  // by target
+  std::map<QueueId, Part> parts_;  // batches under construction, by target queue
   Rewritten rewritten_;
 };
 

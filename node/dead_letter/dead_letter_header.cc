@@ -12,7 +12,8 @@ namespace segue::node {
 namespace {
 
 constexpr char kDeaths[] = "x-death";
-/// Max x-death entries; the oldest are dropped. In practice only a client can supply more.
+/// Max entries kept in the x-death header; the oldest are dropped. In practice only a header
+/// written by a client is this long.
 constexpr std::size_t kMaxDeathEntries = 100;
 
 using Fields = google::protobuf::Map<std::string, v1::FieldValue>;

@@ -92,8 +92,8 @@ DeadLetterLinks::~DeadLetterLinks() = default;
 CatalogIndex DeadLetterLinks::route(std::string_view vhost, const v1::MessageHeader& header,
                                     std::vector<DeadLetterTarget>& targets) {
   targets.clear();
-  // Discard the cache on any catalog change. That is cheap enough, as nodes route only dead
-  // letters.
+  // Discard the cached routing tables on any catalog change. Rebuilding them is cheap enough,
+  // because nodes route only dead letters.
   if (std::exchange(compiled_at_, catalog_.index()) != catalog_.index()) exchanges_.clear();
   const v1::ExchangeDefinition* exchange = catalog_.find_exchange(vhost, header.exchange());
   if (exchange == nullptr) return compiled_at_;

@@ -20,7 +20,7 @@ namespace segue::node {
 /// limits how many are in flight, and shrinks after a failure. Reactor thread only.
 class DeadLetterStream {
  public:
-  /// Max window size. It bounds the out-of-order numbers a target must track for deduplication.
+  /// Max dead letters in flight. This bounds the deduplication state that a target shard must keep.
   static constexpr std::uint64_t kMaxSendWindow = 4096;
   static constexpr std::uint64_t kInitialSendWindow = 64;
 
@@ -33,27 +33,29 @@ class DeadLetterStream {
 
   /// Returns the producer id prefix used to publish this queue's dead letters.
   const std::string& producer() const { return producer_; }
-  /// Returns a counter that rewind() increments. Replies from earlier generations are ignored.
+  /// Returns how often sending has restarted after a failure (see rewind()). Replies to batches
+  /// sent before the latest restart are ignored.
   std::uint64_t generation() const { return generation_; }
 
   // ---- Send window
 
   /// Returns the next dead letters to send, or nullopt if there are none within the window.
   std::optional<DeadLetters::Range> next(const DeadLetters& dead);
-  /// Records that the message at next() was sent to `parts` targets.
+  /// Records that dead letter `number`, obtained from next(), was sent to `parts` target queues.
   void sent(std::uint64_t number, Sequence sequence, std::uint32_t parts);
   /// Marks a message as finished or unreadable, so it is not sent again.
   void skip(std::uint64_t number);
-  /// Records one target's confirm. After the last one, sets `sequence` and returns true.
+  /// Records that one target queue confirmed dead letter `number`. Once all targets have, sets
+  /// `sequence` to the message's position in the source queue and returns true.
   bool stored(std::uint64_t number, Sequence* sequence);
-  /// Discards the state for numbers below `number`, which have left the queue.
+  /// Forgets the dead letters numbered below `number`, which have left the source queue.
   void forget_below(std::uint64_t number);
-  /// Doubles the window. Call when a batch is confirmed.
+  /// Doubles the number of dead letters allowed in flight. Call when a batch is confirmed.
   void grow_window();
-  /// Schedules all in-flight messages for resending and shrinks the window to one. Releases loaded
-  /// messages, since the retry may be far off.
+  /// Schedules all unconfirmed dead letters for resending, and allows only one in flight. Frees the
+  /// messages read from disk, since the retry may be far off.
   void rewind();
-  /// Returns true until the window has regained its initial size after a failure.
+  /// Returns true while a recent failure keeps the in-flight limit below its initial value.
   bool is_probing() const { return window_ < kInitialSendWindow; }
   bool has_in_flight() const { return !in_flight_.empty(); }
 
@@ -77,8 +79,8 @@ class DeadLetterStream {
   void finish_load(const storage::LoadedMessages& loaded);
   void fail_load(TimePoint again);
   TimePoint load_retry_at() const { return load_retry_at_; }
-  /// Returns true if the message is corrupt and could not be quarantined. Settling it would destroy
-  /// the only copy.
+  /// Returns true if the message is corrupt and could not be saved to the quarantine file. Removing
+  /// it from the queue would destroy the only copy.
   bool must_stay(Sequence sequence) const;
   void forget_loaded();
 
@@ -89,7 +91,7 @@ class DeadLetterStream {
   TimePoint recheck_at{};
   TimePoint paused_until{};  // set when a target queue is full
   Duration backoff{};
-  /// Number of the current unroutable message, and when it was first found unroutable.
+  /// The number of the dead letter that currently routes to no queue, and when that was noticed.
   std::uint64_t unroutable = 0;
   TimePoint unroutable_since{};
 
@@ -98,8 +100,8 @@ class DeadLetterStream {
   std::uint64_t generation_ = 0;
   std::uint64_t next_ = 0;
   std::uint64_t window_ = kInitialSendWindow;
-  std::map<std::uint64_t, Letter> in_flight_;  // by number
-  RangeSet done_;                              // numbers that must not be resent
+  std::map<std::uint64_t, Letter> in_flight_;  // keyed by dead-letter number
+  RangeSet done_;                              // dead letters that must not be resent
   std::uint64_t bytes_ = 0;
   std::uint32_t batches_ = 0;
 

@@ -119,7 +119,7 @@ class DedupeIds {
   bool any() const { return any_; }
 
  private:
-  std::vector<DedupeId> ids_;  // indexed by header number; zero means no id
+  std::vector<DedupeId> ids_;  // one per distinct header; zero means no id
   bool any_ = false;
 };
 
@@ -132,8 +132,9 @@ class DedupeFilter {
                 std::int64_t now_ms, std::vector<std::uint32_t>& positions);
   /// Returns false if every message was a duplicate.
   bool any_left() const { return any_left_; }
-  /// Extends the sorted list `refused` with in-batch duplicates of refused messages. A duplicate
-  /// must not be confirmed if its original was not stored.
+  /// `refused` lists, in order, the batch positions that a full queue rejected. Adds the messages
+  /// that repeat their ids, because a duplicate must not be confirmed unless its original is
+  /// stored.
   void add_repeats(std::vector<std::uint32_t>& refused);
   /// Returns the number of messages discarded as duplicates.
   std::uint64_t duplicates() const { return known_.size() + repeats_.size(); }

@@ -56,8 +56,8 @@ class ProducerDedupe {
     std::uint64_t session = 0;
     std::uint64_t settled_below = 0;
     std::int64_t last_time_ms = 0;
-    RangeSet enqueued;   // applied, at or above settled_below
-    RangeSet in_flight;  // proposed, not yet committed
+    RangeSet enqueued;   // committed sequence numbers at or above settled_below
+    RangeSet in_flight;  // sequence numbers submitted to the log but not yet committed
   };
   using Entries = std::list<Entry>;
 
@@ -70,7 +70,8 @@ class ProducerDedupe {
   void forget_old(Entries& entries, std::int64_t time_ms);
 
   const std::size_t max_producers_;
-  // Least recently used first.
+  // The producers that are clients, and those that are nodes forwarding dead letters. Each list has
+  // its least recently used entry first.
   Entries clients_;
   Entries nodes_;
   std::unordered_map<std::string_view, Entries::iterator> by_producer_;  // keys point into entries

@@ -30,7 +30,7 @@ void Delivery::end_iteration() {
   std::vector<HostedQueue*> served;
   for (HostedQueue* hosted : queues_.ready().take_all()) {
     if (iteration_messages_ >= kMessagesPerIteration || iteration_bytes_ >= kBytesPerIteration) {
-      queues_.ready().add(*hosted);  // served first in the next iteration
+      queues_.ready().add(*hosted);  // out of budget: serve this queue in the next iteration
     } else if (serve(*hosted)) {
       served.push_back(hosted);
     }

@@ -60,7 +60,8 @@ class Delivery {
   ReadAhead& read_ahead_;
   QueueGets& gets_;
   GroupReader group_reader_;
-  std::vector<Open> open_;  // reused; the first open_count_ belong to the queue being served
+  /// Frames under construction, one per consumer. Only the first `open_count_` are in use.
+  std::vector<Open> open_;
   std::size_t open_count_ = 0;
   std::uint64_t iteration_messages_ = 0;
   std::uint64_t iteration_bytes_ = 0;

@@ -31,7 +31,8 @@ class DeliveryFrame {
  private:
   MessageBatchBuilder builder_;
   std::uint64_t first_number_ = 0;
-  // Per-message values, left empty until a message has a non-default one.
+  // Each message's redelivered flag and delivery count. A vector stays empty while all its values
+  // would be false or 0.
   std::vector<bool> redelivered_;
   std::vector<std::uint32_t> counts_;
 };

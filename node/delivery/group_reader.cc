@@ -58,7 +58,8 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
   Shard& shard = shards_.of(hosted);
   while (true) {
     keys_.clear();
-    // Previously skipped messages are older than unscanned ones, so try them first.
+    // Messages that were requeued, or skipped because their group was busy, are older than the rest
+    // of the queue. Try them first.
     if (const Sequence known = groups.first_for(consumer); known > Sequence{0}) {
       Next found{shard.settler.next_at(hosted, known, groups.run_length(known, limit)), &consumer};
       if (found.next.wait == Queue::Wait::kEmpty) {
@@ -85,7 +86,7 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
     truncate_to_recipient(hosted, found, consumer, mode);
     hosted.queue.skip(run);
     for (std::uint32_t i = 0; i < run.count; ++i) groups.hold(keys_[i], run.first.next(i));
-    // The owners of the skipped groups may have credit for these messages.
+    // A get skipped these messages, so schedule delivery to the consumers that own their groups.
     if (mode == Mode::kGet) shard.settler.wake(hosted);
   }
 }

@@ -20,7 +20,8 @@ class GroupReader {
   struct Next {
     Queue::Next next;               // kEmpty means that nothing is deliverable now
     Consumer* recipient = nullptr;  // the requesting consumer, or the owner of the group
-    bool cut = false;               // lack of credit shortened next.run, possibly to no messages
+    /// True if the recipient lacked the credit for some or all of the available messages.
+    bool cut = false;
   };
   /// Returns the next run (consecutive messages) to deliver. Its recipient is `consumer`, unless
   /// another consumer owns the group. The run has at most `limit` messages and `room` body bytes,
@@ -38,13 +39,15 @@ class GroupReader {
             Mode mode);
   static Consumer* recipient_of(const HostedQueue& hosted, MessageGroups::Key key,
                                 Consumer& consumer, Mode mode);
-  /// Truncates the run to fit the recipient's credit.
+  /// Reduces the messages selected in `next` to those that fit the recipient's credit and `room`
+  /// body bytes.
   static void admit(Next& next, std::uint64_t room, Mode mode);
-  /// Truncates the run at the first message for a different recipient, and fills keys_.
+  /// Ends the selection in `next` before the first message that cannot go to the same consumer.
+  /// Records the groups of the selected messages in `keys_`.
   void truncate_to_recipient(const HostedQueue& hosted, Next& next, Consumer& consumer, Mode mode);
 
   ShardTable& shards_;
-  std::vector<MessageGroups::Key> keys_;  // group keys of the last returned run
+  std::vector<MessageGroups::Key> keys_;  // the group of each message last returned by next()
 };
 
 }  // namespace segue::node

@@ -19,33 +19,36 @@ namespace segue::node {
 /// thread only.
 class HeldSubscriptions {
  public:
-  /// Longer than a router's max reconnect backoff.
+  /// How long subscriptions wait for all routers to reconnect. Exceeds a router's max reconnect
+  /// backoff.
   static constexpr Duration kMaxHoldTime = std::chrono::seconds(5);
 
   /// `routers` is the number of routers in the cluster.
   explicit HeldSubscriptions(std::size_t routers) : routers_(routers) {}
 
-  /// Starts the hold period.
+  /// Starts the period during which subscriptions wait for the routers to reconnect.
   void start(TimePoint now) { until_ = now + kMaxHoldTime; }
-  /// Returns true while subscriptions must be held.
+  /// Returns true while subscriptions must wait for the routers to reconnect.
   bool holds() const { return routers_ > 0; }
-  /// Holds a subscribe command.
+  /// Postpones a subscribe command until take_if_over() returns it.
   void add(PeerId peer, const v1::ConsumerCommand& subscribe);
-  /// Queues `command` after its consumer's held subscription. Returns false if there is none.
+  /// If the consumer's subscription is postponed, postpones `command` too and returns true.
   bool handle_command(PeerId peer, const v1::ConsumerCommand& command);
   /// Records that the router has restored all its consumers.
   void on_resumed(PeerId peer) { resumed_.insert(peer); }
   void on_peer_lost(PeerId peer);
 
   using Commands = std::vector<std::pair<PeerId, v1::ConsumerCommand>>;
-  /// Returns the held commands once the hold period is over, and stops holding.
+  /// Returns the postponed commands once all routers have restored their consumers or kMaxHoldTime
+  /// has passed. Until then, returns an empty list.
   Commands take_if_over(TimePoint now);
 
  private:
-  std::size_t routers_;  // 0 once the hold period is over
+  std::size_t routers_;  // number of routers to wait for; 0 once the wait is over
   TimePoint until_{};
   std::set<PeerId> resumed_;
-  std::vector<Commands> held_;  // per consumer, subscribe first; empty if its peer was lost
+  /// Each consumer's postponed commands, subscribe first. Emptied if its router disconnects.
+  std::vector<Commands> held_;
   std::map<std::pair<PeerId, std::uint64_t>, std::size_t> positions_;  // indexes into held_
 };
 

@@ -25,7 +25,8 @@ class QueueGets {
         group_reader_(shards) {}
 
   void on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hosted, const v1::QueueGet& get);
-  /// Replies to as many pending gets as possible. Returns false if the queue must wait.
+  /// Replies to as many pending gets as possible. Returns false if delivery must first wait for a
+  /// disk read, a log commit or a requeue in progress.
   bool serve(HostedQueue& hosted);
   /// Fails the pending gets of a queue that is being deleted.
   void end_gets_of(HostedQueue& hosted);

@@ -17,7 +17,8 @@ std::string range_text(std::uint64_t first, std::uint64_t last) {
   return first == last ? std::to_string(first) : fmt::format("{}..{}", first, last);
 }
 
-/// Ranges settled on arrival, even if other tasks have used up this iteration's budget.
+/// A settle request may process this many ranges of delivery tags as soon as it arrives. The rest
+/// is queued as an incremental task.
 constexpr std::size_t kImmediateSettleRanges = 64;
 
 }  // namespace
@@ -125,7 +126,8 @@ void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& wor
   if (tags.outcome == v1::OUTCOME_REQUEUE) {
     subscriptions_.requeue(runs, static_cast<std::int64_t>(tags.delay_ms), work.paused);
   }
-  // A release (an uncounted requeue) is not logged: a restart requeues unsettled messages anyway.
+  // A release requeues messages without raising their delivery counts. It needs no log record,
+  // because a restart requeues unsettled messages anyway.
   if (tags.outcome == v1::OUTCOME_RELEASE) return subscriptions_.release(runs, work.paused);
   for (const Unacked::Run& run : runs) {
     Lane* lane = queues_.find(run.queue);

@@ -42,14 +42,16 @@ class SettleHandler {
     std::uint64_t settled = 0;    // messages settled so far in the current range
     std::uint64_t extended = 0;   // last delivery in the current range to get a new ack deadline
     Subscriptions::PausedQueues paused{};
-    std::vector<Shard*> shards{};  // shards that logged a change; only gets can span several
+    /// The shards whose durable queues this request changed. Only messages fetched with gets can
+    /// come from several shards.
+    std::vector<Shard*> shards{};
     bool sync = false;
     std::string error{};  // describes the first invalid range
   };
 
   /// Continues the request. Returns true when it is complete and the reply is scheduled.
   bool advance(Consumer& consumer, Work& work, std::size_t& budget);
-  /// Processes the current range. Returns false if the budget ran out first.
+  /// Settles the delivery tags in `work.tags[work.next]`. Returns false if `budget` ran out first.
   bool settle_next(Consumer& consumer, Work& work, std::size_t& budget);
   void take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
   /// Extends acknowledgement deadlines. Returns false if the budget ran out first.

@@ -41,7 +41,8 @@ void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) 
   if (!held_.holds() || !must_wait(peer, command)) handle_command(peer, command);
 }
 
-// While routers are restoring consumers, a new consumer could displace an exclusive one, and any
+// Postpones `command` and returns true if it must wait for the routers to restore their consumers
+// after a node restart. Without the wait, a new consumer could displace an exclusive one, and any
 // consumer could displace a queue's single active consumer.
 bool Subscriptions::must_wait(PeerId peer, const v1::ConsumerCommand& command) {
   if (held_.handle_command(peer, command)) return true;
@@ -177,9 +178,11 @@ void Subscriptions::lease(Consumer& consumer, const Lane& lane, NumberRange numb
   if (time > Duration::zero()) consumer.set_ack_deadline(leases_, numbers, clock_.now + time);
 }
 
-// Applies to every holder of unsettled messages, including cancelled consumers and gets.
+// Restarts the ack deadlines of the consumer's deliveries from queues whose x-consumer-timeout has
+// changed. Also called for cancelled consumers and gets, which can have unsettled messages.
 void Subscriptions::restart_deadlines(Consumer& consumer) {
-  if (consumer.ack_timeout(Duration::zero()) > Duration::zero()) return;  // its own timeout wins
+  // A timeout set on the consumer overrides the queue's timeout, so its deadlines do not change.
+  if (consumer.ack_timeout(Duration::zero()) > Duration::zero()) return;
   for (const Unacked::Numbered& part : consumer.unacked().find({1, consumer.next_number()})) {
     const Lane* lane = queues_.find(part.queue);
     if (lane == nullptr || !retimed_.contains(lane->parent->queue.id())) continue;
@@ -309,7 +312,8 @@ std::uint64_t Subscriptions::take(Consumer& consumer, NumberRange numbers, std::
                                   std::vector<Unacked::Run>& taken) {
   Unacked& unacked = consumer.unacked();
   const Lane* lane = unacked.empty() ? nullptr : queues_.find(unacked.first_queue());
-  // With message groups the cost is per message rather than per range.
+  // A queue with message groups tracks each message separately, so charge `budget` per message
+  // rather than per range.
   const bool groups = lane != nullptr && lane->groups;
   Unacked::Limit limit{budget};
   if (groups) limit.messages = budget;

@@ -49,7 +49,8 @@ class Subscriptions {
         log_(log),
         held_(limits.routers) {}
 
-  /// Starts holding new subscriptions until the routers have restored existing ones.
+  /// Starts postponing new subscriptions until the routers have restored the consumers that existed
+  /// before this node restarted.
   void start() { held_.start(clock_.now); }
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
   /// Records that the router has restored all its consumers.
@@ -93,8 +94,8 @@ class Subscriptions {
   /// it is cancelled and has nothing left to settle.
   void after_change(Consumer& consumer);
 
-  /// Resumes a bounded number of consumers that were blocked on their peer's LinkBudget. Call once
-  /// per loop iteration, before deliveries.
+  /// Resumes a bounded number of consumers that were blocked by their router's limit on bytes in
+  /// flight. Call once per loop iteration, before deliveries.
   void begin_deliveries();
   /// Returns true if begin_deliveries() has more consumers to check.
   bool has_pending_work() const;
@@ -143,8 +144,8 @@ class Subscriptions {
   IncrementalTaskQueue& tasks_;
   const LoopTime& clock_;
   Logger& log_;
-  AckDeadlines leases_;        // covers consumers in peers_ and busy_consumers_
-  std::set<QueueId> retimed_;  // queues whose timeout changed since the last tick
+  AckDeadlines leases_;        // acknowledgement deadlines of all consumers
+  std::set<QueueId> retimed_;  // queues whose x-consumer-timeout changed since the last tick
   std::map<PeerId, Peer> peers_;
   /// Keeps consumers with unfinished tasks alive, even after their peer disconnects.
   std::unordered_map<const Consumer*, std::shared_ptr<Consumer>> busy_consumers_;

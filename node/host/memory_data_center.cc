@@ -115,7 +115,7 @@ struct MemoryDataCenter::Parts {
   UnusedQueues unused;
   std::unique_ptr<DiskBackedParts> with_disk;
   // The (peer, shard) pairs that had a publish refused. To preserve order, their later publishes
-  // are refused too, until one sets ShardPublish.resumes.
+  // are refused too, until the peer signals with ShardPublish.resumes that it is resending.
   std::set<std::pair<PeerId, std::uint32_t>> refusing;
   DeadLetterTransport* dead_letter_transport = nullptr;
   PolicySource* policies = nullptr;
@@ -141,11 +141,12 @@ struct MemoryDataCenter::Parts {
     recovered.leader.start(
         std::make_unique<LocalLog>(open().disk, machine.id(), machine.applied()));
   }
-  // Applies any pending policy change first, so that later requests always observe it.
+  // Applies any pending policy change to `queue`, so that the next request sees current settings.
   void catch_up(QueueId queue) {
     if (policies != nullptr && policies->has_stale_queues()) policies->catch_up(queue);
   }
-  // Waits for the catalog to load, because a stale one could misroute dead letters.
+  // Starts forwarding dead letters, but only once the catalog is up to date. Stale bindings could
+  // misroute them.
   void start_dead_letters() {
     if (!catalog_loaded || dead_letter_transport == nullptr) return;
     open().dead_letters.start(*dead_letter_transport);
@@ -343,7 +344,8 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   }
   if (shard != nullptr && !parts.gate.closed() && !refused_before) {
     shard->publisher.publish(peer, publish, std::move(bodies));
-    if (parts.gate.closed()) parts.refusing.insert(route);  // the log had no space for it
+    // If the log had no space for this publish, refuse the peer's later ones to this shard too.
+    if (parts.gate.closed()) parts.refusing.insert(route);
     return;
   }
   if (shard != nullptr) parts.refusing.insert(route);
@@ -432,7 +434,7 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   open.checkpointer.step();
   open.flusher.step();
   if (parts_->gate.closed()) {
-    // Publishers are waiting, so recheck now instead of at the next tick.
+    // Publishes are blocked, so recheck memory and disk space now instead of at the next tick.
     parts_->gate.check_memory();
     parts_->gate.check_disk(open.disk.stats(), now);
   }

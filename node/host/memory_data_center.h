@@ -45,7 +45,7 @@ class MemoryDataCenter {
     std::uint64_t peer_sessions = 10'000;
     /// Number of routers that may restore consumers after a restart.
     std::size_t routers = 0;
-    /// Unique to this start of the node.
+    /// A random number that identifies this start of the node process.
     std::uint64_t incarnation = 0;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
@@ -110,14 +110,14 @@ class MemoryDataCenter {
   void on_committed(ShardId shard, LogIndex up_to);
   /// Runs timeouts and periodic maintenance. Call about every 100 ms.
   void on_tick(TimePoint now, std::int64_t wall_ms);
-  /// Delivers messages, and logs settlements and how far each queue may deliver (see
-  /// DeliveryHistory). Call once per loop iteration, after handling events and before
+  /// Delivers ready messages and submits this iteration's acks, requeues and delivery progress to
+  /// the log. Call once per loop iteration, after handling events and before
   /// DiskDataCenter::flush().
   void end_iteration(TimePoint now, std::int64_t wall_ms);
   /// Returns true if end_iteration() has pending work, so the loop must not sleep.
   bool has_pending_work() const;
-  /// Returns the time from the last end_iteration() until timed work is due, or nullopt if only
-  /// on_tick() has any.
+  /// Returns how soon after the last end_iteration() the next one is needed, for delayed messages
+  /// or a postponed spill to disk. Returns nullopt if neither is waiting.
   std::optional<Duration> next_timer_in() const;
   /// Checkpoints every shard and calls `done` when each has succeeded or failed. A failure loses
   /// nothing, because the log is intact. The loop must keep running until then.

@@ -16,8 +16,8 @@ constexpr std::uint64_t kDefaultPageBytes = 1u << 20;
 constexpr std::uint64_t kMaxPageBytes = 8u << 20;
 /// Overhead charged per message, in addition to its header and body.
 constexpr std::uint64_t kPageBytesPerMessage = 64;
-/// Each priority is stored in its own sub-queue, a lane. A browse position holds the number of
-/// higher-priority lanes in its high bits and the sequence within the lane in its low bits.
+/// A browse position combines two numbers. The high 16 bits count the priority levels above the
+/// message's own, and the low 48 bits hold its sequence number within that priority.
 constexpr int kLanesShift = 48;
 constexpr std::uint64_t kSequenceMask = (std::uint64_t{1} << kLanesShift) - 1;
 

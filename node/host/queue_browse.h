@@ -33,7 +33,7 @@ class QueueBrowse {
     Sequence after;
     std::uint64_t max_bytes = 0;
     std::uint64_t corrupt = 0;
-    std::uint64_t lanes_before = 0;  // number of higher-priority lanes, which were read earlier
+    std::uint64_t lanes_before = 0;  // number of priority levels above the one being read
     bool more_lanes = false;
     bool delayed = false;
   };

@@ -350,7 +350,8 @@ void QueueRequests::backup(const v1::NodeBackup& wanted, v1::QueueReply& reply) 
   report.set_state(state_of(state.stage));
   report.set_target(state.target);
   if (!state.failure.is_ok()) {
-    // A bad target is the requester's error, not a node configuration error.
+    // An unusable backup directory is the requester's mistake, so do not report it as an error in
+    // the node's configuration.
     const Code code = state.failure.code() == Code::kInvalidConfig ? Code::kPreconditionFailed
                                                                    : state.failure.code();
     *report.mutable_failure() = status_error(Status(code, state.failure.message()), state.target);

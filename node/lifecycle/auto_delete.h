@@ -21,7 +21,8 @@ class AutoDelete {
       : queues_(queues), clock_(clock), request_(std::move(request)) {}
 
   void last_consumer_gone(HostedQueue& hosted, bool peer_lost);
-  /// Requests deletion of any kind of queue, and refuses new consumers from now on.
+  /// Asks the catalog to delete the queue, which need not be auto-delete. The queue refuses new
+  /// consumers from now on.
   void request_deletion(HostedQueue& hosted);
   void on_tick();
 

@@ -10,7 +10,8 @@ namespace segue::node {
 
 namespace {
 
-/// Eviction limits per tick: expired ids per window, and unexpired ids across all windows.
+/// Max deduplication ids evicted per tick: expired ids per queue, and unexpired ids across all
+/// queues.
 constexpr std::size_t kMaxExpiredIdsPerTick = 10'000;
 constexpr std::uint64_t kMaxEvictedIdsPerTick = 50'000;
 constexpr Duration kBetweenWarnings = std::chrono::minutes(1);
@@ -27,7 +28,8 @@ void DedupeMemory::on_tick(TimePoint now, std::int64_t wall_ms) {
   if (total > memory_.ids_limit()) shrink(now, total);
 }
 
-// Trims the largest windows to a common size at which the total fits the limit.
+// Evicts ids from the largest deduplication windows, down to a common size at which all windows
+// together fit their memory limit.
 void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
   std::vector<HostedQueue*> largest;
   for (std::size_t i = 0; i < queues_.dedupes().size(); ++i) {

@@ -19,7 +19,7 @@ constexpr std::size_t kMaxDueLoads = 128;
 constexpr std::size_t kMaxDueExamined = 4096;
 /// Max bytes per read of consecutive messages.
 constexpr std::size_t kDueLoadBytes = 256 << 10;
-/// Max ranges of due messages per queue whose move into that queue has not committed yet.
+/// A queue stops enqueueing due messages while this many ranges of them await a log commit.
 constexpr std::size_t kMaxUncommittedDue = 20'000;
 /// Delay before retrying messages that could not be enqueued.
 constexpr std::int64_t kRetryMs = 100;
@@ -84,8 +84,9 @@ void DelayScheduler::set_timer(QueueId id, LaneState& state, std::int64_t wake_m
 
 std::int64_t DelayScheduler::next_step(const Lane& lane, const LaneState& state) const {
   const Due* const first = lane.schedule->first();
-  // Skipping cancelled messages can empty the schedule with no commit or disk read pending to
-  // trigger the next step(). If the schedule needs refilling, step again immediately.
+  // The in-memory index of due times is empty, for example because its messages were cancelled. If
+  // more delayed messages may exist, run step() again now to refill the index: no other event may
+  // come to trigger it.
   if (first == nullptr) return lane.schedule->wants_scan() ? clock_.wall_ms : 0;
   std::int64_t next = first->due_ms;
   if (next <= clock_.wall_ms) {
@@ -140,7 +141,8 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(Lane& lane, LaneS
       builder.add(run->batch, run->begin, 1);
       gathered.messages.push_back(message);
     } else {
-      // Prefetching missed this message: it was spilled or published after the prefetch passed it.
+      // This message is due but only on disk, because it was spilled or published too late to be
+      // prefetched. Load it now.
       if (!state.loading.contains(message.sequence)) {
         load(lane.queue.id(), state, {message.sequence});
         state.prefetched_through = message;

@@ -49,9 +49,9 @@ class DelayScheduler {
 
  private:
   using Due = storage::DueMessage;
-  /// Scheduling state of a non-empty delay lane.
+  /// The scheduling state of one queue's delayed messages.
   struct LaneState {
-    std::map<Sequence, MessageRun> loaded;  // one message each
+    std::map<Sequence, MessageRun> loaded;  // messages prefetched from disk, one per entry
     std::set<Sequence> loading;
     Due prefetched_through;  // last schedule entry considered for prefetching
     Sequence scanned_through;

@@ -20,7 +20,8 @@ constexpr std::size_t kMaxExpiredRanges = 8192;
 constexpr std::uint64_t kSweepNsPerIteration = 3'000'000;
 /// Max concurrent disk scans.
 constexpr std::size_t kMaxExpiryScans = 4;
-/// A queue's disk scan is postponed while this many removed ranges await commit.
+/// A queue's expiry scan on disk is postponed while the removal of this many message ranges awaits
+/// a log commit.
 constexpr std::size_t kMaxUncommittedExpired = 50'000;
 
 }  // namespace
@@ -35,7 +36,7 @@ void ExpirySweep::begin() {
   std::vector<Lane*> idle;
   for (std::size_t i = 0; i < queues_.expiring().size(); ++i) {
     Lane& lane = queues_.expiring()[i];
-    if (!lane.defined) continue;  // its time to live is not known yet
+    if (!lane.defined) continue;  // the queue's TTL has not been loaded from the catalog yet
     if (lane.queue.ready() == 0) {
       idle.push_back(&lane);
     } else {
@@ -131,7 +132,8 @@ void ExpirySweep::on_disk_scanned(Cursor cursor, const Result<storage::ExpiredMe
 }
 
 void ExpirySweep::forget_if_idle(Lane& lane) {
-  // Unacknowledged messages may be requeued and expire then.
+  // Keep sweeping a queue that has a TTL, or unacknowledged messages that may be requeued and then
+  // expire.
   if (lane.queue.expiry().rule().ttl_ms >= 0 || lane.queue.unacked() > 0) return;
   storage::ExpiryScan ever = scan_of({lane.queue.id()}, lane);
   ever.now_ms = kNever - 1;

@@ -10,7 +10,8 @@ void MaxLengthEnforcer::end_iteration() {
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   HostedQueue* unfinished = nullptr;
   for (HostedQueue* hosted : queues_.over_length().take_all()) {
-    // Skip a queue that is paused for a requeue: its excess may be delivered once it resumes.
+    // Postpone the queue if the budget is used up, or if a requeue has paused its deliveries:
+    // consumers may take the excess messages once deliveries resume.
     if (budget == 0 || hosted->pending_requeues > 0) {
       queues_.over_length().add(*hosted);
       continue;
@@ -18,7 +19,7 @@ void MaxLengthEnforcer::end_iteration() {
     drop_head(*hosted, budget);
     if (budget == 0) unfinished = hosted;
   }
-  // The unfinished queue goes after the queues that got no budget in this iteration.
+  // For fairness, reschedule the queue that used up the budget after the queues that got none.
   if (unfinished != nullptr) queues_.note_length(*unfinished);
 }
 

@@ -5,8 +5,8 @@
 
 namespace segue::node {
 
-/// The log of an unreplicated shard, kept in the node's write-ahead log. A command commits when it
-/// is synced or written there, as its proposal specifies.
+/// The log of an unreplicated shard, kept in the node's write-ahead log. A command commits after
+/// fsync if Proposal::sync is set, and otherwise as soon as it is written.
 class LocalLog final : public ReplicatedLog {
  public:
   /// `end` is the index of the shard's last record. `disk` must outlive the log.

@@ -13,8 +13,8 @@ namespace segue::node {
 struct Proposal {
   std::string command;              // a serialized v1::ShardCommand or v1::CatalogEntry
   std::vector<SharedBytes> bodies;  // an enqueue's message bodies, stored after the command
-  bool sync = true;                 // commit when synced; otherwise when written
-  bool uses_reserve = false;        // may use reserved disk space, because it helps to free space
+  bool sync = true;                 // true: commit after fsync; false: commit once written
+  bool uses_reserve = false;        // a command that helps free disk space may use the reserve
 };
 
 /// The log of one shard. The leader proposes commands. Committed commands are applied in order on

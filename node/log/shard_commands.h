@@ -21,9 +21,11 @@ struct EnqueueTarget {
   QueueId queue;
   Sequence first;
   std::vector<std::uint32_t> positions;  // indexes into the batch; empty means all
-  Sequence mark;                         // allows delivery up to this sequence; 0: no change
-  DedupeLimits dedupe{};                 // the queue's deduplication limits, if enabled
-  std::uint64_t first_dead_number = 0;   // if not 0, the messages are enqueued as dead letters
+  /// Unless 0, records that the queue's messages up to this sequence may be delivered. After a
+  /// restart, those messages are flagged as redelivered.
+  Sequence mark;
+  DedupeLimits dedupe{};                // the queue's deduplication limits, if enabled
+  std::uint64_t first_dead_number = 0;  // if not 0, the messages are enqueued as dead letters
 
   std::uint32_t count(const MessageBatch& batch) const {
     return positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
@@ -43,7 +45,7 @@ struct EnqueueCommand {
   std::uint64_t settled_below = 0;
   std::vector<NumberRange> seqs;
   std::vector<EnqueueTarget> targets;
-  MessageBatchPtr batch;  // null if there are no targets and only `seqs` is recorded
+  MessageBatchPtr batch;  // null if the command only records producer sequence numbers
   /// If not empty, the delayed messages that this command enqueues because they are due. It also
   /// removes them from the sub-queue where they waited.
   QueueRanges taken{};
@@ -69,7 +71,7 @@ struct DeliveryMarkCommand {
 
 struct DeadRanges {
   QueueId queue;
-  std::uint64_t first_number = 0;  // the messages are numbered consecutively from here
+  std::uint64_t first_number = 0;  // dead-letter number of the first message; the rest count up
   std::vector<NumberRange> sequences;
 };
 

@@ -23,7 +23,8 @@ class QueueFlusher {
                AdmissionControl& gate, const LoopTime& clock, Logger& log)
       : disk_(disk), queues_(queues), memory_(memory), gate_(gate), clock_(clock), log_(log) {}
 
-  /// Schedules a flush of the queue's messages up to `through`. is_written() reports completion.
+  /// Schedules writing the queue's messages up to `through` to segment files. Poll
+  /// MessageWindow::is_written() for completion.
   void request_flush(Lane& lane, Sequence through);
   /// Starts writes up to the in-flight limit. Call once per loop iteration.
   void step();

@@ -12,8 +12,8 @@ constexpr std::uint64_t kMaxWindow = 8 << 20;
 constexpr std::uint64_t kMinWindow = 64 << 10;
 constexpr std::uint64_t kMaxLoad = 4 << 20;
 constexpr std::uint64_t kMaxLoads = 32;
-constexpr int kMaxDeferredVisits = 16;          // per loop iteration
-constexpr std::uint32_t kMaxBackoffTicks = 64;  // between retries of a failed read
+constexpr int kMaxDeferredVisits = 16;          // max deferred reads retried per loop iteration
+constexpr std::uint32_t kMaxBackoffTicks = 64;  // max wait before retrying a failed read
 
 }  // namespace
 
@@ -48,8 +48,8 @@ void ReadAhead::consider(Lane& lane) {
                  const Result<storage::LoadedMessages>& result) { finished(id, plan, result); });
 }
 
-// With a full disk nothing can spill, so only consuming frees memory. That may require reading the
-// head of a queue from disk.
+// Reads cannot stop entirely when memory is low. If the disk is full too, only consuming frees
+// memory, and consumers may need the head of a queue read from disk.
 bool ReadAhead::may_read_on_low_memory(const Lane& lane) const {
   return loads_ == 0 && lane.queue.plan_load(1).has_value();
 }

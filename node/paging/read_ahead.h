@@ -23,7 +23,8 @@ class ReadAhead {
             MemoryBudget& memory, Logger& log)
       : disk_(disk), queues_(queues), shards_(shards), memory_(memory), log_(log) {}
 
-  /// Starts a read if the queue's window has room. Call after delivering from the queue.
+  /// Starts a disk read if the queue has prefetched less than its limit. Call after delivering from
+  /// the queue.
   void consider(Lane& lane);
   /// Returns the max bytes that one queue may prefetch.
   std::uint64_t window() const;

@@ -44,7 +44,7 @@ void Spiller::spill() {
   const std::uint64_t surplus = memory_.surplus();
   const std::uint64_t window = read_ahead_.window();
   std::uint64_t freed = 0;
-  std::uint64_t flushing = flusher_.bytes_in_flight();  // evictable once written
+  std::uint64_t flushing = flusher_.bytes_in_flight();  // bytes that can be freed once written
   const std::vector<Lane*> queues = largest();
   for (Lane* lane : queues) {
     if (freed + flushing >= surplus) return;
@@ -73,7 +73,7 @@ void Spiller::on_tick() {
     if (lane.queue.has_memory()) {
       ++swept_;
     } else {
-      list.remove(lane);  // another queue moves into this slot
+      list.remove(lane);  // the last queue moves to index swept_, so do not advance
     }
     if (swept_ == 0 && i > 0) break;
   }

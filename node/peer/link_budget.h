@@ -47,7 +47,8 @@ class LinkBudget {
   /// result permits at least one message, however large.
   std::uint64_t room(const Session& session, std::uint64_t consumer_bytes) const {
     const std::uint64_t free = common_ > bytes_ ? common_ - bytes_ : 0;
-    // Each byte granted also shrinks the free pool, so grant half the difference.
+    // A session may hold as many bytes as remain free in the shared pool. Each byte granted raises
+    // the session's total and shrinks the pool, so grant half the difference.
     const std::uint64_t of_common = session.bytes < free ? (free - session.bytes + 1) / 2 : 0;
     const std::uint64_t of_share = session.bytes < share_ ? share_ - session.bytes : 0;
     if (const std::uint64_t room = std::max(of_common, of_share); room > 0) return room;

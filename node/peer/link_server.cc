@@ -56,7 +56,7 @@ struct LinkServer::Peer {
   bool dirty = false;
   bool failed = false;
   TimePoint state_sent_at{};
-  std::deque<WireMessage> held;  // frames waiting for the catalog, oldest first
+  std::deque<WireMessage> held;  // frames that need a newer catalog on this node, oldest first
   std::size_t held_bytes = 0;
 };
 
@@ -220,7 +220,7 @@ void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame
 }
 
 bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
-  // Never hold a request to follow the catalog: the peer needs the reply to get in sync.
+  // Never postpone a subscription to catalog changes: the peer needs the reply to get in sync.
   if (frame.has_catalog_follow()) return false;
   if (frame.catalog_index() > applied_.index.value && options_.catalog_leader) {
     fail(
@@ -279,7 +279,7 @@ void LinkServer::release_held(Peer& peer) {
   while (!peer.held.empty() && !peer.failed) {
     WireMessage& message = peer.held.front();
     v1::PeerFrame* frame = parse(message);
-    SEGUE_CHECK(frame != nullptr);  // it parsed successfully before it was held
+    SEGUE_CHECK(frame != nullptr);  // the frame already parsed once, when it arrived
     if (refuse_other_catalog(peer, *frame) || frame->catalog_index() > applied_.index.value) return;
     peer.held_bytes -= message.header.size() + message.bodies.size() + kHeldFrameBytes;
     SharedBytes bodies = std::move(message.bodies);

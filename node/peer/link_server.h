@@ -50,8 +50,9 @@ class LinkServer final : public PeerOutput {
     std::vector<std::string> node_ids;
     Duration heartbeat = std::chrono::seconds(1);
     std::uint64_t publish_window_bytes = 64ull << 20;
-    std::size_t held_bytes = 128ull << 20;  // per-peer limit on frames waiting for the catalog
-    std::uint32_t pid = 0;                  // this process's id on `machine`
+    /// Max bytes of frames buffered per peer while this node's catalog lags behind the peer's.
+    std::size_t held_bytes = 128ull << 20;
+    std::uint32_t pid = 0;  // this process's id on `machine`
     std::string machine = {};
   };
 
@@ -71,7 +72,8 @@ class LinkServer final : public PeerOutput {
   /// Records the applied catalog position and dispatches the frames that were waiting for it.
   /// Returns true if the position changed, in which case frames may have been dispatched.
   bool set_catalog(const CatalogPosition& applied, TimePoint now);
-  /// Sets the state reported in heartbeats. Sends it immediately if its blocked reason has changed.
+  /// Sets the node state reported in heartbeats. Sends it immediately if the reason for blocking
+  /// publishes has changed.
   void set_state(const v1::NodeState& state, TimePoint now);
   /// Returns true if output is waiting for flush().
   bool has_output() const { return !dirty_.empty(); }

@@ -19,7 +19,7 @@ class AckDeadlines {
  public:
   /// Sets the deadline of the deliveries `numbers`, replacing any earlier setting.
   void set(Consumer& consumer, NumberRange numbers, TimePoint until);
-  /// Drops the ranges that lie entirely below `number`.
+  /// Drops the deadlines of the consumer's delivery ranges that lie entirely below tag `number`.
   void settled_below(Consumer& consumer, std::uint64_t number);
   /// Drops all deadlines of `consumer`.
   void forget(Consumer& consumer);

@@ -66,14 +66,14 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t number() const { return number_; }
 
   void subscribe(HostedQueue& queue, const v1::Subscribe& request);
-  /// Charges in-flight deliveries to `session` in the router's link budget as well. Must be called
-  /// before the first delivery.
+  /// Makes this consumer's deliveries count against `budget`, its router's limit on bytes in
+  /// flight, under the client session `session`. Must be called before the first delivery.
   void attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session);
   void set_prefetch(std::uint32_t count, std::uint64_t bytes) {
     prefetch_count_ = count;
     prefetch_bytes_ = bytes;
   }
-  /// Returns the subscribed queue, or null for gets and after stop().
+  /// Returns the subscribed queue. Returns null after stop(), or if this object only tracks gets.
   HostedQueue* queue() const { return queue_; }
   /// Stops deliveries. Outstanding deliveries can still be settled.
   void stop() {
@@ -86,7 +86,7 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   void on_queue_deleted();
   bool queue_gone() const { return queue_gone_; }
   /// Returns the single-active-consumer queue on which this consumer is active or on standby, or
-  /// null. A cancelled consumer can still be listed there; see QueueReaders::line.
+  /// null. A cancelled consumer keeps its position there until it has settled its deliveries.
   HostedQueue* in_line_of() const { return in_line_of_; }
   bool for_gets() const { return queue_ == nullptr && !stopped_; }
   bool no_ack() const { return no_ack_; }
@@ -125,8 +125,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
 
   /// Returns true if the consumer is in its queue's round-robin of consumers with credit.
   bool in_ring() const { return in_ring_; }
-  /// Joins the LinkBudget's wait list if only the router's limit on bytes in flight blocks
-  /// deliveries. Call this when the consumer leaves its queue's ConsumerRing.
+  /// If only the router's limit on bytes in flight blocks this consumer, registers it to be resumed
+  /// when bytes are freed. Call when the consumer runs out of credit.
   void wait_for_room();
   void end_wait();
 

@@ -28,7 +28,8 @@ class ConsumerRing {
   void rotate();
 
  private:
-  std::map<std::int32_t, std::list<Consumer*>, std::greater<>> groups_;  // no empty lists
+  /// The consumers by priority, highest first. A priority without consumers has no entry.
+  std::map<std::int32_t, std::list<Consumer*>, std::greater<>> groups_;
 };
 
 }  // namespace segue::node

@@ -16,7 +16,8 @@ namespace segue::node {
 /// dead-lettered. Stored as ranges, so a mass expiry costs one entry. Reactor thread only.
 class DeadLetters {
  public:
-  /// Messages with consecutive sequences and numbers that were dead-lettered together.
+  /// Messages that were dead-lettered together. Both their queue sequences and their dead-letter
+  /// numbers are consecutive.
   struct Range {
     NumberRange sequences;
     std::uint64_t first_number = 0;
@@ -30,7 +31,8 @@ class DeadLetters {
   /// Returns the number of messages.
   std::uint64_t count() const { return count_; }
 
-  /// Adds `range`, skipping messages that are already dead. Requires unused dead-letter numbers.
+  /// Adds `range`, skipping messages that are already dead letters. Requires that no existing dead
+  /// letter has one of the range's numbers.
   void add(const Range& range);
   void remove(NumberRange sequences);
 
@@ -53,7 +55,8 @@ class DeadLetters {
   BySequence::const_iterator find(std::uint64_t sequence) const;
 
   BySequence by_sequence_;
-  std::map<std::uint64_t, std::uint64_t> by_number_;  // first number -> first sequence
+  /// Maps each range's first dead-letter number to its key in `by_sequence_`.
+  std::map<std::uint64_t, std::uint64_t> by_number_;
   std::uint64_t count_ = 0;
 };
 

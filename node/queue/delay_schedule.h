@@ -24,15 +24,17 @@ class DelaySchedule {
   /// Keeps about `capacity` entries.
   explicit DelaySchedule(std::size_t capacity = kDefaultCapacity) : capacity_(capacity) {}
 
-  /// Resets the schedule for an empty lane.
+  /// Resets the schedule. Call when the queue has no delayed messages left.
   void clear();
-  /// Discards all entries and requests a scan. Use this when the lane has unindexed messages.
+  /// Discards all entries and requests a scan of the stored delayed messages to rebuild them, as is
+  /// needed after a restart.
   void forget();
-  /// Records a message in the lane. One at or after the horizon is left for a scan to find.
+  /// Indexes a delayed message, unless it is due at or after the cutoff, horizon(). A scan finds
+  /// such messages later.
   void add(Due due);
   void remove(Due due) { entries_.erase(due); }
 
-  /// Returns the earliest entry, or null if there is none before the horizon.
+  /// Returns the indexed message that is due first, or null if the index is empty.
   const Due* first() const { return entries_.empty() ? nullptr : &*entries_.begin(); }
   /// Returns the entry after `due`, or null.
   const Due* after(Due due) const {
@@ -40,12 +42,12 @@ class DelaySchedule {
     return at == entries_.end() ? nullptr : &*at;
   }
 
-  /// Returns true if the schedule is running low and the lane may have more messages.
+  /// Returns true if few entries remain and the queue may have delayed messages not yet indexed.
   bool wants_scan() const {
     return !scanning_ && horizon_ < kEnd && entries_.size() <= capacity_ / 4;
   }
-  /// Starts a scan. The caller must offer() every existing message from horizon() up to below().
-  /// Messages added during the scan are offered automatically.
+  /// Starts refilling the index. The caller must offer() every stored delayed message that is due
+  /// from horizon() up to below(). Messages added during the scan are offered automatically.
   void begin_scan();
   bool scanning() const { return scanning_; }
   Due horizon() const { return horizon_; }
@@ -64,7 +66,7 @@ class DelaySchedule {
   std::set<Due> entries_;
   Due horizon_ = kEnd;
   bool scanning_ = false;
-  bool scan_stale_ = false;  // the horizon changed during the scan
+  bool scan_stale_ = false;  // horizon_ changed during the scan, so its results are unusable
   std::vector<Due> offered_;
   Due below_ = kEnd;
 };

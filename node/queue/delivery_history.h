@@ -19,15 +19,17 @@ namespace segue::node {
 /// (docs/decisions/0004). Reactor thread only.
 class DeliveryHistory {
  public:
-  /// Returns the committed delivery mark.
+  /// Returns the highest sequence that committed log records allow the queue to deliver.
   Sequence mark() const { return mark_; }
   void raise_mark(Sequence mark) { mark_ = std::max(mark_, mark); }
-  /// Flags every message up to the mark as redelivered.
+  /// Ends recovery. Flags every message that may have been delivered before the restart as
+  /// redelivered.
   void finish_replay() { recovered_mark_ = mark_; }
 
   /// Counts one delivery that ended without an acknowledgement.
   void apply_requeue(NumberRange range) { counts_.edit().applied.increment(range); }
-  /// Counts such a delivery provisionally, until its requeue command is applied.
+  /// Raises the delivery counts of requeued messages provisionally, until the log commits the
+  /// requeue.
   void propose_requeue(NumberRange range) { counts_.edit().proposed.increment(range); }
   void end_proposed_requeue(NumberRange range) { counts_.edit().proposed.decrement(range); }
   /// Flags the messages as redelivered without counting a delivery.
@@ -55,7 +57,7 @@ class DeliveryHistory {
   };
 
   Sequence mark_{0};
-  Sequence recovered_mark_{0};  // the mark at startup
+  Sequence recovered_mark_{0};  // messages up to here may have been delivered before the restart
   Lazy<Counts> counts_;
 };
 

@@ -8,7 +8,7 @@ void ExpiryState::set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end
   if (rule_.unknown_arrival_ms == 0 || (rule_.ttl_ms < 0 && ttl_ms >= 0)) {
     rule_.unknown_arrival_ms = std::max<std::int64_t>(now_ms, 1);
   }
-  // Existing messages have already had their chance at immediate delivery.
+  // A TTL of 0 gives only new messages a chance at immediate delivery. Existing ones expire now.
   if (ttl_ms == 0 && rule_.ttl_ms != 0) end_zero_ttl_grace(end);
   rule_.ttl_ms = ttl_ms;
 }

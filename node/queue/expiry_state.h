@@ -18,7 +18,8 @@ namespace segue::node {
 /// until end_zero_ttl_grace() is called. Reactor thread only.
 class ExpiryState {
  public:
-  /// Messages in a delay lane never expire; their TTL starts when they become due.
+  /// `delay_lane` is true for the sub-queue of delayed messages. They never expire there, because
+  /// their TTL starts when they become due.
   explicit ExpiryState(bool delay_lane) : delay_lane_(delay_lane) {}
 
   bool in_delay_lane() const { return delay_lane_; }
@@ -30,10 +31,10 @@ class ExpiryState {
     has_message_ttl_ = has_message_ttl_ || batch.can_expire();
     has_zero_ttl_ = has_zero_ttl_ || rule_.ttl_ms == 0 || batch.min_expiration() == 0;
   }
-  /// Records whether the lane may hold messages with a per-message TTL.
+  /// Records whether the queue may contain messages with a per-message TTL.
   void set_has_message_ttl(bool value) { has_message_ttl_ = value; }
 
-  /// Returns false if no message in the lane can expire.
+  /// Returns false if none of the queue's messages can expire.
   bool may_expire() const { return !delay_lane_ && (rule_.ttl_ms >= 0 || has_message_ttl_); }
   /// Returns true if the queue or any message in `batch` has a TTL.
   bool applies_to(const MessageBatch& batch) const {
@@ -52,7 +53,8 @@ class ExpiryState {
 
   /// Returns true if messages with a TTL of 0 arrived since the last end_zero_ttl_grace().
   bool has_zero_ttl_messages() const { return has_zero_ttl_; }
-  /// Lets the messages below `end` expire if their TTL is 0.
+  /// Lets messages with a TTL of 0 and a sequence below `end` expire. Call once they have had their
+  /// one chance at immediate delivery.
   void end_zero_ttl_grace(Sequence end) {
     grace_from_ = end;
     has_zero_ttl_ = false;

@@ -18,7 +18,8 @@ namespace segue::node {
 
 struct HostedQueue;
 
-/// Each `*_slot` member below is an index into a QueueList, or kNoSlot when not in that list.
+/// Each `*_slot` member below stores its object's index in one work list (a QueueList), which makes
+/// removal O(1). kNoSlot means that the object is not in that list.
 inline constexpr std::uint32_t kNoSlot = std::numeric_limits<std::uint32_t>::max();
 
 /// One FIFO sequence of messages, with its own id in the log and on disk. A queue has a lane for
@@ -27,11 +28,11 @@ struct Lane {
   Lane(QueueId id, ShardId shard, QueueTotals& totals);
 
   Queue queue;
-  /// The queue that this lane belongs to. Null for a recovered priority or delay lane until the
-  /// catalog defines its queue.
+  /// The client-visible queue that this sub-queue belongs to. After a restart, it is null for
+  /// priority and delay sub-queues until the queue's definition is loaded from the catalog.
   HostedQueue* parent = nullptr;
-  std::unique_ptr<MessageGroups> groups;    // only in lane 0 of a queue with message groups
-  std::unique_ptr<DelaySchedule> schedule;  // only in a delay lane
+  std::unique_ptr<MessageGroups> groups;    // null unless the queue uses message groups
+  std::unique_ptr<DelaySchedule> schedule;  // null unless this sub-queue is for delayed messages
   std::uint32_t shard_slot = kNoSlot;
   std::uint32_t memory_slot = kNoSlot;
   std::uint32_t expiring_slot = kNoSlot;
@@ -40,15 +41,15 @@ struct Lane {
   std::uint32_t dead_slot = kNoSlot;
   std::uint32_t delay_slot = kNoSlot;
   std::uint32_t backoff_slot = kNoSlot;
-  bool defined = false;  // the catalog's definition has been applied
+  bool defined = false;  // the queue's settings have been loaded from the catalog
 
-  /// Returns the owning queue if this is its lane for priority 0 ("lane 0"), and null otherwise.
+  /// Returns the owning queue if this is its sub-queue for priority 0, and null otherwise.
   HostedQueue* as_queue() const { return priority_of_lane(queue.id()) == 0 ? parent : nullptr; }
-  /// Returns the queue's settings, or the defaults while the lane has no parent.
+  /// Returns the owning queue's settings, or the defaults while `parent` is null.
   const QueueSettings& queue_settings() const;
-  /// Returns the queue's name, which is empty until the queue is defined.
+  /// Returns the queue's name, which is empty until it is loaded from the catalog.
   std::string queue_name() const;
-  /// Returns the quoted queue name for errors and logs, or the id until the queue is defined.
+  /// Returns the quoted queue name for errors and logs, or the id if the name is not known yet.
   std::string display_name() const;
   /// Returns true if a consumer with credit or a get request is waiting on the queue.
   bool has_waiting_readers() const;
@@ -64,7 +65,7 @@ struct HostedQueue : Lane {
 
   bool auto_delete = false;
   bool deleting = false;      // the catalog has been asked to delete the queue
-  bool had_consumer = false;  // logged for auto-delete queues only
+  bool had_consumer = false;  // an auto-delete queue has had a consumer; survives restarts
   /// The number of incremental requeue tasks in progress. Delivery pauses until they finish, so
   /// that newer messages cannot overtake the requeued ones.
   std::uint32_t pending_requeues = 0;
@@ -73,23 +74,24 @@ struct HostedQueue : Lane {
   std::uint32_t dedupe_slot = kNoSlot;
   std::string name;
   QueueSettings settings;
-  std::unique_ptr<QueueReaders> readers;  // null if there are none
+  std::unique_ptr<QueueReaders> readers;  // consumers and waiting gets; null if there are none
   std::unique_ptr<DedupeWindow> dedupe;   // null unless deduplication is enabled
-  std::vector<Lane*> lanes;               // existing lanes above priority 0, highest first
-  Lane* delay_lane = nullptr;             // created on first use; not in `lanes`
+  std::vector<Lane*> lanes;               // sub-queues for priorities above 0, highest first
+  Lane* delay_lane = nullptr;             // sub-queue for delayed messages; created on first use
 
   QueueReaders& make_readers() {
     if (!readers) readers = std::make_unique<QueueReaders>();
     return *readers;
   }
-  /// Returns the highest-priority lane that has ready messages, or lane 0 if none has.
+  /// Returns the highest-priority sub-queue that has ready messages, or else the one for priority
+  /// 0.
   Lane& front_lane() {
     for (Lane* lane : lanes) {
       if (lane->queue.ready() > 0) return *lane;
     }
     return *this;
   }
-  /// Calls `visit` for each priority lane, highest first. Skips the delay lane.
+  /// Calls `visit` for the sub-queue of each priority, highest first. Omits delayed messages.
   template <typename Visit>
   void each_lane(const Visit& visit) {
     for (Lane* lane : lanes) visit(*lane);

@@ -28,7 +28,8 @@ class MessageGroups {
   /// still preserves their order.
   using Key = std::uint64_t;
   static constexpr Key kNoGroup = 0;
-  /// The max number of held messages before delivery stops skipping ahead.
+  /// Delivery stops looking past busy groups once this many skipped or requeued messages are
+  /// waiting.
   static constexpr std::size_t kWindow = 10'000;
 
   /// Charges tracked messages to `memory`, which must outlive this object.
@@ -39,16 +40,16 @@ class MessageGroups {
 
   static Key key_of(std::string_view header);
 
-  /// Who may receive a message of this group that delivery reaches for the first time.
+  /// Specifies which consumer may receive the next new message of a group.
   struct Claim {
-    bool waits = false;         // blocked while earlier messages of the group are held
-    Consumer* owner = nullptr;  // null if any consumer may
+    bool waits = false;         // true if earlier messages of the group must be delivered first
+    Consumer* owner = nullptr;  // null if any consumer may receive the message
   };
   Claim claim(Key key) const;
 
-  /// Returns true if no more messages may be skipped.
+  /// Returns true if so many messages are waiting for busy groups that no more may be skipped.
   bool is_full() const { return held_ >= kWindow; }
-  /// Records that delivery skipped this message, so that first_for() offers it later.
+  /// Records that this message was skipped because its group is busy. first_for() offers it later.
   void hold(Key key, Sequence sequence);
   /// Records an unacknowledged delivery, which makes `consumer` the group's owner.
   void deliver(Consumer& consumer, Key key, Sequence sequence);
@@ -57,20 +58,22 @@ class MessageGroups {
   /// Records that delivered messages are ready again, so that first_for() offers them.
   void on_requeued(NumberRange sequences);
 
-  /// Returns the first held message that `consumer` may receive, or 0 if there is none.
+  /// Returns the oldest skipped or requeued message that `consumer` may receive, or 0 if none.
   Sequence first_for(const Consumer& consumer) const;
-  /// Returns how many consecutive messages from `first` are held in the same group, up to
-  /// `max_count`.
+  /// Counts the consecutive skipped or requeued messages that start at `first` and share its group,
+  /// up to `max_count`.
   std::uint32_t run_length(Sequence first, std::uint32_t max_count) const;
-  /// Returns the group of a tracked message, or kNoGroup.
+  /// Returns the group of a skipped, requeued or unacknowledged message, or kNoGroup.
   Key key_at(Sequence sequence) const;
 
-  /// Marks a consumer that gained credit as runnable if its groups have held messages.
+  /// Schedules a consumer that gained credit for delivery, if groups that it owns have messages
+  /// waiting.
   void on_credit(Consumer& consumer);
-  /// Removes a stopped consumer from the runnable set.
+  /// Removes a cancelled consumer from those scheduled for delivery.
   void on_stopped(const Consumer& consumer);
   bool has_held_for(const Consumer& consumer) const { return ready_.contains(&consumer); }
-  /// Returns and clears the runnable set: consumers with credit whose groups have held messages.
+  /// Returns and clears the consumers scheduled for delivery. Each has credit and owns a group with
+  /// messages waiting.
   std::vector<Consumer*> take_runnable();
   bool has_runnable() const { return !runnable_.empty(); }
 
@@ -82,8 +85,8 @@ class MessageGroups {
     Key key = kNoGroup;
     Consumer* owner = nullptr;
     std::uint64_t unacked = 0;     // messages delivered to the owner
-    std::set<std::uint64_t> held;  // sequences of the held messages
-    std::uint64_t listed_at = 0;   // key in ready_[listed_for], or 0 if not listed
+    std::set<std::uint64_t> held;  // skipped or requeued messages awaiting delivery
+    std::uint64_t listed_at = 0;   // this group's key in ready_[listed_for], or 0 if absent
     const Consumer* listed_for = nullptr;
   };
   struct Tracked {
@@ -96,17 +99,18 @@ class MessageGroups {
   void add(std::uint64_t sequence, Group& group, bool unacked);
   TrackedMap::iterator remove(TrackedMap::iterator at);
   void end_delivery(Group& group);
-  /// Updates `ready_` after the group's owner or held messages changed. Deletes an empty group.
+  /// Updates `ready_` after the group's owner or waiting messages changed. Deletes an empty group.
   void list(Group& group);
   void unlist(Group& group);
 
   MemoryBudget& memory_;
   std::unordered_map<Key, Group> groups_;
-  TrackedMap tracked_;  // held and unacknowledged messages, by sequence
+  TrackedMap tracked_;  // skipped, requeued and unacknowledged messages, by sequence
   RangeSet ungrouped_;  // requeued messages that have no group
   std::size_t held_ = 0;
   std::size_t owned_ = 0;
-  /// Groups with held messages, by owner (null if unowned) and then by first held sequence.
+  /// The groups with skipped or requeued messages, keyed by owning consumer (null if unowned) and
+  /// then by the sequence of their oldest such message.
   std::unordered_map<const Consumer*, std::map<std::uint64_t, Group*>> ready_;
   std::map<std::pair<PeerId, std::uint64_t>, Consumer*> runnable_;
 };

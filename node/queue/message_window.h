@@ -29,7 +29,7 @@ namespace segue::node {
 /// Invariant: written_through <= stored_through < end. Reactor thread only.
 class MessageWindow {
  public:
-  /// Returns the sequence after the last applied message.
+  /// Returns the sequence after the newest message in the queue, ignoring uncommitted publishes.
   Sequence end() const { return end_; }
   Sequence applied_through() const { return Sequence{end_.value - 1}; }
   /// Returns the messages that are in memory.
@@ -46,7 +46,7 @@ class MessageWindow {
                   std::span<const std::uint32_t> positions, std::int64_t arrived_ms);
   /// Deletes `range` from memory and disk. Returns the body bytes deleted.
   std::uint64_t settle(QueueId lane, NumberRange range, storage::MessageStore& disk);
-  /// Raises end() during recovery.
+  /// Ensures during recovery that new messages are numbered from `end` or higher.
   void restore_end(Sequence end) { end_ = std::max(end_, end); }
   /// Records during recovery that the segment files hold the messages up to `last`.
   void restore_stored(Sequence last);
@@ -101,9 +101,11 @@ class MessageWindow {
   Sequence written_through() const { return written_through_; }
   /// Returns true if every unsettled message up to `through` can be loaded from disk.
   bool is_written(Sequence through) const;
-  /// Evicts written messages more than `keep` bytes after `cursor`. Returns the bytes freed.
+  /// Frees messages that are already on disk, except for the next `keep` bytes to deliver. `cursor`
+  /// is the next sequence to deliver. Returns the bytes freed.
   std::uint64_t evict_after(Sequence cursor, std::uint64_t keep);
-  /// Evicts written messages before `cursor`. Returns the bytes freed.
+  /// Frees messages that are already on disk and precede `cursor`, the next sequence to deliver.
+  /// Returns the bytes freed.
   std::uint64_t evict_before(Sequence cursor);
   void release_if_idle() {
     if (!loading_ && !storing_) messages_.release_if_empty();
@@ -115,7 +117,7 @@ class MessageWindow {
   Sequence end_{1};
   Sequence gap_begin_{0};
   Sequence gap_end_{0};
-  Sequence stored_through_{0};  // handed to the disk, but possibly not yet written
+  Sequence stored_through_{0};  // last sequence whose disk write has been started
   Sequence written_through_{0};
   std::uint64_t unstored_bytes_ = 0;
   std::uint64_t read_ahead_bytes_ = 0;

@@ -21,8 +21,8 @@ bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch,
 /// Returns the body bytes of the messages at `positions` (all if empty).
 std::uint64_t body_bytes_at(const MessageBatch& batch, const std::vector<std::uint32_t>& positions);
 
-/// Stops counting the messages of `target` as uncommitted, once their enqueue is applied or
-/// abandoned.
+/// Subtracts the messages of `target` from the uncommitted totals used to enforce the queue's
+/// length limits. Call when their enqueue commits or is abandoned.
 void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatch& batch);
 
 /// Returns the QUEUE_FULL error that the producer receives.

@@ -11,18 +11,20 @@ namespace segue::node {
 /// A Queue's counters including proposed commands: those submitted to the log but not yet applied.
 struct ProposalState {
   Sequence next_sequence{1};           // assigned to the next proposed message
-  Sequence mark{0};                    // highest sequence that proposed commands allow to deliver
+  Sequence mark{0};                    // highest deliverable sequence once the log commits
   std::uint64_t next_dead_number = 1;  // assigned to the next proposed dead letter
   std::uint64_t bytes = 0;             // pending body bytes; counted only under a byte limit
   std::uint32_t dead = 0;              // pending messages that will be enqueued as dead letters
 
-  /// Returns the number of pending messages that will become ready when they are applied.
+  /// Returns the number of uncommitted messages, excluding those to be enqueued as dead letters.
+  /// `applied_through` is the sequence of the last committed message.
   std::uint64_t pending_after(Sequence applied_through) const {
     SEGUE_CHECK(next_sequence > applied_through);
     return next_sequence.value - 1 - applied_through.value - dead;
   }
-  /// These subtract a command's bytes or dead letters once it is applied or abandoned. They stop at
-  /// 0, because the queue may have gained its limit, or been recreated, since the proposal.
+  /// These functions subtract an enqueue's bytes or dead letters once it commits or is abandoned.
+  /// They stop at 0, because the enqueue was never counted if the queue has since been recreated or
+  /// given its byte limit.
   void release_bytes(std::uint64_t count) { bytes -= std::min(count, bytes); }
   void release_dead(std::uint32_t count) { dead -= std::min(count, dead); }
 };

@@ -213,7 +213,9 @@ Queue::Next Queue::next_requeued(NumberRange range, std::uint32_t max_count,
 Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms) {
   skip_dead_gap();
   if (window_.has_gap() && cursor_ >= window_.gap_begin()) {
-    window_.reset_read_ahead();  // the estimate still counts messages removed out of order
+    // The next message is only on disk, so nothing prefetched remains. Reset the prefetched byte
+    // count, which may still include messages that were removed without being delivered.
+    window_.reset_read_ahead();
     return {Wait::kDisk, {}};
   }
   const Sequence through =
@@ -226,8 +228,9 @@ Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms
     on_lost(ready_ - std::min(sets_->requeued.count(), ready_));
     return {};
   }
-  // Skip settled messages, because ShardLeader::propose_mark() allows delivery only a fixed number
-  // of sequences beyond `cursor_`.
+  // Move the delivery position past settled messages now. The log authorizes deliveries only a
+  // fixed distance beyond that position, so a long stretch of settled messages would stall the
+  // queue.
   cursor_ = run->first;
   run->count = std::min(run->count, max_count);
   if (durable() && run->last() > history_.mark()) {
@@ -414,8 +417,8 @@ std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64
   } else {
     cursor_ = Sequence{head->last + 1};
     window_.consume_read_ahead(bytes);
-    // Exclude the taken messages from the disk-only range. That also makes finish_load() discard a
-    // load that is in progress.
+    // If the taken messages were only on disk, exclude them from the range still to be prefetched.
+    // finish_load() then discards any read of that range that is in progress.
     if (window_.has_gap() && cursor_ > window_.gap_begin()) {
       window_.reset_read_ahead();
       window_.shrink_gap(cursor_);
@@ -453,7 +456,8 @@ std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& fou
       take(part.first, part.last);
       at = part.last + 1;
     }
-    // From `cursor_` on, a message is ready unless it is dead, in backoff or being removed.
+    // From the delivery position on, all messages are ready except for dead letters and those in
+    // retry backoff or being removed.
     at = std::max(range.first, cursor_.value);
     while (at <= range.last) {
       NumberRange unavailable{range.last + 1, range.last + 1};
@@ -515,7 +519,8 @@ std::optional<Queue::LoadPlan> Queue::plan_load(std::uint64_t window) const {
   if (!sets_->requeued.empty()) {
     NumberRange first = sets_->requeued.front();
     if (by_sequence_) {
-      // Load the message that next_at() asked for, if it is still ready.
+      // With message groups, load the specific message that next_at() could not find in memory, if
+      // that message is still ready.
       if (!sets_->requeued.find_from(sets_->wanted.value, &first) ||
           first.first > sets_->wanted.value) {
         return plan_gap_load(window);

@@ -97,7 +97,8 @@ class Queue {
   /// Fills `state` for a checkpoint. Returns false if the queue never held a message.
   bool save(v1::QueueState& state) const;
   void restore(const v1::QueueState& state);
-  /// Ends recovery: every unsettled message that is neither dead nor in backoff becomes ready.
+  /// Ends recovery: every unsettled message becomes ready, except for dead letters and messages in
+  /// retry backoff.
   void finish_replay(const storage::StoredQueue& stored, std::int64_t now_ms);
   /// Discards the recovered messages. Transient queues do this after a restart.
   void start_empty();
@@ -117,18 +118,19 @@ class Queue {
   };
   /// Returns the next run of at most `max_count` consecutive messages, without taking it.
   Next next(std::uint32_t max_count, std::int64_t now_ms);
-  /// Makes next() ignore requeued and skipped messages. A queue with message groups selects those
-  /// with next_at().
+  /// Makes next() ignore messages that were requeued or passed to skip(). A queue with message
+  /// groups fetches those with next_at() once their group can be delivered.
   void select_by_sequence() { by_sequence_ = true; }
   /// Returns consecutive requeued or skipped messages starting at `sequence`, or kEmpty if that
   /// message is no longer ready.
   Next next_at(Sequence sequence, std::uint32_t max_count, std::int64_t now_ms);
-  /// Skips the messages in `run`, leaving them ready for next_at(). Requires a prefix of the
-  /// messages from next().
+  /// Passes over the messages in `run` because their message group is busy. They stay ready, and
+  /// next_at() returns them later. `run` must be a prefix of the messages from next().
   void skip(const MessageRun& run);
-  /// Marks `run` as unacknowledged. Requires a prefix of the run from next() or next_at().
+  /// Marks the messages in `run` as delivered and unacknowledged. They must be a prefix of the
+  /// messages from next() or next_at().
   void take(const MessageRun& run);
-  /// Subtracts unacknowledged messages that are about to be removed or requeued.
+  /// Lowers the unacknowledged count for `count` messages that are about to be removed or requeued.
   void end_unacked(std::uint64_t count);
   /// Makes delivered messages ready again at their original positions.
   void make_ready(NumberRange range);
@@ -149,13 +151,14 @@ class Queue {
   /// more than needed to reach `enough_bytes` of bodies. Returns nullopt if none is ready.
   std::optional<NumberRange> take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
                                        const storage::MessageStore& disk);
-  /// Takes and returns the ready messages in `found`. Requires that `found` holds only unsettled
-  /// messages.
+  /// `found` lists expired, unsettled messages. Withdraws from delivery those that are ready, and
+  /// returns them.
   std::vector<NumberRange> take_expired(const std::vector<NumberRange>& found);
   void take_expired(const MessageRun& run);
-  /// Takes delayed messages out of the sub-queue where they wait. Within it, they count as ready.
+  /// Marks delayed messages as being removed, because they are due or cancelled. Call this on the
+  /// sub-queue for delayed messages, where ready() counts the messages still waiting.
   void take_delayed(const std::vector<NumberRange>& ranges);
-  /// Returns the messages in `range` that are still waiting in a delay lane.
+  /// Returns the delayed messages in `range` that have been neither enqueued nor cancelled yet.
   std::vector<NumberRange> find_waiting(NumberRange range, const storage::MessageStore& disk) const;
   bool is_unavailable(Sequence sequence) const;
 
@@ -173,17 +176,18 @@ class Queue {
   /// ready, and the caller must settle them.
   std::vector<NumberRange> finish_load(const LoadPlan& plan, const storage::LoadedMessages& loaded);
 
-  /// Frees the heap memory of every part that is empty.
+  /// Frees the internal containers that are empty, so that an idle queue uses no heap memory.
   void release_if_idle();
   bool has_memory() const {
     return window_.has_memory() || sets_.allocated() || history_.has_memory();
   }
 
  private:
-  /// Exceptions to the rule that messages before the cursor are delivered and the rest are ready.
+  /// Normally, messages before `cursor_` (the next sequence to deliver) have been delivered and all
+  /// others are ready. These sets hold the exceptions.
   struct Sets {
-    RangeSet requeued;  // before the cursor, but ready
-    RangeSet removing;  // after the cursor, but their removal is waiting to commit
+    RangeSet requeued;  // messages before cursor_ that are ready for delivery
+    RangeSet removing;  // undelivered messages whose removal is waiting to commit
     DeadLetters dead;
     RetrySchedule backoff;
     Sequence wanted{0};  // the requeued message that next_at() needs from disk
@@ -198,12 +202,13 @@ class Queue {
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
   Next next_undelivered(std::uint32_t max_count, std::int64_t now_ms);
   Next check_expiry(MessageRun run, std::int64_t now_ms) const;
-  /// Advances `cursor_` past unavailable messages and returns the next consecutive ones in memory.
+  /// Returns the next consecutive undelivered messages in memory, up to `through`. Moves the
+  /// delivery position past dead letters and messages in backoff or being removed.
   std::optional<MessageRun> first_undelivered(Sequence through);
-  /// Returns the first consecutive ready messages at or after the cursor, in memory or not.
+  /// Returns the first consecutive ready messages, in memory or on disk, ignoring requeued ones.
   std::optional<NumberRange> undelivered_head(const storage::MessageStore& disk) const;
-  /// Finds the unavailable range that contains `sequence`, or else the next one. Returns false if
-  /// there is none.
+  /// Finds the first range, at or after `sequence`, of messages that are dead letters, in retry
+  /// backoff or being removed. Returns false if there is none.
   bool find_unavailable(std::uint64_t sequence, NumberRange* found) const;
   void skip_dead_gap();
   void advance_cursor(const MessageRun& run);
@@ -218,7 +223,8 @@ class Queue {
   /// Corrects the counts after `count` ready messages turned out to be missing or corrupt.
   void on_lost(std::uint64_t count);
   void set_ready(std::uint64_t ready);
-  /// Stops at 0, because recovery undercounts ready messages if dead letters are missing on disk.
+  /// Lowers the ready count, stopping at 0. The count can be too low after recovery, which
+  /// subtracts all dead letters from the stored messages even if some are missing on disk.
   void subtract_ready(std::uint64_t count) { set_ready(ready_ - std::min(count, ready_)); }
   void subtract_ready_bytes(std::uint64_t bytes) {
     if (sizes_ != nullptr) ready_bytes_ -= std::min(bytes, ready_bytes_);

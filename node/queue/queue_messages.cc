@@ -244,7 +244,8 @@ void QueueMessages::scan_block(const Block& block, Sequence from, const ExpirySt
   block.next_expiry_ms = kNever;
   const auto skip = from > block.first ? static_cast<std::uint32_t>(from.value - block.first.value)
                                        : std::uint32_t{0};
-  // The next scan must examine the messages that this one skips.
+  // This scan starts in the middle of the block. Clear the cached expiry time, so that the next
+  // scan also examines the earlier messages.
   if (skip > 0 && !uniform) block.next_expiry_ms = 0;
   std::uint32_t at = skip;
   while (at < block.count) {

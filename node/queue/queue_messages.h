@@ -25,9 +25,9 @@ class QueueMessages {
   /// Returns the body bytes held, plus an overhead per block.
   std::uint64_t memory_bytes() const { return memory_bytes_; }
 
-  /// Adds `run`. Requires that it starts after highest().
+  /// Appends the messages in `run`. Requires that their sequences are above highest().
   void append(MessageRun run);
-  /// Adds `run` at any position, skipping sequences that an existing block covers.
+  /// Inserts the messages in `run` in sequence order, skipping those already in memory.
   void insert(const MessageRun& run);
 
   struct Settled {
@@ -59,7 +59,7 @@ class QueueMessages {
                        std::size_t max_ranges) const;
   /// Makes find_expired() report expired messages in `range` again.
   void schedule_expiry_rescan(NumberRange range);
-  /// Returns true if any block's batch has a per-message TTL.
+  /// Returns true if any message in memory may have a per-message TTL.
   bool has_message_ttl() const;
 
   /// Skips about `bytes` of blocks, starting at `from`, and returns the first sequence of the next
@@ -101,7 +101,7 @@ class QueueMessages {
                         std::vector<MessageRun>& runs);
 
   std::deque<Block> blocks_;
-  std::size_t dead_ = 0;  // blocks without a batch
+  std::size_t dead_ = 0;  // fully settled blocks not yet erased from blocks_
   std::uint64_t memory_bytes_ = 0;
 };
 

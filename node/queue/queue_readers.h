@@ -37,16 +37,18 @@ struct QueueReaders {
     consumer.line_position_ = line.empty() ? 1 : line.rbegin()->first + 1;
     line[consumer.line_position_] = &consumer;
   }
-  /// Removes `consumer` from `consumers`, but not from `line`.
+  /// Unsubscribes `consumer`, but keeps its position in the single-active-consumer order (`line`).
   void remove(const Consumer& consumer) { consumers.erase({consumer.peer(), consumer.number()}); }
-  /// Removes `consumer` from `line`. Returns the consumer that becomes active as a result, or null.
+  /// Removes `consumer` from the single-active-consumer order. Returns the consumer that becomes
+  /// active as a result, or null.
   Consumer* leave_line(Consumer& consumer) {
     const bool was_active = serves(consumer);
     line.erase(consumer.line_position_);
     consumer.in_line_of_ = nullptr;
     return was_active && !line.empty() ? line.begin()->second : nullptr;
   }
-  /// Detaches all consumers from `line`, because they can outlive a deleted queue.
+  /// Clears the single-active-consumer order and each consumer's pointer to this queue, because
+  /// consumers can outlive a deleted queue.
   void end_line() {
     for (const auto& [position, consumer] : line) consumer->in_line_of_ = nullptr;
     line.clear();

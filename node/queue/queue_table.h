@@ -51,45 +51,47 @@ class QueueList {
 /// queues. Reactor thread only.
 class QueueTable {
  public:
-  /// Returns the queue, or null if `id` is unknown or names a priority or delay lane.
+  /// Returns the queue, or null if `id` is unknown or names an internal sub-queue.
   HostedQueue* find_queue(QueueId id) const {
     const auto at = queues_.find(id);
     return at == queues_.end() ? nullptr : at->second.get();
   }
-  /// Returns the lane, or null. A queue shares its id with its lane for priority 0 ("lane 0").
+  /// Returns the sub-queue with this id, or null. A queue's own id names its priority 0 sub-queue.
   Lane* find(QueueId id) const {
     if (priority_of_lane(id) == 0) return find_queue(id);
     const auto at = lanes_.find(id);
     return at == lanes_.end() ? nullptr : at->second.get();
   }
   Lane& find_or_add(QueueId id, ShardId shard);
-  /// Destroys `lane`, and the queue with it if it is lane 0. Requires that the lane has been
-  /// removed from its shard's lists.
+  /// Destroys the sub-queue `lane`. Destroying the one for priority 0 destroys the queue itself.
+  /// Requires that `lane` has been removed from its shard's lists.
   void erase(Lane& lane);
-  /// Attaches a priority or delay lane to its queue. Idempotent.
+  /// Links `lane`, a sub-queue for one priority or for delayed messages, to its queue. Idempotent.
   static void attach(HostedQueue& queue, Lane& lane);
 
-  /// Returns the number of queues, not counting their additional lanes.
+  /// Returns the number of queues, not counting their internal sub-queues.
   std::size_t size() const { return queues_.size(); }
   std::vector<Lane*> all_lanes() const;
   /// Returns the sums over all virtual hosts, except for `body_bytes`.
   QueueTotals totals() const;
-  /// Returns the totals of `vhost`. The next call may delete them unless a queue is attached.
+  /// Returns the message totals of `vhost`. Unless a queue uses them (Queue::attach_totals()), the
+  /// next call may invalidate the reference.
   QueueTotals& totals_of(const std::string& vhost);
   std::size_t vhosts() const { return vhosts_.size(); }
   std::uint64_t body_bytes(std::string_view vhost) const;
 
   // ---- Work lists
 
-  /// Schedules the lane's queue for delivery if a consumer with credit or a get is waiting.
+  /// Schedules delivery from the queue that owns `lane`, if a consumer with credit or a get is
+  /// waiting.
   void wake(Lane& lane) {
     if (lane.has_waiting_readers()) ready_.add(*lane.parent);
   }
   /// Schedules expiry scans of `lane` if its messages can expire.
   void note_expiring(Lane& lane);
-  /// Schedules the lane's queue for trimming if it exceeds a length limit.
+  /// Schedules dropping the oldest messages if the queue that owns `lane` exceeds a length limit.
   void note_length(Lane& lane);
-  /// Calls wake(), note_expiring() and note_length() for a lane that has gained ready messages.
+  /// Schedules delivery, expiry scans and length limit checks after `lane` gains ready messages.
   void note_ready(Lane& lane);
   void note_memory(Lane& lane) { in_memory_.add(lane); }
   void note_dead(Lane& lane) { dead_.add(lane); }
@@ -106,21 +108,24 @@ class QueueTable {
   auto& in_backoff() { return in_backoff_; }
 
  private:
-  QueueTotals undefined_;  // queues that the catalog has not defined yet
+  QueueTotals undefined_;  // totals of recovered queues whose virtual host is not known yet
   std::map<std::string, QueueTotals, std::less<>> vhosts_;
   std::unordered_map<QueueId, std::unique_ptr<HostedQueue>> queues_;
-  std::unordered_map<QueueId, std::unique_ptr<Lane>> lanes_;  // priority and delay lanes
+  std::unordered_map<QueueId, std::unique_ptr<Lane>> lanes_;  // priority and delay sub-queues
 
-  QueueList<HostedQueue, &HostedQueue::ready_slot> ready_;              // may be able to deliver
-  QueueList<HostedQueue, &HostedQueue::over_length_slot> over_length_;  // may exceed a limit
-  QueueList<HostedQueue, &HostedQueue::dedupe_slot> dedupes_;           // deduplicate messages
+  /// Queues that may be able to deliver.
+  QueueList<HostedQueue, &HostedQueue::ready_slot> ready_;
+  /// Queues that may exceed a length limit.
+  QueueList<HostedQueue, &HostedQueue::over_length_slot> over_length_;
+  /// Queues with deduplication enabled.
+  QueueList<HostedQueue, &HostedQueue::dedupe_slot> dedupes_;
 
-  QueueList<Lane, &Lane::memory_slot> in_memory_;    // hold heap memory
-  QueueList<Lane, &Lane::dead_slot> dead_;           // have new dead letters to forward
-  QueueList<Lane, &Lane::expiring_slot> expiring_;   // hold messages that can expire
-  QueueList<Lane, &Lane::zero_ttl_slot> zero_ttl_;   // just received messages with a TTL of 0
-  QueueList<Lane, &Lane::delay_slot> delays_;        // delay lanes whose schedule changed
-  QueueList<Lane, &Lane::backoff_slot> in_backoff_;  // hold messages in retry backoff
+  QueueList<Lane, &Lane::memory_slot> in_memory_;    // sub-queues that use heap memory
+  QueueList<Lane, &Lane::dead_slot> dead_;           // sub-queues with new dead letters to forward
+  QueueList<Lane, &Lane::expiring_slot> expiring_;   // sub-queues whose messages can expire
+  QueueList<Lane, &Lane::zero_ttl_slot> zero_ttl_;   // sub-queues with new messages whose TTL is 0
+  QueueList<Lane, &Lane::delay_slot> delays_;        // sub-queues whose delayed messages changed
+  QueueList<Lane, &Lane::backoff_slot> in_backoff_;  // sub-queues with messages in retry backoff
 };
 
 }  // namespace segue::node

@@ -10,11 +10,11 @@ namespace segue::node {
 
 namespace {
 
-// This condition clears by itself within moments.
+// Unlike a full disk, this reason for blocking publishes clears by itself within moments.
 constexpr char kWalNotReady[] = "disk: waiting for the next write-ahead log file to be created";
 
-/// A collector that reclaims nothing for this long is considered stalled. Copying a segment takes
-/// less time, even on a slow disk.
+/// Garbage collection counts as stalled if it reclaims nothing for this long. Compacting one
+/// segment file takes less time, even on a slow disk.
 constexpr Duration kGcStallTimeout = std::chrono::seconds(10);
 
 }  // namespace

@@ -26,9 +26,10 @@ class AdmissionControl {
   /// than wait. Returns false while they are only waiting for garbage collection.
   bool out_of_space() const { return out_of_space_; }
 
-  /// Updates the memory condition. Cheap enough to call before every publish.
+  /// Blocks or unblocks publishes based on memory use. Cheap enough to call before every publish.
   void check_memory();
-  /// Updates the disk condition. Call it on every tick, and every loop iteration while closed().
+  /// Blocks or unblocks publishes based on the state of the disk. Call on every tick, and on every
+  /// loop iteration while publishes are blocked.
   void check_disk(const storage::DiskStats& stats, TimePoint now);
   /// Blocks publishes for at least a second, because writing `target` failed on a full disk.
   void no_space(const std::string& target, TimePoint now);

@@ -30,7 +30,8 @@ class EnqueuePlan {
 
   /// Adds messages to a queue, subject to its deduplication window, their delays and its limits.
   void offer(HostedQueue& hosted, Positions positions);
-  /// Adds messages to the queue's priority lanes unconditionally, as dead letters if `dead` is set.
+  /// Adds messages to the queue by priority, without checking duplicates, delays or length limits.
+  /// If `dead` is set, they are added as dead letters.
   void add(HostedQueue& hosted, Positions positions, bool dead = false);
 
   bool has_durable() const { return !durable_.empty(); }
@@ -43,7 +44,8 @@ class EnqueuePlan {
   /// means none. Must be called before propose().
   Positions accepted_positions() const;
 
-  /// Completes `command` with the durable targets and proposes it. Abandons the plan on failure.
+  /// Adds the messages for durable queues to `command` and submits it to the log. Calls abandon()
+  /// on failure.
   Status propose(ShardLeader& leader, EnqueueCommand command);
   /// Enqueues the messages for transient queues, which bypass the log.
   void apply_transient();
@@ -58,7 +60,8 @@ class EnqueuePlan {
   };
 
   void add_to_lane(Lane& lane, Positions positions, bool dead);
-  /// Moves delayed messages from `positions` to the delay lane. Returns false if none remain.
+  /// Moves delayed messages from `positions` to the sub-queue where they wait until due. Returns
+  /// false if every message was delayed.
   bool divert_delayed(HostedQueue& hosted, Positions& positions);
   /// Refuses messages over the queue's limits and removes them from `positions`. Returns false if
   /// none remain.
@@ -70,8 +73,8 @@ class EnqueuePlan {
   const bool from_client_;
   std::vector<EnqueueTarget> durable_;
   std::vector<TransientTarget> transient_;
-  std::unique_ptr<DedupeIds> ids_;  // parsed when the first deduplicating queue needs them
-  Positions duplicates_;            // unordered
+  std::unique_ptr<DedupeIds> ids_;  // the batch's deduplication ids, parsed on first use
+  Positions duplicates_;            // batch positions dropped as duplicates, in no order
   std::vector<v1::QueueRefusal> refusals_;
   bool durable_duplicates_ = false;
   bool sync_ = false;

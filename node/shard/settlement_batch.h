@@ -21,7 +21,7 @@ class SettlementBatch {
   /// Empties the batch. Returns its contents in chunks of at most `max_ranges` ranges, so that each
   /// fits in a log record.
   std::vector<std::vector<QueueRanges>> take(std::size_t max_ranges);
-  /// Restores a chunk that could not be proposed.
+  /// Adds back a chunk from take() that could not be written to the log.
   void put_back(const std::vector<QueueRanges>& chunk);
 
  private:

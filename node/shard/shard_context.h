@@ -25,7 +25,7 @@ struct ShardContext {
   AdmissionControl& admission;
   const LoopTime& clock;
   storage::MissingMessages& missing;
-  std::vector<ShardSettler*>& unflushed;  // must be flushed at the end of this loop iteration
+  std::vector<ShardSettler*>& unflushed;  // shards with settles to log in this loop iteration
 };
 
 }  // namespace segue::node

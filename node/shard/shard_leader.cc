@@ -74,12 +74,13 @@ void ShardLeader::send(DeferredReply deferred) {
 void ShardLeader::note_consumer(HostedQueue& hosted) {
   if (hosted.had_consumer) return;
   ShardCommand command(DeliveryMarkCommand{hosted.queue.id(), hosted.queue.history().mark(), true});
-  // If the log is full, the next consumer tries again.
+  // If the log is full, the flag stays false and the next subscription tries to log it again.
   hosted.had_consumer = propose(command, true).is_ok();
 }
 
 void ShardLeader::propose_mark(Lane& lane) {
-  // Each log record allows up to this many further deliveries. Log another when half are used.
+  // Deliveries are not logged one by one. One log record permits up to this many further
+  // deliveries, and the next record is written when half of them are used.
   constexpr std::uint64_t kMarkStep = 10'000;
   Queue& queue = lane.queue;
   ProposalState& proposed = queue.proposed();
@@ -106,7 +107,8 @@ void ShardLeader::delete_lane(Lane& lane) {
   const QueueId id = lane.queue.id();
   state_.drop_lane(lane);
   if (!logged || !log_) return;
-  // A failure is harmless: the next restart drops every queue that is not in the catalog.
+  // Failing to log the deletion is harmless: a restart drops every queue that is not in the
+  // catalog.
   ShardCommand command(DeleteQueueCommand{id});
   if (const Status status = propose(command, false); !status) {
     context_.log.warn("queue_deletion_not_logged", {{"queue", id}, {"reason", status}});

@@ -23,7 +23,7 @@ struct DeferredConfirm {
 struct DeferredEvent {
   PeerId peer;
   v1::ConsumerEvent event;
-  std::uint32_t pending_shards = 0;  // the event is sent when this reaches 0
+  std::uint32_t pending_shards = 0;  // shards yet to commit; the event is sent at 0
 };
 struct DeferredQueueReply {
   PeerId peer;
@@ -50,8 +50,9 @@ class ShardLeader final : public LogFollower {
   void reply_after_commit(DeferredReply reply);
   void send(DeferredReply reply);
 
-  /// Proposes a higher delivery mark, the highest sequence that `lane` may deliver, if deliveries
-  /// are approaching the current one. See DeliveryHistory.
+  /// Logs a higher limit on the sequences that `lane` may deliver, if deliveries are nearing the
+  /// current limit. After a restart, all messages up to the logged limit are flagged as
+  /// redelivered.
   void propose_mark(Lane& lane);
   /// Logs that an auto-delete queue has had a consumer, so that the queue is deleted if no consumer
   /// returns after a restart.
@@ -59,7 +60,8 @@ class ShardLeader final : public LogFollower {
   /// Deletes the sub-queue `lane` with its files and logs the deletion. Deleting the lane for
   /// priority 0 deletes the entire queue, which must have no consumers or waiting gets.
   void delete_lane(Lane& lane);
-  /// Reschedules delivery for the queues whose propose_mark() failed on a full log.
+  /// Retries delivery from queues that could not log their delivery progress because the log was
+  /// full.
   void on_tick();
 
  private:

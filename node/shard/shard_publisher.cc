@@ -47,7 +47,8 @@ std::vector<NumberRange> ranges_of(std::vector<Sequence> sequences) {
 struct ShardPublisher::Work {
   const ValidatedPublish& checked;
   EnqueuePlan plan;
-  std::vector<std::uint32_t> fresh{};  // positions not enqueued before; set only if any_known
+  /// If the batch contains resent messages, the indexes of its new messages. Otherwise empty.
+  std::vector<std::uint32_t> fresh{};
   bool any_fresh = true;
   bool any_known = false;                           // the producer resent at least one message
   v1::Durability durability = v1::DURABILITY_SYNC;  // the weakest of all target queues
@@ -69,7 +70,8 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
     work.plan.abandon();
     return refuse(peer, publish.batch_id(), status);
   }
-  // A duplicate's confirm waits too, because the original may not have committed yet.
+  // The confirm waits for a log commit if a queue is durable. It also waits if a message is a
+  // duplicate, because the original may not have committed yet.
   const bool waits = work.plan.has_durable() || work.any_known || work.plan.has_duplicates();
   if (!partial_refusals_.empty()) repeat_refusals(publish, work);
   if (const Status status = enqueue(publish, work); !status) {

@@ -31,7 +31,8 @@ class ShardPublisher {
   Status plan_targets(const v1::ShardPublish& publish, Work& work);
   Status add_target(const v1::QueueTarget& target, Work& work);
   Status enqueue(const v1::ShardPublish& publish, Work& work);
-  /// Repeats the earlier refusals of resent messages that only some of their queues accepted.
+  /// Handles resent messages that some queues accepted and other, full queues refused the first
+  /// time. Reports the same refusals again.
   void repeat_refusals(const v1::ShardPublish& publish, Work& work) const;
   void record_partial_refusals(const v1::ShardPublish& publish, Work& work,
                                const std::vector<std::uint32_t>& accepted);

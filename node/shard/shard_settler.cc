@@ -96,7 +96,8 @@ void ShardSettler::expire(Lane& lane, const std::vector<NumberRange>& found) {
 }
 
 void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms) {
-  // A backoff would let later messages of the same group overtake these.
+  // Queues with message groups use no retry backoff, because later messages of a group would
+  // overtake the requeued ones.
   if (lane.groups) backoff_ms = 0;
   const auto& limit = lane.queue_settings().delivery_limit;
   const RetryBackoff& retry = lane.queue_settings().retry;
@@ -174,8 +175,8 @@ void ShardSettler::propose_dead(DeadBatch& dead) {
     }
     if (command.queues.empty()) continue;
     ShardCommand proposed(std::move(command));
-    // Always sync: if a crash let these numbers be reused, target queues would discard new dead
-    // letters as duplicates.
+    // Always fsync dead letters. Target queues deduplicate them by number, so a number reused after
+    // a crash would make them discard a new dead letter.
     if (leader_.propose(proposed, true)) continue;
     // Even the log's reserved disk space is full. Roll back and retry on the next tick.
     for (DeadRanges& part : std::get<DeadLetterCommand>(proposed).queues) {

@@ -32,11 +32,12 @@ class ShardSettler {
   /// Permanently removes messages that no longer count as ready or unacknowledged. If the queue has
   /// a dead-letter exchange, rejected, expired and over-limit messages become dead letters instead.
   void remove(Lane& lane, NumberRange sequences, RemovalReason reason);
-  /// Returns Queue::next(), after removing any expired messages at the head.
+  /// Returns the next messages to deliver, after removing any expired messages at the queue's head.
   Queue::Next next(Lane& lane, std::uint32_t max_count);
-  /// Returns Queue::next_at(). If those messages have expired, removes them and returns kEmpty.
+  /// Returns the requeued or skipped messages starting at `sequence`. If they have expired, removes
+  /// them and returns kEmpty.
   Queue::Next next_at(Lane& lane, Sequence sequence, std::uint32_t max_count);
-  /// Removes those of the expired messages in `found` that are ready.
+  /// Removes the expired messages listed in `found`, but only if they are ready for delivery.
   void expire(Lane& lane, const std::vector<NumberRange>& found);
   /// Removes the delayed messages in `sequences` that are still waiting. Returns their number.
   std::uint64_t cancel_delayed(Lane& lane, NumberRange sequences);
@@ -51,7 +52,8 @@ class ShardSettler {
   /// Schedules delivery from the queue that owns `lane`, if a consumer or a get is waiting.
   void wake(Lane& lane) { context_.queues.wake(lane); }
 
-  /// Sends `reply` once all removals so far have committed. `sync` acts like sync_removals().
+  /// Sends `reply` once all message removals so far have committed. With `sync`, the removals that
+  /// are still batched commit only after an fsync.
   void reply_after_removals(DeferredReply reply, bool sync);
   /// Makes the batched removals commit only when they are synced to disk.
   void sync_removals() { sync_removals_ = true; }

@@ -131,7 +131,8 @@ std::string ShardStateMachine::snapshot() const {
                                                                      : kBaseVersion;
     state.set_version(std::max(state.version(), min_version));
     saved.set_had_consumer(had_consumer);
-    // save() leaves these unset if the lane never held a message.
+    // Set the id and next sequence here, because Queue::save() skips a queue that never had a
+    // message.
     saved.set_queue_id(queue.id().value);
     saved.set_next_sequence(queue.durable() ? queue.window().applied_through().value + 1 : 1);
     if (queue.durable() && window != nullptr) {
@@ -271,7 +272,8 @@ void ShardStateMachine::remember_ids(const EnqueueCommand& command) {
     if (!target.dedupe.any()) continue;
     const Lane* const lane = find_for_apply(queue_of_lane(target.queue));
     HostedQueue* const hosted = lane != nullptr ? lane->as_queue() : nullptr;
-    // The queue may have been deleted, or its deduplication disabled, since the proposal.
+    // The queue may have been deleted, or its deduplication disabled, while this command was
+    // waiting to commit.
     if (hosted == nullptr || (!replaying_ && !hosted->dedupe)) continue;
     DedupeWindow& window = make_dedupe(*hosted);
     if (replaying_ && window.limits() != target.dedupe) {

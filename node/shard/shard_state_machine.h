@@ -39,17 +39,17 @@ class ShardStateMachine {
 
   // ---- Queues
 
-  /// Returns the lane `id`, creating it if necessary. A new lane has no catalog settings yet.
+  /// Returns the sub-queue `id`, creating it if necessary. A new one has no catalog settings yet.
   Lane& add_lane(QueueId id);
-  /// Returns the lane `id` of `hosted`, creating it with the queue's settings if necessary.
+  /// Returns the sub-queue `id` of `hosted`, creating it with the queue's settings if necessary.
   /// Requires that define() has been called for the queue.
   Lane& lane_of(HostedQueue& hosted, QueueId id);
-  /// Applies `hosted.settings` to all lanes of a new or changed queue. The first call discards the
-  /// messages that a transient queue spilled before a restart. `totals` belongs to the queue's
-  /// virtual host.
+  /// Applies `hosted.settings` to a new or changed queue and all its sub-queues. The first call
+  /// discards the messages that a transient queue spilled to disk before a restart. `totals`
+  /// belongs to the queue's virtual host.
   void define(HostedQueue& hosted, const std::string& name, QueueDurability durability,
               bool auto_delete, QueueTotals& totals);
-  /// Destroys `lane` and deletes its files.
+  /// Destroys the sub-queue `lane` and deletes its files.
   void drop_lane(Lane& lane);
 
   // ---- Checkpoints
@@ -59,7 +59,7 @@ class ShardStateMachine {
   void set_checkpointed(LogIndex index) { checkpointed_ = index; }
   /// Serializes the state as of applied(), in the format that restore() reads.
   std::string snapshot() const;
-  /// Returns the durable lanes that may have messages not yet written to segment files.
+  /// Returns the durable sub-queues that may have messages not yet written to segment files.
   auto& unstored() { return unstored_; }
 
  private:

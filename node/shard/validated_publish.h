@@ -30,8 +30,9 @@ Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBy
 std::vector<NumberRange> seq_ranges(const ValidatedPublish& publish,
                                     std::span<const std::uint32_t> positions);
 
-/// Returns the target's positions that are also in `fresh`. Both lists must be ascending. A target
-/// without positions means the entire batch.
+/// Returns the batch indexes that are routed to `target` and also listed in `fresh`, the messages
+/// not enqueued before. Both lists must be ascending. A target that lists no indexes receives the
+/// entire batch.
 std::vector<std::uint32_t> fresh_positions(const v1::QueueTarget& target,
                                            const std::vector<std::uint32_t>& fresh);
 

@@ -33,8 +33,8 @@ std::string folder_name() {
 
 constexpr std::uint64_t kDeadLetterNumberGap = 1'000'000;
 
-/// Builds the shard state for a rebuilt checkpoint. The delivery history is lost, so every message
-/// is marked as possibly delivered.
+/// Builds the shard state for a rebuilt checkpoint. Which messages were delivered is no longer
+/// known, so all of them will be flagged as redelivered.
 std::string shard_state(const std::string* before,
                         const std::vector<storage::RepairedQueue>& queues) {
   v1::ShardState state;
@@ -46,8 +46,8 @@ std::string shard_state(const std::string* before,
     v1::QueueState*& saved = known[queue.id.value];
     if (saved == nullptr) {
       saved = state.add_queues();
-      // The dead-letter counter is lost too. Skip far ahead, because target queues would discard a
-      // reused number as a duplicate.
+      // The counter that numbers this queue's dead letters was lost. Restart it far ahead, because
+      // target queues would discard a dead letter with a reused number as a duplicate.
       saved->set_next_dead_letter(kDeadLetterNumberGap + 2 * queue.last.value);
     }
     saved->set_queue_id(queue.id.value);
