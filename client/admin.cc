@@ -41,7 +41,8 @@ std::future<Result<DeclaredQueue>> Admin::declare_queue_async(const std::string&
   declare->set_auto_delete(options.auto_delete);
   declare->set_update(options.update);
   to_wire(options.arguments, declare->mutable_arguments());
-  // Resending an unnamed declare would create a second queue.
+  // Only a named declare is resent after a reconnect. The broker generates a name for each unnamed
+  // declare, so resending one would create a second queue.
   return send_request<DeclaredQueue>(core_, std::move(request), !name.empty(), declared);
 }
 
@@ -349,7 +350,7 @@ Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& b
   page.messages.reserve(messages.count());
   for (std::uint32_t i = 0; i < messages.count(); ++i) {
     const auto header = static_cast<int>(messages.header_number(i));
-    if (header >= wire.batch().headers_size()) break;  // checked by parse()
+    if (header >= wire.batch().headers_size()) break;  // parse() has already ruled this out
     page.messages.push_back(
         {from_wire(wire.batch().headers(header)), std::string(messages.body(i))});
   }
@@ -400,7 +401,8 @@ std::future<Result<BackupDescription>> Admin::node_backup_async(BackupAction act
   request.mutable_node_backup()->set_action(to_wire(action));
   request.mutable_node_backup()->set_node(node);
   request.mutable_node_backup()->set_target(target);
-  // A resent start would be refused even though the first one succeeded.
+  // kStart is not resent after a reconnect: if the first request had started the backup, the node
+  // would refuse the second because a backup is already running.
   return send_request<BackupDescription>(
       core_, std::move(request), action != BackupAction::kStart,
       [](const v1::Reply& reply) { return from_wire(reply.node_backup_ok()); });

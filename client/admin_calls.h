@@ -50,8 +50,8 @@ inline std::future<Status> send_request(ConnectionCore& core, v1::Request reques
   return send_request<void>(core, std::move(request), true, nullptr);
 }
 
-/// Runs an _async `call` and waits for its result. Fails on the I/O thread, where it would
-/// deadlock.
+/// Runs `call`, which wraps one of Admin's `_async` functions, and waits for its result. Fails on
+/// the I/O thread, which would deadlock waiting for a reply that only that thread can read.
 template <typename T, typename Call>
 Result<T> wait(ConnectionCore& core, Call call) {
   if (core.on_io_thread()) {

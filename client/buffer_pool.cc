@@ -6,7 +6,7 @@ namespace segue::client {
 
 namespace {
 
-// Enough for the batches in flight with typical window sizes.
+// The pool keeps enough buffers for the publish batches that are typically unconfirmed at once.
 constexpr std::size_t kMaxPooledBuffers = 32;
 constexpr std::size_t kMaxPooledBufferBytes = std::size_t{2} << 20;
 

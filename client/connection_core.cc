@@ -131,7 +131,8 @@ void ConnectionCore::run() {
 }
 
 void ConnectionCore::poll(TimePoint now) {
-  // Receive first, so that wake() calls made while handling frames do not cost an extra iteration.
+  // Receive before take_commands(), which consumes pending wake-ups. A wake-up requested by a frame
+  // handler then does not cause an extra loop iteration.
   receive(now);
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
   requests_.expire(now);
@@ -142,7 +143,8 @@ void ConnectionCore::poll(TimePoint now) {
 
 void ConnectionCore::receive(TimePoint now) {
   if (session_.phase() == Session::Phase::kNone) return;
-  // Check for a disconnect first but report it last, so that a final Close frame is still read.
+  // Report a disconnect only after reading the frames that arrived before it, because the last one
+  // may be a Close frame with the router's reason.
   const std::string_view broken = transport_->broken();
   WireMessage message;
   for (int i = 0; i < kMaxFramesPerIteration && !session_.failure(); ++i) {
@@ -275,7 +277,8 @@ void ConnectionCore::request(v1::Request request, bool repeatable,
     done(valid.error(), {});
     return;
   }
-  // Shared, because `done` must still be callable if the mailbox drops the command.
+  // The submission is in a shared_ptr so that its `done` callback can still be called below if
+  // post() fails and destroys the lambda.
   auto submission = std::make_shared<RequestTable::Submission>(RequestTable::Submission{
       std::move(request), repeatable, clock_.now() + timeout, std::move(done)});
   const bool posted =

@@ -9,14 +9,16 @@ namespace segue::client {
 
 namespace {
 
-// The longest time a settlement is held back for batching.
+// The longest time that an ack, reject or requeue is delayed so that it can be batched with others.
 constexpr Duration kMaxAckDelay = std::chrono::milliseconds(1);
-// This many pending settlements are sent immediately. A small prefetch lowers the threshold.
+// Acks, rejects and requeues skip the batching delay once this many have accumulated. A small
+// prefetch lowers the threshold.
 constexpr std::uint64_t kUrgentTags = 512;
-// Once this many bytes have arrived since the last Received frame, the next is sent without delay.
+// After this many delivered bytes, the client immediately reports its progress in a Received frame,
+// which lets the broker send more.
 constexpr std::uint64_t kReceivedStep = 64 << 10;
-// Above this many buffered bytes, Received frames are withheld, which makes the broker stop
-// sending.
+// While a consumer buffers more than this many bytes, the client stops reporting deliveries as
+// received, which makes the broker stop sending.
 constexpr std::uint64_t kBufferBytes = std::uint64_t{16} << 20;
 
 std::uint64_t urgent_tags(const ConsumerOptions& options) {
@@ -82,7 +84,8 @@ void ConsumerCore::settle(std::uint64_t session, const SettledRange& range) {
   std::unique_lock lock(mutex_);
   if (session != session_) return;
   settled_.add(range);
-  // If the buffer is empty, send immediately: the broker may be waiting for prefetch credit.
+  // If no deliveries are buffered, skip the batching delay: the broker may have reached the
+  // prefetch limit and be waiting for this ack.
   mark_dirty(lock, settled_.tags() >= urgent_tags_ || buffer_.empty());
 }
 
@@ -118,7 +121,7 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
                                                      Outgoing& out) {
   const std::lock_guard lock(mutex_);
   if (session != session_ || session == 0) {
-    settled_.clear();  // the session is over, so the broker redelivers these messages
+    settled_.clear();  // the acks are for an ended session, so the messages are redelivered
     dirty_ = urgent_ = false;
     dirty_since_.reset();
     return std::nullopt;
@@ -132,7 +135,8 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
   if (must_report) {
     received_reported_ = received_due_;
     unreported_bytes_ = 0;
-    // Settling a tag implies that it was received.
+    // The broker treats a settled delivery tag as received, so a separate Received frame is needed
+    // only for a higher tag.
     if (out.settled.empty() || out.settled.back().last < received_reported_) {
       out.received = received_reported_;
     }
@@ -210,7 +214,8 @@ void ConsumerCore::start_handler() {
 
 void ConsumerCore::run_handler() {
   while (true) {
-    // Take one at a time, so that closing the consumer can release all unprocessed messages.
+    // Take one delivery at a time, so that the rest stay in the buffer, from where closing the
+    // consumer returns them to the queue.
     const Result<Deliveries> taken = next_batch(1, std::chrono::hours(1));
     if (taken) {
       const Delivery delivery = (*taken)[0];

@@ -43,7 +43,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   // ---- application threads
 
-  /// Waits for deliveries and returns up to `max` from one frame.
+  /// Waits for deliveries and returns up to `max` of them, all from the same Deliver frame.
   Result<Deliveries> next_batch(std::size_t max, std::chrono::milliseconds timeout);
   void settle(std::uint64_t session, const SettledRange& range);
   std::future<Status> settle_confirmed(std::uint64_t session, const SettledRange& range);
@@ -61,7 +61,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   // ---- I/O thread
 
-  /// Switches to `session` and discards the previous session's deliveries. 0 means no session.
+  /// Switches to `session` and discards the previous session's buffered deliveries. Passing 0 only
+  /// records that there is no session.
   void begin_session(std::uint64_t session);
   /// Buffers `frame`. Returns FRAME_ERROR if its tags are out of order.
   segue::Status deliver(DeliveredFramePtr frame);
@@ -71,11 +72,13 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   struct Outgoing {
     std::vector<SettledRange> settled;
-    /// If nonzero, the tag to report in a Received frame.
+    /// If nonzero, the highest delivery tag to report in a Received frame, the flow-control message
+    /// that lets the broker send more.
     std::uint64_t received = 0;
   };
-  /// Moves the pending settlements and the tag for a Received frame to `out`. Unless `all` is set,
-  /// may instead hold them back for batching and return the time at which to call again.
+  /// Moves the unsent settlements (acks, rejects and requeues) and the delivery tag to report as
+  /// received to `out`. Unless `all` is set, may instead postpone them to build a larger batch, and
+  /// then returns the time at which to call again.
   std::optional<TimePoint> take_outgoing(std::uint64_t session, TimePoint now, bool all,
                                          Outgoing& out);
 
@@ -95,7 +98,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   const ConsumerOptions options_;
   const Consumer::Handler handler_;
   const std::shared_ptr<IoMailbox> mailbox_;
-  ConsumerOwner* const owner_;  // used only in mailbox commands, which never outlive it
+  // Used only by commands that run on the I/O thread, which stops before the owner is destroyed.
+  ConsumerOwner* const owner_;
   const std::uint64_t urgent_tags_;
 
   mutable std::mutex mutex_;
@@ -104,16 +108,16 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::size_t buffered_messages_ = 0;
   std::uint64_t buffered_bytes_ = 0;
   std::uint64_t session_ = 0;
-  std::uint64_t last_tag_ = 0;      // highest tag received
-  std::uint64_t received_due_ = 0;  // highest tag that may be reported as received
+  std::uint64_t last_tag_ = 0;      // highest delivery tag received
+  std::uint64_t received_due_ = 0;  // highest tag to report to the broker for flow control
   std::uint64_t received_reported_ = 0;
   std::uint64_t unreported_bytes_ = 0;
   SettleCollector settled_;
-  bool dirty_ = false;  // has output to send, and the I/O thread has been notified
+  bool dirty_ = false;  // true if there are frames to send and the I/O thread was notified
   bool urgent_ = false;
-  std::optional<TimePoint> dirty_since_;  // when the I/O thread first saw dirty_
+  std::optional<TimePoint> dirty_since_;  // when the I/O thread first saw the unsent output
   bool stopped_ = false;
-  std::optional<Error> ended_;  // cancelled by the broker, or the connection is gone
+  std::optional<Error> ended_;  // set if the broker cancelled the consumer or on connection close
   bool cancelled_ = false;
 
   std::thread thread_;

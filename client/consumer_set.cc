@@ -73,8 +73,8 @@ void ConsumerSet::send_consume(Subscription& subscription, TimePoint now) {
   to_wire(core.options().arguments, consume->mutable_arguments());
   const TimePoint deadline =
       subscription.first_reply ? subscription.deadline : now + request_timeout_;
-  // Limit the request to this session. The next session resubscribes anyway, so carrying it over
-  // would subscribe twice.
+  // The final `true` (this_session_only) drops the request if the session ends. The next session
+  // sends its own Consume, so keeping this one would subscribe twice.
   requests_.submit(
       {std::move(request), false, deadline,
        [this, number = core.number()](const Result<v1::Reply>& reply, const SharedBytes&) {
@@ -97,7 +97,7 @@ void ConsumerSet::on_consume_reply(std::uint64_t number, const Result<v1::Reply>
     // The next session resubscribes. Meanwhile only a pending subscribe() call needs a timeout.
     if (subscription.first_reply) set_timer(number, subscription.deadline);
   } else if (subscription.first_reply || !is_transient(error.code)) {
-    // A request that timed out may still succeed at the broker, so cancel it.
+    // A Consume request that timed out may still succeed at the broker, so cancel the consumer.
     if (error.code == ErrorCode::kTimeout && session_ != 0) send_cancel(number, now_, nullptr);
     fail_subscription(at, error);
   } else {
@@ -147,10 +147,11 @@ void ConsumerSet::cancel(const std::shared_ptr<ConsumerCore>& consumer, TimePoin
     done->set_value({});
     return;
   }
-  at->second.cancelling = true;  // a session that begins meanwhile must not subscribe again
+  at->second.cancelling = true;  // prevents resubscribing if the client reconnects meanwhile
   send_cancel(consumer->number(), now,
               [this, consumer, done](const Result<v1::Reply>&, const SharedBytes&) {
-                // Any deliveries in flight arrived before this reply.
+                // The broker replies to Cancel after the consumer's last delivery, so the
+                // subscription is no longer needed.
                 subscriptions_.erase(consumer->number());
                 done->set_value({});
               });
@@ -223,8 +224,8 @@ void ConsumerSet::close(const Error& reason) {
 
 segue::Status ConsumerSet::on_deliver(IncomingDeliver deliver, SharedBytes bodies) {
   const auto at = subscriptions_.find(deliver.consumer);
-  // Ignore deliveries for an abandoned subscription. The broker requeues them when the session
-  // ends.
+  // Ignore deliveries for a consumer that the client has already removed. The broker requeues them
+  // when the session ends.
   if (at == subscriptions_.end()) return segue::Status::ok();
   const std::shared_ptr<ConsumerCore>& core = at->second.core;
   segue::Result<DeliveredFramePtr> frame =
@@ -315,8 +316,9 @@ void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
   auto added = mailbox_->take_dirty();
   dirty_.insert(dirty_.end(), std::make_move_iterator(added.begin()),
                 std::make_move_iterator(added.end()));
-  // Each reply callback holds a reference to `flushing`, whose deleter completes flush() after the
-  // last reply. A flush starts only once all ack_confirmed() calls have been sent.
+  // `flushing` counts the replies that a flush() call still awaits: each reply callback holds a
+  // reference, and the deleter completes the call when the last one is dropped. A flush starts only
+  // after all ack_confirmed() calls have been sent.
   std::shared_ptr<void> flushing;
   const bool may_flush = writer != nullptr && unsent_.empty();
   if (const Done done = may_flush ? std::exchange(flush_, nullptr) : nullptr) {

@@ -36,7 +36,8 @@ class ConsumerSet final : public ConsumerOwner {
                     TimePoint deadline, const Done& done);
   void settle_confirmed(std::uint64_t consumer, std::uint64_t session, SettledRange range,
                         Done done) override;
-  /// Sends all pending settlements. Completes `done` when they are durable or the session ends.
+  /// Sends all pending acks, rejects and requeues. Completes `done` when they are durable or the
+  /// session ends.
   void flush(Done done);
 
   void begin_session(std::uint64_t session, TimePoint now);
@@ -46,10 +47,11 @@ class ConsumerSet final : public ConsumerOwner {
   void on_settle_ok(const v1::SettleOk& reply);
   void on_cancelled(const v1::ConsumerCancelled& cancelled);
 
-  /// Sends due settlements and retries failed subscriptions. `writer` is null without a session.
+  /// Sends the settlements (acks, rejects and requeues) whose batching delay is over, and retries
+  /// failed subscriptions. `writer` is null while there is no session.
   ///
-  /// Call before sending requests. If any request is waiting, all settlements are flushed, so that
-  /// the request sees their effect.
+  /// Call before sending requests. If any request is waiting, all settlements are sent immediately,
+  /// so that the request sees their effect.
   void poll(TimePoint now, LinkWriter* writer);
   std::optional<TimePoint> deadline() const { return deadline_; }
   /// Fails all consumers and pending operations, because the connection has closed.
@@ -59,11 +61,11 @@ class ConsumerSet final : public ConsumerOwner {
   using Settled = std::function<void(const Status&)>;
   struct Subscription {
     std::shared_ptr<ConsumerCore> core;
-    Done first_reply;    // completed and reset by the first reply to Consume
-    TimePoint deadline;  // deadline for that reply
+    Done first_reply;    // the result of subscribe(); null once the broker has replied
+    TimePoint deadline;  // when the subscribe() call times out
     std::uint32_t prefetch = 0;
     std::uint64_t prefetch_bytes = 0;
-    bool renew = false;  // will resubscribe when the retry timer fires
+    bool renew = false;  // true if Consume failed temporarily and a timer will resend it
     bool cancelling = false;
   };
   using Subscriptions = std::map<std::uint64_t, Subscription>;

@@ -56,7 +56,8 @@ class DeliveredFrame : public std::enable_shared_from_this<DeliveredFrame> {
   MessageBatchPtr batch_;
   std::vector<std::uint32_t> redelivered_;
   std::vector<std::uint32_t> delivery_count_;
-  // One slot per distinct header, null until first use.
+  // Caches the parsed form of each distinct message header in the batch. An entry is null until
+  // header() first needs it.
   mutable std::vector<std::atomic<const MessageHeader*>> headers_;
 };
 

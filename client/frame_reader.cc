@@ -95,7 +95,8 @@ bool read_deliver(const SharedBytes& bytes, IncomingDeliver& deliver) {
   return reader.at_end();
 }
 
-/// Extracts the link header and, for a Deliver frame, the body. Returns false on malformed input.
+/// Extracts two fields of a RouterFrame without parsing them: `link` (the connection id and frame
+/// number) and, if present, `deliver`. Returns false on malformed input.
 bool split(const SharedBytes& header, SharedBytes& link, SharedBytes& deliver, bool& is_deliver) {
   FieldReader reader(header);
   while (const std::uint32_t tag = reader.next()) {

@@ -18,7 +18,7 @@ struct IncomingDeliver {
   std::vector<std::uint32_t> delivery_count;
 };
 
-/// A frame from a router: `deliver` if is_deliver, else `frame`.
+/// A frame from a router. Its content is in `deliver` if `is_deliver` is set, otherwise in `frame`.
 struct IncomingFrame {
   std::uint64_t epoch = 0;
   std::uint64_t sequence = 0;

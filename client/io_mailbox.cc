@@ -28,7 +28,8 @@ void IoMailbox::wake() {
 }
 
 std::vector<IoMailbox::Command> IoMailbox::take_commands() {
-  state_.exchange(State::kWorking);  // an exchange, to acquire the writes that preceded wake()
+  // Unlike store(), exchange() also makes visible what other threads wrote before calling wake().
+  state_.exchange(State::kWorking);
   const std::lock_guard lock(mutex_);
   return std::exchange(commands_, {});
 }
@@ -45,8 +46,8 @@ bool IoMailbox::begin_sleep() {
 
 void IoMailbox::end_sleep() {
   state_.exchange(State::kNotified);
-  // Always clear: a signal meant for an earlier sleep may have arrived late, and would otherwise
-  // end every sleep immediately.
+  // Clear the wake-up signal even if it did not end this sleep. A late signal meant for an earlier
+  // sleep would otherwise stay set and end every later sleep immediately.
   wakeup_.clear();
 }
 
@@ -54,7 +55,7 @@ void IoMailbox::close() {
   std::vector<std::shared_ptr<ConsumerCore>> dirty;
   const std::lock_guard lock(mutex_);
   closed_ = true;
-  dirty.swap(dirty_);  // destroyed after the lock is released
+  dirty.swap(dirty_);  // drops the consumers only after the lock is released
 }
 
 }  // namespace segue::client

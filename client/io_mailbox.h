@@ -15,8 +15,8 @@ class ConsumerCore;
 
 /// Passes work from other threads to the I/O thread and wakes it.
 ///
-/// Deliveries can outlive the connection, so the mailbox can outlive the I/O thread. The lock is
-/// held only to push or swap a vector.
+/// The mailbox can outlive the I/O thread, because the application may still ack a Delivery after
+/// closing the connection. The lock is held only to push or swap a vector.
 class IoMailbox {
  public:
   using Command = std::function<void()>;
@@ -25,7 +25,7 @@ class IoMailbox {
 
   /// Queues `command` for the I/O thread. After close(), drops it and returns false.
   bool post(Command command);
-  /// Notifies the I/O thread that `consumer` has a Settle or Received frame to send.
+  /// Notifies the I/O thread that `consumer` has acks or a flow-control update to send.
   void add_dirty(std::shared_ptr<ConsumerCore> consumer);
   /// Guarantees that the I/O thread starts a new loop iteration, which sees every write made before
   /// this call. Makes a system call only if the thread is asleep.
@@ -38,8 +38,8 @@ class IoMailbox {
 
   Wakeup& wakeup() { return wakeup_; }
   void set_io_thread(std::thread::id id) { io_thread_.store(id); }
-  /// Returns the commands for this loop iteration. Call before checking any other shared state,
-  /// because this consumes earlier wake() calls.
+  /// Returns the posted commands and clears any pending wake-up. Call it before reading other
+  /// shared state, or a change that wake() announced could be missed.
   std::vector<Command> take_commands();
   std::vector<std::shared_ptr<ConsumerCore>> take_dirty();
   /// Returns true if the thread may now block on wakeup(), after which it must call end_sleep().

@@ -18,7 +18,7 @@ class LinkWriter {
 
   Link& link() { return link_; }
   const Link& link() const { return link_; }
-  /// Sets the send time recorded for later frames.
+  /// Sets the current time. Each send records it, to determine when the next heartbeat is due.
   void set_now(TimePoint now) { now_ = now; }
   /// Returns false once a send has failed.
   bool ok() const { return ok_; }

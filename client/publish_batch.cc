@@ -8,9 +8,9 @@ namespace segue::client {
 
 namespace {
 
-// The number of recent headers searched for a match before a new one is added.
+// Messages in a batch can share a header. Only this many recent headers are searched for a match.
 constexpr std::size_t kHeadersSearched = 64;
-// Typical batches fit without growing.
+// The initial capacity of a batch, chosen so that typical batches never reallocate.
 constexpr std::size_t kExpectedMessages = 256;
 
 }  // namespace
@@ -52,7 +52,8 @@ std::uint32_t PublishBatch::number_of(const HeaderPtr& header) {
     for (std::size_t i = headers_.size(); i > oldest; --i) {
       if (headers_[i - 1] == header) return last_header_ = static_cast<std::uint32_t>(i - 1);
     }
-    // A second header makes the index necessary. All earlier messages use header 0.
+    // header_index_ stays empty while all messages share one header. When a second header arrives,
+    // fill in index 0 for the earlier messages.
     if (headers_.size() == 1) header_index_.assign(ends_.size(), 0);
   }
   header_bytes_ += header->size() + 8;

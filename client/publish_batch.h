@@ -31,7 +31,7 @@ class PublishBatch {
   PublishBatch(std::uint64_t first_seq, std::size_t buffer_bytes,
                std::shared_ptr<BufferPool> buffers);
 
-  // ---- while open
+  // ---- before seal()
 
   void append(const HeaderPtr& header, std::string_view body);
   /// Makes `body` the batch's only message, without copying it. Requires an empty batch.
@@ -40,7 +40,7 @@ class PublishBatch {
   /// Closes the batch to further appends.
   void seal();
 
-  // ---- in either state
+  // ---- before or after seal()
 
   std::uint64_t first_seq() const { return first_seq_; }
   std::uint64_t last_seq() const { return first_seq_ + count() - 1; }
@@ -54,24 +54,25 @@ class PublishBatch {
   /// Returns each message's index into headers(). Empty if all messages share one header.
   const std::vector<std::uint32_t>& header_index() const { return header_index_; }
 
-  // ---- once sealed
+  // ---- after seal()
 
-  /// Returns the bodies of `run` without copying them.
+  /// Returns the bodies of the message range `run` without copying them.
   SharedBytes bodies(Run run) const;
-  /// Returns the next range of unsettled messages not yet sent in this session. Its count is 0 if
+  /// Returns the next range of unconfirmed messages not yet sent in this session. Its count is 0 if
   /// there is none.
   Run next_unsent();
-  /// Records that all unsettled messages before index `end` were sent in this session.
+  /// Records that all unconfirmed messages before index `end` were sent in this session.
   void mark_sent(std::uint32_t end) { sent_ = end; }
   std::uint32_t sent() const { return sent_; }
-  /// Schedules all unsettled messages for resending in a new session.
+  /// Schedules all unconfirmed messages for resending in a new session.
   void mark_unsent() { sent_ = 0; }
 
   /// Marks the sequence numbers [first, last] as confirmed or rejected. Appends the ranges that
   /// were not already marked to `newly`.
   void settle(std::uint64_t first, std::uint64_t last, std::vector<SeqRange>& newly);
   std::uint32_t unsettled() const { return count() - settled_count_; }
-  /// Returns the lowest unsettled sequence number, or last_seq() + 1 if all are settled.
+  /// Returns the lowest sequence number that is neither confirmed nor rejected, or last_seq() + 1
+  /// if there is none.
   std::uint64_t first_unsettled() const;
 
  private:
@@ -85,14 +86,15 @@ class PublishBatch {
   std::uint64_t first_seq_;
   std::vector<HeaderPtr> headers_;
   std::vector<std::uint32_t> header_index_;
-  std::vector<std::uint64_t> ends_;  // where each body ends
+  std::vector<std::uint64_t> ends_;  // the end offset of each message's body in the buffer
   std::size_t header_bytes_ = 0;
   std::uint32_t last_header_ = 0;
-  std::string open_;    // the bodies, until sealed
-  SharedBytes bodies_;  // the bodies, once sealed
+  std::string open_;    // the concatenated bodies while messages are being appended
+  SharedBytes bodies_;  // the concatenated bodies after seal()
   std::uint32_t sent_ = 0;
   std::uint32_t settled_count_ = 0;
-  // Sorted, disjoint ranges [begin, end) of settled messages. There is usually just one.
+  // The confirmed or rejected messages, as sorted, disjoint index ranges [begin, end). There is
+  // usually just one range.
   struct Settled {
     std::uint32_t begin;
     std::uint32_t end;

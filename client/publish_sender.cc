@@ -13,11 +13,12 @@ namespace segue::client {
 
 namespace {
 
-// With fewer than kEagerBatches in flight, a message is sent immediately. Otherwise it is held for
-// batching, for up to kMaxBatchDelay.
+// While fewer than kEagerBatches batches are unconfirmed, a message is sent immediately. Otherwise
+// the message waits up to kMaxBatchDelay for others to join its batch.
 constexpr std::size_t kEagerBatches = 4;
 constexpr Duration kMaxBatchDelay = std::chrono::milliseconds(1);
-// The credit charged per message in addition to its body size.
+// Each message counts as its body size plus this many bytes against the router's flow-control
+// limit.
 constexpr std::uint64_t kMessageCost = 64;
 
 constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
@@ -48,7 +49,8 @@ void PublishSender::begin_session(const v1::HelloOk& limits) {
 
 void PublishSender::end_session() {
   in_session_ = false;
-  window_.wake_publishers();  // the timer that would wake them runs only during a session
+  // Wake blocked publish() calls now, because poll() does not wake them between sessions.
+  window_.wake_publishers();
 }
 
 void PublishSender::grant(std::uint64_t total_bytes) {
@@ -108,7 +110,7 @@ bool PublishSender::send_batch(PublishBatch& batch, LinkWriter& writer) {
     if (too_large(batch, unsent.begin)) {
       const bool last = batch.unsettled() == 1;
       reject_too_large(batch, unsent.begin);
-      if (last) return true;  // the batch is gone
+      if (last) return true;  // rejecting its last unconfirmed message destroyed the batch
       continue;
     }
     const Run run = within_limits(batch, unsent);

@@ -20,11 +20,12 @@ class PublishSender {
   explicit PublishSender(PublishWindow& window, std::uint64_t first_seq)
       : window_(window), next_unseen_seq_(first_seq) {}
 
-  /// Applies the new session's limits and marks all unsettled messages for resending.
+  /// Applies the new session's limits and marks all unconfirmed messages for resending.
   void begin_session(const v1::HelloOk& limits);
   /// Stops sending until the next session.
   void end_session();
-  /// Raises the publish credit. `total_bytes` is cumulative over the session.
+  /// Raises the publish credit to `total_bytes`, the total number of bytes that the router allows
+  /// the client to send since the session began.
   void grant(std::uint64_t total_bytes);
 
   /// Sends as many messages as the credit and limits allow.
@@ -35,7 +36,7 @@ class PublishSender {
   void on_confirm(const v1::Confirm& confirm);
   void on_return(const v1::Return& returned, const SharedBytes& body);
 
-  /// Returns the lowest unsettled sequence number.
+  /// Returns the lowest sequence number that is neither confirmed nor rejected.
   std::uint64_t settled_below() const;
 
  private:
@@ -43,14 +44,15 @@ class PublishSender {
 
   void take_batches(TimePoint now);
   void hold_publishers(TimePoint now);
-  /// Returns false if credit or the in-flight limit ran out before the batch was fully sent.
+  /// Sends the batch's unsent messages. Returns false if a send fails or the router's flow-control
+  /// limits are reached first.
   bool send_batch(PublishBatch& batch, LinkWriter& writer);
   Run within_limits(const PublishBatch& batch, Run run) const;
   bool fits(const PublishBatch& batch, Run run) const;
   bool too_large(const PublishBatch& batch, std::uint32_t message) const;
   void reject_too_large(PublishBatch& batch, std::uint32_t message);
-  /// Settles the sequence numbers [first, last], ignoring any that were never sent. Appends the
-  /// newly settled ranges to `newly`.
+  /// Marks the sequence numbers [first, last] as confirmed or rejected, ignoring any that were
+  /// never sent. Appends the ranges that were not already marked to `newly`.
   void settle_range(std::uint64_t first, std::uint64_t last, std::vector<SeqRange>& newly,
                     Settlement& settlement);
   void settle_in(PublishBatch& batch, SeqRange range, std::vector<SeqRange>& newly,
@@ -58,19 +60,22 @@ class PublishSender {
 
   PublishWindow& window_;
   bool in_session_ = false;
-  std::map<std::uint64_t, std::unique_ptr<PublishBatch>> batches_;  // unsettled, by first seq
-  std::uint64_t next_unseen_seq_;                                   // first seq still in window_
-  std::uint64_t send_from_ = 0;     // batches before this seq are sent
-  std::uint64_t sent_through_ = 0;  // highest seq ever sent
-  std::uint64_t sent_before_ = 0;   // highest seq that was sent in an earlier session
-  std::uint64_t granted_ = 0;       // cumulative credit in this session, in bytes
+  // The batches that have unconfirmed messages, keyed by their first sequence number.
+  std::map<std::uint64_t, std::unique_ptr<PublishBatch>> batches_;
+  std::uint64_t next_unseen_seq_;   // first sequence number not yet taken from window_
+  std::uint64_t send_from_ = 0;     // sending resumes at the batch with this sequence number
+  std::uint64_t sent_through_ = 0;  // highest sequence number ever sent
+  std::uint64_t sent_before_ = 0;   // highest sequence number sent in an earlier session
+  std::uint64_t granted_ = 0;       // total bytes that the router allows in this session
   std::uint64_t spent_ = 0;
-  std::uint64_t outstanding_ = 0;  // messages sent in this session and not settled
+  std::uint64_t outstanding_ = 0;  // messages sent in this session and still unconfirmed
   std::uint64_t max_outstanding_ = 0;
   std::uint64_t max_frame_bytes_ = 0;
   std::uint64_t max_message_bytes_ = 0;
-  std::optional<TimePoint> open_since_;  // when the open batch was first held back
-  std::optional<TimePoint> held_since_;  // when waking blocked publishers was first deferred
+  // When the partly filled batch began waiting for more messages.
+  std::optional<TimePoint> open_since_;
+  // When room first became available for blocked publish() calls that have not been woken yet.
+  std::optional<TimePoint> held_since_;
   std::optional<TimePoint> deadline_;
 };
 

@@ -12,7 +12,7 @@ namespace segue::client {
 
 namespace {
 
-// An open batch of this size is sent without waiting for more messages.
+// A partly filled batch that reaches either size is sent without waiting for more messages.
 constexpr std::uint32_t kReadyMessages = 128;
 constexpr std::uint64_t kReadyBytes = 64 << 10;
 // Limits the header bytes per batch, to keep the frame's protobuf part small.
@@ -31,11 +31,11 @@ Error closed_error() {
 PublishWindow::PublishWindow(const ConnectionOptions& options, std::function<void()> wake)
     : options_(options),
       wake_(std::move(wake)),
-      // The last body appended may overshoot the batch limit.
+      // Add room for one more body, because the batch limit is checked only after appending.
       buffer_bytes_(std::min(options.max_batch_bytes, kLargestBuffer) + kSingleBytes),
       next_seq_(options.first_seq),
       settled_below_(options.first_seq),
-      // Sizes are 32-bit on the wire.
+      // Until the router reports its limit, only the protocol's 32-bit size field limits a message.
       max_message_bytes_(std::numeric_limits<std::int32_t>::max()) {}
 
 Result<std::uint64_t> PublishWindow::publish(const HeaderPtr& header, std::string_view body,

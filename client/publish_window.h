@@ -43,8 +43,8 @@ class PublishWindow {
 
   // ---- any thread
 
-  /// Appends a message to the open batch and returns its sequence number. If `may_wait` is false,
-  /// returns NOT_ALLOWED instead of blocking.
+  /// Appends a message to the batch being filled and returns its sequence number. If `may_wait` is
+  /// false, returns NOT_ALLOWED instead of blocking.
   Result<std::uint64_t> publish(const HeaderPtr& header, std::string_view body, bool may_wait);
   Result<std::uint64_t> publish(const MessageHeader& header, std::string_view body, bool may_wait);
   /// Moves a large body instead of copying it. `on_settled` may be empty.
@@ -66,18 +66,18 @@ class PublishWindow {
 
   // ---- I/O thread
 
-  /// Moves the finished batches to `batches`. Also takes the batch still being filled if `eager` is
-  /// set, it is large enough, or a thread is waiting on it. Returns true if that batch stays
-  /// behind.
+  /// Moves the finished batches to `batches`. Also moves the partly filled batch if `eager` is set,
+  /// if it is large enough, or if a thread is waiting for confirms. Returns true if a partly filled
+  /// batch remains.
   bool take(bool eager, std::vector<std::unique_ptr<PublishBatch>>& batches);
   void set_max_message_bytes(std::uint64_t bytes);
-  /// Stops counting the messages as in flight, runs callbacks and handlers, then wakes
-  /// wait_for_confirms().
+  /// Handles confirmed and rejected messages: stops counting them as in flight, runs the
+  /// application's callbacks, then wakes wait_for_confirms().
   void settle(const Settlement& settlement);
   void message_returned(const ReturnedMessage& message);
-  /// Returns true if publishers are still blocked although the in-flight limit has room. To get
-  /// larger batches, settle() wakes them only once a quarter of the limit is free.
-  /// wake_publishers() wakes them earlier.
+  /// Returns true if publish() calls are still blocked although there is room for more unconfirmed
+  /// messages. To get larger batches, they are normally woken only once a quarter of the limit is
+  /// free. wake_publishers() wakes them earlier.
   bool publishers_held() const;
   void wake_publishers();
 
@@ -131,7 +131,8 @@ class PublishWindow {
   std::map<std::uint64_t, OnSettled> callbacks_;
   std::shared_ptr<const std::function<void(const ConfirmEvent&)>> on_confirm_;
   std::shared_ptr<const std::function<void(const ReturnedMessage&)>> on_return_;
-  // The cache used by interned().
+  // The most recent header and its serialized form, cached so that a repeated header is serialized
+  // only once.
   MessageHeader last_header_;
   HeaderPtr last_wire_;
 };

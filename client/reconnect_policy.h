@@ -25,7 +25,7 @@ class ReconnectPolicy {
   struct Attempt {
     std::string router;
     TimePoint start;
-    /// Measured from `start`.
+    /// How long the attempt may take, measured from `start`.
     Duration timeout;
   };
   /// Returns the next attempt to make.
@@ -33,7 +33,8 @@ class ReconnectPolicy {
   /// Reports that a session ended after `uptime`. The same router is retried first, because usually
   /// only the connection failed. Short-lived sessions increase the backoff.
   void session_ended(Duration uptime);
-  /// Returns the number of failed rounds since the last stable session.
+  /// Returns the backoff level: how often all routers failed in turn, or a session ended within a
+  /// second, since the last longer session.
   std::size_t rounds() const { return rounds_; }
 
  private:
@@ -43,7 +44,7 @@ class ReconnectPolicy {
   const Options options_;
   Random& random_;
   std::size_t at_ = 0;     // the router to try next
-  std::size_t tried_ = 0;  // routers tried in this round
+  std::size_t tried_ = 0;  // routers tried since the last backoff
   std::size_t rounds_ = 0;
   bool backoff_due_ = false;
 };

@@ -13,7 +13,8 @@ namespace segue::client {
 namespace {
 
 constexpr std::size_t kMaxRequestsInFlight = 1024;
-constexpr std::size_t kLinkHeaderBytes = 32;  // upper bound; the header is added on send
+// An upper bound on the size of the header that LinkWriter::send() adds to each frame.
+constexpr std::size_t kLinkHeaderBytes = 32;
 
 }  // namespace
 

@@ -48,7 +48,8 @@ class RequestTable {
   std::optional<TimePoint> deadline() const;
   /// Sets the last connection error, which is appended to TIMEOUT messages.
   void set_connection_error(std::string text) { connection_error_ = std::move(text); }
-  /// Returns the newest metadata version seen in any reply. See Hello.catalog_index.
+  /// Returns the newest cluster metadata version seen in any reply. After a reconnect, the new
+  /// router must catch up to this version before it accepts the session.
   std::uint64_t catalog_index() const { return catalog_index_; }
 
  private:
@@ -61,10 +62,10 @@ class RequestTable {
 
   std::map<std::uint64_t, Pending> requests_;
   std::set<std::pair<TimePoint, std::uint64_t>> deadlines_;
-  std::set<std::uint64_t> waiting_;  // not sent
+  std::set<std::uint64_t> waiting_;  // ids of the requests waiting to be sent
   std::uint64_t last_id_ = 0;
   std::uint64_t catalog_index_ = 0;
-  std::uint64_t max_frame_bytes_ = 0;  // 0: not known
+  std::uint64_t max_frame_bytes_ = 0;  // the router's frame size limit, or 0 if unknown
   std::string connection_error_;
 };
 

@@ -34,7 +34,8 @@ segue::Status RouterLink::connect(const std::string& endpoint) {
 }
 
 void RouterLink::disconnect() {
-  // Do not linger on a failed connection: ZeroMQ would keep connecting and deliver a stale Hello.
+  // Discard unsent frames if the connection has failed. Otherwise ZeroMQ would keep connecting in
+  // the background and could deliver the Hello of an abandoned session.
   connection_.close(broken().empty() ? kLinger : std::chrono::milliseconds(0));
 }
 

@@ -44,7 +44,8 @@ void Session::on_message(const WireMessage& message, TimePoint now) {
          "or another program");
     return;
   }
-  // Accept Close without a sequence check: a router that has lost the session cannot number it.
+  // Accept a Close frame without checking its frame number, because a router that no longer knows
+  // this session cannot know which number comes next.
   if (!incoming_.is_deliver && incoming_.frame.has_close()) {
     on_close(incoming_.frame.close());
     return;
@@ -131,7 +132,8 @@ void Session::on_close(const v1::Close& close) {
   error.set_code(close.code());
   error.set_text(close.text());
   failure_ = from_wire(error);
-  // These two errors are transient, for example while the cluster is starting.
+  // A Close during the handshake is a permanent refusal, except for STALE_EPOCH and
+  // CATALOG_UNAVAILABLE. Those are temporary, for example while the cluster is starting.
   refused_ = phase_ == Phase::kHello && failure_->code != ErrorCode::kStaleEpoch &&
              failure_->code != ErrorCode::kCatalogUnavailable;
 }

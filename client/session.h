@@ -24,8 +24,8 @@ class SessionEvents {
 };
 
 /// Runs the protocol with a router: handshake, heartbeats and frame dispatch. One object is reused
-/// for successive sessions, and its Parts keep their state across them. Used only on the I/O
-/// thread.
+/// for successive sessions, so the publishes, requests and consumers in `Parts` survive a
+/// reconnect. Used only on the I/O thread.
 class Session {
  public:
   struct Parts {
@@ -39,7 +39,8 @@ class Session {
   Session(const ConnectionOptions& options, std::string producer_id, Parts parts)
       : options_(options), producer_id_(std::move(producer_id)), parts_(parts) {}
 
-  /// Sends Hello on a new connection. Requires a random, nonzero `epoch`.
+  /// Sends Hello on a new connection. `epoch` identifies the connection in every frame, and must be
+  /// random and nonzero.
   void begin(RouterTransport& transport, std::uint64_t epoch, TimePoint now);
   void on_message(const WireMessage& message, TimePoint now);
   /// Fails the session because the transport has disconnected.

@@ -16,15 +16,16 @@ struct SettledRange {
   bool operator==(const SettledRange&) const = default;
 };
 
-/// Collects settlements until they are sent, merging adjacent tags into ranges. Not thread-safe.
+/// Collects acks, rejects and requeues until they are sent, merging adjacent delivery tags into
+/// ranges. Not thread-safe.
 class SettleCollector {
  public:
   void add(const SettledRange& range);
   bool empty() const { return ranges_.empty(); }
   /// Returns the number of tags collected.
   std::uint64_t tags() const { return tags_; }
-  /// Returns and clears the merged ranges. OUTCOME_EXTEND ranges come first, and both groups are
-  /// sorted by tag.
+  /// Returns and clears the merged ranges. Ack timeout extensions come before all other outcomes,
+  /// and each of the two groups is sorted by delivery tag.
   std::vector<SettledRange> take();
   void clear();
 

@@ -61,7 +61,8 @@ struct Router::Components final : CatalogView::Observer {
         log(logger),
         incarnation(random.next_u64()),
         sessions(random.next_u64() << 24),
-        // Wait only half the request timeout, so that the reply reaches the client in time.
+        // Wait for the catalog leader for only half the request timeout, so that the client gets a
+        // reply before its own timeout expires.
         catalog(time, config.timeouts.request / 2),
         follower(nodes, catalog, log),
         node_requests(config.timeouts.request, time),
@@ -106,7 +107,7 @@ struct Router::Components final : CatalogView::Observer {
   }
 
   LoopTime time;
-  bool node_went_down = false;  // see end_iteration()
+  bool node_went_down = false;  // makes end_iteration() flush the output once more
   Logger& log;
   const std::uint64_t incarnation;
   NodeTable nodes;
@@ -173,7 +174,8 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
                                     {"incarnation", hello.incarnation()},
                                     {"catalog_leader", hello.catalog_leader()}});
   components_->follower.on_node_up(*node);
-  // Resend unconfirmed publishes before any newer request.
+  // Notify the publish path before the request paths, so that resent publishes reach the node ahead
+  // of newer requests such as a purge.
   components_->publish.shards().on_node_up(*node);
   components_->delivery.on_node_up(*node);
   components_->node_requests.on_node_up(*node);
@@ -247,7 +249,7 @@ void Router::on_tick() {
 }
 
 void Router::end_iteration() {
-  // A failed send takes the node down, which can queue more output for clients and other nodes.
+  // A failed send marks its node as down, which can queue more output for clients and other nodes.
   // No event would wake the loop for that output, so repeat until no further node goes down.
   do {
     components_->node_went_down = false;

@@ -38,7 +38,7 @@ class Router {
   void on_node_up(const std::string& node, const v1::PeerHelloOk& hello);
   void on_node_down(const std::string& node, const std::string& reason);
   /// Handles a frame and may move from it. Returns an error if the frame is invalid, in which case
-  /// the caller must reset the link.
+  /// the caller must reconnect to the node.
   Status on_node_frame(const std::string& node, v1::NodeFrame& frame, const SharedBytes& bodies);
   /// Runs timeouts, retries and heartbeats. Call it about every 50 ms.
   void on_tick();

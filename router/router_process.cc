@@ -6,7 +6,8 @@ namespace segue::router {
 
 namespace {
 
-// A higher limit batches more client frames into each node frame, but adds latency.
+// Limits the client frames read per loop iteration. A higher limit produces larger batches for the
+// nodes, but adds latency.
 constexpr int kMaxClientFramesPerIteration = 64;
 constexpr std::size_t kMaxNodeFramesPerIteration = 64;
 constexpr Duration kTick = std::chrono::milliseconds(50);
@@ -18,15 +19,16 @@ constexpr std::chrono::milliseconds kLinger{500};
 constexpr int kClientHighWaterMark = 10'000;
 // A client is also disconnected when its unread replies exceed this multiple of max_frame_bytes.
 constexpr std::uint64_t kUnreadFrames = 2;
-// Deliberately high: flow-control windows limit the traffic on node links.
+// ZeroMQ's queue limit for connections to nodes, in frames. It is deliberately high, because
+// Segue's own flow control already limits that traffic.
 constexpr int kNodeHighWaterMark = 100'000;
 
 ZmqSocket::Options client_socket(const LimitsConfig& limits) {
   ZmqSocket::Options options;
   options.high_water_mark = kClientHighWaterMark;
   options.max_unread_bytes = kUnreadFrames * limits.max_frame_bytes;
-  // A frame up to twice the limit gets a Close with an explanation. For a larger frame, ZeroMQ
-  // drops the connection without reading it.
+  // Let ZeroMQ accept frames of up to twice the configured limit, so that the router can answer an
+  // oversized frame with an error. Above that size, ZeroMQ silently drops the connection.
   options.max_frame_bytes = static_cast<std::int64_t>(2 * limits.max_frame_bytes);
   options.linger = kLinger;
   return options;

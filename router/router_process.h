@@ -25,7 +25,8 @@ class RouterProcess final : private ClientOutput {
 
   /// Binds the client endpoint. Returns INVALID_CONFIG on failure.
   Status start();
-  /// Serves clients until a shutdown signal arrives, then drains for at most timeouts.shutdown.
+  /// Serves clients until a shutdown signal arrives, then waits up to timeouts.shutdown for
+  /// in-flight publishes to be confirmed.
   void run(ShutdownSignals& signals);
 
  private:

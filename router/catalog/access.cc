@@ -19,7 +19,8 @@ namespace {
 
 using Right = Users::Right;
 
-/// The default exchange has an empty name, so permission patterns are matched against this one.
+/// The name that permission patterns are matched against for the default exchange, whose real name
+/// is empty.
 constexpr const char* kDefaultExchange = "amq.default";
 
 Status refused(std::string text) {
@@ -38,8 +39,8 @@ class PermissionCheck {
   PermissionCheck& exchange(Right right, const std::string& name) {
     return check(right, "exchange", name.empty() ? kDefaultExchange : name);
   }
-  /// Checks write permission on the exchange. For the default exchange, write permission on the
-  /// target queue also suffices, since it would allow binding the queue anyway.
+  /// Checks write permission on exchange `to`. For the default exchange, write permission on the
+  /// queue named by `key` also suffices, since such a user could bind that queue anyway.
   PermissionCheck& publish(const std::string& to, const std::string& key) {
     const bool to_any =
         !to.empty() || key.empty() || users_.may(user_, vhost_, Right::kWrite, kDefaultExchange);
@@ -160,7 +161,8 @@ Status check_request(const Users& users, const std::string& user, const std::str
       const v1::ExchangeDeclare& declare = request.exchange_declare();
       if (declare.passive()) return {};
       rights.exchange(Right::kConfigure, declare.name());
-      // Forwarding needs read permission on this exchange and write permission on the alternate.
+      // Setting an alternate exchange needs read permission on the declared exchange and write
+      // permission on the alternate.
       if (const auto alternate = string_argument(declare.arguments(), kAlternateExchange)) {
         rights.exchange(Right::kRead, declare.name()).publish(*alternate, "");
       }
@@ -188,7 +190,7 @@ Status check_request(const Users& users, const std::string& user, const std::str
     case v1::Request::kQueuePurge:
       return rights.queue(Right::kRead, request.queue_purge().name()).status();
     case v1::Request::kConsume:
-      // Every user may consume their own replies.
+      // Consuming from amq.reply-to needs no permission: it yields only the session's own replies.
       if (is_reply_queue(request.consume().queue())) return {};
       return rights.queue(Right::kRead, request.consume().queue()).status();
     case v1::Request::kGet:

@@ -41,8 +41,8 @@ void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
 
 void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
                                  std::vector<v1::CatalogEntry>& parts) {
-  // A different history id means that the catalog was recreated. Never mix entries of two such
-  // catalogs, because the same queue id refers to a different queue in each.
+  // `history` is a random id that changes when the catalog is recreated. Never mix entries of the
+  // old and new catalog, because the same queue id refers to a different queue in each.
   const bool other_history =
       view_.index().value > 0 && feed.history() != view_.state().position().history;
   if (node.leads_catalog() && (other_history || feed.standing() == v1::CATALOG_STANDING_BEHIND)) {
@@ -62,7 +62,8 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
                                      std::vector<v1::CatalogEntry>& parts) {
   parts.insert(parts.end(), feed.entries().begin(), feed.entries().end());
   if (!feed.snapshot_end()) return;
-  // A node sends a snapshot only if its log cannot bring this view up to date.
+  // A node sends a full snapshot only if its change log cannot bring the router's replica up to
+  // date. Install the snapshot if it is newer than the replica, or equally new and from the leader.
   if (!parts.empty()) {
     const CatalogIndex index(parts.back().index());
     if (index > view_.index() || (index == view_.index() && node.hello.catalog_leader())) {
@@ -78,8 +79,8 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
 /// router forget existing queues and confirm publishes to them as unroutable. A healthy leader is
 /// never behind a router, because it persists each entry before sending it.
 ///
-/// CatalogView::complete() keeps its value, unless the leader reports that another node has newer
-/// entries.
+/// If the router already had the complete catalog, it keeps treating its replica as complete,
+/// unless the leader reports that another node has newer entries.
 void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& feed) {
   leader.catalog_stale = true;
   if (!view_.complete() || feed.standing() == v1::CATALOG_STANDING_BEHIND) view_.set_incomplete();

@@ -34,7 +34,8 @@ class CatalogFollower {
   NodeTable& nodes_;
   CatalogView& view_;
   Logger& log_;
-  // Maps each followed node to the snapshot entries received from it so far.
+  // Has one key per node whose catalog changes this router subscribes to. The value collects the
+  // entries of a catalog snapshot until its last frame arrives.
   std::map<std::string, std::vector<v1::CatalogEntry>> followed_;
 };
 

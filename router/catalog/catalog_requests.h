@@ -19,7 +19,7 @@ namespace segue::router {
 ///
 /// While the leader is down, operations wait briefly for it. A declare or bind that changes nothing
 /// succeeds locally, so applications that redeclare their topology can still start. Operations are
-/// idempotent and are resent after a link reset. Not thread-safe.
+/// idempotent and are resent after reconnecting to the leader. Not thread-safe.
 class CatalogRequests {
  public:
   /// Receives the result. `outcome.error` is set on failure.

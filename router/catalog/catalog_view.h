@@ -19,7 +19,7 @@
 
 namespace segue::router {
 
-/// The destination queues for one exchange and routing key, as of one catalog index.
+/// The destination queues for one exchange and routing key, valid until the catalog changes.
 struct Route {
   struct Target {
     QueueId queue;
@@ -31,7 +31,7 @@ struct Route {
   Status status;
   /// Sorted by shard, then by queue. Empty if the message is unroutable.
   std::vector<Target> targets;
-  /// The catalog index that a node must have applied to know all target queues.
+  /// The catalog version that a node must have reached to know all target queues.
   CatalogIndex required_index;
 
   bool one_shard() const {
@@ -50,7 +50,8 @@ class CatalogView final : private CatalogState::Listener {
     virtual void on_queue_deleted(QueueId queue) = 0;
     /// Called when the deletion of a virtual host starts or finishes.
     virtual void on_vhost_closed() = 0;
-    /// Called when a user changes or loses access, and when complete() becomes true.
+    /// Called when a user changes or loses access, and when the catalog leader has confirmed that
+    /// the router's user list is up to date.
     virtual void on_users_changed() = 0;
     /// Called after a snapshot has replaced the entire catalog.
     virtual void on_catalog_replaced() = 0;
@@ -71,10 +72,11 @@ class CatalogView final : private CatalogState::Listener {
   /// the view is "incomplete": it comes from nodes that may lag, so it may lack existing objects.
   bool complete() const { return complete_; }
   void set_complete();
-  /// Records that the leader's catalog is stale, and stops waiting for the leader.
+  /// Records that this replica may lack objects because the leader's own catalog is outdated.
+  /// when_reached() then stops waiting for the leader.
   void set_incomplete();
   /// Returns the error for a missing object: NOT_FOUND with `text` (such as "no queue 'q'"), or
-  /// CATALOG_UNAVAILABLE if the view is incomplete.
+  /// CATALOG_UNAVAILABLE if the object may only be missing from an outdated replica.
   Status not_found(std::string text) const;
 
   /// Applies all `entries`, and only then runs the when_reached() callbacks that waited for them.
@@ -84,7 +86,7 @@ class CatalogView final : private CatalogState::Listener {
 
   std::shared_ptr<const Route> route(std::string_view vhost, std::string_view exchange,
                                      const RoutedMessage& message);
-  /// Returns the catalog index that a node must have applied to know the queue and its policies.
+  /// Returns the catalog version that a node must have reached to know the queue and its policies.
   CatalogIndex required_index_for(QueueId queue) const;
   /// Returns the queue's name for error messages, or "queue <id>" if it was deleted.
   std::string queue_name(QueueId queue) const;
@@ -92,9 +94,10 @@ class CatalogView final : private CatalogState::Listener {
   /// Returns the number of queues on each shard.
   const std::vector<std::uint64_t>& queues_by_shard() const { return queues_by_shard_; }
 
-  /// Calls `callback` exactly once, possibly before returning. Passes true once the entries up to
-  /// `index` are applied, and either complete() is true or the wait for the leader has ended (see
-  /// `leader_timeout`). Passes false if `deadline` expires first.
+  /// Waits until this replica has reached catalog version `index`, then calls `callback(true)`. If
+  /// the leader has not sent its catalog yet, also waits for that, up to `leader_timeout`. Calls
+  /// `callback(false)` if `deadline` expires first. The callback runs exactly once, possibly
+  /// inline.
   void when_reached(CatalogIndex index, TimePoint deadline, std::function<void(bool)> callback);
   void on_tick();
 
@@ -122,7 +125,8 @@ class CatalogView final : private CatalogState::Listener {
   CompiledExchanges compiled_;
   std::unordered_map<std::string, std::shared_ptr<const Route>> routes_;
   std::string route_key_;
-  // The catalog index of each queue's creation or last update, if later than the snapshot.
+  // The catalog version at which each queue was created or last updated. Omits queues that are
+  // unchanged since the last full snapshot was loaded.
   std::unordered_map<QueueId, CatalogIndex> created_at_;
   std::unordered_map<QueueId, std::uint32_t> shard_of_queue_;
   std::vector<std::uint64_t> queues_by_shard_;

@@ -23,7 +23,8 @@ void ExclusiveQueues::on_session_ended(SessionId session) {
 }
 
 void ExclusiveQueues::on_queue_created(const v1::QueueDefinition& queue) {
-  // The session may have closed while its declare was in flight. The next tick deletes the queue.
+  // The session that owns an exclusive queue may have closed while its declare was in flight.
+  // Adding an entry to deletions_ makes on_tick() delete the queue.
   if (is_orphan(queue)) deletions_[QueueId(queue.id())];
 }
 
@@ -49,7 +50,8 @@ void ExclusiveQueues::request_deletion(QueueId id, PendingDeletion& deletion) {
       log_.warn("exclusive_queue_not_deleted",
                 {{"queue_id", id}, {"reason", outcome.error().text()}});
     }
-    // Keep retrying until the deletion appears in the catalog view.
+    // Schedule a retry even on success. The retry is dropped once the queue disappears from the
+    // router's catalog replica.
     found->second.in_flight = false;
     found->second.retry_at = time_.now + kDeletionRetryDelay;
   });

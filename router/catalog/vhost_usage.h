@@ -27,8 +27,8 @@ class VhostUsage {
       : catalog_(catalog), nodes_(nodes), requests_(requests), time_(time) {}
 
   void on_tick();
-  /// Returns null unless the virtual host is full. Then returns a Route whose `status` is the error
-  /// for rejecting publishes.
+  /// If the virtual host has reached its max_bytes, returns a Route whose `status` is the error for
+  /// rejecting publishes. Otherwise returns null.
   std::shared_ptr<const Route> refusal(std::string_view vhost) const {
     if (refusals_.empty()) return nullptr;
     const auto full = refusals_.find(vhost);

@@ -16,7 +16,7 @@ namespace segue::router {
 /// node, it resubscribes, and the delivery tags that the client sees stay consecutive.
 struct Consumer {
   enum class State {
-    kWaiting,     // the node is down
+    kWaiting,     // not subscribed, because the queue's node is down
     kSubscribed,  // Subscribe was sent; deliveries may arrive
     kCancelling,  // Unsubscribe was sent; in-flight deliveries may still arrive
     kCancelled,   // no more deliveries arrive, but earlier ones can still be settled
@@ -35,7 +35,8 @@ struct Consumer {
   /// as the tag base + n.
   std::uint64_t base = 0;
   std::uint64_t delivered = 0;
-  /// The delivery numbers that the client has settled. A set, so that duplicates count once.
+  /// The node's numbers for the deliveries that the client has acked, rejected or requeued. Using a
+  /// set makes a repeated ack count only once.
   RangeSet settled;
   /// Completes the Consume request. Empty once it has been called.
   Callback on_subscribed;
@@ -44,7 +45,8 @@ struct Consumer {
   Callback on_cancelled;
 
   std::uint64_t last_tag() const { return base + delivered; }
-  /// Resets the subscription after a link failure. The node redelivers unsettled messages.
+  /// Resets the subscription after the connection to the node fails. The node redelivers the
+  /// unacknowledged messages.
   void end_subscription() {
     base += delivered;
     delivered = 0;
@@ -53,8 +55,8 @@ struct Consumer {
   }
 };
 
-/// A client's Settle, with its delivery tags translated to the node's delivery numbers. See
-/// Consumer::base.
+/// A client's Settle frame (acks, rejects and requeues), with its delivery tags translated to the
+/// node's delivery numbers, which restart at 1 whenever the router resubscribes.
 struct TranslatedSettle {
   v1::PeerSettle settle;
   /// True if some tags predate the last reconnect to the node, which redelivers those messages.

@@ -14,7 +14,8 @@ namespace {
 
 // The maximum number of unsettled Get deliveries per session.
 constexpr std::size_t kMaxUnsettledGets = 65536;
-// The maximum number of settles per session that may await confirmation.
+// The maximum number of settles (acks, rejects and requeues) per session that may be waiting for a
+// node to confirm that they are durable.
 constexpr std::size_t kMaxSettleConfirms = 65536;
 
 v1::Error stale_error() {
@@ -310,7 +311,8 @@ void DeliveryPath::end_session(Session& session) {
     if (consumer.state != Consumer::State::kWaiting) unsubscribe(*consumer.node, id, true);
     remove(id);
   }
-  // The node does not reply to pending Get requests once their subscription has ended.
+  // Abandon the session's pending Get requests. The node will not reply to them after the
+  // unsubscribe below.
   for (const std::uint64_t request : state->gets.pending_requests) requests_.forget(request);
   for (const auto& [queue, subscription] : state->gets.subscriptions()) {
     unsubscribe(*subscription.node, subscription.id, true);
@@ -363,7 +365,7 @@ Status DeliveryPath::on_deliveries(Node& node, v1::NodeDeliveries& deliveries,
     const SharedBytes slice = bodies.slice(offset, delivery.body_bytes());
     offset += delivery.body_bytes();
     Consumer* consumer = find(ConsumerId(delivery.consumer()));
-    // The consumer ended while this delivery was in flight. The node requeues the messages.
+    // Skip a delivery whose consumer ended while it was in flight. The node requeues the messages.
     if (consumer == nullptr || consumer->node != &node) continue;
     if (delivery.count() == 0 || delivery.first_number() != consumer->delivered + 1) {
       return Status(Code::kFrameError,
@@ -421,7 +423,7 @@ void DeliveryPath::on_node_up(Node& node) {
     if (consumer->node != &node || consumer->state != Consumer::State::kWaiting) continue;
     waiting.push_back(id);
   }
-  // Resubscribe in creation order, so that the oldest consumer keeps its precedence.
+  // Resubscribe in creation order, so that the node sees the consumers in their original order.
   std::sort(waiting.begin(), waiting.end());
   for (const ConsumerId id : waiting) subscribe(*find(id));
   node.outbox.consumers_resumed();
@@ -442,7 +444,8 @@ void DeliveryPath::on_node_down(Node& node) {
     }
     consumer->end_subscription();
   }
-  // The node requeues the messages of cancelled consumers, so they have nothing left to settle.
+  // Cancelled consumers were kept only so that their deliveries could still be acked. The node
+  // requeues those messages after a disconnect, so remove the consumers.
   for (const ConsumerId id : done) remove_cancelled(*find(id));
   for (const ConsumerId id : cancelling) {
     const Callback callback = std::move(find(id)->on_cancelled);
@@ -462,7 +465,7 @@ bool DeliveryPath::may_confirm(Session& session, const v1::Settle& settle) {
   return false;
 }
 
-// Reports a failed settle to a client that did not request a confirmation.
+// Reports a failed ack, reject or requeue to a client that did not request a reply to it.
 void DeliveryPath::send_settle_error(SessionId session_id, const v1::Error& error) {
   Session* session = sessions_.find(session_id);
   if (session == nullptr) return;
@@ -471,8 +474,9 @@ void DeliveryPath::send_settle_error(SessionId session_id, const v1::Error& erro
   session->send(frame);
 }
 
-// Finishes a settle after it has been queued for all affected nodes. If `invalid` is true, `join`
-// holds the validation error.
+// Handles the reply to a Settle frame that has been forwarded to its nodes. A client that asked for
+// confirmation gets it once all nodes reply. Any other client gets a reply (`join->error`) only if
+// its delivery tags were `invalid`.
 void DeliveryPath::finish_settle(const SettleConfirms::JoinPtr& join, bool invalid) {
   if (join->confirm_id != 0) {
     confirms_.finish(join);
@@ -504,8 +508,9 @@ void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
   finish_settle(join, !translated.invalid.empty());
 }
 
-// Handles a settle for an unknown or removed consumer. Tags delivered before a reset of the node
-// link get stale_error(). All other tags are invalid: already settled, or never delivered.
+// Fails an ack, reject or requeue for an unknown or removed consumer. Tags delivered before the
+// router lost its connection to the node get stale_error(). All other tags are invalid: already
+// settled, or never delivered.
 void DeliveryPath::settle_removed(Session& session, const v1::Settle& settle) {
   std::uint64_t stale_tag = 0;
   if (const SessionConsumers* state = consumers_of(session)) {

@@ -48,7 +48,7 @@ class DeliveryPath {
   // ---- node events
 
   /// Forwards deliveries to clients. Returns FRAME_ERROR if the frame is invalid, in which case the
-  /// caller must reset the link.
+  /// caller must reconnect to the node.
   Status on_deliveries(Node& node, v1::NodeDeliveries& deliveries, const SharedBytes& bodies);
   void on_consumer_events(Node& node, const v1::ConsumerEvents& events);
   void on_node_up(Node& node);
@@ -60,7 +60,8 @@ class DeliveryPath {
   void on_tick();
 
   std::size_t consumer_count() const { return consumers_.size(); }
-  /// Returns the number of entries held for sessions. Used to detect leaks.
+  /// Returns the number of consumers, per-session records and unconfirmed acks in memory. Used to
+  /// detect leaks.
   std::size_t retained_count() const {
     return consumers_.size() + sessions_consumers_.size() + confirms_.pending();
   }
@@ -69,12 +70,12 @@ class DeliveryPath {
   /// The consumers and Get deliveries of one session.
   struct SessionConsumers {
     std::unordered_map<std::uint64_t, ConsumerId> by_number;
-    /// The consumer numbers that the client has used, and must not reuse. N is stored as N - 1,
-    /// because RangeSet cannot hold 2^64 - 1.
+    /// The client-chosen consumer numbers already used in this session, which must not be reused.
+    /// Number N is stored as N - 1, because RangeSet cannot hold 2^64 - 1.
     RangeSet used_numbers;
     GetDeliveries gets;
-    /// For each cancelled consumer, by number: the last tag delivered before the link to its node
-    /// was reset. Tags up to this one are stale, which means that they can no longer be settled.
+    /// Maps a cancelled consumer's number to the last tag delivered before the router lost its
+    /// connection to the node. The node redelivers those messages, so their tags cannot be acked.
     std::map<std::uint64_t, std::uint64_t> stale_tags;
   };
 
@@ -91,8 +92,8 @@ class DeliveryPath {
   void fence_cancel(Consumer& consumer);
   void cancelled(ConsumerId id);
   void remove_if_done(Consumer& consumer);
-  /// Removes a cancelled consumer. Records it in SessionConsumers::stale_tags if necessary, so that
-  /// a late settle gets the right error.
+  /// Removes a cancelled consumer. If a node disconnect invalidated some of its delivery tags,
+  /// remembers them, so that a late ack gets SHARD_UNAVAILABLE instead of PRECONDITION_FAILED.
   void remove_cancelled(Consumer& consumer);
   void remove(ConsumerId id);
   /// Ends a consumer from the server side. Completes its pending request if there is one, and

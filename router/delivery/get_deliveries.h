@@ -23,7 +23,7 @@ class GetDeliveries {
     /// Incremented whenever the link to the node fails, after which delivery numbers restart at 1.
     std::uint64_t incarnation = 0;
   };
-  /// The part of a Settle that belongs to one subscription.
+  /// The acks, rejects and requeues from one client Settle frame that concern a single queue.
   struct Part {
     Node* node;
     v1::PeerSettle settle;
@@ -41,7 +41,7 @@ class GetDeliveries {
   /// The ids of Get requests that await a node's reply.
   std::set<std::uint64_t> pending_requests;
 
-  /// Records a delivery and returns its client tag.
+  /// Records the node's delivery `number` and returns the delivery tag to give to the client.
   std::uint64_t delivered(const Subscription& subscription, QueueId queue, std::uint64_t number);
   std::size_t unsettled() const { return tags_.size(); }
   Settled settle(const v1::Settle& settle);

@@ -12,11 +12,12 @@
 
 namespace segue::router {
 
-/// Tracks the settles that clients want confirmed. A settle may span several nodes, and SettleOk is
-/// sent when all of them have replied. Not thread-safe.
+/// Tracks the settles (acks, rejects and requeues) that clients want confirmed as durable. A settle
+/// may span several nodes, and SettleOk is sent when all of them have replied. Not thread-safe.
 class SettleConfirms {
  public:
-  /// Collects the replies for one client Settle, which is forwarded as one part per subscription.
+  /// Collects the nodes' replies to one client Settle frame, which is split into one part per
+  /// queue.
   struct Join {
     SessionId session;
     std::uint64_t confirm_id = 0;
@@ -28,9 +29,9 @@ class SettleConfirms {
   explicit SettleConfirms(SessionTable& sessions) : sessions_(sessions) {}
 
   static JoinPtr begin(SessionId session, std::uint64_t confirm_id);
-  /// Registers one part of a settle. Returns the confirm_id to send to the node.
+  /// Records that `join` awaits one more reply, from `node`. Returns the confirm_id to send to it.
   std::uint64_t add(const JoinPtr& join, Node& node, ConsumerId consumer);
-  /// Sends SettleOk if no part is pending. Call it after the last add().
+  /// Sends SettleOk to the client if no node reply is outstanding. Call it after the last add().
   void finish(const JoinPtr& join) { reply_if_complete(*join); }
 
   void on_settle_ok(const Node& node, const v1::SettleOk& settle_ok);

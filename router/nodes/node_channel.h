@@ -11,8 +11,8 @@ namespace segue::router {
 class NodeChannel {
  public:
   virtual ~NodeChannel() = default;
-  /// Fills in the link header and sends the frame, with `bodies` concatenated in a second ZeroMQ
-  /// frame. A failure resets the link and may call Router::on_node_down() before returning.
+  /// Numbers and sends the frame, with `bodies` concatenated in a second ZeroMQ frame. A failure
+  /// drops the connection and may call Router::on_node_down() before returning.
   virtual void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) = 0;
 };
 

@@ -21,7 +21,7 @@ class NodeOutbox {
   void publish(const v1::ShardPublish& publish, const SharedBytes& bodies,
                CatalogIndex required_index);
   void consumer_command(v1::ConsumerCommand command, CatalogIndex required_index = {});
-  /// Signals that all consumers have been resubscribed after a reconnect.
+  /// Notifies the node that the router has resubscribed all its consumers after a reconnect.
   void consumers_resumed();
   void settle(v1::PeerSettle settle);
   void queue_request(v1::QueueRequest request, CatalogIndex required_index);
@@ -42,7 +42,7 @@ class NodeOutbox {
     v1::PeerFrame frame;
     std::vector<SharedBytes> bodies;
     std::size_t bytes = 0;
-    bool sealed = false;  // accepts no further items
+    bool sealed = false;  // if true, nothing more may be batched into this frame
   };
 
   Frame& frame_for(Kind kind, std::size_t bytes, CatalogIndex required_index);

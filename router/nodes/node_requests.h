@@ -24,10 +24,10 @@ class NodeRequests {
   struct Options {
     /// If the node is down, wait for it until the timeout instead of failing immediately.
     bool wait_for_node = false;
-    /// Together with `wait_for_node`, resend the request after a link reset instead of failing.
+    /// If `wait_for_node` is also set, resend the request after a reconnect instead of failing.
     bool idempotent = false;
-    /// Wait for the reply as long as the link is up. A Get needs this, because a late reply may
-    /// carry a message.
+    /// Wait for the reply as long as the node is connected. A Get needs this, because discarding a
+    /// late reply would discard the message in it.
     bool no_timeout = false;
   };
 
@@ -40,7 +40,7 @@ class NodeRequests {
   /// Abandons a request without running its callback. Does nothing if it has already completed.
   void forget(std::uint64_t id) { pending_.erase(id); }
   /// Runs the callbacks for `replies`. Returns FRAME_ERROR if the frame is invalid, in which case
-  /// the caller must reset the link.
+  /// the caller must reconnect to the node.
   Status on_replies(Node& node, v1::QueueReplies& replies, const SharedBytes& bodies);
   void on_node_up(Node& node);
   void on_node_down(Node& node);

@@ -52,7 +52,7 @@ class NodeTable {
   /// Returns true if the catalog leader is connected but its catalog is stale.
   bool leader_is_stale() const;
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }
-  /// Flushes the outbox of every connected node.
+  /// Sends the frames queued for every connected node.
   void flush(std::uint64_t catalog_history);
 
  private:

@@ -14,9 +14,11 @@ namespace segue::router {
 /// The messages of a client's batch that go to queues of one shard.
 struct ShardPart {
   ShardId shard;
-  /// Ascending positions in the client's batch. Empty means every message.
+  /// The indexes of this shard's messages in the client's batch, ascending. Empty means all of
+  /// them.
   std::vector<std::uint32_t> positions;
-  /// The destination queues. Their message positions index this part, not the client's batch.
+  /// The destination queues. Each lists its messages by their index within this ShardPart, not
+  /// within the client's batch.
   std::vector<v1::QueueTarget> targets;
   CatalogIndex required_index;
 };
@@ -29,9 +31,9 @@ std::vector<ShardPart> split_uniform(const Route& route);
 std::vector<ShardPart> split_by_shard(const std::vector<const Route*>& routes, std::uint32_t begin,
                                       std::uint32_t batch_count);
 
-/// A part serialized as a separate batch with contiguous bodies. A part that covers the entire
-/// batch shares the client's buffer. A smaller part is copied, so that it does not pin the entire
-/// batch in memory while it waits.
+/// One shard's messages from a client batch, serialized as a separate batch. If the shard gets all
+/// the messages, `bodies` shares the client's buffer. Otherwise the bodies are copied, so that a
+/// slow shard does not keep the entire client batch in memory.
 struct PartBatch {
   std::string batch;
   SharedBytes bodies;

@@ -81,7 +81,8 @@ bool InflightPublishes::fails_fast(const Backlog& backlog) const {
 }
 
 bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
-  // A batch larger than the window is sent when nothing else is in flight.
+  // A batch that alone exceeds the node's limit on unconfirmed bytes may still be sent when nothing
+  // else is in flight.
   return peer.in_flight_bytes == 0 || peer.in_flight_bytes + cost <= peer.window_bytes;
 }
 
@@ -209,8 +210,8 @@ void InflightPublishes::complete(Backlog& backlog, Pending::iterator found) {
   backlog.pending.erase(found);
 }
 
-// Pauses the shard with exponential backoff. After one refusal, the node refuses all later
-// publishes until one arrives with the `resumes` flag.
+// Stops sending to the shard for an exponentially growing backoff. Sending more would be pointless:
+// after one refusal, the node refuses every publish until the router flags one as the retry.
 void InflightPublishes::pause(Backlog& backlog, const v1::Error& error) {
   if (backlog.paused) return;
   backlog.paused = true;

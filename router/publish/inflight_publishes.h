@@ -71,13 +71,14 @@ class InflightPublishes {
     std::string node_id;
     Peer* peer = nullptr;  // null if the node is not configured
     std::map<std::uint64_t, std::unique_ptr<PendingPublish>> pending;  // by batch id
-    std::uint64_t next_unsent = 0;                                     // batch id
+    std::uint64_t next_unsent = 0;  // batch id of the next publish to send
     std::size_t unsent = 0;
     std::size_t in_flight = 0;
-    bool runnable = false;  // listed in Peer::runnable
+    bool runnable = false;  // true while this shard is in its node's send queue, Peer::runnable
     // Sending is paused because the node refused a publish temporarily.
     bool paused = false;
-    // The next publish must set ShardPublish.resumes, or the node keeps refusing after a pause.
+    // True if the next publish must set the ShardPublish.resumes flag. To preserve order, a node
+    // that has refused one publish refuses all later ones until it sees that flag.
     bool resumes = false;
     std::string pause_reason;
     TimePoint retry_at{};
@@ -99,7 +100,8 @@ class InflightPublishes {
   Backlog& backlog_of(ShardId shard, const std::string& node_id);
   std::string unavailable_reason(const Backlog& backlog) const;
   bool available(const Backlog& backlog) const;
-  /// Returns true if the node is blocked by a long-term condition, such as a full disk.
+  /// Returns true if the shard's publishes should be rejected instead of waiting, because its node
+  /// is blocked by a long-term condition such as a full disk.
   bool fails_fast(const Backlog& backlog) const;
   bool has_room(const Peer& peer, std::uint64_t cost) const;
   void send(Backlog& backlog, PendingPublish& publish);

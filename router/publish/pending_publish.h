@@ -22,7 +22,7 @@ struct SplitBatch {
   };
 
   std::uint64_t first_seq = 0;
-  /// The number of shards that have yet to reply, indexed by position in the client's batch.
+  /// For each message in the client's batch, the number of shards that have yet to reply.
   std::vector<std::uint16_t> pending_shards;
   std::vector<std::uint32_t> costs;
   std::map<std::uint32_t, Refusal> refused;
@@ -38,10 +38,11 @@ struct PendingPublish {
   CatalogIndex required_index;
   std::shared_ptr<PublishLedger> ledger;
   std::uint32_t count = 0;
-  /// Bytes counted against the node's limit on unconfirmed data. If `split` is null, this is also
-  /// the publish credit refunded to the session on completion.
+  /// Bytes counted against the node's limit on unconfirmed data. If each message goes to only one
+  /// shard (`split` is null), the client may send this many more bytes once the publish completes.
   std::uint64_t cost = 0;
-  /// Metadata bytes counted against the session's max_batch_bytes until the publish completes.
+  /// The size of the message headers and other metadata. Counts against the session's metadata
+  /// memory limit (max_batch_bytes) until the publish is confirmed or rejected.
   std::uint64_t held_bytes = 0;
   /// Set if any message of the client's batch goes to several shards. `positions` then holds the
   /// index in the client's batch of each message in this publish.

@@ -26,7 +26,8 @@ constexpr std::size_t kMaxHeaderBytes = 64 << 10;
 // A batch whose messages have different routes is processed in chunks of about this many (message,
 // queue) pairs.
 constexpr std::size_t kMaxListedTargets = 256 << 10;
-// The metadata of unconfirmed batches may use up to this multiple of the session's credit.
+// The headers and other metadata of a session's unconfirmed batches may use this many times
+// limits.publish_credit_bytes of memory.
 constexpr std::uint64_t kBatchBytesPerCredit = 4;
 
 bool parse_header(std::string_view bytes, v1::MessageHeader& header) {
@@ -339,7 +340,7 @@ void PublishPath::on_confirms(Node& node, const v1::ShardConfirms& confirms) {
   for (const v1::ShardConfirm& confirm : confirms.confirms()) shards_.on_confirm(node, confirm);
 }
 
-/// The refused messages of one publish, indexed by position in its batch.
+/// Records which messages of one published batch were rejected, with the error and the queues.
 class PublishPath::Refusals {
  public:
   struct Refusal {

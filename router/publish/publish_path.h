@@ -28,7 +28,7 @@ class PublishPath final : private InflightPublishes::Listener {
 
   /// Enables the size limits of virtual hosts. `usage` must outlive this object.
   void set_usage(const VhostUsage& usage) { usage_ = &usage; }
-  /// Returns the ledger options for a new session.
+  /// Returns the publish flow-control limits for a new session.
   PublishLedger::Options ledger_options(const Session::Identity& identity) const;
 
   /// Handles a Publish frame. Closes the session on a protocol violation.
@@ -47,7 +47,8 @@ class PublishPath final : private InflightPublishes::Listener {
   std::uint64_t unconfirmed() const;
 
  private:
-  /// The routing and validation result for one distinct header of a batch.
+  /// The routing and validation result for one message header, which many messages of a batch may
+  /// share.
   struct Header {
     std::shared_ptr<const Route> route;
     bool mandatory = false;

@@ -44,7 +44,8 @@ void ReplyQueues::on_declared(const RequestContext& context, v1::Consume& reques
   if (declared.has_error()) return context.fail(declared.error());
   session->reply_queue().name = declared.queue_declare_ok().name();
   request.set_queue(declared.queue_declare_ok().name());
-  // A second consumer would get some of the first one's replies.
+  // Consume exclusively, because a second consumer on the reply queue would take some of the
+  // replies.
   request.set_exclusive(true);
   queues_.consume(context, *session, request);
 }

@@ -9,8 +9,8 @@ namespace segue::router {
 void TopologyRequests::change(const RequestContext& context, v1::CatalogOperation operation,
                               Done callback) {
   *operation.mutable_asker() = lookup_.owner(context.session());
-  // A session admitted without a login while the router's catalog may have been outdated must not
-  // change anything, because the cluster may have users after all.
+  // A provisional login skipped authentication because the router's possibly outdated catalog
+  // listed no users. Such a session must not change anything, since users may exist after all.
   const bool no_op_only = context.provisional_login();
   leader_.send(
       std::move(operation),

@@ -16,9 +16,9 @@ class ClientOutput {
   virtual ~ClientOutput() = default;
   /// Sends `header`, a serialized RouterFrame, to the client with routing id `peer`. Never blocks.
   ///
-  /// `bodies` are concatenated in a second frame, which `with_bodies` forces even if it is empty.
-  /// `bound` selects the limit on unread data. Returns false, having sent nothing, if the client
-  /// has disconnected or stopped reading.
+  /// `bodies` are concatenated in a second ZeroMQ frame. If `with_bodies` is set, that frame is
+  /// sent even when empty. `bound` selects which limit applies to data that the client has not read
+  /// yet. Returns false, having sent nothing, if the client has disconnected or stopped reading.
   virtual bool send(std::string_view peer, std::string header,
                     const std::vector<SharedBytes>& bodies, bool with_bodies,
                     ZmqSocket::Bound bound) = 0;

@@ -45,8 +45,8 @@ class PublishLedger {
   Status admit(std::uint64_t first_seq, std::uint32_t count, std::uint64_t cost,
                std::uint64_t batch_bytes);
 
-  /// Records a result for the next Confirm and refunds `cost` bytes of credit. Each sequence number
-  /// must be confirmed or rejected exactly once.
+  /// These three functions record an outcome for the next Confirm frame, and allow the client to
+  /// send `cost` more bytes. Each sequence number must be confirmed or rejected exactly once.
   void confirm(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost,
                v1::Durability durability);
   void confirm_unroutable(std::uint64_t seq, std::uint64_t cost);
@@ -60,7 +60,8 @@ class PublishLedger {
   bool has_results() const {
     return !confirmed_.empty() || !unroutable_.empty() || !rejected_.empty();
   }
-  /// Moves the results into `confirm`, merging adjacent ranges, and adds the total credit granted.
+  /// Moves the recorded confirms and rejections into `confirm`, merging adjacent ranges. Also sets
+  /// the total number of bytes that the client is allowed to send in this session.
   void take_results(v1::Confirm& confirm);
 
   std::uint64_t unconfirmed() const { return unconfirmed_; }
@@ -70,9 +71,10 @@ class PublishLedger {
   void close() { closed_ = true; }
   bool closed() const { return closed_; }
 
-  /// True while PublishPath has this ledger on its list to flush.
+  /// True while PublishPath has a Confirm frame scheduled for this session. Prevents scheduling
+  /// two.
   bool listed = false;
-  /// The number of this session's entries in InflightPublishes, whether sent or not.
+  /// The number of this session's per-shard batches that await sending or a node's reply.
   std::size_t pending = 0;
 
  private:

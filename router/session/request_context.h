@@ -20,7 +20,8 @@ class RequestContext {
   using SendReply =
       std::function<void(v1::Reply& reply, const SharedBytes& body, bool with_bodies)>;
 
-  /// See Session::set_user() for `provisional_login`.
+  /// `provisional_login` is true if the session skipped authentication because the router's
+  /// possibly outdated catalog listed no users.
   RequestContext(SessionId session, std::string vhost, bool provisional_login, SendReply send_reply)
       : session_(session),
         vhost_(std::move(vhost)),

@@ -19,9 +19,9 @@
 
 namespace segue::router {
 
-/// One client's session: its identity, link state and publish ledger. close() and a failed send
-/// only mark the session as ended. ClientServer destroys it later, when no caller still uses it.
-/// Not thread-safe.
+/// One client's session: its identity, connection state and publish flow control. close() and a
+/// failed send only mark the session as ended. ClientServer destroys it later, when no caller still
+/// uses it. Not thread-safe.
 class Session {
  public:
   struct Identity {
@@ -29,7 +29,8 @@ class Session {
     std::string peer;  // routing id of the client's socket
     std::string client_name;
     std::string vhost;
-    /// Initially the id from Hello. After login it is prefixed with the user name, if any.
+    /// The id for deduplicating resent publishes, as sent in the client's Hello. After login it is
+    /// prefixed with the user name, if any.
     std::string producer_id;
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
@@ -85,8 +86,8 @@ class Session {
   bool logged() const { return logged_; }
   void set_logged() { logged_ = true; }
 
-  /// Sets the connection's epoch and next sequence number in `frame`, and sends it. Does nothing
-  /// once the session has ended.
+  /// Sets the connection id (epoch) and the next frame number in `frame`, and sends it. Does
+  /// nothing once the session has ended.
   void send(v1::RouterFrame& frame) { send(frame, {}, false); }
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies);
   void send(v1::RawDeliverFrame& frame, const SharedBytes& bodies);
@@ -98,8 +99,8 @@ class Session {
   void drop(Status reason);
   bool ended() const { return ended_; }
   const Status& end_reason() const { return end_reason_; }
-  /// These send a last frame and then the Close frame to the client of an ended session. Both do
-  /// nothing after drop().
+  /// Once the session has ended, send_before_close() can still send a frame, such as the final
+  /// confirms, and send_close() sends the Close frame. Both do nothing after drop().
   void send_before_close(v1::RouterFrame& frame);
   void send_close();
 

@@ -43,7 +43,8 @@ void SessionTable::remove(SessionId id) {
   if (found == by_id_.end()) return;
   const Session::Identity& identity = found->second->identity();
   by_peer_.erase(identity.peer);
-  // A session that never finished its handshake may carry another session's producer id.
+  // Unregister the producer id only if this session owns it. A session that never finished its
+  // handshake may have asked for an id that another session is using.
   const auto producer = by_producer_.find(identity.producer_id);
   if (producer != by_producer_.end() && producer->second == found->second.get()) {
     by_producer_.erase(producer);

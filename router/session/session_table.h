@@ -21,7 +21,7 @@ class SessionTable {
 
   SessionId next_id() { return SessionId(next_id_++); }
 
-  /// Adds a session. Requires that no other session has the same peer.
+  /// Adds a session. Requires that no other session uses the same client socket.
   Session& add(std::unique_ptr<Session> session);
   /// Assigns `producer_id` to the session. Requires that no other session holds that id.
   void register_producer(Session& session, const std::string& producer_id, std::int64_t wall_ms);

@@ -104,8 +104,8 @@ void ClientServer::on_session_frame(Session& session, SharedBytes bodies) {
     case v1::RawClientFrame::kRequest:
       return paths_.request.on_request(session, *frame_.mutable_request());
     case v1::RawClientFrame::kPublish:
-      // Ignore publishes while draining. They stay unconfirmed, so the client resends them after it
-      // reconnects.
+      // Ignore publishes while the router is shutting down. They stay unconfirmed, so the client
+      // resends them after it reconnects.
       if (draining_) return;
       return paths_.publish.on_publish(session, *frame_.mutable_publish(), std::move(bodies));
     case v1::RawClientFrame::kSettle:
@@ -203,7 +203,8 @@ void ClientServer::on_hello(const std::string& peer, const v1::LinkHeader& link,
   PublishLedger::Options ledger = paths_.publish.ledger_options(identity);
   Session& session = sessions_.add(std::make_unique<Session>(
       std::move(identity), session_link, std::move(ledger), output_, time_, ended_));
-  // Wait for at least index 1, the entry that creates the cluster.
+  // Open the session only when the router's catalog is as new as the version the client last saw.
+  // Require at least version 1, the entry that creates the cluster.
   const CatalogIndex index(std::max<std::uint64_t>(hello.catalog_index(), 1));
   const Duration wait =
       catalog_.ready() ? options_.catalog_wait : std::min(options_.catalog_wait, kWaitForAnyNode);
@@ -274,7 +275,7 @@ Status ClientServer::check_vhost(const Session& session) const {
                               "the deletion has finished (segue vhost list)",
                               in_quotes(name)));
   }
-  // The count already includes this session.
+  // Compare with <=, because sessions_ already includes the session being checked.
   if (!vhost->has_max_sessions() || sessions_.size(name) <= vhost->max_sessions()) return {};
   return Status(Code::kResourceError,
                 fmt::format("virtual host {} has {} at this router, and its max_sessions is {}",
@@ -297,7 +298,8 @@ void ClientServer::replace_session(Session* other, bool same_socket) {
 
 void ClientServer::end_iteration() {
   if (std::exchange(users_changed_, false)) recheck_access();
-  // Destroying a session can add another to the list, if a send fails.
+  // ended_ can grow during this loop: destroying a session sends frames, and a failed send ends the
+  // receiving session.
   while (!ended_.empty()) {
     const SessionId id = ended_.back();
     ended_.pop_back();

@@ -26,7 +26,8 @@ class ClientServer {
   struct Options {
     LimitsConfig limits;
     Duration heartbeat = std::chrono::seconds(10);
-    /// How long a Hello waits for the router to reach the catalog index that the client has seen.
+    /// How long a connecting client waits for this router to catch up to the newest catalog version
+    /// that the client has seen.
     Duration catalog_wait = std::chrono::seconds(10);
     std::string cluster;
     std::string router_id;
@@ -52,7 +53,7 @@ class ClientServer {
   /// Closes the sessions of virtual hosts that are deleted or being deleted.
   void on_vhost_closed();
   /// Makes end_iteration() close the sessions whose user lost access. If the cluster turns out to
-  /// have users, it also closes sessions with a provisional login (see Session::set_user()).
+  /// have users, also closes sessions that skipped login because an outdated catalog listed none.
   void on_users_changed() { users_changed_ = true; }
   /// Closes every session and notifies its client.
   void close_all(Code code, const std::string& text);
@@ -67,7 +68,7 @@ class ClientServer {
   Status check_vhost(const Session& session) const;
   void replace_session(Session* other, bool same_socket);
   void reject_frame(Session* session, const std::string& peer, const std::string& text);
-  /// Sends a Close frame outside any session.
+  /// Sends a Close frame to a client whose frame does not belong to any session.
   void refuse(const std::string& peer, std::uint64_t epoch, Code code, const std::string& text);
   void recheck_access();
   void close_if_revoked(Session& session);

@@ -137,7 +137,7 @@ class Admin {
     std::string after;
     /// The maximum page size. 0 means 1,000.
     std::uint32_t limit = 0;
-    /// Omits the counters, so that no node has to be queried.
+    /// Omits queue statistics such as message counts, so that no node has to be queried.
     bool names_only = false;
   };
   Result<QueuePage> list_queues(const ListOptions& options);
@@ -229,7 +229,7 @@ class Admin {
 
   struct ListSegmentsOptions {
     std::string queue;
-    /// Lists only segments that start above this sequence number.
+    /// Lists only segment files whose first message sequence number is greater than this value.
     std::uint64_t after = 0;
     /// For a priority queue, lists the segments of this priority and higher.
     std::uint32_t priority = 0;

@@ -37,7 +37,8 @@ struct QueueDescription {
   /// The size of the queue's segment files.
   std::uint64_t disk_bytes = 0;
   std::uint64_t memory_bytes = 0;
-  /// Totals count from the node's last start. Recovered messages count as enqueued.
+  /// The `_total` counters start when the queue's node starts. Messages recovered from disk at
+  /// startup count as enqueued.
   std::uint64_t enqueued_total = 0;
   std::uint64_t delivered_total = 0;
   std::uint64_t settled_total = 0;
@@ -78,9 +79,10 @@ struct VhostOptions {
   std::optional<std::uint64_t> max_queues{};
   /// Enforced separately by each router.
   std::optional<std::uint64_t> max_sessions{};
-  /// An approximate limit on the total body bytes in all of its queues.
+  /// An approximate limit on the total body bytes in all queues of the virtual host.
   std::optional<std::uint64_t> max_bytes{};
-  /// Replaces the limits of an existing virtual host. If false, they must match.
+  /// If true, replaces the limits of an existing virtual host. If false, the existing limits must
+  /// match the ones given here.
   bool update = false;
 };
 
@@ -92,7 +94,7 @@ struct VhostDescription {
   std::uint64_t queues = 0;
   /// Sessions on the router that replied.
   std::uint64_t sessions = 0;
-  /// Body bytes in all of its queues, counting only the nodes that replied.
+  /// Body bytes in all queues of the virtual host, counting only the nodes that replied.
   std::uint64_t bytes = 0;
   /// True while the virtual host is being deleted.
   bool closing = false;
@@ -152,7 +154,7 @@ struct RouterDescription {
   std::uint32_t sessions = 0;
   std::uint64_t unconfirmed = 0;
   std::chrono::milliseconds uptime{0};
-  /// The process id, or 0 if unknown, and an opaque id of the machine it is valid on.
+  /// The router's process id, or 0 if unknown, and an opaque id of the machine it runs on.
   std::uint32_t pid = 0;
   std::string machine{};
 };
@@ -174,7 +176,7 @@ struct NodeDescription {
   std::uint64_t unacked = 0;
   /// Time since the router last heard from the node, or the router's uptime if it never has.
   std::chrono::milliseconds silent{0};
-  /// See RouterDescription::pid.
+  /// The node's process id, or 0 if unknown, and an opaque id of the machine it runs on.
   std::uint32_t pid = 0;
   std::string machine{};
   /// The number of damaged messages that the node has set aside in its quarantine file.

@@ -108,7 +108,7 @@ class Deliveries {
   Iterator begin() const { return Iterator(this, 0); }
   Iterator end() const { return Iterator(this, count_); }
 
-  /// These settle the entire batch. See the Delivery functions of the same names.
+  /// The next four functions apply the Delivery function of the same name to the entire batch.
   void ack() const { settle(Settle::kAck); }
   void reject() const { settle(Settle::kReject); }
   void requeue() const { settle(Settle::kRequeue); }

@@ -27,9 +27,9 @@ struct SegmentDescription {
   std::uint64_t valid_bytes = 0;
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
-  /// The priority of its messages. Each priority has its own segments.
+  /// The priority of the segment's messages. Each priority has its own segments.
   std::uint32_t priority = 0;
-  /// A lower bound on the expiry times of its messages. Unset if none expires.
+  /// No message in the segment expires before this time. Unset if none expires.
   std::optional<Timestamp> expires{};
 };
 
@@ -39,7 +39,7 @@ struct QueueSegments {
   std::vector<SegmentDescription> segments;
   /// True if garbage collection is paused for this queue individually.
   bool paused = false;
-  /// True while a GarbageAction::kRun is in progress for this queue.
+  /// True while a manually requested collection (GarbageAction::kRun) is running for this queue.
   bool running = false;
 };
 
@@ -50,14 +50,14 @@ struct GarbageDescription {
   std::optional<Error> error{};
   /// True if collection is paused for the entire node. See also `paused_queues`.
   bool paused = false;
-  /// True while a GarbageAction::kRun is in progress.
+  /// True while a manually requested collection (GarbageAction::kRun) is running.
   bool running = false;
-  /// Disk space still occupied by settled messages, in queues that exceed their garbage limit.
-  /// Updated whenever the collector evaluates a queue.
+  /// Disk space still occupied by removed (for example, acked) messages, in queues that exceed
+  /// their limit for such space. Updated whenever the garbage collector examines a queue.
   std::uint64_t debt_bytes = 0;
-  /// Queues waiting for the collector to evaluate them.
+  /// The number of queues that the garbage collector has yet to examine for reclaimable space.
   std::uint64_t waiting_queues = 0;
-  /// Queues that are paused individually.
+  /// The number of queues for which garbage collection was paused individually.
   std::uint64_t paused_queues = 0;
   /// Completed and failed segment rewrites (compactions and merges).
   std::uint64_t copies = 0;
@@ -65,9 +65,9 @@ struct GarbageDescription {
   std::uint64_t copied_bytes = 0;
   /// Disk space freed by compacting and merging segments.
   std::uint64_t reclaimed_bytes = 0;
-  /// Disk space freed by deleting fully settled segments.
+  /// Disk space freed by deleting segments whose messages had all been removed.
   std::uint64_t dropped_bytes = 0;
-  /// Bytes copied during the last second.
+  /// Bytes that compactions and merges wrote during the last second.
   std::uint64_t bytes_per_second = 0;
   /// How long the node's event loop was blocked while swapping in a rewritten segment.
   std::chrono::microseconds last_pause{0};
@@ -86,8 +86,8 @@ enum class GarbageAction {
   kStatus,
   /// Compacts every segment with more than 10 % garbage, regardless of the configured thresholds.
   kRun,
-  /// Stops compacting and merging until kResume or a node restart. Fully settled segments are still
-  /// deleted.
+  /// Stops compacting and merging until kResume or a node restart. Segments with no remaining
+  /// messages are still deleted.
   kPause,
   kResume,
 };

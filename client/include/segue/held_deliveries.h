@@ -23,7 +23,7 @@ class HeldDeliveries {
   /// has already requeued.
   void add(const Delivery& delivery);
   std::uint64_t size() const { return size_; }
-  /// Releases all held deliveries, like Delivery::release(), and clears the set.
+  /// Returns all added deliveries to their queue, like Delivery::release(), and forgets them.
   void release();
   /// Forgets the deliveries. They stay unsettled until the session ends.
   void clear();

@@ -21,7 +21,7 @@ enum class WhenFull {
 enum class ConnectionState {
   kConnecting,  // there is no session, and the client keeps trying the routers
   kConnected,
-  kClosed,  // close() was called; final
+  kClosed,  // close() was called; the state never changes again
 };
 
 /// Backpressure reported by the router, for example when a node is low on memory or disk space.
@@ -74,7 +74,8 @@ struct ConnectionOptions {
   std::size_t max_in_flight_bytes = std::size_t{64} << 20;
   WhenFull when_full = WhenFull::kBlock;
   std::chrono::milliseconds full_timeout{30'000};
-  /// Limits on the size of a publish batch. A batch is sent earlier if few batches are in flight.
+  /// Limits on the size of a publish batch. The client sends a partly filled batch immediately if
+  /// few batches are awaiting confirms.
   std::size_t max_batch_messages = 4'096;
   std::size_t max_batch_bytes = std::size_t{512} << 10;
   /// The client drops the session if a router sends a larger frame.

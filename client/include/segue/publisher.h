@@ -21,7 +21,7 @@ class ConnectionCore;
 enum class Durability {
   kUnknown,
   kSync,       // on disk, synced: survives power loss
-  kInterval,   // written; synced within the queue's interval
+  kInterval,   // written to a file; synced within the queue's sync interval
   kTransient,  // in memory only
 };
 
@@ -114,7 +114,7 @@ class Publisher {
 
   /// Returns the number of messages that are neither confirmed nor rejected yet.
   std::uint64_t unconfirmed() const;
-  /// These return totals since the connection was opened.
+  /// Return the number of messages confirmed, or rejected, since the connection was opened.
   std::uint64_t confirmed_total() const;
   std::uint64_t rejected_total() const;
   /// Returns the sequence number that the next message will get.

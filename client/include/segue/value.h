@@ -34,7 +34,7 @@ class Value {
                                Timestamp, Table, Array>;
 
   Value() = default;
-  // Implicit on purpose: {{"x-retries", 3}, {"origin", "web"}} is a Table.
+  // The constructors are implicit so that a Table can be written as {{"x-retries", 3}}.
   // NOLINTBEGIN(google-explicit-constructor)
   template <typename T>
   requires std::is_same_v<T, bool> Value(T value) : value_(value) {}
