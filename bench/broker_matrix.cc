@@ -20,7 +20,8 @@ struct Benchmark {
   const char* name;
   Status (*measure)(const BenchmarkOptions&, Results&);
   std::uint64_t default_count;
-  const char* description;  // {0} is the count, {1} the seconds and {2} the body size
+  // A format string: {0}, {1} and {2} are the values of --count, --seconds and --bytes.
+  const char* description;
 };
 
 constexpr Benchmark kBenchmarks[] = {

@@ -17,8 +17,8 @@
 namespace segue::client {
 namespace {
 
-/// Confirms every publish, answers every request, and keeps a consumer supplied. All calls come
-/// from the client's I/O thread.
+/// A fake router that confirms every publish, answers every request, and delivers an endless stream
+/// of messages to a consumer. All calls come from the client's I/O thread.
 class InMemoryRouter final : public RouterTransport {
  public:
   explicit InMemoryRouter(Wakeup& wakeup) : wakeup_(wakeup) {}

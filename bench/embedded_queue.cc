@@ -45,7 +45,7 @@ double cpu_seconds() {
   return seconds(usage.ru_utime) + seconds(usage.ru_stime);
 }
 
-/// Prints how long `work` took for each message.
+/// Runs `work` and prints its throughput and its average time per message.
 template <typename Work>
 void measure(const char* label, const Load& load, Work work) {
   const double cpu = cpu_seconds();
@@ -146,7 +146,7 @@ int main(int argc, char** argv) {
     } else if (!argument.starts_with("-")) {
       load.queue.directory = argument;
     } else {
-      load.batch = 0;  // an unknown option prints the usage
+      load.batch = 0;  // a batch size of 0 triggers the usage message below
     }
   }
   if (load.queue.directory.empty() || load.batch == 0) {

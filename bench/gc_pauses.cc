@@ -28,7 +28,8 @@ constexpr std::uint64_t kMib = 1 << 20;
 constexpr int kAcksPerIteration = 1000;
 const QueueId kQueue{1};
 const ShardId kShard{0};
-// Each phase publishes to its own shard, so that its log indexes start at 1.
+// The measurements before and during GC use separate shards, so that each can number its WAL
+// records from 1.
 const ShardId kShardBeforeGc{1};
 const ShardId kShardDuringGc{2};
 
@@ -51,7 +52,7 @@ void check(const Status& status) {
 }
 
 struct Figures {
-  double longest_pause_us = 0;  // longest reactor loop iteration
+  double longest_pause_us = 0;  // duration of the longest event loop iteration
   double longest_install_us = 0;
   double total_seconds = 0;
   std::uint64_t copied_bytes = 0;
@@ -64,7 +65,7 @@ struct Latencies {
   double during_us = 0;
 };
 
-/// Drives a DiskDataCenter as a node's reactor would.
+/// Drives the storage engine (DiskDataCenter) as a node's event loop would.
 class Store {
  public:
   Store(const std::string& directory, std::size_t body_bytes) : body_bytes_(body_bytes) {
@@ -211,7 +212,8 @@ double publish(bench::StopTheWorldQueue& queue, const std::atomic<bool>& over) {
   return publishes.p999_us();
 }
 
-/// Runs the baseline collector. Returns how long it held the queue's lock, in microseconds.
+/// Runs the stop-the-world collector that Segue's GC is compared with. Returns how long it held the
+/// queue's lock, in microseconds.
 double collect_baseline(const std::string& directory, std::uint64_t messages,
                         std::size_t body_bytes, Latencies& latencies) {
   const auto queue = bench::StopTheWorldQueue::create(directory, messages, body_bytes);

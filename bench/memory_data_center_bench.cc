@@ -1,4 +1,5 @@
-// Measures the CPU cost of MemoryDataCenter alone, with a fake disk that commits immediately.
+// Measures the CPU cost of a node's in-memory queue logic (MemoryDataCenter), with a fake disk that
+// commits immediately.
 #include <benchmark/benchmark.h>
 
 #include <memory>
@@ -12,7 +13,8 @@
 namespace segue::node {
 namespace {
 
-/// Discards every record and reports it as committed on the next poll.
+/// A fake storage engine that discards every WAL record and reports it as durable on the next
+/// poll().
 class NoDisk final : public storage::DiskDataCenter {
  public:
   Status append(storage::LogRecord record) override {

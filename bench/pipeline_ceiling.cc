@@ -1,5 +1,5 @@
-// Measures an upper bound for the broker on this machine. A minimal client, router and node only
-// transfer the messages, rebuild their headers, sync them to disk and confirm them.
+// Measures an upper bound for the broker's throughput on this machine. A minimal client, router and
+// node only transfer the messages, rebuild their headers, sync them to disk and confirm them.
 
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -52,13 +52,14 @@ void declare(cli::OptionTable& options, Settings& settings) {
   options.flag(settings.help, {"help", 'h', "", "print this help"});
 }
 
-/// A forked stage of the pipeline.
+/// A child process that runs the benchmark's minimal router or node.
 struct Stage {
   pid_t pid = -1;
   std::string endpoint;
 };
 
-// Forks a stage. The kernel kills the child if this process exits.
+// Calls `run` in a child process and waits until the child reports its listening endpoint. The
+// kernel kills the child if this process exits.
 Result<Stage> start_stage(const std::function<int(const Listening&)>& run) {
   int ends[2];
   if (::pipe(ends) != 0) return Status(Code::kIoError, "cannot create a pipe");

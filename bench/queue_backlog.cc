@@ -1,5 +1,5 @@
-// Publishes and then consumes a backlog larger than memory, through MemoryDataCenter and the real
-// DiskDataCenter in one process. Prints the rates and the peak resident memory.
+// Publishes and then consumes a backlog larger than memory, using a node's queue logic and storage
+// engine in one process. Prints the rates and the peak resident memory.
 //
 //     queue_backlog DIRECTORY [MESSAGES [BYTES [MEMORY_MIB]]]     (default 1000000, 1024, 512)
 #include <chrono>
@@ -21,7 +21,7 @@ namespace segue::node {
 namespace {
 
 constexpr std::uint32_t kBatch = 64;
-constexpr std::size_t kWindow = 64;  // batches
+constexpr std::size_t kWindow = 64;  // maximum number of unconfirmed batches
 
 std::uint64_t resident_bytes() {
   std::ifstream statm("/proc/self/statm");

@@ -23,7 +23,8 @@ constexpr std::size_t kMessages = 4096;
 struct Load {
   const char* type;
   const char* variant;
-  /// Generate the key of binding `i`, and of message `i` for an exchange with `count` bindings.
+  /// binding_key() returns the key of binding `i`. message_key() returns the routing key of message
+  /// `i` for an exchange with `count` bindings.
   std::string (*binding_key)(std::uint64_t i);
   std::string (*message_key)(std::uint64_t i, std::uint64_t count);
   bool headers = false;

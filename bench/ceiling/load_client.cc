@@ -72,7 +72,8 @@ class LoadClient {
   bool send(TimePoint now) {
     std::uint64_t count = std::min(load_.batch, load_.window - (sent_ - confirmed_));
     if (load_.count > 0) count = std::min(count, load_.count - sent_);
-    // Wait until a full batch fits into the window: partial batches only add frames.
+    // Wait until the limit on unconfirmed messages leaves room for a full batch. Partial batches
+    // would need more frames for the same messages.
     if (count < std::min(load_.batch, load_.window) && confirmed_ < sent_ && load_.rate == 0) {
       return false;
     }

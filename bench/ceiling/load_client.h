@@ -9,7 +9,7 @@
 
 namespace segue::bench {
 
-/// The workload that the pipeline's client publishes.
+/// The workload that the client of the pipeline_ceiling benchmark publishes.
 struct Load {
   std::uint64_t size = 1024;    // bytes per message body
   std::uint64_t batch = 64;     // messages per frame; 1 if `rate` is set
@@ -21,8 +21,10 @@ struct Load {
 
 struct LoadResult {
   std::uint64_t confirmed = 0;
-  double seconds = 0;                // from the first publish to the last confirm
-  cli::LatencyHistogram latency_ns;  // measured from the intended send time if a rate is set
+  double seconds = 0;  // from the first publish to the last confirm
+  // Publish-to-confirm latencies. If Load::rate is set, they are measured from the scheduled send
+  // time instead of the actual one.
+  cli::LatencyHistogram latency_ns;
 };
 
 /// Publishes to `router`, waits for every confirm and sends Close. Returns TIMEOUT if no confirm

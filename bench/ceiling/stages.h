@@ -7,7 +7,7 @@
 
 namespace segue::bench {
 
-/// Called with a stage's endpoint once the stage is listening.
+/// Called with the endpoint of the benchmark's router or node process once it is listening.
 using Listening = std::function<void(const std::string& endpoint)>;
 
 /// Runs the router stage until a Close frame arrives. It parses and rebuilds each frame header, and

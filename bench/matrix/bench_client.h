@@ -11,10 +11,10 @@
 
 namespace segue::bench {
 
-/// Timeout for every step of a benchmark. Only a broken run reaches it.
+/// Timeout for each step of a benchmark. It is long enough to expire only if something hangs.
 inline constexpr std::chrono::seconds kStepTimeout{300};
 
-/// Connects to the test bed's router with a publish window of 20,000 messages.
+/// Connects to the benchmark cluster's router, allowing 20,000 unconfirmed publishes.
 Result<client::Connection> connect(const TestBed& bed);
 
 /// Returns the process id of the test bed's node.

@@ -21,7 +21,8 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr std::size_t kMaxRequestsInFlight = 1000;  // limits.max_requests_in_flight is 1024
+// Stays below the router's default limit of 1,024 outstanding requests per session.
+constexpr std::size_t kMaxRequestsInFlight = 1000;
 
 class Stopwatch {
  public:
@@ -121,7 +122,8 @@ Status drain_all(client::Consumer& consumer, const BenchmarkOptions& options,
   return Status::ok();
 }
 
-/// Returns a numeric field of the node's latest `log_replayed` event, or 0 if it is missing.
+/// Returns a numeric field of the `log_replayed` line that the node logged after its latest WAL
+/// replay, or 0 if the field is missing.
 double replay_statistic(TestBed& bed, const std::string& field) {
   const std::string log = bed.cluster().log_tail("n1", 100);
   const std::size_t at = log.find(" " + field + "=", log.rfind("log_replayed"));
@@ -137,7 +139,8 @@ Status measure_queues(const BenchmarkOptions& options, Results& results) {
   auto connected = connect(bed);
   if (!connected) return connected.status();
   client::Connection& connection = *connected;
-  // Exclude one-time allocations from the cost per queue.
+  // Declare one queue before measuring, so that the node's one-time allocations do not count as
+  // memory per queue.
   SEGUE_RETURN_IF_ERROR(declare_all(connection, 1));
   auto first = wait_available(connection, queue_name(0));
   if (!first) return first.status();

@@ -16,7 +16,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Exceeds the bytes written in one run, so that the run never waits for a new WAL file.
+/// WAL space that must be preallocated before measuring. It exceeds what one measurement writes, so
+/// publishes never wait for a new WAL file.
 constexpr std::uint64_t kPreparedBytes = 4ull << 30;
 constexpr const char* kWithout =
     "  checkpoint_wal_bytes: 64GiB\n  checkpoint_interval: 24h\n  wal_reserve_bytes: 4GiB\n";
@@ -53,7 +54,8 @@ Result<Latencies> measure(const BenchmarkOptions& options, const char* storage, 
   if (!connected) return connected.status();
   if (prepared) SEGUE_RETURN_IF_ERROR(wait_until_prepared(bed.directory()));
   if (!prepared) {
-    // This run also preallocates the WAL files.
+    // Publishing at full speed finds the maximum throughput, and makes the node allocate its WAL
+    // files before latency is measured.
     const auto full = run_latency_load(bed, 0);
     if (!full) return full.status();
     if (rate == 0) rate = full->publish_per_s() / 2;

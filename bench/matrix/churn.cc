@@ -112,7 +112,9 @@ struct Run {
   std::uint64_t published = 0;
   std::uint64_t acked = 0;
   Sample after;
-  double idle_seconds = 0;  // from the end of the load until disk use is within its bound
+  // Time from the end of publishing until disk use is at most twice the live bytes plus
+  // kSlackBytes.
+  double idle_seconds = 0;
   client::GarbageDescription garbage;
 };
 
@@ -141,7 +143,8 @@ Status churn(Run& run, client::Connection& connection, Source& source, std::uint
   run.published = source.published();
   run.acked = holder.acked();
   SEGUE_RETURN_IF_ERROR(source.stop());
-  // The held messages stay unacknowledged while GC catches up.
+  // Wait until GC has shrunk the queue's files to twice the live bytes plus kSlackBytes. The
+  // messages in `holder` stay unacknowledged meanwhile.
   const auto ended = Clock::now();
   do {
     auto now = sample(connection.admin());

@@ -44,7 +44,8 @@ Status make_garbage(client::Connection& connection, const std::string& queue, st
       }
     }
   }
-  const client::Status all = settled.get();  // also covers the earlier acknowledgements
+  // Once the broker confirms the last ack, it has also processed all earlier acks.
+  const client::Status all = settled.get();
   return all ? Status::ok() : failed("settle", all.error());
 }
 

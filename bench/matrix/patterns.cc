@@ -25,7 +25,7 @@ using std::chrono::seconds;
 
 constexpr milliseconds kGcPollInterval{20};
 constexpr seconds kIdleTime{2};  // GC counts as idle after this long without a change
-// Expiry starts after all messages have been flushed to segment files.
+// The shortest TTL is long enough for all messages to reach segment files before any expires.
 constexpr milliseconds kFirstExpiry{15'000};
 constexpr milliseconds kExpirySpan{10'000};
 
@@ -41,7 +41,7 @@ bool nine_of_ten(std::uint64_t number) {
 struct Pattern {
   const char* name;
   bool (*is_removed)(std::uint64_t number);
-  int requeue_rounds = 0;  // how often every message is delivered and requeued first
+  int requeue_rounds = 0;  // times that every message is requeued before any is removed
   int priorities = 1;
   bool expires = false;  // messages are removed by TTL instead of acknowledgement
 };
@@ -70,7 +70,7 @@ struct GcSample {
 struct Outcome {
   GcSample filled;
   GcSample after;
-  double idle_seconds = 0;  // from the last acknowledgement or expiry
+  double idle_seconds = 0;  // time from the last ack or expiry until GC became idle
 };
 
 Result<GcSample> gc_sample(client::Admin& admin) {
@@ -152,7 +152,8 @@ Status requeue_all(const TestBed& bed, std::uint64_t count) {
   SEGUE_RETURN_IF_ERROR(take_all(
       *consumer, count, [&](client::Delivery delivery) { held.push_back(std::move(delivery)); }));
   for (auto at = held.rbegin(); at != held.rend(); ++at) at->requeue();
-  // Closing the connection requeues the redelivered messages.
+  // Wait until every message is redelivered. Returning closes the connection, which puts these
+  // unacknowledged messages back in the queue.
   return take_all(*consumer, count, [](const client::Delivery&) {});
 }
 
@@ -167,7 +168,8 @@ Status acknowledge(client::Consumer& consumer, const Pattern& pattern, std::uint
     last = std::move(delivery);
   }));
   if (!last) return Status(Code::kInternalError, "there are too few messages for the pattern");
-  const client::Status settled = last->ack_confirmed().get();  // also covers the earlier acks
+  // Once the broker confirms the last ack, it has also processed all earlier acks.
+  const client::Status settled = last->ack_confirmed().get();
   return settled ? Status::ok() : failed("settle", settled.error());
 }
 
@@ -199,8 +201,8 @@ Result<Outcome> run(const Pattern& pattern, const BenchmarkOptions& options) {
   if (!declared) return failed("declare", declared.error());
   const auto last_expiry = publish_all(connection, pattern, options.count);
   if (!last_expiry) return last_expiry.status();
-  // A clean restart flushes all messages to segments. Acknowledging them in memory would create no
-  // garbage.
+  // Restart the node cleanly, which flushes all messages to segment files. Messages acknowledged
+  // while still in memory would leave nothing on disk for GC to reclaim.
   SEGUE_RETURN_IF_ERROR(bed.cluster().end("n1", SIGTERM, seconds(60)));
   SEGUE_RETURN_IF_ERROR(bed.cluster().start_again("n1"));
   const auto back = wait_available(connection, kQueue);

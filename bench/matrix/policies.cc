@@ -22,7 +22,7 @@ using std::chrono::milliseconds;
 
 constexpr std::uint64_t kRate = 2'000;  // messages per second
 constexpr milliseconds kChangeInterval{500};
-constexpr std::size_t kWindow = 500;  // declares in flight
+constexpr std::size_t kWindow = 500;  // maximum number of outstanding queue declares
 
 Status declare_queues(client::Connection& connection, std::uint64_t count) {
   std::deque<std::future<client::Result<client::DeclaredQueue>>> open;
@@ -48,7 +48,8 @@ class Changes {
     stopping_ = true;
     if (thread_.joinable()) thread_.join();
   }
-  /// Read these results only after stop().
+  /// The duration of each policy change, and the first error. The background thread writes both, so
+  /// read them only after stop().
   std::vector<double> milliseconds_each;
   std::optional<client::Error> error;
 

@@ -21,9 +21,9 @@ inline Target at_most(double limit) {
   return {"<=", limit};
 }
 
-/// One measured quantity, with its value in every round.
+/// One measured quantity, with its value in every round (repetition of the benchmark).
 struct Metric {
-  std::string name;  // includes the unit
+  std::string name;  // ends with the unit, e.g. "copied, MiB"
   Target target;
   std::vector<double> rounds;
 };
@@ -53,10 +53,10 @@ double median(std::vector<double> values);
 /// target.
 std::string_view verdict(const Metric& metric);
 
-/// Formats the report as Markdown, showing every round.
+/// Formats the report as Markdown tables with each metric's median and individual measurements.
 std::string report_to_markdown(const Report& report);
 
-/// Serializes the report without rounding.
+/// Serializes the report as JSON, keeping the full precision of the values.
 std::string report_to_json(const Report& report);
 
 /// Parses the output of report_to_json(). Returns CORRUPTION for any other input.

@@ -21,8 +21,8 @@ class ScratchDirectory {
   std::string path_;
 };
 
-/// A cluster of one router (r1) and one node (n1) with durability sync and a temporary data
-/// directory. Not thread-safe.
+/// A cluster of one router (r1) and one node (n1) that confirms after fsync and uses a temporary
+/// data directory. Not thread-safe.
 class TestBed {
  public:
   /// Starts the programs found in the directory `binaries`, without waiting until they are ready.

@@ -71,7 +71,7 @@ double cpu_per_message(const json& run) {
 
 struct Workload {
   std::string name;
-  Arguments publisher;  // understood by both `segue bench` and `pipeline_ceiling`
+  Arguments publisher;  // command-line flags for both `segue bench` and `pipeline_ceiling`
   const char* queues;
   bool consume;
   Target target;

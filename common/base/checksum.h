@@ -6,8 +6,8 @@
 
 namespace segue {
 
-/// Returns the XXH3-64 hash of `bytes` (xxHash 0.8). All checksums and shard placement use it, so
-/// its values are part of the disk format.
+/// Returns the XXH3-64 hash of `bytes` (xxHash 0.8). Checksums and the mapping of queues to shards
+/// use this hash, so changing it would make existing data unusable.
 std::uint64_t xxh3_64(std::string_view bytes, std::uint64_t seed = 0);
 
 /// Computes xxh3_64() incrementally.

@@ -9,7 +9,8 @@ using Duration = std::chrono::nanoseconds;
 /// A point on the monotonic clock. Only differences are meaningful.
 using TimePoint = std::chrono::time_point<std::chrono::steady_clock, Duration>;
 
-/// A source of time that tests can replace. State machines take the time as an argument instead.
+/// A source of time that tests can replace with a fake. Deterministic state machines do not use a
+/// Clock: their callers pass in the current time.
 class Clock {
  public:
   virtual ~Clock() = default;

@@ -23,18 +23,19 @@ struct StrongId {
   }
 };
 
-/// Identifies a shard. Each queue belongs to exactly one shard.
+/// Identifies a shard: a group of queues that share one log on one node. Each queue belongs to
+/// exactly one shard.
 using ShardId = StrongId<struct ShardIdTag, std::uint16_t>;
-/// Identifies a queue. Assigned by the catalog and never reused.
+/// Identifies a queue. Assigned when the queue is declared, and never reused.
 using QueueId = StrongId<struct QueueIdTag, std::uint64_t>;
 /// A message's permanent position in its queue, like a Kafka offset. Starts at 1 and may skip
 /// numbers.
 using Sequence = StrongId<struct SequenceTag, std::uint64_t>;
-/// A command's position in its shard's log. Starts at 1 and has no gaps.
+/// A record's position in its shard's write-ahead log. Records are numbered consecutively from 1.
 using LogIndex = StrongId<struct LogIndexTag, std::uint64_t>;
-/// A shard's leadership term. Always 1 without replication.
+/// A shard's leadership term, like a Kafka leader epoch. Always 1 without replication.
 using Epoch = StrongId<struct EpochTag, std::uint64_t>;
-/// A position in the catalog's log. 0 is the empty catalog.
+/// A position in the change log of the catalog (the cluster's metadata). 0 is the empty catalog.
 using CatalogIndex = StrongId<struct CatalogIndexTag, std::uint64_t>;
 /// Identifies a consumer. Unique only within one router process.
 using ConsumerId = StrongId<struct ConsumerIdTag, std::uint64_t>;
@@ -49,7 +50,8 @@ inline constexpr std::uint64_t kQueueIdLimit = std::uint64_t{1} << kLaneShift;
 constexpr QueueId lane_id(QueueId queue, std::uint8_t priority) {
   return QueueId{queue.value | std::uint64_t{priority} << kLaneShift};
 }
-/// The pseudo-priority of the extra lane that holds a queue's delayed messages until they are due.
+/// A queue keeps its delayed messages in an internal sub-queue (lane) until they are due. That
+/// lane's id contains this value in place of a real priority, which is at most 255.
 inline constexpr std::uint64_t kDelayLane = 256;
 
 constexpr QueueId delay_lane_id(QueueId queue) {
@@ -65,7 +67,7 @@ constexpr bool is_delay_lane(QueueId lane) {
   return priority_of_lane(lane) == kDelayLane;
 }
 
-/// The shard id reserved for the catalog's log.
+/// The reserved shard id under which changes to the catalog (the cluster's metadata) are logged.
 inline constexpr ShardId kCatalogShard{0xFFFF};
 /// Maximum number of shards in a cluster.
 inline constexpr std::uint16_t kMaxShards = 4096;

@@ -5,7 +5,7 @@
 
 namespace segue {
 
-/// A source of non-cryptographic random numbers for epochs, ids and jitter.
+/// A source of non-cryptographic random numbers, used for ids and for backoff jitter.
 class Random {
  public:
   virtual ~Random() = default;

@@ -18,7 +18,7 @@ struct NumberRange {
 /// proportional to the number of ranges.
 class RangeSet {
  public:
-  using Map = std::map<std::uint64_t, std::uint64_t>;  // first -> last
+  using Map = std::map<std::uint64_t, std::uint64_t>;  // a range's first value -> its last value
 
   bool empty() const { return ranges_.empty(); }
   /// Returns the number of integers in the set.

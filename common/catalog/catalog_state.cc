@@ -34,7 +34,8 @@ void erase_number(Map& map, const Key& key, typename Map::mapped_type::key_type 
   if (found->second.empty()) map.erase(found);
 }
 
-/// Splits a snapshot's changes into entries of bounded size.
+/// Packs the changes that make up a catalog snapshot into log entries of at most `changes_each`
+/// changes.
 class SnapshotWriter {
  public:
   SnapshotWriter(CatalogIndex index, std::size_t changes_each)
@@ -250,7 +251,7 @@ void CatalogState::add_queue(const v1::QueueDefinition& definition) {
 void CatalogState::update_queue(const v1::QueueDefinition& definition) {
   const auto found = queues_by_id_.find(QueueId(definition.id()));
   if (found == queues_by_id_.end()) return;
-  // Copy on write: other copies of the state may share this definition.
+  // Modify a copy of the definition, because another CatalogState may share the original.
   auto queue = std::make_shared<v1::QueueDefinition>(*found->second);
   *queue->mutable_arguments() = definition.arguments();
   queues_[{queue->vhost(), queue->name()}] = queue;

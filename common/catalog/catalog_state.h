@@ -16,11 +16,12 @@
 
 namespace segue {
 
-/// The replication position of a catalog replica.
+/// Describes how far a replica of the catalog (the cluster's metadata) has applied the catalog's
+/// log.
 struct CatalogPosition {
-  /// The history id: a random number chosen when the catalog was created. Indexes are comparable
-  /// only under the same id. A nonzero id with index 0 describes a node that has no catalog, but
-  /// stores messages written under that catalog.
+  /// A random id chosen when the catalog was created, like a Kafka cluster id. Two indexes are
+  /// comparable only if this id is equal. A nonzero id with index 0 means that the node has no
+  /// replica of the catalog, but still stores messages for that catalog's queues.
   std::uint64_t history = 0;
   CatalogIndex index;
 
@@ -31,11 +32,13 @@ struct CatalogPosition {
   }
 };
 
-/// The cluster's metadata at one catalog index. Every node and router builds it by applying the
-/// same entries in order. Deterministic and free of I/O. Not thread-safe.
+/// The catalog: the cluster's queues, exchanges, bindings and other metadata. Every node and router
+/// builds it by applying the same log entries in order. Deterministic and free of I/O. Not
+/// thread-safe.
 class CatalogState {
  public:
-  /// Observes each change after it is applied, to keep derived views up to date.
+  /// Is notified of each applied catalog change, so that derived data such as routing tables can be
+  /// updated.
   class Listener {
    public:
     virtual ~Listener() = default;
@@ -55,7 +58,8 @@ class CatalogState {
   bool apply(const v1::CatalogEntry& entry);
   /// Replaces the state with `snapshot`, taken at `index`.
   void reset(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index);
-  /// Returns the state as entries of at most `changes_each` changes, all with the current index.
+  /// Returns log entries from which reset() can rebuild this state. Each entry holds at most
+  /// `changes_each` changes and carries the current index().
   std::vector<v1::CatalogEntry> snapshot(std::size_t changes_each = 10'000) const;
 
   /// Returns the cluster's name, which is empty until the cluster is created.
@@ -70,9 +74,11 @@ class CatalogState {
   const v1::QueueDefinition* find_queue(std::string_view vhost, std::string_view name) const;
   const v1::QueueDefinition* find_queue(QueueId id) const;
   const v1::BindingDefinition* find_binding(std::uint64_t number) const;
-  /// Returns the binding with the same binding_identity() as `like`, or null.
+  /// Returns the binding with the same virtual host, source, destination, routing key and arguments
+  /// as `like`, or null.
   const v1::BindingDefinition* find_binding(const v1::BindingDefinition& like) const;
-  /// These return the ascending numbers of the bindings with the given source or destination.
+  /// These functions return the ids of the bindings with the given source or destination, in
+  /// ascending order.
   std::vector<std::uint64_t> bindings_from(std::string_view vhost, std::string_view exchange) const;
   std::vector<std::uint64_t> bindings_to(std::string_view vhost, std::string_view queue) const;
   std::vector<std::uint64_t> bindings_to_exchange(std::string_view vhost,
@@ -87,15 +93,15 @@ class CatalogState {
   std::vector<const v1::ExchangeDefinition*> list_exchanges(std::string_view vhost,
                                                             std::string_view after,
                                                             std::size_t limit) const;
-  /// Returns up to `limit` bindings with numbers above `after`, in ascending order.
+  /// Returns up to `limit` bindings whose id is greater than `after`, in id order.
   std::vector<const v1::BindingDefinition*> list_bindings(std::uint64_t after,
                                                           std::size_t limit) const;
   /// Returns the queues on shards led by `node`, in name order.
   std::vector<const v1::QueueDefinition*> queues_on(std::string_view node) const;
   std::size_t queue_count() const { return queues_by_id_.size(); }
   std::size_t queue_count(std::string_view vhost) const;
-  /// Returns the exclusive queues owned by a router's sessions, including sessions from before a
-  /// restart. An empty `router_id` selects all routers.
+  /// Returns the exclusive queues owned by a router's client sessions, including sessions from
+  /// before the router restarted. An empty `router_id` selects all routers.
   std::vector<const v1::QueueDefinition*> queues_owned_by(std::string_view router_id) const;
 
   const Policies& policies() const { return policies_; }
@@ -107,7 +113,7 @@ class CatalogState {
                                                       std::size_t limit) const;
   std::size_t vhost_count() const { return vhosts_.size(); }
 
-  /// These return the next unassigned ids.
+  /// These functions return the ids that the next new queue and the next new binding will get.
   std::uint64_t next_queue_id() const { return next_queue_id_; }
   std::uint64_t next_binding_number() const { return next_binding_number_; }
 
@@ -132,24 +138,27 @@ class CatalogState {
   std::uint64_t history_ = 0;
   std::vector<std::string> shard_nodes_;
   std::map<std::string, v1::VhostDefinition, std::less<>> vhosts_;
-  std::map<std::string, std::size_t, std::less<>> queues_by_vhost_;  // queue counts
+  // The number of queues in each virtual host.
+  std::map<std::string, std::size_t, std::less<>> queues_by_vhost_;
   Policies policies_;
   Users users_;
   std::map<Key, v1::ExchangeDefinition> exchanges_;
   std::map<Key, std::shared_ptr<v1::QueueDefinition>> queues_;
   std::unordered_map<QueueId, std::shared_ptr<v1::QueueDefinition>> queues_by_id_;
   std::map<std::uint64_t, v1::BindingDefinition> bindings_;
-  std::unordered_map<std::string, std::uint64_t> binding_numbers_;  // by binding_identity()
+  // Finds a binding's id from its contents, as encoded by binding_identity().
+  std::unordered_map<std::string, std::uint64_t> binding_numbers_;
   Numbers bindings_by_exchange_;
   Numbers bindings_by_queue_;
   Numbers bindings_by_to_exchange_;
-  std::map<std::string, std::map<QueueId, bool>> owned_queues_;  // by router id
+  // The exclusive queues, grouped by the id of the router that their owner is connected to.
+  std::map<std::string, std::map<QueueId, bool>> owned_queues_;
   std::uint64_t next_queue_id_ = 1;
   std::uint64_t next_binding_number_ = 1;
 };
 
 /// Returns a map key built from the binding's virtual host, source, destination, routing key and
-/// arguments. The binding number is excluded.
+/// arguments. The binding's id is not part of the key, so duplicate bindings have equal keys.
 std::string binding_identity(const v1::BindingDefinition& binding);
 /// Serializes `arguments` deterministically, for comparison.
 std::string canonical_arguments(

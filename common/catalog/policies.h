@@ -15,13 +15,14 @@
 
 namespace segue {
 
-/// Stores a catalog's policies and resolves the settings for a queue or exchange name. Copies share
-/// the compiled patterns. Not thread-safe.
+/// Stores the cluster's policies and finds the settings that they give a queue or exchange. Copies
+/// of this object share the compiled regular expressions. Not thread-safe.
 class Policies {
  public:
   enum class Target : std::uint8_t { kQueue, kExchange };
 
-  /// A setting and the name of the policy that supplies it. Valid until the next change.
+  /// A setting's value and the name of the policy that supplies it. Both are valid until any policy
+  /// changes.
   struct Value {
     const v1::FieldValue* value = nullptr;
     std::string_view policy;
@@ -29,12 +30,13 @@ class Policies {
   /// Settings by policy key, such as "message-ttl".
   using Values = std::map<std::string_view, Value>;
 
-  /// Adds or replaces a policy. A pattern that this version cannot compile matches nothing.
+  /// Adds or replaces a policy. If its regular expression does not compile, the policy is stored
+  /// but matches nothing.
   void set(const v1::PolicyDefinition& definition);
   void erase(std::string_view vhost, std::string_view name);
   void clear();
 
-  /// Returns the policy, or null. Valid until the next change.
+  /// Returns the policy, or null. The pointer is valid until any policy changes.
   const v1::PolicyDefinition* find(std::string_view vhost, std::string_view name) const;
   /// Returns up to `limit` policies whose names sort after `after`, in name order.
   std::vector<const v1::PolicyDefinition*> list(std::string_view vhost, std::string_view after,
@@ -49,8 +51,8 @@ class Policies {
   std::vector<Unusable> unusable() const;
   std::size_t count() const { return policies_.size(); }
   std::size_t count(std::string_view vhost) const;
-  /// Returns the sum of Pattern::steps() over all policies, which bounds the cost of matching a
-  /// name.
+  /// Returns the total compiled size of all policies' regular expressions, which bounds the cost of
+  /// matching a name against them.
   std::uint64_t steps() const { return steps_; }
 
   /// Merges all policies that match `name`. For each key the highest priority wins, and ties go to
@@ -61,7 +63,8 @@ class Policies {
   Value value_of(Target target, std::string_view vhost, std::string_view name,
                  std::string_view key) const;
 
-  /// Returns a counter that increases with every change.
+  /// Returns a counter that increases whenever a policy changes, so that callers can detect stale
+  /// caches.
   std::uint64_t generation() const { return generation_; }
 
   /// Returns true if the policy's `apply_to` covers `target`. An unknown `apply_to` covers nothing.
@@ -72,7 +75,8 @@ class Policies {
   using Shared = std::shared_ptr<const Policy>;
   using Key = std::pair<std::string, std::string>;  // vhost, name
 
-  /// Calls visit(policy) for each matching policy in order of precedence, until it returns false.
+  /// Calls visit(policy) for each policy that matches `name`, highest priority first, until `visit`
+  /// returns false.
   template <typename Visit>
   void each_match(Target target, std::string_view vhost, std::string_view name,
                   const Visit& visit) const;

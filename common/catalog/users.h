@@ -28,7 +28,7 @@ class Users {
 
   std::size_t count() const { return users_.size(); }
   std::size_t administrators() const;
-  /// Returns the user, or null. Valid until the next change.
+  /// Returns the user, or null. The pointer is valid until the users are next modified.
   const v1::UserDefinition* find(std::string_view name) const;
   const v1::PermissionDefinition* find_permission(std::string_view vhost,
                                                   std::string_view user) const;

@@ -23,7 +23,7 @@ struct RouterConfig {
   std::string listen;    // bind address; defaults to the endpoint
 };
 
-/// A process that holds shards.
+/// A node: a server process that stores queues and their messages.
 struct NodeConfig {
   std::string id;
   std::string endpoint;                       // address for routers and other nodes
@@ -42,8 +42,10 @@ struct StorageConfig {
   std::uint64_t wal_reserve_bytes = 64ull << 20;
   bool direct_io = true;
   std::uint64_t free_disk_limit = 256ull << 20;
-  std::uint64_t scrub_bytes_per_second = 4ull << 20;  // 0 disables the scrubber
-  std::string backup_directory;  // required parent of online backups; empty allows any path
+  // Read rate of the background checksum verification of segment files. 0 disables it.
+  std::uint64_t scrub_bytes_per_second = 4ull << 20;
+  // Online backups may only be written under this directory. Empty allows any path.
+  std::string backup_directory;
 };
 
 /// Thresholds and rate of segment garbage collection.
@@ -55,7 +57,7 @@ struct GcConfig {
   std::uint64_t bytes_per_second = 64ull << 20;
 };
 
-/// The default confirm mode of durable queues.
+/// Selects when publishes to durable queues are confirmed, unless a queue overrides it.
 struct DurabilityConfig {
   bool sync = true;                       // confirm only after fsync
   std::chrono::milliseconds interval{0};  // fsync interval when `sync` is false
@@ -97,7 +99,8 @@ struct ClusterConfig {
   std::uint32_t shards = 32;
   std::vector<RouterConfig> routers;
   std::vector<NodeConfig> nodes;
-  std::string catalog_leader;  // node id; defaults to the first node
+  // Id of the node that orders metadata changes such as declares. Defaults to the first node.
+  std::string catalog_leader;
   StorageConfig storage;
   GcConfig gc;
   DurabilityConfig durability;
@@ -107,7 +110,8 @@ struct ClusterConfig {
   LoggingConfig logging;
   std::vector<std::string> definitions;  // paths of definitions files to load at startup
 
-  /// These return the entry with `id`, or null. Valid until the vectors change.
+  /// These functions return the router or node with `id`, or null. The pointer is valid until
+  /// `routers` or `nodes` changes.
   const RouterConfig* find_router(std::string_view id) const;
   const NodeConfig* find_node(std::string_view id) const;
   /// These return comma-separated ids for error messages, such as "r1, r2".

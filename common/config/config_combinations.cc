@@ -8,7 +8,8 @@
 namespace segue {
 namespace {
 
-// Publish credit charged per message in addition to its body (see Publish in client.proto).
+// Bytes that flow control charges for each published message in addition to its body (see Publish
+// in client.proto).
 constexpr std::uint64_t kMessageCost = 64;
 
 /// Reports repeated values among keys that must be unique.
@@ -18,7 +19,7 @@ class Duplicates {
       : reader_(reader), problems_(problems) {}
 
   void check(const std::string& value, const std::string& path) {
-    if (value.empty()) return;  // already reported as missing or invalid
+    if (value.empty()) return;  // an empty value was already reported as missing or invalid
     const auto [first, is_new] = first_.emplace(value, path);
     if (is_new) return;
     problems_.add(
@@ -55,7 +56,8 @@ struct NamedSize {
   std::uint64_t bytes;
 };
 
-/// Checks that small + extra <= large. Reports a violation at whichever key the file sets.
+/// Checks that one configured size plus `extra` bytes does not exceed another. Reports a violation
+/// at the key `large` if the file sets that key, otherwise at `small`.
 class Fits {
  public:
   Fits(const ConfigReader& reader, ConfigProblems& problems)
@@ -95,10 +97,11 @@ void check_sizes(const ConfigReader& reader, const ClusterConfig& config,
   const NamedSize checkpoint{"storage.checkpoint_wal_bytes", config.storage.checkpoint_wal_bytes};
   const NamedSize reserve{"storage.wal_reserve_bytes", config.storage.wal_reserve_bytes};
   fits.check(message, frame, 0);
-  fits.check(message, credit, kMessageCost);  // or the largest message could never be published
+  // The largest message must fit in both flow-control limits, or it could never be published.
+  fits.check(message, credit, kMessageCost);
   fits.check(message, window, kMessageCost);
-  fits.check(frame, wal_file,
-             kWalRecordRoom);  // a batch is one WAL record, which cannot span files
+  // The messages of one frame are written as one WAL record, and a record cannot span WAL files.
+  fits.check(frame, wal_file, kWalRecordRoom);
   fits.check(wal_file, checkpoint, 0);
   fits.check(reserve, checkpoint, 0);
   fits.check(window, {"memory_limit", config.memory_limit}, 0);

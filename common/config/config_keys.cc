@@ -27,7 +27,7 @@ constexpr std::uint64_t kDay = 24 * kHour;
     return &config.list.at(element).member;                       \
   }
 
-constexpr std::uint64_t kNone = 0;  // for types without a range
+constexpr std::uint64_t kNone = 0;  // placeholder for the min and max of non-numeric keys
 
 // path, type, required, default, min, max, choices, description, field
 constexpr auto kKeys = std::to_array<ConfigKey>({

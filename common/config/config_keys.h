@@ -35,13 +35,14 @@ using ConfigField = std::variant<std::string*, std::uint64_t*, std::uint32_t*,
 /// The schema of one configuration key, used for parsing and validation. Tests check it against
 /// deploy/cluster.example.yaml and the defaults in ClusterConfig.
 struct ConfigKey {
-  std::string_view path;  // "limits.max_sessions"; "nodes[].id" for a key of each element
+  std::string_view path;  // e.g. "limits.max_sessions", or "nodes[].id" for a key in a list
   ConfigType type;
   bool required;
   std::string_view default_text;  // in YAML syntax; empty if `description` gives the default
-  std::uint64_t min;              // sizes in bytes, durations in milliseconds
+  // The allowed range of the value: in bytes for sizes, in milliseconds for durations.
+  std::uint64_t min;
   std::uint64_t max;
-  std::string_view choices;  // for kChoice, e.g. "a|b"
+  std::string_view choices;  // the allowed words of a kChoice key, e.g. "text|json"
   std::string_view description;
   ConfigField (*field)(ClusterConfig& config, std::size_t element);
 };
@@ -49,8 +50,9 @@ struct ConfigKey {
 /// Returns all keys in documentation order.
 std::span<const ConfigKey> config_keys();
 
-/// Parses `text` and stores it in `config`. `element` is the index for keys under `routers` and
-/// `nodes`. A kPaths value is appended. Returns INVALID_CONFIG for an invalid value.
+/// Parses `text` and stores it in `config`. For keys under `routers` and `nodes`, `element` selects
+/// the list entry. If the key holds a list of paths, appends to that list. Returns INVALID_CONFIG
+/// for an invalid value.
 Status set_config_value(const ConfigKey& key, std::string_view text, ClusterConfig& config,
                         std::size_t element);
 

@@ -11,7 +11,8 @@
 namespace segue {
 
 void ConfigProblems::add(ConfigPosition position, std::string text) {
-  // Keep more errors than are shown, because they are sorted by position before truncation.
+  // Store more errors than will be printed: they are not found in file order, and to_status()
+  // prints those nearest the top of the file.
   if (problems_.size() < kMaxShown * 20) {
     problems_.push_back({position, std::move(text)});
   } else {

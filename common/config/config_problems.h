@@ -18,7 +18,7 @@ struct ConfigPosition {
 /// Collects the errors in one configuration file and reports them in line order.
 class ConfigProblems {
  public:
-  /// `file_name` may be empty.
+  /// `file_name` is printed before each error, unless it is empty.
   explicit ConfigProblems(std::string_view file_name) : file_name_(file_name) {}
 
   /// Records an error at `position`.
@@ -31,7 +31,7 @@ class ConfigProblems {
   Status to_status() const;
 
  private:
-  // Bounds the length of the error message.
+  // Maximum number of errors that to_status() lists. The rest are only counted.
   static constexpr std::size_t kMaxShown = 50;
 
   struct Problem {

@@ -19,7 +19,7 @@ const ConfigKey* find_key(std::string_view schema) {
   return nullptr;
 }
 
-/// Returns true if `schema` has nested keys, like "limits" or "nodes[]".
+/// Returns true if the key path `schema` contains nested keys, as "limits" and "nodes[]" do.
 bool is_section(std::string_view schema) {
   for (const ConfigKey& key : config_keys()) {
     if (key.path.starts_with(schema) && key.path.substr(schema.size()).starts_with('.'))
@@ -96,7 +96,8 @@ void ConfigReader::read_map(const ConfigNode& node, const Scope& scope) {
 }
 
 void ConfigReader::read_entry(const ConfigNode::Entry& entry, const Scope& scope) {
-  // A key with a dot or bracket would look like a path.
+  // Reject a YAML key such as "limits.max_sessions", which the lookup below would mistake for the
+  // nested key with that path.
   if (entry.key.find_first_of(".[]") != std::string::npos) return report_unknown(entry, scope);
   const Scope inner = scope.inside(entry.key);
   const ConfigKey* key = find_key(inner.schema);
@@ -114,8 +115,8 @@ void ConfigReader::read_entry(const ConfigNode::Entry& entry, const Scope& scope
     read_list(entry.value, inner);
   } else if (entry.value.kind == ConfigNode::Kind::kMap) {
     read_map(entry.value, inner);
-  } else if (entry.value.kind !=
-             ConfigNode::Kind::kNull) {  // a section with all keys commented out
+  } else if (entry.value.kind != ConfigNode::Kind::kNull) {
+    // Null is not an error, because a section whose keys are all commented out parses as null.
     problems_.add(entry.value.position, inner.path,
                   "expected a map, found " + describe(entry.value));
   }

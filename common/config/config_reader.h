@@ -29,7 +29,8 @@ class ConfigReader {
   ConfigPosition position(std::string_view path) const;
 
  private:
-  /// A location in the tree. The path "nodes[1]" has schema "nodes[]" and element 1.
+  /// A location in the YAML document. For example, the second node has `path` "nodes[1]", `schema`
+  /// "nodes[]" (the path without its index) and `element` 1.
   struct Scope {
     std::string path;
     std::string schema;

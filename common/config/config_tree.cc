@@ -20,14 +20,14 @@ ConfigPosition position_of(const YAML::Mark& mark) {
   return {mark.line + 1, mark.column + 1};
 }
 
-/// Thrown by an event handler to abort parsing. Caught in parse_config_tree().
+/// Thrown by TreeBuilder to abort parsing on unsupported YAML. Caught in parse_config_tree().
 struct Refusal {
   ConfigPosition position;
   std::string text;
 };
 
-/// Builds the tree from yaml-cpp's events. Its own tree is not used, since that hides repeated keys
-/// and follows aliases.
+/// Builds a ConfigNode tree from yaml-cpp's parser events. YAML::Node is not used, because it hides
+/// duplicate keys and silently expands aliases.
 class TreeBuilder final : public YAML::EventHandler {
  public:
   explicit TreeBuilder(std::size_t max_values) : max_values_(max_values) {}
@@ -131,7 +131,8 @@ class TreeBuilder final : public YAML::EventHandler {
       }
       parent.key = std::move(node);
     } else {
-      // yaml-cpp gives a missing value the position of the next token. The key's is more useful.
+      // yaml-cpp gives a missing value the position of the next token. Use the key's position
+      // instead, so that errors point at the right line.
       if (node.kind == ConfigNode::Kind::kNull) node.position = parent.key->position;
       parent.node.entries.push_back(
           {std::move(parent.key->scalar), parent.key->position, std::move(node)});

@@ -18,10 +18,10 @@ struct ConfigNode {
 
   Kind kind = Kind::kNull;
   ConfigPosition position;
-  std::string scalar;             // kScalar
+  std::string scalar;             // the text, if `kind` is kScalar
   bool in_quotes = false;         // true for a quoted or block scalar
-  std::vector<Entry> entries;     // kMap: in the file's order, keys may repeat
-  std::vector<ConfigNode> items;  // kList
+  std::vector<Entry> entries;     // a map's entries in file order; keys may repeat
+  std::vector<ConfigNode> items;  // the elements, if `kind` is kList
 };
 
 struct ConfigNode::Entry {

@@ -37,7 +37,7 @@ Status unexpected(std::string_view expected, std::string_view found) {
 }
 
 /// Parses digits, an optional space and a unit. `unitless` is the multiplier when the unit is
-/// omitted. If it is 0, every number except 0 requires a unit.
+/// omitted. If `unitless` is 0, every number except 0 requires a unit.
 Result<std::uint64_t> parse_with_unit(std::string_view text, std::span<const Unit> units,
                                       std::uint64_t unitless, std::string_view expected) {
   std::uint64_t number = 0;

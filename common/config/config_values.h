@@ -20,9 +20,10 @@ Result<std::chrono::milliseconds> parse_duration(std::string_view text);
 /// Parses a non-negative integer.
 Result<std::uint64_t> parse_count(std::string_view text);
 
-/// Formats a size exactly, for parse_size(). For example, 67108864 becomes "64MiB".
+/// Formats a size without rounding, so that parse_size() can read it back. For example, 67108864
+/// becomes "64MiB".
 std::string format_size(std::uint64_t bytes);
-/// Formats a duration exactly, for parse_duration().
+/// Formats a duration without rounding, so that parse_duration() can read it back.
 std::string format_duration(std::chrono::milliseconds duration);
 
 enum class EndpointUse {

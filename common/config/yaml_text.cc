@@ -14,7 +14,8 @@ namespace segue {
 
 namespace {
 
-/// Definitions files can be much larger than a configuration.
+/// Maximum number of values in a YAML document. It is high because a definitions file can list
+/// every queue and binding of a cluster.
 constexpr std::size_t kMaxValues = 10'000'000;
 
 bool is_number(std::string_view text) {

@@ -170,7 +170,8 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
     if (!seen.insert(binding_identity(binding)).second) continue;
     *add(binding.vhost(), binding_text(binding)).mutable_bind() = binding;
   }
-  // Administrators come first, because the first user must be one.
+  // List administrators first, because the first user created in a cluster must be an
+  // administrator.
   for (const bool administrators : {true, false}) {
     for (const auto& [name, user] : definitions.users) {
       if (user.administrator() != administrators) continue;
@@ -270,8 +271,9 @@ DefinitionDifferences compare_definitions(const Definitions& wanted, const Defin
   }
   const CatalogState asked = catalog_of(wanted);
   for (const DefinedObject& object : objects_of(current, home)) {
-    // Report existing users or virtual hosts as surplus only if `wanted` lists any of that kind.
-    // Never report the default virtual host.
+    // An existing object that `wanted` lacks is reported as surplus, with three exceptions: users
+    // and permissions if `wanted` lists no users, virtual hosts if it lists none, and the default
+    // virtual host.
     const bool of_users = object.operation.has_set_user() || object.operation.has_set_permission();
     const bool covered = of_users ? !wanted.users.empty()
                                   : !object.operation.has_declare_vhost() ||

@@ -14,7 +14,8 @@
 namespace segue {
 
 /// A cluster's desired topology, for export, import and comparison. Every object has its virtual
-/// host set. Ids and owners are unset, because the catalog assigns them.
+/// host set. Ids and the owners of exclusive queues are unset, because the broker assigns them on
+/// creation.
 struct Definitions {
   using Key = std::pair<std::string, std::string>;  // virtual host, name
 
@@ -24,13 +25,13 @@ struct Definitions {
   std::map<Key, v1::PolicyDefinition> policies{};
   std::vector<v1::BindingDefinition> bindings{};
   std::map<std::string, v1::UserDefinition> users{};      // empty if the document omits them
-  std::map<Key, v1::PermissionDefinition> permissions{};  // virtual host, user
+  std::map<Key, v1::PermissionDefinition> permissions{};  // keyed by (vhost, user)
 };
 
 /// Describes an object that was adapted or skipped when importing from RabbitMQ.
 struct DefinitionNote {
   bool left_out = false;  // true if skipped, false if adapted
-  std::string object;     // "queue 'a'"
+  std::string object;     // label for messages, e.g. "queue 'a'"
   std::string text;
 };
 
@@ -75,11 +76,11 @@ struct DefinedObject {
   v1::CatalogOperation operation;
 };
 
-/// Returns all objects in dependency order. DefinedObject::text names an object's virtual host only
-/// if it differs from `home`.
+/// Returns all objects in an order in which they can be created, e.g. queues before their bindings.
+/// An object's label mentions its virtual host unless that is `home`.
 std::vector<DefinedObject> objects_of(const Definitions& definitions, const std::string& home);
 
-/// The result of comparing a desired object with the catalog.
+/// The result of comparing an object in a definitions document with the cluster's existing object.
 struct Compared {
   enum class State { kMissing, kEqual, kDifferent };
   State state = State::kMissing;
@@ -87,7 +88,8 @@ struct Compared {
   std::string difference{};
 };
 /// Compares the object that `wanted` would create with the existing one. The virtual host "/"
-/// counts as missing if it has no limits and `wanted` sets some.
+/// always exists, but is reported as missing if it has no limits and `wanted` sets some, so that an
+/// import applies those limits.
 Compared compare(const v1::CatalogOperation& wanted, const CatalogState& current);
 
 /// Builds a catalog that contains exactly `definitions`, for use with compare().

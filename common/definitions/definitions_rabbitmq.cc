@@ -380,7 +380,7 @@ class RabbitReader {
     permission.set_configure(members.text("configure", ""));
     permission.set_write(members.text("write", ""));
     permission.set_read(members.text("read", ""));
-    // Permissions of skipped users are dropped without a further note.
+    // Silently drop the permissions of a user who was not imported.
     if (!members.status() || !to_.definitions.users.contains(permission.user())) {
       return members.status();
     }
@@ -392,7 +392,7 @@ class RabbitReader {
   /// highest-priority matching policy, whereas Segue merges all matching policies key by key.
   void note_merged_policies() {
     struct Joins {
-      std::string first;  // the first affected object
+      std::string first;  // label of the first queue or exchange that the policy affects
       std::set<std::string> keys;
     };
     std::map<Definitions::Key, Joins> joining;
@@ -438,7 +438,7 @@ class RabbitReader {
     for (const auto& [name, value] : document_.items()) {
       if (contains(kRead, name) || !value.is_array()) continue;
       std::size_t number = value.size();
-      if (name == "permissions") continue;  // imported together with the users
+      if (name == "permissions") continue;  // permissions are imported with their users
       if (name == "users") {
         if (options_.from_vhost && number > 0) {
           note(true, "users", "are cluster-wide: use --all-vhosts to import them");
@@ -478,7 +478,7 @@ class RabbitReader {
   ReadDefinitions& to_;
   std::set<Definitions::Key> left_out_exchanges_;
   std::set<Definitions::Key> left_out_queues_;
-  std::map<std::string, std::uint64_t> objects_of_;  // by virtual host
+  std::map<std::string, std::uint64_t> objects_of_;  // object count per virtual host
   std::size_t other_parameters_ = 0;
   Policies rabbitmq_policies_;
 };

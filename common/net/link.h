@@ -18,13 +18,14 @@ class Link {
     kGap,         // frames were lost, so the connection must be reset
   };
 
-  /// Requires a nonzero `epoch`. The link expires after two `heartbeat` intervals of silence.
+  /// Requires a nonzero `epoch` (the connection's random id). The link expires after two
+  /// `heartbeat` intervals without a frame from the peer.
   Link(std::uint64_t epoch, Duration heartbeat, TimePoint now)
       : epoch_(epoch), heartbeat_(heartbeat), last_sent_(now), last_received_(now) {}
 
   std::uint64_t epoch() const { return epoch_; }
   Duration heartbeat() const { return heartbeat_; }
-  /// Sets the interval negotiated in the handshake.
+  /// Sets the heartbeat interval to the value negotiated in the handshake.
   void set_heartbeat(Duration heartbeat) { heartbeat_ = heartbeat; }
 
   /// Records an outgoing frame and returns its sequence number.
@@ -41,9 +42,9 @@ class Link {
     return Verdict::kAccept;
   }
 
-  /// Returns true if nothing has been sent for half an interval.
+  /// Returns true if nothing has been sent for half a heartbeat interval.
   bool heartbeat_due(TimePoint now) const { return now - last_sent_ >= heartbeat_ / 2; }
-  /// Returns true if the peer has been silent for two intervals.
+  /// Returns true if the peer has been silent for two heartbeat intervals.
   bool expired(TimePoint now) const { return now - last_received_ >= 2 * heartbeat_; }
   /// Returns the time at which heartbeat_due() or expired() next becomes true.
   TimePoint next_timer() const { return std::min(last_sent_ + heartbeat_ / 2, expires_at()); }

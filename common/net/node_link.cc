@@ -6,7 +6,7 @@
 namespace segue {
 namespace {
 
-// Large enough to parse most frames without allocating.
+// Initial size of the protobuf arena, which is enough to parse most frames without allocating.
 constexpr std::size_t kArenaBlock = 64 << 10;
 // Caps the backoff exponent to prevent overflow.
 constexpr std::uint32_t kMaxDoublings = 16;
@@ -44,7 +44,8 @@ bool NodeLink::poll(TimePoint now, std::size_t max_frames) {
     if (now < retry_at_) return false;
     connect(now);
   }
-  // Check for failure before receiving, so that all frames that preceded it are processed first.
+  // Read the connection's failure state now but act on it after the receive loop, so that frames
+  // that arrived before the failure are still processed.
   const std::string broken = transport_.broken();
   std::size_t frames = 0;
   WireMessage message;
@@ -102,7 +103,8 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
     return;
   }
   if (frame->has_close() && frame->link().epoch() == link_->epoch()) {
-    // Skip the sequence check: a restarted node does not know this connection's frame numbers.
+    // Accept a Close frame without checking its sequence number: a node that has restarted no
+    // longer knows which number is expected.
     reset(closed_by_node(options_.node_id, frame->close()), now);
     return;
   }
@@ -183,7 +185,8 @@ void NodeLink::reset(const Status& reason, TimePoint now) {
   const bool was_up = state_ == State::kUp;
   transport_.close(false);
   state_ = State::kWaiting;
-  // Keep increasing the backoff if the link fails right after connecting.
+  // Reset the backoff only if the link stayed up for at least the last backoff, so that a flapping
+  // link retries ever more slowly.
   if (was_up && now - up_since_ >= last_backoff_) failures_ = 0;
   last_backoff_ = next_backoff();
   retry_at_ = now + last_backoff_;

@@ -32,7 +32,7 @@ class LinkTransport {
   virtual bool send(std::string header, const std::vector<SharedBytes>& bodies) = 0;
   /// Receives one message without blocking. Returns false if there is none.
   virtual bool receive(WireMessage& message) = 0;
-  /// Returns an empty string, or a failure as a sentence fragment such as "cannot be reached: ...".
+  /// Returns why the connection failed, such as "cannot be reached: ...", or "" if it has not.
   /// Messages that arrived before a failure can still be received.
   virtual std::string broken() = 0;
 };
@@ -62,8 +62,8 @@ class NodeLink {
     std::string node_id;   // the node expected at the endpoint
     std::string endpoint;  // used in logs and errors
     v1::PeerHello hello;   // identifies this process to the node
-    /// Heartbeat interval until the node specifies one. The handshake times out after two
-    /// intervals.
+    /// The heartbeat interval to use until the node's handshake reply sets another. The handshake
+    /// times out after two intervals.
     Duration heartbeat = std::chrono::seconds(1);
     Duration reconnect_min = std::chrono::milliseconds(50);
     Duration reconnect_max = std::chrono::seconds(2);
@@ -85,8 +85,8 @@ class NodeLink {
   /// Returns the latest time at which poll() must be called again.
   TimePoint next_timer() const;
 
-  /// Numbers and sends `frame`, followed by `bodies`. Returns false if the link is down. If the
-  /// send itself fails, calls on_down() before returning.
+  /// Gives `frame` the next sequence number and sends it, followed by `bodies`. Returns false if
+  /// the link is down. If the send itself fails, calls on_down() before returning.
   bool send(v1::PeerFrame& frame, const std::vector<SharedBytes>& bodies, TimePoint now);
   bool send(v1::PeerFrame&& frame, const std::vector<SharedBytes>& bodies, TimePoint now) {
     return send(frame, bodies, now);

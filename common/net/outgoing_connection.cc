@@ -7,7 +7,8 @@ namespace segue {
 
 namespace {
 
-// A small buffer is enough, because a link sends only its hello until the peer replies.
+// Maximum number of frames buffered during a DNS lookup. A few are enough, because callers send
+// only a handshake frame until the peer replies.
 constexpr std::size_t kMaxPendingFrames = 16;
 // Maximum concurrent resolver threads per name.
 constexpr std::size_t kMaxLookups = 4;
@@ -68,8 +69,8 @@ void OutgoingConnection::use(const std::vector<std::string>& addresses) {
 
 void OutgoingConnection::fail(const std::string& name, const Status& why) {
   lookup_failure_ = fmt::format("the name '{}' was not found: {}", name, why.message());
-  // send() or receive() may find the failure after the loop has called failure(). Keep the poller
-  // awake until failure() has reported it.
+  // The event loop may already have called failure() in this iteration. Wake its poller, so that
+  // the loop calls failure() again instead of sleeping through the error.
   poller_.add_fd(looked_up_->fd());
   looked_up_->signal();
 }

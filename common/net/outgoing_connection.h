@@ -33,8 +33,8 @@ class OutgoingConnection {
   /// Closes the connection, allowing `linger` for queued frames to be sent.
   void close(std::chrono::milliseconds linger);
 
-  /// Sends a frame, or buffers a few while the name is being resolved. Returns false if the frame
-  /// was not accepted.
+  /// Sends a frame. While the host name is being resolved, a limited number of frames are buffered
+  /// instead. Returns false if the frame was neither sent nor buffered.
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies);
   /// Receives one message without blocking. Must be called after every poller wake-up.
   bool receive(WireMessage& message);
@@ -51,13 +51,15 @@ class OutgoingConnection {
     bool with_bodies;
   };
 
-  /// Connects, or records the failure, if a lookup has finished.
+  /// Checks whether a DNS lookup has finished. If so, connects to a resolved address or records the
+  /// lookup's error.
   void progress();
-  /// Returns the first successful lookup of `name_`. Without one, returns the newest lookup if it
-  /// has failed, or null if it is still running.
+  /// Returns the oldest successful DNS lookup of `name_`. If none succeeded, returns the newest
+  /// lookup if that has failed, and otherwise null.
   const NameLookup* answered() const;
   Status connect(const std::string& endpoint);
-  /// Connects to the next of `addresses`, sends the buffered frames and clears `name_`.
+  /// Connects to one of `addresses`, chosen round-robin, and sends the frames buffered during the
+  /// DNS lookup. Clears `name_` to mark the lookup as finished.
   void use(const std::vector<std::string>& addresses);
   void fail(const std::string& name, const Status& why);
 
@@ -71,8 +73,8 @@ class OutgoingConnection {
   std::string name_;  // the host name being resolved, if any
   std::string lookup_failure_;
   std::vector<PendingFrame> pending_;
-  /// Outstanding lookups by name, oldest first. A retry can use an older lookup's result, but also
-  /// starts its own, because the system resolver waits 5 seconds after a lost query.
+  /// Outstanding DNS lookups by host name, oldest first. A reconnect starts another lookup and uses
+  /// whichever succeeds first, because a lookup whose query was lost stalls for 5 seconds.
   std::map<std::string, std::vector<std::shared_ptr<const NameLookup>>> lookups_;
   std::map<std::string, std::vector<std::string>> known_;  // last resolved addresses by name
   std::size_t attempts_ = 0;

@@ -20,17 +20,19 @@ namespace segue {
 
 namespace {
 
-// Smaller buffers are copied into the frame, which is cheaper than a zero-copy send.
+// Buffers below this size are copied into the frame, which is cheaper than a zero-copy send.
 constexpr std::size_t kCopyBelow = 4096;
 
-// A slice pins its entire parent buffer. Once a peer has kLagging bytes queued, small slices are
-// copied instead, so that a slow peer cannot pin much more memory than it is sent.
+// A zero-copy send of part of a buffer keeps the whole buffer allocated. Once a peer has over
+// kLagging bytes queued, parts smaller than kCopyOfLaggingBelow are copied instead, so that a slow
+// peer cannot tie up much more memory than it is sent.
 constexpr std::uint64_t kLagging = 256 << 10;
 constexpr std::size_t kCopyOfLaggingBelow = 256 << 10;
 
 }  // namespace
 
-/// Bytes queued for one peer. ZeroMQ's I/O thread decrements the counters.
+/// Counts the bytes waiting to be sent to one peer, separately for each ZmqSocket::Bound. ZeroMQ's
+/// I/O thread decrements the counters when it frees a frame.
 struct UnreadBytes {
   std::atomic<std::uint64_t> by_bound[2] = {0, 0};
 
@@ -40,7 +42,8 @@ struct UnreadBytes {
   bool none() const { return by_bound[0] == 0 && by_bound[1] == 0; }
 };
 
-/// Selects the counter that a queued frame is charged to. A null `unread` disables accounting.
+/// Identifies the per-peer counter of queued bytes to which an outgoing frame's size is added. If
+/// `unread` is null, the frame is not counted.
 struct CountedFrame {
   std::shared_ptr<UnreadBytes> unread;
   ZmqSocket::Bound bound = ZmqSocket::Bound::kWindow;
@@ -52,7 +55,8 @@ struct CountedFrame {
 
 namespace {
 
-/// Keeps a frame's buffer alive, and its bytes counted, until ZeroMQ releases it.
+/// Keeps an outgoing frame's buffer alive until ZeroMQ frees the frame. Until then, the frame
+/// counts toward the peer's queued bytes.
 struct FrameOwner {
   FrameOwner(std::shared_ptr<const void> kept, std::size_t size, CountedFrame where)
       : owner(std::move(kept)), bytes(size), counted(std::move(where)) {
@@ -75,7 +79,7 @@ void release_owner(void* /*data*/, void* owner) {
 
 zmq::message_t shared_frame(const char* data, std::size_t size, std::shared_ptr<const void> owner,
                             const CountedFrame& counted) {
-  // ZeroMQ does not write into a frame that it sends.
+  // The const_cast is safe, because ZeroMQ does not write into a frame that it sends.
   return zmq::message_t(const_cast<char*>(data), size, release_owner,
                         new FrameOwner(std::move(owner), size, counted));
 }
@@ -129,7 +133,8 @@ class PeerUnreadBytes {
  private:
   static constexpr std::size_t kMinSweepSize = 1024;
 
-  // ZeroMQ does not report peer disconnects here, so drop the counters that are zero.
+  // Removes the entries of peers with no queued bytes. A ROUTER socket does not report which peer
+  // disconnected, so the map would otherwise grow forever.
   void sweep() {
     std::erase_if(peers_, [](const auto& entry) { return entry.second->none(); });
     sweep_at_ = std::max(kMinSweepSize, 2 * peers_.size());
@@ -201,7 +206,8 @@ ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
   SEGUE_CHECK(zmq_socket_monitor(socket.handle(), name.c_str(), events) == 0);
   holder_->events = zmq::socket_t(context.holder_->context, zmq::socket_type::pair);
   holder_->events.set(zmq::sockopt::linger, 0);
-  holder_->events.set(zmq::sockopt::rcvhwm, 0);  // never block ZeroMQ's I/O thread
+  // Leave the event queue unbounded, because a full queue would block ZeroMQ's I/O thread.
+  holder_->events.set(zmq::sockopt::rcvhwm, 0);
   holder_->events.connect(name);
 }
 
@@ -281,7 +287,8 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
   try {
     const auto first = zmq::send_flags::dontwait | zmq::send_flags::sndmore;
     if (holder_->kind == Kind::kRouter) {
-      // With ROUTER_MANDATORY only the first frame of a message can be rejected.
+      // The first frame names the peer. ZeroMQ rejects it if the peer is gone or its queue is full,
+      // and otherwise also accepts the remaining frames.
       if (!socket.send(zmq::const_buffer(peer.data(), peer.size()), first)) return false;
     }
     if (!socket.send(frame_of(std::move(header), counted),
@@ -421,9 +428,9 @@ void Poller::wait(Duration timeout) {
 }
 
 ShutdownSignals::ShutdownSignals() {
-  // Fill closed standard descriptors with /dev/null so that other files cannot get their numbers.
-  // The stdout substitute is read-only, so lost output is an error. The stderr substitute discards
-  // writes.
+  // If stdin, stdout or stderr is closed, open /dev/null in its place, so that a data file cannot
+  // get that descriptor number. Writes to the replacement stdout fail, so that lost output is
+  // noticed. Writes to the replacement stderr are discarded.
   int null = open("/dev/null", O_RDONLY);
   while (null >= 0 && null < STDERR_FILENO) null = dup(null);
   if (null >= 0) close(null);

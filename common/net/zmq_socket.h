@@ -49,15 +49,15 @@ class ZmqSocket {
   struct Options {
     /// Maximum queued messages per peer. Beyond it send() fails; nothing is silently dropped.
     int high_water_mark = 10'000;
-    /// Maximum queued bytes of Bound::kReading frames per peer, or 0 for no limit. Small frames are
-    /// limited only by the high-water mark.
+    /// A send() with Bound::kReading fails while more than this many bytes of such sends are queued
+    /// for the peer. 0 means no limit. Frames under 4 KiB are not counted.
     std::uint64_t max_unread_bytes = 0;
     /// Receiving a larger frame closes the connection. 0 means no limit.
     std::int64_t max_frame_bytes = 0;
     std::chrono::milliseconds linger{0};
     std::chrono::milliseconds reconnect_min{20};
     std::chrono::milliseconds reconnect_max{500};
-    /// Enables failure(), at the cost of an extra monitor socket.
+    /// Makes failure() report refused and lost connections. Costs an extra ZeroMQ monitor socket.
     bool watch = false;
   };
   /// The most severe failure seen on an outgoing connection. ZeroMQ keeps reconnecting regardless.
@@ -88,9 +88,9 @@ class ZmqSocket {
   void set_linger(std::chrono::milliseconds linger);
   /// Receives one message without blocking. Returns false if there is none.
   bool receive(WireMessage& message);
-  /// Returns the most severe failure so far, or kNone without Options::watch. Connection events
-  /// keep a Poller awake until this is called. Messages that preceded a failure can still be
-  /// received.
+  /// Returns the most severe connection failure so far, or kNone without Options::watch. After a
+  /// failure, Poller::wait() returns immediately until this function is called. Messages that
+  /// preceded a failure can still be received.
   Failure failure();
 
  private:
@@ -110,7 +110,8 @@ class Wakeup {
   Wakeup(const Wakeup&) = delete;
   Wakeup& operator=(const Wakeup&) = delete;
 
-  /// Makes fd() readable. Thread-safe. Call it after publishing the work.
+  /// Wakes the event loop by making fd() readable. Thread-safe. Call it after queuing the work that
+  /// the loop should find.
   void signal();
   /// Consumes pending signals. Call it before checking for work, or a wake-up can be lost.
   void clear();

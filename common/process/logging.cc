@@ -71,7 +71,8 @@ class Logger::RateLimits {
     if (per_second_ == 0) return {};
     auto found = windows_.find(event);
     if (found == windows_.end()) {
-      // Bound memory use in case event names are generated at run time.
+      // Events with names beyond the first kMaxNames are not rate-limited, so that the map stays
+      // bounded.
       if (windows_.size() >= kMaxNames) return {};
       found = windows_.emplace(std::string(event), Window{now, 0, 0}).first;
     }
@@ -87,7 +88,8 @@ class Logger::RateLimits {
     return decision;
   }
 
-  /// Calls report(event, count) for each name with suppressed events, and resets the count.
+  /// Calls report(event, count) for each event name of which the rate limit dropped events, and
+  /// resets that count.
   template <typename Report>
   void drain(const Report& report) {
     for (auto& [event, window] : windows_) {

@@ -63,13 +63,13 @@ class LogValue {
   Variant value_;
 };
 
-/// `name` is snake_case; `value` may be any bytes.
+/// One key-value pair of a log line. `name` is snake_case; `value` may contain any bytes.
 struct LogField {
   std::string_view name;
   LogValue value;
 };
 
-/// An event passed to a sink. Valid only during the call.
+/// One log record. Its name and fields are valid only during the LogSink::write() call.
 struct LogEvent {
   LogLevel level;
   std::int64_t wall_ms;
@@ -119,7 +119,7 @@ class Logger {
 
   /// Returns true if `level` is logged. Use it to skip computing expensive fields.
   bool enabled(LogLevel level) const { return level >= level_; }
-  /// Reports suppressed events and flushes the sink.
+  /// Logs how many events the rate limit has dropped, and flushes the sink.
   void flush();
 
  private:

@@ -4,8 +4,8 @@
 
 namespace segue {
 
-/// Returns an identifier for this boot and PID namespace, or an empty string if unavailable.
-/// Process ids are comparable between processes that have the same identifier.
+/// Returns the kernel's boot id combined with the PID namespace, or an empty string if unavailable.
+/// Processes that get the same result can refer to each other by process id.
 std::string machine_name();
 
 }  // namespace segue

@@ -30,7 +30,7 @@ std::int64_t find_expiration(std::string_view header) {
 }
 
 MessageTimes find_times(std::string_view header) {
-  // As in protobuf, the last occurrence of a field wins.
+  // If a field is encoded more than once, use the last value, as a protobuf parser would.
   std::string_view expiration;
   std::int64_t delay = 0;
   std::int64_t deliver_at = 0;

@@ -21,7 +21,7 @@ std::optional<std::int64_t> parse_expiration(std::string_view text);
 /// invalid.
 std::int64_t find_expiration(std::string_view header);
 
-/// The maximum deliver_at_ms: the end of the year 9999.
+/// The latest delivery time that a delayed message may request: the end of the year 9999.
 inline constexpr std::int64_t kLatestDeliverAtMs = 253'402'300'799'999;
 
 /// A message's TTL and delay properties. find_times() extracts them from a serialized MessageHeader
@@ -41,11 +41,11 @@ MessageTimes find_times(std::string_view header);
 /// Computes message expiry times for one queue.
 struct ExpiryRule {
   std::int64_t ttl_ms = kNoExpiration;  // the queue's x-message-ttl
-  /// The arrival time assumed for messages that have none recorded.
+  /// A message that was stored without an arrival time has its TTL counted from this time.
   std::int64_t unknown_arrival_ms = 0;
 
-  /// Returns the expiry time, or kNever, of a message with the TTL `own`. The shorter of the
-  /// message and queue TTL applies. `arrived` is in Unix milliseconds, or 0 if unknown.
+  /// Returns when a message expires, or kNever. The shorter of the message's TTL (`own`) and the
+  /// queue's TTL applies. `arrived` is the enqueue time in Unix milliseconds, or 0 if unknown.
   std::int64_t due(std::int64_t arrived, std::int64_t own) const {
     std::int64_t left = own;
     if (left < 0 || (ttl_ms >= 0 && ttl_ms < left)) left = ttl_ms;

@@ -20,7 +20,8 @@ constexpr std::uint32_t kVersion = 1;
 constexpr std::size_t kHead = 48;
 constexpr std::size_t kChecksumAt = 40;
 constexpr std::uint32_t kMaxName = 1024;
-/// Sanity limits per block. Normal blocks hold about a megabyte, or one larger message.
+/// A block whose metadata or bodies exceed these sizes is treated as corrupt. Normal blocks hold
+/// about a megabyte, or one larger message.
 constexpr std::uint64_t kMaxBatch = 256ull << 20;
 constexpr std::uint64_t kMaxBodies = 2ull << 30;
 

@@ -14,8 +14,9 @@ namespace segue {
 /// Identifies the source of an export.
 struct ExportHeader {
   std::string queue;
-  std::int64_t taken_ms = 0;  // since 1970-01-01 UTC
-  std::uint64_t salt = 0;     // random, so that blocks from another stream fail their checksums
+  std::int64_t taken_ms = 0;  // time of the export, in Unix milliseconds
+  // A random value mixed into the checksums, so that a block from another export is rejected.
+  std::uint64_t salt = 0;
 };
 
 /// Totals stored in the stream's end record.
@@ -23,7 +24,7 @@ struct ExportTotals {
   std::uint64_t blocks = 0;
   std::uint64_t messages = 0;
   std::uint64_t body_bytes = 0;
-  std::uint64_t left_out = 0;  // messages that could not be read
+  std::uint64_t left_out = 0;  // messages omitted from the export because they were unreadable
 
   bool operator==(const ExportTotals&) const = default;
 };
@@ -32,7 +33,7 @@ struct ExportTotals {
 class ExportWriter {
  public:
   std::string header(const ExportHeader& header);
-  /// Returns a serialized block. Requires at least one message.
+  /// Serializes a batch of messages as one checksummed block. Requires at least one message.
   std::string block(const MessageBatchBuilder::Built& messages);
   std::string end(std::uint64_t left_out = 0);
   const ExportTotals& totals() const { return totals_; }
@@ -82,14 +83,15 @@ class ExportParser {
     return std::string_view(buffer_).substr(begin_, bytes);
   }
   void take(std::size_t bytes);
-  /// Returns kMore, or a truncation error if the input has ended.
+  /// Returns an event that asks the caller for more input, or a truncation error if the input has
+  /// ended.
   Result<Event> need_more(const char* what) const;
   Status damaged(const std::string& what) const;
 
   State state_ = State::kHeader;
   std::string buffer_;
   std::size_t begin_ = 0;     // first unconsumed byte in buffer_
-  std::uint64_t offset_ = 0;  // stream offset of begin_
+  std::uint64_t offset_ = 0;  // position of buffer_[begin_] in the whole stream
   bool finished_ = false;
   std::uint64_t seed_ = 0;
   ExportHeader header_;

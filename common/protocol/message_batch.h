@@ -26,7 +26,7 @@ class MessageBatch {
   std::uint32_t count() const { return static_cast<std::uint32_t>(offsets_.size() - 1); }
   /// Returns a message's serialized MessageHeader. Valid for the lifetime of the batch.
   std::string_view header(std::uint32_t message) const { return headers_[header_number(message)]; }
-  /// Returns the message's index into distinct_headers().
+  /// Returns the index of the message's header in distinct_headers(). Messages can share a header.
   std::uint32_t header_number(std::uint32_t message) const {
     return header_index_.empty() ? 0 : header_index_[message];
   }
@@ -70,12 +70,12 @@ class MessageBatch {
   SharedBytes serialized_;
   SharedBytes bodies_;
   std::shared_ptr<const std::string> header_store_;
-  std::vector<std::string_view> headers_;  // into header_store_
+  std::vector<std::string_view> headers_;  // views into header_store_
   std::vector<std::uint32_t> header_index_;
   std::vector<std::uint64_t> offsets_;     // body offsets, count() + 1 entries
-  std::vector<std::int64_t> expirations_;  // per header; empty if no message has a TTL
+  std::vector<std::int64_t> expirations_;  // TTL of each header; empty if none has a TTL
   std::int64_t min_expiration_ = kNoExpiration;
-  std::vector<MessageTimes> delays_;  // per header; empty if no message is delayed
+  std::vector<MessageTimes> delays_;  // delay of each header; empty if none has a delay
 };
 
 using MessageBatchPtr = std::shared_ptr<const MessageBatch>;
@@ -88,20 +88,21 @@ struct MessageRun {
   std::uint32_t count = 0;
   /// Enqueue time in Unix milliseconds, or 0 if unknown.
   std::int64_t arrived_ms = 0;
-  /// True if the messages are in a delay lane, the internal queue for messages that are not yet
-  /// due. Storage then records each message's delay in place of its TTL.
+  /// True if the messages are in the internal queue that holds delayed messages until they are due.
+  /// The storage engine then records each message's delay in place of its TTL.
   bool delayed = false;
 
   /// Returns the TTL of the message at `position` in the batch, or its delay if `delayed` is set.
   std::int64_t own_expiration(std::uint32_t position) const {
     return delayed ? batch->due(position, arrived_ms) - arrived_ms : batch->expiration(position);
   }
-  /// Returns a lower bound on own_expiration() over [position, position + length), or
-  /// kNoExpiration.
+  /// Returns a lower bound on the TTLs (or the delays, if `delayed` is set) of `length` messages
+  /// starting at `position`. Returns kNoExpiration if the batch has no TTLs and `delayed` is not
+  /// set.
   std::int64_t min_own_expiration(std::uint32_t position, std::uint32_t length) const;
   Sequence last() const { return first.next(count - 1); }
   std::uint64_t body_bytes() const { return batch->body_bytes(begin, count); }
-  /// Returns the `length` messages that follow the first `skip`.
+  /// Returns a slice of `length` messages, starting `skip` messages into this one.
   MessageRun part(std::uint32_t skip, std::uint32_t length) const {
     return {first.next(skip), batch, begin + skip, length, arrived_ms, delayed};
   }
@@ -123,7 +124,7 @@ class MessageBatchBuilder {
 
   struct Built {
     std::string batch;                // a serialized segue.v1.MessageBatch
-    std::vector<SharedBytes> bodies;  // in message order, with adjacent slices merged
+    std::vector<SharedBytes> bodies;  // in order; one buffer may hold several bodies
     std::uint64_t body_bytes = 0;
     std::uint32_t count = 0;
   };
@@ -139,7 +140,8 @@ class MessageBatchBuilder {
   std::vector<std::uint32_t> sizes_;
   std::vector<SharedBytes> bodies_;
   std::uint64_t body_bytes_ = 0;
-  // Maps the header indexes of the most recent source batch to indexes into headers_.
+  // The batch last passed to add(), and the index in headers_ of each header already copied from
+  // it. They avoid storing a shared header twice.
   MessageBatchPtr known_batch_owner_;
   std::vector<std::uint32_t> known_numbers_;
 };

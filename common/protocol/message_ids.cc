@@ -27,7 +27,8 @@ std::string_view id_in(std::string_view value) {
 
 }  // namespace
 
-// As in protobuf, the last occurrence of a field wins.
+// If a field is encoded more than once, the functions below use the last value, as a protobuf
+// parser would.
 
 std::string_view find_group_id(std::string_view header) {
   std::string_view id;

@@ -5,7 +5,8 @@
 
 namespace segue {
 
-// Explanations of RabbitMQ-specific features, shared by import notes and declare errors.
+// Texts that explain unsupported RabbitMQ features. They appear in the warnings of a definitions
+// import and in the errors of a declare.
 
 /// Explains why a RabbitMQ queue argument is unsupported, as a sentence fragment ("is specific to
 /// ..."). Returns an empty string for any other argument.

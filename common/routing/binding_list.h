@@ -11,7 +11,8 @@
 
 namespace segue {
 
-/// Maps binding numbers to their key and target, which unbind() needs to update the routing index.
+/// Stores the routing key and destination of each binding of one exchange. An unbind supplies only
+/// the binding's id, but needs both to update the exchange's routing table.
 class BindingList {
  public:
   struct Binding {
@@ -19,7 +20,7 @@ class BindingList {
     std::string routing_key;
   };
 
-  /// Adds the binding. Returns false if its number is already present.
+  /// Adds the binding. Returns false if a binding with the same id already exists.
   bool add(const ExchangeBinding& binding) {
     return bindings_
         .try_emplace(binding.number, Binding{binding.target, std::string(binding.routing_key)})

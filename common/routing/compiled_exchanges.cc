@@ -20,7 +20,8 @@ bool CompiledExchanges::match(const v1::ExchangeDefinition& exchange, const Rout
   visit(number_of({exchange.vhost(), exchange.name()}));
   follow(0, message, queues);
   for (std::size_t asked = 0; queues.empty() && asked < walked_.size();) {
-    // Try the alternates level by level, so that the result does not depend on the visiting order.
+    // No queue has matched, so try the alternate exchanges of all exchanges visited so far. Trying
+    // them together makes the result independent of the visiting order.
     const std::size_t end = walked_.size();
     for (; asked < end; ++asked) visit_alternate(walked_[asked]);
     follow(end, message, queues);
@@ -41,7 +42,7 @@ void CompiledExchanges::visit_alternate(ExchangeNumber number) {
   Exchange& exchange = exchanges_[number.value];
   refresh_alternate(exchange);
   if (exchange.alternate.empty()) return;
-  // The alternate exchange does not have to exist.
+  // An alternate exchange that is named but not declared is ignored.
   const Key alternate(exchange.key.first, exchange.alternate);
   if (state_.find_exchange(alternate.first, alternate.second) != nullptr) {
     visit(number_of(alternate));
@@ -94,7 +95,8 @@ void CompiledExchanges::compile(Exchange& exchange) {
   exchange.alternate = exchange.own_alternate ? alternate->second.string_value() : "";
   exchange.policies_at = 0;
   auto created = make_exchange_router(definition->type(), definition->arguments());
-  // An exchange type from a newer version matches nothing.
+  // An exchange of an unknown type, declared by a newer Segue version, gets no routing table and
+  // matches nothing.
   if (!created) return;
   exchange.router = std::move(*created);
   for (const std::uint64_t number : state_.bindings_from(vhost, name)) {
@@ -135,7 +137,8 @@ void CompiledExchanges::forget(const Key& key, bool gone) {
   exchange = {};
   exchange.key = key;
   if (!gone) return;
-  // The number is safe to reuse: all bindings to this exchange have already been deleted.
+  // The exchange's slot in exchanges_ is safe to reuse, because all bindings that pointed to it
+  // have already been deleted.
   free_.push_back(number);
   numbers_.erase(known);
 }
@@ -164,7 +167,8 @@ void CompiledExchanges::on_change(const v1::CatalogChange& change) {
       break;
     }
     case v1::CatalogChange::kVhostDeleted: {
-      // Predeclared exchanges are deleted implicitly, without catalog changes of their own.
+      // Deleting a virtual host produces no kExchangeDeleted change for its built-in amq.*
+      // exchanges, so discard their routing tables here.
       const std::string& vhost = change.vhost_deleted();
       std::vector<Key> keys;
       for (auto at = numbers_.lower_bound({vhost, ""});

@@ -32,9 +32,9 @@ class CompiledExchanges {
   bool match(const v1::ExchangeDefinition& exchange, const RoutedMessage& message,
              std::vector<QueueId>& queues);
 
-  /// Updates the compiled exchanges. Call it after applying `change` to the catalog.
+  /// Updates the exchanges' routing tables. Call it after applying `change` to the catalog.
   void on_change(const v1::CatalogChange& change);
-  /// Discards all compiled exchanges. Call it after the catalog is reset.
+  /// Discards all routing tables. Call it after a snapshot has replaced the catalog.
   void clear();
 
  private:
@@ -43,23 +43,29 @@ class CompiledExchanges {
   struct Exchange {
     Key key;
     bool compiled = false;
-    std::unique_ptr<ExchangeRouter> router;  // null before compilation and for an unknown type
-    std::string alternate;                   // name of the alternate exchange, if any
-    bool own_alternate = false;              // set by an argument, which overrides policies
-    std::uint64_t policies_at = 0;           // policy generation when `alternate` was resolved
-    std::uint64_t visited_at = 0;            // value of walk_ at the last visit
+    // The routing table. Null until the exchange is first used, or if its type is unknown.
+    std::unique_ptr<ExchangeRouter> router;
+    std::string alternate;  // name of the alternate exchange, if any
+    // True if `alternate` comes from the exchange's own arguments, which override policies.
+    bool own_alternate = false;
+    // The Policies::generation() at which `alternate` was looked up, to detect policy changes.
+    std::uint64_t policies_at = 0;
+    // Identifies the last match() call that visited this exchange, so that no call visits it twice.
+    std::uint64_t visited_at = 0;
   };
 
   ExchangeNumber number_of(const Key& key);
   void compile(Exchange& exchange);
   void refresh_alternate(Exchange& exchange);
   void bind(Exchange& exchange, const v1::BindingDefinition& binding);
-  /// Discards an exchange's compiled form. If `gone`, also frees its number for reuse.
+  /// Discards an exchange's routing table. `gone` means that the exchange was deleted, so its slot
+  /// in exchanges_ can be reused.
   void forget(const Key& key, bool gone);
 
   void visit(ExchangeNumber number);
   void visit_alternate(ExchangeNumber number);
-  /// Routes the message breadth-first through the exchanges in walked_, starting at index `from`.
+  /// Routes the message through the exchanges in the work list walked_, starting at index `from`.
+  /// Appends matching queues to `queues`, and newly reached exchanges to the work list.
   void follow(std::size_t from, const RoutedMessage& message, std::vector<QueueId>& queues);
 
   const CatalogState& state_;

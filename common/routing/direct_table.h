@@ -9,7 +9,7 @@
 
 namespace segue {
 
-/// A hash table from exact routing keys to targets.
+/// A hash table from exact routing keys to the queues and exchanges bound with them.
 class DirectTable {
  public:
   void add(std::string_view routing_key, RouteTarget target);

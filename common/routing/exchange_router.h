@@ -14,7 +14,7 @@
 
 namespace segue {
 
-/// Identifies a binding. Assigned by the catalog and never reused.
+/// A binding's cluster-wide id. Assigned when the binding is created, and never reused.
 using BindingNumber = StrongId<struct BindingNumberTag, std::uint64_t>;
 
 /// Arguments of an exchange or a binding, and a message's headers.
@@ -23,11 +23,13 @@ using FieldValues = google::protobuf::Map<std::string, v1::FieldValue>;
 /// The exchange argument that names the exchange for unroutable messages.
 inline constexpr std::string_view kAlternateExchange = "alternate-exchange";
 
-/// A borrowed view of a binding, valid for one call.
+/// The parameters of ExchangeRouter::bind(). The referenced data is valid only during that call.
 struct ExchangeBinding {
   BindingNumber number;
   RouteTarget target;
-  std::string_view target_name;  // the same on every router, unlike an exchange's number
+  // The name of the destination queue or exchange. Consistent hashing uses it because `target` can
+  // differ between processes.
+  std::string_view target_name;
   std::string_view routing_key;
   const FieldValues& arguments;
 };
@@ -44,10 +46,10 @@ class ExchangeRouter {
  public:
   virtual ~ExchangeRouter() = default;
 
-  /// Adds a binding, unless its number is already bound. Fails without effect if the binding is
-  /// invalid for this type (see check_exchange_binding()).
+  /// Adds a binding, unless one with the same id exists. Fails without effect if the binding is
+  /// invalid for this exchange type (see check_exchange_binding()).
   virtual Status bind(const ExchangeBinding& binding) = 0;
-  /// Removes a binding. Ignores an unknown number.
+  /// Removes the binding with the id `number`. Does nothing if there is none.
   virtual void unbind(BindingNumber number) = 0;
   /// Sets `targets` to the message's destinations, sorted and without duplicates.
   virtual void match(const RoutedMessage& message, std::vector<RouteTarget>& targets) = 0;
@@ -56,8 +58,8 @@ class ExchangeRouter {
   virtual std::size_t binding_count() const = 0;
 };
 
-/// Creates the router for a "direct", "fanout", "topic", "headers" or "x-consistent-hash" exchange.
-/// Returns PRECONDITION_FAILED for any other type. Ignores invalid arguments.
+/// Creates the routing table for a "direct", "fanout", "topic", "headers" or "x-consistent-hash"
+/// exchange. Returns PRECONDITION_FAILED for any other type. Ignores invalid arguments.
 Result<std::unique_ptr<ExchangeRouter>> make_exchange_router(std::string_view type,
                                                              const FieldValues& arguments);
 

@@ -40,7 +40,9 @@ class FanoutExchange final : public ExchangeRouter {
  private:
   BindingList bindings_;
   TargetSet targets_;
-  std::vector<RouteTarget> compiled_;  // flat copy of targets_, rebuilt when stale_
+  // The contents of targets_ as a vector, which is faster to copy. match() rebuilds it after the
+  // bindings change.
+  std::vector<RouteTarget> compiled_;
   bool stale_ = false;
 };
 

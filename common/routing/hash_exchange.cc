@@ -19,7 +19,7 @@ namespace segue {
 namespace {
 
 constexpr std::uint64_t kProbes = 21;
-constexpr std::uint32_t kPointsEach = 8;  // ring points per unit of weight
+constexpr std::uint32_t kPointsEach = 8;  // hash ring points per unit of binding weight
 constexpr const char* kHeader = "hash-header";
 constexpr const char* kProperty = "hash-property";
 constexpr std::array<std::string_view, 3> kProperties = {"message_id", "correlation_id",
@@ -29,16 +29,18 @@ std::optional<std::uint32_t> weight_of(std::string_view routing_key) {
   std::uint32_t weight = 0;
   const char* const end = routing_key.data() + routing_key.size();
   const auto [stopped, error] = std::from_chars(routing_key.data(), end, weight);
-  if (routing_key.starts_with('0')) return std::nullopt;  // allow only one spelling per weight
+  // Reject leading zeros, so that "01" and "1" cannot be two binding keys for the same weight.
+  if (routing_key.starts_with('0')) return std::nullopt;
   if (error != std::errc() || stopped != end || weight < 1 || weight > HashExchange::kMaxWeight) {
     return std::nullopt;
   }
   return weight;
 }
 
-/// Derives a probe's ring position from the key's hash. Rehashing with small seeds would give
-/// similar three-byte keys mostly the same positions. Uses SplitMix64; see Steele, Lea and Flood,
-/// "Fast Splittable Pseudorandom Number Generators", 2014.
+/// Returns position number `probe` of the kProbes hash ring positions that are tried for a key.
+/// Mixes the key's hash with SplitMix64, because rehashing the key with seeds 1, 2, ... would give
+/// similar three-byte keys mostly the same positions. See Steele, Lea and Flood, "Fast Splittable
+/// Pseudorandom Number Generators", 2014.
 std::uint64_t probe_position(std::uint64_t hash, std::uint64_t probe) {
   std::uint64_t position = hash + probe * 0x9e3779b97f4a7c15;
   position = (position ^ (position >> 30)) * 0xbf58476d1ce4e5b9;
@@ -112,7 +114,8 @@ void HashExchange::unbind(BindingNumber number) {
   if (bindings_.erase(number) > 0) stale_ = true;
 }
 
-/// Rebuilds the ring. Points depend only on target names, so every router builds the same ring.
+/// Rebuilds the hash ring. Positions depend only on the destinations' kinds, names and weights, so
+/// every router builds the same ring.
 void HashExchange::compile() {
   ring_.clear();
   std::string text;
@@ -166,7 +169,8 @@ RouteTarget HashExchange::target_of(std::string_view text) const {
         ring_.begin(), ring_.end(), position,
         [](const Point& point, std::uint64_t wanted) { return point.position < wanted; });
     if (successor == ring_.end()) successor = ring_.begin();
-    const std::uint64_t distance = successor->position - position;  // wraps around the ring
+    // Unsigned wraparound gives the right distance even across the end of the ring.
+    const std::uint64_t distance = successor->position - position;
     if (distance >= nearest) continue;
     nearest = distance;
     chosen = &*successor;

@@ -16,9 +16,10 @@ namespace segue {
 /// key, unless the argument `hash-header` or `hash-property` selects another value. A missing value
 /// hashes as empty.
 ///
-/// Each binding has 8 points on a ring per unit of weight. A key is probed at 21 positions and goes
-/// to the closest following point, which gives a peak-to-average load of about 1.05. See Appleton
-/// and O'Reilly, "Multi-Probe Consistent Hashing", 2015.
+/// Each binding has 8 points on a hash ring per unit of weight. A key is hashed to 21 ring
+/// positions, and the point that most closely follows any of them wins. The busiest destination
+/// then gets about 1.05 times the average load. See Appleton and O'Reilly, "Multi-Probe Consistent
+/// Hashing", 2015.
 class HashExchange final : public ExchangeRouter {
  public:
   static constexpr int kMaxWeight = 1000;
@@ -55,7 +56,7 @@ class HashExchange final : public ExchangeRouter {
   Source source_ = Source::kRoutingKey;
   std::string header_;
   std::unordered_map<BindingNumber, Binding> bindings_;
-  std::vector<Point> ring_;  // sorted
+  std::vector<Point> ring_;  // the consistent-hash ring, sorted by position
   bool stale_ = false;
   std::string scratch_;
 };

@@ -85,7 +85,8 @@ Status HeadersExchange::bind(const ExchangeBinding& binding) {
     }
     const auto others = by_condition_.find(key);
     const std::size_t count = others == by_condition_.end() ? 0 : others->second.size();
-    // On a tie, prefer a value test, which is more selective than a presence test.
+    // Index an x-match=all binding under the condition with the fewest bindings so far. On a tie,
+    // prefer one that requires a specific header value, since fewer messages satisfy it.
     if (rarest == nullptr || count < fewest ||
         (count == fewest && rarest->value.empty() && !condition.value.empty())) {
       rarest = &condition;

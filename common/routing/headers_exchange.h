@@ -33,17 +33,18 @@ class HeadersExchange final : public ExchangeRouter {
  private:
   struct Condition {
     std::string name;
-    std::string value;  // canonical encoding; empty matches any value
+    std::string value;  // the required header value, serialized; empty matches any value
   };
   struct Binding {
     RouteTarget target;
     bool all = true;
     std::vector<Condition> conditions;
-    std::vector<std::string> found_by;  // keys of by_condition_
+    std::vector<std::string> found_by;  // the keys under which by_condition_ lists this binding
   };
   using Numbers = std::unordered_set<BindingNumber>;
 
-  /// Appends the targets of the candidate bindings in `numbers` that match `headers`.
+  /// Checks the bindings whose ids are in `numbers` against a message's `headers`, and appends the
+  /// destination of each match to `targets`.
   void take(const Numbers& numbers, const FieldValues& headers, std::vector<RouteTarget>& targets);
   static bool holds(const Condition& condition, const FieldValues& headers);
 

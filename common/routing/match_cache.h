@@ -9,15 +9,15 @@
 
 namespace segue {
 
-/// A bounded cache from routing keys to targets that approximates LRU with two generations. When
-/// the young generation fills up, it replaces the old one. A hit promotes an entry to the young
-/// generation.
+/// A bounded cache from routing keys to their destinations. It approximates LRU with two maps,
+/// called generations. New and recently used entries go into the young generation. When that is
+/// full, it becomes the old generation, whose previous entries are evicted.
 class MatchCache {
  public:
   struct Limits {
-    std::size_t entries = 1024;        // per generation
-    std::size_t targets = 64 << 10;    // total per generation
-    std::size_t entry_targets = 4096;  // larger results are not cached
+    std::size_t entries = 1024;        // maximum routing keys in each generation
+    std::size_t targets = 64 << 10;    // maximum destinations in each generation
+    std::size_t entry_targets = 4096;  // a key with more destinations is not cached
     std::size_t key_bytes = 255;       // longer keys are not cached
   };
 

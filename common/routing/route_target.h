@@ -7,7 +7,8 @@
 
 namespace segue {
 
-/// An exchange's index in one CompiledExchanges. Reused after the exchange is deleted.
+/// A process-local id of an exchange: its index in the table kept by CompiledExchanges. Reused
+/// after the exchange is deleted.
 using ExchangeNumber = StrongId<struct ExchangeNumberTag, std::uint32_t>;
 
 /// A binding's destination: a queue or an exchange. Queues sort before exchanges.

@@ -13,7 +13,7 @@ class TargetSet {
  public:
   void add(RouteTarget target) { ++bindings_[target]; }
 
-  /// Removes one binding to `target`, and the target itself with its last binding.
+  /// Removes one binding to `target`. The target leaves the set when its last binding is removed.
   void remove(RouteTarget target) {
     const auto found = bindings_.find(target);
     if (found != bindings_.end() && --found->second == 0) bindings_.erase(found);

@@ -97,7 +97,8 @@ void TopicTrie::remove(std::string_view pattern, RouteTarget target) {
 }
 
 void TopicTrie::reach(NodeIndex node) {
-  // `#` can match zero words, so activating a node also activates its `#` child.
+  // Add `node` to the trie nodes that match the routing key so far. Its `#` child matches too,
+  // because `#` can stand for zero words.
   while (node != kNoNode && nodes_[node].reached_at != step_) {
     nodes_[node].reached_at = step_;
     active_.push_back(node);

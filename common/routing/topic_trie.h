@@ -36,10 +36,12 @@ class TopicTrie {
 
   struct Node {
     StringMap<NodeIndex> words;
-    NodeIndex star = kNoNode;      // child for `*`
-    NodeIndex hash = kNoNode;      // child for `#`
-    bool after_hash = false;       // a `#` node, which loops to itself on any word
-    std::uint64_t reached_at = 0;  // the last step_ in which this node was active
+    NodeIndex star = kNoNode;  // child for `*`
+    NodeIndex hash = kNoNode;  // child for `#`
+    bool after_hash = false;   // true for a `#` node, which can consume any number of words
+    // The value of step_ (advanced for each routing key word) when matching last reached this node.
+    // Prevents visiting the node twice for one word.
+    std::uint64_t reached_at = 0;
     TargetSet targets;
   };
 

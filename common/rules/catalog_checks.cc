@@ -32,7 +32,8 @@ std::string range_of(const QueueArgument& argument) {
   return fmt::format("between {} and {}", argument.min, argument.max);
 }
 
-/// Implements unmet_requirement().
+/// Returns an empty string if `value` is valid for `argument`, otherwise a description of the
+/// allowed values.
 std::string wants(const QueueArgument& argument, const v1::FieldValue& value) {
   using Kind = QueueArgument::Kind;
   const bool number = value.kind_case() == v1::FieldValue::kIntValue &&
@@ -69,7 +70,8 @@ std::string boolean(bool value) {
   return value ? "true" : "false";
 }
 
-/// Compares attributes one after the other and remembers the first difference.
+/// Compares a redeclared queue or exchange with the existing one, attribute by attribute. result()
+/// reports the first difference as an error.
 class Comparison {
  public:
   explicit Comparison(std::string object) : object_(std::move(object)) {}
@@ -312,7 +314,7 @@ Status check_same(const v1::QueueDefinition& current, const v1::QueueDefinition&
   comparison.add("durable", current.durable(), wanted.durable());
   comparison.add("exclusive", current.exclusive(), wanted.exclusive());
   comparison.add("auto_delete", current.auto_delete(), wanted.auto_delete());
-  // Suggest an update only if it would succeed.
+  // The error suggests --update only if every differing argument can be changed in place.
   const bool can_be_changed = check_update(current, wanted).is_ok();
   if (can_be_changed)
     comparison.set_hint(", or change it in place with the update option (--update)");

@@ -10,8 +10,9 @@
 
 namespace segue {
 
-// Validation that does not depend on the catalog's contents. The check functions fail with
-// PRECONDITION_FAILED and a message that names the field and its allowed values.
+// Validation of queue, exchange and binding definitions that needs no lookup of other objects. The
+// check functions fail with PRECONDITION_FAILED and a message that names the field and its allowed
+// values.
 
 /// Maximum length of a name or routing key.
 inline constexpr std::size_t kMaxNameBytes = 255;
@@ -22,7 +23,8 @@ using Arguments = google::protobuf::Map<std::string, v1::FieldValue>;
 
 /// Checks that `name` is 1 to 255 bytes of UTF-8. `what` is the object type, such as "queue".
 Status check_name(std::string_view what, const std::string& name);
-/// Checks that the arguments fit in kMaxArgumentBytes. `object` labels the error.
+/// Checks that the arguments fit in kMaxArgumentBytes. `object` names their owner in the error,
+/// e.g. "queue 'a'".
 Status check_argument_bytes(const std::string& object, const Arguments& arguments);
 /// Returns an empty string if `value` is valid, otherwise a description of the allowed values.
 std::string unmet_requirement(const QueueArgument& argument, const v1::FieldValue& value);

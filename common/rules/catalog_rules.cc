@@ -101,7 +101,8 @@ class Deletion {
     delete_exchange_key(exchange, changes_);
   }
 
-  /// Deletes the auto-delete exchanges that have no bindings left. Call it last.
+  /// Deletes the auto-delete exchanges that have no outgoing bindings left. Call it after all calls
+  /// to binding() and exchange().
   void cascade_auto_delete() {
     while (!touched_.empty()) {
       const std::string name = std::move(touched_.back());
@@ -180,7 +181,8 @@ void delete_queue(const CatalogState& state, const v1::DeleteQueueOp& operation,
   decision.changes = CatalogRules::deletion(state, *queue);
 }
 
-/// Validates a binding's destination. An unbind does not require it to exist.
+/// Validates a binding's destination queue or exchange. `must_exist` is false for an unbind, which
+/// accepts a missing destination.
 Status check_destination(const CatalogState& state, const v1::BindingDefinition& binding,
                          const v1::SessionOwner& asker, bool must_exist) {
   if (!binding.queue().empty() && !binding.to_exchange().empty()) {

@@ -11,7 +11,7 @@
 
 namespace segue {
 
-/// The result of validating a catalog operation.
+/// The result of validating a metadata operation, such as a declare, bind or delete.
 struct CatalogDecision {
   /// An error if the operation is rejected, in which case there are no changes.
   Status status;
@@ -38,7 +38,8 @@ class CatalogRules {
   /// without bindings.
   static std::vector<v1::CatalogChange> deletion(const CatalogState& state,
                                                  const v1::QueueDefinition& queue);
-  /// Returns the changes that delete an exchange, with the same cascade as for a queue.
+  /// Returns the changes that delete an exchange, its bindings, and any auto-delete exchanges left
+  /// without bindings.
   static std::vector<v1::CatalogChange> deletion(const CatalogState& state,
                                                  const v1::ExchangeDefinition& exchange);
 

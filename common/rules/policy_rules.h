@@ -6,9 +6,11 @@
 
 namespace segue {
 
-// The policy operations of CatalogRules.
+// These functions validate a policy operation and store the resulting catalog changes, or an error,
+// in `decision`.
 
-/// Creates or replaces a policy. Fails like check_policy(), or with RESOURCE_ERROR at kMaxPolicies.
+/// Creates or replaces a policy. Fails with PRECONDITION_FAILED if the policy is invalid, and with
+/// RESOURCE_ERROR if the cluster would exceed kMaxPolicies.
 void decide_set_policy(const CatalogState& state, v1::PolicyDefinition policy,
                        CatalogDecision& decision);
 /// Deletes a policy. Succeeds if it does not exist.

@@ -32,13 +32,13 @@ struct QueueArgument {
 
 // Every argument below must also be listed in kArguments in queue_arguments.cc.
 
-/// Defines an integer argument that can be updated in place.
+/// Defines an integer argument that can be changed on an existing queue.
 constexpr QueueArgument changeable_number(std::string_view name, std::int64_t min,
                                           std::int64_t max) {
   return {name, QueueArgument::Kind::kNumber, min, max, {}, true};
 }
 
-/// Defines a duration argument, in milliseconds, that can be updated in place.
+/// Defines a duration argument, in milliseconds, that can be changed on an existing queue.
 constexpr QueueArgument changeable_time(std::string_view name, std::int64_t min) {
   return {name, QueueArgument::Kind::kTime, min, kMaxExpirationMs, {}, true};
 }

@@ -87,7 +87,8 @@ std::map<std::string, Policies::Value> applicable_values(const v1::QueueDefiniti
   for (const auto& [key, match] : values) {
     const std::string name = argument_of(key);
     const QueueArgument* argument = find_queue_argument(name);
-    // Skip exchange keys and keys from a newer version.
+    // Skip policy keys that do not configure a queue: alternate-exchange, and keys that only a
+    // newer Segue version knows.
     if (argument == nullptr || !argument->changeable) continue;
     if (!unmet_requirement(*argument, *match.value).empty()) continue;
     const auto own = queue.arguments().find(name);
@@ -133,8 +134,9 @@ Status check_policy(const v1::PolicyDefinition& policy) {
 
 namespace {
 
-/// Removes policy settings that lack a prerequisite or conflict with another setting. A declare
-/// would reject these combinations.
+/// Removes policy-supplied arguments from `definition` that conflict with another argument or lack
+/// a prerequisite, such as a dead-letter routing key without a dead-letter exchange. Keeps the
+/// arguments that `queue` itself declares.
 void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& definition) {
   const auto has = [&](const QueueArgument& argument) {
     return value_of(definition, argument) != nullptr;

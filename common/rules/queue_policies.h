@@ -19,9 +19,9 @@ Status check_policy(const v1::PolicyDefinition& policy);
 
 /// A queue's settings after applying policies.
 struct EffectiveQueue {
-  /// The definition with its effective arguments.
+  /// The queue's definition, with the policies' settings merged into its arguments.
   v1::QueueDefinition definition;
-  /// Each effective argument and its origin, in name order.
+  /// Each merged argument and its source (the queue's declaration or a policy), in name order.
   std::vector<v1::EffectiveSetting> settings;
 };
 

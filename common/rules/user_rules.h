@@ -9,8 +9,9 @@
 
 namespace segue {
 
-// The user and permission operations of CatalogRules. If any users exist, at least one is an
-// administrator, so that users can always be managed.
+// These functions validate a user or permission operation and store the resulting catalog changes,
+// or an error, in `decision`. If any users exist, at least one must be an administrator, so that
+// users can always be managed.
 
 /// Maximum number of users in a cluster.
 inline constexpr std::size_t kMaxUsers = 10'000;

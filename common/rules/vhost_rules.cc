@@ -37,7 +37,8 @@ std::string vhost_difference(const v1::VhostDefinition& current,
   return "";
 }
 
-/// Deletes the next exchange, or the bindings of predeclared exchanges. Returns false when done.
+/// Appends changes that delete the virtual host's next user-declared exchange, or up to `max`
+/// bindings of its built-in amq.* exchanges. Returns false if it found nothing to delete.
 bool binding_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                   std::vector<v1::CatalogChange>& changes) {
   const std::size_t before = changes.size();
@@ -46,7 +47,9 @@ bool binding_step(const CatalogState& state, const std::string& vhost, std::size
     if (!own) {
       const auto gone = CatalogRules::deletion(state, *exchange);
       changes.insert(changes.end(), gone.begin(), gone.end());
-      return true;  // the deletion may have cascaded to other listed exchanges
+      // Stop after one exchange: its deletion may also remove auto-delete exchanges later in this
+      // list.
+      return true;
     }
     for (const std::uint64_t number : state.bindings_from(vhost, exchange->name())) {
       if (changes.size() - before >= max) return true;

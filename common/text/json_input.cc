@@ -82,7 +82,8 @@ class JsonBuilder final : public nlohmann::json_sax<JsonValue> {
     }
     return true;
   }
-  // JSON text cannot produce a binary value, so that type is free to hold the digits.
+  // Stores an integer that does not fit int64 as a binary value containing its digits. This is
+  // unambiguous, because JSON text never produces binary values.
   bool add_big_integer(const std::string& digits) {
     return add(JsonValue::binary(std::vector<std::uint8_t>(digits.begin(), digits.end())));
   }

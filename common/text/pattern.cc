@@ -8,7 +8,8 @@
 namespace segue {
 namespace {
 
-// Memory budget for the program and its DFA. Beyond it RE2 uses a slower, still linear, matcher.
+// Memory budget for one compiled regular expression and its DFA cache. When the cache runs out, RE2
+// uses a slower matcher that still takes linear time.
 constexpr std::int64_t kMaxMemory = 1 << 20;
 
 }  // namespace

@@ -19,15 +19,16 @@ class Pattern {
  public:
   /// Maximum length of an expression.
   static constexpr std::size_t kMaxBytes = 1024;
-  /// Maximum size of the compiled program, which bounds the cost per input byte. A short policy
-  /// pattern such as (.?){999} could otherwise stall a node for seconds.
+  /// Maximum number of instructions in a compiled expression, which bounds the matching cost per
+  /// input byte. A short policy pattern such as (.?){999} could otherwise stall a node for seconds.
   static constexpr int kMaxSteps = 3000;
 
   /// Compiles RE2 syntax, which has no backreferences or lookaround. Returns PRECONDITION_FAILED if
   /// the expression is invalid or too large.
   static Result<Pattern> compile(std::string_view expression);
 
-  /// Returns the size of the compiled program, a measure of the matching cost per byte.
+  /// Returns the number of instructions in the compiled expression, a measure of the matching cost
+  /// per input byte.
   int steps() const;
 
   /// Returns true if the pattern matches anywhere in `text`. Use ^ and $ to anchor it.

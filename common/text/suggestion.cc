@@ -8,7 +8,7 @@
 namespace segue {
 namespace {
 
-// Longer words are not compared, which bounds the quadratic cost.
+// Words longer than this get no suggestion, because edit distance takes quadratic time.
 constexpr std::size_t kMaxWord = 64;
 
 std::string normal_form(std::string_view word) {
