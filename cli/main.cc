@@ -6,7 +6,8 @@
 #include "common/net/zmq_socket.h"
 
 int main(int argc, char** argv) {
-  // Must be created before any thread, so that all threads inherit the signal mask.
+  // `signals` must be created before any thread starts, so that all threads inherit its signal
+  // mask.
   segue::ShutdownSignals signals;
   segue::cli::Console console(
       {.in = 0, .out = 1, .error = 2, .stop = signals.fd(), .take_signal = [&] {

@@ -39,10 +39,10 @@ struct Finding {
 
 /// The identity and content of a delivered message.
 struct Arrival {
-  std::uint64_t producer = 0;  // from 0
-  std::uint64_t seq = 0;       // from 1
-  std::uint64_t pass = 0;      // from 1
-  std::uint64_t record = 0;    // from 0
+  std::uint64_t producer = 0;  // 0-based index of the producer
+  std::uint64_t seq = 0;       // 1-based sequence number within that producer's messages
+  std::uint64_t pass = 0;      // which repetition of the input file, starting at 1
+  std::uint64_t record = 0;    // 0-based index of the record in the input file
   std::string_view routing_key;
   std::uint64_t hash = 0;  // body_hash() of the body
   bool redelivered = false;
@@ -50,7 +50,7 @@ struct Arrival {
 
 /// Message counters of one queue.
 struct QueueCounts {
-  std::uint64_t routed = 0;       // confirmed messages that match its bindings
+  std::uint64_t routed = 0;       // confirmed messages that match the queue's bindings
   std::uint64_t consumed = 0;     // distinct messages delivered
   std::uint64_t redelivered = 0;  // deliveries with the redelivered flag
   std::uint64_t duplicates = 0;   // repeated deliveries
@@ -66,9 +66,9 @@ class Checker {
 
   /// Records that the producer's messages first..last were confirmed.
   void on_confirmed(std::size_t producer, std::uint64_t first, std::uint64_t last);
-  /// Records that the messages were confirmed as unroutable.
+  /// Records that the producer's messages first..last were confirmed but reached no queue.
   void on_unroutable(std::size_t producer, std::uint64_t first, std::uint64_t last);
-  /// Records that the messages were rejected.
+  /// Records that the broker rejected the producer's messages first..last.
   void on_rejected(std::size_t producer, std::uint64_t first, std::uint64_t last,
                    std::string_view why);
   /// Records a delivery from `queue`.
@@ -92,7 +92,7 @@ class Checker {
   std::vector<Finding> finish();
 
  private:
-  /// Flags indexed by producer and sequence number.
+  /// One boolean per message, indexed by producer and then by sequence number.
   using Marks = std::vector<std::vector<bool>>;
 
   struct Queue {
@@ -102,7 +102,7 @@ class Checker {
     std::vector<std::uint64_t> highest;  // highest delivered sequence per producer
     std::uint64_t expected = 0;
     QueueCounts counts;
-    std::uint64_t awaited = 0;  // confirmed for this queue but not yet delivered
+    std::uint64_t awaited = 0;  // messages confirmed for this queue but not yet delivered
   };
 
   Marks make_marks() const;

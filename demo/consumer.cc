@@ -68,7 +68,7 @@ void QueueConsumer::run() {
 
 void QueueConsumer::take(const client::Deliveries& deliveries) {
   std::vector<Arrival> arrivals;
-  std::vector<client::Delivery> kept;  // keeps the arrivals' routing keys alive
+  std::vector<client::Delivery> kept;  // owns the memory that each Arrival::routing_key points to
   arrivals.reserve(deliveries.size());
   kept.reserve(deliveries.size());
   for (const client::Delivery& delivery : deliveries) {

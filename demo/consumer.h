@@ -31,7 +31,7 @@ class QueueConsumer {
   void stop();
   /// Returns the number of deliveries received but not yet processed.
   std::size_t buffered() const { return consumer_.buffered(); }
-  /// Returns the time from the first delivery to the last. Requires stop().
+  /// Returns the time from the first delivery to the last. Call only after stop().
   Duration active() const { return last_ - first_; }
 
  private:

@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::chrono::seconds kEndTimeout{20};
 constexpr std::size_t kLogLines = 10;
-// sun_path has 108 bytes with its NUL.
+// A Unix socket's path must fit in sockaddr_un::sun_path, which holds 108 bytes including the NUL.
 constexpr std::size_t kLongestSocketPath = 100;
 
 Status write_file(const std::string& path, const std::string& text) {

@@ -17,8 +17,8 @@ using std::chrono::milliseconds;
 // The minimum time that the killed node stays down while publishing continues.
 constexpr milliseconds kOutage{1000};
 constexpr milliseconds kPollInterval{20};
-// Milestones in percent of all messages. The node is killed at 25. Publishing pauses at 60 until
-// the node is back, and at 90 until the router has restarted.
+// The node is killed once 25% of all messages are confirmed. Publishing pauses at 60% until the
+// node is back, and at 90% until the router has restarted.
 constexpr std::uint64_t kKillNodePercent = 25;
 constexpr std::uint64_t kNodeBackPercent = 60;
 constexpr std::uint64_t kRouterBackPercent = 90;
@@ -57,13 +57,13 @@ int DemoRun::run(DemoDirectory& directory) {
                          crash_node() && restart_router() && finish_publishing() &&
                          wait_for_empty_queues();
   if (!pace_) {
-    // Nothing was published: there is nothing to report.
+    // The demo failed before publishing started, so there are no results to report.
     stop_cluster();
     return exit_code_;
   }
   stop_clients();
   stop_cluster();
-  // After an interrupt, messages in flight would be misreported as lost.
+  // Skip the report after an interrupt, because it would count messages in flight as lost.
   if (exit_code_ == cli::kExitInterrupted) return exit_code_;
   const int code = report();
   if (code != cli::kExitOk || !completed) {
@@ -169,8 +169,8 @@ bool DemoRun::start_clients() {
 
 std::string DemoRun::choose_victim() {
   if (!options_.victim.empty()) return options_.victim;
-  // Pick the busiest queue that is not on the catch-all queue's node, so that some messages are
-  // still confirmed during the outage.
+  // Choose the node with the busiest queue, but avoid the node of queues_[0]. That queue receives
+  // every message, so no message could be confirmed while its node is down.
   const PlacedQueue* busiest = nullptr;
   std::uint64_t max_messages = 0;
   for (std::size_t i = 1; i < queues_.size(); ++i) {

@@ -19,9 +19,9 @@ namespace segue::demo {
 struct DemoOptions {
   std::string file_name;                  // for display only
   std::string binaries;                   // directory of segue-router and segue-node
-  std::uint64_t messages = 0;             // minimum count, rounded up to full passes
+  std::uint64_t messages = 0;             // repeat the file until at least this many are sent
   std::uint64_t producers = 0;            // at least 1
-  std::uint64_t rate = 0;                 // total messages per second; 0 aims for ten seconds
+  std::uint64_t rate = 0;                 // messages per second; 0 picks a rate for a 10 s demo
   std::string victim;                     // the node to kill; empty picks a busy one
   std::chrono::milliseconds deadline{0};  // time limit for the entire run
 };
@@ -43,7 +43,8 @@ class DemoRun {
     std::string node;
   };
 
-  // The steps, in order. Each reports its error and returns false if the run cannot continue.
+  // The steps of the demo, in order. Each reports its own error and returns false if the demo
+  // cannot continue.
   bool start_cluster(const std::string& directory);
   bool declare_queues();
   bool declare_queue(std::size_t index);

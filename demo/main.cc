@@ -83,7 +83,8 @@ class DemoCommand final : public cli::Command {
 }  // namespace segue::demo
 
 int main(int argc, char** argv) {
-  // Must be created before any thread, so that all threads inherit the signal mask.
+  // `signals` must be created before any thread starts, so that all threads inherit its signal
+  // mask.
   segue::ShutdownSignals signals;
   segue::cli::Console console(
       {.stop = signals.fd(), .take_signal = [&] { return signals.take(); }});

@@ -4,7 +4,8 @@ namespace segue::demo {
 
 namespace {
 
-// Converts a 1-based header to a 0-based index. Returns UINT64_MAX if it is missing or invalid.
+// Returns the 1-based number in header `name` as a 0-based index, or UINT64_MAX if the header is
+// missing or invalid.
 std::uint64_t from_zero(const client::Table& headers, const char* name) {
   const auto at = headers.find(name);
   const std::int64_t* number = at == headers.end() ? nullptr : at->second.as<std::int64_t>();
@@ -29,8 +30,8 @@ Arrival read_headers(const client::Table& headers) {
   Arrival arrival;
   arrival.producer = from_zero(headers, "producer");
   arrival.record = from_zero(headers, "record");
-  // from_zero() returns the largest integer for a missing header. Adding 1 makes it 0, the invalid
-  // value.
+  // `seq` and `pass` are 1-based, so add back the 1 that from_zero() subtracts. For a missing
+  // header, UINT64_MAX wraps to 0, which no valid message has.
   arrival.seq = from_zero(headers, "seq") + 1;
   arrival.pass = from_zero(headers, "pass") + 1;
   return arrival;

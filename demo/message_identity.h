@@ -7,13 +7,13 @@
 
 namespace segue::demo {
 
-/// Builds a demo message's header. The headers "producer", "seq", "pass" and "record" identify the
-/// message and are all 1-based.
+/// Builds a demo message's header. Four 1-based headers identify the message: "producer", "seq",
+/// "pass" (which repetition of the input file) and "record" (the position in that file).
 client::MessageHeader message_header(const RecordFile& file, const PublishPlan& plan,
                                      std::size_t producer, std::uint64_t seq);
 
-/// Extracts a delivery's identity. Missing headers yield values that match no planned message. The
-/// result's `routing_key` points into `delivery`.
+/// Extracts the fields that the checker verifies from a delivery. Missing headers yield values that
+/// match no published message. The result's `routing_key` points into `delivery`.
 Arrival read_arrival(const client::Delivery& delivery);
 
 /// Like read_arrival(), but fills in only the fields that come from headers.

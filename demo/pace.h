@@ -14,7 +14,7 @@ namespace segue::demo {
 /// Thread-safe.
 class Pace {
  public:
-  /// Starts the clock at `now`. Requires `per_second` >= 1.
+  /// Allows `per_second` messages per second, counted from `now`. Requires `per_second` >= 1.
   Pace(std::uint64_t per_second, TimePoint now) : per_second_(per_second), start_(now) {}
 
   /// Blocks until publishing is allowed, and returns how many messages (1 to `wanted`) the caller
@@ -22,7 +22,7 @@ class Pace {
   std::uint64_t take(std::uint64_t wanted);
   /// Sets the cap on the total number of messages, which is initially 0.
   void set_limit(std::uint64_t messages);
-  /// Removes the rate limit. The cap still applies.
+  /// Removes the per-second limit. The total set by set_limit() still applies.
   void lift_rate();
   /// Makes all current and future calls to take() return 0.
   void stop();

@@ -30,7 +30,7 @@ Producer::~Producer() {
 }
 
 void Producer::stop() {
-  // Closing the connection unblocks a publish() that is waiting on a full window.
+  // Closing the connection wakes a publish() that is blocked by too many unconfirmed messages.
   (void)connection_.close(std::chrono::milliseconds(0));
   if (thread_.joinable()) thread_.join();
 }

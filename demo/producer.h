@@ -18,8 +18,9 @@ struct ProducerContext {
   const PublishPlan& plan;
   SharedChecker& shared_checker;
   Pace& pace;
-  std::string router;                            // an endpoint
-  std::chrono::milliseconds publish_timeout{0};  // how long publish() may block on a full window
+  std::string router;  // the router's endpoint
+  /// How long publish() may block while too many messages are unconfirmed.
+  std::chrono::milliseconds publish_timeout{0};
 };
 
 /// Publishes one share of the records on its own connection and thread, and records the confirms in

@@ -5,17 +5,18 @@
 
 namespace segue::demo {
 
-/// Assigns records to producers round-robin. Each producer publishes its records in file order,
-/// once per pass, with sequence numbers starting at 1. Immutable.
+/// Assigns the input file's records to producers round-robin. The file may be published several
+/// times, and each repetition is called a pass. Each producer publishes its records in file order,
+/// with sequence numbers starting at 1. Immutable.
 class PublishPlan {
  public:
-  /// Plans enough full passes to reach `min_messages`, and at least one. Uses at most one producer
-  /// per record. Requires `records` and `producers` >= 1.
+  /// Plans to publish the whole file as often as needed to reach `min_messages`, and at least once.
+  /// Uses no more producers than there are records. Requires `records` and `producers` >= 1.
   PublishPlan(std::size_t records, std::size_t producers, std::uint64_t min_messages);
 
   struct Item {
-    std::uint64_t pass = 0;  // from 1
-    std::size_t record = 0;  // from 0
+    std::uint64_t pass = 0;  // which repetition of the input file, starting at 1
+    std::size_t record = 0;  // 0-based index of the record in the input file
     bool operator==(const Item&) const = default;
   };
 
@@ -25,7 +26,8 @@ class PublishPlan {
   std::uint64_t total() const { return passes_ * records_; }
   /// Returns the number of messages that `producer` (0-based) publishes.
   std::uint64_t count(std::size_t producer) const { return passes_ * share(producer); }
-  /// Returns the pass and record of message `seq`. Requires 1 <= seq <= count(producer).
+  /// Returns which record, in which repetition of the file, `producer` publishes as message `seq`.
+  /// Requires 1 <= seq <= count(producer).
   Item item(std::size_t producer, std::uint64_t seq) const;
 
  private:

@@ -15,8 +15,9 @@ struct QueuePlan {
   std::vector<std::string> patterns;
 };
 
-/// Returns the queues for a kind of file. The first matches every message. The names are chosen to
-/// cover nodes n1, n2 and n3 with the default 32 shards.
+/// Returns the queues that the demo declares for this kind of input file. The first queue receives
+/// every message. A queue's name determines its shard, and the names are chosen so that nodes n1,
+/// n2 and n3 each get a queue with the default 32 shards.
 std::vector<QueuePlan> queue_plans(RecordFile::Kind kind);
 
 }  // namespace segue::demo

@@ -13,10 +13,10 @@ namespace segue::demo {
 
 /// An input file split into records. There are two kinds:
 ///
-///  - a Debian package database (/var/lib/dpkg/status, or what apt keeps of an archive): paragraphs
-///    of "Field: value" lines, separated by blank lines. A paragraph is a record, byte for byte
-///    with the newline of its last line; its key is `<section>.<priority>`, see topic_key.h.
-///  - anything else: a line, without its newline, is a record; its key is "lines.plain".
+///  - A Debian package database, such as /var/lib/dpkg/status, has paragraphs of "Field: value"
+///    lines separated by blank lines. Each paragraph, including its final newline, is a record
+///    with the routing key `<section>.<priority>` (see topic_key.h).
+///  - In any other file, each line without its newline is a record with the key "lines.plain".
 ///
 /// A file is a package database if its first paragraph has a `Package` field. Immutable.
 class RecordFile {
@@ -52,7 +52,9 @@ class RecordFile {
   void split_lines();
   void add(std::string_view body, std::string key);
 
-  std::unique_ptr<const std::string> text_;  // on the heap, so that views survive a move
+  // The file's contents. They are on the heap so that each Record::body stays valid when the
+  // RecordFile is moved.
+  std::unique_ptr<const std::string> text_;
   Kind kind_ = Kind::kLines;
   std::vector<Record> records_;
   std::uint64_t bytes_ = 0;

@@ -39,10 +39,10 @@ client::Status add_definitions(client::Connection& connection, const std::string
                                Definitions& to, std::vector<std::string>* server_named = nullptr);
 v1::PolicyDefinition policy_definition(const client::PolicyDescription& policy,
                                        const std::string& vhost);
-/// Adds the virtual hosts and their limits, but not their contents.
+/// Adds the cluster's virtual hosts and their limits to `to`, but not the objects inside them.
 client::Status add_vhosts(client::Connection& connection, Definitions& to);
 
-/// Adds the users and their permissions.
+/// Adds the cluster's users and their permissions to `to`.
 client::Status add_users(client::Connection& connection, Definitions& to);
 
 /// Fetches the current definitions of the virtual hosts that `wanted` refers to. Includes users

@@ -26,7 +26,7 @@ std::size_t unavailable_shards(const client::ClusterDescription& cluster) {
 Table router_table(const client::ClusterDescription& cluster) {
   Table table({{"ROUTER"}, {"ENDPOINT"}, {"SESSIONS", Table::Align::kRight}, {"UP"}});
   for (const client::RouterDescription& router : cluster.routers) {
-    // A router has no statistics about other routers.
+    // Sessions and uptime are known only for the router that answered the query (`self`).
     table.add({router.id, router.endpoint, router.self ? grouped(router.sessions) : "-",
                router.self ? human_duration(in_ms(router.uptime)) : "-"});
   }
@@ -70,8 +70,9 @@ const client::NodeDescription* find_node(const client::ClusterDescription& clust
   return found == cluster.nodes.end() ? nullptr : &*found;
 }
 
-// Lists blocked nodes, quarantined messages and blocked shards. Groups shards by node and reason,
-// and omits a shard whose reason repeats its node's.
+// Returns the warnings that `segue status` prints below the node table: nodes and shards that block
+// publishes, and damaged messages. Shards are grouped by node and reason. A shard is omitted if the
+// same reason was already printed for its node.
 std::string reasons(const client::ClusterDescription& cluster) {
   std::string out;
   for (const client::NodeDescription& node : cluster.nodes) {

@@ -11,8 +11,8 @@ bool healthy(const client::ClusterDescription& cluster);
 
 /// The health of one router or node.
 struct MemberHealth {
-  bool known = false;  // the id names a router or node
-  bool up = false;     // it is the queried router, or a node connected to that router
+  bool known = false;  // the cluster has a router or node with the requested id
+  bool up = false;     // the member is the router that replied, or a node connected to it
   std::string text;    // a one-line description
 };
 MemberHealth member_health(const client::ClusterDescription& cluster, const std::string& id);

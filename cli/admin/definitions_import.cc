@@ -189,7 +189,8 @@ std::optional<DefinitionsImport::Reply> DefinitionsImport::send(const Job& job) 
     options.update = job.exists() ? options_.update : operation.declare_vhost().update();
     return waiting_for(sessions_.own().admin().declare_vhost_async(vhost.name(), options));
   }
-  // Use the existing connection: once a user exists, new connections must log in.
+  // Users and permissions are set over the command's already open connection, because a new
+  // connection would have to log in once the first user exists.
   if (operation.has_set_user()) {
     const v1::UserChange& user = operation.set_user();
     client::UserOptions options;

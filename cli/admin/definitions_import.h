@@ -28,9 +28,9 @@ class DefinitionsImport {
 
   /// Determines which objects in `wanted` are missing from `current` or differ from it.
   void plan(const Definitions& wanted, const Definitions& current);
-  /// Applies the plan until it completes, a fatal error occurs or the user interrupts. Calls
-  /// `on_refusal` for each refused object. A dry run evaluates the catalog rules locally and
-  /// ignores the cluster's queue limit.
+  /// Creates or updates the objects that plan() selected, stopping early on a fatal error or an
+  /// interrupt. Calls `on_refusal` for each refused object. A dry run validates the changes locally
+  /// instead of sending them, and ignores the cluster's queue limit.
   void run(
       const std::function<void(const std::string& object, const std::string& why)>& on_refusal);
 

@@ -10,8 +10,8 @@ namespace segue::cli {
 /// The garbage collection state of one queue.
 struct QueueGarbage {
   std::string name;
-  bool paused = false;   // paused individually, not through its node
-  bool running = false;  // a manual collection is in progress
+  bool paused = false;   // collection is paused for this queue, regardless of any node-wide pause
+  bool running = false;  // a collection started by `segue gc run` is in progress
 };
 
 /// Formats the output of `segue segments`, with a usage bar for each segment.

@@ -157,8 +157,9 @@ std::string bash_arguments(const CommandSyntax& command) {
   return out;
 }
 
-// Returns the fish rules for positional arguments. Option values are counted as arguments too, so
-// the rule for the last argument also applies to all later positions.
+// Returns the fish completion rules for a command's positional arguments. The script finds the
+// current position by counting words without a leading '-', which includes option values. The count
+// can thus be too high, so the last argument's rule also matches all later positions.
 std::string fish_arguments(const CommandSyntax& command) {
   std::string out;
   const std::size_t before = command.two_words() ? 3 : 2;

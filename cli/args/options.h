@@ -24,8 +24,8 @@ namespace segue::cli {
 ///     SEGUE_RETURN_IF_ERROR(parse_arguments(options, arguments));
 class OptionTable {
  public:
-  /// `name` has no leading dashes. `letter` is the short form, or 0. `value` is the placeholder
-  /// shown in --help, such as "N".
+  /// Describes one command-line option. `name` has no leading dashes. `letter` is the short form,
+  /// or 0. `value` is the placeholder shown in --help, such as "N".
   struct Option {
     std::string name;
     char letter = 0;

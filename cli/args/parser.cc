@@ -12,8 +12,9 @@ namespace segue::cli {
 
 namespace {
 
-// CLI11 takes the value of "--body=" from the next argument, and splits the positional "[a,b]" into
-// a list. Both must stay literal, so they get a trailing NUL, which no real argument can contain.
+// Appends a NUL to arguments that the CLI11 parser would misread: it takes the value of "--body="
+// from the next argument, and splits "[a,b]" into a list. No real argument contains a NUL, so
+// unescape_argument() can safely remove it after parsing.
 std::string escape_argument(const std::string& text) {
   return text.ends_with('=') || text.ends_with(']') ? text + '\0' : text;
 }

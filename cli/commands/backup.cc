@@ -104,7 +104,8 @@ class BackupCommand final : public SessionCommand {
     for (const auto& node : cluster->nodes) {
       if (node.id != cluster->catalog_leader) nodes.push_back(node.id);
     }
-    // Copy the leader last, so that no node's backup has a newer catalog than the leader's.
+    // Back up the catalog leader last. The other nodes replicate the catalog (the cluster's
+    // metadata) from the leader, so their backups must not hold a newer version than the leader's.
     nodes.push_back(cluster->catalog_leader);
     if (!node_.empty()) nodes = {node_};
     if (status_ || cancel_) return query_nodes(console, connection, nodes);

@@ -88,7 +88,8 @@ class BindingDelete final : public BindingChange {
     return kExitOk;
   }
 
-  // Returns true if the binding exists, or if the lookup fails.
+  // Returns true if the binding exists. Also returns true if the lookup fails, so that the command
+  // never wrongly prints "does not exist".
   bool exists(client::Connection& connection) const {
     const auto bindings = connection.admin().list_all_bindings(binding_.exchange, binding_.queue);
     if (!bindings) return true;

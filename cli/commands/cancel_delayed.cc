@@ -17,7 +17,7 @@ namespace {
 
 using PositionRange = client::Admin::PositionRange;
 
-/// Longer lists of ranges are split over several requests.
+/// The maximum number of position ranges in one cancel request. Longer lists use several requests.
 constexpr std::size_t kMaxRangesPerRequest = 10'000;
 
 Result<PositionRange> parse_positions(const std::string& text) {

@@ -109,7 +109,8 @@ class ConsumeCommand final : public SessionCommand {
       return report(console, fmt::format("consume from '{}'", queue_), consumer.error());
     const int code = take(console, connection, *consumer, plan);
     console.end_progress();
-    // Unsubscribe first, because sending the deferred acks would allow more deliveries.
+    // With --count, the last messages are still unacknowledged. Unsubscribe before settle_held()
+    // acknowledges them, or the freed prefetch slots would let the broker deliver extra messages.
     consumer->close();
     return settle_held(console, code);
   }
@@ -121,7 +122,8 @@ class ConsumeCommand final : public SessionCommand {
     return usage_error(fmt::format("expected a 32-bit integer, got '{}'", text.substr(0, 40)));
   }
 
-  // --count needs manual acks to limit deliveries. The reply queue supports only no-ack mode.
+  // Returns true if the subscription uses auto-ack. --count overrides --no-ack, because limiting
+  // deliveries needs manual acks. The exception is amq.reply-to, which supports only auto-ack.
   bool no_ack() const { return no_ack_ && (!count_ || is_reply_queue(queue_)); }
 
   // Handles --count 0, which consumes nothing but still reports a missing queue.
@@ -194,7 +196,7 @@ class ConsumeCommand final : public SessionCommand {
         }
       }
     }
-    // Drop completed acks to bound memory use.
+    // Collect the results of acks that have completed, so that `acks_` does not grow without bound.
     while (!acks_.empty() &&
            acks_.front().second.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
       await_oldest_ack();
@@ -214,8 +216,9 @@ class ConsumeCommand final : public SessionCommand {
     acks_.pop_front();
   }
 
-  // Sends the deferred acks and waits until all acks are durable. Returns a failure code if an ack
-  // failed or, with --count, if its outcome is unknown.
+  // Acknowledges the messages in `held_`, whose acks were postponed to enforce --count, and waits
+  // until all acks are durable. Returns a failure code if an ack failed or, with --count, if its
+  // outcome is unknown.
   int settle_held(Console& console, int code) {
     for (const client::Delivery& delivery : held_) acks_.push_back({1, delivery.ack_confirmed()});
     while (!acks_.empty()) await_oldest_ack();

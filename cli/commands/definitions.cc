@@ -210,7 +210,7 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
   }
 
  private:
-  /// Waits up to --wait for the catalog leader. Returns false if interrupted.
+  /// Waits up to --wait until the cluster can accept declares. Returns false only if interrupted.
   bool wait_until_up(Console& console, client::Connection& connection) const {
     const auto end = std::chrono::steady_clock::now() + wait_;
     while (std::chrono::steady_clock::now() < end) {
@@ -224,7 +224,7 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
   void print_differences(Console& console, const ReadDefinitions& document,
                          DefinitionDifferences differences, const DefinitionsImport& importing,
                          std::size_t left_out) const {
-    // List a refused object only once, as refused.
+    // Refused objects are reported separately, so omit them from the missing and different lists.
     for (const auto& [object, why] : importing.refusals()) {
       std::erase(differences.missing, object);
       std::erase(differences.different, object);

@@ -19,7 +19,7 @@ class ExchangeDeclare final : public SessionCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(name_, {"NAME", "the exchange's name"});
-    // The cluster validates the type, so this is not a choice().
+    // --type accepts any text rather than a fixed list, because the cluster validates the type.
     options.text(settings_.type,
                  {"type", 't', "TYPE",
                   "direct, fanout, topic, headers or x-consistent-hash (default: direct)"});
@@ -111,7 +111,9 @@ class ExchangeList final : public SessionCommand {
     }
     const auto listed = connection.admin().list_all_policies();
     if (!listed) return report(console, "list the policies", listed.error());
-    Policies policies;  // all from one virtual host, so its name does not matter
+    // `Policies` is keyed by virtual host. All listed policies belong to the same one, so
+    // kDefaultVhost serves as a placeholder key, here and in alternate_of().
+    Policies policies;
     for (const client::PolicyDescription& policy : *listed) {
       policies.set(policy_definition(policy, std::string(kDefaultVhost)));
     }

@@ -82,7 +82,8 @@ class ExportCommand final : public SessionCommand {
       down.text = "its node does not answer";
       return report(console, fmt::format("export '{}'", queue_), down);
     }
-    // Check read permission before writing the header, so that a refusal leaves the file empty.
+    // Browse once to test for read permission before writing any output, so that a refused export
+    // leaves the output file empty.
     const auto readable = connection.admin().browse(queue_, 0, 1);
     if (!readable) return report(console, fmt::format("export '{}'", queue_), readable.error());
     const std::uint64_t initial_count = status->ready + (remove_ ? 0 : status->unacked);
@@ -98,7 +99,8 @@ class ExportCommand final : public SessionCommand {
     console.end_progress();
     if (remove_ && code == kExitOk) skipped_ = limit_ - taken_;
     if (code != kExitOk && code != kExitInterrupted) return code;
-    // With --remove the stream is the only copy, so complete it even after an interrupt.
+    // With --remove the exported messages no longer exist in the queue, so write the end marker
+    // even after an interrupt to leave a valid export file.
     if (code == kExitOk || remove_) {
       if (!console.write(writer_.end(skipped_)) || !console.sync()) return output_failed(console);
     }
@@ -138,7 +140,8 @@ class ExportCommand final : public SessionCommand {
     return true;
   }
 
-  /// Writes the pending block. Returns false on a write error.
+  /// Writes the messages buffered by add() as one block of the export. Returns false on a write
+  /// error.
   bool write_block(Console& console) {
     if (builder_.empty()) return true;
     block_bytes_ = 0;
@@ -150,7 +153,7 @@ class ExportCommand final : public SessionCommand {
                                  counted(limit_, "message")));
   }
 
-  // Exports by browsing, which leaves the queue unchanged.
+  // Exports the messages without consuming them, so the queue is unchanged. Returns an exit code.
   int copy(Console& console, client::Connection& connection) {
     std::uint64_t after = 0;
     std::uint64_t written = 0;
@@ -181,7 +184,7 @@ class ExportCommand final : public SessionCommand {
     return kExitOk;
   }
 
-  // Exports by consuming, for --remove.
+  // Implements --remove: consumes the messages and exports them. Returns an exit code.
   int take(Console& console, client::Connection& connection) {
     if (limit_ == 0) return kExitOk;
     client::ConsumerOptions options;
@@ -190,7 +193,8 @@ class ExportCommand final : public SessionCommand {
     auto consumer = connection.subscribe(queue_, options);
     if (!consumer) return report(console, fmt::format("export '{}'", queue_), consumer.error());
     int code = take_all(console, connection, *consumer);
-    // Wait for outstanding acks. Only flushed messages have been acknowledged.
+    // Wait for the broker to confirm the acks already sent. Messages that were not written to the
+    // output were never acknowledged, so they stay in the queue.
     settle_all();
     consumer->close();
     return code;
@@ -220,7 +224,7 @@ class ExportCommand final : public SessionCommand {
       } else if (pending_.empty()) {
         settle_all();
         if (is_drained(connection, consumer, queue_))
-          return kExitOk;  // other consumers may have taken the rest
+          return kExitOk;  // the queue emptied early, e.g. because of other consumers
         continue;
       }
       if (!write_and_settle(console)) return output_failed(console);
@@ -261,9 +265,9 @@ class ExportCommand final : public SessionCommand {
   std::uint64_t limit_ = 0;
   std::uint64_t taken_ = 0;  // messages consumed with --remove
   ExportWriter writer_;
-  MessageBatchBuilder builder_;  // the pending block
+  MessageBatchBuilder builder_;  // messages not yet written to the output
   std::uint64_t block_bytes_ = 0;
-  std::vector<client::Deliveries> pending_;  // the pending block's deliveries, with --remove
+  std::vector<client::Deliveries> pending_;  // with --remove: deliveries to ack once written
   std::deque<std::pair<std::uint64_t, std::future<client::Status>>> acks_;
   std::uint64_t skipped_ = 0;
   std::uint64_t unconfirmed_acks_ = 0;

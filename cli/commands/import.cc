@@ -33,7 +33,8 @@ constexpr const char* kImportDescription =
     "  segue import copy < orders.segue\n"
     "  segue import copy --skip 12000 < orders.segue\n";
 
-/// The import waits for all confirms after this many bytes, to advance the resume point.
+/// After this many body bytes, the import waits for all confirms. This keeps the --skip value that
+/// it suggests after a failure up to date.
 constexpr std::uint64_t kConfirmIntervalBytes = 16 << 20;
 
 class ImportCommand final : public SessionCommand {
@@ -185,7 +186,8 @@ class ImportCommand final : public SessionCommand {
     return settle(feed);
   }
 
-  /// Periodically waits for all confirms and advances the resume point. Returns an exit code.
+  /// Waits for all confirms once per kConfirmIntervalBytes, and records how many messages a retry
+  /// of the import could --skip. Returns an exit code.
   int settle(PublishFeed& feed) {
     if (unsettled_bytes_ < kConfirmIntervalBytes) return check_rejections(feed);
     unsettled_bytes_ = 0;
@@ -202,7 +204,8 @@ class ImportCommand final : public SessionCommand {
   std::vector<client::PreparedHeader> prepare(const MessageBatch& messages) const {
     std::vector<client::PreparedHeader> headers;
     for (const std::string_view bytes : messages.distinct_headers()) {
-      v1::MessageHeader wire;  // already validated by the parser
+      v1::MessageHeader wire;
+      // Parsing cannot fail, because ExportParser has already validated these bytes.
       (void)wire.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
       client::MessageHeader header = client::from_wire(wire);
       header.mandatory = false;
@@ -223,8 +226,8 @@ class ImportCommand final : public SessionCommand {
   std::uint64_t skip_ = 0;
   std::uint64_t skipped_ = 0;
   std::uint64_t unsettled_bytes_ = 0;
-  std::uint64_t confirmed_prefix_ =
-      0;  // length of the fully confirmed prefix of published messages
+  // The first this many published messages are all confirmed, so a retry can --skip them.
+  std::uint64_t confirmed_prefix_ = 0;
   bool ended_ = false;
 };
 

@@ -160,7 +160,8 @@ class PublishCommand final : public SessionCommand {
     if (const auto server = connection.server()) {
       limit = static_cast<std::size_t>(server->max_message_bytes);
     }
-    // JSON escaping expands a body up to sixfold. The extra MiB is for the other fields.
+    // An NDJSON line can be longer than its message: JSON escaping expands a body up to sixfold,
+    // and 1 MiB is allowed for the other fields.
     if (ndjson_) limit = limit * 6 + (std::size_t{1} << 20);
     if (!lines_ && !ndjson_) return publish_entire_input(console, feed, *input, limit);
     LineSplitter lines(limit);
@@ -281,7 +282,7 @@ class PublishCommand final : public SessionCommand {
   std::optional<std::string> queue_;
   std::optional<std::string> body_;
   client::MessageHeader header_;
-  std::optional<std::string> exchange_override_;  // overrides the field in NDJSON input
+  std::optional<std::string> exchange_override_;  // replaces the "exchange" of each NDJSON line
   std::optional<std::string> key_override_;
   bool lines_ = false;
   bool ndjson_ = false;

@@ -131,7 +131,8 @@ class UpCommand final : public Command {
   }
 
  private:
-  // Prints the catalog leader's log lines about the definitions it applied at startup.
+  // Prints the outcome of importing the definitions file at startup. The outcome is read from the
+  // log of the node that performed the import, the catalog leader.
   void report_definitions(Console& console, const LocalCluster& cluster,
                           const ClusterConfig& config) const {
     if (!definitions_ && config.definitions.empty()) return;
@@ -223,7 +224,7 @@ class UpCommand final : public Command {
     const Result<std::string> yaml =
         cluster_yaml({data_dir_, wanted, endpoint_.value_or(free_router_endpoint()), "sync"});
     if (!yaml) return yaml.status();
-    // Validate before overwriting the previous run's file.
+    // Validate the generated YAML before it overwrites the cluster.yaml of an earlier `segue up`.
     SEGUE_RETURN_IF_ERROR(
         parse_cluster_config(*yaml, "the generated cluster.yaml", process_environment()).status());
     config_path_ = data_dir_ + "/cluster.yaml";
@@ -279,7 +280,8 @@ class UpCommand final : public Command {
     return code_of(event);
   }
 
-  // Returns the child's exit code if it has one, because it is more specific than ours.
+  // Returns the exit code for `segue up` after a router or node has exited: that process's own
+  // nonzero code if it has one, or else the generic failure code.
   static int code_of(const LocalCluster::Event& event) {
     return event.exit_code > 0 ? event.exit_code : kExitRefused;
   }
@@ -333,7 +335,7 @@ class UpCommand final : public Command {
         console.note("segue: " + event.text);
         if (event.kind == LocalCluster::Event::Kind::kGaveUp) gave_up = code_of(event);
       }
-      // Keep running while any process is left, since the other shards are still available.
+      // Exit only when no router or node is left, because a partial cluster may still serve queues.
       if (gave_up && cluster.none_running()) return *gave_up;
       console.wait_readable(-1, 200);
     }

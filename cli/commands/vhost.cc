@@ -28,8 +28,8 @@ client::Result<std::optional<client::VhostDescription>> find_vhost(client::Conne
 
 constexpr std::uint64_t kMaxVhostLimit = std::uint64_t{1} << 62;
 
-/// Always connects to "/", because the configured virtual host may be the one being created or
-/// deleted.
+/// Base class of the `segue vhost` commands. They always connect to the virtual host "/", because
+/// the configured one may be the one being created or deleted.
 class VhostCommand : public SessionCommand {
  public:
   int run(Console& console) override {

@@ -12,10 +12,10 @@ namespace segue::cli {
 /// The address and credentials used to connect to a cluster.
 struct Endpoint {
   std::vector<std::string> routers;  // ZeroMQ endpoints, tried in order
-  std::string vhost;                 // empty: "/"
+  std::string vhost;                 // empty selects the default virtual host "/"
   std::string user;                  // empty for an anonymous connection
   std::string password;
-  std::string source;  // the origin of `routers` for error messages, e.g. "--router"
+  std::string source;  // where `routers` was configured, e.g. "--router"; shown in errors
 };
 
 inline constexpr const char* kDefaultRouter = "tcp://127.0.0.1:5680";

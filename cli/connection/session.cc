@@ -16,7 +16,8 @@ namespace {
 
 using std::chrono::steady_clock;
 
-// Added to the request timeout so that the router times out first. Its error names the failed node.
+// The client waits this much longer than --timeout for a reply, to let the router's own timeout
+// error arrive first. The router's error is more useful, because it names the failed node.
 constexpr std::chrono::milliseconds kTimeoutMargin{2000};
 
 Result<std::string> checked_password(const std::string& source, std::string line) {
@@ -63,7 +64,7 @@ std::string_view hint_of(const client::Error& error) {
       return "the node is low on memory or disk; consume messages or add capacity (see `segue "
              "status`)";
     case client::ErrorCode::kNotFound:
-      // The missing object may be a node, in which case the hint does not apply.
+      // NOT_FOUND can also refer to a node. Give the hint only for a missing queue or exchange.
       if (!names("queue") && !names("exchange")) return {};
       return "check the name with `segue queue list` or `segue exchange list`";
     case client::ErrorCode::kResourceLocked:
@@ -226,7 +227,7 @@ int SessionCommand::run(Console& console) {
       open_session(console, session_options_, exit_code, connection_options(), stalls_);
   if (!connection) return exit_code;
   exit_code = run_with(console, *connection);
-  // Do not report stalls while the connection closes.
+  // The command has finished, so stop printing "waiting: ..." notices before the connection closes.
   reporter.reset();
   return exit_code;
 }

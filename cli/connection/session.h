@@ -20,7 +20,8 @@ struct SessionOptions {
   std::string password_file;
   std::chrono::milliseconds timeout{std::chrono::seconds(10)};
 
-  /// Adds the options. `limits` completes the help text of --timeout: "how long to wait ...".
+  /// Adds the global options to `options`. `limits` is the phrase that follows "how long to wait"
+  /// in the help text of --timeout.
   void declare(OptionTable& options, const std::string& limits = "to connect and for each reply");
   /// Returns the selected virtual host.
   std::string home() const;
@@ -40,7 +41,8 @@ std::optional<client::Connection> open_session(Console& console, const SessionOp
                                                int& exit_code, client::ConnectionOptions base,
                                                StallTracker& stalls);
 
-/// Installs callbacks that report stalls to `stalls`, which must outlive the connection.
+/// Installs callbacks in `options` that report connection failures and blocked publishing to
+/// `stalls`, which must outlive the connection.
 void track_stalls(client::ConnectionOptions& options, StallTracker& stalls);
 /// Returns "connect to ENDPOINTS (from SOURCE)", for use with report().
 std::string connecting_to(const Endpoint& endpoint);
@@ -50,7 +52,8 @@ client::Error shorten_connect_error(client::Error error, StallTracker& stalls);
 
 /// Prints `error` with a hint and returns the matching exit code.
 int report(Console& console, const client::Error& error);
-/// Like the above, but names the failed operation, such as "declare queue 'a'".
+/// Prints "cannot <what>: <error>" with a hint and returns the matching exit code. `what` names the
+/// failed operation, such as "declare queue 'a'".
 int report(Console& console, const std::string& what, const client::Error& error);
 
 /// Base class of commands that use one connection to a cluster.
@@ -64,11 +67,12 @@ class SessionCommand : public Command {
   virtual int run_with(Console& console, client::Connection& connection) = 0;
   /// Returns command-specific connection settings. The global options are applied on top.
   virtual client::ConnectionOptions connection_options() const { return {}; }
-  /// Completes the help text of --timeout: "how long to wait ...".
+  /// Returns the phrase that follows "how long to wait" in the help text of --timeout.
   virtual std::string timeout_help() const { return "to connect and for each reply"; }
-  /// Returns the queue to name in stall messages, if any.
+  /// Returns the queue that the command works on, or "". The "waiting: ..." notices name this
+  /// queue.
   virtual std::string queue() const { return {}; }
-  /// Queries the queue, so that a stall is reported at once if its node is down.
+  /// Fetches the status of queue(), so that the user is told at once if the queue's node is down.
   void check_queue_node(client::Connection& connection);
 
   SessionOptions session_options_;

@@ -9,8 +9,8 @@
 
 namespace segue::cli {
 
-/// Prints a StallTracker's messages to standard error until destroyed. Uses its own thread, because
-/// the command's thread may be blocked.
+/// Prints a StallTracker's notices, which explain why a command is waiting, to standard error until
+/// destroyed. Uses its own thread, because the command's thread may be blocked.
 class StallReporter {
  public:
   /// Both arguments must outlive the reporter.

@@ -71,7 +71,8 @@ void StallTracker::on_connected() {
 void StallTracker::on_lost() {
   const std::lock_guard lock(mutex_);
   failed_.clear();
-  // The next router sends its own blocked state.
+  // Forget that the lost router was blocking publishes. After the reconnect, the new router reports
+  // whether publishes are still blocked.
   end(blocked_, "reconnecting");
 }
 

@@ -17,12 +17,12 @@ namespace segue::cli {
 class StallTracker {
  public:
   using TimePoint = std::chrono::steady_clock::time_point;
-  /// Shorter stalls are not reported.
+  /// A stall is reported to the user only once it has lasted this long.
   static constexpr std::chrono::milliseconds kReportThreshold{500};
 
   /// Sets the routers that the connection tries. Call before connecting.
   void set_routers(std::vector<std::string> routers) { routers_ = std::move(routers); }
-  /// Sets the queue to name in messages. Call before connecting.
+  /// Sets the queue that the notice about blocked publishes names. Call before connecting.
   void set_queue(std::string queue) { queue_ = std::move(queue); }
 
   void on_attempt_failed(const std::string& router, const std::string& why, TimePoint now);
@@ -34,16 +34,16 @@ class StallTracker {
 
   /// Returns the latest connection error of each router, or "" if none has failed.
   std::string connection_errors();
-  /// Returns the messages that are due. Each message is returned only once.
+  /// Returns the "waiting: ..." and "resumed: ..." lines to print now. Returns each line only once.
   std::vector<std::string> take(TimePoint now);
 
  private:
-  /// The state of one kind of stall.
+  /// Tracks one reason for waiting: unreachable routers, blocked publishes or a node that is down.
   struct Wait {
     std::optional<TimePoint> since;
-    std::string waiting;    // message while stalled
-    std::string recovered;  // message on recovery
-    std::string reported;   // the last message returned
+    std::string waiting;    // the text to print while the command is stalled
+    std::string recovered;  // the text to print when the stall ends
+    std::string reported;   // the last `waiting` text that take() returned, to avoid repeating it
   };
   static void begin(Wait& wait, std::string line, TimePoint now);
   static void end(Wait& wait, std::string line);
@@ -52,7 +52,7 @@ class StallTracker {
   std::vector<std::string> routers_;
   std::string queue_;
   std::mutex mutex_;
-  std::map<std::string, std::string> failed_;  // error per router since the last connection
+  std::map<std::string, std::string> failed_;  // each router's latest connection error
   Wait router_;
   Wait blocked_;
   Wait node_down_;

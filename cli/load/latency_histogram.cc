@@ -25,7 +25,8 @@ std::size_t LatencyHistogram::bucket_count() {
 
 std::size_t LatencyHistogram::bucket_of(std::uint64_t value) {
   if (value < kExact) return static_cast<std::size_t>(value);
-  const int shift = std::bit_width(value) - kExactBits;  // 1 for [2^8, 2^9)
+  // `shift` is the number of low bits that the bucket ignores: 1 for 256..511, 2 for 512..1023, ...
+  const int shift = std::bit_width(value) - kExactBits;
   const auto step = static_cast<std::size_t>(value >> shift) - kSteps;
   return kExact + static_cast<std::size_t>(shift - 1) * kSteps + step;
 }
@@ -34,7 +35,7 @@ std::uint64_t LatencyHistogram::bucket_top(std::size_t bucket) {
   if (bucket < kExact) return bucket;
   const std::size_t shift = (bucket - kExact) / kSteps + 1;
   const std::uint64_t step = (bucket - kExact) % kSteps + kSteps;
-  // The last bucket's end is 2^64 - 1: adding one before shifting would overflow.
+  // This equals ((step + 1) << shift) - 1, but does not overflow for the last bucket.
   return (step << shift) + ((std::uint64_t{1} << shift) - 1);
 }
 

@@ -15,7 +15,7 @@ namespace segue::cli {
 /// The other results are valid only after stop().
 class LoadConsumer {
  public:
-  /// Subscribes and starts. `connection` outlives the consumer.
+  /// Subscribes to `queue` and starts the consuming thread. `connection` must outlive the consumer.
   static client::Result<std::unique_ptr<LoadConsumer>> start(client::Connection& connection,
                                                              const std::string& queue,
                                                              std::uint32_t prefetch);

@@ -23,7 +23,7 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr milliseconds kWatchInterval{100};
-// The run fails if the consumers receive nothing for this long.
+// The benchmark fails if messages are outstanding and the consumers receive none for this long.
 constexpr std::chrono::seconds kDeliveryTimeout{15};
 
 double own_cpu_seconds() {
@@ -99,7 +99,8 @@ class LoadRun {
     if (report_.problem.empty()) report_.problem = text;
   }
 
-  // Assigns queues to connections round-robin. Surplus connections share queues.
+  // Opens the consumer connections and assigns the queues to them round-robin. With more
+  // connections than queues, several connections consume the same queue.
   void start_consumers() {
     for (std::uint64_t i = 0; i < options_.consumers; ++i) {
       auto connection = client::Connection::open(options_.connection);

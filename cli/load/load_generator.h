@@ -9,7 +9,8 @@
 
 namespace segue::cli {
 
-/// Receives a progress line about ten times a second. Returns true to stop the run.
+/// A callback that receives a progress line about ten times a second. Returns true to stop the
+/// benchmark.
 using LoadWatcher = std::function<bool(const std::string& progress)>;
 
 /// Runs producers and consumers on temporary queues, which it deletes afterwards. Returns an error

@@ -12,9 +12,9 @@ namespace segue::cli {
 /// The workload of `segue bench`.
 struct LoadOptions {
   std::uint64_t size = 1024;                   // body size in bytes
-  std::uint64_t queues = 1;                    // used round-robin
+  std::uint64_t queues = 1;                    // producers publish to the queues round-robin
   std::uint64_t producers = 1;                 // each has a connection and a thread
-  std::uint64_t consumers = 0;                 // connections; 0: publish only
+  std::uint64_t consumers = 0;                 // consuming connections; 0 means publish only
   std::uint64_t window = 1000;                 // max unconfirmed messages per producer
   std::uint64_t prefetch = 1000;               // max unacknowledged messages per subscription
   std::uint64_t rate = 0;                      // total messages per second; 0 is unlimited

@@ -12,7 +12,8 @@ namespace segue::cli {
 
 namespace {
 
-// A confirm handler runs after its message has left the window, so the ring spans several windows.
+// The ring buffer of send times holds this multiple of the maximum number of unconfirmed messages,
+// as a margin against overwriting an entry before the confirm handler has read it.
 constexpr std::uint64_t kWindowsKept = 4;
 constexpr std::chrono::seconds kConfirmTimeout{60};
 constexpr std::chrono::milliseconds kStopPollInterval{100};
@@ -60,8 +61,9 @@ bool LoadProducer::finished(TimePoint now) const {
   return options_.count > 0 ? published() >= options_.count : now >= options_.end;
 }
 
-// Blocks until the window has room. Returns false on `stop` or a timeout. The wait is timed because
-// setting `stop` sends no notification, and no confirm arrives while the cluster is down.
+// Blocks until fewer than `options_.window` messages are unconfirmed. Returns false on `stop` or a
+// timeout. Wakes periodically to check `stop`, because setting it sends no notification and no
+// confirm arrives while the cluster is down.
 bool LoadProducer::wait_for_window(const std::atomic<bool>& stop) {
   const auto has_room = [this] {
     return published() - settled_.load(std::memory_order_acquire) < options_.window;
@@ -125,13 +127,15 @@ client::Status LoadProducer::publish_all(client::Publisher& publisher,
 
 client::Status LoadProducer::run(const std::atomic<bool>& stop) {
   client::ConnectionOptions connection_options = options_.connection;
-  // This class enforces the window itself, so that waiting for room is not measured as latency.
+  // wait_for_window() limits the unconfirmed messages. Set the client library's limit higher, so
+  // that publish() does not block on it, which would be measured as latency.
   connection_options.max_in_flight_messages = options_.window * 2;
   connection_options.full_timeout = std::chrono::milliseconds(200);
   auto connection = client::Connection::open(std::move(connection_options));
   if (!connection) return connection.error();
   client::Publisher& publisher = connection->publisher();
-  // The default timer slack extends each sleep by up to 50 us, which would count as broker latency.
+  // Minimize Linux's timer slack. By default it extends each sleep between publishes by up to 50
+  // us, which would count as broker latency.
   if (options_.interval_ns > 0) ::prctl(PR_SET_TIMERSLACK, 1UL);
   publisher.on_confirm([this](const client::ConfirmEvent& event) { on_confirm(event); });
   std::this_thread::sleep_until(options_.start);

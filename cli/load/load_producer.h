@@ -13,19 +13,20 @@
 
 namespace segue::cli {
 
-/// Publishes on its own connection, at a fixed rate or as fast as the window allows. The counters
-/// are thread-safe. The other results are valid only after run() returns.
+/// Publishes benchmark messages on its own connection, at a fixed rate or as fast as the limit on
+/// unconfirmed messages allows. The counters are thread-safe. The other results are valid only
+/// after run() returns.
 class LoadProducer {
  public:
   struct Options {
     client::ConnectionOptions connection;
     std::vector<std::string> queues;
-    std::size_t first_queue = 0;  // index at which round-robin starts
+    std::size_t first_queue = 0;  // index in `queues` of the first message's destination
     std::uint64_t size = 0;
     std::uint64_t window = 1000;
-    double interval_ns = 0;   // time between messages; 0 is unlimited
+    double interval_ns = 0;   // time between messages; 0 means no rate limit
     double offset_ns = 0;     // delay from `start` to the first message
-    std::uint64_t count = 0;  // 0: until `end`
+    std::uint64_t count = 0;  // messages to publish; 0 means publish until the time `end`
     TimePoint start;
     TimePoint end;
   };
@@ -54,12 +55,13 @@ class LoadProducer {
 
   const Options options_;
   const SystemClock clock_;
-  // A ring of send times, indexed by sequence number. The client's lock orders the write before a
-  // publish with the read in the confirm handler.
+  // A ring buffer of send times, indexed by sequence number. It needs no mutex: an entry is written
+  // before publish() and read in the confirm handler, and the client library's lock synchronizes
+  // the two.
   std::vector<TimePoint> sent_at_;
   std::atomic<std::uint64_t> published_{0};
-  std::atomic<std::uint64_t> settled_{0};  // confirmed or rejected
-  std::mutex window_mutex_;  // orders updates of settled_ with waits on window_opened_
+  std::atomic<std::uint64_t> settled_{0};  // number of messages confirmed or rejected
+  std::mutex window_mutex_;  // held to update settled_, so window_opened_ loses no wakeup
   std::condition_variable window_opened_;
   std::atomic<std::uint64_t> confirmed_{0};
   std::atomic<std::uint64_t> rejected_{0};

@@ -15,9 +15,9 @@ namespace segue::cli {
 class ChildProcess {
  public:
   struct Options {
-    std::string program;  // a path
+    std::string program;  // path of the executable
     std::vector<std::string> arguments;
-    std::string log;  // file to append output to; empty inherits our streams
+    std::string log;  // file to append stdout and stderr to; if empty, both are inherited
   };
 
   static Result<ChildProcess> start(const Options& options);

@@ -16,7 +16,7 @@ namespace segue::cli {
 namespace {
 
 constexpr std::uint16_t kDefaultPort = 5680;
-// sun_path has 108 bytes with its NUL.
+// A Unix socket's path must fit in sockaddr_un::sun_path, which holds 108 bytes including the NUL.
 constexpr std::size_t kLongestSocketPath = 100;
 
 // Briefly binds a loopback port (0 picks any). Returns the port, or 0 if it is in use.

@@ -11,10 +11,10 @@ namespace segue::cli {
 
 /// The parameters of a generated configuration for a local cluster.
 struct ClusterPlan {
-  std::string data_dir;  // absolute
+  std::string data_dir;  // must be an absolute path
   std::uint32_t nodes = 3;
   std::string router_endpoint;
-  std::string durability = "sync";  // or a number of milliseconds
+  std::string durability = "sync";  // "sync", or the fsync interval in milliseconds
 };
 
 /// Generates cluster.yaml. Nodes listen on IPC sockets in the data directory. If that path is too

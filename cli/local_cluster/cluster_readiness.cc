@@ -52,7 +52,8 @@ bool ClusterReadiness::check_router(Router& router,
   if (!router.connection) {
     auto connection = connect(router.endpoint);
     if (!connection) {
-      // A router can refuse a login only after loading the catalog, so count it as ready.
+      // A router that refuses the login has already loaded the cluster's metadata, which includes
+      // the users, so count that router as ready.
       const bool refused = connection.error().code == client::ErrorCode::kAccessRefused;
       if (refused) login_refused_ = true;
       return refused;

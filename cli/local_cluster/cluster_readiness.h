@@ -23,10 +23,11 @@ class ClusterReadiness {
   const std::optional<client::ClusterDescription>& cluster() const { return cluster_; }
   /// Returns true if a router refused the login, so that the nodes could not be checked.
   bool login_refused() const { return login_refused_; }
-  /// Returns an error message if an unrelated router replied, or "" otherwise.
+  /// Returns an error message if check() reached a router that is not our child process, or else
+  /// "".
   const std::string& foreign() const { return foreign_; }
 
-  /// Returns true if `cluster` was reported by our child process `id`.
+  /// Returns true if the status `cluster` came from the router that we started as member `id`.
   static bool is_own(const client::ClusterDescription& cluster,
                      const std::vector<LocalCluster::Member>& members, const std::string& id);
 

@@ -216,7 +216,7 @@ bool LocalCluster::stop(milliseconds timeout, const std::function<bool()>& kill_
   for (Slot& slot : slots_) {
     if (slot.process && slot.process->poll()) slot.process.reset();
     if (slot.process) clean = false;
-    slot.process.reset();  // kills and waits
+    slot.process.reset();  // ~ChildProcess kills and reaps a process that is still running
     slot.member.pid = -1;
     slot.gave_up = true;
   }

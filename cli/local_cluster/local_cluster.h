@@ -42,7 +42,7 @@ class LocalCluster {
     std::string id;
     bool is_router = false;
     std::string log;
-    pid_t pid = -1;  // -1: not running
+    pid_t pid = -1;  // -1 while the process is not running
     std::uint32_t restarts = 0;
   };
 
@@ -76,7 +76,7 @@ class LocalCluster {
     Member member;
     ChildProcess::Options command;
     std::optional<ChildProcess> process;
-    std::streamoff log_start = 0;  // log offset at which the current run begins
+    std::streamoff log_start = 0;  // size of the log file when the process last started
     TimePoint started;
     TimePoint restart_at;
     std::uint32_t failures = 0;  // consecutive failures
@@ -92,13 +92,13 @@ class LocalCluster {
   bool wait_all(bool routers, TimePoint deadline, const std::function<bool()>& kill_now);
 
   Options options_;
-  std::vector<Slot> slots_;  // nodes, then routers
+  std::vector<Slot> slots_;  // one per child process: the nodes first, then the routers
 };
 
 /// A warning or error from a process's log.
 struct LogProblem {
-  std::string line;    // without its timestamp
-  std::string reason;  // the last "reason" field, which may be on an earlier line
+  std::string line;    // the log line without its timestamp
+  std::string reason;  // the log's last "reason" field, which may come from another line
 };
 
 /// Returns the last warning or error in a text or JSON log. The result is empty if there is none.

@@ -21,7 +21,7 @@ class BrowseReader {
   struct Entry {
     std::uint64_t position = 0;
     client::Message message;
-    std::optional<std::int64_t> due_ms;  // Unix time; delayed messages only
+    std::optional<std::int64_t> due_ms;  // the Unix time at which a delayed message becomes due
   };
   /// Returns the next page, or an empty vector at the end of the queue.
   client::Result<std::vector<Entry>> next();

@@ -7,8 +7,8 @@
 
 namespace segue::cli {
 
-/// Marks a file's last line if it has no newline, so that `segue consume` reproduces the file
-/// exactly.
+/// The message header that `segue publish --lines` sets on a file's last line if that line has no
+/// newline, so that `segue consume` reproduces the file exactly.
 inline constexpr std::string_view kNoNewlineHeader = "x-segue-no-newline";
 
 /// Splits a byte stream at '\n'. Lines may be empty and may contain any other byte, including NUL
@@ -20,10 +20,10 @@ class LineSplitter {
 
   struct Line {
     std::string_view text;  // without its '\n'; valid until the next call
-    bool ended = true;      // false: the last line, with no '\n' after it
+    bool ended = true;      // false for a final line that has no '\n' after it
   };
 
-  /// Appends input.
+  /// Appends `bytes` to the input that next() splits into lines.
   void add(std::string_view bytes);
   /// Marks the end of the input. Any remaining bytes become the last line.
   void finish() { finished_ = true; }
@@ -37,8 +37,8 @@ class LineSplitter {
  private:
   const std::size_t max_line_;
   std::string buffer_;
-  std::size_t begin_ = 0;    // start of the next line
-  std::size_t scanned_ = 0;  // no '\n' in [begin_, scanned_)
+  std::size_t begin_ = 0;    // offset in buffer_ at which the next line starts
+  std::size_t scanned_ = 0;  // offset in buffer_ at which the search for '\n' resumes
   std::size_t count_ = 0;
   bool finished_ = false;
   bool too_long_ = false;

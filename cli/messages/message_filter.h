@@ -24,9 +24,9 @@ class MessageFilter {
 
  private:
   struct Condition {
-    std::string field;     // "header", or a field's name
-    std::string name;      // the header's name
-    bool present = false;  // test only for existence
+    std::string field;     // "header", or a message field such as "routing-key"
+    std::string name;      // the header's name, if `field` is "header"
+    bool present = false;  // test only whether the header exists, ignoring its value
     bool negated = false;
     bool text_only = false;
     std::string value;

@@ -60,7 +60,8 @@ client::Status MessageMover::move() {
   prefetch_ = options_.rate > 0 ? std::min(kMoveWindow, options_.rate) : kMoveWindow;
   prefetch_ = std::min({prefetch_, limit_, std::max<std::uint64_t>(options_.max, 1)});
   wanted.prefetch = static_cast<std::uint32_t>(prefetch_);
-  // Override the queue's consumer timeout, so that held messages are not requeued during the move.
+  // Skipped messages stay unacknowledged until the move ends. Override the queue's consumer
+  // timeout, so that the broker does not requeue them earlier.
   constexpr std::int64_t kTenYearsMs = 315'360'000'000;
   wanted.arguments["x-consumer-timeout"] = kTenYearsMs;
   auto consumer = connection_.subscribe(options_.source, wanted);
@@ -71,7 +72,8 @@ client::Status MessageMover::move() {
          !failure_ && status) {
     status = wait_for_next(*consumer, drained);
   }
-  // Stop deliveries before releasing the held messages, or they would be delivered to us again.
+  // Unsubscribe before requeuing the skipped messages in `held_`, or this consumer would receive
+  // them again.
   consumer->close();
   while (in_flight_ > 0 && !console_.stop_again()) settle_outcomes(kSlice);
   take_acks(true);
@@ -93,8 +95,9 @@ client::Status MessageMover::wait_for_next(client::Consumer& consumer, bool& dra
   }
   const std::uint64_t want =
       std::min({allowed, limit_ - scanned_, options_.max - counts_.matched, kMoveWindow});
-  // A confirm does not wake next_batch(), and further deliveries may depend on the ack that the
-  // confirm triggers. So wait on the mailbox instead while publishes are in flight.
+  // Do not block in next_batch() while publishes are unconfirmed. The broker may be waiting for our
+  // acks, which are sent only after the confirms, and a confirm does not wake next_batch().
+  // settle_outcomes() below waits for the confirms instead.
   auto batch = consumer.next_batch(static_cast<std::size_t>(want),
                                    in_flight_ > 0 ? milliseconds(0) : kSlice);
   if (batch) {
@@ -106,14 +109,16 @@ client::Status MessageMover::wait_for_next(client::Consumer& consumer, bool& dra
     settle_outcomes(milliseconds(10));
     return {};
   }
-  // Other consumers may have taken the remaining messages.
+  // No delivery arrived. Check whether the source is empty, because other consumers may have taken
+  // the remaining messages.
   drained = is_drained(connection_, consumer, options_.source);
   return {};
 }
 
 void MessageMover::take(const client::Deliveries& deliveries, client::Consumer& consumer) {
   if (deliveries[0].tag() <= last_tag_) {
-    // Delivery tags restart after a reconnect, and all unacknowledged messages are redelivered.
+    // The delivery tags have restarted, so the client has reconnected. All unacknowledged messages
+    // will be redelivered, so rewind the counters to avoid counting them twice.
     take_acks(true);
     counts_.repeated += std::exchange(counts_.unsure, 0) + in_flight_;
     scanned_ = counts_.moved - std::min(counts_.moved, counts_.repeated);
@@ -143,7 +148,8 @@ void MessageMover::take(const client::Deliveries& deliveries, client::Consumer& 
          delivery.body());
   }
   if (batch->open == 0) finish(*batch);
-  // Held messages use up prefetch credit, so raise the prefetch to keep deliveries flowing.
+  // The skipped messages in `held_` stay unacknowledged and count against the prefetch limit, so
+  // raise the limit to keep deliveries flowing.
   if (held_.size() + kMoveWindow / 2 > prefetch_ && scanned_ < limit_) {
     prefetch_ = std::min<std::uint64_t>(held_.size() * 2 + kMoveWindow, UINT32_MAX);
     (void)consumer.set_prefetch(static_cast<std::uint32_t>(prefetch_));
@@ -173,7 +179,7 @@ void MessageMover::send(const std::shared_ptr<Batch>& batch, std::size_t index,
   batch->dispositions[index] = Disposition::kLeft;
   --batch->open;
   if (sent.error().code == client::ErrorCode::kClosed) {
-    --counts_.matched;  // interrupted
+    --counts_.matched;  // the publish was interrupted, so the message is not counted
     return;
   }
   ++counts_.refused;
@@ -199,7 +205,9 @@ MessageMover::Capacity MessageMover::query_capacity(const std::string& queue) {
   Capacity capacity;
   capacity.seen = steady_clock::now();
   const auto status = connection_.admin().queue_status(queue);
-  if (!status || !status->available) return capacity;  // the publish will report the error
+  // If the queue's status is unavailable, assume unlimited capacity and let the publish report any
+  // error.
+  if (!status || !status->available) return capacity;
   const auto remaining = [](const std::int64_t limit, std::uint64_t used) {
     return static_cast<std::uint64_t>(limit) - std::min(static_cast<std::uint64_t>(limit), used);
   };
@@ -306,7 +314,9 @@ client::Status MessageMover::copy() {
     }
     auto batch = std::make_shared<Batch>();
     batch->dispositions.resize(page->messages.size(), Disposition::kOpen);
-    batch->open = page->messages.size() + 1;  // never reaches zero: a copy has nothing to ack
+    // The extra 1 keeps the count of unfinished messages above zero, so finish() is never called.
+    // Copied messages are not consumed and need no acks.
+    batch->open = page->messages.size() + 1;
     for (std::size_t i = 0; i < page->messages.size(); ++i) {
       const client::Message& message = page->messages[i];
       if (counts_.scanned == limit_ || !matches_more() || console_.stop_requested()) break;

@@ -22,8 +22,8 @@ namespace segue::cli {
 
 /// Republishes a queue's messages and, unless copying, removes them from the queue. A message is
 /// acknowledged only after its publish is confirmed, so a failure can duplicate it but not lose it.
-/// Filtered-out and unroutable messages are held until the scan ends and then released to their
-/// original positions. Not thread-safe.
+/// Filtered-out and unroutable messages stay unacknowledged until the move ends, and then return to
+/// their original positions in the queue. Not thread-safe.
 class MessageMover {
  public:
   struct Options {
@@ -71,12 +71,13 @@ class MessageMover {
   /// Moves the messages. Returns OK even if interrupted or if some messages remain; see counts().
   client::Status run();
   const Counts& counts() const { return counts_; }
-  /// Returns the number of messages skipped because they were not yet due at the start.
+  /// Returns the number of delayed messages skipped because they were not yet due when run() began.
   std::uint64_t delayed() const { return delayed_; }
 
  private:
   enum class Disposition : std::uint8_t { kOpen, kMoved, kLeft };
-  /// Tracks a batch until every message has an outcome. `deliveries` is empty when copying.
+  /// A batch of source messages, tracked until each has been moved or left in the source queue.
+  /// `deliveries` is empty with --copy, which does not consume.
   struct Batch {
     client::Deliveries deliveries;
     std::vector<Disposition> dispositions;
@@ -127,14 +128,14 @@ class MessageMover {
   const Options& options_;
   Counts counts_;
   std::uint64_t delayed_ = 0;
-  std::uint64_t limit_ = 0;    // messages in the source at the start
-  std::uint64_t scanned_ = 0;  // scanned in this session, plus moved in earlier ones
+  std::uint64_t limit_ = 0;    // the number of messages to scan, fixed when run() begins
+  std::uint64_t scanned_ = 0;  // progress toward limit_; rewound when a reconnect redelivers
   std::uint64_t last_tag_ = 0;
   std::uint64_t prefetch_ = 0;
   std::uint64_t in_flight_ = 0;
   std::chrono::steady_clock::time_point began_;
   std::shared_ptr<Mailbox> mailbox_ = std::make_shared<Mailbox>();
-  std::map<std::string, Capacity> capacities_;  // by queue
+  std::map<std::string, Capacity> capacities_;  // keyed by destination queue name
   client::HeldDeliveries held_;
   std::deque<std::pair<std::uint64_t, std::future<client::Status>>> acks_;
   std::optional<client::Error> failure_;

@@ -6,7 +6,7 @@
 
 namespace segue::cli {
 
-/// Returns true if the message is marked with kNoNewlineHeader.
+/// Returns true if `publish --lines` flagged the message as a final input line without a newline.
 bool has_no_newline(const client::Properties& properties);
 
 /// Returns the body followed by the newline that `publish --lines` removed.
@@ -14,9 +14,9 @@ std::string line_text(const client::Delivery& delivery);
 
 /// The output format of `consume` and `get`.
 enum class OutputForm {
-  kLines,   // line_text()
+  kLines,   // the body and a newline; see line_text()
   kRaw,     // the body and nothing else
-  kNdjson,  // ndjson_text()
+  kNdjson,  // one line of JSON per message; see ndjson_text()
 };
 std::string message_text(OutputForm form, const std::string& queue,
                          const client::Delivery& delivery);

@@ -136,7 +136,8 @@ Status read_member(client::Message& to, const std::string& name, const JsonValue
                   name));
 }
 
-// A delivered message omits its delay, so that republishing it does not delay it again.
+// Selects whether the JSON output includes a message's delay properties. They are omitted for
+// delivered messages, so that republishing the output does not delay the messages again.
 enum class Delay : std::uint8_t { kShown, kOmitted };
 
 void write_properties(JsonWriter& json, const client::Properties& properties, Delay delay) {

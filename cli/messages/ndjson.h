@@ -36,7 +36,7 @@ struct DeliveredMessage {
 std::string message_line(const std::string& queue, const DeliveredMessage& message,
                          const client::Properties& properties);
 
-/// A non-owning view of a browsed message.
+/// A non-owning view of a message that `segue browse` read without consuming it.
 struct BrowsedMessage {
   std::uint64_t position = 0;
   std::string_view exchange;
@@ -44,9 +44,10 @@ struct BrowsedMessage {
   /// nullopt omits the body from the output.
   std::optional<std::string_view> body;
   std::uint64_t body_bytes = 0;
-  std::optional<std::int64_t> due_ms;  // delayed messages only
+  std::optional<std::int64_t> due_ms;  // the Unix time at which a delayed message becomes due
 };
-/// Formats a browsed message as a JSON line. Publishing ignores "place", "due_ms" and "body_bytes".
+/// Formats a message as a JSON line for `segue browse`. The line adds the fields "place" (position
+/// in the queue), "due_ms" and "body_bytes", which `segue publish --ndjson` ignores.
 std::string browsed_line(const std::string& queue, const BrowsedMessage& message,
                          const client::Properties& properties);
 /// Formats the properties that are set as a JSON object.

@@ -20,7 +20,8 @@ class PublishFeed {
   PublishFeed(const PublishFeed&) = delete;
   PublishFeed& operator=(const PublishFeed&) = delete;
 
-  /// Publishes one message. Returns CLOSED if interrupted while waiting for the window.
+  /// Publishes one message, blocking while too many are unconfirmed. Returns CLOSED if Ctrl-C
+  /// interrupts that wait.
   client::Status publish(const client::PreparedHeader& header, std::string_view body);
   client::Status publish(client::Message message);
 

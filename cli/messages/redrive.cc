@@ -54,8 +54,8 @@ const std::string* routing_key_in(const client::Table& death) {
   return keys == nullptr || keys->empty() ? nullptr : keys->front().as<std::string>();
 }
 
-// Saves the original exchange and routing key in headers. Consumers may depend on them, and a
-// redrive through the default exchange overwrites both.
+// Saves a dead letter's original exchange and routing key in headers. Consumers may depend on them,
+// and republishing to `queue` through the default exchange overwrites both.
 void keep_origin(const std::string& queue, client::Table& headers) {
   const client::Table* const death = death_in(headers, queue, nullptr);
   const std::string* exchange = death == nullptr ? nullptr : text_in(*death, "exchange");
@@ -92,7 +92,7 @@ std::optional<client::MessageHeader> redriven(const RedrivePlan& plan,
   client::MessageHeader to = header;
   to.mandatory = true;
   to.exchange.clear();
-  // The delay has already elapsed.
+  // The message has already waited out its delivery delay, so do not delay it again.
   to.properties.delay = {};
   to.properties.deliver_at.reset();
   if (plan.to_exchange) {
@@ -115,7 +115,8 @@ std::optional<client::MessageHeader> redriven(const RedrivePlan& plan,
     if (!plan.to_exchange && !plan.to_queue) keep_origin(to.routing_key, to.properties.headers);
     strip_deaths(to.properties.headers);
   }
-  // A deduplication window that remembers this id would confirm the message but discard it.
+  // Remove the deduplication id. A destination queue that had already seen the id would confirm the
+  // message but discard it as a duplicate.
   to.properties.headers.erase("x-deduplication-id");
   return to;
 }

@@ -10,14 +10,16 @@ namespace segue::cli {
 
 /// The destination and headers of a message published by `segue move`.
 struct RedrivePlan {
-  /// If neither is set, the message returns to the last (or first) queue that dead-lettered it.
+  /// The destination. If neither `to_queue` nor `to_exchange` is set, the message returns to the
+  /// last queue that dead-lettered it, or to the first with `back_to_first`.
   std::optional<std::string> to_queue;
   std::optional<std::string> to_exchange;
   bool back_to_first = false;
   /// The key for `to_exchange`. Defaults to the original key from x-death, or else the current key.
   std::optional<std::string> routing_key;
-  /// Keeps the dead-letter headers. A redrive normally removes them, because they could make
-  /// the next dead-lettering look like a cycle and drop the message.
+  /// Keeps the dead-letter headers, such as x-death. They are normally removed when a message
+  /// returns to its original queue, because the broker could mistake the next dead-lettering for a
+  /// cycle and drop the message.
   bool keep_headers = false;
 };
 
@@ -26,8 +28,9 @@ struct RedrivePlan {
 std::optional<std::string> death_queue(const client::Properties& properties, bool first);
 
 /// Returns the header for republishing a message. Sets the mandatory flag and removes the delay and
-/// x-deduplication-id. A redrive records the original route in x-original-exchange and
-/// x-original-routing-key. Returns nullopt for a redrive if the original queue is unknown.
+/// x-deduplication-id. A redrive (returning a dead letter to its original queue) records the
+/// original route in x-original-exchange and x-original-routing-key. Returns nullopt for a redrive
+/// if the original queue is unknown.
 std::optional<client::MessageHeader> redriven(const RedrivePlan& plan,
                                               const client::MessageHeader& header);
 

@@ -74,7 +74,8 @@ bool Console::flush() {
 
 bool Console::sync() {
   if (!flush()) return false;
-  // Ignore other errors: fsync fails on pipes and terminals, which need no sync.
+  // Only disk errors count as failures. fsync also fails on pipes and terminals, which need no
+  // sync.
   if (::fsync(streams_.out) != 0 && (errno == EIO || errno == ENOSPC || errno == EDQUOT)) {
     output_errno_ = errno;
   }
