@@ -23,7 +23,8 @@
 namespace {
 
 constexpr off_t kBlock = 4096;
-constexpr std::size_t kSector = 512;  // partial direct I/O transfers full sectors
+// A partial transfer is a multiple of this size, as direct I/O requires.
+constexpr std::size_t kSector = 512;
 
 /// Returns true if the range overlaps the bad block or, if `all` is set, covers it.
 bool is_bad(int descriptor, off_t offset, std::size_t size, bool all = false) {
@@ -91,7 +92,7 @@ ssize_t faulty_write(const char* name, int descriptor, const iovec* buffers, int
   }
   const auto write = next<ssize_t (*)(int, const iovec*, int, off_t)>(name);
   if (allowed == size) return write(descriptor, buffers, count, offset);
-  // Shorten the first buffer. A direct write has only one.
+  // Simulate a short write by writing from the first buffer only. Direct I/O uses just one buffer.
   const iovec first{buffers[0].iov_base, std::min(allowed, buffers[0].iov_len)};
   return write(descriptor, &first, 1, offset);
 }

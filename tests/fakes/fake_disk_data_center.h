@@ -26,7 +26,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
   bool commit_on_flush = true;
   /// If false, stores, loads, checkpoints and background jobs complete only through finish().
   bool finish_on_poll = true;
-  /// append() refuses records that do not use the reserve.
+  /// Simulates a full disk: append() accepts only records that may use the reserved WAL space.
   bool wal_full = false;
   /// The results reported by store() and checkpoint().
   Status store_result;
@@ -109,7 +109,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
   std::size_t unflushed() const { return queued_.size(); }
   /// Returns the number of jobs whose callbacks have not run yet.
   std::size_t unfinished() const { return started_.size() + finished_.size(); }
-  /// The valid messages that a queue has stored.
+  /// Returns the sequence numbers of the queue's stored, unsettled messages.
   std::vector<Sequence> stored_sequences(QueueId id) const {
     std::vector<Sequence> sequences;
     if (const auto queue = queues_.find(id); queue != queues_.end()) {
@@ -117,7 +117,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     }
     return sequences;
   }
-  /// The applied index of the shard's last checkpoint; 0: none.
+  /// Returns the last log index that the shard's checkpoint covers, or 0 without a checkpoint.
   LogIndex checkpointed(ShardId shard) const {
     const auto saved = checkpoints_.find(shard);
     return saved == checkpoints_.end() ? LogIndex{0} : saved->second.applied;
@@ -487,8 +487,8 @@ class FakeDiskDataCenter final : public DiskDataCenter {
            runs.back().begin + runs.back().count == entry.message;
   }
 
-  std::deque<ReplayedRecord> queued_;   // appended
-  std::deque<ReplayedRecord> written_;  // flushed
+  std::deque<ReplayedRecord> queued_;   // appended but not yet flushed
+  std::deque<ReplayedRecord> written_;  // flushed but not yet committed
   std::vector<ReplayedRecord> log_;     // committed
   std::map<ShardId, LogIndex> committed_;
   std::map<ShardId, LogIndex> last_index_;

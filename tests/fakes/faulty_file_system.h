@@ -118,7 +118,8 @@ class FaultyFileSystem final : public FileSystem {
   };
 
   /// Counts a call and returns its injected fault, if any. Sets `interrupted` if the power fails
-  /// during this call, which then takes effect unsynced but must report failure.
+  /// during this call. The caller must then apply the operation without syncing it, and report
+  /// failure.
   Status enter(Call kind, const std::string& path, bool* interrupted = nullptr);
   Status write_chunks(MemoryDisk::Inode& inode, const std::string& path, std::uint64_t offset,
                       std::span<const std::string_view> chunks);

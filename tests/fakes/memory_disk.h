@@ -78,7 +78,8 @@ class MemoryDisk {
   }
   void sync_directory(const std::string& path) {
     std::erase_if(unsynced_names_, [&](const NameChange& change) {
-      // Only the first two entries are the renamed path; the rest are a directory's contents.
+      // In a rename, the first two entries are the old and the new path. Further entries move the
+      // contents of a renamed directory, and do not decide which sync makes the rename durable.
       const auto end = change.begin() + std::min<std::ptrdiff_t>(2, std::ssize(change));
       const bool here = std::any_of(change.begin(), end,
                                     [&](const auto& step) { return parent(step.first) == path; });
@@ -220,7 +221,9 @@ class MemoryDisk {
  private:
   using Name = InodePtr;  // null for a directory
   using Names = std::map<std::string, Name>;
-  using NameChange = std::vector<std::pair<std::string, std::optional<Name>>>;  // atomic
+  // Paths to set, or to remove if the value is nullopt. They survive a crash together or not at
+  // all.
+  using NameChange = std::vector<std::pair<std::string, std::optional<Name>>>;
 
   /// Decides which unsynced changes survive a crash: all, none, or a random share.
   class Survival {
@@ -250,8 +253,9 @@ class MemoryDisk {
         names.erase(path);
         continue;
       }
-      // A surviving rename implies the file's earlier renames, so remove its old names. A hard
-      // link, which has a single entry, keeps them.
+      // If a rename survives a crash, so do the file's earlier renames, so remove all its old
+      // paths. A change with a single entry creates a file or a hard link, and leaves other paths
+      // in place.
       const auto& file = *name;  // Clang 14 cannot capture a structured binding
       if (file != nullptr && change.size() > 1) {
         std::erase_if(names, [&](const auto& entry) { return entry.second == file; });

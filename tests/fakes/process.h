@@ -171,7 +171,7 @@ class Process {
   struct Output {
     int fd = -1;
     std::string text;
-    std::size_t found = 0;  // where the next search starts
+    std::size_t found = 0;  // offset in `text` at which wait_for() resumes searching
   };
 
   [[noreturn]] static void exec(const std::string& program,
@@ -206,7 +206,8 @@ class Process {
     for (const std::string_view mark : {"Sanitizer: ", "runtime error: "}) {
       const std::size_t at = stderr_.text.find(mark);
       if (at == std::string::npos) continue;
-      const std::size_t from = stderr_.text.rfind('\n', at) + 1;  // npos + 1 is the beginning
+      // On the first line, rfind() returns npos, and adding 1 wraps around to 0.
+      const std::size_t from = stderr_.text.rfind('\n', at) + 1;
       ADD_FAILURE() << "process " << pid_ << ": " << stderr_.text.substr(from, 8000);
       return;
     }
@@ -241,7 +242,7 @@ class Process {
         received = true;
       } else if (count == 0) {
         close(output.fd);
-        output.fd = -1;  // poll() skips it from here on
+        output.fd = -1;  // poll() ignores negative descriptors
       }
     }
     return received;

@@ -38,8 +38,8 @@ class Output final : public node::PeerOutput {
     std::uint64_t size = 0;
     for (const SharedBytes& body : bodies) size += body.size();
     SEGUE_CHECK(size == delivery.body_bytes());
-    // Parse as a raw batch, because the node passes message headers through without validating
-    // them.
+    // RawMessageBatch leaves message headers unparsed. They may be malformed, because the node
+    // passes them through without validating them.
     v1::RawMessageBatch outer;
     SEGUE_CHECK(outer.ParseFromString(delivery.batch()) && outer.headers_size() == 1);
     v1::RawMessageBatch batch;

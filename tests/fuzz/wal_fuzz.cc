@@ -1,7 +1,8 @@
 // Fuzzes WAL recovery, which must be deterministic and must not modify the file.
 //
 // If the first input byte is even, the rest follows a valid file header verbatim. If it is odd, the
-// rest supplies the fields of groups with valid checksums, which reaches the deeper checks.
+// rest supplies the fields of record groups (one per group commit). These get valid checksums, so
+// that the fuzzer reaches the later checks.
 #include <cstdint>
 #include <cstring>
 #include <string>

@@ -69,7 +69,9 @@ class ModelNode {
     options.gc = gc_options();
     options.logger = &logger_.logger();
     options.clock = &clock_;
-    options.random = &random_;  // reproducible WAL salts, so that equal histories give equal images
+    // Seed the WAL's checksum salts, so that the same operations always produce the same bytes on
+    // disk.
+    options.random = &random_;
     options.fatal = [this](const Status&) { dead_ = true; };
     auto opened = FileDiskDataCenter::open(
         files, options, std::make_unique<InlineExecutor>([this, steps = std::move(steps)] {
@@ -156,8 +158,9 @@ class ModelNode {
                 [this, queue, sequences, attempt = attempts_[queue]](const Status& status) {
                   if (attempt != attempts_[queue]) return;
                   if (!status.is_ok()) {
-                    // Every later store in flight was rolled back too, although its callback has
-                    // yet to run. The retry must include its messages.
+                    // A failed store() also rolls back the queue's later store() calls, whose
+                    // callbacks have yet to run. Ignore those callbacks, and include their messages
+                    // in the retry.
                     ++attempts_[queue];
                     storing_[queue].clear();
                     return;
@@ -242,7 +245,7 @@ class ModelNode {
     }
   }
 
-  /// Builds a single-message run. Messages in odd-numbered queues get an arrival time and a TTL.
+  /// Wraps one message for store(). Messages in odd-numbered queues get an arrival time and a TTL.
   static MessageRun as_stored(std::uint64_t queue, std::uint64_t sequence,
                               const std::string& body) {
     if (queue % 2 == 0) return {Sequence{sequence}, batch_of({body}), 0, 1};
@@ -276,8 +279,8 @@ class ModelNode {
     in >> kind >> queue >> first >> last;
     if (kind == 'E') {
       for (std::uint64_t s = first; s <= last; ++s) {
-        // Sequences up to the last recovered one are already on disk or are settled later in the
-        // WAL.
+        // During replay, skip messages up to the last sequence recovered from segments. Each of
+        // them is already on disk, or is settled by a later WAL record.
         if (s > recovered_[queue]) memory_[queue][s] = body(queue, s);
       }
       next_[queue] = std::max(next_sequence(queue), last + 1);
@@ -323,7 +326,7 @@ class ModelNode {
   std::map<std::uint64_t, std::uint64_t> recovered_;
   std::map<std::uint64_t, ModelQueue> memory_;
   std::map<std::uint64_t, std::set<std::uint64_t>> storing_;
-  std::map<std::uint64_t, std::uint64_t> attempts_;  // failed stores, by queue
+  std::map<std::uint64_t, std::uint64_t> attempts_;  // number of failed store() calls, by queue
   std::unique_ptr<DiskDataCenter> own_;
 };
 

@@ -49,7 +49,7 @@ class Workload {
       (void)node.checkpoint(shard);
     }
   }
-  /// Returns the total number of GC copies reported at the end of each run().
+  /// Returns the node's count of GC segment rewrites, summed over all calls to run().
   std::uint64_t copies() const { return copies_; }
   /// Returns the expected messages, ignoring a command that was in flight during a crash.
   const Model& model() const { return model_; }
@@ -239,7 +239,8 @@ inline std::uint64_t seeds(std::uint64_t usual) {
 /// Draws kOutcomes random results of one power loss. Recovers from each distinct disk image with
 /// `open` and compares the node with the model. `name` labels failures.
 ///
-/// Repeats are skipped only within one crash site, because the model differs between sites.
+/// Duplicate images are skipped only within one call, because the expected messages differ between
+/// crash points.
 template <typename Open>
 void check_outcomes(CrashCounter& crashes, FaultyFileSystem& files, const Workload& workload,
                     Random& random, const std::string& name, Open open) {

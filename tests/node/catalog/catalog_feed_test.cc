@@ -146,10 +146,12 @@ TEST_F(CatalogFeedTest, ReportsLeaderStalenessToAllFollowers) {
   feed_.end_iteration();
   EXPECT_EQ(take(peer_).at(0).standing(), v1::CATALOG_STANDING_BEHIND);
   feed_.set_standing(v1::CATALOG_STANDING_WHOLE);
-  feed_.follow(PeerId(2), {0, CatalogIndex(99)});  // gets a snapshot
+  // This follower's position is not in the feed's history, so it gets a snapshot.
+  feed_.follow(PeerId(2), {0, CatalogIndex(99)});
   feed_.end_iteration();
   const auto feeds = take(peer_);
-  ASSERT_EQ(feeds.size(), 1u);  // sent even though there are no new entries
+  // The change of standing is sent even though there are no new catalog entries.
+  ASSERT_EQ(feeds.size(), 1u);
   EXPECT_EQ(feeds[0].standing(), v1::CATALOG_STANDING_WHOLE);
   EXPECT_EQ(take(PeerId(2)).back().standing(), v1::CATALOG_STANDING_WHOLE);
   feed_.set_standing(v1::CATALOG_STANDING_WHOLE);

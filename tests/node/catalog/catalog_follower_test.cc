@@ -175,7 +175,7 @@ TEST_F(CatalogFollowerTest, DoesNotFollowANodeThatDoesNotLead) {
 TEST_F(CatalogFollowerTest, ForwardsRequestsToLeader) {
   v1::CatalogOperation operation;
   operation.mutable_delete_queue()->set_id(7);
-  follower_.request(operation);  // lost: the link is down
+  follower_.request(operation);  // this request is lost, because the link is not up yet
   run();
   follower_.request(operation);
   run();

@@ -188,7 +188,8 @@ TEST_F(CatalogLeaderTest, FullLogRollsBackUserChanges) {
   submit(deletion);
   leader_->end_iteration();
   log_.full = false;
-  // The leader is back at the committed state, so setting the old value again is a no-op.
+  // The leader rolled back the changes that the full log refused, so setting bob's old permission
+  // again changes nothing.
   EXPECT_FALSE(run(permission("bob", "first")).has_error());
   EXPECT_EQ(run(permission("new", "any")).error().code(), 404u);
   EXPECT_EQ(all(), before);
@@ -293,13 +294,15 @@ TEST_F(CatalogLeaderTest, DeletesVirtualHostContentsIncrementally) {
     leader_->end_iteration();
   }
   EXPECT_GT(iterations, 2);
-  EXPECT_TRUE(outcomes_.empty());  // not durable yet
+  EXPECT_TRUE(outcomes_.empty());  // no reply is sent until the deletion is committed
   bool closing = false;
   for (const Proposal& proposal : log_.proposals) {
     v1::CatalogEntry entry;
     ASSERT_TRUE(entry.ParseFromString(proposal.command));
     closing = closing || entry.changes(0).vhost_set().closing();
-    EXPECT_EQ(proposal.uses_reserve, closing);  // the closing mark and all later entries
+    // The entry that marks the vhost as closing, and all later entries, may use the disk space
+    // reserved for deletions.
+    EXPECT_EQ(proposal.uses_reserve, closing);
     if (entry.changes(0).kind_case() == v1::CatalogChange::kQueueDeleted) {
       EXPECT_LE(entry.changes_size(), 600);
       EXPECT_TRUE(proposal.uses_reserve);
@@ -345,7 +348,8 @@ TEST_F(CatalogLeaderTest, DeletesVirtualHostWhenLogIsFull) {
   run(declare_vhost("v"));
   run(in_vhost(declare_queue("q"), "v"));
   log_.full = true;
-  submit(declare_queue("other"));  // in the same loop iteration
+  // This declare needs disk space, and shares a loop iteration with the deletion.
+  submit(declare_queue("other"));
   submit(delete_vhost("v"));
   while (leader_->has_pending_work()) leader_->step();
   commit_all();
@@ -407,7 +411,7 @@ TEST_F(CatalogLeaderTest, RetriesDeletionRefusedByLog) {
   ASSERT_EQ(outcomes_.size(), 1u);
   EXPECT_NE(outcomes_[0].error().text().find("will resume automatically"), std::string::npos)
       << outcomes_[0].error().text();
-  EXPECT_FALSE(leader_->has_pending_work());  // backing off
+  EXPECT_FALSE(leader_->has_pending_work());  // the leader waits before retrying the deletion
   clock_.advance(seconds(2));
   leader_->on_tick(clock_.now());
   EXPECT_TRUE(leader_->has_pending_work());

@@ -161,7 +161,8 @@ RC_GTEST_PROP(CatalogProperty, LeaderMatchesModelAndFollowersMatchLeader, ()) {
   FakePeerOutput output;
   CatalogState committed;
   CatalogFeed::Options feed_options;
-  feed_options.tail_bytes = 300;  // so that late followers need snapshots
+  // Retain few recent entries, so that followers that connect late need a snapshot.
+  feed_options.tail_bytes = 300;
   feed_options.feed_bytes = 100;
   feed_options.snapshot_changes = 3;
   feed_options.leads = true;

@@ -125,7 +125,8 @@ TEST_F(DefinitionsAtStartTest, LogsDifferingAndRefusedObjects) {
 }
 
 TEST_F(DefinitionsAtStartTest, KeepsLoopAwakeToFinishAfterRefusal) {
-  // A refusal logs nothing, so no commit wakes the loop.
+  // The invalid binding is refused without a log write, so no commit will wake the event loop.
+  // has_pending_work() must keep the loop running instead.
   start(R"({"segue_definitions": 1, "bindings": [{"exchange": "none", "queue": "a"}]})");
   for (int i = 0; i < 10 && definitions_->has_pending_work(); ++i) run_iteration();
   EXPECT_FALSE(definitions_->holds_catalog_back());

@@ -112,7 +112,7 @@ TEST_F(LocalQueuesTest, ManyQueuesTakeManySteps) {
   queues_.step();
   EXPECT_EQ(held_[1], 5);
   EXPECT_EQ(held_[1000], -1);
-  // A queue that is about to be used gets the policy ahead of the sweep.
+  // catch_up() applies the policy to one queue immediately, before step() reaches that queue.
   queues_.catch_up(QueueId(1000));
   EXPECT_EQ(held_[1000], 5);
   EXPECT_EQ(steps_until_done(), 4);

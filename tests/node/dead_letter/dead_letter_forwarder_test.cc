@@ -73,7 +73,7 @@ TEST_F(DeadLetterForwarderTest, LostConfirmCausesNoDuplicate) {
   publish_and_reject("a");
   world.run_iteration(0);
   ASSERT_TRUE(world.carry(0, 1));
-  world.run_iteration(1);  // the target stores it, but the confirm is never delivered
+  world.run_iteration(1);  // node 1 stores the dead letter, but its confirm is never delivered
   world.crash(0);
   EXPECT_EQ(world.status(1).dead_lettering(), 1u);
   world.run_until_idle();
@@ -162,7 +162,8 @@ TEST_F(DeadLetterForwarderTest, DropsUnroutableMessageAfterGracePeriod) {
   world.set_route("dlx", {});
   publish_and_reject("a");
   world.run_iteration(0);
-  EXPECT_EQ(world.status(1).dead_lettering(), 1u);  // kept briefly in case the catalog lags
+  // An unroutable dead letter is kept briefly, in case this node has yet to learn of a binding.
+  EXPECT_EQ(world.status(1).dead_lettering(), 1u);
   world.run_until_idle();
   EXPECT_EQ(world.status(1).dead_lettering(), 0u);
   EXPECT_EQ(world.status(1).dead_letter_dropped(), 1u);
@@ -204,7 +205,7 @@ TEST_F(DeadLetterForwarderTest, PendingDeadLettersSurvivePurgeButNotDeletion) {
   publish_and_reject("a");
   world.publish("b", 1);
   world.run_iteration(0);
-  world.crash(0);  // recovery must tell the dead letter from the ready message
+  world.crash(0);  // recovery must distinguish dead letter "a" from ready message "b"
   world.break_link(0, 1);
   EXPECT_EQ(world.status(1).ready(), 1u);
   EXPECT_EQ(world.purge(1), 1u);
@@ -252,7 +253,8 @@ TEST_F(DeadLetterForwarderTest, DeliveryLimitDeadLettersMessage) {
     const auto got = world.get(6);
     ASSERT_TRUE(got);
     EXPECT_EQ(got->delivery_count, count);
-    world.settle(6, got->number, v1::OUTCOME_RELEASE);  // does not count toward the limit
+    // Unlike a requeue, a release does not count toward the delivery limit.
+    world.settle(6, got->number, v1::OUTCOME_RELEASE);
     world.run_iteration(0);
     world.settle(6, world.get(6)->number, v1::OUTCOME_REQUEUE);
     world.run_iteration(0);

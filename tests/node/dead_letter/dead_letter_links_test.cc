@@ -135,7 +135,8 @@ TEST_F(DeadLetterLinksTest, ConnectsOnDemandIncludingToOwnNode) {
   run();
   EXPECT_EQ(reachable_, 1);
   EXPECT_TRUE(links_->reachable(ShardId{1}));
-  EXPECT_FALSE(links_->reachable(ShardId{2}));  // its node is not in the configuration
+  // The node that owns shard 2 is not in the configuration.
+  EXPECT_FALSE(links_->reachable(ShardId{2}));
 }
 
 TEST_F(DeadLetterLinksTest, ReportsOneResultPerPublish) {

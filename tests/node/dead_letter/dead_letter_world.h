@@ -141,7 +141,7 @@ class DeadLetterWorld {
     if (!batch.delivery_count().empty()) got.delivery_count = batch.delivery_count(0);
     return got;
   }
-  /// Settles one delivery and returns the confirm id.
+  /// Settles one delivery. Returns the id with which the node will confirm the settlement.
   std::uint64_t settle(std::uint64_t queue, std::uint64_t number, v1::Outcome outcome) {
     v1::PeerSettle message;
     message.set_consumer(kGets);
@@ -289,7 +289,7 @@ class DeadLetterWorld {
 
   struct Wire {
     bool up = true;
-    PeerId peer;  // the target's id for the current link
+    PeerId peer;  // the receiving node's id for the sender; changes when the link breaks
     std::deque<std::pair<v1::ShardPublish, SharedBytes>> letters;
     std::set<std::uint64_t> open;  // ids of unconfirmed batches
   };

@@ -162,7 +162,7 @@ TEST_F(Deduplication, PriorityLanesShareOneWindow) {
   v1::QueueDefinition& definition = define_window(1, 60'000);
   set(definition, "x-max-priority", 3);
   center->add_queue(definition);
-  publish_confirmed({"1:a", "2:b"}, {1});  // priorities 0 and 1
+  publish_confirmed({"1:a", "2:b"}, {1});  // the fixture gives these priorities 0 and 1
   publish_confirmed({"3:c", "1:again", "2:again"}, {1});
   EXPECT_EQ(status(1).ready(), 3u);
   open();
@@ -213,7 +213,8 @@ TEST_F(Deduplication, DeadLettersBypassWindow) {
   center->add_queue(define_window(1, 60'000));
   publish_confirmed({"1:a"}, {1});
   v1::ShardPublish letter = publish_with_ids({"1:letter"}, {1});
-  letter.set_producer_id(std::string(80, 'n'));  // a long id identifies a forwarding node
+  // A producer id this long identifies a node that forwards dead letters, rather than a client.
+  letter.set_producer_id(std::string(80, 'n'));
   letter.set_producer_session(1);
   letter.set_first_seq(1);
   center->on_publish(kRouter, letter, joined({"1:letter"}));

@@ -10,7 +10,7 @@ using Bodies = std::vector<std::string>;
 
 class ConsumeSemantics : public MemoryDataCenterTest {};
 
-// ---- 17: delivery tags
+// ---- Semantics rule 17: delivery tags
 
 TEST_F(ConsumeSemantics, S17_TagsCountFromOneForEachSubscription) {
   declare(1);
@@ -38,7 +38,8 @@ TEST_F(ConsumeSemantics, S17_SettlingAnUnknownOrSettledTagIsAnErrorForThatCallOn
   EXPECT_EQ(settle_ok(9)->error().code(), 406u);
   EXPECT_EQ(status(1).unacked(), 1u);
   settle(1, 5, 5);
-  ASSERT_NE(settle_ok(0), nullptr);  // errors are reported even without a confirm id
+  // The error is reported although this ack requested no confirmation (confirm id 0).
+  ASSERT_NE(settle_ok(0), nullptr);
   EXPECT_EQ(settle_ok(0)->error().code(), 406u);
   settle(1, 4, 4, v1::OUTCOME_ACK, 10);
   run_until_idle();
@@ -64,7 +65,7 @@ TEST_F(ConsumeSemantics, S17_ASettleIsConfirmedWhenItIsDurable) {
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-// ---- 18: round-robin, priorities, prefetch
+// ---- Semantics rule 18: round-robin, priorities, prefetch
 
 TEST_F(ConsumeSemantics, S18_ConsumersWithPrefetchOneShareFairly) {
   declare(1);
@@ -137,7 +138,8 @@ TEST_F(ConsumeSemantics, S18_BytePrefetchAndWindowLimitDeliveries) {
   run_until_idle();
   EXPECT_EQ(take(1).size(), 1u);
   EXPECT_EQ(take(2).size(), 3u);
-  settle(2, 4, 6);  // settling implies receipt
+  // An ack also proves that the deliveries were received, which reopens the flow-control window.
+  settle(2, 4, 6);
   run_until_idle();
   EXPECT_EQ(take(2).size(), 3u);
 }
@@ -153,7 +155,7 @@ TEST_F(ConsumeSemantics, S18_NoAckConsumersIgnoreThePrefetchAndSettleAtDelivery)
   EXPECT_EQ(status(1).ready(), 0u);
 }
 
-// ---- 19: single active consumer
+// ---- Semantics rule 19: single active consumer
 
 TEST_F(ConsumeSemantics, S19_FailoverWaitsUntilPreviousConsumerHasSettled) {
   v1::QueueDefinition definition = define(1);
@@ -173,7 +175,7 @@ TEST_F(ConsumeSemantics, S19_FailoverWaitsUntilPreviousConsumerHasSettled) {
   settle(1, 1, 1);
   run_until_idle();
   EXPECT_EQ(take_bodies(3), Bodies{});
-  unsubscribe(1, true);  // its session ends
+  unsubscribe(1, true);  // the session of consumer 1 ends
   run_until_idle();
   EXPECT_EQ(take_bodies(3), numbered(4, 2));
 }
@@ -218,7 +220,7 @@ TEST_F(ConsumeSemantics, S19_QueueCanBeDeletedWhileCancelledConsumerHasMessages)
   EXPECT_EQ(take_bodies(2), Bodies{});
 }
 
-// ---- 20: requeueing
+// ---- Semantics rule 20: requeueing
 
 TEST_F(ConsumeSemantics, S20_RequeueKeepsPositionAndMarksRedelivery) {
   declare(1);
@@ -316,7 +318,7 @@ TEST_F(ConsumeSemantics, S20_DeliveryCountsSurviveRestartsAndCheckpoints) {
   ASSERT_EQ(seen.size(), 3u);
   EXPECT_EQ(seen[0].delivery_count, 0u);
   EXPECT_EQ(seen[1].delivery_count, 1u);
-  EXPECT_TRUE(seen[0].redelivered);  // it was unsettled when the node stopped
+  EXPECT_TRUE(seen[0].redelivered);  // the message was unacked when the node stopped
 }
 
 TEST_F(ConsumeSemantics, S20_UndeliveredMessageIsNotFlaggedAfterRestart) {
@@ -335,8 +337,8 @@ TEST_F(ConsumeSemantics, S20_UndeliveredMessageIsNotFlaggedAfterRestart) {
   EXPECT_FALSE(seen[29'999].redelivered);
 }
 
-// The delivery mark sets the redelivered flag after a crash, so it must be durable before the
-// delivery.
+// The node logs a delivery mark: the highest sequence that it may deliver. After a crash, messages
+// up to the mark are flagged as redelivered, so the mark must be durable before they are delivered.
 TEST_F(ConsumeSemantics, S20_NothingIsDeliveredBeforeItsMarkIsDurable) {
   declare(1);
   publish({"a"}, {1});
@@ -352,7 +354,7 @@ TEST_F(ConsumeSemantics, S20_NothingIsDeliveredBeforeItsMarkIsDurable) {
   EXPECT_EQ(take_bodies(1), (Bodies{"a"}));
 }
 
-// ---- 23: get
+// ---- Semantics rule 23: get
 
 TEST_F(ConsumeSemantics, S23_GetPollsOneMessageWithOrWithoutAck) {
   declare(1);

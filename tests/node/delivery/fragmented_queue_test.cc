@@ -152,7 +152,7 @@ TEST_F(FragmentedQueue, SettlesCompleteInOrder) {
   run_until_idle();
   ASSERT_NE(settle_ok(7), nullptr);
   EXPECT_FALSE(settle_ok(7)->has_error()) << settle_ok(7)->error().text();
-  // The first request acknowledged all but the last message.
+  // Request 7 acknowledged all except the last message, so request 8 finds only one to settle.
   ASSERT_NE(settle_ok(8), nullptr);
   EXPECT_NE(settle_ok(8)->error().text().find("only 1 of them"), std::string::npos);
   EXPECT_EQ(status(1).unacked(), 0u);
@@ -251,7 +251,7 @@ TEST_F(FragmentedQueue, ExtendsDeadlinesIncrementally) {
   EXPECT_EQ(status(1).unacked(), kHalf);
   tick(std::chrono::milliseconds(200));
   run_until_idle();
-  EXPECT_EQ(status(1).ready(), 0u);  // delivered to the same consumer again
+  EXPECT_EQ(status(1).ready(), 0u);  // the timed-out messages were redelivered immediately
   EXPECT_TRUE(logger.contains("messages=" + std::to_string(kHalf)));
 }
 

@@ -225,7 +225,8 @@ class MessageGroupsProperty : public MessageGroupsTest {
   /// Checks that no consumer with credit is left waiting for a message it is eligible for.
   void nothing_is_stuck() {
     for (int i = 0; i < 40; ++i) {
-      tick();  // spilling must free memory before more can be read
+      // Ticks move messages to disk, which frees the memory needed to load the next ones.
+      tick();
       check_deliveries();
       if (HasFatalFailure()) return;
     }
@@ -296,7 +297,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
   }
 
   std::unique_ptr<SeededRandom> random_;
-  std::map<char, std::map<int, Message>> groups_;  // unsettled messages
+  std::map<char, std::map<int, Message>> groups_;  // unsettled messages, by group and number
   std::map<ConsumerKey, LiveConsumer> consumers_;
   std::map<char, int> published_;
   bool durable_ = true;

@@ -252,7 +252,8 @@ TEST_F(MessageGroupQueue, LookaheadPastBusyGroupIsBounded) {
   settle(1, 1, 1);
   run_until_idle();
   run_until_idle();
-  // Delivering another message of group a advanced the lookahead window to b1.
+  // The queue searches only a fixed number of messages ahead for a deliverable group. Delivering
+  // another message of group a brought b1 within that window.
   const Bodies one = take_bodies(1);
   const Bodies two = take_bodies(2);
   ASSERT_EQ(one.size() + two.size(), 2u);

@@ -66,7 +66,7 @@ class RecordingOutput final : public PeerOutput {
   struct Replied {
     v1::QueueReply reply;
     std::vector<SeenMessage> messages;
-    std::string bodies;  // concatenated
+    std::string bodies;  // all message bodies of the reply, concatenated
   };
 
   void confirm(PeerId, v1::ShardConfirm confirm) override {
@@ -192,7 +192,8 @@ class MemoryDataCenterTest : public ::testing::Test {
     for (const std::string& body : bodies) all += body;
     return SharedBytes::from(std::move(all));
   }
-  /// Publishes as a peer that has seen all earlier refusals. Returns the batch id.
+  /// Publishes a batch and returns its id. Sets `resumes`, which makes the node accept batches
+  /// again if it refused an earlier one.
   std::uint64_t publish(const std::vector<std::string>& bodies,
                         const std::vector<std::uint64_t>& queues, std::uint32_t shard = kShard) {
     v1::ShardPublish message = publish_of(bodies, queues, shard);

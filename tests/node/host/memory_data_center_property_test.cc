@@ -27,7 +27,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     bool confirmed = false;
     bool settle_sent = false;
     bool settled = false;      // the settle was confirmed
-    bool may_be_lost = false;  // in a transient queue during a restart
+    bool may_be_lost = false;  // was in a transient queue when the node restarted
     bool gone = false;         // must be lost: transient, and confirmed before a restart
     int deliveries = 0;
     int ended_without_ack = 0;
@@ -101,7 +101,8 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     Batch batch;
     batch.queue = 1 + pick(kQueues);
     batch.first_seq = next_seq_;
-    // Occasionally exceed the 10,000 messages that one delivery mark covers.
+    // The node logs permission to deliver 10,000 messages at a time. Occasionally publish more, so
+    // that one batch needs several such log records.
     const std::uint64_t count = !large_ && pick(60) == 0 ? 1 + pick(12'000) : 1 + pick(8);
     for (std::uint64_t i = 0; i < count; ++i) batch.bodies.push_back(new_body(batch.queue));
     next_seq_ += count;
@@ -469,8 +470,9 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
   std::map<ConsumerKey, LiveConsumer> consumers_;
   std::map<std::uint64_t, std::vector<std::string>> waiting_settles_;  // by confirm id
   std::map<std::uint64_t, std::vector<std::string>> waiting_retries_;  // by confirm id
-  std::map<std::uint64_t, std::uint64_t> gets_;                        // request -> queue
-  std::map<std::uint64_t, std::uint64_t> last_fresh_;                  // by lane_key()
+  std::map<std::uint64_t, std::uint64_t> gets_;                        // queue id by request id
+  // The highest message number delivered without the redelivered flag, per queue and priority.
+  std::map<std::uint64_t, std::uint64_t> last_fresh_;
   std::map<std::uint64_t, std::uint64_t> iteration_fresh_;
   std::map<std::uint64_t, std::uint64_t> published_;  // message count per queue
   std::uint64_t next_seq_ = 1;
@@ -478,7 +480,9 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
   std::uint64_t last_confirm_ = 0;
   bool large_ = false;
   bool refused_ = false;
-  std::set<std::uint32_t> resuming_;  // shards whose next publish sets `resumes`
+  // The shards whose next publish sets `resumes`, which asks the node to accept batches again after
+  // a refusal.
+  std::set<std::uint32_t> resuming_;
 };
 
 TEST_F(MemoryDataCenterProperty, KeepsGuaranteesAcrossCrashesAndCheckpoints) {

@@ -9,7 +9,7 @@ namespace {
 
 using Bodies = std::vector<std::string>;
 
-// ---- Publishing (semantics 2, 4, 6, 7)
+// ---- Publishing (rules 2, 4, 6 and 7 in docs/reference/semantics/)
 
 TEST_F(MemoryDataCenterTest, ConfirmsADurablePublishOnlyWhenItIsCommitted) {
   declare(1);

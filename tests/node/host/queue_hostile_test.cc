@@ -171,7 +171,8 @@ TEST_F(Hostile, PendingGetOfLostPeerConsumesNothing) {
   message.set_queue_id(1);
   message.set_request_id(1);
   message.mutable_get()->set_consumer(50);
-  center->on_queue_request(PeerId{8}, message);  // waits for a delivery mark
+  // The get stays pending, because the log record that permits the delivery is not committed.
+  center->on_queue_request(PeerId{8}, message);
   center->on_peer_lost(PeerId{8});
   disk.commit_on_flush = true;
   run_until_idle();

@@ -210,7 +210,7 @@ TEST_F(QueuePriorities, QueueMissingFromCatalogIsDroppedWithItsLanes) {
   declare_with_priorities(1);
   publish({"1a", "3a"}, 1);
   run_until_idle();
-  definitions.clear();  // deleted while the node was down
+  definitions.clear();  // simulates deleting the queue while the node is down
   open();
   EXPECT_EQ(center->state().ready(), 0u);
   EXPECT_EQ(center->state().queues(), 0u);

@@ -16,7 +16,7 @@ class QueueSemantics : public MemoryDataCenterTest {
   }
 };
 
-// ---- 14: auto-delete
+// ---- Semantics rule 14: auto-delete
 
 TEST_F(QueueSemantics, S14_AutoDeleteStartsAfterLastConsumerAndRetries) {
   declare(1, true, true);
@@ -30,7 +30,7 @@ TEST_F(QueueSemantics, S14_AutoDeleteStartsAfterLastConsumerAndRetries) {
   unsubscribe(6, false);
   EXPECT_EQ(deletions, (std::vector<QueueId>{QueueId{1}}));
   output->events.clear();
-  subscribe(7, 1);  // it is being deleted
+  subscribe(7, 1);  // fails, because the queue is being deleted
   ASSERT_EQ(output->events.size(), 1u);
   EXPECT_EQ(output->events[0].second.cancelled().code(), 404u);
   tick(std::chrono::seconds(2));
@@ -82,7 +82,7 @@ TEST_F(QueueSemantics, S14_AutoDeletesIfConsumerDoesNotReturnAfterRestart) {
   }
 }
 
-// ---- 13, 14: argument updates, x-expires
+// ---- Semantics rules 13 and 14: argument updates, x-expires
 
 TEST_F(QueueSemantics, S14_UnusedQueueExpires) {
   declare(1);
@@ -101,7 +101,7 @@ TEST_F(QueueSemantics, S14_UnusedQueueExpires) {
   tick(std::chrono::milliseconds(200));
   EXPECT_EQ(deletions, (std::vector<QueueId>{QueueId{1}}));
   output->events.clear();
-  subscribe(7, 1);  // it is being deleted
+  subscribe(7, 1);  // fails, because the queue is being deleted
   ASSERT_EQ(output->events.size(), 1u);
   EXPECT_EQ(output->events[0].second.cancelled().code(), 404u);
 }
@@ -134,14 +134,14 @@ TEST_F(QueueSemantics, S13_NewDefinitionAppliesImmediatelyAndKeepsMessages) {
   EXPECT_EQ(status(1).unacked(), 1u);
   unsubscribe(5, true);
   tick(std::chrono::milliseconds(500));
-  center->add_queue(definitions.back());  // revert the change
+  center->add_queue(definitions.back());  // restores the queue's original arguments
   EXPECT_FALSE(disk.gc_overrides.at(QueueId{1}).min_bytes.has_value());
   tick(std::chrono::seconds(5));
   EXPECT_TRUE(deletions.empty());
   EXPECT_EQ(status(1).ready(), 3u);
 }
 
-// ---- 21: acknowledgement timeout
+// ---- Semantics rule 21: acknowledgement timeout
 
 TEST_F(QueueSemantics, S21_TimeoutRequeuesMessageAndKeepsConsumer) {
   declare(1);
@@ -155,7 +155,7 @@ TEST_F(QueueSemantics, S21_TimeoutRequeuesMessageAndKeepsConsumer) {
   settle(5, 1, 1);
   settle(5, 2, 2, v1::OUTCOME_EXTEND);
   run_until_idle();
-  ASSERT_EQ(take(5).size(), 1u);  // the third message
+  ASSERT_EQ(take(5).size(), 1u);  // acking the first message made room for the third
   tick(std::chrono::milliseconds(900));
   EXPECT_TRUE(take(5).empty());
   tick(std::chrono::milliseconds(200));
@@ -251,7 +251,7 @@ TEST_F(QueueSemantics, S21_DeliveryNeverTimesOutByDefault) {
   EXPECT_EQ(status(1).unacked(), 1u);
 }
 
-// ---- 15: delete, purge
+// ---- Semantics rule 15: delete, purge
 
 TEST_F(QueueSemantics, S15_PurgeRemovesReadyMessagesAndReturnsCount) {
   declare(1);
@@ -305,10 +305,11 @@ TEST_F(QueueSemantics, S15_IfUnusedAndIfEmptyErrorsIncludeCounts) {
   EXPECT_EQ(request(message).reply.error().code(), 404u);
 }
 
-// ---- 22: deletion
+// ---- Semantics rule 22: deletion
 
-// After recovery the delivery mark is far ahead of the cursor, but every message up to it is
-// settled. The next message still needs a new mark.
+// The node delivers messages only up to a logged sequence, the delivery mark. After this restart
+// every message up to the mark is already acked, so the node must log a higher mark to deliver the
+// backlog.
 TEST_F(QueueSemantics, S20_DeliversBacklogAfterSettledPrefixOnRestart) {
   declare(1);
   subscribe(7, 1);
@@ -360,7 +361,8 @@ TEST_F(QueueSemantics, S22_QueueDeletionNotifiesConsumers) {
   EXPECT_EQ(output->events[0].second.consumer(), 8u);
   EXPECT_EQ(output->events[0].second.cancelled().code(), 404u);
   EXPECT_NE(output->events[0].second.cancelled().text().find("'q1'"), std::string::npos);
-  settle(8, 1, 2, v1::OUTCOME_ACK, 12);  // racing with the deletion is not an error
+  // An ack that arrives after its queue was deleted is not an error.
+  settle(8, 1, 2, v1::OUTCOME_ACK, 12);
   ASSERT_NE(settle_ok(12), nullptr);
   EXPECT_FALSE(settle_ok(12)->has_error());
   run_until_idle();

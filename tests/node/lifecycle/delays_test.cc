@@ -211,7 +211,8 @@ TEST_F(Delays, CancelledMessageIsNotDelivered) {
 
 TEST_F(Delays, CancellingEntireScheduleDoesNotStrandLaterMessages) {
   declare(1);
-  // Overflow the in-memory schedule, so that only a rescan of the lane can find the last message.
+  // Overflow the in-memory schedule of due times, so that the last message can be found only by
+  // rescanning all delayed messages.
   const std::vector<Timed> batch(1000, {"cancelled", 1000});
   std::uint64_t count = 0;
   for (; count < DelaySchedule::kDefaultCapacity; count += batch.size()) publish_timed(batch);

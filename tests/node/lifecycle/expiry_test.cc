@@ -53,7 +53,7 @@ class Expiry : public MemoryDataCenterTest {
       for (int i = 0; i < 20; ++i) run_iteration();
     }
   }
-  /// Advances the clock without letting the expiry sweep run.
+  /// Advances the clock without triggering the periodic scan for expired messages.
   void pass(milliseconds time) {
     clock.advance(time);
     center->on_tick(clock.now() - time, clock.wall_ms());
@@ -314,7 +314,7 @@ TEST_F(Expiry, MatchesReferenceModel) {
     }
     wait(milliseconds(1500));
     run_until_idle();
-    // Messages that expired since the last sweep may still be counted.
+    // ready() may still count messages that expired after the last periodic expiry scan.
     EXPECT_GE(status(queue).ready(), live(clock.wall_ms()).size()) << "seed " << seed;
     EXPECT_LE(status(queue).ready(), live(clock.wall_ms() - 1200).size()) << "seed " << seed;
     EXPECT_EQ(drain(queue), live(clock.wall_ms())) << "seed " << seed;

@@ -18,7 +18,7 @@ class Limits : public MemoryDataCenterTest {
     std::int64_t messages = -1;
     std::int64_t bytes = -1;
     bool rejects = false;
-    bool dead_letters = false;  // selects reject-publish-dlx
+    bool dead_letters = false;  // sets x-overflow to reject-publish-dlx
   };
   void declare_limited(std::uint64_t id, Limit limit, bool durable = true) {
     v1::QueueDefinition definition = define(id, durable);

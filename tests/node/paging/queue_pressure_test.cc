@@ -63,7 +63,7 @@ class Pressure : public MemoryDataCenterTest {
 };
 
 TEST_F(Pressure, BacklogLargerThanMemoryIsDeliveredInOrder) {
-  constexpr std::uint64_t kCount = 64'000;  // 8 times the memory
+  constexpr std::uint64_t kCount = 64'000;  // 1 KiB each, about 8 times the memory limit
   EXPECT_TRUE(fill(kCount));
   EXPECT_LT(peak_, options.memory_limit * 7 / 10);
   EXPECT_EQ(status(1).ready(), kCount);
@@ -106,7 +106,7 @@ TEST_F(Pressure, ReloadsFragmentedUnackedMessages) {
   take(1);
   for (std::uint64_t number = 2; number <= 4'000; number += 2) settle(1, number, number);
   run_iteration();
-  fill(8'000, 4'001);  // evicts the unacknowledged messages
+  fill(8'000, 4'001);  // evicts the unacknowledged messages from memory
   unsubscribe(1, true);
   std::vector<std::uint64_t> expected;
   for (std::uint64_t i = 1; i <= 4'000; i += 2) expected.push_back(i);
@@ -133,8 +133,9 @@ TEST_F(Pressure, FastSpillUnblocksPublishersWithoutWaitingForTick) {
   publish(std::vector<std::string>(3000, std::string(1024, 'x')), {1});
   publish({"refused"}, {1});
   run_until_idle();
-  // The first spill pass ran before the batch was committed. The next pass writes the batch and the
-  // one after that evicts it. Each must be scheduled by a timer, because the test runs no tick.
+  // The node first tried to free memory before the batch was committed. It needs two more attempts:
+  // one writes the batch to disk, and the next evicts it from memory. Each must be scheduled by a
+  // timer, because the test never calls tick().
   for (int pass = 0; pass < 2; ++pass) {
     ASSERT_TRUE(center->blocked());
     const std::optional<Duration> wait = center->next_timer_in();
@@ -246,7 +247,7 @@ TEST_F(Pressure, SkipsCorruptMessages) {
   EXPECT_TRUE(std::find(numbers.begin(), numbers.end(), bad.value) == numbers.end());
   EXPECT_EQ(status(1).ready(), 0u);
   EXPECT_TRUE(logger.contains("event=messages_lost queue=q1 queue_id=1 messages=1"));
-  // The quarantined message neither pins its segment nor reappears after a restart.
+  // The corrupt message neither keeps its segment on disk nor reappears after a restart.
   unsubscribe(1, true);
   run_until_idle();
   EXPECT_TRUE(disk.stored_sequences(QueueId{1}).empty());
@@ -277,7 +278,7 @@ TEST_F(Pressure, CorruptRequeuedMessageIsRemoved) {
     clock.advance(std::chrono::milliseconds(6));
   }
   EXPECT_EQ(take(1).size(), 8'000u);
-  fill(8'000, 8'001);  // evicts the unacknowledged messages
+  fill(8'000, 8'001);  // evicts the unacknowledged messages from memory
   const auto stored = disk.stored_sequences(QueueId{1});
   ASSERT_FALSE(stored.empty());
   disk.corrupt.insert({QueueId{1}, stored.front()});
@@ -345,7 +346,7 @@ TEST_F(Checkpoints, AGrownLogIsCheckpointedAndRecycled) {
   for (int i = 0; i < 3; ++i) tick();
   EXPECT_EQ(disk.stats().wal_bytes, 0u);
   EXPECT_GT(disk.checkpointed(ShardId{kShard}), LogIndex{0});
-  EXPECT_EQ(disk.checkpointed(ShardId{7}), LogIndex{0});  // nothing to checkpoint
+  EXPECT_EQ(disk.checkpointed(ShardId{7}), LogIndex{0});  // shard 7 has nothing to checkpoint
   open();
   EXPECT_EQ(status(1).ready(), 60u);
 }

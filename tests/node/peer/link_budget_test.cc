@@ -8,7 +8,9 @@ namespace segue::node {
 namespace {
 
 TEST(LinkBudget, StalledSessionHoldsAtMostHalfOfFreePool) {
-  LinkBudget budget(2000, 10);  // a common pool of 1000, and 10 shares of 100
+  // All sessions compete for a pool of 1,000 bytes. The rest is reserved for 10 sessions, at 100
+  // bytes each.
+  LinkBudget budget(2000, 10);
   LinkBudget::Session& first = budget.join(1);
   EXPECT_EQ(budget.room(first, 0), 500u);
   budget.add(first, 500);
@@ -44,8 +46,8 @@ TEST(LinkBudget, IdleConsumerInStalledSessionGetsOneMessage) {
   EXPECT_EQ(budget.room(session, 0), 0u);
 }
 
-/// A node whose budget per router is a 16,000-byte common pool plus 10 shares of 1,600 bytes. Each
-/// test message is charged 1,000 bytes.
+/// A node that limits the delivery bytes in flight to each router: a pool of 16,000 for all client
+/// sessions, plus 1,600 reserved for each of 10 sessions. Each test message counts as 1,000 bytes.
 class DeliveryBudget : public MemoryDataCenterTest {
  protected:
   static constexpr std::uint64_t kWindow = 1'000'000;
@@ -75,7 +77,8 @@ TEST_F(DeliveryBudget, LimitsBytesInFlightAcrossSessions) {
     EXPECT_GE(got, 1u) << consumer;
     sum += got;
   }
-  EXPECT_LE(sum, 42u);  // the limit of 32, plus one message per session
+  // The budget covers 32 messages, and each session may exceed it by one message.
+  EXPECT_LE(sum, 42u);
   EXPECT_GE(sum, 16u);
 }
 
@@ -115,7 +118,8 @@ TEST_F(DeliveryBudget, ResumesManyBlockedConsumers) {
   options.peer_sessions = 2000;
   open();
   fill(1, 1100);
-  // One session takes the common pool, and a thousand others get one message each.
+  // The first session draws on the shared part of the delivery budget. A thousand others then get
+  // one message each.
   consume(1, 1, 1);
   for (std::uint64_t session = 2; session <= 1001; ++session) {
     subscribe(session, 1, {.no_ack = true, .window_bytes = kWindow, .session = session});

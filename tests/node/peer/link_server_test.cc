@@ -363,7 +363,8 @@ TEST_F(LinkServerTest, RefusesPeerWithDifferentCatalogHistory) {
   router.link.send(of_this, {}, clock_.now());
   router.link.send(of_another, {}, clock_.now());
   run(router);
-  EXPECT_TRUE(router.downs.empty());  // this node has no catalog yet
+  // The link stays up, because the node has no catalog yet to compare with the router's.
+  EXPECT_TRUE(router.downs.empty());
   server_->set_catalog({7, CatalogIndex(5)}, clock_.now());
   run(router);
   ASSERT_EQ(router.downs.size(), 1u);

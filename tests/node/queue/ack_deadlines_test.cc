@@ -93,7 +93,8 @@ TEST_F(AckDeadlinesTest, MatchesReferenceModel) {
     if (random.below(50) == 0 && !model.empty()) {
       const std::uint64_t below = model.begin()->first + random.below(4);
       deadlines.settled_below(one, below);
-      // Only fully settled ranges are dropped, so settled deliveries may still be reported.
+      // A range of deliveries keeps its deadline until all of them are settled, so take() may still
+      // return settled ones. The model marks these with -1 in order to ignore them.
       for (std::uint64_t n = model.begin()->first; n < below; ++n) model[n] = -1;
     }
     Numbers due;

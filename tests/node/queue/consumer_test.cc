@@ -88,7 +88,7 @@ TEST(ConsumerRing, ServesByPriorityThenRoundRobin) {
   ring.offer(low);
   ring.offer(high_one);
   ring.offer(high_two);
-  ring.offer(high_one);  // already in the ring
+  ring.offer(high_one);  // offering a consumer twice has no effect
   EXPECT_EQ(ring.front(), &high_one);
   EXPECT_EQ(ring.front_group_size(), 2u);
   ring.rotate();

@@ -50,8 +50,9 @@ TEST(DelaySchedule, ScanRecoversDiscardedEntries) {
   EXPECT_LT(schedule.horizon(), DelaySchedule::kEnd);
 }
 
-/// Interleaves adds, removals, resets and partial scans. The schedule must always either return the
-/// earliest waiting message or ask for a scan.
+/// Interleaves adds, removals, resets and partial scans. The schedule caches only some delayed
+/// messages, so it must always either return the earliest one or ask for a scan to refill the
+/// cache.
 RC_GTEST_PROP(DelaySchedule, MatchesReferenceSet, ()) {
   DelaySchedule schedule(static_cast<std::size_t>(*rc::gen::inRange(1, 12)));
   std::set<Due> all;

@@ -55,8 +55,8 @@ TEST(MessagePriorities, GroupsOnlyTheGivenPositions) {
 
 TEST(MessagePriorities, UnparsableHeaderHasPriorityZero) {
   const std::string broken = "\xff\xff\xff";
-  std::string batch = "\x0a\x03" + broken;  // headers: 3 bytes
-  batch += std::string("\x1a\x01\x01", 3);  // sizes: [1]
+  std::string batch = "\x0a\x03" + broken;  // protobuf field `headers`, 3 bytes long
+  batch += std::string("\x1a\x01\x01", 3);  // protobuf field `sizes`, with the value [1]
   auto parsed =
       MessageBatch::parse(SharedBytes::from(std::move(batch)), SharedBytes::from(std::string("x")));
   ASSERT_TRUE(parsed) << parsed.status().to_string();

@@ -41,7 +41,8 @@ TEST(QueueMessages, SettlingInTheMiddleSplitsARun) {
   EXPECT_EQ(settled.body_bytes, 2u);
   EXPECT_EQ(messages.settle({2, 2}, Sequence{0}).messages, 0u);
   EXPECT_EQ(all_of(messages), (std::vector<std::uint64_t>{1, 3, 4, 5}));
-  EXPECT_EQ(messages.settle({1, 4}, Sequence{3}).body_bytes, 2u);  // counts only sequence 4
+  // The result counts only messages after sequence 3, although the entire range is settled.
+  EXPECT_EQ(messages.settle({1, 4}, Sequence{3}).body_bytes, 2u);
   EXPECT_EQ(all_of(messages), (std::vector<std::uint64_t>{5}));
 }
 
@@ -149,7 +150,8 @@ RC_GTEST_PROP(QueueMessages, ArePresentUntilSettledOrEvicted, ()) {
         model[n] = bodies.back();
       }
       messages.insert(run_of(range.first, make_batch(bodies)));
-      // Settled messages inside a block stay settled, so update the model from the blocks.
+      // insert() does not revive settled messages within a range that is still in memory. The model
+      // does not track these ranges, so rebuild it from the actual contents.
       std::vector<MessageRun> runs;
       messages.collect(Sequence{0}, kEnd, UINT64_MAX, runs);
       model.clear();

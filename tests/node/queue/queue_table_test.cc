@@ -76,7 +76,7 @@ TEST(QueueTable, VirtualHostsWithoutQueuesAreForgotten) {
   EXPECT_EQ(table.totals().queues, 1u);
   for (int i = 0; i < 100; ++i) table.totals_of("v" + std::to_string(i));
   EXPECT_EQ(table.body_bytes("third"), 10u);
-  EXPECT_EQ(table.vhosts(), 2u);  // "third" and the most recently added one
+  EXPECT_EQ(table.vhosts(), 2u);  // only "third", which has a queue, and the newest, "v99", remain
 }
 
 class VhostBytesTest : public MemoryDataCenterTest {

@@ -62,7 +62,7 @@ TEST(Unacked, TakesLowestNumbersFirstUpToLimit) {
 
 RC_GTEST_PROP(Unacked, SettlesEachNumberOnce, ()) {
   Unacked unacked;
-  std::map<std::uint64_t, std::uint64_t> model;  // number -> sequence
+  std::map<std::uint64_t, std::uint64_t> model;  // message sequence by delivery number
   std::uint64_t number = 1;
   std::uint64_t sequence = 1;
   std::uint64_t bytes_in = 0;

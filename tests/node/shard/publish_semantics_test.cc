@@ -10,7 +10,7 @@ using Bodies = std::vector<std::string>;
 
 class PublishSemantics : public MemoryDataCenterTest {};
 
-// ---- 2: confirms and durability
+// ---- Semantics rule 2: confirms and durability
 
 TEST_F(PublishSemantics, S02_IntervalQueueConfirmsOnWriteAndReportsItsDurability) {
   v1::QueueDefinition definition = define(1);
@@ -51,7 +51,7 @@ TEST_F(PublishSemantics, S02_ATransientQueueIsEmptyAfterARestart) {
   EXPECT_EQ(take_bodies(1), (Bodies{"b"}));
 }
 
-// ---- 4: several queues
+// ---- Semantics rule 4: several queues
 
 TEST_F(PublishSemantics, S04_SeveralQueuesEachGetOneCopyUnderOneConfirm) {
   declare(1);
@@ -62,7 +62,8 @@ TEST_F(PublishSemantics, S04_SeveralQueuesEachGetOneCopyUnderOneConfirm) {
   run_iteration();
   ASSERT_NE(confirm_of(batch), nullptr);
   EXPECT_EQ(output->confirms.size(), 1u);
-  EXPECT_EQ(confirm_of(batch)->durability(), v1::DURABILITY_TRANSIENT);  // the weakest target
+  // The confirm reports the weakest durability among the target queues.
+  EXPECT_EQ(confirm_of(batch)->durability(), v1::DURABILITY_TRANSIENT);
   for (std::uint64_t queue = 1; queue <= 3; ++queue) {
     EXPECT_EQ(status(queue).ready(), 2u);
     EXPECT_EQ(status(queue).bytes(), 2u);
@@ -107,7 +108,7 @@ TEST_F(PublishSemantics, S05_APublishToAQueueThatWasDeletedIsConfirmed) {
   EXPECT_EQ(status(2).ready(), 1u);
 }
 
-// ---- 6, 7: order, exactly once
+// ---- Semantics rules 6 and 7: order, exactly once
 
 TEST_F(PublishSemantics, S07_ResendIsConfirmedButNotEnqueuedTwice) {
   declare(1);
@@ -171,7 +172,8 @@ TEST_F(PublishSemantics, S07_UncommittedPublishCanBeResentAfterRestart) {
   disk.commit_on_flush = false;
   publish_as("p", 2, {"b"}, 1);
   center->begin_shutdown([] {});
-  for (int i = 0; i < 10; ++i) run_iteration();  // a checkpoint, but no commit of "b"
+  // The shutdown writes a checkpoint while "b" is still uncommitted.
+  for (int i = 0; i < 10; ++i) run_iteration();
   open();
   disk.commit_on_flush = true;
   EXPECT_EQ(status(1).ready(), 1u);

@@ -122,7 +122,8 @@ TEST(OnlineBackup, SurvivesPowerLossAtAnySystemCall) {
         workload.run(node, 30);
         files.halt_at(nth);
         ASSERT_TRUE(node.disk().begin_backup(fast()));
-        // Stop once the disk has halted, because the model cannot keep flushes in order then.
+        // Stop at the simulated power loss, after which ModelNode cannot keep its segment writes in
+        // order.
         while (node.disk().backup().stage == BackupState::Stage::kRunning && !node.dead() &&
                !files.halted()) {
           workload.run(node, 1);

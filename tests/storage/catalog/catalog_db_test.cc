@@ -185,7 +185,8 @@ TEST_F(CatalogDbTest, UsersAndPermissionsAreReplacedAndDeleted) {
   EXPECT_EQ(none.users().count(), 0u);
 }
 
-/// Downgrades the schema to `version`. Requires cluster "c" with 2 shards, index 5 and queue 7.
+/// Downgrades the schema to `version`. Requires a catalog of cluster "c" with 2 shards, whose
+/// catalog index is 5 and whose last queue id is 7.
 void make_older(const std::string& path, int version) {
   std::string row;
   append_le(row, std::uint64_t{1});
@@ -225,7 +226,8 @@ TEST_P(OlderCatalogDbTest, IsReadAndUpgraded) {
   next.add_changes()->mutable_policy_set()->set_name("p");
   ASSERT_TRUE(catalog->apply(std::span(&next, 1)).is_ok());
   catalog.reset();
-  EXPECT_EQ(open()->load()->changes_size(), 4);  // cluster, queue, policy, numbers
+  // There is one change each for the cluster, the queue, the policy and the id counters.
+  EXPECT_EQ(open()->load()->changes_size(), 4);
 }
 
 INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3));
@@ -322,7 +324,7 @@ TEST_F(CatalogDbTest, LoadsAHundredThousandQueuesQuickly) {
   RecordProperty(
       "milliseconds",
       static_cast<int>(std::chrono::duration_cast<std::chrono::milliseconds>(took).count()));
-  EXPECT_LT(took, std::chrono::seconds(10));  // bounded; about 0.3 s in a release build
+  EXPECT_LT(took, std::chrono::seconds(10));  // a release build takes about 0.3 s
 }
 
 TEST_F(CatalogDbTest, HasThePermissionsOfAllOtherFiles) {

@@ -93,7 +93,7 @@ TEST_F(CatalogImageTest, AFlippedBitIsFoundOrChangesNothing) {
 TEST_F(CatalogImageTest, DistinguishesCorruptionFromATornTail) {
   const std::string log = std::string(kPath) + "-wal";
   const std::uint64_t size = files_.content(log).size();
-  files_.flip_bit(log, 100 * 8);  // in the first page
+  files_.flip_bit(log, 100 * 8);  // corrupts the first page in SQLite's WAL
   const auto damaged = read_catalog_image(files_, kPath);
   EXPECT_EQ(damaged.status().code(), Code::kCorruption);
   EXPECT_NE(damaged.status().message().find("offset 32"), std::string::npos);

@@ -93,7 +93,7 @@ TEST_F(HostileCatalog, EveryFlippedBitIsReportedOrHarmless) {
   constexpr std::size_t kPage = 4096;
   const std::size_t flips = is_soak() ? 1'500 : 450;
   for (std::size_t i = 0; i < flips; ++i) {
-    // The schema is stored in the first page.
+    // Aim every other flip at the first page, where SQLite stores the schema.
     const std::size_t bytes = i % 2 == 0 ? kPage : original.size();
     const std::uint64_t bit = random.below(8 * bytes);
     std::string changed = original;

@@ -162,8 +162,9 @@ class UnusedBytes {
     if (begin < end) ranges_[path].emplace_back(begin, end);
   }
 
-  /// Marks the padding after the file header and after each group, and everything after the last
-  /// record, including the final sync marker.
+  /// Marks a WAL file's unused bytes: the padding after the file header and after each group of
+  /// records, and everything after the last record, including the empty group that records the
+  /// final sync.
   void mark_wal(FaultyFileSystem& files, const std::string& path, std::uint64_t number) {
     auto reader = WalReader::open(files, path, number, wal_node_hash("c", "n"));
     ASSERT_TRUE(reader.is_ok()) << reader.status().to_string();
@@ -181,7 +182,7 @@ class UnusedBytes {
     mark(path, last_records, (*reader)->size());
   }
 
-  /// Marks the bytes beyond each segment's checkpointed size.
+  /// Marks the bytes beyond each segment's checkpointed size as unused.
   void mark_segments(FaultyFileSystem& files, ShardId shard) {
     const std::string directory = "/data/shards/" + std::to_string(shard.value);
     const auto checkpoint = read_checkpoint(files, directory);
@@ -198,7 +199,8 @@ class UnusedBytes {
   std::map<std::string, std::vector<std::pair<std::uint64_t, std::uint64_t>>> ranges_;
 };
 
-/// Returns true for header bytes. The test flips all of their bits, but one bit of other bytes.
+/// Returns true for header bytes. The test flips every bit of a header byte, and only one bit of
+/// any other byte.
 bool is_header_byte(const std::string& path, std::uint64_t offset) {
   constexpr std::uint64_t kHeaders = 112;  // covers a file header, or a WAL group and record header
   return offset < kHeaders ||
@@ -208,7 +210,7 @@ bool is_header_byte(const std::string& path, std::uint64_t offset) {
 TEST(DataCheck, FindsAnyFlippedBit) {
   SmallDisk disk;
   const UnusedBytes unused(disk.files);
-  // Each run flips different bits.
+  // The seed is random, so that each execution of the test flips different bits.
   const std::uint64_t seed = std::random_device()();
   std::cout << "seed " << seed << std::endl;
   std::uint64_t flipped = 0;
@@ -280,7 +282,7 @@ TEST(DataCheck, ReportsFileQueueSequenceAndOffset) {
     const std::string content = disk.files.content(path);
     const auto record = MessageRecord::decode(content.substr(SegmentHeader::kSize), QueueId{1});
     ASSERT_TRUE(record.has_value());
-    // The last byte of the first message.
+    // Corrupt the last byte of the first message.
     const std::uint64_t end = SegmentHeader::kSize + record->record_bytes();
     disk.files.flip_bit(path, (end - 1) * 8);
     const Checked checked = check(disk.files);
@@ -412,7 +414,8 @@ TEST(DataCheck, ReportsAnOutdatedIndex) {
   EXPECT_THAT(checked.problems[0].what, HasSubstr("older copy"));
 }
 
-/// Once a reader has quarantined a corrupt message, its remains in the segment are no new loss.
+/// A corrupt message stays in its segment after it is saved to the quarantine file. The check must
+/// not report it as a new problem.
 TEST(DataCheck, ReportsAQuarantinedMessageAsANote) {
   for (const bool truncated : {false, true}) {
     FaultyFileSystem files;

@@ -48,7 +48,8 @@ TEST(DataDirectory, PersistsTheCatalogHistory) {
   ASSERT_TRUE(again) << again.status().to_string();
   EXPECT_EQ((*again)->catalog_history(), ~0ull);
   again = Status(Code::kNotFound, "closed");
-  // A version 1 identity file has no catalog history.
+  // A version 1 identity file does not record which catalog the node belongs to, so
+  // catalog_history() is 0.
   files.set_content("/var/segue/identity",
                     with_checksum("segue-identity 1\ncluster: orders\nnode: n1\nshards: 32\n"));
   again = DataDirectory::open(files, "/var/segue", kMine);
@@ -109,7 +110,7 @@ TEST(DataDirectory, RefusesFilesWithoutAnIdentity) {
 TEST(DataDirectory, CreatesNoFileInAnotherNodesDirectory) {
   FaultyFileSystem files;
   ASSERT_TRUE(open_status(files, kMine));
-  ASSERT_TRUE(files.remove("/var/segue/node.lock").is_ok());  // as in a backup
+  ASSERT_TRUE(files.remove("/var/segue/node.lock").is_ok());  // a backup has no lock file either
   EXPECT_EQ(open_status(files, {"orders", "n2", 32}).code(), Code::kInvalidConfig);
   EXPECT_THAT(files.paths(), ElementsAre("/var/segue/identity"));
 }

@@ -32,7 +32,8 @@ inline SegmentedQueueOptions small_queue(Durability durability) {
   return options;
 }
 
-/// Opens a queue on a fake file system, without a driver thread.
+/// Opens a queue on a fake file system, without the thread that normally drives its background
+/// work.
 inline Result<std::unique_ptr<SegmentedQueue>> open_queue(FaultyFileSystem& files,
                                                           const RunningClock& clock,
                                                           const SegmentedQueueOptions& options,

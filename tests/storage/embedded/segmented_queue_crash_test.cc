@@ -63,12 +63,14 @@ class Driver {
       files_.kill_process();
     }
     SegmentedQueueOpener::abandon(std::move(queue_));
-    // Changes that were not durable may or may not have survived. A later sync cannot decide that.
+    // Unsynced offers and acks may or may not have survived the crash. Forget them, so that the
+    // model does not count them as durable at the next sync.
     unsure_.clear();
     settled_.clear();
   }
 
-  /// Drains the queue and checks that it holds all of `must_` and nothing outside `may_`.
+  /// Drains the queue. Checks that it holds every message that had to survive (`must_`), and only
+  /// messages that were allowed to (`may_`).
   void check() {
     std::vector<std::string> held;
     for (;;) {
@@ -103,7 +105,8 @@ class Driver {
  private:
   int steps() { return static_cast<int>(random_.below(6)); }
 
-  // `must_` holds durably offered, unsettled messages. `may_` holds all not durably settled.
+  // Adds a message to the model. It may survive a crash from now on (`may_`), and must survive once
+  // it is durable (`must_`).
   void note_offered(std::uint64_t offered, bool confirmed) {
     may_.insert(offered);
     if (confirmed && options_.durability == Durability::kEveryCall) {
@@ -262,11 +265,11 @@ class Driver {
   SegmentedQueueOptions options_;
   std::unique_ptr<SegmentedQueue> queue_;
   std::uint64_t next_ = 0;
-  std::map<std::uint64_t, std::uint64_t> unacked_;  // queue's message number to the model's id
+  std::map<std::uint64_t, std::uint64_t> unacked_;  // model id by the queue's message number
   std::set<std::uint64_t> must_;
   std::set<std::uint64_t> may_;
-  std::set<std::uint64_t> unsure_;   // offered, perhaps not durable
-  std::set<std::uint64_t> settled_;  // settled, perhaps not durably
+  std::set<std::uint64_t> unsure_;   // messages whose offer may not be durable yet
+  std::set<std::uint64_t> settled_;  // messages whose removal may not be durable yet
 };
 
 class SegmentedQueueCrash : public ::testing::TestWithParam<Durability> {};

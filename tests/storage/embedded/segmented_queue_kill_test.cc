@@ -98,7 +98,7 @@ TEST(SegmentedQueueKill, KeepsConfirmedOffersAndSettlements) {
     const Progress reported = run_and_kill(path, progress, 1 + round * 37 % 200);
     auto opened = SegmentedQueue::open(options_of(path));
     ASSERT_TRUE(opened.is_ok()) << opened.status().to_string();
-    // The last, unreported iteration may have taken effect fully or partly.
+    // The child may have offered or polled more messages after its last progress report.
     std::string message;
     ASSERT_TRUE(*(*opened)->peek(message));
     const std::uint64_t first = std::stoull(message);

@@ -23,7 +23,9 @@ TEST(QueueSignal, PassesAnUnhandledWakeupToTheDriver) {
   QueueSignal signal;
   {
     const QueueSignal::Caller caller(signal);
-    signal.notify();  // arrives after the caller's condition was already met
+    // The caller leaves without waiting, so this notification must wake the background driver
+    // instead.
+    signal.notify();
   }
   const auto begin = std::chrono::steady_clock::now();
   signal.driver().wait(kWakeupDeadline);
@@ -46,7 +48,7 @@ class SegmentedQueueWakeup : public ::testing::TestWithParam<Durability> {
     queue_ = std::move(*opened);
   }
 
-  /// Runs `work` on `count` threads and expects all of them to finish without a tick.
+  /// Runs `work` on `count` threads and expects all of them to finish without a timer waking them.
   template <typename Work>
   void expect_finishes(int count, Work work) {
     std::atomic<int> finished{0};
@@ -70,7 +72,8 @@ class SegmentedQueueWakeup : public ::testing::TestWithParam<Durability> {
   std::unique_ptr<SegmentedQueue> queue_;
 };
 
-/// A writer leaves its flush to the next caller, which may have nothing to commit itself.
+/// A writing thread may leave its WAL flush to the next thread that calls the queue. That thread
+/// may be a reader with nothing to commit, and the writer must still be woken.
 TEST_P(SegmentedQueueWakeup, AReaderWakesTheWriterWhoseRecordItFlushed) {
   std::atomic<bool> reading{false};
   const std::jthread reader([&](const std::stop_token& stop) {

@@ -105,7 +105,7 @@ TEST(FileDiskDataCenter, SurvivesNoSpaceAtAnyCall) {
         files.fail_call(nth, Code::kNoSpace);
         workload.run(node, 40);
         if (files.calls() - before < nth) break;
-        // A sync that fails for lack of space is a failed sync.
+        // The node is dead if the injected NO_SPACE hit a sync, because any failed sync is fatal.
         if (!node.dead()) {
           ASSERT_EQ(workload.difference(node), "") << "seed " << seed << " call " << nth;
           node.stop();

@@ -24,7 +24,7 @@ TEST(ScrubPolicy, ReadsNoFasterThanItsRate) {
   std::uint64_t read = 0;
   for (int ms = 0; ms <= 10'000; ms += 5) {
     if (!policy.may_read(at(milliseconds(ms)))) continue;
-    policy.read(300'000);  // slightly more than a slice
+    policy.read(300'000);  // slightly more than the scrubber reads in one step
     read += 300'000;
   }
   EXPECT_LE(read, 10u << 20);
@@ -62,7 +62,7 @@ TEST(ScrubPolicy, KeepsTheMinimumIntervalBetweenPasses) {
   policy.pass_ended(at(seconds(10)));
   EXPECT_FALSE(policy.may_read(at(seconds(99))));
   EXPECT_TRUE(policy.may_read(at(seconds(101))));
-  // After a pass that exceeds the interval, the next pass starts immediately.
+  // If a pass over all segments takes longer than the scrub interval, the next starts immediately.
   policy.read(1000);
   policy.pass_ended(at(seconds(500)));
   EXPECT_TRUE(policy.may_read(at(seconds(501))));
@@ -110,7 +110,7 @@ class SegmentScrubberTest : public ::testing::Test {
     }
     FAIL() << "no message " << sequence;
   }
-  /// Polls through one more pass.
+  /// Polls until the scrubber completes one more pass over all segments.
   void pass() {
     const std::uint64_t passes = scrubber_.stats(now_).passes;
     for (int i = 0; i < 1000 && scrubber_.stats(now_).passes == passes; ++i) {
@@ -200,7 +200,8 @@ TEST_F(SegmentScrubberTest, RebuildsADamagedIndexAndRestoresItsSettledFlags) {
     files_.flip_bit(index, 8 * IndexEntry::file_offset(19) + bit);
   }
   pass();
-  EXPECT_NE(files_.content(index), intact);  // the rebuilt index lacks message 20's settled flag
+  // The rebuilt index does not record message 20 as settled until the next checkpoint.
+  EXPECT_NE(files_.content(index), intact);
   ASSERT_TRUE(harness_.checkpoint().is_ok());
   EXPECT_EQ(files_.content(index), intact);
 }

@@ -59,7 +59,8 @@ class CompactorTest : public ::testing::Test {
     FAIL() << "garbage collection does not finish";
   }
   std::uint64_t disk_bytes() const { return store_.stored(kQueue).disk_bytes; }
-  /// Expects that the policy has no step left for the queue, given the copy credit earned so far.
+  /// Expects that the GC policy has nothing left to do for the queue within its current budget of
+  /// bytes to copy.
   void expect_no_work_left(QueueId queue, const GcThresholds& thresholds) {
     const SegmentTable* const table = store_.table(queue);
     if (table == nullptr) return;
@@ -97,7 +98,8 @@ TEST_F(CompactorTest, EnforcesTheSpaceBoundAndReportsStatistics) {
 
 TEST_F(CompactorTest, FinishesCompactingAndMergingOnceWithinTheSpaceBound) {
   GcOverrides overrides;
-  overrides.min_bytes = kSegment;  // as with 4 MiB segments and the default gc.min_bytes
+  // Make the threshold as large as a segment, as the default gc.min_bytes is with 4 MiB segments.
+  overrides.min_bytes = kSegment;
   compactor_.set_overrides(kQueue, overrides);
   fill(kQueue, 790);
   ASSERT_GE(store_.table(kQueue)->segments().size(), 12u);
@@ -262,7 +264,8 @@ TEST_F(CompactorTest, RequestsACheckpointAgainAfterOneFails) {
 TEST_F(CompactorTest, CompactsSegmentsIndividuallyWhenAMergeDoesNotFit) {
   fill(kQueue, 1000);
   settle_except(kQueue, 1000, 5);
-  // Each segment has 13 KiB of valid data.
+  // Each segment has 13 KiB of unsettled messages, so 24 KiB of free space is enough to compact one
+  // segment but not to merge two.
   files_.set_capacity(files_.used_bytes() + (24 << 10));
   for (int i = 0; i < 2000; ++i) poll();
   EXPECT_GT(compactor_.stats().failed_copies, 0u);
@@ -294,7 +297,9 @@ TEST_F(CompactorTest, UsesTheReserveOnACompletelyFullDisk) {
   files_.set_capacity(files_.used_bytes());
   settle_except(kQueue, 1000, 5);
   const std::uint64_t copies = compactor.stats().copies;
-  pass(18);  // under a second, so the copy was retried without the usual delay
+  // Run for less than a second, to show that the failed compaction is retried without the usual
+  // backoff.
+  pass(18);
   EXPECT_GT(compactor.stats().copies, copies);
   pass(1000);
   EXPECT_LT(disk_bytes(), 2 * 200 * 1100 + (16 << 10));
@@ -346,7 +351,7 @@ TEST_F(CompactorTest, RespectsTheRateLimit) {
       harness.executor().poll();
     }
   };
-  pass(20);  // one second
+  pass(20);  // advances the clock by one second
   EXPECT_FALSE(compactor.idle());
   EXPECT_EQ(compactor.stats().copies, 0u);
   pass(20);
@@ -419,12 +424,14 @@ TEST_F(CompactorTest, AppliesPerQueueThresholds) {
   fill(other, 1000);
   settle_except(kQueue, 1000, 10);
   settle_except(other, 1000, 10);
-  // The override widens the space bound, which applies until the queue is quiet.
+  // The higher min_bytes lets kQueue keep its garbage until it has been idle for a while. The other
+  // queue is compacted immediately.
   for (int i = 0; i < 80; ++i) poll();
   EXPECT_GT(disk_bytes(), 900'000u);
   EXPECT_EQ(compactor_.stats().debt_bytes, 0u);
   EXPECT_LT(store_.stored(other).disk_bytes, 2 * 100 * 1100 + (16u << 10));
-  wide.shared_by = 256;  // this lane's share of the 2 MiB is 8 KiB
+  // Divide the 2 MiB threshold among 256 priority levels, which leaves 8 KiB for this one.
+  wide.shared_by = 256;
   compactor_.set_overrides(kQueue, wide);
   poll();
   EXPECT_GT(compactor_.stats().debt_bytes, 0u);
@@ -437,7 +444,7 @@ TEST_F(CompactorTest, ManualRunCollectsGarbageBelowTheThresholds) {
   fill(kQueue, 1000);
   fill(other, 1000);
   settle_except(kQueue, 1000, 1000);
-  // A third of the queue is garbage, which is within the space bound.
+  // Turn a third of the other queue into garbage, which is too little to trigger compaction.
   for (std::uint64_t s = 3; s <= 1000; s += 3) harness_.settle(other, s, s);
   poll_until_idle();
   const std::uint64_t before = store_.stored(other).disk_bytes;
@@ -464,13 +471,15 @@ TEST_F(CompactorTest, KeepsSourcesUntilTheFlagsOfTheCopyAreWritten) {
     compactor_.poll(clock_.now());
     while (harness_.executor().step()) {
     }
-    // The copy is complete but not installed yet.
+    // Settle a message after the compacted segment is written, but before it replaces the old
+    // segments.
     harness_.settle(kQueue, 10, 10);
     files_.clear_faults();
     files_.fail_path("-1.index", FaultyFileSystem::kWrite | FaultyFileSystem::kOpen,
                      Code::kIoError);
-    harness_.executor().poll();  // installs the copy
-    harness_.executor().poll();  // fails to write the flags, so the sources must stay
+    harness_.executor().poll();  // switches to the compacted segment
+    // Recording the settlement in the new index fails, so the old segments must not be deleted.
+    harness_.executor().poll();
     files_.clear_faults();
   }
   EXPECT_GT(compactor_.stats().copies, 0u);

@@ -60,8 +60,9 @@ class Differences {
   std::ostringstream text_;
 };
 
-/// The origin of a segment table. A live table may have a stale expiry bound and padded files. A
-/// table rebuilt by recovery must be exact.
+/// Specifies where the in-memory list of segments comes from. On a running node (kLive), a
+/// segment's earliest expiry time may be stale and its file may be padded. After recovery
+/// (kRebuilt), both must be exact.
 enum class Table { kLive, kRebuilt };
 
 /// Compares a segment's metadata with the model and the files. Returns the mismatches, or an empty
@@ -136,8 +137,8 @@ std::string verify_segment(const Segment& segment, const std::string& directory,
   return problems.of(path);
 }
 
-/// Checks that files, tables and model agree and that every queue is within its space bound.
-/// Returns the first problem, or an empty string.
+/// Checks that the segment files, their in-memory metadata and the model agree, and that no queue
+/// has more garbage than GC allows. Returns the first problem, or an empty string.
 std::string verify_files(ModelNode& node, const Workload& workload, FaultyFileSystem& files,
                          Table origin) {
   for (std::uint64_t queue = 1; queue < 400; ++queue) {
@@ -149,7 +150,7 @@ std::string verify_files(ModelNode& node, const Workload& workload, FaultyFileSy
     if (names.is_ok()) present.insert(names->begin(), names->end());
     present.erase("queue_stat");
     std::set<std::string> wanted;
-    std::uint64_t bytes = 0;  // excluding block padding
+    std::uint64_t bytes = 0;  // total size of the segments, excluding block padding
     std::uint64_t valid = 0;
     if (table != nullptr) {
       const auto held = workload.model().find(queue);
@@ -178,7 +179,7 @@ std::string verify_files(ModelNode& node, const Workload& workload, FaultyFileSy
   return {};
 }
 
-/// Restarts the node and runs verify_files() on the recovered tables.
+/// Restarts the node and runs verify_files() on the recovered segments.
 std::string verify_after_restart(const Workload& workload, FaultyFileSystem& files) {
   files.kill_process();  // releases the stopped node's directory lock
   ModelNode next(files, kSegmentBytes);
@@ -232,7 +233,8 @@ struct SavedState {
   Workload workload;
 };
 
-/// Runs a node with a larger segment size, so that the next incarnation has segments to split.
+/// Runs a node with a larger segment size, so that GC has oversized segments to split after a
+/// restart.
 void leave_large_segments(FaultyFileSystem& files, Workload& workload, std::uint64_t seed) {
   ModelNode node(files, kLargeBytes, random_steps(seed));
   workload.run(node, 120);
@@ -289,7 +291,8 @@ bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& c
   return difference.empty();
 }
 
-/// Returns the nth seed whose workload triggers at least three GC copies within `steps` steps.
+/// Returns the nth seed whose workload makes GC rewrite segments at least three times within
+/// `steps` steps.
 std::uint64_t seed_with_copies(std::uint64_t nth, int steps) {
   std::uint64_t seed = 0;
   while (nth > 0) {
@@ -303,8 +306,8 @@ std::uint64_t seed_with_copies(std::uint64_t nth, int steps) {
   return seed;
 }
 
-/// Returns the distance between crash sites. The sweeps are slow, so only SEGUE_SOAK=1 tests every
-/// call.
+/// Returns the number of file system calls between the crash points to test. These tests are slow,
+/// so they crash at every call only with SEGUE_SOAK=1.
 std::uint64_t site_stride() {
   return is_soak() ? 1 : 5;
 }
@@ -432,7 +435,7 @@ TEST(SegmentGcCrash, RetriesStoresInOrderWhenTheirFailuresArriveSeparately) {
   node.store(2, 10);
   node.store(2, 10);
   steps = 1;
-  node.poll();  // reports the first failure only
+  node.poll();  // reports the failure of the first store() only
   ASSERT_EQ(node.disk().stored(QueueId{2}).messages, 0u);
   node.store(2, 30);
   steps = 100;
@@ -442,8 +445,8 @@ TEST(SegmentGcCrash, RetriesStoresInOrderWhenTheirFailuresArriveSeparately) {
 }
 
 TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
-  // With seed 35 a checkpoint needs the GC reserve. With seed 70 the WAL takes the released
-  // reserve.
+  // GC reserves disk space in a file, which it releases when the disk is full. With seed 35 a
+  // checkpoint needs that space. With seed 70 the WAL takes the space once it is released.
   std::set<std::uint64_t> all_seeds{35, 70};
   for (std::uint64_t seed = 1; seed <= seeds(10); ++seed) all_seeds.insert(seed);
   for (const std::uint64_t seed : all_seeds) {
@@ -455,13 +458,14 @@ TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
     workload.run(node, 100);
     const auto checkpoint = [&] {
       for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
-        // Retry like a real node: a checkpoint that finds the disk full releases the GC reserve.
+        // Retry like a real node: a checkpoint that finds the disk full releases the space reserved
+        // for GC.
         EXPECT_TRUE(node.checkpoint(ShardId{shard}) || node.checkpoint(ShardId{shard}))
             << "seed " << seed;
       }
     };
     checkpoint();
-    // Leave less free space than a copy needs.
+    // Leave less free space than compacting a segment needs.
     files.set_capacity(files.used_bytes() + 1000);
     workload.settle_except(node, 20);
     for (int i = 0; i < 2000; ++i) Workload::poll(node);

@@ -114,7 +114,8 @@ TEST(SegmentGcPolicy, RequestsACheckpointWhenTheSpaceBoundNeedsOne) {
   EXPECT_FALSE(segments.next());
   segments.thresholds.slack_bytes = 8 * kMiB;
   EXPECT_FALSE(waits_for_checkpoint(segments.list(), segments.thresholds)) << "within the bound";
-  // The space bound applies even if the queue sets a very low valid_percent.
+  // The limit on a queue's total garbage applies even if the queue sets a very low compaction
+  // threshold (valid_percent).
   segments.thresholds.slack_bytes = 4 * kMiB;
   segments.thresholds.valid_percent = 4;
   segments.list().clear();

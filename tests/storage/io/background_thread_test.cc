@@ -46,7 +46,7 @@ TEST(InlineExecutor, RunsIdleJobsWhenThereIsNothingElse) {
 TEST(BackgroundThread, OtherJobsOvertakeALongIdleJob) {
   std::atomic<bool> bulk_done{false};
   BackgroundThread thread({});
-  // This job finishes only after the bulk job has run.
+  // The idle-priority job finishes only after the normal job below has run.
   thread.post_idle({[&] { return bulk_done.load(); }, {}});
   thread.post({[&] {
                  bulk_done = true;
@@ -117,7 +117,8 @@ TEST(BackgroundThread, WakesTheReactorAndRunsDoneInPoll) {
   thread.stop();
 }
 
-// A callback queued without a wake-up would also suppress the wake-ups of jobs that finish later.
+// The reactor is woken only for the first pending callback. If post_done() queued one without a
+// wake-up, jobs that finish later would not wake the reactor either.
 TEST(BackgroundThread, PostDoneWakesTheReactor) {
   std::atomic<int> wakeups{0};
   BackgroundThread thread([&] { ++wakeups; });
@@ -160,7 +161,7 @@ TEST(BackgroundThread, AbandonEndsAJobBetweenItsStepsAndForgetsTheRest) {
   BackgroundThread thread({});
   thread.post({[&] {
                  begun = true;
-                 return false;  // never finished
+                 return false;  // this job never finishes
                },
                {}});
   thread.post({[&] { return other_ran = true; }, {}});

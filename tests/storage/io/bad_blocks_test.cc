@@ -308,7 +308,8 @@ TEST(BadBlocksOfANode, AreReportedByTheCheckInAnyFile) {
   const MemoryDisk::Image image = disk.files.image();
   for (const std::string& path : disk.files.paths()) {
     if (path.ends_with("/node.lock") || path.ends_with("/queue_stat")) continue;
-    if (path.ends_with(".spare") || path.ends_with("/gc.reserve")) continue;  // hold no data
+    // Spare WAL files and the GC reserve only preallocate space and hold no data.
+    if (path.ends_with(".spare") || path.ends_with("/gc.reserve")) continue;
     const std::size_t size = disk.files.content(path).size();
     for (std::size_t block = 0; block < size; block += kDiskBlock) {
       disk.files.restore(image);
@@ -338,7 +339,8 @@ TEST(BadBlocksOfANode, DoNotKeepItFromStartingAfterARepair) {
         disk.files.restore(image);
         disk.files.mark_bad_block(path, block);
         std::string repairs;
-        // Start twice, because the first start may turn a spare into a WAL file.
+        // Start twice, because the first start may begin to use a preallocated WAL file with the
+        // bad block.
         for (int starts = 0; starts < 2; ++starts) {
           const Status refused = disk.start();
           if (refused.is_ok()) continue;
@@ -356,7 +358,8 @@ TEST(BadBlocksOfANode, DoNotKeepItFromStartingAfterARepair) {
         }
         const auto held = disk.held();
         ASSERT_TRUE(held.has_value()) << repairs;
-        // One WAL block holds part of one record, and each record has 20 messages.
+        // The loss must be small: a bad WAL block damages one record, and each record has 20
+        // messages.
         EXPECT_GE(count(*held) + 40, count(disk.whole)) << repairs;
       }
     }

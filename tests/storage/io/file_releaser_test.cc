@@ -57,7 +57,7 @@ TEST(FileReleaser, DestructorClosesTheRemainingDescriptors) {
 TEST(FileReleaser, DrainWaitsForAllDescriptors) {
   std::array<Pipe, 8> pipes;
   FileReleaser releaser;
-  releaser.drain();  // nothing to wait for
+  releaser.drain();  // returns immediately, since no descriptor is pending
   for (const Pipe& pipe : pipes) releaser.release(FileDescriptor(pipe.ends[1]));
   releaser.drain();
   for (const Pipe& pipe : pipes) {
@@ -76,7 +76,9 @@ class RemovedFile : public ::testing::Test {
     const std::string bytes(kBytes, 'x');
     const std::array<std::string_view, 1> chunks = {bytes};
     ASSERT_TRUE((*file)->write(0, chunks));
-    held_ = ::open(path_.c_str(), O_PATH | O_CLOEXEC);  // O_PATH does not prevent a lease
+    // Observe the file through O_PATH, which does not prevent FileReleaser from taking a file lease
+    // (F_SETLEASE).
+    held_ = ::open(path_.c_str(), O_PATH | O_CLOEXEC);
     ASSERT_GE(held_, 0);
   }
   void TearDown() override { ::close(held_); }
@@ -131,7 +133,8 @@ TEST_F(RemovedFile, IsNotTruncatedWhileAReaderHasItOpen) {
   auto reader = files_->open(path_, OpenMode::kRead);
   ASSERT_TRUE(reader);
   EXPECT_TRUE(files_->remove(path_));
-  EXPECT_TRUE(files_->remove_directory(directory_));  // waits for the releaser
+  // remove_directory() waits until the background thread has finished with the removed file.
+  EXPECT_TRUE(files_->remove_directory(directory_));
   EXPECT_EQ(info().st_size, kBytes);
   std::string bytes(kBytes, '\0');
   const auto read = (*reader)->read(0, bytes.data(), bytes.size());

@@ -95,7 +95,7 @@ TEST(LostFiles, DeletingTheHighWaterMarksAcceptsTheLoss) {
   ASSERT_TRUE(node.opened().is_ok()) << node.opened().to_string();
   const auto held = node.held();
   ASSERT_TRUE(held.has_value());
-  EXPECT_EQ(held->at(1).size(), 380u);  // as of the checkpoint
+  EXPECT_EQ(held->at(1).size(), 380u);  // only the checkpointed messages survive
   EXPECT_TRUE(disk.files.exists("/data/log_ends"));
   EXPECT_TRUE(node.log().contains("WARN event=log_ends_missing"));
 }
@@ -108,7 +108,7 @@ TEST(LostFiles, PreallocatedWalFilesDoNotHideALostOne) {
       for (std::uint64_t i = 1; i <= records; ++i) {
         ASSERT_TRUE(node.run(1, fmt::format("E 1 {0} {0} {1}", i, std::string(3000, 'x'))));
       }
-      // Let the node record its current WAL file in log_ends.
+      // Let the node update log_ends, the file that records how far the WAL extends.
       for (int i = 0; i < 5; ++i) node.poll();
       files.kill_process();
     }
@@ -137,8 +137,8 @@ TEST(LostFiles, PreallocatedWalFilesDoNotHideALostOne) {
 }
 
 TEST(LostFiles, KeepsTheMarkedWalFileUntilTheMarkAdvances) {
-  // log_ends can be neither rewritten nor deleted, so the WAL must keep the file that it names and
-  // all later ones.
+  // The log_ends file names a WAL file that startup expects to find. Here log_ends can be neither
+  // rewritten nor deleted, so the node must keep that WAL file and all later ones.
   FaultyFileSystem files;
   {
     ModelNode node(files);

@@ -69,22 +69,24 @@ TEST(RecoveryCopies, DiscardsASecondGenerationCopyWhenAllSourcesExist) {
 }
 
 TEST(RecoveryCopies, KeepsASecondGenerationCopyWhenOneSourceIsDeleted) {
-  // The first-generation copy was deleted.
+  // GC compacted segment 1-10, then merged the result with 11-20. Of the two merge inputs, only the
+  // compacted 1-10 was deleted before the crash.
   auto choice = choose_segments({deleted(1, 10), present(11, 20)}, {copy(1, 20, 2)});
   EXPECT_EQ(names(choice.segments), (Names{name(1, 2)}));
   EXPECT_EQ(choice.replaced, (Names{name(11)}));
-  // The other source was deleted.
+  // Of the two merge inputs, only segment 11-20 was deleted before the crash.
   choice = choose_segments({deleted(1, 10), deleted(11, 20)}, {copy(1, 20, 2), copy(1, 10, 1)});
   EXPECT_EQ(names(choice.segments), (Names{name(1, 2)}));
   EXPECT_EQ(choice.replaced, (Names{name(1, 1)}));
 }
 
 TEST(RecoveryCopies, DiscardsLeftoversOfAnOlderGeneration) {
-  // The checkpoint lists the newer copy, and the deletion of the older one was not durable.
+  // GC rewrote the segment twice. The checkpoint lists generation 2, and the crash undid the
+  // deletion of generation 1.
   auto choice = choose_segments({present(1, 20, 2)}, {copy(1, 10, 1)});
   EXPECT_EQ(names(choice.segments), (Names{name(1, 2)}));
   EXPECT_EQ(choice.discarded, (Names{name(1, 1)}));
-  // The older copy is discarded even if the newer one has since been consumed.
+  // Generation 1 is discarded even if generation 2 has since been consumed and deleted.
   choice = choose_segments({deleted(1, 20, 2)}, {copy(1, 10, 1)});
   EXPECT_TRUE(choice.segments.empty());
   EXPECT_EQ(choice.discarded, (Names{name(1, 1)}));
@@ -103,7 +105,7 @@ TEST(RecoveryCopies, DiscardsSplitOutputsWhenTheSourceExists) {
   auto choice = choose_segments({present(1, 10), present(11, 20)}, kSplitOutputs);
   EXPECT_EQ(names(choice.segments), (Names{name(1), name(11)}));
   EXPECT_EQ(choice.discarded, (Names{name(1, 1), name(6, 1), name(10, 1)}));
-  // The crash happened before all outputs were renamed.
+  // The crash happened when only the first part of the split segment had its final file name.
   choice = choose_segments({present(1, 10)}, {kSplitOutputs[0]});
   EXPECT_EQ(names(choice.segments), (Names{name(1)}));
 }
@@ -113,21 +115,23 @@ TEST(RecoveryCopies, KeepsSplitOutputsWhenTheSourceIsDeleted) {
   EXPECT_EQ(names(choice.segments), (Names{name(1, 1), name(6, 1), name(10, 1), name(11)}));
   EXPECT_TRUE(choice.discarded.empty());
   EXPECT_TRUE(choice.missing.empty());
-  // One output has since been fully settled and deleted.
+  // Part 6-8 of the split segment has since been fully settled and deleted.
   choice = choose_segments({deleted(1, 10)}, {kSplitOutputs[0], kSplitOutputs[2]});
   EXPECT_EQ(names(choice.segments), (Names{name(1, 1), name(10, 1)}));
 }
 
 TEST(RecoveryCopies, ResolvesACopyOfASplitOutputAgainstThatOutput) {
-  // The split output exists, so it wins: its copy may lack flags.
+  // A split produced segment 6-8, which GC then rewrote as generation 2. Recovery keeps generation
+  // 1 while it exists, because generation 2 may lack recent settlements.
   auto choice =
       choose_segments({deleted(1, 10)}, {kSplitOutputs[0], kSplitOutputs[1], copy(6, 8, 2)});
   EXPECT_EQ(names(choice.segments), (Names{name(1, 1), name(6, 1)}));
   EXPECT_EQ(choice.discarded, (Names{name(6, 2)}));
-  // The split output was deleted, so its copy wins.
+  // Generation 1 of segment 6-8 was deleted, so recovery keeps generation 2.
   choice = choose_segments({deleted(1, 10)}, {kSplitOutputs[0], copy(6, 8, 2)});
   EXPECT_EQ(names(choice.segments), (Names{name(1, 1), name(6, 2)}));
-  // Two split outputs were merged, and one of them was deleted.
+  // Segments 6-8 and 10 were merged and segment 10 was deleted, so recovery keeps the merged
+  // segment.
   choice = choose_segments({deleted(1, 10)}, {kSplitOutputs[0], kSplitOutputs[1], copy(6, 10, 2)});
   EXPECT_EQ(names(choice.segments), (Names{name(1, 1), name(6, 2)}));
   EXPECT_EQ(choice.replaced, (Names{name(6, 1)}));
@@ -136,7 +140,7 @@ TEST(RecoveryCopies, ResolvesACopyOfASplitOutputAgainstThatOutput) {
 TEST(RecoveryCopies, ReportsMessagesThatNoSplitOutputCovers) {
   const FoundCopy output{{Sequence{1}, 1, Sequence{4}, 1000, 2, 2, true}, Sequence{1}, Sequence{4}};
   const auto choice =
-      choose_segments({deleted(1, 10)}, {output});  // the source had 5 valid messages
+      choose_segments({deleted(1, 10)}, {output});  // segment 1-10 had 5 unsettled messages
   ASSERT_EQ(choice.missing.size(), 1u);
   EXPECT_EQ(choice.missing[0].valid, 3u);
 }

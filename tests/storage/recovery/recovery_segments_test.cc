@@ -113,7 +113,9 @@ TEST(SegmentRecovery, PowerLossDuringDeletionDoesNotRestoreSettledMessages) {
     {
       StoreHarness harness(files);
       ASSERT_TRUE(harness.put(kQueue, {run_of(11, 120)}).is_ok());  // fills the segment
-      // The WAL would hold this settlement, but that of 3 and 4 is recorded only in the index.
+      // Settle the entire segment, which starts its deletion. A real node could replay this
+      // settlement from the WAL, whereas only the index file records that messages 3 and 4 are
+      // settled.
       harness.settle(kQueue, 1, harness.store().table(kQueue)->segments()[0]->last().value);
       files.halt_at(2 + nth % 3);
       harness.executor().poll();
@@ -192,8 +194,8 @@ TEST(SegmentRecovery, InfersLostFlagsFromTheCheckpointsValidCount) {
     }
     files.set_content(file(1, ".index"), index);
   };
-  // Messages 3 and 4 are settled. The count resolves lost entries if all are settled or all are
-  // valid.
+  // Messages 3 and 4 are settled. From the checkpoint's count of unsettled messages, recovery can
+  // infer the state of damaged index entries if they are all settled or all unsettled.
   for (const auto& lost : {std::vector<std::uint32_t>{2, 3}, {2}, {0}, {0, 1, 9}}) {
     FaultyFileSystem files;
     with_lost(files, lost);
@@ -425,12 +427,13 @@ TEST(Checkpoint, SyncsManyQueuesAtOnceAndDurably) {
 
 TEST(Checkpoint, SyncsSegmentsThatWereClosedMeanwhile) {
   FaultyFileSystem files;
-  files.set_content("/data/identity", "");  // the directory itself is durable
+  files.set_content("/data/identity", "");  // creates /data durably, so that it survives the crash
   SeededRandom random(1);
   {
     StoreHarness harness(files, 4096);
     ASSERT_TRUE(harness.put(kQueue, {run_of(1, 2)}).is_ok());
-    for (std::uint64_t queue = 1001; queue <= 1200; ++queue) {  // evicts kQueue's open files
+    // Write to enough other queues to evict kQueue's segment from the cache of open files.
+    for (std::uint64_t queue = 1001; queue <= 1200; ++queue) {
       harness.store().store(ShardId{4}, QueueId{queue}, {run_of(1, 2)}, [](const Status&) {});
     }
     harness.executor().poll();

@@ -141,7 +141,8 @@ TEST(DataRepair, RecoversFromAMissingWal) {
   WorkedDisk disk(End::kStopped, /*checkpoint_at_end=*/false);
   disk.remove_all("/data/wal");
   EXPECT_THAT(refuse_and_repair(disk), HasSubstr("Moving log_ends to"));
-  EXPECT_EQ(lost(disk.whole, *disk.held()), 40u);  // published after the last checkpoint
+  // The 40 messages published after the last checkpoint were only in the WAL.
+  EXPECT_EQ(lost(disk.whole, *disk.held()), 40u);
 }
 
 TEST(DataRepair, RebuildsACorruptWalFromItsReadableRecords) {
@@ -163,7 +164,8 @@ TEST(DataRepair, RebuildsACorruptWalFromItsReadableRecords) {
       EXPECT_THAT(text, HasSubstr("Rebuilding the WAL"));
       const auto held = disk.held();
       ASSERT_TRUE(held);
-      // A corrupt group loses one record. Only a corrupt file header loses the entire file.
+      // Damage to one WAL write loses its single record of 20 messages. Only a corrupt file header
+      // loses the entire file.
       EXPECT_LE(lost(disk.whole, *held), offset < kWalBlock ? 40u : 20u) << path << " " << offset;
       EXPECT_TRUE(disk.files.exists("/data/repair-now" + path.substr(5)));
     }
@@ -184,7 +186,8 @@ TEST(DataRepair, KeepsTheRemainderOfATruncatedWalFile) {
     ++refused;
     const std::string text = refuse_and_repair(disk);
     EXPECT_THAT(text, HasSubstr("1 truncated file"));
-    EXPECT_LE(lost(disk.whole, *disk.held()), 20u) << path;  // one group
+    // The truncation loses at most one WAL record, which holds 20 messages.
+    EXPECT_LE(lost(disk.whole, *disk.held()), 20u) << path;
   }
   EXPECT_GT(refused, 0u);
 }

@@ -78,7 +78,8 @@ const std::map<std::string, Damage> kMisplacements{
     {"another generation",
      [](KilledNode& node) {
        rename_some(node, [](KilledNode& killed, SegmentName& name) {
-         // Skip compacted copies, for which a higher generation is a valid name.
+         // Skip segments that GC wrote (generation above 0), whose names would still be valid with
+         // a higher generation.
          if (name.generation == 0)
            name.generation = 1 + static_cast<std::uint32_t>(killed.random.below(4));
        });
@@ -216,7 +217,8 @@ TEST(OverlappingSegments, StopTheRepairBeforeItChangesAnything) {
   FaultyFileSystem many_segments;
   fill(one_segment, 1 << 20);
   fill(many_segments, 4096);
-  // Every file has the right name, so only the sequence ranges reveal the foreign segment.
+  // Copy in a segment from another disk. Its file name is valid, so only its overlapping sequence
+  // range shows that it does not belong here.
   for (const auto& [path, bytes] : contents(one_segment)) {
     if (path.ends_with(".data")) many_segments.set_content(path, bytes);
   }

@@ -51,7 +51,8 @@ TEST(TruncationPoint, TruncatesBeforeAGapThatTheWalCovers) {
 }
 
 TEST(TruncationPoint, TakesTheSmallerLoss) {
-  std::vector<SegmentMessageState> messages = held(1, 5);  // 6 and 7 are torn
+  std::vector<SegmentMessageState> messages =
+      held(1, 5);  // messages 6 and 7 were lost in a torn write
   append(messages, held(8, 20));
   const TruncationPoint cut = choose_truncation_point(messages, logged({{4, 7}}));
   EXPECT_EQ(cut.kept, messages.size());

@@ -83,7 +83,7 @@ TEST_F(QuarantineTest, RejectsRecordsBeyondTheSizeLimit) {
   EXPECT_EQ(quarantine.set_aside({quarantined(5)}), std::vector<Sequence>{Sequence{5}});
   EXPECT_EQ(quarantine.set_aside({quarantined(4)}), std::vector<Sequence>{Sequence{4}});
   EXPECT_EQ(quarantine.count(), 2u);
-  EXPECT_EQ(quarantine.found(), 5u);  // rejected records are counted too
+  EXPECT_EQ(quarantine.found(), 5u);  // includes the messages that did not fit in the quarantine
   EXPECT_EQ(content(files_), (std::vector<QuarantineRecord>{quarantined(1), quarantined(3)}));
   EXPECT_EQ(lines_with("event=quarantine_full"), 1u);
   EXPECT_EQ(lines_with("event=message_corrupt"), 5u);
@@ -123,7 +123,7 @@ TEST_F(QuarantineTest, AnyDamageOfTheFileCostsOneRecordAtMost) {
   }
 }
 
-// ---- with a store
+// ---- quarantine through a SegmentStore
 
 TEST(QuarantineStore, QuarantinesOnlyTheMessageWithTheFlippedBit) {
   FaultyFileSystem files;

@@ -18,7 +18,8 @@ TEST(SegmentBodyPool, ReusesAReleasedBuffer) {
   auto second = pool.take(800'000);
   EXPECT_NE(second.get(), address);
   first.reset();
-  EXPECT_EQ(pool.take(790'000).get(), address);  // rounds up to the same capacity
+  // The freed buffer is reused, because both sizes round up to the same capacity.
+  EXPECT_EQ(pool.take(790'000).get(), address);
 }
 
 TEST(SegmentBodyPool, RespectsItsSizeLimit) {

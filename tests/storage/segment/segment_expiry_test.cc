@@ -12,7 +12,8 @@
 namespace segue::storage {
 namespace {
 
-/// Builds a run starting at `first` with one message per TTL in `expirations`; -1 means no TTL.
+/// Builds consecutive messages from sequence `first`, one per TTL in `expirations`. -1 means no
+/// TTL.
 MessageRun timed_run(std::uint64_t first, std::int64_t arrived_ms,
                      const std::vector<std::int64_t>& expirations) {
   MessageBatchBuilder builder;
@@ -102,7 +103,7 @@ TEST(SegmentExpiry, ArrivalTimesSurviveARestart) {
   EXPECT_EQ(harness.store().table(kQueue)->segments()[0]->expires_ms(scan_at(0).rule), 530);
   EXPECT_EQ(expired(harness, scan_at(529)), (std::vector<std::uint64_t>{}));
   EXPECT_EQ(expired(harness, scan_at(530)), (std::vector<std::uint64_t>{2}));
-  // Appends to the recovered segment keep using the timed format.
+  // Messages appended to the recovered segment are still stored with their arrival time and TTL.
   ASSERT_TRUE(harness.put(kQueue, {timed_run(5, 800, {1})}).is_ok());
   EXPECT_EQ(expired(harness, scan_at(801)), (std::vector<std::uint64_t>{2, 5}));
 }
@@ -114,7 +115,8 @@ TEST(SegmentExpiry, UsesTheUntimedFormatUntilAMessageHasAnArrivalTime) {
   const Segment& plain = *harness.store().table(kQueue)->segments()[0];
   EXPECT_FALSE(plain.timed);
   EXPECT_EQ(plain.disk_bytes(), plain.data_bytes + IndexEntry::file_offset(10));
-  // The first message with an arrival time starts a timed segment, which also accepts untimed ones.
+  // The first message with an arrival time starts a new segment in the "timed" format, which stores
+  // arrival times. That segment also accepts messages without one.
   ASSERT_TRUE(harness.put(kQueue, {timed_run(11, 500, {-1}), run_of(12, 20)}).is_ok());
   ASSERT_TRUE(harness.put(kQueue, {timed_run(21, 600, {7}), run_of(22, 30)}).is_ok());
   EXPECT_EQ(segments(harness), 2u);
@@ -165,7 +167,8 @@ TEST(SegmentExpiry, TracksALowerBoundOnTheNextExpiry) {
   ASSERT_TRUE(harness.put(kQueue, {timed_run(1, 500, {-1, 30, 900})}).is_ok());
   EXPECT_EQ(expires(kNoExpiration), 530);
   EXPECT_EQ(expires(10), 510);
-  // The old bound applies during the scan. Afterwards the bound is exact.
+  // The segment's earliest expiry time keeps its old value during the scan, and is updated when the
+  // scan completes.
   std::optional<Result<ExpiredMessages>> found;
   harness.store().find_expired(kQueue, scan_at(530),
                                [&](Result<ExpiredMessages> result) { found = std::move(result); });

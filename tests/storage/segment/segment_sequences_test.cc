@@ -31,7 +31,8 @@ RC_GTEST_PROP(SegmentSequences, BehavesAsASortedList, ()) {
   for (int i = 0; i < steps; ++i) {
     const auto gap = *rc::gen::element<std::uint64_t>(0, 0, 1, 5, 700, 65'536, 1'000'000);
     const auto length = *rc::gen::inRange<std::uint32_t>(1, 40);
-    // Add isolated sequences, sometimes enough to switch the block to a bitmap.
+    // Add non-consecutive sequences, sometimes enough to switch the representation from ranges to a
+    // bitmap.
     const auto isolated = *rc::gen::element<std::uint32_t>(0, 0, 0, 3, 2500);
     next += gap;
     sequences.append(Sequence{next}, length);

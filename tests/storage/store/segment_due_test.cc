@@ -1,4 +1,4 @@
-// Tests scans of a delay lane's segments for the messages that are due next.
+// Tests scanning the segments of delayed messages for the messages that are due next.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -13,7 +13,7 @@ namespace {
 
 const QueueId kLane = delay_lane_id(QueueId{7});
 
-/// Builds a run starting at `first` with one message per entry of `delays`, in milliseconds.
+/// Builds consecutive messages from sequence `first`, one per entry of `delays` (in milliseconds).
 MessageRun delayed_run(std::uint64_t first, std::int64_t arrived_ms,
                        const std::vector<std::int64_t>& delays) {
   MessageBatchBuilder builder;

@@ -42,7 +42,7 @@ inline std::string body_of(std::uint64_t sequence, std::size_t size = 0) {
   return body;
 }
 
-/// Builds one run of the messages [first, last].
+/// Builds the test messages with sequences [first, last] in one batch.
 inline MessageRun run_of(std::uint64_t first, std::uint64_t last, std::size_t size = 0) {
   std::vector<std::string> bodies;
   for (std::uint64_t s = first; s <= last; ++s) bodies.push_back(body_of(s, size));
@@ -106,7 +106,7 @@ class StoreHarness {
     }
     return job.status();
   }
-  /// Loads all valid messages as (sequence, body). A corrupt message has the body "CORRUPT".
+  /// Loads all unsettled messages as (sequence, body). A corrupt message has the body "CORRUPT".
   std::vector<std::pair<std::uint64_t, std::string>> all(QueueId queue) {
     std::vector<std::pair<std::uint64_t, std::string>> messages;
     for (std::uint64_t from = 1; from < 1'000'000;) {

@@ -125,7 +125,7 @@ TEST(SegmentStore, DoesNotLoadUnwrittenMessages) {
   std::optional<LoadedMessages> loaded;
   harness.store().load(kQueue, Sequence{1}, Sequence{100}, 1 << 20,
                        [&](Result<LoadedMessages> result) { loaded = *result; });
-  ASSERT_TRUE(harness.executor().step());  // loads have priority over stores
+  ASSERT_TRUE(harness.executor().step());  // runs the load, which overtakes the earlier store
   harness.poll_until([&] { return loaded.has_value(); });
   EXPECT_EQ(loaded->runs[0].last(), Sequence{5});
   EXPECT_EQ(loaded->scanned_through, Sequence{5});
@@ -163,7 +163,7 @@ TEST(SegmentStore, RollsBackAFailedStoreAndAcceptsARetry) {
   const auto note = [&](const Status& status) { results.push_back(status); };
   harness.store().store(StoreHarness::kShard, kQueue, {run_of(21, 200)}, note);
   harness.store().store(StoreHarness::kShard, kQueue, {run_of(201, 210)},
-                        note);  // fails with the first
+                        note);  // fails because the preceding store() fails
   harness.settle(kQueue, 15, 25);
   harness.poll_until([&] { return results.size() == 2; });
   EXPECT_EQ(results[0].code(), Code::kNoSpace);

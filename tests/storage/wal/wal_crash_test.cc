@@ -207,9 +207,12 @@ class WalModel {
   WalHarness wal_;
   std::map<ShardId, std::vector<Entry>> model_;
   std::uint64_t last_position_ = 0;
-  std::map<ShardId, std::uint64_t> written_;  // committed: survives a killed process
-  std::map<ShardId, std::uint64_t> floor_;    // committed and synced: survives a power loss
-  std::map<ShardId, std::uint64_t> noted_;    // highest index ever reported by durable_ends()
+  // Each shard's last committed log index. Records up to it must survive a killed process.
+  std::map<ShardId, std::uint64_t> written_;
+  // Each shard's last synced log index. Records up to it must survive a power loss.
+  std::map<ShardId, std::uint64_t> floor_;
+  // Each shard's highest log index that durable_ends() has ever reported.
+  std::map<ShardId, std::uint64_t> noted_;
   std::vector<std::pair<std::uint64_t, std::pair<ShardId, std::uint64_t>>> sync_waits_;
 };
 

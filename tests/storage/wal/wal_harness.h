@@ -78,7 +78,7 @@ class WalHarness {
     return std::string(record.command.view()) + std::string(record.bodies.view());
   }
 
-  /// Appends one record as a group of its own and waits for it.
+  /// Appends one record, flushes it immediately and waits until it is committed.
   Status write(LogRecord record) {
     const Committed wanted{record.shard, record.index};
     SEGUE_RETURN_IF_ERROR(wal->append(std::move(record)));
@@ -118,7 +118,7 @@ class WalHarness {
     }
     return paths;
   }
-  /// Offsets of the blocks in the file at which a group starts.
+  /// Returns the file offset of each group, the records that one group commit wrote.
   std::vector<std::uint64_t> groups_of(const std::string& path) const {
     const std::string content = files.content(path);
     const auto header = WalFileHeader::decode(content.data(), path);

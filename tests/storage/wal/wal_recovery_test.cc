@@ -12,7 +12,7 @@ namespace {
 using ::testing::AllOf;
 using ::testing::HasSubstr;
 
-/// Writes records 1 to `records` of shard 1, one per group, and then kills the writer.
+/// Writes records 1 to `records` of shard 1, committing each separately, and then kills the writer.
 void write_log(WalHarness& wal, std::uint64_t records, bool sync = true) {
   ASSERT_TRUE(wal.open());
   for (std::uint64_t i = 1; i <= records; ++i) {
@@ -78,14 +78,16 @@ TEST(WalRecovery, AGapAmongUnsyncedGroupsIsATornTail) {
   wal.options.sync_interval = std::chrono::hours(1);
   write_log(wal, 5, /*sync=*/false);
   const std::string path = wal.wal_files()[0];
-  damage(wal, path, wal.groups_of(path)[3] + 60);  // record 3; group 0 is the start marker
+  // Corrupt record 3. Each record is in its own group commit, after an empty group that starts the
+  // file.
+  damage(wal, path, wal.groups_of(path)[3] + 60);
   const auto recovered = wal.recover();
   ASSERT_TRUE(recovered) << recovered.status().to_string();
   EXPECT_EQ(wal.replayed[kOne].size(), 2u);
   ASSERT_TRUE(recovered->torn);
   EXPECT_EQ(recovered->torn->path, path);
   EXPECT_EQ(recovered->torn->dropped_groups, 3u);
-  // The dropped groups must not reappear after more records are written.
+  // The records that recovery dropped must not reappear after more records are written.
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(1, 3, "another")));
   wal.kill();
@@ -173,7 +175,8 @@ TEST(WalRecovery, ABodyThatIsACopyOfTheLogIsNotTakenForTheLog) {
   ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
   ASSERT_TRUE(wal.write(WalHarness::record(1, 2)));
   const std::string path = wal.wal_files()[0];
-  // Pad the body so that the copied groups fall on block boundaries, where recovery scans.
+  // Embed a copy of the WAL file in a message body. Align the copy to a block boundary, where
+  // recovery looks for headers and could mistake it for real records.
   const std::size_t before =
       WalGroupHeader::kBytes + WalRecordHeader::kBytes + std::string("command 1/3").size();
   const std::string copy =
@@ -193,7 +196,8 @@ TEST(WalRecovery, ATailZeroedFromAnyByteYieldsTheEarlierGroups) {
   write_log(wal, 5);
   const std::string path = wal.wal_files()[0];
   const std::string intact = wal.files.content(path);
-  const std::vector<std::uint64_t> groups = wal.groups_of(path);  // a marker, then the records
+  // The file has an empty start marker, followed by one group commit for each of the five records.
+  const std::vector<std::uint64_t> groups = wal.groups_of(path);
   ASSERT_EQ(groups.size(), 6u);
   const auto seed = WalFileHeader::decode(intact.data(), path)->seed();
   for (std::uint64_t cut = groups[3]; cut < groups[5] + 512; ++cut) {
@@ -214,7 +218,7 @@ TEST(WalRecovery, ATailZeroedFromAnyByteYieldsTheEarlierGroups) {
 }
 
 /// Flips each bit of each .wal file in turn. Recovery must return the complete log or CORRUPTION.
-/// It may drop only the last group, because no later group proves that it was synced.
+/// It may drop only the last group commit, where damage is indistinguishable from a torn write.
 void flip_every_bit(WalHarness& wal, std::uint64_t records, bool closed) {
   const std::vector<std::string> paths = wal.wal_files();
   std::uint64_t lost_last = 0;

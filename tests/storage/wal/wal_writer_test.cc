@@ -66,14 +66,17 @@ TEST(WalWriter, LeavesAcknowledgementsToItsThread) {
   };
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
-  EXPECT_EQ(woken, 0);  // written inline, because a publisher is waiting for the confirm
+  // The calling thread writes a record itself if a publisher awaits the confirm, so no wake-up is
+  // needed.
+  EXPECT_EQ(woken, 0);
   LogRecord acknowledged = WalHarness::record(1, 2, "", false);
   acknowledged.uses_reserve = true;
   ASSERT_TRUE(wal.write(std::move(acknowledged)));
   EXPECT_TRUE(eventually([&] { return woken == 1; }));
 }
 
-// The WAL thread has no timer when everything is synced, and this test polls only after a wake-up.
+// A lost wake-up makes this test time out: the idle WAL thread has no timer, and the test polls
+// only after it is woken.
 TEST(WalWriter, LosesNoWakeupInEitherDirection) {
   std::atomic<bool> woken{false};
   WalHarness wal;
@@ -219,7 +222,7 @@ TEST(WalWriter, RecyclesReleasedFilesAndKeepsTheirNumberBounded) {
     if (wal.wal->wants_files()) wal.wal->prepare_files();
     if (i > 10) wal.wal->release(kOne, LogIndex(i - 10));
   }
-  // Without recycling, 300 one-block groups would need 43 files.
+  // Without recycling, 300 writes of one block each would need 43 WAL files.
   EXPECT_LE(wal.files.paths().size(), 8u);
   EXPECT_LE(wal.wal->usage().file_bytes, 4 * wal.options.file_bytes);
   wal.applied[kOne] = LogIndex(290);
@@ -229,7 +232,8 @@ TEST(WalWriter, RecyclesReleasedFilesAndKeepsTheirNumberBounded) {
   EXPECT_EQ(WalHarness::text(wal.replayed[kOne][0]), "command 1/291body");
 }
 
-// A power failure can leave a spare with a higher number than any WAL file.
+// A power failure can leave a spare (preallocated) file with a higher number than any WAL file in
+// use.
 TEST(WalWriter, DoesNotReuseTheNumberOfASpare) {
   WalHarness wal;
   wal.options.spare_files = 100;
@@ -281,7 +285,7 @@ TEST(WalWriter, ReleasingRecordsInTheActiveFileReducesWrittenBytes) {
   EXPECT_LT(wal.wal->usage().written_bytes, 4u << 20);
   wal.wal->release(kOne, LogIndex(20));
   EXPECT_EQ(wal.wal->usage().written_bytes, 0u);
-  // After a restart, unreleased bytes are counted per file.
+  // After a restart, the file's records count toward written_bytes again until they are released.
   wal.kill();
   ASSERT_TRUE(wal.open());
   EXPECT_GT(wal.wal->usage().written_bytes, 10u << 20);
@@ -295,7 +299,8 @@ TEST(WalWriter, UnusedSpaceInFilesFromEarlierRunsCountsAsWritten) {
   constexpr std::uint64_t kRuns = 5;
   for (std::uint64_t run = 1; run <= kRuns; ++run) {
     ASSERT_TRUE(wal.open());
-    // Every earlier file except the last counts at its full size.
+    // Each restart begins a new WAL file. All earlier files except the newest count toward
+    // written_bytes at their full size.
     EXPECT_GE(wal.wal->usage().written_bytes, run < 2 ? 0 : (run - 2) * ((1 << 20) - kWalBlock));
     ASSERT_TRUE(wal.write(WalHarness::record(1, run)));
     wal.kill();
