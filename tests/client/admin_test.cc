@@ -43,7 +43,8 @@ TEST_F(Administering, DeclaresQueues) {
   EXPECT_TRUE(sent.durable());
   EXPECT_TRUE(sent.exclusive());
   EXPECT_EQ(sent.arguments().at("x-durability").string_value(), "sync");
-  // The next Hello carries the catalog index, so that the new router knows the declared queue.
+  // On reconnect, Hello carries the catalog index (metadata version) that the declare returned, so
+  // the router can wait until it knows the queue.
   reconnect(connection, one_);
   EXPECT_EQ(one_.hellos().back().catalog_index(), 17u);
 }

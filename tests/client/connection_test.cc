@@ -73,7 +73,7 @@ TEST_F(Connecting, FailsOverWhenTheConnectionDrops) {
     behaviour.up = false;
     behaviour.refuse = true;
   });
-  one_.send_raw({});  // wakes the client
+  one_.send_raw({});  // wakes the client's I/O thread, so it notices that the router is down
   EXPECT_TRUE(two_.wait_until([&] { return !two_.hellos().empty(); }));
 }
 

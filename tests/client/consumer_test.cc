@@ -232,7 +232,8 @@ TEST_F(Consuming, SubscribesOnlyOnceAfterASessionThatClosedImmediately) {
   const std::uint64_t before = connection.reconnects();
   one_.close(320, "the test breaks the session");
   ASSERT_TRUE(one_.wait_until([&] { return connection.reconnects() >= before + 2; }));
-  // The short-lived session queued a Consume but never sent it. It must not be carried over.
+  // The client queued a Consume request for the session that closed right after Hello. The next
+  // session must not send that stale request in addition to its own.
   ASSERT_TRUE(connection.admin().find_queue("q"));
   EXPECT_EQ(count_requests(v1::Request::kConsume), 2u);
   one_.deliver(1, 1, {"x"});
@@ -343,7 +344,7 @@ TEST_F(Consuming, SendsEarlierAcksBeforeARequest) {
   one_.deliver(1, 1, {"a", "b", "c"});
   const Result<Delivery> delivery = consumer.next(kLong);
   ASSERT_TRUE(delivery);
-  delivery->ack();  // held back for batching, because more deliveries are buffered
+  delivery->ack();  // the client delays this ack to batch it with acks for "b" and "c"
   ASSERT_TRUE(connection.admin().declare_queue("next"));
   EXPECT_EQ(settled(), (std::vector<std::string>{"ack 1-1"}));
 }
@@ -407,7 +408,7 @@ TEST_F(Consuming, ClosingTheConnectionUnblocksNext) {
   });
   connection.reset();
   waiting.join();
-  kept->ack();  // does nothing
+  kept->ack();  // an ack after the connection is destroyed is a harmless no-op
   EXPECT_EQ(kept->body(), "kept");
   EXPECT_EQ(await(kept->ack_confirmed()).error().code, ErrorCode::kClosed);
   EXPECT_FALSE(pulling.set_prefetch(1));
@@ -485,7 +486,7 @@ TEST_F(Consuming, PollsOneMessageAtATime) {
   EXPECT_FALSE(*none);
   const auto unacked = connection.get("q", true);
   ASSERT_TRUE(unacked);
-  (*unacked)->ack();  // nothing to settle
+  (*unacked)->ack();  // a no-ack get needs no ack, so the client sends nothing
   EXPECT_TRUE(connection.admin().declare_queue("after"));
   EXPECT_EQ(settled().size(), 1u);
 }

@@ -14,7 +14,8 @@ namespace {
 
 using HostileRouter = ClientTest;
 
-/// Returns one valid frame of each type with its bodies. The link headers are left unset.
+/// Returns one valid frame of each type, paired with its message bodies. The frames have no session
+/// epoch or sequence number yet.
 std::vector<std::pair<v1::RouterFrame, std::string>> frames() {
   std::vector<std::pair<v1::RouterFrame, std::string>> list(11);
   v1::Confirm* confirm = list[0].first.mutable_confirm();
@@ -71,7 +72,7 @@ class BareSession : private SessionEvents {
     window_.close();
   }
 
-  /// Serializes `frame` with a valid link header.
+  /// Serializes `frame` with the session's epoch and the next sequence number.
   std::string stamped(v1::RouterFrame frame) {
     frame.mutable_link()->set_epoch(kEpoch);
     frame.mutable_link()->set_sequence(++sequence_);
@@ -144,7 +145,8 @@ TEST_F(HostileRouter, SurvivesRandomlyMutatedFrames) {
   const char* const fixed_seed = std::getenv("SEGUE_SEED");
   const std::uint64_t seed =
       fixed_seed != nullptr ? std::strtoull(fixed_seed, nullptr, 10) : std::random_device{}();
-  fmt::print(stderr, "SEGUE_SEED={}\n", seed);  // unbuffered, so that it survives a crash
+  // stderr is unbuffered, so the seed is printed even if the test crashes.
+  fmt::print(stderr, "SEGUE_SEED={}\n", seed);
   std::mt19937 random(seed);
   const auto all = frames();
   for (int i = 0; i < 3'000; ++i) {

@@ -94,7 +94,7 @@ TEST_F(Publishing, ReportsEachOutcomeOnce) {
   v1::RouterFrame frame;
   v1::Range* range = frame.mutable_confirm()->add_confirmed();
   range->set_first(1);
-  range->set_last(3);  // 2 is settled already
+  range->set_last(3);  // the range includes message 2, which was already rejected
   range = frame.mutable_confirm()->add_unroutable();
   range->set_first(3);
   range->set_last(3);
@@ -198,7 +198,8 @@ TEST_F(Publishing, StaysWithinTheCreditThatWasGranted) {
   credit.mutable_credit()->set_granted_bytes(5 * (64 + 10));
   one_.send(credit);
   ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 5; }));
-  // A lower grant does not revoke credit, and a Confirm frame can also grant credit.
+  // Publish credit is cumulative, so the client ignores a grant lower than an earlier one. The
+  // Confirm frame that follows grants more credit.
   credit.mutable_credit()->set_granted_bytes(1);
   one_.send(credit);
   v1::RouterFrame confirm;

@@ -27,7 +27,8 @@ TEST(RouterLink, DiscardsFramesQueuedOnARefusedConnection) {
   WireMessage message;
   ASSERT_TRUE(eventually([&] { return router.receive(message); }));
   EXPECT_EQ(message.header.view(), "current");
-  // A lingering old socket would deliver its frame within 200 ms.
+  // If the previous connection's socket were still open, its queued frame would arrive within 200
+  // ms.
   poller.wait(std::chrono::milliseconds(400));
   EXPECT_FALSE(router.receive(message)) << message.header.view();
 }

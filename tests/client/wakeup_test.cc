@@ -51,7 +51,8 @@ class ClientWakeup : public ClientTest {
 };
 
 TEST_F(ClientWakeup, SendsABatchOpenedJustBeforeTheIoThreadSleeps) {
-  one_.edit([](auto& behaviour) { behaviour.confirm = false; });  // a confirm would wake the thread
+  // Disable confirms, because a confirm would wake the I/O thread and hide a lost wake-up.
+  one_.edit([](auto& behaviour) { behaviour.confirm = false; });
   Connection connection = open_without_timers();
   // The hook runs after the I/O thread has collected the batches and before it sleeps.
   after_publish_ = [&] {
@@ -61,8 +62,8 @@ TEST_F(ClientWakeup, SendsABatchOpenedJustBeforeTheIoThreadSleeps) {
   EXPECT_TRUE(one_.wait_until([&] { return one_.published().size() == 2; }));
 }
 
-// A signal can arrive after a frame has already woken the thread. If it stayed set, the thread
-// would spin.
+// The wake-up signal can arrive after a frame has already woken the I/O thread. The thread must
+// still clear the signal, or it would spin.
 TEST_F(ClientWakeup, ClearsALateSignal) {
   Connection connection = open_without_timers();
   wakeup_->signal();
@@ -106,7 +107,8 @@ TEST_F(ClientWakeup, LosingTheSessionWakesAPublisherThatHasRoom) {
   EXPECT_TRUE(eventually([&] { return wakeups > 0; }));
   EXPECT_EQ(blocked.wait_for(std::chrono::milliseconds(20)), std::future_status::timeout);
   Settlement settlement;
-  settlement.confirmed.push_back({1, 1});  // too little room to wake the publisher immediately
+  // One confirm frees too little of the in-flight window to wake the blocked publisher.
+  settlement.confirmed.push_back({1, 1});
   window.settle(settlement);
   PublishSender(window, 1).end_session();
   EXPECT_TRUE(completes(blocked));

@@ -182,7 +182,8 @@ TEST(Backup, OnlineBackupHasEveryConfirmedMessageWithoutGaps) {
 }
 
 TEST(Backup, NodeKilledDuringBackupStaysIntact) {
-  TestCluster cluster(small_files(1, "64KiB"));  // throttled after the first megabyte
+  // The backup is limited to 64 KiB/s after its first megabyte, so the kill interrupts it.
+  TestCluster cluster(small_files(1, "64KiB"));
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   Connection connection = connect(cluster);
@@ -191,7 +192,7 @@ TEST(Backup, NodeKilledDuringBackupStaysIntact) {
   const std::string target = cluster.directory() + "/backup";
   Process backup("segue",
                  {"backup", "--online", target, "--node", "n1", "-r", cluster.endpoint("r1")});
-  // Once the first segment file appears, the WAL has been copied and checkpoints have resumed.
+  // Wait until the backup is copying segment files, which it does after copying the WAL.
   ASSERT_TRUE(eventually([&] { return has_data_files(target); })) << backup.stderr_text();
   ASSERT_TRUE(fs::exists(cluster.data_dir("n1") + "/backup.links"));
   cluster.kill("n1");
@@ -211,7 +212,8 @@ TEST(Backup, NodeKilledDuringBackupStaysIntact) {
 }
 
 TEST(Backup, ContinuesAfterTheCliExitsUntilCancelled) {
-  TestCluster::Options options = small_files(1, "64KiB");  // throttled after the first megabyte
+  // The backup is limited to 64 KiB/s after its first megabyte, so there is time to cancel it.
+  TestCluster::Options options = small_files(1, "64KiB");
   TestCluster cluster(options);
   cluster.start_all();
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();

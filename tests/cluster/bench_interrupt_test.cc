@@ -24,7 +24,7 @@ TEST(BenchInterrupt, StopsWhileWaitingForConfirms) {
     return json.find("\"ready\":") != json.npos && json.find("\"ready\":0") == json.npos;
   }));
   cluster.kill("r1");
-  // The producer has been blocked for a while once another client has timed out.
+  // `segue status` times out after 300 ms, which gives the benchmark's producer time to block.
   ASSERT_EQ(Process("segue", {"status", "--timeout", "300ms"}, {router}).wait(), 69);
   bench.kill(SIGINT);
   EXPECT_EQ(bench.wait(std::chrono::seconds(120)), 130) << bench.stderr_text();

@@ -69,7 +69,8 @@ TEST(Check, DetectsCorruptionAndChangesNothing) {
   EXPECT_NE(intact.out.find("2 nodes"), std::string::npos) << intact.out;
   EXPECT_TRUE(files_below(data) == before);
 
-  // Corrupt one message of n1. The killed node n2 could still recover its messages from the WAL.
+  // Corrupt a segment file of n1, which stopped cleanly. n2 is unsuitable because it was killed, so
+  // its WAL may still hold intact copies of the messages.
   fs::path damaged;
   for (const auto& [path, metadata] : before) {
     const bool on_n1 = path.find("/n1/") != std::string::npos;

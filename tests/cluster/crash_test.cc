@@ -129,7 +129,8 @@ class Producer {
   std::thread thread_;
 };
 
-// Records one queue's deliveries and detects unflagged duplicates and reordering.
+// Records one queue's deliveries. Detects reordering, and duplicates that lack the redelivered
+// flag.
 class Received {
  public:
   void take(const client::Delivery& delivery) {
@@ -183,7 +184,7 @@ class LiveConsumer {
     const std::lock_guard lock(mutex_);
     return received_.distinct();
   }
-  const Received& received() const { return received_; }  // after stop()
+  const Received& received() const { return received_; }  // call only after stop()
 
  private:
   void run() {

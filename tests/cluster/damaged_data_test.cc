@@ -23,7 +23,8 @@ TEST_F(DamagedData, CorruptMessageIsQuarantinedAndTheRestAreDelivered) {
   std::string damaged = stored_body(1'234);
   damaged[500] ^= 0x10;
   EXPECT_NE(file_contents(data("quarantine")).find(damaged), std::string::npos);
-  // The quarantined message is not redelivered and does not keep its segment alive.
+  // The corrupt message was moved to the quarantine file, so its segment file can be deleted and a
+  // restart does not redeliver the message.
   stop_node();
   EXPECT_FALSE(has_segments());
   start_node();
@@ -90,7 +91,8 @@ TEST_F(DamagedData, CorruptCheckpointPreventsStartupUntilRepaired) {
   const CommandResult repaired = check({directory, "--repair"});
   EXPECT_EQ(repaired.code, 4) << repaired.out;
   EXPECT_NE(repaired.out.find(" 0 unresolved"), std::string::npos) << repaired.out;
-  // Without the old checkpoint, the repair cannot prove that no segment file is missing.
+  // Only the lost checkpoint listed which segment files should exist, so the repair reports that it
+  // cannot tell how many messages are missing.
   EXPECT_NE(repaired.out.find("\nAn unknown number"), std::string::npos) << repaired.out;
   EXPECT_EQ(check({directory}).code, 0);
 

@@ -43,7 +43,7 @@ TEST(Demo, SurvivesANodeKillAndARouterRestart) {
 TEST(Demo, AcceptsPlainTextAndCanKillTheLeader) {
   const TempDir directory;
   const std::string file = directory.write("words", "one\n\ntwo\nthree\r\n\n" + packages(1));
-  // n1 leads the catalog.
+  // The demo kills n1, which is the catalog leader.
   const std::string text =
       run_demo({file, "--messages", "3000", "--kill", "n1", "--deadline", "240s"}, 0);
   EXPECT_NE(text.find("SIGKILL for node n1"), std::string::npos) << text;

@@ -34,7 +34,8 @@ class Export : public ::testing::Test {
 
   std::string path(const std::string& name) const { return cluster_->directory() + "/" + name; }
 
-  /// Runs `segue`. Passes `input` through a file, since an early exit would break a pipe.
+  /// Runs `segue` with `input` as stdin. Uses a file, because writing to a pipe would fail if the
+  /// command exited early.
   CommandResult segue(const std::vector<std::string>& arguments, const std::string& input = {}) {
     std::string command = "exec " + std::string(SEGUE_BIN_DIR) + "/segue";
     for (const std::string& argument : arguments) command += " '" + argument + "'";
@@ -113,7 +114,7 @@ TEST_F(Export, IncludesUnackedMessagesUnlessRemoving) {
   for (const Delivery& delivery : held) delivery.requeue();
   consumer.reset();
   expect_holds("q", 0, 100, true);
-  EXPECT_EQ(segue({"export", "q", "--remove"}).code, 0);  // the queue is empty
+  EXPECT_EQ(segue({"export", "q", "--remove"}).code, 0);  // exporting an empty queue succeeds
 }
 
 TEST_F(Export, ImportStopsAtCorruptionAndResumesWithSkip) {
@@ -160,7 +161,8 @@ TEST_F(Export, ReportsAMissingQueueAndPublishesNothing) {
   const CommandResult nowhere = segue({"import", "nowhere"}, result.out);
   EXPECT_EQ(nowhere.code, 1);
   EXPECT_NE(nowhere.err.find("nowhere"), std::string::npos) << nowhere.err;
-  EXPECT_EQ(segue({"import"}, result.out).code, 0);  // defaults to the exported queue
+  // Without a queue argument, the import targets the queue that was exported.
+  EXPECT_EQ(segue({"import"}, result.out).code, 0);
   EXPECT_EQ(segue({"import", "--route"}, result.out).code, 0);
   EXPECT_EQ(connection_->admin().queue_status("q").value().ready, 30u);
   EXPECT_EQ(segue({"import", "q", "--route"}, result.out).code, 64);

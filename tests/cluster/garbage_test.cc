@@ -20,7 +20,8 @@ namespace {
 
 constexpr int kFilled = 20'000;
 constexpr std::size_t kBytes = 1'000;
-constexpr std::uint64_t kSlack = 256 << 10;  // gc.min_bytes below
+// The amount of garbage that may stay uncollected. Matches gc.min_bytes in small_segments().
+constexpr std::uint64_t kSlack = 256 << 10;
 
 TestCluster::Options small_segments() {
   TestCluster::Options options{.routers = 1, .nodes = 1, .shards = 2};
@@ -243,18 +244,20 @@ TEST_F(Garbage, CanBeInspectedAndCollectedFromTheCli) {
 
   ttl_ms_ = 3'600'000;
   publish_all(connection);
-  // Wait for the flush, because messages acked before it leave no garbage.
+  // Wait until the messages are in segment files. A message acked before it is flushed to a segment
+  // leaves no garbage.
   ASSERT_TRUE(eventually([&] {
     const auto listed = connection.admin().list_all_segments("q");
     std::uint64_t stored = 0;
     for (const auto& segment : listed.value().segments) stored += segment.messages;
     return stored >= kFilled / 2;
   }));
-  // One third garbage is too little to trigger automatic collection.
+  // Ack a third of the messages, which leaves too little garbage to trigger automatic collection.
   Consumer consumer = ack_some(connection, [](int i) { return i % 3 == 0; });
   const auto [shown, files, err] = run({"segments", "q"});
   EXPECT_EQ(shown, 0) << err;
-  EXPECT_TRUE(has(files, " full ") || has(files, " sealed ")) << files;  // depends on checkpoints
+  // A finished segment is listed as "full" or "sealed", depending on when the last checkpoint ran.
+  EXPECT_TRUE(has(files, " full ") || has(files, " sealed ")) << files;
   EXPECT_TRUE(has(files, "#....")) << files;
   EXPECT_TRUE(has(files, "EXPIRES FROM")) << files;
   EXPECT_FALSE(has(std::get<1>(run({"segments", "q", "--json"})), "\"generation\":1"));

@@ -127,7 +127,8 @@ TEST_F(HostileClients, BrokenFramesEndTheSessionWithFrameError) {
 TEST_F(HostileClients, EmptyMessageGetsStaleEpochAndKeepsTheSession) {
   ZmtpClient client(router());
   ASSERT_TRUE(client.open());
-  // An empty frame has no epoch, so the router does not attribute it to this session.
+  // An empty frame lacks the epoch number that identifies its session, so the router replies with
+  // an error but leaves this session open.
   ASSERT_TRUE(client.send_message({""}));
   EXPECT_EQ(client.next_close(), number(Code::kStaleEpoch));
   v1::Request request;
@@ -150,7 +151,7 @@ TEST_F(HostileClients, UnknownFrameTypeEndsTheSessionButUnknownFieldDoesNot) {
   // An unknown operation fails only its own request.
   ASSERT_TRUE(client.request(2, {}));
   EXPECT_EQ(client.next().reply().error().code(), number(Code::kNotImplemented));
-  // An unknown frame type cannot be skipped safely.
+  // The router cannot safely skip a frame of unknown type, so it closes the session.
   ASSERT_TRUE(client.send_message({client.stamped({}).SerializeAsString() + unknown_field}));
   expect_close(client, Code::kFrameError, "an unknown kind");
 }

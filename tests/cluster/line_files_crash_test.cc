@@ -84,7 +84,8 @@ TEST_F(LineFilesCrash, EveryConfirmedLineIsConsumed) {
   for (const std::string& line : consumed) ASSERT_TRUE(published.contains(line)) << line;
 }
 
-// With `--count`, the command acks when it finishes, and redeliveries count toward the total.
+// `segue consume --count` sends its last acks just before it exits. Redeliveries count toward the
+// requested number.
 TEST_F(LineFilesCrash, ACountedConsumeLosesNothingWhenItsRouterIsKilled) {
   constexpr int kMany = 20'000;
   cluster_.start_all();

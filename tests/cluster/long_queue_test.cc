@@ -61,8 +61,8 @@ class LongQueue : public ::testing::Test {
   /// Returns the node's peak resident memory since it started.
   std::uint64_t peak_kib() { return ProcessUsage::of(cluster_.process("n1").pid()).peak_kib; }
 
-  // In-flight publishes can use an eighth of the node's memory or one maximum-size message,
-  // whichever is larger, so lower the message limit too.
+  // A node lets in-flight publishes use the larger of memory_limit / 8 and max_message_bytes, so a
+  // small memory_limit needs a small max_message_bytes too.
   static constexpr const char* kLimits =
       "memory_limit: 64MiB\nlimits: {max_message_bytes: 4MiB, max_frame_bytes: 8MiB}\n";
   TestCluster cluster_{{.nodes = 1, .shards = 2, .yaml = kLimits}};

@@ -35,7 +35,7 @@ std::string declare_on_n2(Connection& connection, const std::string& prefix) {
 
 TEST(LostCatalog, PreventsStartupAndDeletesNothing) {
   TestCluster::Options options{.routers = 1, .nodes = 1, .shards = 2};
-  // With small files, the catalog's records are soon truncated from the WAL.
+  // Small WAL files are deleted sooner, which leaves catalog.db as the only copy of the catalog.
   options.yaml = kSmallFiles;
   TestCluster cluster(options);
   cluster.start_all();
@@ -85,8 +85,8 @@ TEST(LostCatalog, StaleLeaderRefusesDeclares) {
   {
     Connection connection = cluster.connect();
     on_n2 = declare_on_n2(connection, "newer");
-    // A restarted node can serve requests before it follows the leader. A confirm for the new queue
-    // proves that n2 has caught up.
+    // The restarted n2 can serve requests before its catalog is current. A confirmed publish to the
+    // new queue proves that n2 has caught up with the leader.
     ASSERT_TRUE(publish_and_wait(connection, "", on_n2)) << cluster.logs();
   }
   stop_nodes();
@@ -115,7 +115,8 @@ TEST(LostCatalog, StaleLeaderRefusesDeclares) {
   EXPECT_TRUE(connection.admin().queue_status(on_n2));
 }
 
-// The router keeps its newer catalog, so it does not drop publishes as unroutable.
+// When the leader restarts with an outdated catalog, the router keeps its own newer catalog, so it
+// does not drop publishes as unroutable.
 TEST(LostCatalog, RoutersDoNotFollowAStaleLeader) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
   cluster.start_all();
@@ -197,7 +198,8 @@ TEST(LostCatalog, NewRouterDoesNotTrustAnEmptyLeader) {
   EXPECT_FALSE(connection.admin().cluster_status()->catalog_available);
 }
 
-// Definitions are applied as one catalog entry, so the old and new catalogs have the same index.
+// The leader loses its data and builds a new catalog from a different definitions file. Either file
+// is applied as one log entry, so the log index alone cannot distinguish the two catalogs.
 TEST(LostCatalog, RecreatedCatalogIsNotMistakenForTheOriginal) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4, .yaml = "definitions: made.yaml\n"});
   const auto define = [&](const std::string& queues) {
@@ -269,7 +271,8 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
     Connection connection = cluster.connect();
     const std::string new_queue = declare_on_n2(connection, "new");
     ASSERT_FALSE(new_queue.empty()) << cluster.logs();
-    // After a restart, the leader no longer knows that it just created the catalog.
+    // Restart the leader so that it forgets that its catalog is new. The mismatch with n2's catalog
+    // must still be detected.
     ASSERT_EQ(cluster.process("n1").terminate(), 0) << cluster.logs();
     cluster.start("n1");
     auto published = connection.publisher().publish_confirmed(Message::to_queue(new_queue, "new"));

@@ -32,7 +32,7 @@ class RouterEnd final : public NodeLink::Events {
   std::vector<v1::QueueReply> queue_replies;
   std::vector<v1::CatalogEntry> entries;
   int feeds = 0;
-  std::uint64_t catalog_history = 0;  // from the latest catalog feed
+  std::uint64_t catalog_history = 0;  // identity of the node's catalog, as last reported
 
   bool wait(const std::function<bool()>& condition, Duration timeout = seconds(20)) {
     const TimePoint deadline = clock_.now() + timeout;
@@ -178,7 +178,8 @@ TEST_F(NodeProcess, KeepsConfirmedMessagesThroughSigkill) {
   ASSERT_TRUE(to_n1.wait_up()) << n1->stderr_text();
   ASSERT_TRUE(to_n2.wait_up()) << n2->stderr_text();
 
-  // Declare queues on both nodes. n2 holds a publish until the catalog feed delivers its queue.
+  // Declare enough queues that both nodes get some. There is no need to wait for n2, which delays a
+  // publish until it has learned of the queue from the leader.
   std::vector<v1::QueueDefinition> queues;
   std::uint64_t index = 0;
   for (int i = 0; i < 8; ++i) {
@@ -231,7 +232,7 @@ TEST_F(NodeProcess, FeedsTheCatalogFromEveryNode) {
     return false;
   };
   EXPECT_TRUE(to_n2.wait([&] { return has_queue(to_n2); }));
-  // A follower refuses the operation and names the leader.
+  // n2 is a catalog follower, so it refuses the declare and names the leader.
   v1::CatalogOperation operation;
   operation.mutable_declare_queue()->mutable_queue()->set_name("p");
   const v1::CatalogOutcome refused = to_n2.run(operation);
@@ -264,7 +265,7 @@ TEST_F(NodeProcess, LogsWalReplayStatistics) {
   n1->kill_now();
   n1 = start("n1");
   ASSERT_TRUE(is_ready(*n1)) << n1->stderr_text();
-  // The event covers both passes over the WAL: verification and replay.
+  // Startup reads the WAL twice, to verify it and to replay it. The log event reports both times.
   const std::regex event(
       "event=log_replayed log_bytes=[1-9][0-9]+ log_milliseconds=[0-9]+ verify_milliseconds=[0-9]+ "
       "replay_milliseconds=[0-9]+ replayed_records=[1-9][0-9]* replayed_bytes=[1-9][0-9]* "
@@ -351,7 +352,8 @@ TEST_F(NodeProcess, HostileFramesLeaveTheNodeAndOtherLinksAlone) {
     for (char& byte : bytes) byte = static_cast<char>(random.next_u64());
     hostile.send("", bytes, {SharedBytes::from("junk")});
   }
-  // Inconsistent body sizes close the sender's link, which then reconnects.
+  // The frame claims more body bytes than it carries, so the node closes the link and the sender
+  // reconnects.
   v1::PeerFrame frame;
   frame.mutable_publishes()->add_publishes()->set_body_bytes(1ull << 60);
   ASSERT_TRUE(router.send(frame, "short"));

@@ -27,7 +27,8 @@ std::vector<std::string> odd_names() {
       "Case",
       "case",
       "CASE",
-      "\xf0\x9f\x90\xb0\xf0\x9f\x8f\xb3\xef\xb8\x8f\xe2\x80\x8d\xf0\x9f\x8c\x88",  // emoji, joined
+      // A rabbit emoji and a flag emoji that contains a zero-width joiner.
+      "\xf0\x9f\x90\xb0\xf0\x9f\x8f\xb3\xef\xb8\x8f\xe2\x80\x8d\xf0\x9f\x8c\x88",
       "\xc3\xa9",   // e with acute, one code point
       "e\xcc\x81",  // the same glyph, two code points
       "#",

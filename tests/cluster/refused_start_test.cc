@@ -144,7 +144,8 @@ TEST(RefusedStart, BeforeTheFirstCheckpointCanBeRepaired) {
   for (const char* const name : {"a", "b", "c"}) {
     ready += connection.admin().queue_status(name)->ready;
   }
-  EXPECT_EQ(ready, 299u);  // each message was in its own WAL group
+  // The repair drops only the damaged WAL write, which held one of the 300 messages.
+  EXPECT_EQ(ready, 299u);
 }
 
 }  // namespace

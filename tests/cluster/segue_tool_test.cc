@@ -541,7 +541,7 @@ TEST_F(SegueToolDefaults, BenchReportsResultsAndDeletesItsQueues) {
         "\"end_to_end_latency_us\":{\"p50\":", "\"cpu_seconds\":"}) {
     EXPECT_NE(result.out.find(field), std::string::npos) << field << " in " << result.out;
   }
-  // CPU time is reported for each process of this cluster.
+  // The benchmark reports the CPU time of both the node and the router.
   for (const char* process : {"\"n1\":", "\"r1\":"}) {
     EXPECT_NE(result.out.find(process, result.out.find("cluster_cpu_seconds")), std::string::npos)
         << process << " in " << result.out;

@@ -14,7 +14,7 @@
 namespace segue {
 namespace {
 
-constexpr std::uint64_t kMiB = 1024;  // in KiB
+constexpr std::uint64_t kMiB = 1024;  // memory is measured in KiB in this file
 
 class SlowClients : public testing::Test {
  protected:
@@ -54,8 +54,8 @@ class SlowClients : public testing::Test {
     return filler_->admin().queue_status(queue).value().ready;
   }
 
-  // In-flight publishes can use an eighth of the node's memory or one maximum-size message,
-  // whichever is larger, so lower the message limit too.
+  // A node lets in-flight publishes use the larger of memory_limit / 8 and max_message_bytes, so a
+  // small memory_limit needs a small max_message_bytes too.
   static constexpr const char* kLimits =
       "memory_limit: 64MiB\nlimits: {max_message_bytes: 4MiB, max_frame_bytes: 8MiB}\n";
   explicit SlowClients(const std::string& yaml = kLimits)
@@ -77,7 +77,7 @@ TEST_F(SlowClients, AConsumerThatNeverReadsGetsNoMoreThanItsWindow) {
   request.mutable_consume()->set_no_ack(true);
   ASSERT_TRUE(client.request(1, request));
   ASSERT_TRUE(traffic_->makes_progress(100)) << traffic_->failure();
-  // The window is 16 MiB.
+  // Flow control allows 16 MiB (64 messages) of unread deliveries, so most of the 800 stay queued.
   EXPECT_GE(ready("large"), 720u);
   expect_router_grew_at_most(80 * kMiB);
 }
@@ -126,7 +126,8 @@ TEST_F(SlowClientsOfARouter, StalledSessionsShareABudgetAndDoNotBlockOthers) {
     batch.value().ack();
   }
   EXPECT_GE(ready("large"), 1600u - 64 * 4 - 60);
-  // Per-client and socket buffers are not counted in the budget.
+  // Allow more than the 64 MiB of router_delivery_bytes, which excludes per-client and socket
+  // buffers.
   expect_router_grew_at_most(120 * kMiB);
 }
 

@@ -111,7 +111,7 @@ TEST_F(VhostDeletion, ResumesAfterTheLeaderIsKilled) {
   ASSERT_TRUE(queues) << queues.error().to_string();
   ASSERT_EQ(queues->size(), 50u);
   for (const client::QueueDescription& queue : *queues) EXPECT_EQ(queue.ready, 1u) << queue.name;
-  // The follower may briefly lag the catalog.
+  // A follower node may briefly still report the bytes of the deleted virtual host.
   bool answered = false;
   std::optional<client::VhostDescription> shop;
   ASSERT_TRUE(eventually([&] {

@@ -23,7 +23,7 @@ namespace {
 
 constexpr std::uint64_t kSlower = kSanitized ? 10 : 1;
 
-/// Maximum number of runs spent on shrinking a failing program.
+/// Maximum number of attempts to reduce a failing test program to a shorter one that still fails.
 constexpr int kShrinkAttempts = 250;
 
 std::optional<std::uint64_t> number_in_environment(const char* name) {
@@ -57,7 +57,8 @@ class Conformance : public ::testing::Test {
     return difference;
   }
 
-  /// Runs `count` seeds starting at `first`. Returns the first failing program, shrunk.
+  /// Runs the programs generated from `count` seeds starting at `first`. Returns a minimized form
+  /// of the first one that fails.
   std::optional<Counterexample> search(std::uint64_t first, std::uint64_t count,
                                        const Generator::Options& options) {
     for (std::uint64_t seed = first; seed < first + count; ++seed) {
@@ -157,7 +158,7 @@ bool exposes(InjectedBug bug, const Program& program) {
   return false;
 }
 
-// Both programs use the same queue and exchange names.
+// Runs two random programs with the same queue and exchange names in different virtual hosts.
 TEST_F(Conformance, VirtualHostsAreIsolated) {
   const std::uint64_t end = first() + count_of(4);
   for (std::uint64_t seed = first(); seed < end; ++seed) {
@@ -187,11 +188,13 @@ TEST_P(WrongModel, IsFoundAndShrunk) {
     program = Generator(seed, {.operations = 40, .restarts = false}).program();
   }
   ASSERT_TRUE(exposes(GetParam(), program));
-  constexpr std::chrono::milliseconds kShortTimeout{500};  // the predicted event may never happen
+  // The buggy model may predict an event that never happens, so do not wait long.
+  constexpr std::chrono::milliseconds kShortTimeout{500};
   EXPECT_NE(run(program, GetParam(), kShortTimeout), "") << to_text(program);
   const auto fails = [&](const Program& candidate) { return exposes(GetParam(), candidate); };
   program = shrink(program, fails, 5000);
-  EXPECT_LE(program.size(), 10u) << to_text(program);  // from at least 40
+  // Shrinking must reduce the original 40 or more operations to at most 10.
+  EXPECT_LE(program.size(), 10u) << to_text(program);
   EXPECT_NE(run(program, GetParam(), kShortTimeout), "") << to_text(program);
   EXPECT_EQ(run(program), "") << to_text(program);
 }

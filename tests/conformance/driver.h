@@ -96,7 +96,7 @@ class Driver {
   std::unique_ptr<client::Connection> watcher_;
   std::array<Session, 2> sessions_;
   std::map<int, client::Consumer> consumers_;
-  std::map<int, int> session_of_;                            // keyed by consumer
+  std::map<int, int> session_of_;                            // consumer number -> session number
   std::vector<std::optional<client::Delivery>> deliveries_;  // indexed like Model::handles()
   std::optional<client::Delivery> got_;
   std::set<std::string> declared_;

@@ -6,7 +6,7 @@ namespace {
 constexpr int kQueues = 4;
 constexpr int kExchanges = 3;
 constexpr int kConsumers = 4;
-/// In milliseconds: longer than any test.
+/// A duration in milliseconds that is longer than any test.
 constexpr std::int64_t kLongTime = 100'000'000;
 constexpr int kShortDelay = 3;
 

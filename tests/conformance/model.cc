@@ -48,7 +48,8 @@ std::optional<Outcome> Model::apply(const Operation& operation) {
 bool Model::is_a_race() const {
   // Forwarding a dead letter races with queue deletion.
   if (deleted_ && forwarded_) return true;
-  // It also races with a policy change at its destination.
+  // Forwarding a dead letter also races with a policy change to an alternate exchange or to the
+  // target queue.
   if (alternates_changed_ && forwarded_) return true;
   for (const std::string& queue : changed_) {
     if (changed_.size() > 1 && events_.contains(queue) && events_.at(queue).arrived > 0)
@@ -242,7 +243,8 @@ std::string Model::publish_one(const Publish& op, const std::set<std::string>& t
     }
     if (queue.rejects() && !queue.has_room(message.body.size())) {
       refused += " " + name;
-      // Earlier messages of the batch may already have been consumed or have expired, freeing room.
+      // The real queue may have room, because earlier messages of this batch may already have been
+      // consumed or have expired. The model cannot predict the outcome then.
       if (!first && (next_consumer(queue) != nullptr || op.expiration == 0 ||
                      queue.number("x-message-ttl") == 0)) {
         nondeterministic_ = true;
@@ -317,7 +319,8 @@ std::optional<Outcome> Model::perform(const Cancel& op) {
 
 std::optional<Outcome> Model::perform(const Settle& op) {
   const auto wanted = op.again ? Handle::State::kSettled : Handle::State::kOpen;
-  if (op.again && op.how != Settle::How::kAck) return std::nullopt;  // only acks get a reply
+  // Only acks get a reply, so the failure of any other repeated settlement cannot be observed.
+  if (op.again && op.how != Settle::How::kAck) return std::nullopt;
   int before = 0;
   std::size_t at = handles_.size();
   while (at > 0 && (handles_[at - 1].state != wanted || before++ < op.newest)) --at;
@@ -375,11 +378,13 @@ std::optional<Outcome> Model::perform(const Reopen& op) {
 
 std::optional<Outcome> Model::perform(const Restart& op) {
   for (const auto& [name, queue] : queues_) {
-    // After a restart, an auto-delete queue waits some time for its consumers to reconnect.
+    // Skip the restart, because an auto-delete queue then waits some time for its consumers to
+    // reconnect, and the model does not track time.
     if (queue.declared.auto_delete && !queue.consumers.empty()) return std::nullopt;
     if (!op.nodes) continue;
     for (const auto& [lane, letters] : queue.letters) {
-      // A partly forwarded dead letter may or may not be resent to a transient target.
+      // Skip the restart if only some target queues have accepted a dead letter. Whether a
+      // transient target would receive it again is unpredictable.
       if (!letters.empty() && !letters.front().at.empty()) return std::nullopt;
     }
   }

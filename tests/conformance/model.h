@@ -28,12 +28,12 @@ enum class InjectedBug {
 };
 
 /// An in-memory reference implementation of docs/reference/semantics/. Operations take effect
-/// instantly. Copies are independent.
+/// instantly. A copy of a Model shares no state with the original.
 class Model {
  public:
   explicit Model(InjectedBug bug = InjectedBug::kNone) : bug_(bug) {}
 
-  /// A delivery that requires settlement.
+  /// A delivery that the client must settle (ack, reject, requeue or release).
   struct Handle {
     enum class State { kOpen, kSettled, kVoid };
     int session = 0;
@@ -129,7 +129,7 @@ class Model {
   bool expire(ModelQueue& queue);
   bool enforce_max_length(ModelQueue& queue);
   bool forward(ModelQueue& source);
-  /// Forwards the lane's oldest dead letter. Returns true if it left the source queue.
+  /// Forwards the oldest dead letter of priority `lane`. Returns true if it left the source queue.
   bool forward_first(ModelQueue& source, int lane);
   bool waits_for_earlier(const ModelQueue& queue, const ModelConsumer& consumer) const;
   ModelConsumer* next_consumer(ModelQueue& queue);
@@ -160,7 +160,8 @@ class Model {
 
   /// The operation's effects on one queue.
   struct Events {
-    std::set<std::string> sources;  // origins of new or waiting messages
+    // Where the queue's incoming messages came from: a publish, elapsed delays or dead-lettering.
+    std::set<std::string> sources;
     int arrived = 0;
     int requeued = 0;
     bool delivered = false;

@@ -20,7 +20,8 @@ void Model::run_until_stable() {
   }
 }
 
-// Rule 19: returns true if an earlier, cancelled consumer still has unsettled deliveries.
+// Returns true if an earlier, cancelled consumer still has unsettled deliveries, which keeps
+// `consumer` from taking over as the single active consumer (semantics rule 19).
 bool Model::waits_for_earlier(const ModelQueue& queue, const ModelConsumer& consumer) const {
   return std::any_of(handles_.begin(), handles_.end(), [&](const Handle& handle) {
     return handle.queue_id == queue.id && handle.state == Handle::State::kOpen && handle.consumer &&
@@ -28,7 +29,7 @@ bool Model::waits_for_earlier(const ModelQueue& queue, const ModelConsumer& cons
   });
 }
 
-// Rules 18 and 19.
+// Returns the highest-priority consumer that may take a delivery, or null (semantics rules 18, 19).
 ModelConsumer* Model::next_consumer(ModelQueue& queue) {
   std::vector<ModelConsumer*> all;
   for (auto& [slot, consumer] : queue.consumers) all.push_back(&consumer);
@@ -47,7 +48,7 @@ ModelConsumer* Model::next_consumer(ModelQueue& queue) {
   return all[0];
 }
 
-// Rule 24.
+// Finds an unsettled delivery that ties the message's group to one consumer (semantics rule 24).
 const Model::Handle* Model::holder_of(const ModelQueue& queue, const ModelMessage& message) const {
   if (!queue.has_groups() || message.seen.group.empty()) return nullptr;
   if (bug_ == InjectedBug::kGroupsAreForgotten) return nullptr;
@@ -80,10 +81,10 @@ bool Model::dispatch(ModelQueue& queue) {
     if (nondeterministic_) break;
     if (consumer == nullptr) {
       if (!queue.has_groups()) break;
-      ++at;  // only this message's group is blocked
+      ++at;  // this message's group must wait, but later messages may be deliverable
       continue;
     }
-    // Redelivery races with expiry.
+    // A requeued message with a TTL of 0 may be redelivered or may expire first.
     const ModelMessage& next = queue.ready[at];
     if (queue.expires_at_once(next) && next.seen.redelivered != Flag::kNo) nondeterministic_ = true;
     deliver(queue, at, *consumer);
@@ -92,7 +93,7 @@ bool Model::dispatch(ModelQueue& queue) {
   return any;
 }
 
-// Rule 31: enqueues delayed messages that are due, while the queue has room.
+// Enqueues delayed messages that are due, while the queue has room (semantics rule 31).
 bool Model::enqueue_due(ModelQueue& queue) {
   bool any = false;
   for (std::size_t at = 0; at < queue.delayed.size();) {
@@ -111,7 +112,7 @@ bool Model::enqueue_due(ModelQueue& queue) {
   return any;
 }
 
-// Rule 31: makes messages ready whose retry backoff has elapsed.
+// Makes messages ready whose retry backoff has elapsed (semantics rule 31).
 bool Model::end_backoffs(ModelQueue& queue) {
   std::vector<ModelMessage> elapsed;
   std::erase_if(queue.backing_off, [&](const ModelMessage& message) {
@@ -155,7 +156,8 @@ Model::Handle& Model::hold(ModelQueue& queue, ModelMessage message, int session)
 }
 
 ModelQueue* Model::queue_of(const Handle& handle) {
-  return &queues_.at(handle.queue);  // deleting a queue voids its handles
+  // The queue still exists, because deleting a queue invalidates all its deliveries.
+  return &queues_.at(handle.queue);
 }
 
 ModelConsumer* Model::consumer_of(const Handle& handle) {
@@ -166,7 +168,8 @@ ModelConsumer* Model::consumer_of(const Handle& handle) {
   return nullptr;
 }
 
-// Rules 20, 27 and 31.
+// Returns a delivery to its queue, applying the delivery limit and the retry backoff (semantics
+// rules 20, 27 and 31). If `counts` is false, the delivery count stays unchanged.
 void Model::requeue(Handle& handle, bool counts, int delay) {
   ModelQueue& queue = *queue_of(handle);
   ModelMessage message = handle.message;
@@ -185,7 +188,7 @@ void Model::requeue(Handle& handle, bool counts, int delay) {
   queue.backing_off.push_back(std::move(message));
 }
 
-// Rule 28.
+// Queues the message for the dead-letter exchange, or drops it if none is set (semantics rule 28).
 void Model::dead_letter(ModelQueue& queue, ModelMessage message, const char* reason) {
   if (!queue.text("x-dead-letter-exchange")) return;
   events_[queue.declared.name].died = true;
@@ -193,7 +196,7 @@ void Model::dead_letter(ModelQueue& queue, ModelMessage message, const char* rea
   queue.letters[lane].push_back({std::move(message), reason});
 }
 
-// Rule 25.
+// Dead-letters the ready messages whose TTL is 0 (semantics rule 25). Returns true if any expired.
 bool Model::expire(ModelQueue& queue) {
   std::vector<ModelMessage> expired;
   std::erase_if(queue.ready, [&](const ModelMessage& message) {
@@ -210,7 +213,7 @@ bool Model::expire(ModelQueue& queue) {
   return true;
 }
 
-// Rule 26.
+// Drops messages until a drop-head queue is within its length limits (semantics rule 26).
 bool Model::enforce_max_length(ModelQueue& queue) {
   if (queue.rejects() || !queue.is_over_limit()) return false;
   while (queue.is_over_limit()) {
@@ -264,10 +267,11 @@ bool Model::forward_first(ModelQueue& source, int lane) {
   return true;
 }
 
-// Rules 12, 14 and 22.
+// Deletes the queue with its bindings and cancels its consumers (semantics rules 12, 14 and 22).
 void Model::delete_queue(const std::string& name) {
   const ModelQueue& queue = queues_.at(name);
-  if (events_[name].died) nondeterministic_ = true;  // forwarding races with the deletion
+  // A message that was just dead-lettered may or may not be forwarded before the deletion.
+  if (events_[name].died) nondeterministic_ = true;
   for (const auto& [slot, consumer] : queue.consumers) ended_.insert(slot);
   for (Handle& handle : handles_) {
     if (handle.queue_id == queue.id) handle.state = Handle::State::kVoid;
@@ -299,7 +303,8 @@ void Model::crash_nodes() {
   for (auto& [name, queue] : queues_) {
     queue.consumers.clear();
     if (queue.declared.durable) {
-      // A recovered node knows only approximately which messages it has delivered.
+      // After a crash, a node knows only approximately which messages it delivered, so it may flag
+      // an undelivered message as redelivered.
       for (ModelMessage& message : queue.ready) {
         if (queue.used && message.seen.redelivered == Flag::kNo) {
           message.seen.redelivered = Flag::kMaybe;

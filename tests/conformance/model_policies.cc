@@ -23,7 +23,8 @@ bool is_valid(const SetPolicy& policy) {
       if (policy.apply_to == "queues" || text == nullptr || text->empty()) return false;
       continue;
     }
-    // A setting's prerequisite may come from another policy or from the queue's arguments.
+    // Validate each setting separately. Supply any setting that it depends on, because another
+    // policy or the queue's arguments may provide that one.
     Table alone = {{"x-" + key, value}};
     if (key == "dead-letter-routing-key") alone["x-dead-letter-exchange"] = "";
     if (key == "deduplication-max") alone["x-deduplication-window"] = 1;
@@ -49,7 +50,7 @@ std::optional<Outcome> Model::perform(const DeletePolicy& op) {
 }
 
 Table Model::policy_settings(const std::string& name, const std::string& kind) const {
-  std::vector<const SetPolicy*> all;  // by name
+  std::vector<const SetPolicy*> all;  // the matching policies, collected in name order
   for (const auto& [policy_name, policy] : policies_) {
     const bool matches =
         std::regex_search(name, std::regex(policy.pattern), std::regex_constants::match_continuous);

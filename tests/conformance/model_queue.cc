@@ -130,7 +130,7 @@ bool ModelQueue::expires_at_once(const ModelMessage& message) const {
   return number("x-message-ttl") == 0 || message.seen.expiration == 0;
 }
 
-// Rule 31.
+// The retry backoff grows exponentially up to x-retry-delay-max (semantics rule 31).
 std::int64_t ModelQueue::back_off(std::uint32_t deliveries) const {
   const std::int64_t max = number("x-retry-delay-max").value_or(kTenYears);
   std::int64_t backoff_ms = std::min(number("x-retry-delay").value_or(0), max);
@@ -167,7 +167,7 @@ ModelMessage ModelQueue::arrived(ObservedMessage seen) const {
   return message;
 }
 
-// Rule 7.
+// A message is a duplicate if the queue recently saw its x-deduplication-id (semantics rule 7).
 bool ModelQueue::remembers(const Table& headers) const {
   const auto stamp = headers.find("x-deduplication-id");
   return stamp != headers.end() &&

@@ -40,7 +40,7 @@ struct ModelConsumer {
   /// Number of unsettled deliveries.
   int unsettled = 0;
   std::uint64_t next_tag = 1;
-  /// Increases in subscription order.
+  /// Identifies the consumer. A later subscription has a higher number.
   std::uint64_t number = 0;
 
   bool has_credit() const {
@@ -63,7 +63,7 @@ struct ModelQueue {
   std::vector<ModelMessage> delayed{};
   /// Requeued messages that are waiting for their retry backoff.
   std::vector<ModelMessage> backing_off{};
-  /// Ids of the deduplication window, the oldest first.
+  /// The recently seen deduplication ids, oldest first.
   std::deque<std::string> window{};
   /// The declared arguments merged with matching policies.
   Table effective{};

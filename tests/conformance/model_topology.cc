@@ -201,7 +201,7 @@ std::optional<std::set<std::string>> ModelTopology::route(
     return std::set<std::string>{};
   }
   std::set<std::string> reached;
-  std::vector<std::string> walked;  // each exchange once
+  std::vector<std::string> walked;  // the exchanges visited so far, without duplicates
   const auto visit = [&](const std::string& name) {
     if (exchanges_.contains(name) &&
         std::find(walked.begin(), walked.end(), name) == walked.end()) {

@@ -56,7 +56,7 @@ class ModelTopology {
   std::set<std::string> erase_bindings(Predicate predicate);
 
   std::map<std::string, DeclareExchange> exchanges_;
-  std::map<std::string, std::string> alternates_;  // by policy
+  std::map<std::string, std::string> alternates_;  // exchange -> alternate set by a policy
   std::vector<Binding> bindings_;
 };
 

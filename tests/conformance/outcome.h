@@ -41,7 +41,7 @@ struct ObservedMessage {
   std::optional<std::int64_t> expiration{};
   int delay = 0;
   std::string group{};
-  /// Excludes the dead-letter headers, which are parsed into the fields below.
+  /// The message's headers, except the dead-letter headers, which are parsed into the fields below.
   Table headers{};
   std::vector<Death> deaths{};
   /// Formatted as "queue reason exchange". Empty if the message was never dead-lettered.

@@ -63,7 +63,7 @@ struct Bind {
   int session = 0;
   bool unbind = false;
   std::string exchange{};
-  /// A queue or an exchange.
+  /// The name of the destination queue or exchange.
   std::string to{};
   std::string key{};
   Table arguments{};
@@ -121,7 +121,7 @@ struct Settle {
 struct Browse {
   int session = 0;
   std::string queue{};
-  /// Browses the delayed messages instead.
+  /// Whether to browse the delayed messages instead of the enqueued ones.
   bool delayed = false;
 };
 
@@ -169,7 +169,7 @@ std::string to_text(const Operation& operation);
 /// Formats one operation per line.
 std::string to_text(const Program& program);
 
-/// Returns slightly simpler variants of `operation`, for shrinking.
+/// Returns slightly simpler variants of `operation`, used to minimize a failing program.
 std::vector<Operation> simpler(const Operation& operation);
 
 /// These return true for the names q0 to q9 and e0 to e9, respectively.

@@ -26,7 +26,8 @@ client::Connection SharedCluster::connect(const std::string& name, const std::st
 }
 
 client::Status SharedCluster::sync_catalogs() {
-  // A queue update returns only after the queue's node has applied it.
+  // Update one queue on each node. An update returns only after the queue's node has applied it,
+  // and therefore all earlier catalog changes too.
   client::QueueOptions options;
   options.update = true;
   options.arguments = {{"x-max-length", 1 + ++changes_}, {"x-overflow", "drop-head"}};

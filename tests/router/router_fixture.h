@@ -246,7 +246,8 @@ class RouterFixture : public ::testing::Test {
     *frame.mutable_catalog_feed()->add_entries() = entry;
     frame.mutable_catalog_feed()->set_standing(entry_standing);
     from_node(feeding_node, frame);
-    // Set the acknowledgement aside, so that it does not appear among the frames that tests check.
+    // Remove the router's acknowledgement from n1's recorded frames, so that tests need not skip
+    // it.
     if (feeding_node == "n1") last_applied = n1.applied();
   }
   void create_cluster() {
@@ -323,10 +324,11 @@ class RouterFixture : public ::testing::Test {
   FakeNode n1;
   FakeNode n2;
   std::unique_ptr<Router> router;
-  std::string feeding_node = "n1";  // the node that feed() sends from
-  v1::CatalogStanding entry_standing = v1::CATALOG_STANDING_WHOLE;  // sent by feed()
+  std::string feeding_node = "n1";  // the node from which feed() sends catalog entries
+  // Whether feed() reports the leader's catalog as up to date (WHOLE), unverified or stale.
+  v1::CatalogStanding entry_standing = v1::CATALOG_STANDING_WHOLE;
   std::uint64_t window_bytes = 64ull << 20;
-  std::vector<std::uint64_t> last_applied;  // indexes acknowledged after the last feed()
+  std::vector<std::uint64_t> last_applied;  // catalog indexes acked after the last feed()
   v1::CatalogEntry entry;
   std::uint64_t catalog_index = 0;
   std::uint64_t next_queue_id = 1;
@@ -340,7 +342,8 @@ class TestClient {
   TestClient(Router& router, FakeClients& clients, std::string peer, std::uint64_t epoch = 77)
       : router_(router), clients_(clients), peer_(std::move(peer)), epoch_(epoch) {}
 
-  /// Fills in the link header, sends the frame and ends the router's loop iteration.
+  /// Sends the frame with the session's epoch and the next sequence number, then ends the router's
+  /// loop iteration.
   void send(v1::ClientFrame frame, const std::string& bodies = "") {
     frame.mutable_link()->set_epoch(epoch_);
     frame.mutable_link()->set_sequence(++sequence_);

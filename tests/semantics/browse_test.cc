@@ -11,8 +11,8 @@ TEST_F(Browse, Line23ShowsMessagesWithPositionsAndChangesNothing) {
   queue("q");
   ASSERT_NO_FATAL_FAILURE(publish_numbers("q", 6));
   ASSERT_TRUE(next_of("q").ack_confirmed().get());
-  const Delivery held = next_of("q");               // 1
-  ASSERT_TRUE(next_of("q").ack_confirmed().get());  // 2
+  const Delivery held = next_of("q");               // message "1" stays unacked
+  ASSERT_TRUE(next_of("q").ack_confirmed().get());  // acks message "2"
   const CommandResult all = segue({"browse", "q"});
   EXPECT_EQ(all.code, 0) << all.err;
   EXPECT_EQ(all.out,
@@ -51,7 +51,7 @@ TEST_F(Browse, Line23PositionsAreExactInALongQueueWithGaps) {
   queue("q");
   constexpr int kMessages = 3000;
   ASSERT_NO_FATAL_FAILURE(publish_numbers("q", kMessages));
-  // Messages 0 to 2999 have positions 1 to 3000. Ack a few to create gaps.
+  // Messages 0 to 2999 have positions 1 to 3000. Ack a few, so that browsing must skip positions.
   ConsumerOptions all_at_once;
   all_at_once.prefetch = 0;
   Consumer consumer = connection().subscribe("q", all_at_once).value();

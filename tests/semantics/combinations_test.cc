@@ -44,7 +44,7 @@ TEST_F(Combinations, PriorityAndLimit) {
   publish_to("q", "1a", 1);
   publish_to("q", "1b", 1);
   publish_to("q", "5a", 5);  // drops 1a, the oldest of the lowest priority
-  publish_to("q", "0a", 0);  // is dropped itself
+  publish_to("q", "0a", 0);  // 0a has the lowest priority, so it is dropped on arrival
   wait_for_ready("q", 3);
   EXPECT_EQ(take("q"), (Bodies{"5a", "2a", "1b"}));
 }
@@ -74,7 +74,8 @@ TEST_F(Combinations, DeadLettersAndTtl) {
   publish_to("q", "1", 0, std::chrono::milliseconds(50));
   const Delivery letter = next_of("dead");
   EXPECT_EQ(reason_of(letter), "expired");
-  EXPECT_FALSE(letter.properties().expiration);  // or it would expire again in "dead"
+  // Dead-lettering removes the message's TTL, so that it does not expire again in "dead".
+  EXPECT_FALSE(letter.properties().expiration);
 }
 
 TEST_F(Combinations, DeadLettersAndPriority) {
@@ -118,7 +119,8 @@ TEST_F(Combinations, SingleActiveConsumerAndConsumerTimeout) {
   ASSERT_TRUE(active && waiting);
   publish_to("q", "1", 0);
   EXPECT_TRUE(active->next(kLong));
-  const auto again = active->next(kLong);  // the timeout does not cause a failover
+  // After the ack timeout, the message is redelivered to the same consumer, which stays active.
+  const auto again = active->next(kLong);
   ASSERT_TRUE(again);
   EXPECT_TRUE(again->redelivered());
   again->ack();
@@ -130,7 +132,7 @@ TEST_F(Combinations, TtlAndRequeue) {
   publish_to("q", "1", 0);
   const Delivery out = next_of("q");
   update("q", {{"x-message-ttl", 1}});
-  out.requeue();  // the TTL has elapsed
+  out.requeue();  // the requeued message expires under the new 1 ms TTL
   wait_for("q", [](const QueueDescription& status) { return status.ready + status.unacked == 0; });
 }
 

@@ -165,7 +165,7 @@ TEST_F(Consuming, Line19ATakeOverByClosingTheConsumerKeepsTheOrder) {
   for (int i = 0; i < 4; ++i) next(active).ack();
   const Delivery held = next(active);
   EXPECT_EQ(held.body(), "4");
-  active.close();  // releases the prefetched messages
+  active.close();  // requeues the prefetched messages, but "4" stays unacked
   EXPECT_EQ(admin().queue_status("q")->consumers, 1u);
   EXPECT_TRUE(has_nothing(second));
   held.ack();
@@ -200,7 +200,7 @@ TEST_F(Consuming, Line20RequeuedMessagesKeepTheirPosition) {
     second.ack();
     first.requeue();
     third.reject();
-    // 0 comes before 3.
+    // The requeued message "0" keeps its position, so it is delivered before "3".
     const Delivery again = next(consumer);
     EXPECT_EQ(again.body(), "0");
     EXPECT_TRUE(again.redelivered());
@@ -260,7 +260,7 @@ TEST_F(Consuming, Line20DeliveryCountsSurviveANodeRestart) {
     delivery.requeue();
     EXPECT_EQ(next(consumer).delivery_count(), 4u);
   }
-  // This confirm implies that the earlier requeues are durable too.
+  // Wait for a publish confirm, which implies that the earlier requeues are on disk too.
   publish_routed("", "q", "last");
   for (const char* const id : {"n1", "n2"}) cluster().kill(id);
   for (const char* const id : {"n1", "n2"}) cluster().start(id);
@@ -279,7 +279,8 @@ TEST_F(Consuming, Line21ConsumerTimeoutRequeuesAndKeepsTheConsumer) {
   slow.arguments["x-consumer-timeout"] = std::int64_t{200};
   Consumer consumer = subscribe("q", slow);
   const Delivery late = next(consumer);
-  const Delivery again = next(consumer);  // the timeout restored the credit
+  // The ack timeout requeues the message and frees its prefetch slot, so it is delivered again.
+  const Delivery again = next(consumer);
   EXPECT_EQ(again.body(), late.body());
   EXPECT_TRUE(again.redelivered());
   EXPECT_EQ(again.delivery_count(), 1u);
@@ -296,7 +297,7 @@ TEST_F(Consuming, Line21ExtendPostponesTheConsumerTimeout) {
   Consumer consumer = subscribe("q", slow);
   const Delivery kept = next(consumer);
   const Delivery left = next(consumer);
-  // Keep extending the first delivery until the second times out and is redelivered.
+  // Keep extending the ack deadline of `kept` until `left` times out and is redelivered.
   std::optional<Delivery> back;
   ASSERT_TRUE(eventually([&] {
     kept.extend();

@@ -58,7 +58,7 @@ TEST_F(DeadLetters, Line27ExceedingTheDeliveryLimitDeadLetters) {
   queue("q", with(kToDead, "x-delivery-limit", 2));
   publish_routed("", "q", "a");
   for (std::uint32_t count = 0; count < 3; ++count) {
-    next_of("q").release();  // does not count toward the limit
+    next_of("q").release();  // unlike a requeue, a release does not count toward the limit
     const Delivery delivery = next_of("q");
     EXPECT_EQ(delivery.delivery_count(), count);
     delivery.requeue();
@@ -233,7 +233,7 @@ TEST_F(DeadLetters, Line29HeadersRecordTheDeadLetterHistory) {
     EXPECT_NE(deaths[0].at("time").as<Timestamp>(), nullptr);
     letter.reject();
   }
-  reject_next("q");  // "dead" dead-lettered it back to "q"
+  reject_next("q");  // the rejection in "dead" sent the message back to "q"
   const Delivery letter = next_of("dead");
   EXPECT_EQ(letter.routing_key(), "q");
   const auto deaths = deaths_of(letter);
@@ -333,7 +333,8 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
   }
 }
 
-/// Reading non-contiguous dead letters from disk must count against the node's memory only once.
+/// Rejects every second message, so the dead letters are scattered on disk. Reading them back must
+/// count against the node's memory limit only once, or forwarding would stall.
 TEST_F(DeadLetters, Line28BacklogOnDiskIsForwardedWhenTheTargetHasRoom) {
   constexpr int kMessages = 4'000;
   queue("dead", {{"x-max-length", 0}, {"x-overflow", "reject-publish"}});

@@ -48,7 +48,7 @@ TEST_F(Deduplication, Line07EachQueueHasItsOwnWindow) {
     Message message = Message::to_exchange("amq.fanout", "", body);
     message.header.properties.headers["x-deduplication-id"] = std::string("1");
     ASSERT_TRUE(publish(std::move(message)).confirmed);
-    // Wait for the short window to expire.
+    // Wait until the queue "short" has forgotten the id, so that it accepts the next message.
     wait_for("short", [](const QueueDescription& status) { return status.dedupe_entries == 0; });
   }
   EXPECT_EQ(take("with"), (Bodies{"a"}));
@@ -118,7 +118,7 @@ TEST_F(Deduplication, Line07TheWindowIsChangedInPlace) {
   queue("q");
   send("q", "1", "a");
   update("q", kWindow);
-  send("q", "1", "b");  // the id was not recorded before the update
+  send("q", "1", "b");  // "b" is accepted, because deduplication was off when "a" used id 1
   send("q", "1", "c");
   update("q", {});
   send("q", "1", "d");

@@ -122,7 +122,8 @@ TEST_F(Delays, Line31MessagesCanBeBrowsedAndCancelled) {
   EXPECT_EQ(page->places, (std::vector<std::uint64_t>{1, 2, 3}));
   ASSERT_EQ(page->due_ms.size(), 3u);
   for (const std::int64_t due : page->due_ms) {
-    EXPECT_GE(due, before + 2000 - 500);  // the node reads the clock once per loop iteration
+    // Allow 500 ms, because the node's cached time can be older than the publish.
+    EXPECT_GE(due, before + 2000 - 500);
     EXPECT_LE(due, after + 2000);
   }
   EXPECT_EQ(*admin().cancel_delayed("q", {{2, 2}, {7, 9}}), 1u);

@@ -45,7 +45,7 @@ TEST_F(Expiry, Line25ShorterOfQueueAndMessageTtlApplies) {
     EXPECT_GE(Clock::now() - begin, milliseconds(2990));
     const auto status = admin().queue_status(name);
     EXPECT_EQ(status->expired_total, 3u);
-    // The byte count drops once the expiry is logged.
+    // The queue's byte count drops later, once the expiry is written to the WAL.
     EXPECT_TRUE(eventually([&] { return admin().queue_status(name)->bytes == 0; }));
     EXPECT_TRUE(take(name).empty());
   }
@@ -88,7 +88,8 @@ TEST_F(Expiry, Line25UnackedMessagesExpireWhenRequeued) {
   const auto second = connection().get("q");
   ASSERT_TRUE(first && *first && second && *second);
   update("q", {{"x-message-ttl", 1}});
-  // Once the third message expires, the expiry scan has passed the first two.
+  // When a third message expires, the two older ones are past their TTL too. They must survive
+  // because they are unacked.
   publish_routed("", "q", "third");
   ASSERT_TRUE(eventually([&] { return ready("q") == 0; }));
   EXPECT_EQ(admin().queue_status("q")->unacked, 2u);

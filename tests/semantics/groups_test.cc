@@ -47,7 +47,8 @@ TEST_F(Groups, Line24EachGroupHasOneConsumerAndGroupsRunInParallel) {
     Consumer two = subscribe(name, 1);
     send(name, {"a1"});
     send(name, {"a2", "b1", "-1", "b2"});
-    // One consumer holds a1, so the other skips a2 and receives b1.
+    // While a1 is unacked, group "a" belongs to one consumer, so the other skips a2 and receives
+    // b1.
     wait_for(name, [](const QueueDescription& status) { return status.unacked == 2; });
     Delivery a = next(one);
     Delivery other = next(two);

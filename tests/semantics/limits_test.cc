@@ -50,7 +50,8 @@ TEST_F(Limits, Line26DropHeadRemovesTheOldestMessages) {
     const std::string name = durable ? "durable" : "transient";
     queue(name, {{"x-max-length", 3}}, durable);
     for (int i = 1; i <= 5; ++i) publish_routed("", name, std::to_string(i));
-    // The drop happens shortly after the confirm, so that consumers get a chance first.
+    // The queue drops excess messages shortly after confirming the publish, so that consumers can
+    // take them first.
     wait_for_ready(name, 3);
     EXPECT_EQ(admin().queue_status(name)->dropped_total, 2u);
     EXPECT_EQ(take(name), (Bodies{"3", "4", "5"}));

@@ -60,7 +60,8 @@ TEST_F(QueuePolicies, Line34MergeByKeyAndTheHighestPriorityWins) {
   policy("a", "q", {{"max-length", 20}}, 1);
   policy("low", "q", {{"max-length", 5}, {"delivery-limit", 3}}, -1);
   policy("elsewhere", "^x", {{"max-length", 1}}, 100);
-  EXPECT_EQ(effective("q", "x-max-length"), "20 (policy a)");  // ties are broken by name
+  // Policies "a" and "b" have equal priority, so the alphabetically first one wins.
+  EXPECT_EQ(effective("q", "x-max-length"), "20 (policy a)");
   EXPECT_EQ(effective("q", "x-expires"), "600000 (policy b)");
   EXPECT_EQ(effective("q", "x-delivery-limit"), "3 (policy low)");
   delete_policy("a");
@@ -83,7 +84,7 @@ TEST_F(QueuePolicies, Line34LowerLimitWinsAndOtherwiseTheArgumentWins) {
 TEST_F(QueuePolicies, Line34RedeclareIgnoresPolicies) {
   policy("p", ".", {{"max-length", 3}});
   queue("q");
-  queue("q");  // the policy does not cause a conflict
+  queue("q");  // the redeclare succeeds although the policy added a length limit
   QueueOptions options;
   options.arguments = {{"x-max-length", 3}};
   const auto other = admin().declare_queue("q", options);
@@ -171,7 +172,7 @@ TEST_F(QueuePolicies, Line34ANodeThatWasDownCatchesUp) {
     queue(name);
     on[admin().queue_status(name)->node] = name;
   }
-  // The first node leads the catalog.
+  // Kill the second node, because setting a policy needs the first, which is the catalog leader.
   const std::string follower = cluster().node_ids()[1];
   cluster().kill(follower);
   policy("p", ".", {{"max-length", 2}});
@@ -197,7 +198,8 @@ TEST_F(QueuePolicies, Line34ThousandsOfQueuesGetAPolicyWithoutAStall) {
     }
   }
   policy("p", "^many\\.", {{"max-length", 1}});
-  // A queue that is used must get the policy at once, even if others are still being updated.
+  // Nodes apply a new policy to their queues gradually, but a queue that receives a publish must
+  // get the policy at once.
   for (const int i : {0, 999, kQueues - 1}) {
     const std::string name = "many." + std::to_string(i);
     for (const char* body : {"1", "2"}) publish_routed("", name, body);

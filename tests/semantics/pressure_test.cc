@@ -96,7 +96,8 @@ TEST_F(Pressure, Line35OnlyTheNodeWithoutDiskSpaceRejects) {
   for (const ShardDescription& shard : status->shards) {
     EXPECT_EQ(shard.blocked_reason.empty(), shard.node != other_node()) << shard.shard;
   }
-  // Restart with the normal disk limit. Stop cleanly, because a kill could undo the no-ack get.
+  // Restart with the normal disk limit. Stop cleanly, because after a kill the message consumed
+  // above could reappear.
   ASSERT_EQ(cluster().process(other_node()).terminate(), 0) << cluster().logs();
   cluster().start(other_node());
   ASSERT_TRUE(cluster().wait_ready()) << cluster().logs();
@@ -151,7 +152,7 @@ TEST_F(Pressure, Line35MemoryLimitBlocksOneNodeUntilMessagesAreConsumed) {
   ASSERT_TRUE(publisher);
   std::vector<std::future<Result<Confirmation>>> outcomes;
   const std::string body(16 << 10, 'x');
-  constexpr std::size_t kTooMany = 4'000;  // as much as memory_limit
+  constexpr std::size_t kTooMany = 4'000;  // this many bodies would fill the node's memory_limit
   while (!recorder.is(true) && outcomes.size() < kTooMany) {
     outcomes.push_back(
         publisher->publisher().publish_confirmed(Message::to_queue(full.queue, body)));
@@ -185,7 +186,8 @@ TEST_F(Pressure, Line35MemoryLimitBlocksOneNodeUntilMessagesAreConsumed) {
   }
   EXPECT_TRUE(recorder.is(false)) << taken << " of " << outcomes.size() << " taken";
   for (auto& outcome : outcomes) EXPECT_TRUE(outcome.get());
-  // Messages that were being flushed are delivered once the disk responds again.
+  // Releasing the lock unblocks the node's disk syncs, so the messages that were being flushed can
+  // be delivered.
   ::close(lock);
   for (; taken < outcomes.size(); ++taken) {
     const auto delivery = consumer->next(kLong);

@@ -153,12 +153,12 @@ TEST_F(Semantics, Line15ServerGeneratesNamesAndDeleteIsIdempotent) {
   publish_routed("", "q", "1");
   publish_routed("", "q", "2");
   EXPECT_EQ(admin().delete_queue("q", {false, true}).error().code,
-            ErrorCode::kPreconditionFailed);  // not empty
+            ErrorCode::kPreconditionFailed);  // the if-empty condition fails
   {
     const auto consumer = connection().subscribe("q");
     ASSERT_TRUE(consumer);
     EXPECT_EQ(admin().delete_queue("q", {true, false}).error().code,
-              ErrorCode::kPreconditionFailed);  // in use
+              ErrorCode::kPreconditionFailed);  // the if-unused condition fails
   }
   EXPECT_TRUE(admin().find_queue("q"));
 }
@@ -176,7 +176,8 @@ TEST_F(Semantics, Line15PurgeRemovesOnlyReadyMessages) {
   EXPECT_EQ(admin().delete_queue("q").value(), 1u);
 }
 
-// The purge covers more message ranges than the node processes in one loop iteration.
+// The ready messages are so fragmented that the purge takes several iterations of the node's event
+// loop. The reply must still count them all.
 TEST_F(Semantics, Line15PurgeCountsNonContiguousMessages) {
   constexpr std::uint64_t kMessages = 20'000;
   queue("q");

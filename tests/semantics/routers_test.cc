@@ -16,7 +16,8 @@ class TwoRouters : public ::testing::Test {
  protected:
   static constexpr int kTimes = 30;
 
-  // The guarantee holds only while links stay up, so avoid timeouts on a loaded machine.
+  // A catalog change waits only for connected routers. Long timeouts keep both routers connected on
+  // a loaded machine.
   TwoRouters()
       : cluster_({.routers = 2,
                   .nodes = 2,

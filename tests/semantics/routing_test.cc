@@ -297,7 +297,8 @@ TEST_F(Semantics, Line11AlternateExchangeReceivesUnroutableMessages) {
 
   exchange("empty", "fanout");
   bind(exchange_binding("in", "empty", "m"));
-  publish_routed("in", "m", "5");  // a binding matched, but no queue
+  // The matching binding leads to no queue, so the message goes to the alternate exchange.
+  publish_routed("in", "m", "5");
   EXPECT_EQ(take("rest"), (Bodies{"5"}));
 }
 

@@ -35,7 +35,7 @@ class Semantics : public ::testing::Test {
   struct PublishOutcome {
     bool confirmed = false;
     bool unroutable = false;
-    bool returned = false;  // a return arrived before the confirm
+    bool returned = false;  // the message was returned as unroutable before its confirm
     ErrorCode error = ErrorCode::kInternalError;
     std::string text;
   };
@@ -189,7 +189,7 @@ class Semantics : public ::testing::Test {
  private:
   TestCluster cluster_;
   std::unique_ptr<Connection> connection_;
-  std::map<std::uint64_t, std::string> returned_;  // bodies by seq
+  std::map<std::uint64_t, std::string> returned_;  // returned bodies by publish sequence number
 };
 
 using Bodies = std::vector<std::string>;

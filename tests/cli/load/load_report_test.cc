@@ -46,7 +46,7 @@ TEST(LoadReport, IsJsonWithTheFieldsThatScriptsRelyOn) {
   for (const char* quantile : {"p50", "p99", "p999", "max"}) {
     EXPECT_NEAR(number_at(*latency, quantile), 200, 2) << quantile;
   }
-  // Nothing was measured.
+  // The report has no end-to-end latency samples, so the field is present but null.
   ASSERT_NE(find_member(*json, "end_to_end_latency_us"), nullptr);
   EXPECT_TRUE(find_member(*json, "end_to_end_latency_us")->is_null());
   EXPECT_EQ(number_at(*find_member(*json, "cluster_cpu_seconds"), "r1"), 0.125);

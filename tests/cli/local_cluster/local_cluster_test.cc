@@ -261,7 +261,7 @@ TEST(ListenCheck, RejectsEndpointInUse) {
     ASSERT_TRUE(socket.bind(ipc).is_ok());
     EXPECT_FALSE(can_listen(ipc).is_ok()) << ipc;
   }
-  // A stale socket file has no listener.
+  // A leftover file at the socket's path has no listener, so the endpoint counts as free.
   EXPECT_TRUE(can_listen("ipc://" + directory.write("old", "")).is_ok());
   EXPECT_TRUE(can_listen("tcp://127.0.0.1:0").is_ok());
   EXPECT_TRUE(can_listen("tcp://no such host:80").is_ok());

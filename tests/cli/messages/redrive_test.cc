@@ -52,7 +52,7 @@ TEST(Redrive, RecordsOriginalExchangeAndKey) {
 }
 
 TEST(Redrive, FindsOriginalKeyRegardlessOfEntryOrder) {
-  // "work" dead-lettered the message again, which moved its entry to the front.
+  // Queue "work" dead-lettered the message a second time, so its x-death entry is now first.
   client::MessageHeader message = dead_letter();
   message.properties.headers["x-death"] =
       client::Array{death("work", "order.eu"), death("retry", "k2")};

@@ -27,7 +27,8 @@ TEST(SettlePlan, IsCompleteAtOnceForACountOfZero) {
   EXPECT_TRUE(SettlePlan(0, 5).complete());
 }
 
-// A broker that sends as much as the prefetch allows: it must send exactly `count` messages.
+// Simulates a broker that always fills the prefetch window. The plan must withhold acks so that the
+// broker sends exactly `count` messages.
 RC_GTEST_PROP(SettlePlan, ReceivesExactlyCountWhenBrokerFillsPrefetch, ()) {
   const auto count = *rc::gen::inRange<std::uint64_t>(1, 300);
   const auto prefetch = *rc::gen::inRange<std::uint64_t>(1, 100);
@@ -37,7 +38,8 @@ RC_GTEST_PROP(SettlePlan, ReceivesExactlyCountWhenBrokerFillsPrefetch, ()) {
   while (!plan.complete()) {
     sent = settled + plan.prefetch();
     RC_ASSERT(sent <= count);
-    RC_ASSERT(sent > plan.taken());  // otherwise the consumer would wait forever
+    // A message must still be in flight, or the consumer would wait forever.
+    RC_ASSERT(sent > plan.taken());
     const auto arrived = *rc::gen::inRange<std::uint64_t>(1, sent - plan.taken() + 1);
     settled += plan.take(std::min<std::uint64_t>(arrived, plan.want()));
   }

@@ -45,7 +45,7 @@ v1::CatalogEntry cluster_entry(std::uint64_t index, std::uint32_t shards) {
   return result;
 }
 
-/// A cluster of four shards, two queues, an exchange, two bindings.
+/// Returns a catalog with four shards, two queues, one exchange and two bindings.
 CatalogState filled() {
   CatalogState state;
   EXPECT_TRUE(state.apply(cluster_entry(1, 4)));

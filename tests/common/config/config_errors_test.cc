@@ -154,7 +154,7 @@ INSTANTIATE_TEST_SUITE_P(
         WrongValue{"durability: {interval_ms: 0}\n", "expected 1 to 60000, found '0'"},
         WrongValue{"durability: [sync]\n", "found a list"},
         WrongValue{"logging: {format: xml}\n", "expected text, json, found 'xml'"},
-        // Constraints between keys.
+        // The following values are invalid because they conflict with another key's value.
         WrongValue{
             "limits: {max_message_bytes: 33MiB, publish_credit_bytes: 64MiB}\n",
             "key 'limits.max_message_bytes': expected at most limits.max_frame_bytes (32MiB), "

@@ -93,7 +93,7 @@ std::string read_example() {
   return text.str();
 }
 
-/// A key of the example, with the comment above it.
+/// The value of a key in cluster.example.yaml, and the comment above that key.
 struct ExampleKey {
   std::string value;
   std::string comment;

@@ -63,7 +63,7 @@ constexpr char kSome[] = R"({"segue_definitions": 1,
     {"exchange": "events \"1\"", "queue": "q", "routing_key": "a.*", "arguments": {"x": null}},
     {"exchange": "amq.fanout", "to_exchange": "events \"1\""}]})";
 
-/// Uses the default options of `segue definitions import`.
+/// Parses a definitions document with the default options of `segue definitions import`.
 Result<ReadDefinitions> read_one(std::string_view text, const std::string& from_vhost = "/") {
   return read_definitions(text, {"/", from_vhost});
 }
@@ -189,7 +189,7 @@ TEST(Definitions, IncludeUsersAndPermissions) {
             (std::vector<std::string>{"user 'bob': password_hash differs",
                                       "permission of user 'bob': read is '', wanted '^q$'"}));
   EXPECT_EQ(differences.surplus, (std::vector<std::string>{"user 'eve'"}));
-  // A document without users does not make existing users surplus.
+  // If the document lists no users, the comparison does not report existing users as surplus.
   Definitions silent = some();
   silent.vhosts = definitions.vhosts;
   EXPECT_TRUE(compare_definitions(silent, current, "/").none());

@@ -17,7 +17,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 using Addresses = Result<std::vector<std::string>>;
-// A lookup's thread may outlive its test.
+// Counts DNS lookups. Ownership is shared because a resolver thread may outlive its test.
 using Counter = std::shared_ptr<std::atomic<int>>;
 
 class OutgoingConnections : public testing::Test {
@@ -30,7 +30,7 @@ class OutgoingConnections : public testing::Test {
   }
 
   std::string endpoint(const std::string& host) const { return "tcp://" + host + port_; }
-  /// Polls until `done`, ten seconds at most.
+  /// Polls until `done` returns true. Returns false after ten seconds.
   template <typename Done>
   bool wait(Done done) {
     const auto deadline = std::chrono::steady_clock::now() + seconds(10);

@@ -96,10 +96,11 @@ TEST(ZmqSocket, LimitsRepliesQueuedForASlowPeer) {
          router.send(message.peer, "answer", body, true, ZmqSocket::Bound::kReading)) {
     ++sent;
   }
-  // Allow for kernel socket buffers, which do not count towards the limit.
+  // max_unread_bytes fits only eight of these frames, but the kernel's socket buffers hold more.
   EXPECT_LT(sent, 100);
   EXPECT_FALSE(router.send(message.peer, "small", {}, false, ZmqSocket::Bound::kReading));
-  // Frames with their own flow control are exempt from the limit.
+  // Frames sent with Bound::kWindow have their own flow control, so max_unread_bytes does not
+  // apply.
   EXPECT_TRUE(router.send(message.peer, "delivery", body, true, ZmqSocket::Bound::kWindow));
   WireMessage answer;
   for (int i = 0; i < sent; ++i) ASSERT_TRUE(wait_for(dealer, answer)) << i;
@@ -208,7 +209,8 @@ TEST(Wakeup, WakesAPollerFromAnotherThread) {
   EXPECT_GE(time_in_wait(poller, std::chrono::milliseconds(50)), std::chrono::milliseconds(40));
 }
 
-// ZeroMQ's descriptor is edge-triggered, and any call on the socket can consume the edge.
+// ZeroMQ's file descriptor is edge-triggered, and any call on the socket can clear it while a
+// message is still unread. The poller therefore cannot rely on the descriptor alone.
 TEST(Poller, DoesNotSleepWhileAMessageIsUnread) {
   ZmqContext context;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});

@@ -61,7 +61,7 @@ TEST(Expiration, ScanSurvivesTruncatedAndCorruptHeaders) {
     changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << (bit % 8)));
     const std::int64_t found = find_expiration(changed);
     v1::MessageHeader header;
-    // If protobuf can parse the header, the scan must agree with it.
+    // If protobuf can parse the corrupted header, find_expiration() must return the same value.
     if (!header.ParseFromString(changed)) continue;
     EXPECT_EQ(found, parse_expiration(header.properties().expiration()).value_or(kNoExpiration))
         << bit;
@@ -77,7 +77,8 @@ TEST(ExpiryRule, UsesTheShorterOfQueueAndMessageTtl) {
   EXPECT_EQ(queue.due(1000, kNoExpiration), 1100);
   EXPECT_EQ(queue.due(1000, 5), 1005);
   EXPECT_EQ(queue.due(1000, 500), 1100);
-  EXPECT_EQ(queue.due(0, kNoExpiration), 150);  // unknown arrival time
+  // An arrival time of 0 means unknown, so the TTL of 100 counts from the rule's fallback time, 50.
+  EXPECT_EQ(queue.due(0, kNoExpiration), 150);
   EXPECT_EQ(queue.due(kNever - 1, kNoExpiration), kNever);
 }
 

@@ -45,7 +45,7 @@ struct ReadStream {
   std::string queue;
 };
 
-/// Feeds the parser `piece` bytes at a time.
+/// Parses `stream`, feeding it to the parser `piece` bytes at a time.
 ReadStream read(std::string_view stream, std::size_t piece) {
   ExportParser parser;
   ReadStream got;
@@ -140,7 +140,8 @@ TEST(ExportStream, RejectsReorderedForeignAndTrailingData) {
   const std::string none = stream_of({});
   const std::string one = stream_of({example()[0]});
   const std::size_t head = none.size() - 48;
-  // Cases: reordered blocks, the end record of a shorter stream, and a block with another salt.
+  // The parser must reject a stream that lacks its first block, one with the end record of a
+  // shorter stream, and one with blocks from another export (a different checksum salt).
   EXPECT_FALSE(read(stream.substr(0, head) + stream.substr(one.size() - 48), 4096).status.is_ok());
   EXPECT_FALSE(read(one.substr(0, one.size() - 48) + none.substr(head), 4096).status.is_ok());
   const std::string other = stream_of(example(), 8);

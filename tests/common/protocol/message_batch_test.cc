@@ -51,7 +51,7 @@ TEST(MessageBatch, RejectsInconsistentBatches) {
                                SharedBytes::from(bodies))
         .status();
   };
-  EXPECT_EQ(parse("").code(), Code::kFrameError);  // no message
+  EXPECT_EQ(parse("").code(), Code::kFrameError);  // a batch without messages is invalid
   raw.add_sizes(3);
   EXPECT_NE(parse("abc").message().find("headers"), std::string::npos);
   raw.add_headers("h");
@@ -75,7 +75,8 @@ TEST(MessageBatchBuilder, MergesAdjacentBodiesAndSharesHeaders) {
   EXPECT_EQ(built.body_bytes, 3u);
   v1::RawMessageBatch raw;
   ASSERT_TRUE(raw.ParseFromString(built.batch));
-  EXPECT_EQ(raw.headers_size(), 3);  // the source batch also stores 'a' twice
+  // The source batch stores header "a" twice, and the builder does not merge the two.
+  EXPECT_EQ(raw.headers_size(), 3);
   EXPECT_TRUE(builder.empty());
 }
 

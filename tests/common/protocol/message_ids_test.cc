@@ -25,7 +25,7 @@ v1::MessageHeader header_of(const std::string& group, const std::string& id) {
   return header;
 }
 
-/// Reference implementation that uses the fully parsed header.
+/// Returns the deduplication id of a fully parsed header, to check find_deduplication_id() against.
 std::string id_of(const v1::MessageHeader& header) {
   const auto found = header.properties().headers().find(std::string(kDeduplicationHeader));
   if (found == header.properties().headers().end()) return "";
@@ -68,7 +68,8 @@ TEST(MessageIds, ScanSurvivesTruncatedAndCorruptHeaders) {
     changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << (bit % 8)));
     v1::MessageHeader header;
     if (!header.ParseFromString(changed)) continue;
-    // The scan either agrees with protobuf or finds nothing, since it stops at unused wire types.
+    // The find functions must agree with protobuf or return nothing. They give up at protobuf wire
+    // types that a valid header never uses.
     const std::string_view group = find_group_id(changed);
     const std::string_view id = find_deduplication_id(changed);
     EXPECT_TRUE(group.empty() || group == header.properties().group_id()) << bit;

@@ -20,7 +20,8 @@ struct PinnedShard {
   std::uint16_t of_4096;
 };
 
-// Existing data depends on these values. If this test fails, fix the code, not the test.
+// A different hash would assign existing queues to shards that do not hold their data. If this test
+// fails, fix the code, not the test.
 TEST(Sharding, HashOfKnownNamesNeverChanges) {
   const std::vector<PinnedShard> pinned = {
       {"/", "orders", 15, 1839},

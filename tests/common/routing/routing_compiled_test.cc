@@ -131,7 +131,8 @@ TEST(CompiledExchanges, RouteThroughChainedExchanges) {
   EXPECT_THAT(topology.match("in", "a.b"), ElementsAre(1, 2));
   EXPECT_THAT(topology.match("in", "a"), ElementsAre(1));
   EXPECT_THAT(topology.match("in", "c.b"), ElementsAre(2));
-  const std::uint64_t direct = topology.bind("in", 2, "c.b");  // two paths, but only one copy
+  // Queue 2 becomes reachable by two paths, but must be matched only once.
+  const std::uint64_t direct = topology.bind("in", 2, "c.b");
   EXPECT_THAT(topology.match("in", "c.b"), ElementsAre(2));
   topology.unbind(direct);
   topology.bind("all", 3, "");
@@ -154,7 +155,8 @@ TEST(CompiledExchanges, FollowPolicyChangesToTheAlternate) {
   EXPECT_THAT(topology.match("a", "k"), IsEmpty());
   topology.policy("^(a|own)$", "first");
   EXPECT_THAT(topology.match("a", "k"), ElementsAre(1));
-  EXPECT_THAT(topology.match("own", "k"), ElementsAre(2));  // the argument overrides the policy
+  // The alternate-exchange argument of exchange "own" overrides the policy.
+  EXPECT_THAT(topology.match("own", "k"), ElementsAre(2));
   topology.policy("^a$", "second");
   EXPECT_THAT(topology.match("a", "k"), ElementsAre(2));
   topology.exchange("later", "direct");

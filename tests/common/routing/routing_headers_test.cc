@@ -120,7 +120,7 @@ TEST_F(Headers, IndexesBindingsByTheirRarestCondition) {
   for (std::uint64_t i = 1; i <= 20'000; ++i) {
     bind(i, i, {{"format", text("pdf")}, {"customer", number(static_cast<std::int64_t>(i))}});
   }
-  // Without the index, each match would scan 20,000 bindings and the test would time out.
+  // The exchange must index its bindings. Scanning all 20,000 for each match would time out.
   for (int i = 0; i < 20'000; ++i) {
     ASSERT_THAT(match({{"format", text("pdf")}, {"customer", number(77)}}), ElementsAre(77));
   }
@@ -153,7 +153,8 @@ rc::Gen<Table> some_table() {
 
 RC_GTEST_PROP(HeadersProperty, AgreesWithANaiveMatcherWhileBindingsComeAndGo, ()) {
   HeadersExchange exchange;
-  std::map<std::uint64_t, std::pair<std::uint64_t, Table>> bound;  // number: queue, arguments
+  // Maps each binding's number to its queue id and arguments.
+  std::map<std::uint64_t, std::pair<std::uint64_t, Table>> bound;
   const int steps = *rc::gen::inRange(1, 40);
   for (std::uint64_t step = 1; step <= static_cast<std::uint64_t>(steps); ++step) {
     if (!bound.empty() && *rc::gen::inRange(0, 3) == 0) {

@@ -332,7 +332,8 @@ TEST_F(CatalogRulesTest, VirtualHostIsMarkedClosingBeforeDeletion) {
   v1::CatalogOperation vhost;
   vhost.mutable_declare_vhost()->mutable_vhost()->set_name("v");
   vhost.mutable_declare_vhost()->mutable_vhost()->set_max_queues(7);
-  vhost.mutable_declare_vhost()->mutable_vhost()->set_closing(true);  // ignored in a declare
+  // A declare must ignore `closing`, the flag that marks a virtual host as being deleted.
+  vhost.mutable_declare_vhost()->mutable_vhost()->set_closing(true);
   EXPECT_TRUE(run(vhost).created);
   EXPECT_FALSE(state_.find_vhost("v")->closing());
   EXPECT_TRUE(run(vhost).changes.empty());

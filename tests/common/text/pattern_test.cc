@@ -12,7 +12,7 @@ TEST(Pattern, MatchesAnywhereUnlessAnchored) {
   EXPECT_FALSE(Pattern::compile("^b")->matches("abc"));
   EXPECT_TRUE(Pattern::compile("^a.*c$")->matches("abc"));
   EXPECT_TRUE(Pattern::compile("")->matches("anything"));
-  EXPECT_TRUE(Pattern::compile("^.$")->matches("\xC3\xA4"));  // one character
+  EXPECT_TRUE(Pattern::compile("^.$")->matches("\xC3\xA4"));  // "." matches a two-byte character
 }
 
 TEST(Pattern, ReportsSyntaxErrors) {
@@ -27,7 +27,7 @@ TEST(Pattern, ReportsSyntaxErrors) {
 TEST(Pattern, IsBoundedInSize) {
   EXPECT_TRUE(Pattern::compile(std::string(Pattern::kMaxBytes, 'a')).is_ok());
   EXPECT_FALSE(Pattern::compile(std::string(Pattern::kMaxBytes + 1, 'a')).is_ok());
-  // A short expression can compile to a large program.
+  // These short expressions are rejected because their compiled form is too large.
   EXPECT_FALSE(Pattern::compile("((a{100}){100}){100}").is_ok());
   const auto costly = Pattern::compile("(.?){999}x{999}$");
   ASSERT_FALSE(costly.is_ok());

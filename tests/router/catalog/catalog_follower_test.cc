@@ -11,7 +11,7 @@ TEST_F(CatalogFollowerTest, ReportsTheAppliedIndexToTheLeader) {
   EXPECT_EQ(last_applied, Indexes{1});
   create_queue("q", 0);
   EXPECT_EQ(last_applied, Indexes{2});
-  // An empty feed is acknowledged too.
+  // The router also acknowledges a catalog update that contains no entries.
   v1::NodeFrame frame;
   frame.mutable_catalog_feed();
   from_node("n1", frame);
@@ -66,7 +66,8 @@ TEST_F(StaleLeaderTest, SessionsWaitUntilANewLeaderIsVerified) {
   leader_reports(v1::CATALOG_STANDING_WHOLE);
   EXPECT_TRUE(client.next().has_hello_ok());
   EXPECT_TRUE(catalog_available(client));
-  // The router's view stays complete when the leader restarts.
+  // A restarted leader reports UNSURE. The router still trusts the catalog that it already has, so
+  // it reports an unknown queue as unroutable.
   leader_reports(v1::CATALOG_STANDING_UNSURE);
   EXPECT_EQ(text_of(publish_to_unknown(client).unroutable()), "1");
 }
@@ -84,7 +85,8 @@ TEST_F(StaleLeaderTest, RejectsPublishesToUnknownQueuesWhileTheLeaderIsStale) {
   const v1::Confirm refused = publish_to_unknown(client);
   ASSERT_EQ(refused.rejected_size(), 1);
   EXPECT_EQ(refused.rejected(0).error().code(), number(Code::kCatalogUnavailable));
-  leader_reports(v1::CATALOG_STANDING_WHOLE);  // ignored until the leader reconnects
+  // The router distrusts a stale leader until it reconnects, even if it claims to be up to date.
+  leader_reports(v1::CATALOG_STANDING_WHOLE);
   EXPECT_FALSE(catalog_available(client));
 
   feeding_node = "n2";
@@ -111,9 +113,9 @@ TEST_F(StaleLeaderTest, IgnoresALeaderWithADifferentHistory) {
   TestClient client(*router, clients, "c1");
   client.open();
   EXPECT_FALSE(catalog_available(client));
-  // The view remains complete.
+  // The router still trusts its own catalog, so it reports an unknown queue as unroutable.
   EXPECT_EQ(text_of(publish_to_unknown(client).unroutable()), "1");
-  // A node that relays the same foreign history is ignored too.
+  // The router also ignores the unrelated catalog when n2 relays it, so "q" is not deleted.
   from_node("n2", frame);
   client.publish_to("q", 2);
   EXPECT_EQ(n2.publishes().size(), 1u);

@@ -118,7 +118,8 @@ TEST_F(CatalogViewTest, TracksTheCatalogIndexThatEachQueueRequires) {
   EXPECT_EQ(view.required_index_for(QueueId(1)), CatalogIndex(2));
   EXPECT_EQ(view.route("/", "", {"b", v1::Properties::default_instance()})->required_index,
             CatalogIndex(3));
-  // Only the router evaluates bindings, so a newer binding does not raise the index.
+  // required_index is the catalog version that a node needs before it accepts the publish. A newer
+  // binding does not raise it, because the router does the routing.
   EXPECT_EQ(view.route("/", "amq.fanout", {"", v1::Properties::default_instance()})->required_index,
             CatalogIndex(2));
 }
@@ -202,7 +203,7 @@ TEST(IncompleteCatalogView, WakesWaitersOnTheLeadersFeedOrOnTimeout) {
       view.on_tick();
     }
     EXPECT_EQ(called, 1);
-    // Later callers do not wait for the leader again.
+    // Once the first wait for the catalog leader has ended, later callbacks run immediately.
     wait();
     EXPECT_EQ(called, 2);
     EXPECT_EQ(view.not_found("nothing").code(),

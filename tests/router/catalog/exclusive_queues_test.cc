@@ -66,7 +66,8 @@ TEST_F(ExclusiveQueuesTest, AreFoundInASnapshot) {
   n1.catalog_requests();
   start({});
   up("n1");
-  // The new router incarnation does not own the previous incarnation's queues.
+  // A restarted router does not own the exclusive queues from before its restart, so it sends no
+  // request to delete them.
   create_cluster();
   advance(seconds(1));
   EXPECT_TRUE(n1.catalog_requests().empty());

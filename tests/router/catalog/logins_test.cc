@@ -127,7 +127,7 @@ TEST_F(Logins, APendingRequestDoesNotKeepADeletedUserConnected) {
   TestClient bob(*router, clients, "c1");
   log_in(bob, "bob");
   ASSERT_TRUE(bob.next().has_hello_ok());
-  bob.request(1, deletion("ann"));  // never answered
+  bob.request(1, deletion("ann"));  // stays pending, because the fake leader never replies
   next_entry().add_changes()->set_user_deleted("bob");
   feed();
   EXPECT_TRUE(bob.quiet());

@@ -5,7 +5,8 @@ namespace {
 
 TEST_F(DeliveryPathTest, SubscribesAtTheQueuesNode) {
   consume(7);
-  ASSERT_EQ(n1.frames.size(), 3u);  // catalog follow, consumers resumed, subscribe
+  // The router sends two frames when it connects to a node. The third is the subscription.
+  ASSERT_EQ(n1.frames.size(), 3u);
   EXPECT_EQ(n1.frames.back().frame.catalog_index(), 2u);
   const auto commands = n1.commands();
   ASSERT_EQ(commands.size(), 1u);
@@ -224,7 +225,7 @@ TEST_F(DeliveryPathTest, CancelsConsumersOfADeletedQueueWhileItsNodeIsDown) {
   deletion.add_changes()->set_queue_deleted(a);
   v1::NodeFrame frame;
   *frame.mutable_catalog_feed()->add_entries() = deletion;
-  from_node("n2", frame);  // the router now follows n2
+  from_node("n2", frame);  // with n1 down, the router takes catalog updates from n2
   const auto notice = client->next();
   EXPECT_EQ(notice.consumer_cancelled().consumer(), 7u);
   EXPECT_EQ(notice.consumer_cancelled().reason().code(), number(Code::kNotFound));
@@ -250,7 +251,8 @@ TEST_F(DeliveryPathTest, RepliesToCancelAfterTheLastDelivery) {
   EXPECT_EQ(client->next_reply().request_id(), 2u);
   settle(7, 1, 2);
   EXPECT_EQ(n1.settles().size(), 1u);
-  settle(7, 1, 2, 5);  // settling the last delivery removed the consumer
+  // The router forgot the cancelled consumer once its last delivery was settled, so this fails.
+  settle(7, 1, 2, 5);
   EXPECT_TRUE(client->next().settle_ok().has_error());
   cancel(7, 3);
   EXPECT_EQ(client->next_reply().error().code(), number(Code::kNotFound));

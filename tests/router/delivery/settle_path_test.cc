@@ -46,7 +46,7 @@ TEST_F(DeliveryPathTest, ReportsTagsThatWereNeverDelivered) {
   EXPECT_TRUE(n1.settles().empty());
   settle(8, 1, 1, 101);
   EXPECT_EQ(client->next().settle_ok().confirm_id(), 101u);
-  settle(7, 50, 50);  // errors are reported even without a confirm_id
+  settle(7, 50, 50);  // an invalid tag gets an error reply even if no confirmation was requested
   const auto unasked = client->next();
   EXPECT_EQ(unasked.settle_ok().confirm_id(), 0u);
   EXPECT_TRUE(unasked.settle_ok().has_error());
@@ -79,7 +79,8 @@ TEST_F(DeliveryPathTest, IgnoresStaleTagsUnlessAConfirmIsRequested) {
   down("n1");
   settle(7, 1, 2);
   EXPECT_TRUE(client->quiet());
-  // Confirming would promise no redelivery, but this message will be redelivered.
+  // An ack that requests confirmation fails while the node is down, because the message will be
+  // redelivered.
   settle(7, 3, 3, 50);
   EXPECT_EQ(client->next().settle_ok().error().code(), number(Code::kShardUnavailable));
   up("n1");

@@ -116,7 +116,8 @@ TEST_F(InflightPublishesTest, RejectsOnlyPublishesThatHaveTimedOut) {
   EXPECT_EQ(first_seqs(n1), Seqs{2});
 }
 
-// A node may repeatedly accept the connection and then drop it on the first publish.
+// A node may repeatedly accept the connection and then drop it. Waiting publishes must still time
+// out.
 TEST_F(InflightPublishesTest, ABriefReconnectDoesNotRestartTheTimeout) {
   client->publish_to("a", 1);
   down("n1");
@@ -194,7 +195,7 @@ TEST_F(InflightPublishesTest, RetriesARefusedPublishOnceNothingIsInFlight) {
   ASSERT_TRUE(client->next().has_blocked());
   client->publish_to("a", 3);
   advance(seconds(2));
-  EXPECT_TRUE(first_seqs(n1).empty());  // publish 2 is still in flight
+  EXPECT_TRUE(first_seqs(n1).empty());  // nothing is resent until n1 has answered publish 2
   refuse("n1", ids[2], Code::kShardBlocked, "memory");
   EXPECT_EQ(first_seqs(n1), (Seqs{1, 2, 3}));
   EXPECT_TRUE(client->next().has_unblocked());
@@ -244,11 +245,12 @@ TEST_F(InflightPublishesTest, KeepsWithinTheNodesWindow) {
   client->publish_to("a", 4, 1, std::string(400, 'x'));
   client->publish_to("b", 5, 1, std::string(400, 'x'));
   EXPECT_EQ(first_seqs(n1), (Seqs{1, 2}));
-  EXPECT_TRUE(client->quiet());  // a full window does not trigger Blocked
+  // The other publishes wait for room in n1's 1000-byte window. The client gets no Blocked frame.
+  EXPECT_TRUE(client->quiet());
   confirm("n1", ids[1]);
   EXPECT_EQ(first_seqs(n1), Seqs{3});
   confirm("n1", ids[2]);
-  EXPECT_EQ(first_seqs(n1), Seqs{5});  // shards are served round-robin
+  EXPECT_EQ(first_seqs(n1), Seqs{5});  // 5 overtakes 4, because their shards take turns
   confirm("n1", ids[3]);
   EXPECT_EQ(first_seqs(n1), Seqs{4});
 }

@@ -31,7 +31,8 @@ class NodeModel {
     incoming_.pop_front();
     v1::ShardConfirm confirm;
     confirm.set_batch_id(next.publish.batch_id());
-    // Like a real node, keep refusing after one refusal until a publish has the `resumes` flag.
+    // After one refusal, a real node refuses the shard's later publishes too, to preserve their
+    // order. The router sets `resumes` on its first resend to end the refusals.
     if (next.publish.resumes()) refusing_.erase(next.publish.shard());
     if (blocked || refusing_.contains(next.publish.shard())) {
       refusing_.insert(next.publish.shard());
@@ -197,7 +198,8 @@ class PublishModel : public RouterFixture {
   void toggle_blocked(std::uint8_t argument) {
     NodeModel& model = node(argument);
     model.blocked = !model.blocked;
-    // Half the time, skip the state report so that the router learns only from refusals.
+    // Half the time, do not notify the router, so that only refused publishes reveal a blocked
+    // node.
     if (model.up && argument / 2 % 2 == 0)
       node_state(name(argument), model.blocked ? "memory" : "");
   }

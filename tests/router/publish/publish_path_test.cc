@@ -60,7 +60,7 @@ TEST_F(PublishPathTest, SendsTheRequiredCatalogIndex) {
   client->publish_to("b", 1);
   const auto sent = n1.publishes();
   ASSERT_EQ(sent.size(), 1u);
-  EXPECT_EQ(sent[0].catalog_index, 3u);  // entries 1 to 3 create the cluster, a and b
+  EXPECT_EQ(sent[0].catalog_index, 3u);  // queue "b" was created by the third catalog entry
 }
 
 TEST_F(PublishPathTest, BatchesOneIterationsPublishesIntoOneFrame) {

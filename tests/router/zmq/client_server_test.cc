@@ -48,7 +48,7 @@ TEST_F(ClientServerTest, WaitsForTheCatalogBeforeItLetsClientsIn) {
   early.hello();
   EXPECT_TRUE(early.quiet());
   advance(milliseconds(900));
-  EXPECT_TRUE(early.quiet());  // no heartbeat before HelloOk either
+  EXPECT_TRUE(early.quiet());  // the router sends no heartbeats before HelloOk
   begin();
   EXPECT_TRUE(early.next().has_hello_ok());
 }
