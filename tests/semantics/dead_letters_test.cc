@@ -283,13 +283,12 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
   }
   // A background thread rejects every delivery.
   Connection rejecting = cluster().connect("rejecting");
-  std::atomic<bool> stopping = false;
-  std::thread rejecter([&] {
+  std::jthread rejecter([&](const std::stop_token& stop) {
     std::vector<Consumer> consumers;
     for (const std::string& source : sources) {
       consumers.push_back(*rejecting.subscribe(source, {.prefetch = 50}));
     }
-    while (!stopping) {
+    while (!stop.stop_requested()) {
       for (Consumer& consumer : consumers) {
         const auto batch = consumer.next_batch(50, std::chrono::milliseconds(5));
         if (batch) batch->reject();
@@ -316,6 +315,8 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
     }
     cluster().start(node);
     publish_some(target);
+    // check() also reads the router's log, which would fill its pipe in a long run.
+    ASSERT_TRUE(cluster().check().empty()) << cluster().logs();
     ASSERT_TRUE(connection().publisher().wait_for_confirms(kLong)) << cluster().logs();
   }
   for (const std::string& source : sources) {
@@ -323,7 +324,7 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
       return now.ready + now.unacked + now.dead_lettering == 0;
     });
   }
-  stopping = true;
+  rejecter.request_stop();
   rejecter.join();
   for (const std::string& target : targets) {
     std::map<std::string, int> seen;
