@@ -131,8 +131,8 @@ void ConnectionCore::run() {
 }
 
 void ConnectionCore::poll(TimePoint now) {
-  // Receive before take_commands(), which consumes pending wake-ups. A wake-up requested by a frame
-  // handler then does not cause an extra loop iteration.
+  // Receive first, to avoid a needless loop iteration. Frame handlers may request a wake-up of this
+  // thread, and take_commands() clears that request.
   receive(now);
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
   requests_.expire(now);

@@ -110,9 +110,10 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   std::optional<ServerInfo> server_;
   BlockedState blocked_;
   std::uint64_t sessions_ = 0;
-  // Each router's latest error, and the number of connection attempts that failed with a permanent
-  // error since the last successful handshake.
+  // Each router's latest error.
   std::map<std::string, Error> router_errors_;
+  // Counts the connection attempts that failed with a permanent error. A successful handshake
+  // resets it.
   std::size_t refusals_ = 0;
 
   std::mutex close_mutex_;

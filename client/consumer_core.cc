@@ -121,7 +121,7 @@ std::optional<TimePoint> ConsumerCore::take_outgoing(std::uint64_t session, Time
                                                      Outgoing& out) {
   const std::lock_guard lock(mutex_);
   if (session != session_ || session == 0) {
-    settled_.clear();  // the acks are for an ended session, so the messages are redelivered
+    settled_.clear();  // drop the ended session's acks; the broker redelivers those messages
     dirty_ = urgent_ = false;
     dirty_since_.reset();
     return std::nullopt;

@@ -61,8 +61,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   // ---- I/O thread
 
-  /// Switches to `session` and discards the previous session's buffered deliveries. Passing 0 only
-  /// records that there is no session.
+  /// Switches to `session` and discards the previous session's buffered deliveries. A `session` of
+  /// 0 means disconnected, and keeps the buffered deliveries.
   void begin_session(std::uint64_t session);
   /// Buffers `frame`. Returns FRAME_ERROR if its tags are out of order.
   segue::Status deliver(DeliveredFramePtr frame);
@@ -72,13 +72,13 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
 
   struct Outgoing {
     std::vector<SettledRange> settled;
-    /// If nonzero, the highest delivery tag to report in a Received frame, the flow-control message
-    /// that lets the broker send more.
+    /// The delivery tag to send in a Received frame, or 0 if no frame is needed. That frame is for
+    /// flow control: it lets the broker send more deliveries.
     std::uint64_t received = 0;
   };
-  /// Moves the unsent settlements (acks, rejects and requeues) and the delivery tag to report as
-  /// received to `out`. Unless `all` is set, may instead postpone them to build a larger batch, and
-  /// then returns the time at which to call again.
+  /// Moves the unsent acks, rejects, requeues and flow-control update to `out`, and returns
+  /// nullopt. If `all` is false, may hold them back to build a larger batch. In that case, returns
+  /// the time at which to call again.
   std::optional<TimePoint> take_outgoing(std::uint64_t session, TimePoint now, bool all,
                                          Outgoing& out);
 
@@ -98,7 +98,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   const ConsumerOptions options_;
   const Consumer::Handler handler_;
   const std::shared_ptr<IoMailbox> mailbox_;
-  // Used only by commands that run on the I/O thread, which stops before the owner is destroyed.
+  // Used only on the I/O thread. That thread stops before `owner_` is destroyed.
   ConsumerOwner* const owner_;
   const std::uint64_t urgent_tags_;
 

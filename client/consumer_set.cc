@@ -94,7 +94,8 @@ void ConsumerSet::on_consume_reply(std::uint64_t number, const Result<v1::Reply>
   }
   const Error& error = reply.error();
   if (error.code == ErrorCode::kDisconnected) {
-    // The next session resubscribes. Meanwhile only a pending subscribe() call needs a timeout.
+    // The client resubscribes after it reconnects. If a subscribe() call is still waiting, it must
+    // be able to time out before then.
     if (subscription.first_reply) set_timer(number, subscription.deadline);
   } else if (subscription.first_reply || !is_transient(error.code)) {
     // A Consume request that timed out may still succeed at the broker, so cancel the consumer.
@@ -316,9 +317,10 @@ void ConsumerSet::send_settlements(TimePoint now, LinkWriter* writer) {
   auto added = mailbox_->take_dirty();
   dirty_.insert(dirty_.end(), std::make_move_iterator(added.begin()),
                 std::make_move_iterator(added.end()));
-  // `flushing` counts the replies that a flush() call still awaits: each reply callback holds a
-  // reference, and the deleter completes the call when the last one is dropped. A flush starts only
-  // after all ack_confirmed() calls have been sent.
+  // `flushing` makes flush() wait until the broker has replied to every Settle frame sent below.
+  // Each reply callback holds a reference to it. Dropping the last reference unblocks flush().
+  //
+  // A flush starts only after the acks from all ack_confirmed() calls have been sent.
   std::shared_ptr<void> flushing;
   const bool may_flush = writer != nullptr && unsent_.empty();
   if (const Done done = may_flush ? std::exchange(flush_, nullptr) : nullptr) {

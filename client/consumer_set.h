@@ -15,8 +15,8 @@
 
 namespace segue::client {
 
-/// Manages a connection's consumers on the I/O thread: subscribes them in every session, dispatches
-/// their deliveries and sends their settlements.
+/// Manages a connection's consumers on the I/O thread. Dispatches their deliveries and sends their
+/// acks, rejects and requeues. Subscribes them again after a reconnect.
 class ConsumerSet final : public ConsumerOwner {
  public:
   using Done = std::shared_ptr<std::promise<Status>>;
@@ -61,7 +61,7 @@ class ConsumerSet final : public ConsumerOwner {
   using Settled = std::function<void(const Status&)>;
   struct Subscription {
     std::shared_ptr<ConsumerCore> core;
-    Done first_reply;    // the result of subscribe(); null once the broker has replied
+    Done first_reply;    // completes the subscribe() call; null once the broker has replied
     TimePoint deadline;  // when the subscribe() call times out
     std::uint32_t prefetch = 0;
     std::uint64_t prefetch_bytes = 0;

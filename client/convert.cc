@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::size_t kMaxNameBytes = 255;
 constexpr std::size_t kMaxSerializedHeaderBytes = 256 << 10;
-// Protobuf limits nesting to 100 messages, and each table level uses three.
+// Protobuf allows 100 levels of nesting, and each nested table uses three of them.
 constexpr int kMaxDepth = 24;
 
 struct ValueWriter {

@@ -42,8 +42,8 @@ v1::CollectGarbage::Action to_wire(GarbageAction action);
 BackupDescription from_wire(const v1::NodeBackupOk& wire);
 v1::NodeBackup::Action to_wire(BackupAction action);
 
-/// Returns INVALID_ARGUMENT if any non-repeated string field, at any depth, is not UTF-8, since the
-/// router could not parse it. Use check_table() for tables.
+/// Returns INVALID_ARGUMENT if a string field is not UTF-8, which the router could not parse.
+/// Checks nested messages but skips repeated fields. Use check_table() for tables.
 Status check_text(const google::protobuf::Message& message);
 /// Returns INVALID_ARGUMENT if `table` contains invalid UTF-8 or is nested too deeply.
 Status check_table(const Table& table);

@@ -28,7 +28,8 @@ void IoMailbox::wake() {
 }
 
 std::vector<IoMailbox::Command> IoMailbox::take_commands() {
-  // Unlike store(), exchange() also makes visible what other threads wrote before calling wake().
+  // Use exchange() rather than store() for its acquire ordering. This thread must see everything
+  // that other threads wrote before they called wake().
   state_.exchange(State::kWorking);
   const std::lock_guard lock(mutex_);
   return std::exchange(commands_, {});
@@ -46,8 +47,8 @@ bool IoMailbox::begin_sleep() {
 
 void IoMailbox::end_sleep() {
   state_.exchange(State::kNotified);
-  // Clear the wake-up signal even if it did not end this sleep. A late signal meant for an earlier
-  // sleep would otherwise stay set and end every later sleep immediately.
+  // Always clear the wake-up signal, because one can arrive after the thread has already woken. If
+  // it stayed set, the thread could never sleep again.
   wakeup_.clear();
 }
 
@@ -55,7 +56,7 @@ void IoMailbox::close() {
   std::vector<std::shared_ptr<ConsumerCore>> dirty;
   const std::lock_guard lock(mutex_);
   closed_ = true;
-  dirty.swap(dirty_);  // drops the consumers only after the lock is released
+  dirty.swap(dirty_);  // `dirty` outlives `lock`, so no consumer is destroyed under the mutex
 }
 
 }  // namespace segue::client

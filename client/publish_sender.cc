@@ -110,7 +110,7 @@ bool PublishSender::send_batch(PublishBatch& batch, LinkWriter& writer) {
     if (too_large(batch, unsent.begin)) {
       const bool last = batch.unsettled() == 1;
       reject_too_large(batch, unsent.begin);
-      if (last) return true;  // rejecting its last unconfirmed message destroyed the batch
+      if (last) return true;  // that rejection completed the batch and destroyed it
       continue;
     }
     const Run run = within_limits(batch, unsent);

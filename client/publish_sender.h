@@ -30,7 +30,7 @@ class PublishSender {
 
   /// Sends as many messages as the credit and limits allow.
   void poll(TimePoint now, LinkWriter& writer);
-  /// Returns when poll() must run again even if no event occurs.
+  /// Returns the time by which poll() must be called again, or nullopt if no timer is pending.
   std::optional<TimePoint> deadline() const { return deadline_; }
 
   void on_confirm(const v1::Confirm& confirm);
@@ -74,7 +74,8 @@ class PublishSender {
   std::uint64_t max_message_bytes_ = 0;
   // When the partly filled batch began waiting for more messages.
   std::optional<TimePoint> open_since_;
-  // When room first became available for blocked publish() calls that have not been woken yet.
+  // Blocked publish() calls are not woken as soon as there is room, because waiting yields larger
+  // batches. This is the time at which that wait began.
   std::optional<TimePoint> held_since_;
   std::optional<TimePoint> deadline_;
 };

@@ -17,7 +17,8 @@ constexpr std::uint32_t kReadyMessages = 128;
 constexpr std::uint64_t kReadyBytes = 64 << 10;
 // Limits the header bytes per batch, to keep the frame's protobuf part small.
 constexpr std::size_t kMaxHeaderBytes = 256 << 10;
-// A body of this size or more gets its own batch instead of being copied under the lock.
+// A body of this size or more gets its own batch. Copying it into a shared batch would hold
+// `mutex_` for too long.
 constexpr std::size_t kSingleBytes = 64 << 10;
 // Caps the initial buffer size. Larger batches grow their buffer.
 constexpr std::size_t kLargestBuffer = std::size_t{1} << 20;

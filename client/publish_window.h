@@ -75,9 +75,9 @@ class PublishWindow {
   /// application's callbacks, then wakes wait_for_confirms().
   void settle(const Settlement& settlement);
   void message_returned(const ReturnedMessage& message);
-  /// Returns true if publish() calls are still blocked although there is room for more unconfirmed
-  /// messages. To get larger batches, they are normally woken only once a quarter of the limit is
-  /// free. wake_publishers() wakes them earlier.
+  /// Returns true if a publish() call is still blocked although it now has room. This happens
+  /// because publishers are woken only once a quarter of the in-flight limit is free, which gives
+  /// larger batches. Call wake_publishers() to wake them sooner.
   bool publishers_held() const;
   void wake_publishers();
 

@@ -15,8 +15,8 @@ class ReconnectPolicy {
   struct Options {
     Duration min_backoff;
     Duration max_backoff;
-    /// The timeout of one attempt. To allow for slow routers, it grows each time all routers have
-    /// failed, up to 4 times this value.
+    /// The initial timeout of a connection attempt. To allow for slow routers, the timeout grows
+    /// after each round of failed attempts. Its maximum is 4 times this value.
     Duration attempt_timeout;
   };
   /// Requires at least one router. `random` must outlive the policy.
@@ -33,8 +33,8 @@ class ReconnectPolicy {
   /// Reports that a session ended after `uptime`. The same router is retried first, because usually
   /// only the connection failed. Short-lived sessions increase the backoff.
   void session_ended(Duration uptime);
-  /// Returns the backoff level: how often all routers failed in turn, or a session ended within a
-  /// second, since the last longer session.
+  /// Returns the backoff level. It rises by one after each round in which all routers failed, and
+  /// after each session shorter than a second. A longer session resets it to 0.
   std::size_t rounds() const { return rounds_; }
 
  private:

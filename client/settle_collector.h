@@ -24,8 +24,8 @@ class SettleCollector {
   bool empty() const { return ranges_.empty(); }
   /// Returns the number of tags collected.
   std::uint64_t tags() const { return tags_; }
-  /// Returns and clears the merged ranges. Ack timeout extensions come before all other outcomes,
-  /// and each of the two groups is sorted by delivery tag.
+  /// Returns and clears the merged ranges. Ranges that extend an ack timeout come first, in
+  /// delivery tag order. All others follow, also in tag order.
   std::vector<SettledRange> take();
   void clear();
 

@@ -8,8 +8,8 @@
 
 namespace segue::demo {
 
-/// A rate limiter shared by all producers. An adjustable cap on the total ensures that messages
-/// remain to be published during each injected failure.
+/// A rate limiter shared by all producers. It also caps the total number of messages. The demo
+/// raises that cap in stages, so that publishing cannot finish before all failures are injected.
 ///
 /// Thread-safe.
 class Pace {

@@ -26,8 +26,8 @@ class PublishPlan {
   std::uint64_t total() const { return passes_ * records_; }
   /// Returns the number of messages that `producer` (0-based) publishes.
   std::uint64_t count(std::size_t producer) const { return passes_ * share(producer); }
-  /// Returns which record, in which repetition of the file, `producer` publishes as message `seq`.
-  /// Requires 1 <= seq <= count(producer).
+  /// Maps a producer's sequence number to the input record that it publishes. Requires 1 <= seq <=
+  /// count(producer).
   Item item(std::size_t producer, std::uint64_t seq) const;
 
  private:

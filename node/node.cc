@@ -280,9 +280,9 @@ NodeCatalog::Options Node::catalog_options() {
   options.link = outgoing_link();
   options.link.node_id = leader_of(config).id;
   options.link.endpoint = leader_of(config).endpoint;
-  // A starting catalog leader gives the other nodes one reconnect backoff plus a handshake to
-  // connect. The cap is half the request timeout, which is how long routers keep their first
-  // clients waiting for the catalog.
+  // At startup, the catalog leader waits for the other nodes to connect. Allow them one reconnect
+  // backoff plus a handshake. Do not exceed half the request timeout, because routers keep new
+  // clients waiting for the catalog only that long.
   options.follower_timeout = std::min(
       config.timeouts.reconnect_max + config.timeouts.link_heartbeat, config.timeouts.request / 2);
   return options;

@@ -45,8 +45,8 @@ class Node {
   Node(const Node&) = delete;
   Node& operator=(const Node&) = delete;
 
-  /// Recovers the data, loads the catalog and starts listening. On error, sets `failure` to its
-  /// kind.
+  /// Recovers the data, loads the catalog and starts listening. On error, `failure` tells which
+  /// part of startup failed.
   Status start(StartFailure& failure);
   /// Runs the event loop until SIGTERM or SIGINT.
   void run();

@@ -91,9 +91,9 @@ Status PeerDispatch::on_publishes(PeerId peer, const v1::ShardPublishes& publish
 }
 
 void PeerDispatch::on_follow(PeerId peer, const CatalogPosition& after) {
-  // The leader only sends durable entries, so a node that is ahead proves that the leader lost
-  // data. Routers are not checked: they may remember a catalog that the entire cluster has since
-  // lost.
+  // Check whether the leader has lost catalog entries. It sends only durable entries, so no node
+  // should be ahead of it. Routers are not checked, because a router may remember entries that no
+  // node has any more.
   const auto node = nodes_.find(peer);
   if (parts_.stale_detector != nullptr && node != nodes_.end()) {
     parts_.stale_detector->on_follow(node->second, after, parts_.feed.position());

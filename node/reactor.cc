@@ -6,7 +6,8 @@ namespace segue::node {
 namespace {
 
 constexpr Duration kTick = std::chrono::milliseconds(100);
-// Bounds a loop iteration, so that early frames are written to disk while later ones are read.
+// The maximum number of frames read per loop iteration. The limit lets the disk start writing a
+// burst of publishes while the rest is still being read.
 constexpr std::size_t kFramesPerIteration = 64;
 
 }  // namespace
@@ -47,8 +48,8 @@ bool Reactor::run_iteration() {
   // If the write-ahead log was idle, flush() may have committed its records synchronously.
   more |= take_commits();
   parts_.catalog.publish(now_);
-  // This dispatches frames that were waiting for the catalog. They have missed the disk flush
-  // above, so they need another iteration.
+  // Handle the frames that were waiting for a newer catalog. If there were any, run another
+  // iteration to flush their writes to disk.
   more |= parts_.links.set_catalog(parts_.catalog.position(), now_);
   parts_.links.flush(now_);
   return more || parts_.memory.has_pending_work() || parts_.catalog.has_pending_work() ||

@@ -21,7 +21,7 @@ class SyncFile {
   /// Maximum number of bytes per write_group() call.
   static constexpr std::size_t kMaxGroup = 4u << 20;
 
-  /// Creates the file and writes every block once.
+  /// Creates the file and fills it with data, so that later writes allocate no disk blocks.
   static Result<SyncFile> create(const std::string& path, std::uint64_t bytes, Mode mode);
   ~SyncFile();
   SyncFile(SyncFile&& other) noexcept;

@@ -44,7 +44,8 @@ Status wait_until_prepared(const std::string& directory) {
   return {};
 }
 
-/// Measures latencies at `rate`. If `rate` is 0, first sets it to half of the maximum throughput.
+/// Measures latencies while publishing `rate` messages per second. If `rate` is 0 and `prepared` is
+/// false, `rate` is first set to half of the measured maximum throughput.
 Result<Latencies> measure(const BenchmarkOptions& options, const char* storage, bool prepared,
                           double& rate) {
   auto started = TestBed::start(options.directory + "/checkpoints", options.binaries, storage);

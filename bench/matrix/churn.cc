@@ -112,8 +112,8 @@ struct Run {
   std::uint64_t published = 0;
   std::uint64_t acked = 0;
   Sample after;
-  // Time from the end of publishing until disk use is at most twice the live bytes plus
-  // kSlackBytes.
+  // How long GC took to catch up after publishing stopped. It has caught up once disk use is at
+  // most 2 * live bytes + kSlackBytes.
   double idle_seconds = 0;
   client::GarbageDescription garbage;
 };

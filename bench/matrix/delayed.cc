@@ -55,8 +55,8 @@ Status publish_all(client::Connection& connection, std::uint64_t count, std::int
   return Status::ok();
 }
 
-/// Consumes until kSampled after `first_ms`. Returns how many milliseconds after its due time each
-/// message arrived.
+/// Consumes until the time `first_ms` + kSampled. Returns how late each message arrived, in
+/// milliseconds.
 Result<std::vector<std::int64_t>> consume(client::Connection& connection, std::int64_t first_ms) {
   auto consumer = connection.subscribe(kQueue);
   if (!consumer) return failed("subscribe", consumer.error());

@@ -22,7 +22,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr milliseconds kSpan{60'000};  // expiry times are spread randomly over this interval
-constexpr milliseconds kLead{45'000};  // from the first publish to the first expiry
+constexpr milliseconds kLead{45'000};  // time between the first publish and the first expiry
 constexpr milliseconds kSampleInterval{250};
 
 struct ExpirySample {
@@ -73,7 +73,8 @@ Result<ExpirySample> expiry_sample(client::Admin& admin) {
   return now;
 }
 
-/// Returns how long the oldest expired message still in the queue is overdue, in seconds.
+/// Returns the expiry lag in seconds: how long ago the most overdue message should have left the
+/// queue.
 double lateness(const ExpirySample& expiry_sample, const std::vector<Clock::time_point>& due) {
   const std::uint64_t gone = due.size() - std::min<std::uint64_t>(expiry_sample.ready, due.size());
   if (gone == due.size()) return 0;

@@ -25,8 +25,8 @@ struct Latencies {
 Result<cli::LoadReport> run_latency_load(const TestBed& bed, std::uint64_t rate);
 Result<Latencies> latencies_at(const TestBed& bed, std::uint64_t rate);
 
-/// Records the latencies without (`quiet`) and with (`busy`) a background `activity`. `target`
-/// applies to the ratio of their p99.9 values.
+/// Records how a background `activity` affects latency. `quiet` was measured without the activity,
+/// and `busy` with it. `target` is the goal for the ratio busy / quiet at p99.9.
 void record_latencies(Results& results, const std::string& activity, const Latencies& quiet,
                       const Latencies& busy, Target target = {});
 

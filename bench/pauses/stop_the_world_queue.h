@@ -31,7 +31,7 @@ class StopTheWorldQueue {
  private:
   StopTheWorldQueue(const std::string& directory, std::size_t record_bytes);
   Status add(std::uint64_t messages);
-  /// Returns the number of messages copied.
+  /// Copies the unacknowledged messages to the file descriptor `to`. Returns how many it copied.
   Result<std::uint64_t> copy_valid(int to, bool (*acknowledged)(std::uint64_t number)) const;
 
   const std::string path_;

@@ -28,8 +28,9 @@ std::function<client::Status()> waiting_for(std::future<Reply> future) {
   };
 }
 
-/// Returns the operation's phase. Each phase completes before the next starts: virtual hosts, their
-/// objects, bindings, administrators (the first user must be one), other users, permissions.
+/// Returns the import phase in which `operation` runs. Each phase completes before the next starts,
+/// so that dependencies are created first. Administrators precede other users, because a cluster's
+/// first user must be an administrator.
 int phase_of(const v1::CatalogOperation& operation) {
   if (operation.has_declare_vhost()) return 0;
   if (operation.has_set_permission()) return 5;
@@ -37,7 +38,7 @@ int phase_of(const v1::CatalogOperation& operation) {
   return operation.has_bind() ? 2 : 1;
 }
 
-/// Returns true if the error would also fail later requests, rather than just this object.
+/// Returns true if the import should stop, because later requests would fail with this error too.
 bool is_fatal_error(client::ErrorCode code) {
   using enum client::ErrorCode;
   switch (code) {
@@ -189,8 +190,8 @@ std::optional<DefinitionsImport::Reply> DefinitionsImport::send(const Job& job) 
     options.update = job.exists() ? options_.update : operation.declare_vhost().update();
     return waiting_for(sessions_.own().admin().declare_vhost_async(vhost.name(), options));
   }
-  // Users and permissions are set over the command's already open connection, because a new
-  // connection would have to log in once the first user exists.
+  // Set users and permissions over the connection that is already open. Once the first user exists,
+  // a new connection would need credentials.
   if (operation.has_set_user()) {
     const v1::UserChange& user = operation.set_user();
     client::UserOptions options;

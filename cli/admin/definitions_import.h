@@ -14,8 +14,8 @@
 
 namespace segue::cli {
 
-/// Creates the objects of a definitions file that the cluster lacks. Requests are pipelined in
-/// dependency order. Not thread-safe.
+/// Imports a definitions file by creating the objects that the cluster lacks. Requests are
+/// pipelined in dependency order. Not thread-safe.
 class DefinitionsImport {
  public:
   struct Options {

@@ -10,7 +10,7 @@ namespace segue::cli {
 /// The garbage collection state of one queue.
 struct QueueGarbage {
   std::string name;
-  bool paused = false;   // collection is paused for this queue, regardless of any node-wide pause
+  bool paused = false;   // collection is paused specifically for this queue
   bool running = false;  // a collection started by `segue gc run` is in progress
 };
 

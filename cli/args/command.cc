@@ -56,8 +56,8 @@ std::string_view synonym(std::string_view word) {
   return word == "create" ? "declare" : word == "declare" ? "create" : word;
 }
 
-// Returns how many leading arguments are global options or their values. SessionOptions declares
-// these options.
+// Counts the arguments before the command name: the global options and their values. The list below
+// mirrors the options in SessionOptions.
 std::size_t count_global_arguments(std::span<const std::string> arguments) {
   constexpr std::string_view kGlobalOptions[] = {"-r",     "--router",        "--vhost",
                                                  "--user", "--password-file", "--timeout"};

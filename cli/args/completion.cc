@@ -60,7 +60,7 @@ std::string bash_offer(OptionTable::Names names, const std::vector<std::string>&
   return fmt::format("mapfile -t COMPREPLY < <(compgen -W '{}' -- \"$current\")", separated(words));
 }
 
-// Returns the argument for fish's `complete -a` that completes a value.
+// Returns the suggestions for a value, in the form that fish's `complete -a` expects.
 std::string fish_offer(OptionTable::Names names, const std::vector<std::string>& words) {
   if (names == OptionTable::Names::kNone) return separated(words);
   return fmt::format("{}{} list --names --timeout 1s 2>/dev/null)", "(segue ",
@@ -157,9 +157,10 @@ std::string bash_arguments(const CommandSyntax& command) {
   return out;
 }
 
-// Returns the fish completion rules for a command's positional arguments. The script finds the
-// current position by counting words without a leading '-', which includes option values. The count
-// can thus be too high, so the last argument's rule also matches all later positions.
+// Returns the fish completion rules for a command's positional arguments.
+//
+// The script finds the current position by counting the words that do not start with '-'. Option
+// values inflate that count. The last argument's rule therefore also matches all later positions.
 std::string fish_arguments(const CommandSyntax& command) {
   std::string out;
   const std::size_t before = command.two_words() ? 3 : 2;

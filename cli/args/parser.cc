@@ -93,8 +93,8 @@ Status parse_arguments(OptionTable& table, std::span<const std::string> argument
   for (const std::string& extra : app.remaining()) {
     if (extra != "--") return unknown_option(table, unescape_argument(extra));
   }
-  // CLI11 treats malformed options such as "-5" and "---x" as positional. Allow them only after
-  // "--".
+  // Reject malformed options such as "-5" and "---x", which CLI11 accepts as positional arguments.
+  // They are valid only after the "--" separator.
   const auto separator = std::ranges::find(arguments, "--");
   for (const std::string& escaped : positionals->results()) {
     const std::string text = unescape_argument(escaped);

@@ -216,9 +216,9 @@ class ConsumeCommand final : public SessionCommand {
     acks_.pop_front();
   }
 
-  // Acknowledges the messages in `held_`, whose acks were postponed to enforce --count, and waits
-  // until all acks are durable. Returns a failure code if an ack failed or, with --count, if its
-  // outcome is unknown.
+  // Sends the acks that were postponed to enforce --count, then waits until all acks are durable.
+  // Returns the exit code. A failed ack is an error. With --count, so is an ack left unconfirmed by
+  // a lost connection.
   int settle_held(Console& console, int code) {
     for (const client::Delivery& delivery : held_) acks_.push_back({1, delivery.ack_confirmed()});
     while (!acks_.empty()) await_oldest_ack();
@@ -263,7 +263,7 @@ class ConsumeCommand final : public SessionCommand {
   std::vector<client::Delivery> held_;
   std::deque<std::pair<std::size_t, std::future<client::Status>>> acks_;
   std::uint64_t unsettled_ = 0;
-  std::uint64_t unknown_ = 0;  // acks whose outcome was lost with the connection
+  std::uint64_t unknown_ = 0;  // acks that were unconfirmed when the connection was lost
   std::optional<client::Error> first_problem_;
   std::optional<std::future<client::Result<client::QueueDescription>>> pending_status_;
   steady_clock::time_point last_poll_{};

@@ -113,7 +113,7 @@ class GcCommand final : public SessionCommand {
                              counted(paused, "paused queue")));
   }
 
-  // Refreshes `nodes` and returns true if the requested collection has finished.
+  // Returns true if garbage collection has finished. Stores the latest statistics in `nodes`.
   client::Result<bool> is_done(client::Connection& connection,
                                std::vector<client::GarbageDescription>& nodes) const {
     bool done = true;

@@ -186,8 +186,8 @@ class ImportCommand final : public SessionCommand {
     return settle(feed);
   }
 
-  /// Waits for all confirms once per kConfirmIntervalBytes, and records how many messages a retry
-  /// of the import could --skip. Returns an exit code.
+  /// Checks for rejected messages and returns an exit code. After every kConfirmIntervalBytes, also
+  /// waits for all confirms and updates `confirmed_prefix_`.
   int settle(PublishFeed& feed) {
     if (unsettled_bytes_ < kConfirmIntervalBytes) return check_rejections(feed);
     unsettled_bytes_ = 0;
@@ -226,7 +226,8 @@ class ImportCommand final : public SessionCommand {
   std::uint64_t skip_ = 0;
   std::uint64_t skipped_ = 0;
   std::uint64_t unsettled_bytes_ = 0;
-  // The first this many published messages are all confirmed, so a retry can --skip them.
+  // The number of messages published before the last successful wait for confirms. A retry of the
+  // import can --skip them.
   std::uint64_t confirmed_prefix_ = 0;
   bool ended_ = false;
 };

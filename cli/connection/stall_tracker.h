@@ -22,7 +22,7 @@ class StallTracker {
 
   /// Sets the routers that the connection tries. Call before connecting.
   void set_routers(std::vector<std::string> routers) { routers_ = std::move(routers); }
-  /// Sets the queue that the notice about blocked publishes names. Call before connecting.
+  /// Sets the queue name to show when publishes are blocked. Call before connecting.
   void set_queue(std::string queue) { queue_ = std::move(queue); }
 
   void on_attempt_failed(const std::string& router, const std::string& why, TimePoint now);

@@ -12,8 +12,8 @@ namespace segue::cli {
 
 namespace {
 
-// The ring buffer of send times holds this multiple of the maximum number of unconfirmed messages,
-// as a margin against overwriting an entry before the confirm handler has read it.
+// The ring buffer of send times is this many times larger than the limit on unconfirmed messages.
+// The spare room keeps an entry from being overwritten before the confirm handler reads it.
 constexpr std::uint64_t kWindowsKept = 4;
 constexpr std::chrono::seconds kConfirmTimeout{60};
 constexpr std::chrono::milliseconds kStopPollInterval{100};
@@ -62,8 +62,7 @@ bool LoadProducer::finished(TimePoint now) const {
 }
 
 // Blocks until fewer than `options_.window` messages are unconfirmed. Returns false on `stop` or a
-// timeout. Wakes periodically to check `stop`, because setting it sends no notification and no
-// confirm arrives while the cluster is down.
+// timeout. Polls `stop`, because setting it does not wake this thread.
 bool LoadProducer::wait_for_window(const std::atomic<bool>& stop) {
   const auto has_room = [this] {
     return published() - settled_.load(std::memory_order_acquire) < options_.window;

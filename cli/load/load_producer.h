@@ -61,7 +61,7 @@ class LoadProducer {
   std::vector<TimePoint> sent_at_;
   std::atomic<std::uint64_t> published_{0};
   std::atomic<std::uint64_t> settled_{0};  // number of messages confirmed or rejected
-  std::mutex window_mutex_;  // held to update settled_, so window_opened_ loses no wakeup
+  std::mutex window_mutex_;                // held while updating settled_, to prevent a lost wakeup
   std::condition_variable window_opened_;
   std::atomic<std::uint64_t> confirmed_{0};
   std::atomic<std::uint64_t> rejected_{0};

@@ -23,8 +23,7 @@ class ClusterReadiness {
   const std::optional<client::ClusterDescription>& cluster() const { return cluster_; }
   /// Returns true if a router refused the login, so that the nodes could not be checked.
   bool login_refused() const { return login_refused_; }
-  /// Returns an error message if check() reached a router that is not our child process, or else
-  /// "".
+  /// Returns an error message if check() reached another cluster's router. Otherwise it is empty.
   const std::string& foreign() const { return foreign_; }
 
   /// Returns true if the status `cluster` came from the router that we started as member `id`.

@@ -6,9 +6,9 @@
 
 namespace segue::cli {
 
-/// Returns true if the queue has no ready messages and the consumer has none buffered. No delivery
-/// can be in flight, because the status reply follows all earlier deliveries. Returns false if the
-/// query fails.
+/// Returns true if the queue has no ready messages and the consumer has none buffered. Asks the
+/// broker for the queue's status, and returns false if that fails. Deliveries in flight are not
+/// missed, because they arrive before the reply.
 inline bool is_drained(client::Connection& connection, const client::Consumer& consumer,
                        const std::string& queue) {
   if (connection.state() != client::ConnectionState::kConnected) return false;

@@ -22,7 +22,8 @@ Result<client::Table> table_of(const JsonValue& json);
 /// Parses `name=value` and adds it to `table`. Integers, true and false keep their type. Any other
 /// value, or one in double quotes, is a string.
 Status add_assignment(client::Table& table, std::string_view text);
-/// Like add_assignment(), but always stores the deduplication id as a string.
+/// Parses `name=value` like add_assignment() and adds it to `headers`. The value of
+/// x-deduplication-id is always stored as a string, even if it looks like a number.
 Status add_header(client::Table& headers, std::string_view text);
 
 }  // namespace segue::cli

@@ -314,8 +314,8 @@ client::Status MessageMover::copy() {
     }
     auto batch = std::make_shared<Batch>();
     batch->dispositions.resize(page->messages.size(), Disposition::kOpen);
-    // The extra 1 keeps the count of unfinished messages above zero, so finish() is never called.
-    // Copied messages are not consumed and need no acks.
+    // Copied messages are not consumed, so finish() must not acknowledge them. The extra 1 keeps
+    // `open` above zero, so that finish() is never called.
     batch->open = page->messages.size() + 1;
     for (std::size_t i = 0; i < page->messages.size(); ++i) {
       const client::Message& message = page->messages[i];

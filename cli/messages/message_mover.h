@@ -41,8 +41,8 @@ class MessageMover {
     std::uint64_t scanned = 0;
     std::uint64_t matched = 0;
     std::uint64_t moved = 0;
-    /// Messages left in the source because they were unroutable, were rejected, or have no
-    /// dead-letter header that names their original queue.
+    /// The next three fields count messages left in the source queue, by reason. `without_origin`
+    /// means that no dead-letter header names the message's original queue.
     std::uint64_t unroutable = 0;
     std::uint64_t refused = 0;
     std::uint64_t without_origin = 0;

@@ -6,10 +6,11 @@
 
 namespace segue::cli {
 
-/// Returns true if `publish --lines` flagged the message as a final input line without a newline.
+/// Returns true if the message came from an input line that did not end in a newline. `publish
+/// --lines` records this in a header.
 bool has_no_newline(const client::Properties& properties);
 
-/// Returns the body followed by the newline that `publish --lines` removed.
+/// Returns the body plus a newline. Omits the newline if has_no_newline() is true.
 std::string line_text(const client::Delivery& delivery);
 
 /// The output format of `consume` and `get`.

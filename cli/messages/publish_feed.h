@@ -10,8 +10,8 @@
 
 namespace segue::cli {
 
-/// Publishes a stream of messages, counts their outcomes and shows progress. Blocks while the
-/// publish window is full, until Ctrl-C. Not thread-safe.
+/// Publishes a stream of messages, counts their outcomes and shows progress. Blocks while too many
+/// messages are unconfirmed. Ctrl-C interrupts the wait. Not thread-safe.
 class PublishFeed {
  public:
   /// Both arguments must outlive the feed.

@@ -36,8 +36,9 @@ const client::Table* death_in(const client::Table& headers, const std::string& q
   return nullptr;
 }
 
-// Returns the x-death entry of the first dead-lettering. Prefers the x-first-death-* headers to the
-// array order, because a repeated dead-lettering moves its entry to the front.
+// Returns the x-death entry of the first dead-lettering. Finds it through the x-first-death-*
+// headers if possible. The array order is unreliable, because a repeated dead-lettering moves its
+// entry to the front.
 const client::Table* first_death(const client::Table& headers) {
   const std::string* queue = text_in(headers, "x-first-death-queue");
   const std::string* reason = text_in(headers, "x-first-death-reason");

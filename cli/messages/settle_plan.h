@@ -6,9 +6,9 @@
 
 namespace segue::cli {
 
-/// Defers acknowledgements so that the broker delivers no more than `count` messages. The broker
-/// sends up to `prefetch` messages beyond those acknowledged, so at most `count - prefetch` may be
-/// acknowledged before unsubscribing. Without a count, nothing is deferred.
+/// Defers acks so that the broker delivers no more than `count` messages. The broker first sends
+/// `prefetch` messages, and then one more for each ack. So only `count - prefetch` messages may be
+/// acked before unsubscribing. Without a count, nothing is deferred.
 class SettlePlan {
  public:
   SettlePlan(std::optional<std::uint64_t> count, std::uint64_t prefetch)
@@ -22,8 +22,8 @@ class SettlePlan {
     constexpr std::uint64_t kBatch = 4096;
     return static_cast<std::size_t>(count_ ? std::min(kBatch, *count_ - taken_) : kBatch);
   }
-  /// Records `messages` more deliveries and returns how many of them may be acknowledged now. The
-  /// caller acknowledges the others after unsubscribing.
+  /// Records that a batch of size `messages` has arrived. Returns how many of its messages may be
+  /// acked now. The caller acks the others after unsubscribing.
   std::size_t take(std::size_t messages) {
     taken_ += messages;
     const std::uint64_t ack_limit = count_ ? *count_ - prefetch_ : UINT64_MAX;

@@ -45,7 +45,8 @@ Result<InputFile> InputFile::open(Console& console, const std::string& path,
     }
     return InputFile(console, console.input(), false, "the input");
   }
-  // O_NONBLOCK defers waiting for a FIFO's writer to read(), where Ctrl-C can interrupt it.
+  // Without O_NONBLOCK, opening a FIFO blocks until it has a writer. Wait in read() instead, where
+  // Ctrl-C can interrupt the wait.
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   if (fd < 0)
     return Status(Code::kIoError, fmt::format("cannot read {}: {}", path, std::strerror(errno)));

@@ -11,8 +11,8 @@ namespace segue::cli {
 /// Standard input or a file, read in blocks by one thread.
 class InputFile {
  public:
-  /// Opens `path`, or standard input if `path` is empty or "-". On a terminal, prints a prompt that
-  /// names `content`. Returns IO_ERROR on failure.
+  /// Opens `path`, or standard input if `path` is empty or "-". If the input is a terminal, tells
+  /// the user what to type: "reading <content> from the terminal". Returns IO_ERROR on failure.
   static Result<InputFile> open(Console& console, const std::string& path,
                                 const std::string& content);
   ~InputFile();

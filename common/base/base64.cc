@@ -15,7 +15,7 @@ std::string base64_encode(std::string_view bytes) {
 }
 
 std::optional<std::string> base64_decode(std::string_view text) {
-  // libsodium 1.0.18 mistakes non-ASCII bytes for digits on platforms where char is signed.
+  // Reject non-ASCII bytes here. libsodium 1.0.18 accepts them as base64 where char is signed.
   if (std::ranges::any_of(text, [](unsigned char c) { return c >= 0x80; })) return std::nullopt;
   std::string bytes(text.size() / 4 * 3, '\0');
   std::size_t size = 0;

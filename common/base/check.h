@@ -1,3 +1,3 @@
 #pragma once
 
-#include "segue/check.h"  // public: segue/status.h uses it
+#include "segue/check.h"  // the definitions are in a public header, for segue/status.h to use

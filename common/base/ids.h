@@ -50,8 +50,8 @@ inline constexpr std::uint64_t kQueueIdLimit = std::uint64_t{1} << kLaneShift;
 constexpr QueueId lane_id(QueueId queue, std::uint8_t priority) {
   return QueueId{queue.value | std::uint64_t{priority} << kLaneShift};
 }
-/// A queue keeps its delayed messages in an internal sub-queue (lane) until they are due. That
-/// lane's id contains this value in place of a real priority, which is at most 255.
+/// The pseudo-priority in the id of a queue's delay lane, which holds delayed messages until they
+/// are due. Real priorities are at most 255.
 inline constexpr std::uint64_t kDelayLane = 256;
 
 constexpr QueueId delay_lane_id(QueueId queue) {

@@ -1,3 +1,3 @@
 #pragma once
 
-#include "segue/status.h"  // public: storage's headers use it, too
+#include "segue/status.h"  // Status is in a public header because the storage API uses it

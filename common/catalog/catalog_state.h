@@ -19,9 +19,11 @@ namespace segue {
 /// Describes how far a replica of the catalog (the cluster's metadata) has applied the catalog's
 /// log.
 struct CatalogPosition {
-  /// A random id chosen when the catalog was created, like a Kafka cluster id. Two indexes are
-  /// comparable only if this id is equal. A nonzero id with index 0 means that the node has no
-  /// replica of the catalog, but still stores messages for that catalog's queues.
+  /// A random id chosen when the catalog was created, like a Kafka cluster id. Two positions are
+  /// comparable only if their ids are equal.
+  ///
+  /// A node that has messages but no catalog replica reports index 0, with the id of the catalog
+  /// that its messages belong to.
   std::uint64_t history = 0;
   CatalogIndex index;
 
@@ -37,8 +39,7 @@ struct CatalogPosition {
 /// thread-safe.
 class CatalogState {
  public:
-  /// Is notified of each applied catalog change, so that derived data such as routing tables can be
-  /// updated.
+  /// Receives each applied catalog change. Used to update derived data such as routing tables.
   class Listener {
    public:
     virtual ~Listener() = default;

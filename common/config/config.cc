@@ -30,7 +30,8 @@ std::string join_path(const std::string& directory, const std::string& name) {
   return directory.ends_with('/') ? directory + name : fmt::format("{}/{}", directory, name);
 }
 
-/// Fills in defaults that depend on other keys, and resolves relative definitions paths.
+/// Fills in defaults that depend on other keys. Also resolves the paths in `definitions` against
+/// the configuration file's directory.
 void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfig& config) {
   const std::filesystem::path directory = std::filesystem::path(file_name).parent_path();
   for (std::string& path : config.definitions) path = (directory / path).string();

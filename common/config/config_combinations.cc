@@ -12,7 +12,7 @@ namespace {
 // in client.proto).
 constexpr std::uint64_t kMessageCost = 64;
 
-/// Reports repeated values among keys that must be unique.
+/// Reports a configuration value that must be unique but is used twice, such as a node id.
 class Duplicates {
  public:
   Duplicates(const ConfigReader& reader, ConfigProblems& problems)
@@ -56,8 +56,8 @@ struct NamedSize {
   std::uint64_t bytes;
 };
 
-/// Checks that one configured size plus `extra` bytes does not exceed another. Reports a violation
-/// at the key `large` if the file sets that key, otherwise at `small`.
+/// Checks that two configured sizes satisfy `small + extra <= large`. An error points to the key of
+/// `large` if the configuration file sets that key, and otherwise to the key of `small`.
 class Fits {
  public:
   Fits(const ConfigReader& reader, ConfigProblems& problems)

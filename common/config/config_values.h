@@ -38,8 +38,8 @@ Status check_endpoint(std::string_view text, EndpointUse use);
 /// Checks that a router, node or cluster id has 1 to 64 characters from a-z A-Z 0-9 _ -.
 Status check_id(std::string_view text);
 
-/// Replaces `${NAME}` by the variable, `${NAME:-default}` by the default where the variable is
-/// unset or empty, and `$$` by `$`.
+/// Expands environment variables written as `${NAME}` or `${NAME:-default}`. The default applies if
+/// the variable is unset or empty. `$$` gives a literal `$`.
 Result<std::string> expand_environment(std::string_view text, const EnvironmentLookup& environment);
 
 }  // namespace segue

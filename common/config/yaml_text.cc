@@ -69,7 +69,7 @@ void find_repeated_keys(const ConfigNode& node, ConfigProblems& problems) {
   for (const ConfigNode& item : node.items) find_repeated_keys(item, problems);
 }
 
-// Returns true if every YAML parser reads `text` as the same string without quotes.
+// Returns true if `text` is safe to write without quotes in any YAML version.
 bool is_plain(std::string_view text) {
   static constexpr std::string_view kWords[] = {"null", "true", "false", "yes", "no", "on",
                                                 "off",  "y",    "n",     "inf", "nan"};

@@ -271,8 +271,8 @@ DefinitionDifferences compare_definitions(const Definitions& wanted, const Defin
   }
   const CatalogState asked = catalog_of(wanted);
   for (const DefinedObject& object : objects_of(current, home)) {
-    // An existing object that `wanted` lacks is reported as surplus, with three exceptions: users
-    // and permissions if `wanted` lists no users, virtual hosts if it lists none, and the default
+    // Report existing objects that are missing from `wanted`. Skip users and permissions if
+    // `wanted` has no users. Skip virtual hosts if it has no virtual hosts. Always skip the default
     // virtual host.
     const bool of_users = object.operation.has_set_user() || object.operation.has_set_permission();
     const bool covered = of_users ? !wanted.users.empty()

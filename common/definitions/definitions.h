@@ -31,7 +31,7 @@ struct Definitions {
 /// Describes an object that was adapted or skipped when importing from RabbitMQ.
 struct DefinitionNote {
   bool left_out = false;  // true if skipped, false if adapted
-  std::string object;     // label for messages, e.g. "queue 'a'"
+  std::string object;     // label shown to the user, e.g. "queue 'a'"
   std::string text;
 };
 
@@ -55,7 +55,8 @@ struct ReadDefinitionsOptions {
 inline constexpr std::size_t kMaxDefinitionsBytes = std::size_t{16} << 20;
 
 /// Parses Segue definitions in JSON or YAML, or a RabbitMQ definitions export. Returns
-/// INVALID_CONFIG with the invalid member or the position of a syntax error.
+/// INVALID_CONFIG on failure. The error names the invalid field or the position of the syntax
+/// error.
 Result<ReadDefinitions> read_definitions(std::string_view text,
                                          const ReadDefinitionsOptions& options);
 /// Reads and parses a definitions file. Returns IO_ERROR if it is unreadable, and INVALID_CONFIG if
@@ -71,13 +72,13 @@ std::string definitions_yaml(const Definitions& definitions);
 /// One object of a definitions document.
 struct DefinedObject {
   std::string vhost;  // the object's virtual host; empty for a user
-  std::string text;   // label for messages, e.g. "queue 'a' of virtual host 'b'"
+  std::string text;   // label shown to the user, e.g. "queue 'a' of virtual host 'b'"
   /// The operation that creates the object.
   v1::CatalogOperation operation;
 };
 
 /// Returns all objects in an order in which they can be created, e.g. queues before their bindings.
-/// An object's label mentions its virtual host unless that is `home`.
+/// `home` is the default virtual host, which the objects' labels omit.
 std::vector<DefinedObject> objects_of(const Definitions& definitions, const std::string& home);
 
 /// The result of comparing an object in a definitions document with the cluster's existing object.
@@ -87,16 +88,17 @@ struct Compared {
   /// For kDifferent, a description such as "durable is false, wanted true".
   std::string difference{};
 };
-/// Compares the object that `wanted` would create with the existing one. The virtual host "/"
-/// always exists, but is reported as missing if it has no limits and `wanted` sets some, so that an
-/// import applies those limits.
+/// Compares the object that `wanted` would create with the existing one.
+///
+/// The virtual host "/" is a special case, because it always exists. If it has no limits and
+/// `wanted` sets some, the result is kMissing. This makes an import apply those limits.
 Compared compare(const v1::CatalogOperation& wanted, const CatalogState& current);
 
 /// Builds a catalog that contains exactly `definitions`, for use with compare().
 CatalogState catalog_of(const Definitions& definitions);
 
-/// Labels of the objects that are only in `wanted` (missing), differ between the two documents, or
-/// are only in `current` (surplus).
+/// The differences between two definitions documents, as lists of object labels. A missing object
+/// is only in the wanted document. A surplus object is only in the current one.
 struct DefinitionDifferences {
   std::vector<std::string> missing;
   std::vector<std::string> different;

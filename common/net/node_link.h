@@ -51,7 +51,8 @@ class NodeLink {
     /// Called when the handshake completes. A changed `hello.incarnation()` means the node
     /// restarted.
     virtual void on_up(const v1::PeerHelloOk& hello) = 0;
-    /// Called when the connection ends, once for each on_up().
+    /// Called when an established connection fails or is reset. Not called for a failed connection
+    /// attempt.
     virtual void on_down(const Status& reason) = 0;
     /// Called for every frame except hello, heartbeat and close. `frame` is valid only during the
     /// call and may be moved from. `bodies` may be retained.

@@ -69,8 +69,8 @@ void OutgoingConnection::use(const std::vector<std::string>& addresses) {
 
 void OutgoingConnection::fail(const std::string& name, const Status& why) {
   lookup_failure_ = fmt::format("the name '{}' was not found: {}", name, why.message());
-  // The event loop may already have called failure() in this iteration. Wake its poller, so that
-  // the loop calls failure() again instead of sleeping through the error.
+  // Wake the event loop, so that it notices the error. It may already have checked failure() in
+  // this iteration and be about to sleep.
   poller_.add_fd(looked_up_->fd());
   looked_up_->signal();
 }

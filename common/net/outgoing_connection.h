@@ -54,8 +54,8 @@ class OutgoingConnection {
   /// Checks whether a DNS lookup has finished. If so, connects to a resolved address or records the
   /// lookup's error.
   void progress();
-  /// Returns the oldest successful DNS lookup of `name_`. If none succeeded, returns the newest
-  /// lookup if that has failed, and otherwise null.
+  /// Returns the finished DNS lookup to use for `name_`, or null to keep waiting. Prefers the
+  /// oldest successful lookup. Returns a failed lookup only if it is the newest.
   const NameLookup* answered() const;
   Status connect(const std::string& endpoint);
   /// Connects to one of `addresses`, chosen round-robin, and sends the frames buffered during the
@@ -73,8 +73,8 @@ class OutgoingConnection {
   std::string name_;  // the host name being resolved, if any
   std::string lookup_failure_;
   std::vector<PendingFrame> pending_;
-  /// Outstanding DNS lookups by host name, oldest first. A reconnect starts another lookup and uses
-  /// whichever succeeds first, because a lookup whose query was lost stalls for 5 seconds.
+  /// Outstanding DNS lookups by host name, oldest first. A lost DNS query stalls its lookup for 5
+  /// seconds, so a reconnect starts another one. The first to succeed is used.
   std::map<std::string, std::vector<std::shared_ptr<const NameLookup>>> lookups_;
   std::map<std::string, std::vector<std::string>> known_;  // last resolved addresses by name
   std::size_t attempts_ = 0;

@@ -23,16 +23,16 @@ namespace {
 // Buffers below this size are copied into the frame, which is cheaper than a zero-copy send.
 constexpr std::size_t kCopyBelow = 4096;
 
-// A zero-copy send of part of a buffer keeps the whole buffer allocated. Once a peer has over
-// kLagging bytes queued, parts smaller than kCopyOfLaggingBelow are copied instead, so that a slow
-// peer cannot tie up much more memory than it is sent.
+// These limits keep a slow peer from tying up memory. A zero-copy send of a slice keeps its entire
+// buffer allocated. So once a peer has more than kLagging bytes queued, slices smaller than
+// kCopyOfLaggingBelow are copied.
 constexpr std::uint64_t kLagging = 256 << 10;
 constexpr std::size_t kCopyOfLaggingBelow = 256 << 10;
 
 }  // namespace
 
-/// Counts the bytes waiting to be sent to one peer, separately for each ZmqSocket::Bound. ZeroMQ's
-/// I/O thread decrements the counters when it frees a frame.
+/// Counts the bytes waiting to be sent to one peer. Each flow-control mode (ZmqSocket::Bound) has
+/// its own counter. ZeroMQ's I/O thread decrements a counter when it frees a frame.
 struct UnreadBytes {
   std::atomic<std::uint64_t> by_bound[2] = {0, 0};
 
@@ -42,8 +42,8 @@ struct UnreadBytes {
   bool none() const { return by_bound[0] == 0 && by_bound[1] == 0; }
 };
 
-/// Identifies the per-peer counter of queued bytes to which an outgoing frame's size is added. If
-/// `unread` is null, the frame is not counted.
+/// Selects the UnreadBytes counter that an outgoing frame counts toward. If `unread` is null, the
+/// frame is not counted.
 struct CountedFrame {
   std::shared_ptr<UnreadBytes> unread;
   ZmqSocket::Bound bound = ZmqSocket::Bound::kWindow;
@@ -287,8 +287,8 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
   try {
     const auto first = zmq::send_flags::dontwait | zmq::send_flags::sndmore;
     if (holder_->kind == Kind::kRouter) {
-      // The first frame names the peer. ZeroMQ rejects it if the peer is gone or its queue is full,
-      // and otherwise also accepts the remaining frames.
+      // The first frame is the peer's routing id. Sending it fails if the peer is gone or its queue
+      // is full. Once ZeroMQ accepts this frame, it accepts the rest of the message.
       if (!socket.send(zmq::const_buffer(peer.data(), peer.size()), first)) return false;
     }
     if (!socket.send(frame_of(std::move(header), counted),

@@ -49,8 +49,8 @@ class ZmqSocket {
   struct Options {
     /// Maximum queued messages per peer. Beyond it send() fails; nothing is silently dropped.
     int high_water_mark = 10'000;
-    /// A send() with Bound::kReading fails while more than this many bytes of such sends are queued
-    /// for the peer. 0 means no limit. Frames under 4 KiB are not counted.
+    /// Limits the bytes queued for one peer. Above the limit, send() fails. Applies only to frames
+    /// sent with Bound::kReading. Frames under 4 KiB are not counted. 0 means no limit.
     std::uint64_t max_unread_bytes = 0;
     /// Receiving a larger frame closes the connection. 0 means no limit.
     std::int64_t max_frame_bytes = 0;
@@ -88,9 +88,9 @@ class ZmqSocket {
   void set_linger(std::chrono::milliseconds linger);
   /// Receives one message without blocking. Returns false if there is none.
   bool receive(WireMessage& message);
-  /// Returns the most severe connection failure so far, or kNone without Options::watch. After a
-  /// failure, Poller::wait() returns immediately until this function is called. Messages that
-  /// preceded a failure can still be received.
+  /// Returns the most severe connection failure so far. Always returns kNone unless Options::watch
+  /// is set. A new failure keeps waking Poller::wait() until this function is called. Messages that
+  /// arrived before the failure can still be received.
   Failure failure();
 
  private:
@@ -121,8 +121,8 @@ class Wakeup {
   int fd_;
 };
 
-/// Waits for sockets and file descriptors. Level-triggered: zmq_poll() checks each socket's state
-/// before sleeping on ZeroMQ's edge-triggered descriptor. Not thread-safe.
+/// Waits for sockets and file descriptors to become readable. Level-triggered: wait() returns
+/// immediately while any input is unread. Not thread-safe.
 class Poller {
  public:
   Poller();

@@ -57,7 +57,7 @@ std::string_view log_level_name(LogLevel level) {
   return kLevelNames.at(static_cast<std::size_t>(level));
 }
 
-/// Limits the rate of each event name using one-second windows.
+/// Limits how many log events with the same name are written per second.
 class Logger::RateLimits {
  public:
   struct Decision {
@@ -71,8 +71,7 @@ class Logger::RateLimits {
     if (per_second_ == 0) return {};
     auto found = windows_.find(event);
     if (found == windows_.end()) {
-      // Events with names beyond the first kMaxNames are not rate-limited, so that the map stays
-      // bounded.
+      // Track at most kMaxNames event names, to bound memory. Further names are not rate-limited.
       if (windows_.size() >= kMaxNames) return {};
       found = windows_.emplace(std::string(event), Window{now, 0, 0}).first;
     }
@@ -88,8 +87,8 @@ class Logger::RateLimits {
     return decision;
   }
 
-  /// Calls report(event, count) for each event name of which the rate limit dropped events, and
-  /// resets that count.
+  /// Reports how many events the rate limit dropped, and resets the counts. Calls report(event,
+  /// count) once per affected event name.
   template <typename Report>
   void drain(const Report& report) {
     for (auto& [event, window] : windows_) {

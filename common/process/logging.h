@@ -91,8 +91,9 @@ class LogSink {
 ///     log.info("node_started", {{"node", id}, {"shards", 32}});
 ///     2026-01-31T12:00:00.000Z INFO event=node_started node=n1 shards=32
 ///
-/// Event names are snake_case constants. Each name is limited to `events_per_second`. Dropped
-/// events are counted and reported as `log_events_suppressed` by the next such event or by flush().
+/// Event names are snake_case constants. Each name is limited to `events_per_second`, and the
+/// excess is dropped. A `log_events_suppressed` line reports how many were dropped. It is written
+/// when that name is next logged, or by flush().
 class Logger {
  public:
   struct Options {

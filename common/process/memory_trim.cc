@@ -7,8 +7,8 @@
 namespace segue {
 namespace {
 
-/// Bounds of the size above which malloc uses mmap instead of the heap. Mapping large buffers
-/// separately avoids heap fragmentation, which matters most under a small memory limit.
+/// The range of malloc's mmap threshold. Allocations above the threshold use mmap instead of the
+/// heap. This avoids heap fragmentation, which matters most under a small memory limit.
 constexpr std::uint64_t kMaxMappedBytes = 4 << 20;
 constexpr std::uint64_t kMinMappedBytes = 256 << 10;
 constexpr int kTrimBytes = 32 << 20;  // maximum free memory kept at the top of the heap

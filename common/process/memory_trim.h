@@ -13,9 +13,9 @@ void configure_allocator(std::uint64_t memory_limit);
 /// Calls malloc_trim() after a large drop in memory use. Not thread-safe.
 class MemoryTrim {
  public:
-  /// Returns free heap memory to the operating system if `in_use` (in bytes) is far below its peak.
-  /// Repeats this once, for memory that is freed slightly later. Each trim takes milliseconds, so
-  /// trims are several seconds apart.
+  /// Releases free heap memory to the operating system if `in_use` (in bytes) is far below its
+  /// peak. A second trim follows, to catch memory that is freed slightly later. Each trim takes
+  /// milliseconds, so trims are several seconds apart.
   void on_tick(TimePoint now, std::uint64_t in_use);
 
  private:

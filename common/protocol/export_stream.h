@@ -45,8 +45,8 @@ class ExportWriter {
 
 /// Parses an untrusted export stream incrementally, buffering one block at a time.
 ///
-///     parser.add(bytes); or parser.finish();
-///     while (true) { auto event = parser.next(); ... until kMore or an error }
+/// Pass input to add(), and call finish() when the input ends. After either, call next() until it
+/// returns kMore, kEnd or an error.
 class ExportParser {
  public:
   enum class Kind {

@@ -96,9 +96,9 @@ struct MessageRun {
   std::int64_t own_expiration(std::uint32_t position) const {
     return delayed ? batch->due(position, arrived_ms) - arrived_ms : batch->expiration(position);
   }
-  /// Returns a lower bound on the TTLs (or the delays, if `delayed` is set) of `length` messages
-  /// starting at `position`. Returns kNoExpiration if the batch has no TTLs and `delayed` is not
-  /// set.
+  /// Returns a lower bound on own_expiration() for `length` messages starting at `position`. For
+  /// delayed messages, this is their shortest delay. Otherwise it is the shortest TTL in the entire
+  /// batch, or kNoExpiration.
   std::int64_t min_own_expiration(std::uint32_t position, std::uint32_t length) const;
   Sequence last() const { return first.next(count - 1); }
   std::uint64_t body_bytes() const { return batch->body_bytes(begin, count); }
@@ -108,9 +108,9 @@ struct MessageRun {
   }
 };
 
-/// Combines messages from several batches into one serialized MessageBatch. A header is stored only
-/// once if messages share it in their source batch, or if it repeats consecutively. Reusable after
-/// take(). Not thread-safe.
+/// Combines messages from several batches into one serialized MessageBatch. Messages that shared a
+/// header in their source batch still share it. Consecutive messages with equal headers also share
+/// one copy. Reusable after take(). Not thread-safe.
 class MessageBatchBuilder {
  public:
   /// Appends messages [first, first + count) of `batch`.
@@ -140,8 +140,8 @@ class MessageBatchBuilder {
   std::vector<std::uint32_t> sizes_;
   std::vector<SharedBytes> bodies_;
   std::uint64_t body_bytes_ = 0;
-  // The batch last passed to add(), and the index in headers_ of each header already copied from
-  // it. They avoid storing a shared header twice.
+  // These two members avoid copying a shared header twice. The first is the batch last passed to
+  // add(). The second maps that batch's header indexes to indexes in headers_.
   MessageBatchPtr known_batch_owner_;
   std::vector<std::uint32_t> known_numbers_;
 };

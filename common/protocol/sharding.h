@@ -16,9 +16,11 @@ namespace segue {
 /// The default virtual host is "/"; names may be any bytes.
 ShardId shard_of(std::string_view vhost, std::string_view queue_name, std::uint16_t shard_count);
 
-/// Returns the initial node of each shard, chosen by rendezvous hashing: the highest XXH3-64(node
-/// id, u32le shard) wins. The order of the nodes is irrelevant, and adding a node moves no shards
-/// between the others. Requires distinct, non-empty `node_ids`.
+/// Returns the initial node of each shard, chosen by rendezvous hashing. A shard goes to the node
+/// with the highest XXH3-64(node id, u32le shard).
+///
+/// The order of `node_ids` does not matter. Adding a node never moves a shard from one existing
+/// node to another. Requires distinct, non-empty `node_ids`.
 std::vector<std::string> place_shards(std::uint16_t shard_count,
                                       const std::vector<std::string>& node_ids);
 

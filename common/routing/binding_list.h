@@ -11,8 +11,8 @@
 
 namespace segue {
 
-/// Stores the routing key and destination of each binding of one exchange. An unbind supplies only
-/// the binding's id, but needs both to update the exchange's routing table.
+/// Maps each binding id of one exchange to its routing key and destination. An unbind carries only
+/// the id, so the exchange looks up here which route to remove.
 class BindingList {
  public:
   struct Binding {

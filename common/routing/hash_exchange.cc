@@ -37,10 +37,11 @@ std::optional<std::uint32_t> weight_of(std::string_view routing_key) {
   return weight;
 }
 
-/// Returns position number `probe` of the kProbes hash ring positions that are tried for a key.
-/// Mixes the key's hash with SplitMix64, because rehashing the key with seeds 1, 2, ... would give
-/// similar three-byte keys mostly the same positions. See Steele, Lea and Flood, "Fast Splittable
-/// Pseudorandom Number Generators", 2014.
+/// Returns the hash ring position for one probe of a key. Each key is probed kProbes times.
+///
+/// Derives the position from the key's hash with SplitMix64. Rehashing the key with seeds 1, 2, ...
+/// would give similar three-byte keys mostly the same positions. See Steele, Lea and Flood, "Fast
+/// Splittable Pseudorandom Number Generators", 2014.
 std::uint64_t probe_position(std::uint64_t hash, std::uint64_t probe) {
   std::uint64_t position = hash + probe * 0x9e3779b97f4a7c15;
   position = (position ^ (position >> 30)) * 0xbf58476d1ce4e5b9;

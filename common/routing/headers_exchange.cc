@@ -36,7 +36,8 @@ bool is_void(const v1::FieldValue& value) {
   return value.kind_case() == v1::FieldValue::KIND_NOT_SET;
 }
 
-/// Serializes `value` deterministically, for comparison. Only the void value encodes as empty.
+/// Serializes `value` so that equal values give equal bytes. The result is empty only if no value
+/// is set (AMQP's void type).
 std::string canonical(const v1::FieldValue& value) {
   std::string bytes;
   {

@@ -13,13 +13,15 @@
 
 namespace segue {
 
-/// The "headers" exchange. Each binding argument requires a header with the same type and value, or
-/// just its presence if the argument is void. `x-match` selects whether all or any must match.
-/// Names starting with "x-" count only in all-with-x and any-with-x. With no conditions, "all"
-/// always matches and "any" never does.
+/// The "headers" exchange. Each binding argument is a condition: the message must have a header
+/// with the same name, type and value. A void argument matches any value.
 ///
-/// To keep lookups fast, an x-match=all binding is indexed under just one of its conditions: the
-/// one with the fewest bindings so far.
+/// `x-match` selects whether "all" or "any" of the conditions must hold. With no conditions, "all"
+/// always matches and "any" never does. Arguments starting with "x-" are ignored unless `x-match`
+/// is "all-with-x" or "any-with-x".
+///
+/// To keep lookups fast, an "all" binding is indexed under just one of its conditions: the one with
+/// the fewest bindings so far.
 class HeadersExchange final : public ExchangeRouter {
  public:
   Status bind(const ExchangeBinding& binding) override;

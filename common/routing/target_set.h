@@ -8,7 +8,7 @@
 
 namespace segue {
 
-/// A set of binding destinations that counts the bindings to each one.
+/// A reference-counted set of destinations. Each binding to a destination is one reference.
 class TargetSet {
  public:
   void add(RouteTarget target) { ++bindings_[target]; }

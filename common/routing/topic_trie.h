@@ -39,8 +39,8 @@ class TopicTrie {
     NodeIndex star = kNoNode;  // child for `*`
     NodeIndex hash = kNoNode;  // child for `#`
     bool after_hash = false;   // true for a `#` node, which can consume any number of words
-    // The value of step_ (advanced for each routing key word) when matching last reached this node.
-    // Prevents visiting the node twice for one word.
+    // Prevents match() from visiting this node twice for one word of the routing key. Holds the
+    // value of the word counter `step_` at the last visit.
     std::uint64_t reached_at = 0;
     TargetSet targets;
   };

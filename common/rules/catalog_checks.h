@@ -10,9 +10,8 @@
 
 namespace segue {
 
-// Validation of queue, exchange and binding definitions that needs no lookup of other objects. The
-// check functions fail with PRECONDITION_FAILED and a message that names the field and its allowed
-// values.
+// Validates queue, exchange and binding definitions in isolation, without looking up other objects.
+// A failed check returns PRECONDITION_FAILED. Its message names the field and the allowed values.
 
 /// Maximum length of a name or routing key.
 inline constexpr std::size_t kMaxNameBytes = 255;

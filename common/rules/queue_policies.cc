@@ -17,7 +17,7 @@ using Target = Policies::Target;
 
 constexpr std::string_view kArgumentPrefix = "x-";
 
-/// Arguments for which the lower of the queue's and the policy's value applies.
+/// Arguments that are limits. If both the queue and a policy set one, the lower value wins.
 constexpr std::array kLimits = {&kConsumerTimeout, &kDeliveryLimit,  &kExpires,
                                 &kMaxLength,       &kMaxLengthBytes, &kMessageTtl};
 
@@ -134,9 +134,9 @@ Status check_policy(const v1::PolicyDefinition& policy) {
 
 namespace {
 
-/// Removes policy-supplied arguments from `definition` that conflict with another argument or lack
-/// a prerequisite, such as a dead-letter routing key without a dead-letter exchange. Keeps the
-/// arguments that `queue` itself declares.
+/// Removes arguments from `definition` that came from a policy but cannot take effect. An example
+/// is a dead-letter routing key without a dead-letter exchange. Never removes an argument that
+/// `queue` itself declares.
 void remove_ineffective(const v1::QueueDefinition& queue, v1::QueueDefinition& definition) {
   const auto has = [&](const QueueArgument& argument) {
     return value_of(definition, argument) != nullptr;

@@ -37,8 +37,9 @@ std::string vhost_difference(const v1::VhostDefinition& current,
   return "";
 }
 
-/// Appends changes that delete the virtual host's next user-declared exchange, or up to `max`
-/// bindings of its built-in amq.* exchanges. Returns false if it found nothing to delete.
+/// Plans one step of deleting a virtual host and appends it to `changes`. A step deletes at most
+/// one user-declared exchange, and at most `max` bindings of the built-in amq.* exchanges. Returns
+/// false if it found nothing to delete.
 bool binding_step(const CatalogState& state, const std::string& vhost, std::size_t max,
                   std::vector<v1::CatalogChange>& changes) {
   const std::size_t before = changes.size();

@@ -5,7 +5,7 @@
 
 namespace segue {
 
-/// Appends `value` as a JSON string with its quotes. Always valid UTF-8: other bytes become U+FFFD.
+/// Appends `value` to `out` as a quoted JSON string. Replaces invalid UTF-8 with U+FFFD.
 void append_json_string(std::string& out, std::string_view value);
 
 }  // namespace segue

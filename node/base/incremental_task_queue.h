@@ -7,8 +7,9 @@
 
 namespace segue::node {
 
-/// Runs long tasks round-robin, a bounded number of message ranges per loop iteration, so they
-/// cannot stall the reactor. Reactor thread only.
+/// Spreads long tasks, such as a large requeue, over several loop iterations so that they cannot
+/// stall the reactor. Tasks take turns. Work is measured in ranges of consecutive messages. Reactor
+/// thread only.
 class IncrementalTaskQueue {
  public:
   /// Continues a task, decrementing `budget` for each message range and stopping at 0. Returns true
@@ -31,7 +32,7 @@ class IncrementalTaskQueue {
   /// Returns true if any task is incomplete.
   bool has_pending_work() const { return !pending_.empty(); }
 
-  /// Processing this many message ranges takes a few milliseconds, including logging the changes.
+  /// The work budget of one loop iteration. This many message ranges take a few milliseconds.
   static constexpr std::size_t kRangesPerIteration = 2000;
 
  private:

@@ -11,18 +11,20 @@
 
 namespace segue::node {
 
-/// Tracks the memory used by messages, and decides when to spill them and when to block publishers.
-/// Each buffer counts once, from its arrival until its last slice is released by a queue, the log
-/// writer or a socket. Reactor thread only, but slices may be released on any thread.
+/// Tracks the memory used by messages. Decides when to spill them to disk and when to block
+/// publishers. A shared buffer is counted once, until the last reference to it is released.
+///
+/// Reactor thread only, but buffers may be released on any thread.
 class MemoryBudget {
  public:
   explicit MemoryBudget(std::uint64_t limit)
       : limit_(limit), used_(std::make_shared<std::atomic<std::uint64_t>>(0)) {}
 
-  /// Returns `bytes`, charged to the budget along with `extra` bytes of overhead. Copies small
-  /// slices, which would otherwise keep their entire network frame alive.
+  /// Charges `bytes` plus `extra` bytes of overhead to the budget until the returned buffer is
+  /// released. Copies small slices, which would otherwise keep their entire network frame alive.
   SharedBytes track(SharedBytes bytes, std::size_t extra);
-  /// Returns `loaded`, with each of its message batches charged to the budget once.
+  /// Charges messages read from disk to the budget. Returns a copy of `loaded` whose batches stay
+  /// charged until they are released.
   storage::LoadedMessages tracked(const storage::LoadedMessages& loaded);
 
   /// Charges or releases memory that is not a message buffer.
@@ -50,8 +52,7 @@ class MemoryBudget {
   template <typename Held>
   struct Holder;
 
-  /// Overhead that does not scale with the limit: the program and its log, segment and socket
-  /// buffers.
+  /// Memory set aside for the program itself and for its WAL, segment and socket buffers.
   static constexpr std::uint64_t kFixedBytes = 40 << 20;
   std::uint64_t for_messages() const {
     // Even under a very small limit, messages get 24 MiB or half the limit, whichever is less.

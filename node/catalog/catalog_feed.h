@@ -20,8 +20,8 @@ class CatalogFeed {
     std::size_t tail_bytes = 4 << 20;  // max size of the cache of recent entries
     std::size_t feed_bytes = 1 << 20;  // approximate max size of one feed message
     std::size_t snapshot_changes = 5'000;
-    /// True on the catalog leader. A follower that is ahead of the leader has diverged and gets a
-    /// snapshot. A follower that is ahead of any other node waits for that node to catch up.
+    /// True on the catalog leader. This matters when a follower is ahead of this node. The leader
+    /// sends such a follower a snapshot. Any other node sends nothing until it has caught up.
     bool leads = false;
   };
 
@@ -38,11 +38,11 @@ class CatalogFeed {
   /// Sets whether the leader's catalog is current, unverified or stale. The next end_iteration()
   /// reports a change to all followers.
   void set_standing(v1::CatalogStanding standing);
-  /// Sends `reply` once every follower has applied its catalog index, so that the client sees the
-  /// change through any router. Waits for a stalled follower until its link closes. Ignores
-  /// diverged followers: those that are ahead of the leader or hold an unrelated catalog.
+  /// Sends the reply to a catalog change once every follower has applied that change. The client
+  /// then sees the change through any router. A stalled follower delays the reply until its link
+  /// closes. Does not wait for followers that are ahead of the leader or hold an unrelated catalog.
   void reply_when_applied(PeerId peer, v1::CatalogReply reply);
-  /// Queues an entry for the followers. Requires that it has been applied to the state.
+  /// Queues `entry` for the followers. Requires that this node's catalog already includes it.
   void on_entry(const v1::CatalogEntry& entry);
   /// Schedules a snapshot for every follower. Call after the state has been replaced.
   void on_reset();
@@ -53,8 +53,8 @@ class CatalogFeed {
   struct Follower {
     /// The last catalog index sent to the follower.
     CatalogIndex sent;
-    /// The last catalog index that the follower has applied. If its catalog conflicts with this
-    /// node's, the value is UINT64_MAX, so that replies never wait for that follower.
+    /// The last catalog index that the follower has applied. Set to UINT64_MAX if the follower's
+    /// catalog conflicts with this node's, so that reply_when_applied() does not wait for it.
     CatalogIndex applied;
     bool reply_due = true;
     bool snapshot_due = false;

@@ -97,8 +97,8 @@ void CatalogFollower::report_applied() {
 }
 
 void CatalogFollower::refuse(const std::string& detail) {
-  // The leader only sends durable entries, so a leader that lacks entries known to another node has
-  // lost data. Adopting its catalog could delete every queue in the cluster.
+  // The leader makes each entry durable before sending it. If it now lacks an entry that a follower
+  // has, it has lost data. Adopting its catalog could delete every queue in the cluster.
   const Status reason(
       Code::kPreconditionFailed,
       fmt::format("{}: the leader's data directory was lost or is an old copy; copy catalog.db to "

@@ -18,9 +18,9 @@ class CatalogFollower final : public NodeLink::Events {
   /// Called each time the replica has applied an update from the leader.
   using CaughtUp = std::function<void()>;
 
-  /// `messages_history` identifies the catalog that this node's stored messages belong to, by the
-  /// random history id chosen at its creation. It is 0 if there are no messages. The references
-  /// must outlive this object.
+  /// Every catalog has a random id, its "history". `messages_history` is the id of the catalog that
+  /// this node's stored messages belong to, or 0 if it has no messages. The references must outlive
+  /// this object.
   CatalogFollower(CatalogReplica& replica, std::uint64_t messages_history, const Clock& clock,
                   Logger& log, CaughtUp caught_up)
       : replica_(replica),
@@ -46,7 +46,7 @@ class CatalogFollower final : public NodeLink::Events {
   void on_feed(v1::CatalogFeed& feed);
   void on_snapshot(v1::CatalogFeed& feed);
   void report_applied();
-  /// Resets the link because the leader's catalog is stale.
+  /// Rejects the catalog of a leader that has lost data, and resets the link to that leader.
   void refuse(const std::string& detail);
   void on_replies(const v1::CatalogReplies& replies);
 

@@ -15,7 +15,7 @@ namespace {
 
 // An entry that reaches this size is logged without waiting for the end of the loop iteration.
 constexpr std::size_t kEntryBytes = 1 << 20;
-// Approximate max objects removed per loop iteration while deleting a virtual host.
+// Deleting a virtual host removes about this many of its objects per loop iteration.
 constexpr std::size_t kDeletesPerIteration = 500;
 // Delay before retrying a deletion that could not be logged.
 constexpr Duration kDeletionBackoff = std::chrono::seconds(1);

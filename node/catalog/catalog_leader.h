@@ -17,10 +17,12 @@
 
 namespace segue::node {
 
-/// Serializes changes to the catalog. Validates each operation against all earlier ones, logs the
-/// changes of a loop iteration as one entry, and replies when that entry commits. Also deletes the
-/// exclusive queues of dead routers. A catalog index is an index into this log. Does no I/O.
-/// Reactor thread only.
+/// Decides the order of all changes to the catalog, the cluster's metadata. Also deletes the
+/// exclusive queues of dead routers.
+///
+/// Each operation is validated against the result of all earlier ones. The changes from one loop
+/// iteration form one log entry, and their replies are sent when it commits. An entry's position in
+/// the log is its catalog index. Does no I/O. Reactor thread only.
 class CatalogLeader final : public LogFollower {
  public:
   struct Options {
@@ -43,8 +45,8 @@ class CatalogLeader final : public LogFollower {
   Status start(const CatalogState& committed, TimePoint now);
 
   /// Validates and queues `operation`, and returns the validation result. `reply` is called once,
-  /// from submit(), end_iteration() or on_committed(). An error in the reply to a valid operation
-  /// means that it could not be logged.
+  /// from submit(), end_iteration() or on_committed(). A valid operation still gets an error reply
+  /// if it cannot be written to the log.
   Status submit(const v1::CatalogOperation& operation, Reply reply);
   /// Returns the catalog including uncommitted changes. Its index() advances per change rather than
   /// per log entry, so do not compare it with log indexes.
@@ -104,7 +106,7 @@ class CatalogLeader final : public LogFollower {
   Pending batch_;
   std::size_t batch_bytes_ = 0;
   std::deque<ClosingVhost> closing_vhosts_;
-  bool deletion_deferred_ = false;  // the last step of a vhost deletion could not be logged
+  bool deletion_deferred_ = false;  // step() could not log its changes and must retry later
   TimePoint deletion_tried_{};
   std::vector<v1::CatalogChange> undo_;  // inverses of this iteration's changes, oldest first
 };

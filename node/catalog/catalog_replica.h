@@ -18,8 +18,8 @@ class CatalogReplica {
 
   const CatalogState& state() const { return state_; }
 
-  /// Applies a committed entry. Returns false, changing nothing, if it does not have the next
-  /// index.
+  /// Applies a committed entry. Returns false and changes nothing if the entry does not directly
+  /// follow the last one applied.
   bool apply(const v1::CatalogEntry& entry) {
     if (entry.index() != state_.index().value + 1) return false;
     state_.apply(entry);

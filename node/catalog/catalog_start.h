@@ -29,16 +29,16 @@ Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& s
 
 // ---- Individual checks. Each fails with CORRUPTION and a recovery hint.
 
-/// Calls `apply` for each entry that `state` lacks. `apply` returns false to report a gap in the
-/// indexes.
+/// Calls `apply` for each entry that is newer than `state`. `apply` must return false if earlier
+/// entries are missing. The replay then fails with CORRUPTION.
 Status replay_catalog(const CatalogState& state, const std::vector<v1::CatalogEntry>& entries,
                       const std::function<bool(const v1::CatalogEntry&)>& apply);
 Status check_reaches_durable_end(const CatalogState& state, LogIndex durable_end);
-/// Fails if the node stores a queue whose id the catalog has not allocated yet. Such a queue cannot
-/// have been deleted, so the catalog must be missing or outdated.
+/// Detects a lost or outdated catalog. Fails if the node stores a queue whose id is higher than any
+/// id that the catalog has assigned.
 Status check_knows_queues(const CatalogState& state, QueueId highest_queue);
-/// Fails if the stored messages belong to a different catalog. `history` is the random id that
-/// their catalog got at creation. A recreated catalog reuses queue ids for unrelated queues.
+/// Fails if the stored messages belong to a different catalog, in which the same queue ids meant
+/// other queues. `history` is the catalog id that was saved with the messages.
 Status check_same_history(const CatalogState& state, std::uint64_t history, QueueId highest_queue);
 
 }  // namespace segue::node

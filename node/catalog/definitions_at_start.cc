@@ -17,8 +17,8 @@ constexpr Duration kMaxDefinitionsBackoff = std::chrono::seconds(30);
 // Validation ignores the queue limit; the leader enforces it when the queue is submitted.
 constexpr std::uint32_t kAnyNumberOfQueues = UINT32_MAX;
 
-/// Validates objects by applying them to a scratch catalog. Ignores missing references and resource
-/// limits, because the real cluster may satisfy them.
+/// Validates definitions by applying them to a scratch catalog. Ignores "not found" and resource
+/// limit errors, because those depend on the state of the real cluster.
 class DefinitionsValidator {
  public:
   DefinitionsValidator() : rules_(kAnyNumberOfQueues, random_) {

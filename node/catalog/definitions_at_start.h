@@ -33,14 +33,16 @@ class DefinitionsAtStart {
   DefinitionsAtStart(std::vector<DefinitionsDocument> documents, CatalogLeader& leader,
                      Logger& log);
 
-  /// Submits the next objects. Call once per loop iteration, before the leader's end_iteration().
+  /// Asks the catalog leader to create the next few objects. Call once per loop iteration, before
+  /// the leader's end_iteration().
   void step(TimePoint now);
   /// Returns true if step() can make progress without waiting.
   bool has_pending_work() const {
     return state_ == State::kSubmitting && (can_submit() || in_flight_ == 0);
   }
   /// Returns true while the catalog must not be sent to routers and other nodes, because the
-  /// definitions are only partly applied. A failed log write ends that wait early.
+  /// definitions are only partly applied. Becomes false when all objects are processed, or when a
+  /// log write fails.
   bool holds_catalog_back() const { return first_pass_; }
 
  private:
@@ -70,7 +72,7 @@ class DefinitionsAtStart {
   bool first_pass_ = true;
   std::size_t next_ = 0;       // index of the next object to examine
   std::size_t in_flight_ = 0;  // operations awaiting a reply
-  std::size_t failed_;         // first object that could not be logged, or objects_.size()
+  std::size_t failed_;         // index of the first object to retry, or objects_.size() if none
   std::string failure_reason_;
   Duration backoff_{};
   TimePoint retry_at_{};

@@ -8,9 +8,9 @@
 namespace segue::node {
 namespace {
 
-// These limits keep one step() call short. The first caps the queues visited (a few microseconds
-// each). The second caps the work of matching queue names against policy patterns: a typical
-// pattern costs about twenty units, and a unit takes up to a microsecond.
+// These limits keep one step() call short. The first caps the queues visited, which take a few
+// microseconds each. The second caps the steps of the matcher that compares queue names with policy
+// patterns. A typical pattern needs about twenty matcher steps of up to a microsecond each.
 constexpr std::uint64_t kQueuesPerStep = 200;
 constexpr std::uint64_t kPatternStepsPerStep = 40'000;
 
@@ -71,7 +71,7 @@ void LocalQueues::on_reset() {
   for (const auto& [id, entry] : queues_) {
     if (!current.contains(id)) remove_(id);
   }
-  // Existing queues may have changed, so add them again.
+  // Call add() for known queues too, because the new catalog may have changed their settings.
   for (auto& [id, entry] : current) add(*state_.find_queue(id), entry);
   queues_ = std::move(current);
   remaining_ = 0;

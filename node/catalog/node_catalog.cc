@@ -28,8 +28,8 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
       check_catalog_matches(state_, options_.leader.cluster, options_.leader.shard_count));
   SEGUE_RETURN_IF_ERROR(
       check_same_history(state_, parts_.disk.catalog_history(), parts_.memory.highest_queue()));
-  // Record in the data directory which catalog (by random id) the messages belong to. If that
-  // fails, schedule a rewrite of catalog.db, which tries to record the id again.
+  // Store the catalog's id in the data directory, so that a later startup can detect a different
+  // catalog. On failure, schedule a rewrite of catalog.db, which tries to store the id again.
   if (!state_.position().is_empty() &&
       !parts_.disk.set_catalog_history(state_.position().history)) {
     file_->replace();
@@ -49,7 +49,8 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
                                               {"policy", unusable.policy->name()},
                                               {"reason", unusable.why}});
   }
-  // Recovery retains all catalog log records until we release the ones already in catalog.db.
+  // Let the WAL delete the catalog records that are no longer needed. The leader still needs those
+  // that are not in catalog.db yet. A follower needs none.
   const LogIndex stored_to(stored->index());
   parts_.disk.release_log(kCatalogShard, leads() ? std::min(stored_to, log_end) : log_end);
   if (leads()) return start_leader(log_end);
@@ -89,8 +90,8 @@ Status NodeCatalog::check_knows_queues() const {
 }
 
 void NodeCatalog::start_follower() {
-  // catalog.db may lag what this node had applied before it stopped, so wait for the leader before
-  // deciding which queues were deleted.
+  // Catch up with the leader before deciding which queues were deleted. The local catalog.db may be
+  // out of date, so a queue that is missing from it may still exist.
   const bool has_messages = parts_.memory.highest_queue().value > 0;
   const std::uint64_t history = has_messages ? parts_.disk.catalog_history() : 0;
   follower_.emplace(*replica_, history, parts_.clock, parts_.log, [this] {

@@ -21,17 +21,18 @@
 
 namespace segue::node {
 
-/// Wires together the catalog components of one node: the replica with its file and feed, the local
-/// queues, and either the leader or the link to the leader. Reactor thread only.
+/// Owns and connects one node's catalog components. They store the node's copy of the catalog, send
+/// changes to followers and apply changes to the local queues. The leader node also runs the
+/// CatalogLeader, and other nodes keep a link to it. Reactor thread only.
 class NodeCatalog {
  public:
   struct Options {
     CatalogLeader::Options leader;
-    NodeLink::Options link;                        // to the leader; link.node_id is the leader's id
+    NodeLink::Options link;                        // configures the link to the catalog leader
     std::string node_id;                           // this node's id
     std::vector<DefinitionsDocument> definitions;  // applied only on the leader
-    LogIndex durable_end;         // the catalog was durable at least up to this index
-    Duration follower_timeout{};  // how long a starting leader waits for other nodes to connect
+    LogIndex durable_end;         // load() fails if the recovered catalog ends before this index
+    Duration follower_timeout{};  // how long a new leader process waits for nodes to connect
   };
   struct Parts {
     storage::DiskDataCenter& disk;
@@ -46,8 +47,10 @@ class NodeCatalog {
   /// The objects in `parts` must outlive this object.
   NodeCatalog(Options options, Parts parts);
 
-  /// Loads catalog.db and the `replayed` log entries, adds the local queues, and starts leading or
-  /// following. Fails with INVALID_CONFIG if the catalog does not match the configuration, or with
+  /// Restores the catalog from catalog.db and the `replayed` WAL entries. Then adds this node's
+  /// queues and starts as leader or follower.
+  ///
+  /// Returns INVALID_CONFIG if the catalog does not match the configuration. May also return
   /// CORRUPTION or NO_SPACE.
   Status load(std::unique_ptr<storage::CatalogDb> db, const std::vector<v1::CatalogEntry>& replayed,
               LogIndex log_end);
@@ -82,8 +85,8 @@ class NodeCatalog {
            (leader_.has_value() && leader_->has_pending_work()) ||
            (definitions_.has_value() && definitions_->has_pending_work());
   }
-  /// Logs this iteration's operations and applies policies to queues. Call before flushing the
-  /// disk.
+  /// Appends this loop iteration's catalog operations to the WAL, and applies policies to queues.
+  /// Call before flushing the WAL.
   void propose(TimePoint now);
   /// Passes applied entries to followers and catalog.db. Call after processing commits.
   void publish(TimePoint now);

@@ -9,9 +9,10 @@
 
 namespace segue::node {
 
-/// Detects a catalog leader whose data directory was lost or restored from an old copy, by
-/// comparing its catalog with those of the other nodes. The result is UNSURE until every node has
-/// connected or a deadline has passed. Reactor thread only.
+/// Detects that the catalog leader is stale: its data directory was lost or restored from an old
+/// copy. Compares the leader's catalog with that of each node that connects. If no node reveals a
+/// problem, the result is UNSURE until all have connected or a deadline has passed. Reactor thread
+/// only.
 class StaleLeaderDetector {
  public:
   /// `others` lists all nodes except the leader; any that has not connected by `until` is
@@ -28,8 +29,9 @@ class StaleLeaderDetector {
   void on_follow(const std::string& node, const CatalogPosition& remote,
                  const CatalogPosition& local);
   v1::CatalogStanding at(TimePoint now) const;
-  /// Returns true while a newly created catalog must be withheld because an older one may exist. A
-  /// follower that adopts a catalog cannot switch to another without restarting.
+  /// Returns true if the leader must not send its newly created catalog to followers yet. A node
+  /// that has not connected may still have the original catalog. A follower that accepted the new
+  /// one could not switch back without restarting.
   bool holds_back(TimePoint now) const {
     return new_catalog_ && at(now) == v1::CATALOG_STANDING_UNSURE;
   }

@@ -14,8 +14,8 @@ namespace {
 /// Max bytes in flight per source queue. A larger message is sent on its own.
 constexpr std::uint64_t kStreamBytes = 2 << 20;
 constexpr std::uint64_t kDeadLettersPerIteration = 8192;
-/// Bounds on the node's limit for unconfirmed dead-letter bytes, which scales with its memory
-/// limit.
+/// A node limits the total bytes of its unconfirmed dead letters. That limit scales with the node's
+/// memory, between these two values.
 constexpr std::uint64_t kMinDeadLetterBytes = 1 << 20;
 constexpr std::uint64_t kMaxDeadLetterBytes = 16 << 20;
 constexpr std::size_t kLoadBytes = 512 << 10;
@@ -34,9 +34,9 @@ constexpr Duration kUnroutableGrace = std::chrono::milliseconds(kUnroutableGrace
 /// node resends the same messages in the same order, so its earlier publishes need no fencing.
 constexpr std::uint64_t kSession = 1;
 
-/// Returns the producer id prefix for a queue's dead letters. The caller appends the target queue
-/// id, so each target deduplicates independently. The result is longer than any client's id. It is
-/// stored on disk, so its text must not change.
+/// Returns the prefix of the producer id under which a queue publishes its dead letters. The caller
+/// appends the target queue's id, so each target deduplicates independently. The prefix is too long
+/// to collide with a client's producer id. It is stored on disk, so its text must not change.
 std::string producer_of(const Queue& queue, std::uint64_t incarnation) {
   std::string id = "dead letters of a queue, published by the node that has it; queue number ";
   static_assert(sizeof("dead letters of a queue, published by the node that has it; ") - 1 +
@@ -223,7 +223,7 @@ DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(Lane& lane, DeadLet
                                                              Sequence sequence,
                                                              std::int64_t died_ms) {
   // Drop an unroutable dead letter only after a grace period, since a new binding may not have
-  // reached this node yet. If the wall clock was set back, time the period by the monotonic clock.
+  // reached this node yet. Fall back to the monotonic clock if the wall clock has jumped backwards.
   if (std::exchange(stream.unroutable, number) != number) stream.unroutable_since = clock_.now;
   const bool old =
       clock_.wall_ms - died_ms >= kUnroutableGraceMs ||
@@ -371,7 +371,8 @@ void DeadLetterForwarder::on_lost(std::uint64_t batch_id) {
   Batch batch;
   DeadLetterStream* stream = complete_batch(batch_id, batch);
   if (batch.numbers.empty()) return;
-  // The link failed, and the target node forgets its earlier refusals when a link closes.
+  // The link failed. The target node remembers refused batches only per link, so the shard no
+  // longer counts as refusing.
   flows_[batch.shard].refusing = false;
   if (stream != nullptr) stream->rewind();
 }

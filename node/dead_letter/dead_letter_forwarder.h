@@ -30,7 +30,8 @@ class DeadLetterForwarder final : public DeadLetterListener {
  public:
   struct Options {
     std::uint64_t incarnation = 0;  // unique to this start of the node
-    /// Max size of a multi-message batch, which must fit in one log file on the receiver.
+    /// The maximum size of a batch of several messages. A batch must fit in one WAL file on the
+    /// target node.
     std::uint64_t batch_bytes = 512 << 10;
   };
 
@@ -43,8 +44,8 @@ class DeadLetterForwarder final : public DeadLetterListener {
   void start(DeadLetterTransport& transport) { transport_ = &transport; }
 
   void on_tick();
-  /// Sends pending dead letters. Call once per loop iteration, before ShardSettler::flush() logs
-  /// the messages removed in that iteration.
+  /// Sends pending dead letters. Call once per loop iteration, before ShardSettler::flush() writes
+  /// message removals to the WAL.
   void end_iteration();
   /// Returns true if end_iteration() can make progress without waiting.
   bool has_pending_work() const {
@@ -83,7 +84,8 @@ class DeadLetterForwarder final : public DeadLetterListener {
     std::uint64_t bytes = 0;
     CatalogIndex min_catalog_index;
   };
-  /// Caches the last rewritten header and its targets. Adjacent messages usually share a header.
+  /// Caches the outgoing header (with x-death) and the target queues of the last dead letter. The
+  /// next message can usually reuse both.
   struct Rewritten {
     MessageBatchPtr batch;
     std::uint32_t header_number = 0;
@@ -112,17 +114,17 @@ class DeadLetterForwarder final : public DeadLetterListener {
   ForwardResult drop(Lane& lane, DeadLetterStream& stream, std::uint64_t number, Sequence sequence,
                      std::int64_t died_ms);
   bool available(ShardId shard);
-  /// Returns true if all target shards of the current message are available. Otherwise blocks
-  /// `stream` on the first unavailable one.
+  /// Returns true if the shards of all queues in `rewritten_.targets` are available. Otherwise
+  /// makes `stream` wait for the first unavailable shard.
   bool targets_available(DeadLetterStream& stream);
   void add_to_parts(Lane& lane, DeadLetterStream& stream, const MessageRun& run,
                     std::uint32_t position, std::uint64_t number);
   void send_parts(Lane& lane, DeadLetterStream& stream);
   void send_part(Lane& lane, DeadLetterStream& stream, QueueId target, Part& part);
   void settle(Lane& lane, Sequence sequence);
-  /// Stops tracking the in-flight batch `batch_id` and moves it into `batch`. Returns the
-  /// forwarding state of its source queue. Returns null if that state is gone, or if an earlier
-  /// failure has already scheduled the batch's messages for resending.
+  /// Removes `batch_id` from the batches in flight and moves it into `batch`. Returns the
+  /// forwarding state of its source queue. Returns null if the batch's result no longer matters,
+  /// for example because its messages will be resent anyway.
   DeadLetterStream* complete_batch(std::uint64_t batch_id, Batch& batch);
 
   const Options options_;

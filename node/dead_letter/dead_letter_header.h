@@ -16,9 +16,10 @@ struct Death {
   std::int64_t time_ms = 0;
 };
 
-/// Records `death` in the x-death and x-last-death-* headers, and in x-first-death-* the first
-/// time. Clears the expiration and delay properties and ignores malformed client-supplied entries.
-/// Leaves the exchange and routing key unchanged.
+/// Records `death` in the x-death and x-last-death-* headers. On the message's first death, also
+/// sets x-first-death-*. Ignores malformed x-death entries supplied by a client.
+///
+/// Clears the expiration and delay properties. Leaves the exchange and routing key unchanged.
 void add_death(const Death& death, v1::MessageHeader& header);
 
 /// Returns true if forwarding to `queue` would form a cycle: the message was dead-lettered from

@@ -101,7 +101,7 @@ NumberRange DeadLetterStream::plan_load(const Queue& queue, const DeadLetters::R
   const std::uint64_t written = queue.window().written_through().value;
   NumberRange plan = range.sequences;
   auto last = std::optional<DeadLetters::Range>(range);
-  // Extend the load to later dead letters that are stored nearby.
+  // Include later dead letters in the same disk read if they are stored nearby.
   while (plan.count() < kMaxDeadLettersPerLoad &&
          (last = queue.dead().from_number(last->last_number() + 1))) {
     if (last->sequences.first <= plan.last || last->sequences.first > plan.last + kMaxLoadGap)

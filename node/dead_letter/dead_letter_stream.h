@@ -33,13 +33,13 @@ class DeadLetterStream {
 
   /// Returns the producer id prefix used to publish this queue's dead letters.
   const std::string& producer() const { return producer_; }
-  /// Returns how often sending has restarted after a failure (see rewind()). Replies to batches
-  /// sent before the latest restart are ignored.
+  /// Returns a counter that rewind() increments. It is used to ignore replies to batches sent
+  /// before the last rewind().
   std::uint64_t generation() const { return generation_; }
 
   // ---- Send window
 
-  /// Returns the next dead letters to send, or nullopt if there are none within the window.
+  /// Returns the next dead letters to send, or nullopt if there are none or too many are in flight.
   std::optional<DeadLetters::Range> next(const DeadLetters& dead);
   /// Records that dead letter `number`, obtained from next(), was sent to `parts` target queues.
   void sent(std::uint64_t number, Sequence sequence, std::uint32_t parts);
@@ -69,8 +69,9 @@ class DeadLetterStream {
   // ---- Reading
 
   enum class Found : std::uint8_t { kHere, kLoading, kMissing };
-  /// Sets `run` to the first messages of `range`, taken from the queue's memory or the last disk
-  /// read. Returns kLoading if the caller must first load the range given by plan_load().
+  /// Looks up the messages at the start of `range`, in the queue's memory and in the last disk
+  /// read. Returns kHere and sets `run` if they are found. Returns kLoading if the caller must
+  /// first read them from disk (see plan_load()).
   Found find(const Queue& queue, NumberRange range, MessageRun* run) const;
   /// Returns the sequences to read from disk for `range` and nearby dead letters.
   static NumberRange plan_load(const Queue& queue, const DeadLetters::Range& range);
@@ -86,8 +87,9 @@ class DeadLetterStream {
 
   // ---- Scheduling state, managed by DeadLetterForwarder
 
-  bool queued = false;                // scheduled for the next end_iteration()
-  std::optional<ShardId> blocked_on;  // unavailable target shard; routing is retried at recheck_at
+  bool queued = false;  // on DeadLetterForwarder's list of streams to process
+  /// An unavailable target shard. Forwarding waits until the shard is back or until `recheck_at`.
+  std::optional<ShardId> blocked_on;
   TimePoint recheck_at{};
   TimePoint paused_until{};  // set when a target queue is full
   Duration backoff{};

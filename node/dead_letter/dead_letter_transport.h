@@ -30,9 +30,9 @@ class DeadLetterTransport {
                              std::vector<DeadLetterTarget>& targets) = 0;
   /// Returns true if the shard's node is connected. Otherwise starts connecting to it.
   virtual bool reachable(ShardId shard) = 0;
-  /// Sends a batch at the end of the loop iteration and reports exactly one result to
-  /// DeadLetterListener. Requires a reachable shard. The receiver waits until its catalog reaches
-  /// `min_catalog_index`.
+  /// Sends a batch of dead letters at the end of the loop iteration. Reports exactly one result to
+  /// DeadLetterListener. The target node handles the batch only once its catalog version is at
+  /// least `min_catalog_index`. Requires that reachable() is true for the target shard.
   virtual void publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
                        CatalogIndex min_catalog_index) = 0;
 };

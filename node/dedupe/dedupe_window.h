@@ -29,16 +29,18 @@ struct DedupeHash {
   std::size_t operator()(const DedupeId& id) const { return id.low; }
 };
 
-/// The ids recently enqueued in one queue, used to discard duplicates. Part of the shard's state:
-/// applied commands add ids using the command's timestamp, and checkpoints save them. Ids of
-/// uncommitted publishes are tracked but not saved. Lookups and inserts take constant time. Reactor
-/// thread only.
+/// Remembers the deduplication ids recently enqueued in one queue, so that duplicates can be
+/// discarded.
+///
+/// An id is added when its publish commits, with the timestamp from the log record. Checkpoints
+/// save these ids. Ids of uncommitted publishes are tracked but not saved. Lookups and inserts take
+/// constant time. Reactor thread only.
 class DedupeWindow {
  public:
   /// Approximate memory per id, including its hash bucket and its entry in order_.
   static constexpr std::uint64_t kEntryBytes = 88;
 
-  /// Charges the ids to `memory`, which must outlive this object.
+  /// Counts the window's memory use against `memory`, which must outlive this object.
   explicit DedupeWindow(MemoryBudget& memory) : memory_(memory) {}
   ~DedupeWindow();
   DedupeWindow(const DedupeWindow&) = delete;
@@ -48,7 +50,8 @@ class DedupeWindow {
   void set_limits(const DedupeLimits& limits, std::int64_t now_ms);
   const DedupeLimits& limits() const { return limits_; }
 
-  /// Returns true if `id` was enqueued within the window before `now_ms`, or is awaiting commit.
+  /// Returns true if `id` is a duplicate: it was enqueued and has not expired by `now_ms`, or its
+  /// publish is awaiting commit.
   bool contains(const DedupeId& id, std::int64_t now_ms) const;
   /// Marks `id` as awaiting commit. Call end_proposed() when the publish is applied or fails.
   void propose(const DedupeId& id) { ++proposed_[id]; }
@@ -104,8 +107,8 @@ class DedupeIds {
     const DedupeId& id = ids_[batch.header_number(position)];
     return id == DedupeId{} ? nullptr : &id;
   }
-  /// Calls visit(id) for each message in `positions` that has an id. An empty list means all
-  /// messages.
+  /// Calls visit(id) for the messages at `positions`, skipping those without an id. If `positions`
+  /// is empty, visits the entire batch.
   template <typename Visit>
   void each(const MessageBatch& batch, const std::vector<std::uint32_t>& positions,
             const Visit& visit) const {
@@ -126,19 +129,20 @@ class DedupeIds {
 /// Filters the duplicates out of one batch for one queue.
 class DedupeFilter {
  public:
-  /// Removes from `positions` each message whose id is in the window or appears earlier in the
-  /// batch. On input, an empty list means all messages.
+  /// Removes the duplicates from `positions`, a list of indexes into `batch`. A message is a
+  /// duplicate if its id is in `window` or appears earlier in the batch. Pass an empty list to
+  /// check the entire batch.
   void take_out(const DedupeWindow& window, const DedupeIds& ids, const MessageBatch& batch,
                 std::int64_t now_ms, std::vector<std::uint32_t>& positions);
   /// Returns false if every message was a duplicate.
   bool any_left() const { return any_left_; }
-  /// `refused` lists, in order, the batch positions that a full queue rejected. Adds the messages
-  /// that repeat their ids, because a duplicate must not be confirmed unless its original is
-  /// stored.
+  /// Refuses the duplicates of refused messages too. A duplicate must not be confirmed unless its
+  /// original is stored. `refused` holds the sorted batch positions that a full queue rejected.
+  /// This call adds the positions of their duplicates.
   void add_repeats(std::vector<std::uint32_t>& refused);
   /// Returns the number of messages discarded as duplicates.
   std::uint64_t duplicates() const { return known_.size() + repeats_.size(); }
-  /// Appends the positions of the discarded duplicates, in no particular order.
+  /// Appends the batch position of each discarded duplicate to `positions`, in no particular order.
   void add_duplicates(std::vector<std::uint32_t>& positions) const;
 
  private:

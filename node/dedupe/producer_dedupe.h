@@ -30,11 +30,12 @@ class ProducerDedupe {
   /// Returns STALE_EPOCH if the shard has seen a newer session of this producer.
   Status check_session(std::string_view producer, std::uint64_t session) const;
 
-  /// Appends to `fresh` the index of each entry of `seqs` that was never enqueued. Requires
-  /// ascending `seqs`. The producer already has a reply for every seq below `settled_below`.
+  /// Finds the messages that are not resends, and appends their indexes in `seqs` to `fresh`.
+  /// Sequence numbers below `settled_below` count as resends, because the producer already has
+  /// replies for them. Requires ascending `seqs`.
   void find_fresh(std::string_view producer, std::uint64_t settled_below,
                   const std::vector<std::uint64_t>& seqs, std::vector<std::uint32_t>& fresh) const;
-  /// Returns true if no seq in the range has been enqueued or proposed.
+  /// Returns true if none of `seqs` is a resend (see find_fresh()).
   bool all_fresh(std::string_view producer, std::uint64_t settled_below, NumberRange seqs) const;
 
   /// Records the producer's session and marks `seqs` as awaiting commit.
@@ -70,8 +71,8 @@ class ProducerDedupe {
   void forget_old(Entries& entries, std::int64_t time_ms);
 
   const std::size_t max_producers_;
-  // The producers that are clients, and those that are nodes forwarding dead letters. Each list has
-  // its least recently used entry first.
+  // The known producers, least recently used first. Nodes act as producers when they forward dead
+  // letters.
   Entries clients_;
   Entries nodes_;
   std::unordered_map<std::string_view, Entries::iterator> by_producer_;  // keys point into entries

@@ -19,7 +19,8 @@ constexpr std::uint64_t kQueueBytes = 4 << 20;
 /// Max consecutive messages for one consumer when several compete.
 constexpr std::uint64_t kSlice = 32;
 
-/// Max frames under construction. Reaching the limit sends them all.
+/// The maximum number of delivery frames being filled at once, one per consumer. When another is
+/// needed, all of them are sent first.
 constexpr std::size_t kOpenFrames = 64;
 
 }  // namespace
@@ -144,7 +145,7 @@ bool Delivery::serve_groups(HostedQueue& hosted) {
   std::vector<Consumer*> wait_for_disk;
   bool more = true;
   while (more && has_room()) {
-    // First serve the consumers that have credit and own groups with waiting messages.
+    // First deliver messages whose group is already assigned to a consumer that has credit.
     for (Consumer* const consumer : groups.take_runnable()) {
       bool delivered = true;
       while (delivered && has_room() && consumer->in_ring() && groups.has_held_for(*consumer)) {

@@ -14,9 +14,9 @@
 
 namespace segue::node {
 
-/// Delivers ready messages to consumers that have credit, in one frame per consumer per loop
-/// iteration. The work per iteration is bounded; unfinished queues stay on the ready list. Reactor
-/// thread only.
+/// Delivers ready messages to consumers that have credit. Each loop iteration sends one frame per
+/// consumer and does a limited amount of work. A queue with more to deliver is served again in a
+/// later iteration. Reactor thread only.
 class Delivery {
  public:
   /// The references must outlive this object.

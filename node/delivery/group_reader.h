@@ -29,8 +29,9 @@ class GroupReader {
   Next next_for(HostedQueue& hosted, Consumer& consumer, std::uint32_t limit, std::uint64_t room);
   /// Returns one message for a get, skipping all groups owned by other consumers.
   Queue::Next next_for_get(HostedQueue& hosted, Consumer& consumer);
-  /// Makes `consumer` own the groups of the messages in `run` until it settles those messages.
-  /// `run` must be the last result of next_for() or next_for_get(), or a prefix of it.
+  /// Assigns the message groups in `run` to `consumer`. The consumer owns them until it settles
+  /// these messages. `run` must be the last result of next_for() or next_for_get(), or a prefix of
+  /// it.
   void on_delivered(HostedQueue& hosted, Consumer& consumer, const MessageRun& run);
 
  private:
@@ -39,7 +40,7 @@ class GroupReader {
             Mode mode);
   static Consumer* recipient_of(const HostedQueue& hosted, MessageGroups::Key key,
                                 Consumer& consumer, Mode mode);
-  /// Reduces the messages selected in `next` to those that fit the recipient's credit and `room`
+  /// Shortens the selection in `next` to fit the recipient's credit. `room` additionally limits its
   /// body bytes.
   static void admit(Next& next, std::uint64_t room, Mode mode);
   /// Ends the selection in `next` before the first message that cannot go to the same consumer.

@@ -13,14 +13,15 @@
 
 namespace segue::node {
 
-/// Holds subscriptions after a node restart until all routers have restored their consumers, or
-/// until kMaxHoldTime passes, then releases them in their original order. This keeps exclusive and
-/// single active consumers from losing their queue because their router reconnected last. Reactor
-/// thread only.
+/// Preserves the order of subscriptions across a node restart. Otherwise an exclusive or single
+/// active consumer could lose its queue just because its router reconnected last.
+///
+/// Subscriptions are postponed until all routers have restored their consumers, or until
+/// kMaxHoldTime passes. They are then released in their original order. Reactor thread only.
 class HeldSubscriptions {
  public:
-  /// How long subscriptions wait for all routers to reconnect. Exceeds a router's max reconnect
-  /// backoff.
+  /// The longest time that subscriptions wait for the routers to reconnect. It is longer than a
+  /// router's maximum reconnect backoff.
   static constexpr Duration kMaxHoldTime = std::chrono::seconds(5);
 
   /// `routers` is the number of routers in the cluster.

@@ -11,9 +11,9 @@
 
 namespace segue::node {
 
-/// Translates settle requests (ack, reject, requeue or release, by ranges of delivery tags) into
-/// removals and requeues on the shards. A request with many ranges is spread over several loop
-/// iterations and confirmed once all of it is logged. Reactor thread only.
+/// Applies settle requests (ack, reject, requeue or release) by removing or requeueing messages on
+/// their shards. A request lists ranges of delivery tags. A large request takes several loop
+/// iterations, and is confirmed once all of it is logged. Reactor thread only.
 class SettleHandler {
  public:
   /// The references must outlive this object.
@@ -40,7 +40,7 @@ class SettleHandler {
     std::uint64_t delivered = 0;  // the consumer's last delivery number when the request arrived
     std::size_t next = 0;         // index of the current range in `tags`
     std::uint64_t settled = 0;    // messages settled so far in the current range
-    std::uint64_t extended = 0;   // last delivery in the current range to get a new ack deadline
+    std::uint64_t extended = 0;   // extend() resumes after this delivery number
     Subscriptions::PausedQueues paused{};
     /// The shards whose durable queues this request changed. Only messages fetched with gets can
     /// come from several shards.

@@ -15,8 +15,8 @@ namespace segue::node {
 
 namespace {
 
-/// Max consumers of deleted queues remembered per peer, so that a settle racing with the deletion
-/// is not an error.
+/// When a queue is deleted, its consumers are remembered so that their late acks are not errors.
+/// This limits how many are remembered per peer.
 constexpr std::size_t kMaxOrphanedConsumers = 10'000;
 
 /// Max blocked consumers checked per peer in one loop iteration.
@@ -41,9 +41,9 @@ void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) 
   if (!held_.holds() || !must_wait(peer, command)) handle_command(peer, command);
 }
 
-// Postpones `command` and returns true if it must wait for the routers to restore their consumers
-// after a node restart. Without the wait, a new consumer could displace an exclusive one, and any
-// consumer could displace a queue's single active consumer.
+// Postpones subscriptions after a node restart, until the routers have restored their consumers.
+// Returns true if `command` was postponed. Without the wait, another consumer could take the place
+// of an exclusive or single active consumer.
 bool Subscriptions::must_wait(PeerId peer, const v1::ConsumerCommand& command) {
   if (held_.handle_command(peer, command)) return true;
   if (!command.has_subscribe()) return false;
@@ -178,8 +178,8 @@ void Subscriptions::lease(Consumer& consumer, const Lane& lane, NumberRange numb
   if (time > Duration::zero()) consumer.set_ack_deadline(leases_, numbers, clock_.now + time);
 }
 
-// Restarts the ack deadlines of the consumer's deliveries from queues whose x-consumer-timeout has
-// changed. Also called for cancelled consumers and gets, which can have unsettled messages.
+// Applies a changed x-consumer-timeout by restarting the ack deadlines of the affected deliveries.
+// Also called for cancelled consumers and gets, which can have unsettled messages.
 void Subscriptions::restart_deadlines(Consumer& consumer) {
   // A timeout set on the consumer overrides the queue's timeout, so its deadlines do not change.
   if (consumer.ack_timeout(Duration::zero()) > Duration::zero()) return;
@@ -332,8 +332,8 @@ void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<Num
     PausedQueues queues{};
   };
   const auto all = std::make_shared<Return>(Return{std::move(numbers)});
-  // Pause the queue now, even if earlier tasks run first, so that the next single active consumer
-  // cannot get newer messages ahead of the requeued ones.
+  // Pause the queue now, because the task below may start later. Otherwise the next single active
+  // consumer could receive newer messages ahead of the requeued ones.
   if (!consumer.unacked().empty()) begin_requeue(consumer.unacked().first_queue(), all->queues);
   add_task(consumer, [this, &consumer, all, timed_out](std::size_t& budget) {
     for (; all->next < all->numbers.size(); ++all->next) {

@@ -73,15 +73,16 @@ class Subscriptions {
   /// Requeues deliveries whose acknowledgement timeout has passed.
   void on_tick();
 
-  /// Runs `work` incrementally after the consumer's earlier tasks, then calls after_change(). May
-  /// destroy `consumer` before returning.
+  /// Queues `work` behind the consumer's earlier tasks. It may run over several loop iterations.
+  /// Calls after_change() when the consumer has no tasks left. May destroy `consumer` before
+  /// returning.
   void add_task(Consumer& consumer, IncrementalTaskQueue::Task work);
-  /// Moves the consumer's unsettled deliveries in `numbers` to `taken`, lowest first, until
-  /// `budget` runs out. Returns the number of messages moved.
+  /// Moves the consumer's unsettled deliveries in `numbers` to `taken`, oldest first. Subtracts the
+  /// work done from `budget` and stops at zero. Returns how many messages were moved.
   std::uint64_t take(Consumer& consumer, NumberRange numbers, std::size_t& budget,
                      std::vector<Unacked::Run>& taken);
-  /// The queues that a task is requeueing messages to. To preserve order, they deliver nothing
-  /// until end_requeue().
+  /// Queues whose deliveries are paused until end_requeue(). The pause keeps newer messages from
+  /// overtaking those being requeued.
   using PausedQueues = std::set<QueueId>;
   /// Requeues the deliveries obtained from take(), and adds their queues to `queues`.
   void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,

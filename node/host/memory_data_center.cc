@@ -42,7 +42,7 @@ constexpr std::uint64_t kMaxWalBacklogFactor = 3;
 
 }  // namespace
 
-/// Components that need the DiskDataCenter, and so are created in restore().
+/// Components that need the storage engine (DiskDataCenter). They are created in restore().
 struct DiskBackedParts {
   DiskBackedParts(const MemoryDataCenter::Options& options, storage::DiskDataCenter& disk_center,
                   PeerOutput& output, Logger& log, MemoryBudget& memory, AdmissionControl& gate,
@@ -115,7 +115,8 @@ struct MemoryDataCenter::Parts {
   UnusedQueues unused;
   std::unique_ptr<DiskBackedParts> with_disk;
   // The (peer, shard) pairs that had a publish refused. To preserve order, their later publishes
-  // are refused too, until the peer signals with ShardPublish.resumes that it is resending.
+  // are refused too. A pair is removed when the peer starts resending, which it signals by setting
+  // ShardPublish.resumes.
   std::set<std::pair<PeerId, std::uint32_t>> refusing;
   DeadLetterTransport* dead_letter_transport = nullptr;
   PolicySource* policies = nullptr;
@@ -243,7 +244,8 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   Parts& parts = *parts_;
   const ShardId shard{static_cast<std::uint16_t>(definition.shard())};
   const QueueId id{definition.id()};
-  if (id.value >= kQueueIdLimit) return;  // such ids are reserved for internal sub-queues
+  // Ids from kQueueIdLimit up are reserved for priority and delay sub-queues.
+  if (id.value >= kQueueIdLimit) return;
   ShardStateMachine& machine = parts.shard(shard).state;
   HostedQueue& hosted = *machine.add_lane(id).as_queue();
   const bool first_time = !hosted.defined;
@@ -423,7 +425,8 @@ void MemoryDataCenter::end_iteration(TimePoint now, std::int64_t wall_ms) {
   open.delays.end_iteration();
   open.tasks.end_iteration();
   open.delivery.end_iteration();
-  // A stale catalog could contain length limits or TTLs that have since been removed.
+  // Enforce TTLs and length limits only once the catalog is up to date. Stale settings could drop
+  // messages that should be kept.
   if (parts_->catalog_loaded) {
     open.expiry.end_iteration();
     open.length.end_iteration();

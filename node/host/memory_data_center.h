@@ -43,14 +43,15 @@ class MemoryDataCenter {
     /// Per-router limits on delivery bytes in flight and on sessions.
     std::uint64_t peer_delivery_bytes = 512ull << 20;
     std::uint64_t peer_sessions = 10'000;
-    /// Number of routers that may restore consumers after a restart.
+    /// Number of routers in the cluster. Each may resubscribe its consumers after this node
+    /// restarts.
     std::size_t routers = 0;
     /// A random number that identifies this start of the node process.
     std::uint64_t incarnation = 0;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
-    /// Returns the log growth that triggers a checkpoint. It is capped at a quarter of the memory
-    /// limit, because recovery replays that part of the log into memory.
+    /// Returns how many bytes the WAL may grow before a checkpoint starts. Recovery replays those
+    /// bytes into memory, so they are capped at a quarter of the memory limit.
     std::uint64_t checkpoint_after_bytes() const {
       return std::min(checkpoint_wal_bytes, memory_limit / 4);
     }
@@ -78,17 +79,17 @@ class MemoryDataCenter {
   /// Adds a queue on one of this node's shards, or updates its definition.
   void add_queue(const v1::QueueDefinition& definition);
   void remove_queue(QueueId queue);
-  /// Sets the source of pending policy changes, which is consulted before a queue is used.
+  /// Sets the object that applies pending policy changes to a queue before the queue is used.
   /// `policies` must outlive the event loop.
   void follow_policies(PolicySource& policies);
-  /// Declares the catalog up to date after a restart. Drops stored queues that it does not list and
-  /// reports lost messages. Expiry sweeps and length limits are suspended until this call, since
-  /// earlier definitions may be stale.
+  /// Call once the catalog has caught up after a restart. Drops stored queues that are not in the
+  /// catalog, and reports lost messages. Also enables expiry sweeps and length limits, which must
+  /// not run on stale queue definitions.
   void end_of_catalog_load();
-  /// Sets the transport for dead letters, which must outlive the event loop. Forwarding starts once
-  /// the catalog is loaded.
+  /// Sets the transport for dead letters. Forwarding starts once the catalog is loaded. `transport`
+  /// must outlive the event loop.
   void forward_dead_letters(DeadLetterTransport& transport);
-  /// Returns the listener that the dead-letter transport reports to. Requires restore().
+  /// Returns the listener that the dead-letter transport reports to. Call only after restore().
   DeadLetterListener& dead_letter_listener();
   /// Returns the highest queue id on this node, or 0 if there are no queues.
   QueueId highest_queue() const;
@@ -116,11 +117,12 @@ class MemoryDataCenter {
   void end_iteration(TimePoint now, std::int64_t wall_ms);
   /// Returns true if end_iteration() has pending work, so the loop must not sleep.
   bool has_pending_work() const;
-  /// Returns how soon after the last end_iteration() the next one is needed, for delayed messages
-  /// or a postponed spill to disk. Returns nullopt if neither is waiting.
+  /// Returns how long the loop may sleep, counted from the last end_iteration(). The loop must wake
+  /// up for delayed messages and postponed spills to disk. Returns nullopt if there are none.
   std::optional<Duration> next_timer_in() const;
-  /// Checkpoints every shard and calls `done` when each has succeeded or failed. A failure loses
-  /// nothing, because the log is intact. The loop must keep running until then.
+  /// Checkpoints every shard, then calls `done`. The event loop must keep running until that call.
+  /// `done` runs even if a checkpoint fails. Such a failure loses nothing, because the log is
+  /// intact.
   void begin_shutdown(std::function<void()> done);
 
   /// Returns true while publishes are refused.

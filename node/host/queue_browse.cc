@@ -16,8 +16,8 @@ constexpr std::uint64_t kDefaultPageBytes = 1u << 20;
 constexpr std::uint64_t kMaxPageBytes = 8u << 20;
 /// Overhead charged per message, in addition to its header and body.
 constexpr std::uint64_t kPageBytesPerMessage = 64;
-/// A browse position combines two numbers. The high 16 bits count the priority levels above the
-/// message's own, and the low 48 bits hold its sequence number within that priority.
+/// A browse position identifies a message in a queue. The high 16 bits select the priority level,
+/// where 0 is the queue's highest. The low 48 bits hold the sequence number within that level.
 constexpr int kLanesShift = 48;
 constexpr std::uint64_t kSequenceMask = (std::uint64_t{1} << kLanesShift) - 1;
 
@@ -86,7 +86,8 @@ void QueueBrowse::loaded(Page page, Sequence wanted,
   const auto runs = visible_runs(lane->queue, result->runs, clock_.wall_ms);
   if (!runs.empty()) return finish_page(page, runs, through, lane->queue, result->corrupt);
   page.corrupt += result->corrupt.size();
-  // This chunk had nothing to show, so read the next. Requiring progress prevents an endless loop.
+  // This read found no messages to show, so another read follows. Fail if the position did not
+  // advance, because the same read would repeat forever.
   if (through <= page.after) {
     return fail(
         page,

@@ -140,8 +140,8 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
   output_.queue_reply(peer, std::move(reply), {});
 }
 
-/// A purge in progress. It covers the messages that were ready or in retry backoff when it began;
-/// they are already undeliverable and are removed incrementally.
+/// A purge in progress. It covers the messages that were ready or in retry backoff when it began.
+/// Those messages become undeliverable immediately, and are then removed in small steps.
 struct QueueRequests::Purge {
   struct LaneRanges {
     QueueId id;

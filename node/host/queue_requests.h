@@ -16,9 +16,8 @@
 
 namespace segue::node {
 
-/// Handles requests for one queue (get, browse, purge, cancel delayed, status, delete
-/// preconditions, segments and GC) and for the entire node (GC, backup and virtual host sizes).
-/// Reactor thread only.
+/// Handles requests about a single queue, such as get, browse, purge and status. Also handles
+/// node-wide requests: garbage collection, backup and virtual host sizes. Reactor thread only.
 class QueueRequests {
  public:
   /// `backup` supplies all backup options except the target, which each request specifies. The

@@ -10,9 +10,9 @@ namespace segue::node {
 
 namespace {
 
-/// Max deduplication ids evicted per tick: expired ids per queue, and unexpired ids across all
-/// queues.
+/// The maximum number of expired deduplication ids that one tick removes from each queue.
 constexpr std::size_t kMaxExpiredIdsPerTick = 10'000;
+/// The maximum number of unexpired ids that one tick evicts to save memory, across all queues.
 constexpr std::uint64_t kMaxEvictedIdsPerTick = 50'000;
 constexpr Duration kBetweenWarnings = std::chrono::minutes(1);
 
@@ -28,8 +28,8 @@ void DedupeMemory::on_tick(TimePoint now, std::int64_t wall_ms) {
   if (total > memory_.ids_limit()) shrink(now, total);
 }
 
-// Evicts ids from the largest deduplication windows, down to a common size at which all windows
-// together fit their memory limit.
+// Brings the deduplication windows back toward their shared memory limit. Computes a size cap at
+// which they would all fit, then evicts the oldest ids from each window above that cap.
 void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
   std::vector<HostedQueue*> largest;
   for (std::size_t i = 0; i < queues_.dedupes().size(); ++i) {

@@ -9,9 +9,10 @@
 
 namespace segue::node {
 
-/// Evicts expired ids from deduplication windows. If the windows together exceed their share of
-/// memory, also evicts the oldest ids of the largest ones; otherwise they could block publishing in
-/// a way that consuming cannot relieve. Reactor thread only.
+/// Limits the memory used by deduplication windows. Evicts expired ids. If the windows still exceed
+/// their share of memory, also evicts the oldest ids from the largest windows. Consuming messages
+/// does not free ids, so without this limit they could keep publishers blocked. Reactor thread
+/// only.
 class DedupeMemory {
  public:
   /// The references must outlive this object.

@@ -19,7 +19,8 @@ constexpr std::size_t kMaxDueLoads = 128;
 constexpr std::size_t kMaxDueExamined = 4096;
 /// Max bytes per read of consecutive messages.
 constexpr std::size_t kDueLoadBytes = 256 << 10;
-/// A queue stops enqueueing due messages while this many ranges of them await a log commit.
+/// Limits the due messages that wait for a log commit, counted in ranges of consecutive sequences.
+/// At this limit, a queue stops enqueueing due messages.
 constexpr std::size_t kMaxUncommittedDue = 20'000;
 /// Delay before retrying messages that could not be enqueued.
 constexpr std::int64_t kRetryMs = 100;
@@ -84,9 +85,8 @@ void DelayScheduler::set_timer(QueueId id, LaneState& state, std::int64_t wake_m
 
 std::int64_t DelayScheduler::next_step(const Lane& lane, const LaneState& state) const {
   const Due* const first = lane.schedule->first();
-  // The in-memory index of due times is empty, for example because its messages were cancelled. If
-  // more delayed messages may exist, run step() again now to refill the index: no other event may
-  // come to trigger it.
+  // The schedule is empty, for example because its messages were cancelled. If it needs refilling,
+  // run step() again now. No other event is guaranteed to start the refill.
   if (first == nullptr) return lane.schedule->wants_scan() ? clock_.wall_ms : 0;
   std::int64_t next = first->due_ms;
   if (next <= clock_.wall_ms) {
@@ -141,8 +141,8 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(Lane& lane, LaneS
       builder.add(run->batch, run->begin, 1);
       gathered.messages.push_back(message);
     } else {
-      // This message is due but only on disk, because it was spilled or published too late to be
-      // prefetched. Load it now.
+      // This message is due but not in memory, so load it now. Prefetching misses a message that is
+      // spilled or published shortly before its due time.
       if (!state.loading.contains(message.sequence)) {
         load(lane.queue.id(), state, {message.sequence});
         state.prefetched_through = message;
@@ -264,7 +264,7 @@ void DelayScheduler::discard_corrupt(Lane& lane, const storage::LoadedMessages& 
 
 void DelayScheduler::begin_scan(Lane& lane, LaneState& state) {
   lane.schedule->begin_scan();
-  // Every message not yet written to a segment is still in memory.
+  // Scan the messages that are only in memory here. scan_disk() covers those in segment files.
   state.scan_end = lane.queue.window().written_through();
   state.scanned_through = Sequence{0};
   std::vector<MessageRun> runs;

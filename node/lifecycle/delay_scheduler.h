@@ -18,10 +18,12 @@
 
 namespace segue::node {
 
-/// Moves due messages into their queue from its delay lane, the sub-queue where delayed messages
-/// wait. Orders them by due time and then by arrival. Prefetches spilled messages shortly before
-/// they are due, and rescans the lane when its DelaySchedule has few entries left. Checks the wall
-/// clock in every loop iteration, so clock changes take effect promptly. Reactor thread only.
+/// Enqueues delayed messages when they become due, ordered by due time and then by arrival. Until
+/// then they wait in a sub-queue, called the delay lane.
+///
+/// Messages on disk are prefetched shortly before they are due. When the in-memory list of due
+/// times (DelaySchedule) runs low, the lane is rescanned to refill it. The wall clock is checked in
+/// every loop iteration, so clock changes take effect promptly. Reactor thread only.
 class DelayScheduler {
  public:
   struct Options {
@@ -51,7 +53,7 @@ class DelayScheduler {
   using Due = storage::DueMessage;
   /// The scheduling state of one queue's delayed messages.
   struct LaneState {
-    std::map<Sequence, MessageRun> loaded;  // messages prefetched from disk, one per entry
+    std::map<Sequence, MessageRun> loaded;  // prefetched from disk; each run holds one message
     std::set<Sequence> loading;
     Due prefetched_through;  // last schedule entry considered for prefetching
     Sequence scanned_through;

@@ -9,7 +9,7 @@ namespace segue::node {
 namespace {
 
 constexpr Duration kInterval = std::chrono::milliseconds(500);
-/// The pause after a sweep is at least this multiple of its CPU time.
+/// Limits CPU use: the pause after a sweep is at least kPauseFactor times the sweep's CPU time.
 constexpr std::int64_t kPauseFactor = 20;
 // Rough measured costs of scanning one queue, one message in memory and one index entry.
 constexpr std::uint64_t kQueueNs = 100;
@@ -20,8 +20,8 @@ constexpr std::size_t kMaxExpiredRanges = 8192;
 constexpr std::uint64_t kSweepNsPerIteration = 3'000'000;
 /// Max concurrent disk scans.
 constexpr std::size_t kMaxExpiryScans = 4;
-/// A queue's expiry scan on disk is postponed while the removal of this many message ranges awaits
-/// a log commit.
+/// Limits a queue's backlog of uncommitted removals, counted in message ranges. At this limit, the
+/// queue's expiry scan on disk is postponed.
 constexpr std::size_t kMaxUncommittedExpired = 50'000;
 
 }  // namespace

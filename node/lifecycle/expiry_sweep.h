@@ -11,9 +11,9 @@
 
 namespace segue::node {
 
-/// Removes expired messages from any position in a queue, even if it is spilled and has no
-/// consumers. Sweeps twice a second, or less often to stay within about 5% of the time. Reads only
-/// the indexes of segments with expired messages, never bodies. Reactor thread only.
+/// Removes expired messages from any position in a queue, even if the queue is on disk and has no
+/// consumers. Sweeps twice a second, but slows down to use at most about 5% of the reactor's time.
+/// Reads only the indexes of segments with expired messages, never bodies. Reactor thread only.
 class ExpirySweep {
  public:
   /// The references must outlive this object and its pending disk reads.

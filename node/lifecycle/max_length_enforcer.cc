@@ -10,8 +10,8 @@ void MaxLengthEnforcer::end_iteration() {
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   HostedQueue* unfinished = nullptr;
   for (HostedQueue* hosted : queues_.over_length().take_all()) {
-    // Postpone the queue if the budget is used up, or if a requeue has paused its deliveries:
-    // consumers may take the excess messages once deliveries resume.
+    // Postpone this queue if the iteration's work budget is used up. Also postpone it during a
+    // requeue, which pauses deliveries. Consumers may take the excess messages afterwards.
     if (budget == 0 || hosted->pending_requeues > 0) {
       queues_.over_length().add(*hosted);
       continue;
@@ -19,7 +19,7 @@ void MaxLengthEnforcer::end_iteration() {
     drop_head(*hosted, budget);
     if (budget == 0) unfinished = hosted;
   }
-  // For fairness, reschedule the queue that used up the budget after the queues that got none.
+  // For fairness, the queue that used up the budget goes last in the next iteration.
   if (unfinished != nullptr) queues_.note_length(*unfinished);
 }
 

@@ -9,8 +9,8 @@
 namespace segue::node {
 
 /// Drops the oldest ready messages from queues that exceed their length limits. Runs after each
-/// loop iteration's deliveries, so deliverable messages are not dropped. Many separate ranges are
-/// spread over several iterations. Reactor thread only.
+/// loop iteration's deliveries, so that consumers can take the messages first. The work per
+/// iteration is limited, so trimming a queue may take several iterations. Reactor thread only.
 class MaxLengthEnforcer {
  public:
   /// The references must outlive this object.

@@ -30,7 +30,7 @@ void UnusedQueues::on_tick() {
     HostedQueue* hosted = queues_.find_queue(id);
     if (hosted == nullptr || hosted->deleting) continue;
     if (hosted->has_consumers()) {
-      touch(*hosted);  // the timer restarts again when the last consumer leaves
+      touch(*hosted);  // the queue is in use, so restart its expiry timer
     } else {
       auto_delete_.request_deletion(*hosted);
     }

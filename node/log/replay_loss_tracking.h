@@ -5,8 +5,8 @@
 
 namespace segue::node {
 
-/// Removes from `missing` the messages that a replayed command accounts for. A message in a missing
-/// segment file is not lost if the log contains it, settles it or deletes its queue.
+/// Narrows down, during log replay, which messages of missing segment files are really lost.
+/// Removes a message from `missing` if `command` contains it, settles it or deletes its queue.
 void track_replayed_command(const ShardCommand& command, storage::MissingMessages& missing);
 
 }  // namespace segue::node

@@ -12,9 +12,9 @@ namespace segue::node {
 /// A command to append to a shard's log.
 struct Proposal {
   std::string command;              // a serialized v1::ShardCommand or v1::CatalogEntry
-  std::vector<SharedBytes> bodies;  // an enqueue's message bodies, stored after the command
+  std::vector<SharedBytes> bodies;  // message bodies, if the command is an enqueue
   bool sync = true;                 // true: commit after fsync; false: commit once written
-  bool uses_reserve = false;        // a command that helps free disk space may use the reserve
+  bool uses_reserve = false;        // may use the WAL space kept for acks on a full disk
 };
 
 /// The log of one shard. The leader proposes commands. Committed commands are applied in order on

@@ -21,11 +21,13 @@ struct EnqueueTarget {
   QueueId queue;
   Sequence first;
   std::vector<std::uint32_t> positions;  // indexes into the batch; empty means all
-  /// Unless 0, records that the queue's messages up to this sequence may be delivered. After a
-  /// restart, those messages are flagged as redelivered.
+  /// The highest sequence that the queue may deliver, or 0 to leave it unchanged. After a restart,
+  /// messages up to this sequence are flagged as redelivered.
   Sequence mark;
-  DedupeLimits dedupe{};                // the queue's deduplication limits, if enabled
-  std::uint64_t first_dead_number = 0;  // if not 0, the messages are enqueued as dead letters
+  DedupeLimits dedupe{};  // the queue's deduplication limits, if enabled
+  /// If not 0, the queue is full and the messages are dead-lettered at once. They are numbered from
+  /// this value; see DeadRanges::first_number.
+  std::uint64_t first_dead_number = 0;
 
   std::uint32_t count(const MessageBatch& batch) const {
     return positions.empty() ? batch.count() : static_cast<std::uint32_t>(positions.size());
@@ -46,8 +48,8 @@ struct EnqueueCommand {
   std::vector<NumberRange> seqs;
   std::vector<EnqueueTarget> targets;
   MessageBatchPtr batch;  // null if the command only records producer sequence numbers
-  /// If not empty, the delayed messages that this command enqueues because they are due. It also
-  /// removes them from the sub-queue where they waited.
+  /// The delayed messages to remove from the sub-queue where they waited. Set only if this command
+  /// enqueues messages that have become due.
   QueueRanges taken{};
 };
 
@@ -71,7 +73,9 @@ struct DeliveryMarkCommand {
 
 struct DeadRanges {
   QueueId queue;
-  std::uint64_t first_number = 0;  // dead-letter number of the first message; the rest count up
+  /// Each queue numbers its dead letters, so that resent ones can be deduplicated. The messages in
+  /// `sequences` get consecutive numbers, starting with this one.
+  std::uint64_t first_number = 0;
   std::vector<NumberRange> sequences;
 };
 

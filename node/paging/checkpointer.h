@@ -60,7 +60,8 @@ class Checkpointer {
     ShardId shard;
     LogIndex applied;
     std::string state;
-    std::vector<std::pair<QueueId, Sequence>> stores;  // each queue must be flushed this far
+    /// For each queue, the last message that must be in a segment before the checkpoint is written.
+    std::vector<std::pair<QueueId, Sequence>> stores;
     bool writing = false;
   };
 

@@ -48,8 +48,8 @@ void ReadAhead::consider(Lane& lane) {
                  const Result<storage::LoadedMessages>& result) { finished(id, plan, result); });
 }
 
-// Reads cannot stop entirely when memory is low. If the disk is full too, only consuming frees
-// memory, and consumers may need the head of a queue read from disk.
+// Allows one read at a time while memory is low, to avoid a deadlock. If the disk is full too, only
+// consuming frees memory. Consumers cannot proceed until their next messages are read from disk.
 bool ReadAhead::may_read_on_low_memory(const Lane& lane) const {
   return loads_ == 0 && lane.queue.plan_load(1).has_value();
 }

@@ -34,10 +34,10 @@ class ReadAhead {
   void on_tick();
 
  private:
-  /// Returns true if the queue may read despite low memory: it has nothing to deliver and no other
-  /// read is in flight.
+  /// Returns true if `lane` may read from disk although memory is low. This requires that its next
+  /// message is not in memory, and that no queue has a read in flight.
   bool may_read_on_low_memory(const Lane& lane) const;
-  /// Starts at most one deferred read, choosing queues round-robin.
+  /// Starts at most one of the reads that were deferred for lack of memory. Queues take turns.
   void resume_one();
   void finished(QueueId id, const Queue::LoadPlan& plan,
                 const Result<storage::LoadedMessages>& result);
@@ -57,7 +57,7 @@ class ReadAhead {
   QueueId last_visited_;          // round-robin position in deferred_
   struct Failed {
     std::uint32_t times = 0;  // consecutive failures
-    std::uint32_t ticks = 0;  // remaining backoff
+    std::uint32_t ticks = 0;  // ticks until the next retry
   };
   std::map<QueueId, Failed> failed_;
 };

@@ -13,10 +13,12 @@ class Consumer;
 /// Limits the delivery bytes in flight to one router, and divides them so that stalled clients
 /// cannot starve the others.
 ///
-/// Half of the limit is a common pool. A session may hold as many bytes as remain free in the pool,
-/// so a stalled session always leaves room. The other half guarantees an equal share, and at least
-/// one message, to every possible session. The total can therefore exceed the limit by one message
-/// per session. Reactor thread only.
+/// Half of the limit is a common pool. A session stops drawing from the pool once its bytes in
+/// flight equal the pool's free bytes. A stalled session therefore leaves room for others.
+///
+/// The other half is divided equally among the maximum number of sessions. Each session's share is
+/// guaranteed, and admits at least one message of any size. The total can therefore exceed the
+/// limit by one message per session. Reactor thread only.
 class LinkBudget {
  public:
   /// A client's session at the router.
@@ -47,12 +49,13 @@ class LinkBudget {
   /// result permits at least one message, however large.
   std::uint64_t room(const Session& session, std::uint64_t consumer_bytes) const {
     const std::uint64_t free = common_ > bytes_ ? common_ - bytes_ : 0;
-    // A session may hold as many bytes as remain free in the shared pool. Each byte granted raises
-    // the session's total and shrinks the pool, so grant half the difference.
+    // The session may grow until `session.bytes` equals `free`. Each byte granted raises the first
+    // and lowers the second, so they meet halfway.
     const std::uint64_t of_common = session.bytes < free ? (free - session.bytes + 1) / 2 : 0;
     const std::uint64_t of_share = session.bytes < share_ ? share_ - session.bytes : 0;
     if (const std::uint64_t room = std::max(of_common, of_share); room > 0) return room;
-    // Allow an idle consumer one message even if other consumers in its session are stalled.
+    // The session has used up its budget. Still allow one message to a consumer with nothing in
+    // flight, so that the session's stalled consumers cannot starve it.
     return consumer_bytes == 0 && free > 0 ? 1 : 0;
   }
   void add(Session& session, std::uint64_t bytes) {

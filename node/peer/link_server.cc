@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::uint32_t kProtocolVersion = 1;
 constexpr std::size_t kArenaBlock = 256 << 10;
-// Overhead charged per frame that waits for the catalog to catch up, in addition to its size.
+// Estimated memory overhead of buffering one frame while this node's catalog catches up.
 constexpr std::size_t kHeldFrameBytes = 256;
 
 google::protobuf::ArenaOptions arena_options(std::vector<char>& block) {
@@ -239,7 +239,7 @@ bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
 bool LinkServer::refuse_other_catalog(Peer& peer, const v1::PeerFrame& frame) {
   const CatalogPosition remote{frame.catalog_history(), CatalogIndex(frame.catalog_index())};
   if (applied_.fits(remote)) return false;
-  // The peer's queue ids would refer to different queues on this node.
+  // Disconnect the peer, because the same queue id means a different queue in each catalog.
   fail(peer,
        Status(Code::kStaleEpoch,
               "the peer and this node have different catalogs: the leader lost its data directory "
@@ -314,7 +314,8 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   state_ = state;
   now_ = now;
   for (const auto& [id, peer] : peers_) {
-    // Send the state periodically even when other traffic suppresses heartbeats.
+    // Send the node's state once per heartbeat interval, or at once if `blocked_reason` changed.
+    // Heartbeats cannot do this, because a busy link sends none.
     if (!notify && now - peer->state_sent_at < options_.heartbeat) continue;
     peer->state_sent_at = now;
     v1::NodeFrame frame;

@@ -28,8 +28,8 @@ class ServerTransport {
   /// Returns false, sending nothing, if the peer is disconnected or its send queue is full.
   virtual bool send(const std::string& route, std::string header,
                     const std::vector<SharedBytes>& bodies) = 0;
-  /// Receives a message without blocking; returns false if there is none. `message.peer` is the
-  /// reply route.
+  /// Receives a message without blocking. Returns false if there is none. To reply, pass
+  /// `message.peer` to send() as the route.
   virtual bool receive(WireMessage& message) = 0;
 };
 
@@ -69,8 +69,9 @@ class LinkServer final : public PeerOutput {
   /// Sends heartbeats and closes timed-out links. Call when next_timer() is reached.
   void on_timers(TimePoint now);
   TimePoint next_timer() const;
-  /// Records the applied catalog position and dispatches the frames that were waiting for it.
-  /// Returns true if the position changed, in which case frames may have been dispatched.
+  /// Reports that this node's catalog has advanced to `applied`. Dispatches the frames that were
+  /// held back until the catalog caught up. Returns false, doing nothing, if the catalog index is
+  /// unchanged.
   bool set_catalog(const CatalogPosition& applied, TimePoint now);
   /// Sets the node state reported in heartbeats. Sends it immediately if the reason for blocking
   /// publishes has changed.

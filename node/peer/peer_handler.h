@@ -23,7 +23,8 @@ class PeerHandler {
  public:
   virtual ~PeerHandler() = default;
   virtual void on_peer_up(PeerId peer, const PeerIdentity& identity) = 0;
-  /// Called once per on_peer_up(), and before on_peer_up() for the same peer's next link.
+  /// Called once when an established link closes or fails. If the peer reconnects, this call comes
+  /// before on_peer_up() for the new link.
   virtual void on_peer_lost(PeerId peer, const PeerIdentity& identity) = 0;
   /// Handles any frame except hello, heartbeat and close. The frame may be modified and is valid
   /// only during the call. Returning an error closes the link.

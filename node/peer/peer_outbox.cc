@@ -58,7 +58,8 @@ void PeerOutbox::flush() {
   flush_queue_replies();
 }
 
-// To avoid a copy, frame_ borrows each message for the send and releases it afterwards.
+// The flush functions below avoid a copy by lending each protobuf message to frame_ during the
+// send.
 
 void PeerOutbox::flush_feed() {
   for (v1::CatalogFeed& feed : feeds_) {

@@ -21,7 +21,7 @@ class PeerOutput {
   /// Requires that delivery.body_bytes is the total size of `bodies`.
   virtual void deliver(PeerId peer, v1::NodeDelivery delivery, std::vector<SharedBytes> bodies) = 0;
   virtual void consumer_event(PeerId peer, v1::ConsumerEvent event) = 0;
-  /// `bodies` belong to reply.delivery, if it has one.
+  /// Replies to a queue request. If the reply delivers messages, `bodies` holds their bodies.
   virtual void queue_reply(PeerId peer, v1::QueueReply reply, std::vector<SharedBytes> bodies) = 0;
   virtual void catalog_reply(PeerId peer, v1::CatalogReply reply) = 0;
   virtual void catalog_feed(PeerId peer, v1::CatalogFeed feed) = 0;

@@ -12,14 +12,15 @@ namespace segue::node {
 
 class Consumer;
 
-/// Tracks acknowledgement deadlines by consumer and delivery number. Deliveries settled out of
-/// order are not removed, so callers must check results against the consumer's Unacked. Reactor
-/// thread only.
+/// Tracks acknowledgement deadlines by consumer and delivery number. A delivery that is settled out
+/// of order keeps its deadline. Callers of take_due() must therefore check that each delivery is
+/// still unacked. Reactor thread only.
 class AckDeadlines {
  public:
   /// Sets the deadline of the deliveries `numbers`, replacing any earlier setting.
   void set(Consumer& consumer, NumberRange numbers, TimePoint until);
-  /// Drops the deadlines of the consumer's delivery ranges that lie entirely below tag `number`.
+  /// Call when the consumer has settled all deliveries below `number`. Drops their deadlines, but
+  /// keeps a range that is only partly settled.
   void settled_below(Consumer& consumer, std::uint64_t number);
   /// Drops all deadlines of `consumer`.
   void forget(Consumer& consumer);

@@ -11,7 +11,7 @@ namespace segue::node {
 
 namespace {
 
-/// Bytes charged per message in addition to its body, so that empty messages use credit too.
+/// Added to each message's size for flow control, so that empty messages count too.
 constexpr std::uint64_t kMessageOverhead = 64;
 
 }  // namespace
@@ -58,7 +58,8 @@ void Consumer::attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t s
 void Consumer::on_queue_deleted() {
   stop();
   queue_gone_ = true;
-  // The router has dropped this consumer and will never report these bytes as received.
+  // Release the bytes in flight. The router has dropped this consumer and will never report them as
+  // received.
   release(window_.bytes());
   window_.clear();
 }

@@ -23,15 +23,16 @@ struct HostedQueue;
 std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, std::uint64_t limit,
                               std::uint64_t overhead = 0);
 
-/// Counts delivered bytes that are still buffered on the way to the client. The bytes of one add()
-/// call are released together, when delivery `last_number` is received.
+/// Counts the bytes in flight: deliveries that were sent but have not reached the client yet.
 class DeliveryWindow {
  public:
+  /// Counts a batch of deliveries as in flight. `last_number` is the batch's last delivery tag.
   void add(std::uint64_t last_number, std::uint64_t bytes) {
     in_flight_.push_back({last_number, bytes});
     bytes_ += bytes;
   }
-  /// Releases the deliveries up to and including `number`.
+  /// Records that the deliveries up to tag `number` have arrived. A batch stays counted until all
+  /// of it has arrived.
   void received(std::uint64_t number) {
     while (!in_flight_.empty() && in_flight_.front().last_number <= number) {
       bytes_ -= in_flight_.front().bytes;
@@ -53,8 +54,9 @@ class DeliveryWindow {
   std::uint64_t bytes_ = 0;
 };
 
-/// A peer's subscription, or the pseudo-consumer that holds one session's unacknowledged gets.
-/// Tracks credit and unacknowledged deliveries. Reactor thread only.
+/// Tracks the credit and the unacknowledged deliveries of one subscription. A Consumer without a
+/// subscription tracks the messages that one session fetched with get requests. Reactor thread
+/// only.
 class Consumer : public std::enable_shared_from_this<Consumer> {
  public:
   Consumer(PeerId peer, std::uint64_t number) : peer_(peer), number_(number) {}
@@ -66,14 +68,15 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t number() const { return number_; }
 
   void subscribe(HostedQueue& queue, const v1::Subscribe& request);
-  /// Makes this consumer's deliveries count against `budget`, its router's limit on bytes in
-  /// flight, under the client session `session`. Must be called before the first delivery.
+  /// Makes this consumer share `budget`, the limit on bytes in flight to its router. `session` is
+  /// the consumer's client session. Must be called before the first delivery.
   void attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t session);
   void set_prefetch(std::uint32_t count, std::uint64_t bytes) {
     prefetch_count_ = count;
     prefetch_bytes_ = bytes;
   }
-  /// Returns the subscribed queue. Returns null after stop(), or if this object only tracks gets.
+  /// Returns the subscribed queue. Returns null after stop(), or if this object is for get
+  /// requests.
   HostedQueue* queue() const { return queue_; }
   /// Stops deliveries. Outstanding deliveries can still be settled.
   void stop() {
@@ -85,8 +88,9 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Stops the consumer because its queue was deleted. Late settlements are then not errors.
   void on_queue_deleted();
   bool queue_gone() const { return queue_gone_; }
-  /// Returns the single-active-consumer queue on which this consumer is active or on standby, or
-  /// null. A cancelled consumer keeps its position there until it has settled its deliveries.
+  /// Returns the queue if it uses single active consumer and this consumer is active or on standby.
+  /// Otherwise returns null. A cancelled consumer keeps its place in line until it has settled its
+  /// deliveries.
   HostedQueue* in_line_of() const { return in_line_of_; }
   bool for_gets() const { return queue_ == nullptr && !stopped_; }
   bool no_ack() const { return no_ack_; }
@@ -106,27 +110,29 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   const Unacked& unacked() const { return unacked_; }
   /// Returns the pending settle and requeue tasks, which run one at a time, in order.
   std::list<IncrementalTaskQueue::Task>& tasks() { return tasks_; }
-  /// Stops counting the deliveries up to and including `number` as bytes in flight.
+  /// Records that the deliveries up to tag `number` have arrived. Their bytes no longer count as in
+  /// flight.
   void received(std::uint64_t number);
 
   /// Returns the consumer's own acknowledgement timeout, or else `queue_timeout`. 0 means none.
   Duration ack_timeout(Duration queue_timeout) const {
     return ack_timeout_ > Duration::zero() ? ack_timeout_ : queue_timeout;
   }
-  /// Sets the acknowledgement deadline of `numbers`. `deadlines` must outlive the consumer.
+  /// Sets the ack deadline for the delivery tags `numbers`. `deadlines` must outlive the consumer.
   void set_ack_deadline(AckDeadlines& deadlines, NumberRange numbers, TimePoint until) {
     deadlines_ = &deadlines;
     deadlines.set(*this, numbers, until);
   }
-  /// Drops the deadlines below the oldest unacknowledged delivery.
+  /// Forgets the ack deadlines of all deliveries before the oldest unacknowledged one.
   void trim_ack_deadlines() {
     if (deadlines_ != nullptr) deadlines_->settled_below(*this, unacked_.lowest(next_number_));
   }
 
   /// Returns true if the consumer is in its queue's round-robin of consumers with credit.
   bool in_ring() const { return in_ring_; }
-  /// If only the router's limit on bytes in flight blocks this consumer, registers it to be resumed
-  /// when bytes are freed. Call when the consumer runs out of credit.
+  /// Registers this consumer to be resumed when fewer bytes are in flight to its router. Call when
+  /// the consumer runs out of credit. Does nothing if the consumer is at one of its own limits,
+  /// such as prefetch.
   void wait_for_room();
   void end_wait();
 

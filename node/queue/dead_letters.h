@@ -31,8 +31,8 @@ class DeadLetters {
   /// Returns the number of messages.
   std::uint64_t count() const { return count_; }
 
-  /// Adds `range`, skipping messages that are already dead letters. Requires that no existing dead
-  /// letter has one of the range's numbers.
+  /// Adds the messages in `range`, skipping those already present. The range's dead-letter numbers
+  /// must not be in use.
   void add(const Range& range);
   void remove(NumberRange sequences);
 

@@ -25,7 +25,8 @@ void DelaySchedule::add(Due due) {
   }
   entries_.insert(due);
   if (entries_.size() <= capacity_) return;
-  // Evict the quarter that is due last, so that not every add() has to evict.
+  // Evict the entries with the latest due times. Freeing a quarter of the capacity at once keeps
+  // evictions rare.
   const auto first_evicted = std::prev(
       entries_.end(), static_cast<std::ptrdiff_t>(std::max<std::size_t>(capacity_ / 4, 1)));
   horizon_ = *first_evicted;

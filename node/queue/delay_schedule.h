@@ -10,10 +10,11 @@
 
 namespace segue::node {
 
-/// A bounded in-memory index, by due time, of a delay lane: the sub-queue where a queue's delayed
-/// messages wait. It holds every message due before a cutoff, the horizon. When few entries remain,
-/// a scan of the lane refills the index and advances the horizon. Entries can be stale, so callers
-/// must check that a message still exists. Reactor thread only.
+/// An in-memory index of a queue's delayed messages, ordered by due time.
+///
+/// To bound memory, it holds only the messages due before a cutoff, the horizon. When few entries
+/// remain, a scan of the stored messages refills the index and advances the horizon. Entries can be
+/// stale, so callers must check that a message still exists. Reactor thread only.
 class DelaySchedule {
  public:
   using Due = storage::DueMessage;
@@ -26,11 +27,10 @@ class DelaySchedule {
 
   /// Resets the schedule. Call when the queue has no delayed messages left.
   void clear();
-  /// Discards all entries and requests a scan of the stored delayed messages to rebuild them, as is
-  /// needed after a restart.
+  /// Discards all entries and requests a scan to rebuild them. Needed after a restart.
   void forget();
-  /// Indexes a delayed message, unless it is due at or after the cutoff, horizon(). A scan finds
-  /// such messages later.
+  /// Indexes a delayed message if it is due before horizon(). Other messages are left for a later
+  /// scan.
   void add(Due due);
   void remove(Due due) { entries_.erase(due); }
 
@@ -42,12 +42,13 @@ class DelaySchedule {
     return at == entries_.end() ? nullptr : &*at;
   }
 
-  /// Returns true if few entries remain and the queue may have delayed messages not yet indexed.
+  /// Returns true if the index needs refilling: it is running low, and more delayed messages may
+  /// exist.
   bool wants_scan() const {
     return !scanning_ && horizon_ < kEnd && entries_.size() <= capacity_ / 4;
   }
-  /// Starts refilling the index. The caller must offer() every stored delayed message that is due
-  /// from horizon() up to below(). Messages added during the scan are offered automatically.
+  /// Starts refilling the index. The caller must then offer() every stored message with a due time
+  /// in [horizon(), below()). Messages added during the scan are offered automatically.
   void begin_scan();
   bool scanning() const { return scanning_; }
   Due horizon() const { return horizon_; }

@@ -18,7 +18,7 @@ class DeliveryCounts {
   using Map = std::map<std::uint64_t, Span>;  // by first sequence
 
   bool empty() const { return spans_.empty(); }
-  /// Returns the count of a message, or 0 if it has no entry.
+  /// Returns how many deliveries of the message ended without an acknowledgement.
   std::uint32_t of(std::uint64_t sequence) const;
   bool any_in(NumberRange range) const;
   void increment(NumberRange range);

@@ -19,7 +19,7 @@ namespace segue::node {
 /// (docs/decisions/0004). Reactor thread only.
 class DeliveryHistory {
  public:
-  /// Returns the highest sequence that committed log records allow the queue to deliver.
+  /// Returns the committed delivery mark: the highest sequence that the queue may deliver.
   Sequence mark() const { return mark_; }
   void raise_mark(Sequence mark) { mark_ = std::max(mark_, mark); }
   /// Ends recovery. Flags every message that may have been delivered before the restart as

@@ -8,7 +8,8 @@ void ExpiryState::set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end
   if (rule_.unknown_arrival_ms == 0 || (rule_.ttl_ms < 0 && ttl_ms >= 0)) {
     rule_.unknown_arrival_ms = std::max<std::int64_t>(now_ms, 1);
   }
-  // A TTL of 0 gives only new messages a chance at immediate delivery. Existing ones expire now.
+  // With a TTL of 0, a new message gets one chance at immediate delivery before it expires.
+  // Messages that are already queued get no such chance and expire now.
   if (ttl_ms == 0 && rule_.ttl_ms != 0) end_zero_ttl_grace(end);
   rule_.ttl_ms = ttl_ms;
 }

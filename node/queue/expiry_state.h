@@ -24,8 +24,9 @@ class ExpiryState {
 
   bool in_delay_lane() const { return delay_lane_; }
   const ExpiryRule& rule() const { return rule_; }
-  /// Sets the queue's TTL, or kNoExpiration. It also applies to the existing messages, those below
-  /// `end`. `now_ms` serves as the arrival time of messages that were stored without one.
+  /// Sets the queue's TTL for both new and existing messages. kNoExpiration removes it. `end` is
+  /// the sequence of the next new message. Messages stored without an arrival time are treated as
+  /// arriving at `now_ms`.
   void set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end);
   void on_enqueued(const MessageBatch& batch) {
     has_message_ttl_ = has_message_ttl_ || batch.can_expire();

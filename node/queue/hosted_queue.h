@@ -18,8 +18,8 @@ namespace segue::node {
 
 struct HostedQueue;
 
-/// Each `*_slot` member below stores its object's index in one work list (a QueueList), which makes
-/// removal O(1). kNoSlot means that the object is not in that list.
+/// The value of a `*_slot` member when the queue is not in the corresponding work list (QueueList).
+/// Otherwise the member holds the queue's index in that list, which makes removal O(1).
 inline constexpr std::uint32_t kNoSlot = std::numeric_limits<std::uint32_t>::max();
 
 /// One FIFO sequence of messages, with its own id in the log and on disk. A queue has a lane for
@@ -43,7 +43,8 @@ struct Lane {
   std::uint32_t backoff_slot = kNoSlot;
   bool defined = false;  // the queue's settings have been loaded from the catalog
 
-  /// Returns the owning queue if this is its sub-queue for priority 0, and null otherwise.
+  /// Returns this lane as a HostedQueue, or null if it is not one. Only the lane for priority 0 is
+  /// a HostedQueue.
   HostedQueue* as_queue() const { return priority_of_lane(queue.id()) == 0 ? parent : nullptr; }
   /// Returns the owning queue's settings, or the defaults while `parent` is null.
   const QueueSettings& queue_settings() const;
@@ -55,9 +56,9 @@ struct Lane {
   bool has_waiting_readers() const;
 };
 
-/// A queue as clients see it: the name, settings, consumers, gets and deduplication window that its
-/// lanes share. It doubles as its own lane for priority 0, so a plain queue is a single object.
-/// Reactor thread only.
+/// A queue as clients see it. Holds the state that all its lanes (sub-queues) share, such as the
+/// name, settings and consumers. The Lane base class holds the messages of priority 0, so a plain
+/// queue needs only one object. Reactor thread only.
 struct HostedQueue : Lane {
   HostedQueue(QueueId id, ShardId shard, QueueTotals& totals) : Lane(id, shard, totals) {
     parent = this;
@@ -66,8 +67,8 @@ struct HostedQueue : Lane {
   bool auto_delete = false;
   bool deleting = false;      // the catalog has been asked to delete the queue
   bool had_consumer = false;  // an auto-delete queue has had a consumer; survives restarts
-  /// The number of incremental requeue tasks in progress. Delivery pauses until they finish, so
-  /// that newer messages cannot overtake the requeued ones.
+  /// The number of unfinished requeue operations, which may span several loop iterations. Delivery
+  /// pauses until they finish, so that newer messages cannot overtake the requeued ones.
   std::uint32_t pending_requeues = 0;
   std::uint32_t ready_slot = kNoSlot;
   std::uint32_t over_length_slot = kNoSlot;

@@ -28,8 +28,8 @@ class MessageGroups {
   /// still preserves their order.
   using Key = std::uint64_t;
   static constexpr Key kNoGroup = 0;
-  /// Delivery stops looking past busy groups once this many skipped or requeued messages are
-  /// waiting.
+  /// Limits the skipped or requeued messages waiting for delivery. At this limit, delivery waits at
+  /// a message whose group is busy instead of skipping it.
   static constexpr std::size_t kWindow = 10'000;
 
   /// Charges tracked messages to `memory`, which must outlive this object.
@@ -55,21 +55,21 @@ class MessageGroups {
   void deliver(Consumer& consumer, Key key, Sequence sequence);
   /// Stops tracking removed messages. Returns true if that may unblock a delivery.
   bool on_removed(NumberRange sequences);
-  /// Records that delivered messages are ready again, so that first_for() offers them.
+  /// Records that these messages were requeued, so that first_for() can return them for redelivery.
   void on_requeued(NumberRange sequences);
 
   /// Returns the oldest skipped or requeued message that `consumer` may receive, or 0 if none.
   Sequence first_for(const Consumer& consumer) const;
-  /// Counts the consecutive skipped or requeued messages that start at `first` and share its group,
-  /// up to `max_count`.
+  /// Returns how many held messages can be delivered together starting at `first`, up to
+  /// `max_count`. They must be consecutive and belong to the same group.
   std::uint32_t run_length(Sequence first, std::uint32_t max_count) const;
   /// Returns the group of a skipped, requeued or unacknowledged message, or kNoGroup.
   Key key_at(Sequence sequence) const;
 
-  /// Schedules a consumer that gained credit for delivery, if groups that it owns have messages
-  /// waiting.
+  /// Call when `consumer` gains credit. Schedules a delivery to it if any of its groups has
+  /// messages waiting.
   void on_credit(Consumer& consumer);
-  /// Removes a cancelled consumer from those scheduled for delivery.
+  /// Call when `consumer` is cancelled. Drops any delivery that is scheduled for it.
   void on_stopped(const Consumer& consumer);
   bool has_held_for(const Consumer& consumer) const { return ready_.contains(&consumer); }
   /// Returns and clears the consumers scheduled for delivery. Each has credit and owns a group with
@@ -109,8 +109,8 @@ class MessageGroups {
   RangeSet ungrouped_;  // requeued messages that have no group
   std::size_t held_ = 0;
   std::size_t owned_ = 0;
-  /// The groups with skipped or requeued messages, keyed by owning consumer (null if unowned) and
-  /// then by the sequence of their oldest such message.
+  /// The groups that have held messages. The outer key is the group's owner, or null if it has
+  /// none. The inner key is the sequence of the group's oldest held message.
   std::unordered_map<const Consumer*, std::map<std::uint64_t, Group*>> ready_;
   std::map<std::pair<PeerId, std::uint64_t>, Consumer*> runnable_;
 };

@@ -9,7 +9,8 @@
 
 namespace segue::node {
 
-/// The ascending batch positions of the messages with one priority. Empty means the entire batch.
+/// The messages of a batch that share one priority. `positions` holds their indexes in ascending
+/// order. It is empty if the entire batch has this priority.
 struct PriorityPositions {
   std::uint8_t priority = 0;
   std::vector<std::uint32_t> positions;

@@ -29,7 +29,7 @@ namespace segue::node {
 /// Invariant: written_through <= stored_through < end. Reactor thread only.
 class MessageWindow {
  public:
-  /// Returns the sequence after the newest message in the queue, ignoring uncommitted publishes.
+  /// Returns one past the sequence number of the newest committed message.
   Sequence end() const { return end_; }
   Sequence applied_through() const { return Sequence{end_.value - 1}; }
   /// Returns the messages that are in memory.
@@ -40,8 +40,9 @@ class MessageWindow {
     std::uint64_t count = 0;
     std::uint64_t body_bytes = 0;
   };
-  /// Appends the messages of `batch` at `positions` (all if empty), numbered from `first`. Skips
-  /// sequences below end(): replay can repeat messages that were stored after the checkpoint.
+  /// Appends messages from `batch` and numbers them from `first`. `positions` selects the messages;
+  /// an empty span selects all. Skips messages numbered below end(), because WAL replay can repeat
+  /// messages that the queue already has.
   Appended append(Sequence first, const MessageBatchPtr& batch,
                   std::span<const std::uint32_t> positions, std::int64_t arrived_ms);
   /// Deletes `range` from memory and disk. Returns the body bytes deleted.
@@ -57,11 +58,13 @@ class MessageWindow {
 
   /// Returns consecutive messages starting at `range.first`, if that message is in memory.
   std::optional<MessageRun> find_in_memory(NumberRange range) const;
-  /// Returns the first consecutive unsettled messages at or after `from`, in memory or on disk.
+  /// Returns the sequence range of the first run of unsettled messages at or after `from`. Searches
+  /// both memory and disk.
   std::optional<NumberRange> first_range(QueueId lane, Sequence from,
                                          const storage::MessageStore& disk) const;
-  /// Appends about `max_bytes` of the in-memory messages after `after` to `runs`. Returns the last
-  /// sequence examined. Every unsettled message after written_through() is in memory.
+  /// Appends about `max_bytes` of in-memory messages to `runs`, starting after sequence number
+  /// `after`. Returns the last sequence number examined. Skips messages that are only on disk;
+  /// there are none after written_through().
   Sequence collect(Sequence after, std::uint64_t max_bytes, std::vector<MessageRun>& runs) const;
   /// Returns the body bytes of the unsettled messages in `range`, wherever they are.
   std::uint64_t body_bytes(QueueId lane, NumberRange range,
@@ -89,20 +92,22 @@ class MessageWindow {
 
   // ---- Storing and evicting
 
-  /// Returns about `max_bytes` of the oldest messages not yet submitted to the disk, for the caller
-  /// to write. Unless the result is empty, finish_store() must be called before the next call.
+  /// Returns the next messages to write to disk, about `max_bytes` in total. If there are any, the
+  /// caller must write them and call finish_store() before asking for more.
   std::vector<MessageRun> begin_store(std::uint64_t max_bytes, const ExpiryState& expiry);
-  /// Reports the result of the write. If it failed, begin_store() returns its messages again.
+  /// Ends the write that begin_store() started. If `written` is false, the next begin_store()
+  /// returns the same messages again.
   void finish_store(bool written);
   bool storing() const { return storing_; }
   bool has_unstored() const { return messages_->highest() > stored_through_; }
   std::uint64_t unstored_bytes() const { return unstored_bytes_; }
-  /// Returns the sequence up to which every unsettled message can be loaded from disk.
+  /// Returns the last sequence number covered by a completed disk write. Every unsettled message up
+  /// to it can be loaded from disk.
   Sequence written_through() const { return written_through_; }
   /// Returns true if every unsettled message up to `through` can be loaded from disk.
   bool is_written(Sequence through) const;
-  /// Frees messages that are already on disk, except for the next `keep` bytes to deliver. `cursor`
-  /// is the next sequence to deliver. Returns the bytes freed.
+  /// Frees the memory of undelivered messages that are already on disk. Keeps the first `keep`
+  /// bytes from `cursor`, the next message to deliver. Returns the bytes freed.
   std::uint64_t evict_after(Sequence cursor, std::uint64_t keep);
   /// Frees messages that are already on disk and precede `cursor`, the next sequence to deliver.
   /// Returns the bytes freed.

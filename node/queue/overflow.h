@@ -12,31 +12,35 @@
 
 namespace segue::node {
 
-/// Applies the limits of a reject-publish queue, counting uncommitted messages as present. Moves
-/// the messages that do not fit from `positions` (indexes into `batch`; all if empty) to `refused`.
-/// Returns false if none fits.
+/// Enforces the length limits of a reject-publish queue. Uncommitted messages count toward them.
+///
+/// `positions` lists the messages to check, as indexes into `batch`. An empty list means the entire
+/// batch. Messages that do not fit are moved to `refused`. Returns false if none fits.
 bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch,
                      std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused);
 
-/// Returns the body bytes of the messages at `positions` (all if empty).
+/// Returns the total body size of the messages at `positions` in `batch`. An empty list means the
+/// entire batch.
 std::uint64_t body_bytes_at(const MessageBatch& batch, const std::vector<std::uint32_t>& positions);
 
-/// Subtracts the messages of `target` from the uncommitted totals used to enforce the queue's
-/// length limits. Call when their enqueue commits or is abandoned.
+/// Stops counting the messages of `target` as uncommitted when the queue's length limits are
+/// checked. Call when their enqueue commits or is abandoned.
 void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatch& batch);
 
 /// Returns the QUEUE_FULL error that the producer receives.
 v1::Error overflow_error(const HostedQueue& hosted);
 
-/// Remembers messages that some queues of a shard accepted and others refused, so that a resend
-/// gets the same refusal. Kept only in memory: a crash between the commit and the confirm loses the
-/// refusal. Reactor thread only.
+/// Remembers which queues refused a message that other queues of the shard accepted. If the
+/// producer resends the message, it gets the same refusals.
+///
+/// Refusals are kept only in memory. They are lost if the node crashes after the commit but before
+/// the confirm. Reactor thread only.
 class PartialRefusals {
  public:
   void add(const std::string& producer, std::uint64_t seq, QueueId queue);
   /// Returns the queues that refused the message, or null.
   const std::vector<QueueId>* find(const std::string& producer, std::uint64_t seq) const;
-  /// Drops the entries below `seq`, whose confirms the producer has received.
+  /// Forgets the producer's messages below `seq`. Call once it has received their confirms.
   void forget_below(const std::string& producer, std::uint64_t seq);
   bool empty() const { return producers_.empty(); }
 

@@ -15,7 +15,8 @@ class PolicySource {
   virtual bool has_stale_queues() const = 0;
   /// Applies the current policies to `queue` if it is out of date.
   virtual void catch_up(QueueId queue) = 0;
-  /// Adds the queue's effective settings, and the source of each, to `to`.
+  /// Fills in the description `to` with the queue's effective settings. Each names the policy or
+  /// queue argument that it comes from.
   virtual void describe(QueueId queue, v1::QueueDescription& to) const = 0;
 };
 

@@ -8,10 +8,11 @@
 
 namespace segue::node {
 
-/// A Queue's counters including proposed commands: those submitted to the log but not yet applied.
+/// Tracks the effect of a queue's proposed commands. A command is proposed when it has been
+/// submitted to the log but not yet applied.
 struct ProposalState {
   Sequence next_sequence{1};           // assigned to the next proposed message
-  Sequence mark{0};                    // highest deliverable sequence once the log commits
+  Sequence mark{0};                    // latest proposed limit on the sequences to deliver
   std::uint64_t next_dead_number = 1;  // assigned to the next proposed dead letter
   std::uint64_t bytes = 0;             // pending body bytes; counted only under a byte limit
   std::uint32_t dead = 0;              // pending messages that will be enqueued as dead letters
@@ -22,9 +23,9 @@ struct ProposalState {
     SEGUE_CHECK(next_sequence > applied_through);
     return next_sequence.value - 1 - applied_through.value - dead;
   }
-  /// These functions subtract an enqueue's bytes or dead letters once it commits or is abandoned.
-  /// They stop at 0, because the enqueue was never counted if the queue has since been recreated or
-  /// given its byte limit.
+  /// These functions reduce the pending counts when an enqueue commits or is abandoned. They stop
+  /// at 0, because the enqueue may never have been counted. That happens if the queue was
+  /// recreated, or got its byte limit, after the enqueue was proposed.
   void release_bytes(std::uint64_t count) { bytes -= std::min(count, bytes); }
   void release_dead(std::uint32_t count) { dead -= std::min(count, dead); }
 };

@@ -213,8 +213,8 @@ Queue::Next Queue::next_requeued(NumberRange range, std::uint32_t max_count,
 Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms) {
   skip_dead_gap();
   if (window_.has_gap() && cursor_ >= window_.gap_begin()) {
-    // The next message is only on disk, so nothing prefetched remains. Reset the prefetched byte
-    // count, which may still include messages that were removed without being delivered.
+    // The next message is only on disk, so the count of prefetched bytes must be zero. Reset the
+    // count, because it may still include messages that were removed without being delivered.
     window_.reset_read_ahead();
     return {Wait::kDisk, {}};
   }
@@ -228,9 +228,9 @@ Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms
     on_lost(ready_ - std::min(sets_->requeued.count(), ready_));
     return {};
   }
-  // Move the delivery position past settled messages now. The log authorizes deliveries only a
-  // fixed distance beyond that position, so a long stretch of settled messages would stall the
-  // queue.
+  // Move the cursor past settled messages, even if nothing can be delivered yet. Delivery stops at
+  // the logged delivery mark, which is at most a fixed distance ahead of the cursor. A long run of
+  // settled messages could otherwise stall the queue.
   cursor_ = run->first;
   run->count = std::min(run->count, max_count);
   if (durable() && run->last() > history_.mark()) {
@@ -350,8 +350,8 @@ std::vector<NumberRange> Queue::end_backoff(std::int64_t now_ms, std::size_t& bu
       make_ready({range.first, std::min(range.last, cursor_.value - 1)});
     }
     if (range.last < cursor_.value) continue;
-    // After a restart, messages in backoff can lie ahead of the delivery position. Delivery reaches
-    // them in order, so they only need to be counted as ready.
+    // After a restart, a message in retry backoff can be ahead of the cursor. Just count it as
+    // ready. It is delivered when the cursor reaches it.
     on_requeued({std::max(range.first, cursor_.value), range.last});
   }
   return ended;
@@ -417,8 +417,8 @@ std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64
   } else {
     cursor_ = Sequence{head->last + 1};
     window_.consume_read_ahead(bytes);
-    // If the taken messages were only on disk, exclude them from the range still to be prefetched.
-    // finish_load() then discards any read of that range that is in progress.
+    // Do not prefetch the messages that were just taken. If a read of them is already in progress,
+    // finish_load() discards its result.
     if (window_.has_gap() && cursor_ > window_.gap_begin()) {
       window_.reset_read_ahead();
       window_.shrink_gap(cursor_);
@@ -519,8 +519,8 @@ std::optional<Queue::LoadPlan> Queue::plan_load(std::uint64_t window) const {
   if (!sets_->requeued.empty()) {
     NumberRange first = sets_->requeued.front();
     if (by_sequence_) {
-      // With message groups, load the specific message that next_at() could not find in memory, if
-      // that message is still ready.
+      // A queue with message groups needs one specific message: `wanted`, which next_at() did not
+      // find in memory. Start the load there if that message is still ready.
       if (!sets_->requeued.find_from(sets_->wanted.value, &first) ||
           first.first > sets_->wanted.value) {
         return plan_gap_load(window);

@@ -22,7 +22,8 @@
 
 namespace segue::node {
 
-/// When a publish is confirmed: without logging it, once it is written, or once it is synced.
+/// Determines when a publish is confirmed. kSync waits for the WAL sync, and kInterval only for the
+/// WAL write. kTransient does not write the message to the WAL.
 enum class QueueDurability : std::uint8_t { kTransient, kInterval, kSync };
 
 /// The delivery order of one lane: which messages are ready, and which comes next. A lane is the
@@ -67,23 +68,28 @@ class Queue {
   std::uint64_t ready() const { return ready_; }
   std::uint64_t unacked() const { return unacked_; }
   std::uint64_t in_backoff() const { return sets_->backoff.count(); }
-  /// Returns the number of ranges of undelivered messages whose removal has not committed yet.
+  /// Returns how many sequence ranges are waiting for their removal to commit. Covers only
+  /// undelivered messages.
   std::size_t pending_removal_ranges() const { return sets_->removing.ranges().size(); }
   /// Returns the body bytes of the ready messages, or 0 unless track_ready_bytes() is on.
   std::uint64_t ready_bytes() const { return ready_bytes_; }
   /// Starts maintaining ready_bytes(), or stops if `disk` is null. `disk` supplies the sizes of
   /// stored messages and must outlive the queue.
   void track_ready_bytes(const storage::MessageStore* disk);
-  /// Moves the queue's counts to `totals`. `stored_bytes` is the size of its bodies on disk.
+  /// Counts this queue in `totals` from now on, instead of in its previous QueueTotals.
+  /// `stored_bytes` is the size of the queue's message bodies on disk.
   void attach_totals(QueueTotals& totals, std::uint64_t stored_bytes);
   QueueTotals& totals() const { return *totals_; }
 
   // ---- Applying committed commands, in log order
 
-  /// Appends ready messages. See MessageWindow::append().
+  /// Appends the messages of `batch` at `positions` and makes them ready. Empty `positions` selects
+  /// all messages. Their sequences start at `first`.
   void apply_enqueue(Sequence first, const MessageBatchPtr& batch,
                      std::span<const std::uint32_t> positions, std::int64_t arrived_ms);
-  /// Appends messages that a length limit refused, as dead letters numbered from `first_number`.
+  /// Like apply_enqueue(), but for messages that the queue's length limit rejected. They become
+  /// dead letters immediately. Dead letters have their own numbering, which continues at
+  /// `first_number`.
   void apply_enqueue_dead(Sequence first, const MessageBatchPtr& batch,
                           std::span<const std::uint32_t> positions, std::int64_t time_ms,
                           std::uint64_t first_number);
@@ -109,17 +115,17 @@ class Queue {
     kNothing,  // the messages in Next::run can be delivered
     kEmpty,    // no message is ready
     kDisk,     // the next message must be loaded from disk
-    kMark,     // the log must first record that the message may be delivered (DeliveryHistory)
+    kMark,     // delivery must wait for a WAL record that permits it (see DeliveryHistory)
     kExpired,  // the messages in Next::run have expired; pass them to take_expired()
   };
   struct Next {
     Wait wait = Wait::kEmpty;
     MessageRun run;
   };
-  /// Returns the next run of at most `max_count` consecutive messages, without taking it.
+  /// Peeks at the next messages to deliver. Returns at most `max_count` consecutive messages.
   Next next(std::uint32_t max_count, std::int64_t now_ms);
-  /// Makes next() ignore messages that were requeued or passed to skip(). A queue with message
-  /// groups fetches those with next_at() once their group can be delivered.
+  /// Enables delivery by message group. next() then ignores requeued and skipped messages. The
+  /// caller fetches them with next_at() when their group can be delivered.
   void select_by_sequence() { by_sequence_ = true; }
   /// Returns consecutive requeued or skipped messages starting at `sequence`, or kEmpty if that
   /// message is no longer ready.
@@ -136,8 +142,8 @@ class Queue {
   void make_ready(NumberRange range);
   /// Holds delivered messages in backoff until `until_ms`. During replay, 0 cancels a backoff.
   void schedule_retry(NumberRange range, std::int64_t until_ms);
-  /// Makes messages ready whose backoff has elapsed. Returns at most `budget` ranges and subtracts
-  /// their count from `budget`.
+  /// Makes messages ready again once their retry backoff has elapsed, and returns their ranges.
+  /// Each range uses one unit of `budget`. Stops when `budget` reaches 0.
   std::vector<NumberRange> end_backoff(std::int64_t now_ms, std::size_t& budget);
 
   // ---- Taking ready messages without delivering them. The caller must then settle them.
@@ -147,16 +153,17 @@ class Queue {
     std::uint64_t count = 0;
   };
   ReadyRanges take_all_ready();
-  /// Takes the oldest consecutive ready messages, in memory or not: at most `max_count`, and no
-  /// more than needed to reach `enough_bytes` of bodies. Returns nullopt if none is ready.
+  /// Takes consecutive ready messages from the head of the queue, even if they are only on disk.
+  /// Stops after `max_count` messages, or once their bodies total `enough_bytes`. Returns nullopt
+  /// if no message is ready.
   std::optional<NumberRange> take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
                                        const storage::MessageStore& disk);
-  /// `found` lists expired, unsettled messages. Withdraws from delivery those that are ready, and
-  /// returns them.
+  /// Takes and returns the messages in `found` that are ready. `found` must list only expired,
+  /// unsettled messages.
   std::vector<NumberRange> take_expired(const std::vector<NumberRange>& found);
   void take_expired(const MessageRun& run);
-  /// Marks delayed messages as being removed, because they are due or cancelled. Call this on the
-  /// sub-queue for delayed messages, where ready() counts the messages still waiting.
+  /// Takes delayed messages that are now due or were cancelled. Call only on the sub-queue for
+  /// delayed messages, which counts its waiting messages as ready.
   void take_delayed(const std::vector<NumberRange>& ranges);
   /// Returns the delayed messages in `range` that have been neither enqueued nor cancelled yet.
   std::vector<NumberRange> find_waiting(NumberRange range, const storage::MessageStore& disk) const;
@@ -169,11 +176,11 @@ class Queue {
     Sequence through;
     bool requeued = false;  // reloads requeued messages rather than reading ahead
   };
-  /// Returns the range to load so that about the next `window` bytes to deliver are in memory.
-  /// Returns nullopt if enough is loaded or a load is in progress.
+  /// Returns the next range to read from disk. The goal is to keep about `window` bytes of upcoming
+  /// deliveries in memory. Returns nullopt if enough is loaded or a load is in progress.
   std::optional<LoadPlan> plan_load(std::uint64_t window) const;
-  /// Adds the loaded messages. Returns the ranges that were missing or corrupt. They are no longer
-  /// ready, and the caller must settle them.
+  /// Adds the messages read from disk to memory. Returns the ranges of missing or corrupt messages.
+  /// Those messages are no longer ready, and the caller must settle them.
   std::vector<NumberRange> finish_load(const LoadPlan& plan, const storage::LoadedMessages& loaded);
 
   /// Frees the internal containers that are empty, so that an idle queue uses no heap memory.
@@ -202,10 +209,10 @@ class Queue {
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
   Next next_undelivered(std::uint32_t max_count, std::int64_t now_ms);
   Next check_expiry(MessageRun run, std::int64_t now_ms) const;
-  /// Returns the next consecutive undelivered messages in memory, up to `through`. Moves the
-  /// delivery position past dead letters and messages in backoff or being removed.
+  /// Returns the first run of ready, in-memory messages in [cursor_, through]. Advances `cursor_`
+  /// past any unavailable messages before that run (see find_unavailable()).
   std::optional<MessageRun> first_undelivered(Sequence through);
-  /// Returns the first consecutive ready messages, in memory or on disk, ignoring requeued ones.
+  /// Returns the first range of ready messages at or after `cursor_`, including messages on disk.
   std::optional<NumberRange> undelivered_head(const storage::MessageStore& disk) const;
   /// Finds the first range, at or after `sequence`, of messages that are dead letters, in retry
   /// backoff or being removed. Returns false if there is none.
@@ -223,8 +230,8 @@ class Queue {
   /// Corrects the counts after `count` ready messages turned out to be missing or corrupt.
   void on_lost(std::uint64_t count);
   void set_ready(std::uint64_t ready);
-  /// Lowers the ready count, stopping at 0. The count can be too low after recovery, which
-  /// subtracts all dead letters from the stored messages even if some are missing on disk.
+  /// Lowers the ready count, but not below 0. The count can already be too low: recovery computes
+  /// it as stored messages minus dead letters, and some dead letters may be missing from disk.
   void subtract_ready(std::uint64_t count) { set_ready(ready_ - std::min(count, ready_)); }
   void subtract_ready_bytes(std::uint64_t bytes) {
     if (sizes_ != nullptr) ready_bytes_ -= std::min(bytes, ready_bytes_);
@@ -237,7 +244,8 @@ class Queue {
   ExpiryState expiry_;
   DeliveryHistory history_;
   QueueStats stats_;
-  [[no_unique_address]] ProposalState proposed_;  // the next three fields fit in its padding
+  // The attribute saves memory by letting the next three fields use ProposalState's tail padding.
+  [[no_unique_address]] ProposalState proposed_;
   const ShardId shard_;
   QueueDurability durability_ = QueueDurability::kSync;
   bool by_sequence_ = false;

@@ -187,7 +187,7 @@ Sequence QueueMessages::collect(Sequence after, Sequence through, std::uint64_t 
     if (!block.batch) continue;
     const std::size_t before = runs.size();
     live_runs(block, std::max(block.first, after.next()), block.last(), runs);
-    // A block whose messages after `after` are all settled does not count towards `max_bytes`.
+    // Count the block towards `max_bytes` only if it contributed a message.
     if (runs.size() > before) bytes += block.bytes();
   }
   return examined;

@@ -32,29 +32,32 @@ class QueueMessages {
 
   struct Settled {
     std::uint64_t messages = 0;
-    std::uint64_t body_bytes = 0;  // counts only messages after `counted_after`
+    std::uint64_t body_bytes = 0;
   };
-  /// Removes the messages in `range` that are present.
+  /// Removes the messages in `range` from memory, and returns their count and body size. The size
+  /// includes only messages with a sequence above `counted_after`.
   Settled settle(NumberRange range, Sequence counted_after);
 
   /// Returns the first run of consecutive messages from one batch within [from, through], if any.
   std::optional<MessageRun> first_run(Sequence from, Sequence through) const;
-  /// Appends the messages in (after, through] to `runs`, a block at a time, until `max_bytes` is
-  /// reached. Returns the last sequence examined, or `after` if there was none.
+  /// Appends the messages with sequences in (after, through] to `runs`. Stops at the end of the
+  /// block that reaches `max_bytes`. Returns the last sequence examined, or `after` if there was
+  /// none.
   Sequence collect(Sequence after, Sequence through, std::uint64_t max_bytes,
                    std::vector<MessageRun>& runs) const;
-  /// Returns the body bytes in (after, through].
+  /// Returns the total body size of the messages with sequences in (after, through].
   std::uint64_t body_bytes(Sequence after, Sequence through) const;
   std::uint64_t count_messages() const;
 
   struct Expired {
-    std::vector<NumberRange> ranges;  // ascending; every sequence is an unsettled message
+    std::vector<NumberRange> ranges;  // sequences of the expired messages, ascending
     Sequence scanned_through;         // the last sequence examined
     bool more = false;                // the scan stopped before the end
     std::uint64_t examined = 0;       // blocks plus messages examined
   };
-  /// Finds expired messages at or after `from`, ready or not, stopping after about `max_ranges`
-  /// ranges. Skips blocks in which nothing can have expired since the previous scan.
+  /// Finds expired messages, starting at sequence `from`. Includes messages that are not ready,
+  /// such as unacked ones. Stops after finding about `max_ranges` ranges. Skips blocks in which
+  /// nothing can have expired since the previous scan.
   Expired find_expired(Sequence from, const ExpiryState& expiry, std::int64_t now_ms,
                        std::size_t max_ranges) const;
   /// Makes find_expired() report expired messages in `range` again.
@@ -62,8 +65,8 @@ class QueueMessages {
   /// Returns true if any message in memory may have a per-message TTL.
   bool has_message_ttl() const;
 
-  /// Skips about `bytes` of blocks, starting at `from`, and returns the first sequence of the next
-  /// block. Returns the sequence after the last block if there is no next one.
+  /// Returns the sequence that lies about `bytes` past `from`, rounded up to the start of a block.
+  /// If no block starts that late, returns the sequence after the last block.
   Sequence block_after(Sequence from, std::uint64_t bytes) const;
   /// Drops the blocks that lie entirely within `range`. Returns the bytes freed.
   std::uint64_t evict(NumberRange range);
@@ -77,7 +80,7 @@ class QueueMessages {
     std::uint32_t live = 0;                      // number of unsettled messages
     std::unique_ptr<std::uint64_t[]> settled{};  // one bit per message; null if none is set
     std::int64_t arrived_ms = 0;
-    /// Caches the earliest per-message expiry time that find_expired() has not reported yet.
+    /// When the next per-message TTL in this block runs out. 0 makes find_expired() rescan it.
     mutable std::int64_t next_expiry_ms = 0;
 
     Sequence last() const { return first.next(count - 1); }

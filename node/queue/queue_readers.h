@@ -11,8 +11,8 @@
 
 namespace segue::node {
 
-/// A get request that is waiting for a disk read, or for the log to record that the next message
-/// may be delivered (see DeliveryHistory).
+/// A get request that cannot be answered yet. It waits for a disk read, or for the WAL record that
+/// permits the delivery (see DeliveryHistory).
 struct WaitingGet {
   PeerId peer;
   std::uint64_t request_id = 0;
@@ -24,9 +24,10 @@ struct WaitingGet {
 struct QueueReaders {
   ConsumerRing ring;
   std::map<std::pair<PeerId, std::uint64_t>, Consumer*> consumers;
-  /// With single active consumer, all consumers in subscription order; the first is active. A
-  /// cancelled consumer stays first until it has settled its deliveries, because any that it
-  /// requeues must reach its successor before newer messages.
+  /// The consumers of a single-active-consumer queue, in subscription order. The first is active.
+  ///
+  /// If the active consumer is cancelled, it stays first until it has settled its deliveries. The
+  /// next consumer thus receives any requeued messages before newer ones.
   std::map<std::uint64_t, Consumer*> line;
   std::deque<WaitingGet> gets;
 
@@ -39,8 +40,8 @@ struct QueueReaders {
   }
   /// Unsubscribes `consumer`, but keeps its position in the single-active-consumer order (`line`).
   void remove(const Consumer& consumer) { consumers.erase({consumer.peer(), consumer.number()}); }
-  /// Removes `consumer` from the single-active-consumer order. Returns the consumer that becomes
-  /// active as a result, or null.
+  /// Removes `consumer` from `line`. Returns the standby consumer that takes over as the active
+  /// one, or null if none does.
   Consumer* leave_line(Consumer& consumer) {
     const bool was_active = serves(consumer);
     line.erase(consumer.line_position_);
@@ -53,7 +54,8 @@ struct QueueReaders {
     for (const auto& [position, consumer] : line) consumer->in_line_of_ = nullptr;
     line.clear();
   }
-  /// Returns false if `consumer` is on standby for a single active consumer.
+  /// Returns true if `consumer` may receive messages. In a single-active-consumer queue, only the
+  /// active consumer may.
   bool serves(const Consumer& consumer) const {
     return consumer.in_line_of_ == nullptr || line.begin()->second == &consumer;
   }

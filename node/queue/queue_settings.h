@@ -41,7 +41,7 @@ struct RetryBackoff {
   std::int64_t factor = 1;
 
   bool any() const { return min_ms > 0; }
-  /// Returns the backoff for a message that was requeued `earlier` times before.
+  /// Returns the backoff for a message. `earlier` is the number of times it was already requeued.
   std::int64_t backoff_ms(std::uint32_t earlier) const;
 };
 
@@ -53,7 +53,7 @@ struct QueueSettings {
   Duration expires{};             // delete the queue when unused this long; 0: never
   Duration consumer_timeout{};    // requeue if unacknowledged this long; 0: never
   std::unique_ptr<const DeadLettering> dead_letters;  // null disables dead-lettering
-  /// The max number of times a message is requeued. The next failed delivery removes it.
+  /// The max number of times a message is requeued. One more failed delivery removes the message.
   std::optional<std::uint32_t> delivery_limit;
   std::int64_t ttl_ms = kNoExpiration;
   QueueLimits limits;

@@ -15,8 +15,8 @@
 
 namespace segue::node {
 
-/// An unordered set of queues or lanes with O(1) insertion and removal. Each entry stores its own
-/// index in the member `kSlot`.
+/// An unordered set of queues or sub-queues with O(1) insertion and removal. Each entry stores its
+/// own index in the member `kSlot`.
 template <typename Entry, std::uint32_t Entry::*kSlot>
 class QueueList {
  public:
@@ -46,9 +46,9 @@ class QueueList {
   std::vector<Entry*> queues_;
 };
 
-/// Owns all queues of the node and their lanes: the sub-queues for each priority and for delayed
-/// messages. Work lists name those that need attention, so that no periodic task has to visit idle
-/// queues. Reactor thread only.
+/// Owns all queues of the node and their lanes. A lane is a sub-queue for one priority or for
+/// delayed messages. Also keeps lists of the queues that have pending work, so that periodic tasks
+/// can skip idle queues. Reactor thread only.
 class QueueTable {
  public:
   /// Returns the queue, or null if `id` is unknown or names an internal sub-queue.
@@ -56,7 +56,8 @@ class QueueTable {
     const auto at = queues_.find(id);
     return at == queues_.end() ? nullptr : at->second.get();
   }
-  /// Returns the sub-queue with this id, or null. A queue's own id names its priority 0 sub-queue.
+  /// Returns the sub-queue with this id, or null. The priority 0 sub-queue has the same id as its
+  /// queue.
   Lane* find(QueueId id) const {
     if (priority_of_lane(id) == 0) return find_queue(id);
     const auto at = lanes_.find(id);
@@ -72,10 +73,11 @@ class QueueTable {
   /// Returns the number of queues, not counting their internal sub-queues.
   std::size_t size() const { return queues_.size(); }
   std::vector<Lane*> all_lanes() const;
-  /// Returns the sums over all virtual hosts, except for `body_bytes`.
+  /// Returns the queue and message counts of all virtual hosts combined. The result's `body_bytes`
+  /// is not meaningful.
   QueueTotals totals() const;
-  /// Returns the message totals of `vhost`. Unless a queue uses them (Queue::attach_totals()), the
-  /// next call may invalidate the reference.
+  /// Returns the message totals of `vhost`. The reference stays valid while a queue is attached to
+  /// it (see Queue::attach_totals()). Otherwise the next call may invalidate it.
   QueueTotals& totals_of(const std::string& vhost);
   std::size_t vhosts() const { return vhosts_.size(); }
   std::uint64_t body_bytes(std::string_view vhost) const;

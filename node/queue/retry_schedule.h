@@ -46,7 +46,8 @@ class RetrySchedule {
   Map::iterator take(Map::iterator at);
 
   Map spans_;
-  std::set<std::pair<std::int64_t, std::uint64_t>> by_time_;  // (until_ms, first) of each span
+  /// The entries of spans_ in retry order, as (retry time, first sequence number).
+  std::set<std::pair<std::int64_t, std::uint64_t>> by_time_;
   std::uint64_t count_ = 0;
 };
 

@@ -11,11 +11,12 @@
 
 namespace segue::node {
 
-/// One consumer's unacknowledged deliveries, by delivery number. Consecutive messages share one
-/// entry, which is split only by a settlement in its middle. Reactor thread only.
+/// One consumer's unacknowledged deliveries, keyed by delivery number. Consecutive messages share
+/// one entry. Settling a message in the middle of an entry splits the entry. Reactor thread only.
 class Unacked {
  public:
-  /// Messages of one queue with consecutive delivery numbers and sequences.
+  /// A range of messages from one queue. Their delivery numbers are consecutive, and so are their
+  /// sequence numbers in the queue.
   struct Run {
     QueueId queue;
     Sequence first;
@@ -25,16 +26,19 @@ class Unacked {
     NumberRange sequences() const { return {first.value, first.value + count - 1}; }
   };
 
-  /// Adds deliveries numbered from `number`, which must exceed all existing numbers. With `exact`,
-  /// messages of different sizes are not merged, so settling one releases exactly its size.
+  /// Adds the deliveries in `run`. `number` is the first one's delivery number, and must exceed all
+  /// existing numbers.
+  ///
+  /// An entry stores only the total size of its messages. Set `exact` to keep bytes() accurate:
+  /// `run` then joins the previous entry only if their messages have the same size.
   void add(std::uint64_t number, Run run, bool exact);
   /// Bounds the work of one take().
   struct Limit {
     std::size_t runs = std::numeric_limits<std::size_t>::max();
     std::uint64_t messages = std::numeric_limits<std::uint64_t>::max();
   };
-  /// Moves the deliveries in `numbers` to `taken`, lowest first. Returns the number of messages
-  /// moved.
+  /// Removes the deliveries in the range `numbers` and appends them to `taken`, in order. Returns
+  /// how many were removed.
   std::uint64_t take(NumberRange numbers, std::vector<Run>& taken, const Limit& limit);
   std::uint64_t take(NumberRange numbers, std::vector<Run>& taken) {
     return take(numbers, taken, Limit());

@@ -10,7 +10,7 @@ namespace segue::node {
 
 namespace {
 
-// Unlike a full disk, this reason for blocking publishes clears by itself within moments.
+// The reason reported while publishes are blocked briefly, although the disk is not full.
 constexpr char kWalNotReady[] = "disk: waiting for the next write-ahead log file to be created";
 
 /// Garbage collection counts as stalled if it reclaims nothing for this long. Compacting one
@@ -72,11 +72,11 @@ bool AdmissionControl::should_wait_for_gc(const storage::DiskStats& stats, TimeP
   const storage::GcStats& gc = stats.gc;
   const std::uint64_t reclaimed = gc.reclaimed_bytes + gc.dropped_bytes;
   const std::uint64_t garbage = gc.paused ? 0 : gc.debt_bytes - gc.paused_debt_bytes;
-  // Consuming always leaves a little garbage, which is not worth waiting for.
+  // Do not block publishes to collect a small amount of garbage. Consuming always leaves some.
   const std::uint64_t min_garbage = free_disk_limit_ / (waiting_for_gc_ ? 32 : 16);
   const std::uint64_t min_free = 2 * free_disk_limit_ + (waiting_for_gc_ ? min_garbage : 0);
   const bool wanted = stats.free_bytes < min_free && garbage > min_garbage;
-  // The stall timer restarts on progress, and runs only while there is garbage to wait for.
+  // Restart the stall timer whenever garbage collection frees space or is not needed.
   if (!wanted || reclaimed != reclaimed_ || last_progress_ == TimePoint()) last_progress_ = now;
   reclaimed_ = reclaimed;
   waiting_for_gc_ = wanted && now < last_progress_ + kGcStallTimeout;

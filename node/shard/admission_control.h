@@ -12,7 +12,7 @@ namespace segue::node {
 /// condition can clear, and refused publishes can then be resent. Reactor thread only.
 class AdmissionControl {
  public:
-  /// `wal_limit` is the max number of WAL bytes written since the last checkpoint.
+  /// Publishes are blocked if the WAL grows by more than `wal_limit` bytes without a checkpoint.
   AdmissionControl(const MemoryBudget& memory, std::uint64_t free_disk_limit,
                    std::uint64_t wal_limit)
       : memory_(memory), free_disk_limit_(free_disk_limit), wal_limit_(wal_limit) {}
@@ -23,7 +23,7 @@ class AdmissionControl {
   }
   bool closed() const { return !reason().empty(); }
   /// Returns true if the disk is full. That can last indefinitely, so publishes should fail rather
-  /// than wait. Returns false while they are only waiting for garbage collection.
+  /// than wait. Returns false while garbage collection is expected to free space.
   bool out_of_space() const { return out_of_space_; }
 
   /// Blocks or unblocks publishes based on memory use. Cheap enough to call before every publish.

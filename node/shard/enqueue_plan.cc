@@ -73,9 +73,9 @@ void EnqueuePlan::add(HostedQueue& hosted, Positions positions, bool dead) {
 }
 
 void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
-  // Before a consumer gets a message, the log must record that it may be delivered, so that a
-  // restart can flag it as redelivered. If the queue's backlog is below this limit, the enqueue
-  // record includes that permission, which saves a second commit.
+  // The log must mark a message as possibly delivered before a consumer gets it. After a restart,
+  // that mark sets the redelivered flag. If the backlog is below this limit, the enqueue record
+  // carries the mark, which saves a second commit.
   constexpr std::uint64_t kMarkedBacklog = 10'000;
   Queue& queue = lane.queue;
   if (!queue.durable()) return transient_.push_back({&lane, std::move(positions), dead});
@@ -85,8 +85,8 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   EnqueueTarget& target = durable_.back();
   const std::uint32_t count = target.count(*batch_);
   proposed.next_sequence = target.first.next(count);
-  // Always fsync dead letters. Target queues deduplicate them by number, so a number reused after a
-  // crash would make them discard a new dead letter.
+  // Always fsync dead letters, so that their sequence numbers are not reused after a crash. A
+  // target queue would discard a dead letter with a reused number as a duplicate.
   sync_ = sync_ || dead || queue.durability() == QueueDurability::kSync;
   if (dead) {
     target.first_dead_number = proposed.next_dead_number;

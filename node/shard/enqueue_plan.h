@@ -12,12 +12,14 @@
 
 namespace segue::node {
 
-/// Works out which messages of one batch go to which lanes (a queue's sub-queues for each priority
-/// and for delayed messages), and then enqueues them.
+/// Assigns the messages of one batch to lanes, and then enqueues them. A lane is an internal
+/// sub-queue that holds one priority of a queue, or its delayed messages.
 ///
-/// Adding messages to a durable queue reserves sequence numbers, so such a plan must end in
-/// propose() or abandon(). `positions` are indexes into the batch; an empty list means the entire
-/// batch. Reactor thread only.
+/// Adding messages for a durable queue reserves sequence numbers. The caller must then call
+/// propose() or abandon().
+///
+/// `positions` are indexes into the batch; an empty list means the entire batch. Reactor thread
+/// only.
 class EnqueuePlan {
  public:
   using Positions = std::vector<std::uint32_t>;
@@ -28,20 +30,22 @@ class EnqueuePlan {
               bool from_client)
       : state_(state), context_(context), batch_(std::move(batch)), from_client_(from_client) {}
 
-  /// Adds messages to a queue, subject to its deduplication window, their delays and its limits.
+  /// Adds messages for the queue `hosted` to the plan. Drops duplicates, sets delayed messages
+  /// aside, and refuses messages that exceed a reject-publish limit.
   void offer(HostedQueue& hosted, Positions positions);
-  /// Adds messages to the queue by priority, without checking duplicates, delays or length limits.
-  /// If `dead` is set, they are added as dead letters.
+  /// Adds messages to the plan like offer(), but ignores duplicates, delays and length limits. If
+  /// `dead` is set, the queue will dead-letter the messages instead of delivering them.
   void add(HostedQueue& hosted, Positions positions, bool dead = false);
 
   bool has_durable() const { return !durable_.empty(); }
   bool has_transient() const { return !transient_.empty(); }
   bool has_duplicates() const { return !duplicates_.empty(); }
-  /// Returns true if the deduplication window of a durable queue dropped a message.
+  /// Returns true if a durable queue dropped a message as a duplicate.
   bool has_durable_duplicates() const { return durable_duplicates_; }
   std::vector<v1::QueueRefusal>& refusals() { return refusals_; }
-  /// Returns the positions that at least one queue accepted or dropped as a duplicate. Here, empty
-  /// means none. Must be called before propose().
+  /// Returns the batch indexes of the messages that at least one queue accepted. A dropped
+  /// duplicate counts as accepted. An empty result means no messages, not the entire batch. Must be
+  /// called before propose().
   Positions accepted_positions() const;
 
   /// Adds the messages for durable queues to `command` and submits it to the log. Calls abandon()

@@ -11,8 +11,8 @@
 
 namespace segue::node {
 
-/// Collects the sequences of several queues during a loop iteration, so that one command can log
-/// them all. Merges adjacent ranges as they arrive.
+/// Collects the sequence numbers of the messages settled during one loop iteration, so that one log
+/// record can cover several queues. Merges adjacent ranges as they arrive.
 class SettlementBatch {
  public:
   /// Adds `range`. `retry_at_ms` is used only for requeues with a backoff.

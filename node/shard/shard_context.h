@@ -25,7 +25,8 @@ struct ShardContext {
   AdmissionControl& admission;
   const LoopTime& clock;
   storage::MissingMessages& missing;
-  std::vector<ShardSettler*>& unflushed;  // shards with settles to log in this loop iteration
+  /// The shards that have acks or requeues to write to the log in this loop iteration.
+  std::vector<ShardSettler*>& unflushed;
 };
 
 }  // namespace segue::node

@@ -74,13 +74,14 @@ void ShardLeader::send(DeferredReply deferred) {
 void ShardLeader::note_consumer(HostedQueue& hosted) {
   if (hosted.had_consumer) return;
   ShardCommand command(DeliveryMarkCommand{hosted.queue.id(), hosted.queue.history().mark(), true});
-  // If the log is full, the flag stays false and the next subscription tries to log it again.
+  // If the log is full, `had_consumer` stays false, so the next subscription tries again.
   hosted.had_consumer = propose(command, true).is_ok();
 }
 
 void ShardLeader::propose_mark(Lane& lane) {
-  // Deliveries are not logged one by one. One log record permits up to this many further
-  // deliveries, and the next record is written when half of them are used.
+  // Instead of logging each delivery, the node logs a delivery mark: the highest sequence number
+  // that it may deliver. A new mark is up to kMarkStep messages ahead of the cursor. It is renewed
+  // when the cursor has covered half of that distance.
   constexpr std::uint64_t kMarkStep = 10'000;
   Queue& queue = lane.queue;
   ProposalState& proposed = queue.proposed();

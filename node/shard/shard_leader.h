@@ -23,7 +23,7 @@ struct DeferredConfirm {
 struct DeferredEvent {
   PeerId peer;
   v1::ConsumerEvent event;
-  std::uint32_t pending_shards = 0;  // shards yet to commit; the event is sent at 0
+  std::uint32_t pending_shards = 0;  // shards that must still commit before the event is sent
 };
 struct DeferredQueueReply {
   PeerId peer;
@@ -41,8 +41,8 @@ class ShardLeader final : public LogFollower {
 
   /// Starts leading. Requires that the state machine has applied all of `log`.
   void start(std::unique_ptr<ReplicatedLog> log);
-  /// Appends `command` to the log and moves from it. On failure nothing is logged and `command` is
-  /// unchanged. With `sync` the command commits when it is synced, otherwise when it is written.
+  /// Moves `command` into the log. On failure, nothing is logged and `command` is unchanged. With
+  /// `sync`, the command commits after an fsync. Otherwise it commits as soon as it is written.
   Status propose(ShardCommand& command, bool sync);
   void on_committed(LogIndex index) override;
   bool has_pending() const { return !pending_.empty(); }
@@ -50,9 +50,9 @@ class ShardLeader final : public LogFollower {
   void reply_after_commit(DeferredReply reply);
   void send(DeferredReply reply);
 
-  /// Logs a higher limit on the sequences that `lane` may deliver, if deliveries are nearing the
-  /// current limit. After a restart, all messages up to the logged limit are flagged as
-  /// redelivered.
+  /// Raises the delivery mark of `lane` if deliveries are getting close to it. The mark is the
+  /// highest sequence that may be delivered. It is logged in place of individual deliveries. After
+  /// a restart, all messages up to the mark are flagged as redelivered.
   void propose_mark(Lane& lane);
   /// Logs that an auto-delete queue has had a consumer, so that the queue is deleted if no consumer
   /// returns after a restart.
@@ -60,8 +60,7 @@ class ShardLeader final : public LogFollower {
   /// Deletes the sub-queue `lane` with its files and logs the deletion. Deleting the lane for
   /// priority 0 deletes the entire queue, which must have no consumers or waiting gets.
   void delete_lane(Lane& lane);
-  /// Retries delivery from queues that could not log their delivery progress because the log was
-  /// full.
+  /// Retries delivery from the queues for which propose_mark() failed because the log was full.
   void on_tick();
 
  private:

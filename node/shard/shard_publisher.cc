@@ -51,7 +51,7 @@ struct ShardPublisher::Work {
   std::vector<std::uint32_t> fresh{};
   bool any_fresh = true;
   bool any_known = false;                           // the producer resent at least one message
-  v1::Durability durability = v1::DURABILITY_SYNC;  // the weakest of all target queues
+  v1::Durability durability = v1::DURABILITY_SYNC;  // the weakest setting of any target queue
 };
 
 void ShardPublisher::refuse(PeerId peer, std::uint64_t batch_id, const Status& status) {
@@ -158,8 +158,9 @@ void ShardPublisher::record_partial_refusals(const v1::ShardPublish& publish, Wo
 
 Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
   const std::string& producer = publish.producer_id();
-  // Log the producer sequences of dropped duplicates too, so that a resend is still recognized
-  // after its x-deduplication-id has left the deduplication window.
+  // A message dropped for its x-deduplication-id still has its producer sequence number logged. The
+  // producer may resend it after that id is forgotten. The sequence number then identifies it as a
+  // duplicate.
   const bool logged =
       work.plan.has_durable() || (work.plan.has_durable_duplicates() && !producer.empty());
   if (!logged && !work.plan.has_transient() && !work.plan.has_duplicates()) return {};

@@ -19,9 +19,9 @@ class ShardPublisher {
 
   /// Validates and enqueues a batch. `peer` receives one confirm, which carries any error.
   void publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
-  /// Atomically moves due messages into their queue from `lane`, the sub-queue where they waited.
-  /// `batch` holds the messages listed in `sequences`, in the same order. Returns how many moved,
-  /// counted from the first: fewer than all if a length limit is reached, and 0 if the log is full.
+  /// Atomically moves delayed messages that are due from the sub-queue `lane` into their queue.
+  /// `batch` holds the messages listed in `sequences`, in the same order. Stops early at the
+  /// queue's length limit. Returns the number of messages moved, which is 0 if the log is full.
   std::size_t end_delay(Lane& lane, const MessageBatchPtr& batch,
                         const std::vector<Sequence>& sequences);
 
@@ -31,8 +31,9 @@ class ShardPublisher {
   Status plan_targets(const v1::ShardPublish& publish, Work& work);
   Status add_target(const v1::QueueTarget& target, Work& work);
   Status enqueue(const v1::ShardPublish& publish, Work& work);
-  /// Handles resent messages that some queues accepted and other, full queues refused the first
-  /// time. Reports the same refusals again.
+  /// Gives a resent message the same queue-full errors as its first attempt. If another queue
+  /// accepted that attempt, the resend is skipped as a duplicate and would otherwise look
+  /// successful.
   void repeat_refusals(const v1::ShardPublish& publish, Work& work) const;
   void record_partial_refusals(const v1::ShardPublish& publish, Work& work,
                                const std::vector<std::uint32_t>& accepted);

@@ -10,8 +10,9 @@ namespace {
 /// Larger batches are split, so that each command fits in one log record.
 constexpr std::size_t kMaxRangesPerCommand = 50'000;
 
-/// Retry times are rounded up to this step, so that adjacent messages requeued at almost the same
-/// time share one range. The schedule is only polled every 100 ms anyway.
+/// Retry times are rounded up to a multiple of this value. Adjacent messages then often get the
+/// same retry time and can be stored as one range. Little precision is lost, because retries are
+/// checked only every 100 ms.
 constexpr std::int64_t kBackoffStepMs = 20;
 
 std::int64_t round_up(std::int64_t until_ms) {
@@ -210,7 +211,8 @@ void ShardSettler::propose_batch(SettlementBatch& batch, bool sync) {
 
 void ShardSettler::flush() {
   flush_scheduled_ = false;
-  // Log requeues first: a message can be requeued, redelivered and removed in one loop iteration.
+  // Log requeues before removals, because a message can be requeued, redelivered and removed in one
+  // loop iteration.
   propose_batch<RequeueCommand>(requeues_, false);
   if (!requeues_.empty()) return;
   if (!removals_.empty()) {

@@ -22,32 +22,38 @@ enum class RemovalReason : std::uint8_t {
 };
 
 /// Removes, requeues and dead-letters the messages of one shard. Changes to durable queues are
-/// batched and proposed once per loop iteration. Changes to transient queues apply immediately.
-/// Reactor thread only.
+/// batched and submitted to the shard's log once per loop iteration. Changes to transient queues
+/// apply immediately. Reactor thread only.
 class ShardSettler {
  public:
   ShardSettler(ShardLeader& leader, const ShardContext& context)
       : leader_(leader), context_(context) {}
 
-  /// Permanently removes messages that no longer count as ready or unacknowledged. If the queue has
-  /// a dead-letter exchange, rejected, expired and over-limit messages become dead letters instead.
+  /// Permanently removes messages from the queue. Requires that the caller has already taken them
+  /// out of the ready or unacknowledged state. If the queue has a dead-letter exchange,
+  /// dead-letters the messages that were rejected, expired, or exceeded the length or delivery
+  /// limit.
   void remove(Lane& lane, NumberRange sequences, RemovalReason reason);
   /// Returns the next messages to deliver, after removing any expired messages at the queue's head.
   Queue::Next next(Lane& lane, std::uint32_t max_count);
-  /// Returns the requeued or skipped messages starting at `sequence`. If they have expired, removes
-  /// them and returns kEmpty.
+  /// Returns the messages to deliver starting at `sequence`. Used for messages that were requeued,
+  /// or skipped because their message group was busy. If they have expired, removes them and
+  /// returns kEmpty.
   Queue::Next next_at(Lane& lane, Sequence sequence, std::uint32_t max_count);
   /// Removes the expired messages listed in `found`, but only if they are ready for delivery.
   void expire(Lane& lane, const std::vector<NumberRange>& found);
-  /// Removes the delayed messages in `sequences` that are still waiting. Returns their number.
+  /// Removes the messages in `sequences` that are still delayed. Returns how many were removed.
   std::uint64_t cancel_delayed(Lane& lane, NumberRange sequences);
 
-  /// Requeues delivered messages and counts the delivery. Removes those over the delivery limit.
-  /// The others become ready after `backoff_ms` or, if that is 0, after the queue's retry backoff.
+  /// Requeues delivered messages and increments their delivery counts. Removes those over the
+  /// delivery limit. The others become ready after `backoff_ms`. If `backoff_ms` is 0, the queue's
+  /// retry backoff applies.
   void requeue(Lane& lane, NumberRange sequences, std::int64_t backoff_ms = 0);
-  /// Requeues delivered messages immediately, without counting the delivery or logging anything.
+  /// Requeues delivered messages immediately. Does not increment their delivery counts or write a
+  /// log record.
   void release(Lane& lane, NumberRange sequences);
-  /// Makes messages ready whose backoff has elapsed. See Queue::end_backoff() for `budget`.
+  /// Makes requeued messages ready again once their backoff has elapsed. Handles at most `budget`
+  /// ranges of messages, and subtracts the number handled from `budget`.
   void end_backoff(Lane& lane, std::size_t& budget);
   /// Schedules delivery from the queue that owns `lane`, if a consumer or a get is waiting.
   void wake(Lane& lane) { context_.queues.wake(lane); }
@@ -55,9 +61,10 @@ class ShardSettler {
   /// Sends `reply` once all message removals so far have committed. With `sync`, the removals that
   /// are still batched commit only after an fsync.
   void reply_after_removals(DeferredReply reply, bool sync);
-  /// Makes the batched removals commit only when they are synced to disk.
+  /// Requests an fsync before the current batch of removals commits.
   void sync_removals() { sync_removals_ = true; }
-  /// Proposes the batched changes. Those that do not fit in the log stay batched.
+  /// Submits the batched changes to the shard's log. If the log is out of space, keeps them for a
+  /// later flush().
   void flush();
   /// Schedules another flush() for changes that did not fit in the log.
   void on_tick();

@@ -14,8 +14,8 @@ namespace segue::node {
 
 namespace {
 
-// A snapshot carries the lowest version that can represent it. An older release then rejects
-// exactly the snapshots that use a feature it would mishandle.
+// A snapshot is written with the lowest format version that supports the features it uses. An older
+// release can then still read it, unless it uses a newer feature.
 constexpr std::uint32_t kBaseVersion = 1;
 constexpr std::uint32_t kVersionWithDeadLetters = 2;
 constexpr std::uint32_t kVersionWithDelays = 3;
@@ -241,8 +241,8 @@ void ShardStateMachine::apply(LogIndex index, const ShardCommand& command) {
 
 Lane* ShardStateMachine::find_for_apply(QueueId id) {
   Lane* lane = context_.queues.find(id);
-  // Replay precedes the catalog load, so it creates queues on demand. After replay, a missing queue
-  // has been deleted.
+  // Replay runs before the catalog is loaded, so it creates queues on demand. After replay, an
+  // unknown id means that the queue was deleted.
   return lane == nullptr && replaying_ ? &add_lane(id) : lane;
 }
 

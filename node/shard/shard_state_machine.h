@@ -9,9 +9,11 @@
 
 namespace segue::node {
 
-/// The state of one shard: its lanes (each queue's sub-queues for priorities and delayed messages)
-/// and its producer deduplication table. Applies committed commands in log order, and saves and
-/// restores snapshots. It never proposes commands or replies to peers. Reactor thread only.
+/// The state of one shard: its queues and its producer deduplication table. A queue consists of
+/// sub-queues ("lanes"), one per priority and one for delayed messages.
+///
+/// Applies committed commands in log order, and saves and restores snapshots. It never proposes
+/// commands or replies to peers. Reactor thread only.
 class ShardStateMachine {
  public:
   ShardStateMachine(ShardId id, const ShardContext& context) : id_(id), context_(context) {}
@@ -32,8 +34,8 @@ class ShardStateMachine {
 
   /// Applies the committed command at `index`. Requires `index > applied()`.
   void apply(LogIndex index, const ShardCommand& command);
-  /// Adds the target's messages to `lane`. Transient queues, which bypass the log, call this
-  /// directly.
+  /// Adds messages from `batch` to the sub-queue `lane`. `target` selects which ones. Called
+  /// directly for transient queues, which bypass the WAL.
   void enqueue(Lane& lane, const EnqueueTarget& target, const MessageBatchPtr& batch,
                std::int64_t time_ms);
 
@@ -44,9 +46,9 @@ class ShardStateMachine {
   /// Returns the sub-queue `id` of `hosted`, creating it with the queue's settings if necessary.
   /// Requires that define() has been called for the queue.
   Lane& lane_of(HostedQueue& hosted, QueueId id);
-  /// Applies `hosted.settings` to a new or changed queue and all its sub-queues. The first call
-  /// discards the messages that a transient queue spilled to disk before a restart. `totals`
-  /// belongs to the queue's virtual host.
+  /// Applies `hosted.settings` to a new or changed queue and all its sub-queues. For a transient
+  /// queue, the first call also discards messages left on disk from before a restart. `totals`
+  /// holds the counters of the queue's virtual host.
   void define(HostedQueue& hosted, const std::string& name, QueueDurability durability,
               bool auto_delete, QueueTotals& totals);
   /// Destroys the sub-queue `lane` and deletes its files.

@@ -19,7 +19,7 @@ class ShardTable {
     if (!shard) shard = std::make_unique<Shard>(id, context);
     return *shard;
   }
-  /// Returns the shard that holds `lane`.
+  /// Returns the shard that holds the sub-queue `lane`.
   Shard& of(const Lane& lane) const { return *shards_.at(lane.queue.shard()); }
   const std::map<ShardId, std::unique_ptr<Shard>>& all() const { return shards_; }
 

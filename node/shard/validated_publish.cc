@@ -73,8 +73,8 @@ Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBy
     return bad_publish(fmt::format("field producer_id has {} bytes; at most {} are allowed",
                                    publish.producer_id().size(), kMaxProducerId));
   }
-  // Estimate the parsed batch's memory: each message's one or two encoded bytes expand into an
-  // offset and a header index.
+  // Estimate the memory that the batch needs once parsed. A message's metadata takes one or two
+  // bytes on the wire, but several times that in memory.
   const std::size_t overhead = publish.batch().size() * 6 + 512;
   auto batch = MessageBatch::parse(SharedBytes::from(publish.batch()),
                                    memory.track(std::move(bodies), overhead));

@@ -16,13 +16,14 @@ namespace segue::node {
 /// A ShardPublish that passed validation and is safe to process.
 struct ValidatedPublish {
   MessageBatchPtr batch;
-  /// The ascending producer sequence of each message. Empty if they count up from `seqs.first`.
+  /// Each message's producer sequence number, in ascending order. May be empty, which means that
+  /// the numbers are consecutive from `seqs.first`.
   std::vector<std::uint64_t> listed_seqs;
   NumberRange seqs;  // the lowest and highest producer sequence
 };
 
-/// Parses the batch and validates it, the producer sequences and the target positions. Returns a
-/// FRAME_ERROR that names the invalid field.
+/// Parses and validates a publish: its batch, its producer sequence numbers, and the batch indexes
+/// listed for each target queue. On failure, returns a FRAME_ERROR that names the invalid field.
 Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBytes bodies,
                                        MemoryBudget& memory);
 
@@ -30,9 +31,9 @@ Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBy
 std::vector<NumberRange> seq_ranges(const ValidatedPublish& publish,
                                     std::span<const std::uint32_t> positions);
 
-/// Returns the batch indexes that are routed to `target` and also listed in `fresh`, the messages
-/// not enqueued before. Both lists must be ascending. A target that lists no indexes receives the
-/// entire batch.
+/// Returns the batch indexes of the new messages that are routed to `target`. `fresh` lists the
+/// batch's new messages: those not enqueued before. A target that lists no indexes receives the
+/// entire batch. Both lists must be ascending.
 std::vector<std::uint32_t> fresh_positions(const v1::QueueTarget& target,
                                            const std::vector<std::uint32_t>& fresh);
 

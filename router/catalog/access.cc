@@ -40,7 +40,8 @@ class PermissionCheck {
     return check(right, "exchange", name.empty() ? kDefaultExchange : name);
   }
   /// Checks write permission on exchange `to`. For the default exchange, write permission on the
-  /// queue named by `key` also suffices, since such a user could bind that queue anyway.
+  /// queue named `key` is enough. A user with that permission could reach the queue anyway, by
+  /// binding it to an exchange.
   PermissionCheck& publish(const std::string& to, const std::string& key) {
     const bool to_any =
         !to.empty() || key.empty() || users_.may(user_, vhost_, Right::kWrite, kDefaultExchange);

@@ -22,9 +22,9 @@ Status check_vhost_access(const Users& users, const std::string& user, const std
 /// Checks that the user has the permissions that `request` needs.
 Status check_request(const Users& users, const std::string& user, const std::string& vhost,
                      const v1::Request& request);
-/// Returns null if the user may publish a message with this header. Otherwise returns a Route whose
-/// `status` rejects the message. Anyone may publish to a session's reply queue. The error is
-/// PRECONDITION_FAILED if the message's user_id names another user.
+/// Checks that the user may publish a message with this header. Returns null if allowed, and
+/// otherwise a Route whose `status` holds the error. Anyone may publish to a session's reply queue.
+/// The error is PRECONDITION_FAILED if the message's user_id names another user.
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header);

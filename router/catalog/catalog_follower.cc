@@ -79,8 +79,8 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
 /// router forget existing queues and confirm publishes to them as unroutable. A healthy leader is
 /// never behind a router, because it persists each entry before sending it.
 ///
-/// If the router already had the complete catalog, it keeps treating its replica as complete,
-/// unless the leader reports that another node has newer entries.
+/// The router keeps its own copy of the catalog. If the leader reports that another node has newer
+/// entries, that copy is marked as possibly outdated.
 void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& feed) {
   leader.catalog_stale = true;
   if (!view_.complete() || feed.standing() == v1::CATALOG_STANDING_BEHIND) view_.set_incomplete();

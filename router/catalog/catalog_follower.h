@@ -11,8 +11,10 @@
 namespace segue::router {
 
 /// Keeps the router's catalog replica up to date by subscribing to the catalog leader's changes.
-/// While the leader is down or has an outdated catalog, subscribes to all other nodes, since any
-/// one of them may lag. A router can therefore start without the leader. Not thread-safe.
+///
+/// If the leader is down or its catalog is outdated, the router subscribes to the other nodes. It
+/// uses all of them, because any single node may lag. A router can therefore start without the
+/// leader. Not thread-safe.
 class CatalogFollower {
  public:
   CatalogFollower(NodeTable& nodes, CatalogView& view, Logger& log)
@@ -34,8 +36,8 @@ class CatalogFollower {
   NodeTable& nodes_;
   CatalogView& view_;
   Logger& log_;
-  // Has one key per node whose catalog changes this router subscribes to. The value collects the
-  // entries of a catalog snapshot until its last frame arrives.
+  // The nodes that this router receives catalog changes from, by node id. Each value buffers a
+  // partly received catalog snapshot.
   std::map<std::string, std::vector<v1::CatalogEntry>> followed_;
 };
 

@@ -25,7 +25,8 @@ class CatalogRequests {
   /// Receives the result. `outcome.error` is set on failure.
   using Callback = std::function<void(v1::CatalogOutcome& outcome)>;
 
-  /// `leader_wait` limits the wait for an unavailable leader, and `timeout` the wait for its reply.
+  /// An operation waits up to `leader_wait` for the leader to become available. Once sent, it waits
+  /// up to `timeout` for the reply.
   CatalogRequests(NodeTable& nodes, const CatalogState& catalog, Random& random,
                   Duration leader_wait, Duration timeout, const LoopTime& time)
       : nodes_(nodes),
@@ -35,8 +36,10 @@ class CatalogRequests {
         timeout_(timeout),
         time_(time) {}
 
-  /// Submits `operation`. With `no_op_only`, an operation that would change the catalog fails with
-  /// CATALOG_UNAVAILABLE instead of being sent.
+  /// Sends `operation` to the catalog leader and passes the result to `callback`.
+  ///
+  /// With `no_op_only`, nothing is sent. A declare or bind that changes nothing succeeds, and any
+  /// other operation fails with CATALOG_UNAVAILABLE.
   void send(v1::CatalogOperation operation, Callback callback, bool no_op_only = false);
   void on_reply(v1::CatalogReply& reply);
   void on_node_up(Node& node);

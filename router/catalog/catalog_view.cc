@@ -169,7 +169,8 @@ std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::s
 CatalogIndex CatalogView::required_index_for(QueueId queue) const {
   const auto created = created_at_.find(queue);
   const CatalogIndex queue_at = created == created_at_.end() ? snapshot_index_ : created->second;
-  // Also require the latest policy change, so that the node never uses outdated queue settings.
+  // The node must also have applied the latest policy change, or it could use outdated queue
+  // settings.
   return std::max(queue_at, policies_at_);
 }
 

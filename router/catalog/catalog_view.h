@@ -31,7 +31,7 @@ struct Route {
   Status status;
   /// Sorted by shard, then by queue. Empty if the message is unroutable.
   std::vector<Target> targets;
-  /// The catalog version that a node must have reached to know all target queues.
+  /// The minimum catalog version that a node needs to serve all the target queues.
   CatalogIndex required_index;
 
   bool one_shard() const {
@@ -50,8 +50,8 @@ class CatalogView final : private CatalogState::Listener {
     virtual void on_queue_deleted(QueueId queue) = 0;
     /// Called when the deletion of a virtual host starts or finishes.
     virtual void on_vhost_closed() = 0;
-    /// Called when a user changes or loses access, and when the catalog leader has confirmed that
-    /// the router's user list is up to date.
+    /// Called when a user is created, changed or deleted, or loses a permission. Also called when
+    /// complete() becomes true.
     virtual void on_users_changed() = 0;
     /// Called after a snapshot has replaced the entire catalog.
     virtual void on_catalog_replaced() = 0;
@@ -72,21 +72,22 @@ class CatalogView final : private CatalogState::Listener {
   /// the view is "incomplete": it comes from nodes that may lag, so it may lack existing objects.
   bool complete() const { return complete_; }
   void set_complete();
-  /// Records that this replica may lack objects because the leader's own catalog is outdated.
+  /// Makes complete() false. Call when the leader reports that its own catalog is outdated.
   /// when_reached() then stops waiting for the leader.
   void set_incomplete();
   /// Returns the error for a missing object: NOT_FOUND with `text` (such as "no queue 'q'"), or
   /// CATALOG_UNAVAILABLE if the object may only be missing from an outdated replica.
   Status not_found(std::string text) const;
 
-  /// Applies all `entries`, and only then runs the when_reached() callbacks that waited for them.
+  /// Applies all `entries`. Then runs the when_reached() callbacks whose version has been reached.
   void apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntry>& entries);
   /// Replaces the entire catalog with `snapshot`.
   void replace(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index);
 
   std::shared_ptr<const Route> route(std::string_view vhost, std::string_view exchange,
                                      const RoutedMessage& message);
-  /// Returns the catalog version that a node must have reached to know the queue and its policies.
+  /// Returns the minimum catalog version that a node needs to serve `queue` with its current
+  /// settings and policies.
   CatalogIndex required_index_for(QueueId queue) const;
   /// Returns the queue's name for error messages, or "queue <id>" if it was deleted.
   std::string queue_name(QueueId queue) const;
@@ -94,10 +95,10 @@ class CatalogView final : private CatalogState::Listener {
   /// Returns the number of queues on each shard.
   const std::vector<std::uint64_t>& queues_by_shard() const { return queues_by_shard_; }
 
-  /// Waits until this replica has reached catalog version `index`, then calls `callback(true)`. If
-  /// the leader has not sent its catalog yet, also waits for that, up to `leader_timeout`. Calls
-  /// `callback(false)` if `deadline` expires first. The callback runs exactly once, possibly
-  /// inline.
+  /// Calls `callback(true)` once this replica has reached catalog version `index`, or
+  /// `callback(false)` if `deadline` passes first. The callback runs exactly once, possibly inline.
+  ///
+  /// At startup, also waits up to `leader_timeout` for the leader to send its catalog.
   void when_reached(CatalogIndex index, TimePoint deadline, std::function<void(bool)> callback);
   void on_tick();
 

@@ -19,7 +19,7 @@ v1::QueueRequest make_usage_query(const std::vector<std::string>& vhosts) {
   return query;
 }
 
-/// Returns the number of virtual hosts for which the reply has a value.
+/// Returns how many of `vhosts` have a byte count in the node's reply.
 std::size_t reported_count(const std::vector<std::string>& vhosts,
                            const v1::VhostBytesOk& reported) {
   return std::min(vhosts.size(), static_cast<std::size_t>(reported.bytes_size()));

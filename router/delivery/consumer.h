@@ -38,10 +38,10 @@ struct Consumer {
   /// The node's numbers for the deliveries that the client has acked, rejected or requeued. Using a
   /// set makes a repeated ack count only once.
   RangeSet settled;
-  /// Completes the Consume request. Empty once it has been called.
+  /// Reports the success or failure of the client's Consume request. Empty once it has been called.
   Callback on_subscribed;
   TimePoint deadline{};
-  /// Completes the Cancel request.
+  /// Replies to the client's Cancel request once the subscription has ended.
   Callback on_cancelled;
 
   std::uint64_t last_tag() const { return base + delivered; }
@@ -55,11 +55,12 @@ struct Consumer {
   }
 };
 
-/// A client's Settle frame (acks, rejects and requeues), with its delivery tags translated to the
-/// node's delivery numbers, which restart at 1 whenever the router resubscribes.
+/// A client's Settle frame (acks, rejects and requeues), prepared for the node. The client's
+/// delivery tags are replaced by the node's delivery numbers; see Consumer::base.
 struct TranslatedSettle {
   v1::PeerSettle settle;
-  /// True if some tags predate the last reconnect to the node, which redelivers those messages.
+  /// True if some tags were delivered before the router last reconnected to the node. They can no
+  /// longer be settled, because the node redelivers those messages.
   bool stale = false;
   /// The error text if a range is malformed or has tags that were never delivered.
   std::string invalid;

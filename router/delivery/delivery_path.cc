@@ -14,8 +14,7 @@ namespace {
 
 // The maximum number of unsettled Get deliveries per session.
 constexpr std::size_t kMaxUnsettledGets = 65536;
-// The maximum number of settles (acks, rejects and requeues) per session that may be waiting for a
-// node to confirm that they are durable.
+// Limits how many of a session's acks, rejects and requeues may be awaiting a node's confirmation.
 constexpr std::size_t kMaxSettleConfirms = 65536;
 
 v1::Error stale_error() {
@@ -209,8 +208,8 @@ void DeliveryPath::cancel(Session& session, std::uint64_t number, Callback callb
   fence_cancel(*consumer);
 }
 
-// Detects the end of a cancelled consumer's deliveries by sending a status request after the
-// unsubscribe. The node's reply arrives after the last delivery.
+// Completes a cancellation once the consumer's last delivery has arrived. Sends the node a status
+// request as a barrier: its reply arrives after all earlier deliveries.
 void DeliveryPath::fence_cancel(Consumer& consumer) {
   v1::QueueRequest request;
   request.set_queue_id(consumer.queue.value);
@@ -474,9 +473,8 @@ void DeliveryPath::send_settle_error(SessionId session_id, const v1::Error& erro
   session->send(frame);
 }
 
-// Handles the reply to a Settle frame that has been forwarded to its nodes. A client that asked for
-// confirmation gets it once all nodes reply. Any other client gets a reply (`join->error`) only if
-// its delivery tags were `invalid`.
+// Answers a client's ack, reject or requeue. If the client asked for confirmation, the answer is
+// sent once all nodes involved have replied. Otherwise only invalid delivery tags are reported.
 void DeliveryPath::finish_settle(const SettleConfirms::JoinPtr& join, bool invalid) {
   if (join->confirm_id != 0) {
     confirms_.finish(join);
@@ -508,9 +506,8 @@ void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
   finish_settle(join, !translated.invalid.empty());
 }
 
-// Fails an ack, reject or requeue for an unknown or removed consumer. Tags delivered before the
-// router lost its connection to the node get stale_error(). All other tags are invalid: already
-// settled, or never delivered.
+// Fails an ack, reject or requeue for an unknown or removed consumer. The error is stale_error() if
+// the deliveries predate a lost connection to the node. Otherwise the tags are reported as invalid.
 void DeliveryPath::settle_removed(Session& session, const v1::Settle& settle) {
   std::uint64_t stale_tag = 0;
   if (const SessionConsumers* state = consumers_of(session)) {

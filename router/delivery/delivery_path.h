@@ -74,8 +74,9 @@ class DeliveryPath {
     /// Number N is stored as N - 1, because RangeSet cannot hold 2^64 - 1.
     RangeSet used_numbers;
     GetDeliveries gets;
-    /// Maps a cancelled consumer's number to the last tag delivered before the router lost its
-    /// connection to the node. The node redelivers those messages, so their tags cannot be acked.
+    /// The highest invalid delivery tag of each cancelled consumer, by consumer number. Tags become
+    /// invalid when the router loses its connection to the node, because the node requeues those
+    /// messages.
     std::map<std::uint64_t, std::uint64_t> stale_tags;
   };
 
@@ -92,12 +93,14 @@ class DeliveryPath {
   void fence_cancel(Consumer& consumer);
   void cancelled(ConsumerId id);
   void remove_if_done(Consumer& consumer);
-  /// Removes a cancelled consumer. If a node disconnect invalidated some of its delivery tags,
-  /// remembers them, so that a late ack gets SHARD_UNAVAILABLE instead of PRECONDITION_FAILED.
+  /// Removes a cancelled consumer, but remembers any delivery tags that a node disconnect
+  /// invalidated. A late ack of such a tag then gets SHARD_UNAVAILABLE instead of
+  /// PRECONDITION_FAILED.
   void remove_cancelled(Consumer& consumer);
   void remove(ConsumerId id);
-  /// Ends a consumer from the server side. Completes its pending request if there is one, and
-  /// otherwise sends ConsumerCancelled.
+  /// Ends a consumer from the server side. A pending Consume request fails with `reason`, and a
+  /// pending Cancel request succeeds. Otherwise the client gets ConsumerCancelled, unless it has
+  /// already cancelled.
   void ended(ConsumerId id, const v1::Error& reason);
   void settle_removed(Session& session, const v1::Settle& settle);
   void settle_gets(Session& session, const v1::Settle& settle);

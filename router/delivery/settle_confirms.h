@@ -22,14 +22,14 @@ class SettleConfirms {
     SessionId session;
     std::uint64_t confirm_id = 0;
     std::uint32_t pending = 0;
-    std::optional<v1::Error> error;  // the first error of any part
+    std::optional<v1::Error> error;  // the first failure, if any
   };
   using JoinPtr = std::shared_ptr<Join>;
 
   explicit SettleConfirms(SessionTable& sessions) : sessions_(sessions) {}
 
   static JoinPtr begin(SessionId session, std::uint64_t confirm_id);
-  /// Records that `join` awaits one more reply, from `node`. Returns the confirm_id to send to it.
+  /// Makes `join` wait for a reply from `node`. Returns the confirm_id to send to that node.
   std::uint64_t add(const JoinPtr& join, Node& node, ConsumerId consumer);
   /// Sends SettleOk to the client if no node reply is outstanding. Call it after the last add().
   void finish(const JoinPtr& join) { reply_if_complete(*join); }

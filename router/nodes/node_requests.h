@@ -33,8 +33,9 @@ class NodeRequests {
 
   NodeRequests(Duration timeout, const LoopTime& time) : timeout_(timeout), time_(time) {}
 
-  /// Sends `request` and returns its id for forget(), or 0 if it failed immediately. `node` is null
-  /// if the configuration lacks the node; `node_id` is then used in the error message.
+  /// Sends `request` and returns an id that can be passed to forget(). On an immediate failure,
+  /// runs `callback` with the error and returns 0. Pass a null `node` if `node_id` is not in the
+  /// router's configuration; the request then fails.
   std::uint64_t send(Node* node, const std::string& node_id, v1::QueueRequest request,
                      CatalogIndex required_index, Options options, Callback callback);
   /// Abandons a request without running its callback. Does nothing if it has already completed.

@@ -210,8 +210,8 @@ void InflightPublishes::complete(Backlog& backlog, Pending::iterator found) {
   backlog.pending.erase(found);
 }
 
-// Stops sending to the shard for an exponentially growing backoff. Sending more would be pointless:
-// after one refusal, the node refuses every publish until the router flags one as the retry.
+// Pauses sending to a shard after its node refused a publish. The pause grows exponentially. Newer
+// publishes wait too, because the node refuses them until the router resends the refused one.
 void InflightPublishes::pause(Backlog& backlog, const v1::Error& error) {
   if (backlog.paused) return;
   backlog.paused = true;

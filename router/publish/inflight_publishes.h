@@ -17,8 +17,9 @@
 
 namespace segue::router {
 
-/// Holds unconfirmed publishes in order, per shard. Each is in flight, waiting for room in the
-/// node's window (its limit on unconfirmed bytes), or waiting for a shard that is down or blocked.
+/// Sends publishes to the nodes and keeps them, per shard, until they are confirmed. A publish
+/// waits while its shard is down or blocked. It also waits while its node is at the limit on
+/// unconfirmed bytes (the window).
 ///
 /// Order is preserved per shard and session. After a reconnect, unconfirmed publishes are resent
 /// before newer ones. If a node refuses a publish temporarily, the retry waits until all in-flight

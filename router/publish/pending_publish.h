@@ -38,14 +38,15 @@ struct PendingPublish {
   CatalogIndex required_index;
   std::shared_ptr<PublishLedger> ledger;
   std::uint32_t count = 0;
-  /// Bytes counted against the node's limit on unconfirmed data. If each message goes to only one
-  /// shard (`split` is null), the client may send this many more bytes once the publish completes.
+  /// The flow-control size in bytes: the bodies plus a fixed overhead per message. Counts against
+  /// the node's limit on unconfirmed data. If `split` is null, the client regains this much publish
+  /// credit when the publish completes.
   std::uint64_t cost = 0;
   /// The size of the message headers and other metadata. Counts against the session's metadata
   /// memory limit (max_batch_bytes) until the publish is confirmed or rejected.
   std::uint64_t held_bytes = 0;
-  /// Set if any message of the client's batch goes to several shards. `positions` then holds the
-  /// index in the client's batch of each message in this publish.
+  /// Set if any message of the client's batch goes to several shards. Message i of this publish is
+  /// then message `positions[i]` of the client's batch.
   std::shared_ptr<SplitBatch> split;
   std::vector<std::uint32_t> positions;
 

@@ -23,11 +23,11 @@ namespace {
 // nests the header four levels deeper.
 constexpr int kMaxHeaderNesting = 64;
 constexpr std::size_t kMaxHeaderBytes = 64 << 10;
-// A batch whose messages have different routes is processed in chunks of about this many (message,
-// queue) pairs.
+// Limits the memory used to route a batch whose messages go to different queues. Such a batch is
+// routed in chunks of about this many (message, queue) pairs.
 constexpr std::size_t kMaxListedTargets = 256 << 10;
-// The headers and other metadata of a session's unconfirmed batches may use this many times
-// limits.publish_credit_bytes of memory.
+// Limits the memory for headers and other metadata of a session's unconfirmed batches. The limit is
+// this factor times limits.publish_credit_bytes.
 constexpr std::uint64_t kBatchBytesPerCredit = 4;
 
 bool parse_header(std::string_view bytes, v1::MessageHeader& header) {
@@ -118,8 +118,8 @@ bool PublishPath::read_headers(Incoming& incoming) {
     if (is_reply_queue(parsed_header_.properties().reply_to())) reply_headers.push_back(i);
     header.route = catalog_.route(incoming.session.identity().vhost, header.exchange,
                                   {parsed_header_.routing_key(), parsed_header_.properties()});
-    // Until the leader has sent its catalog, the router's replica may lack queues and bindings.
-    // Only a route through the default exchange to a known queue can then be trusted.
+    // The router may lack queues and bindings until it has received the leader's catalog. Until
+    // then, accept only messages sent through the default exchange to a known queue.
     if (!catalog_.complete() && (!header.exchange.empty() || header.route->targets.empty())) {
       auto unknown = std::make_shared<Route>();
       unknown->status =

@@ -18,9 +18,9 @@
 
 namespace segue::router {
 
-/// Validates and routes client batches, splits them by shard and submits the parts to
-/// InflightPublishes. Merges the nodes' replies into one Confirm per session and loop iteration.
-/// Not thread-safe.
+/// Handles publishes from clients. Validates and routes each batch, then splits it by shard for
+/// InflightPublishes to send. The nodes' replies from one loop iteration are merged into one
+/// Confirm per session. Not thread-safe.
 class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, Duration shard_timeout, CatalogView& catalog,
@@ -47,8 +47,8 @@ class PublishPath final : private InflightPublishes::Listener {
   std::uint64_t unconfirmed() const;
 
  private:
-  /// The routing and validation result for one message header, which many messages of a batch may
-  /// share.
+  /// The result of validating and routing one message header. All messages of a batch that share
+  /// the header reuse this result.
   struct Header {
     std::shared_ptr<const Route> route;
     bool mandatory = false;

@@ -50,8 +50,8 @@ void ListRequests::queues(const RequestContext& context, const v1::ListQueues& r
 
 void ListRequests::fetch_counts(const std::shared_ptr<PendingPage>& page) {
   ++running_;
-  // Count one extra reply, which is released after the loop. Otherwise callbacks that run
-  // synchronously could send the page while the loop is still reading it.
+  // The extra 1 keeps `pending` above zero until the finish_one() after the loop. Otherwise a
+  // synchronous callback could send the page while the loop is still reading it.
   page->pending = static_cast<std::size_t>(page->list.queues_size()) + 1;
   for (int i = 0; i < page->list.queues_size(); ++i) {
     const QueueId id(page->list.queues(i).id());

@@ -7,8 +7,8 @@
 
 namespace segue::router {
 
-/// Implements direct reply-to. The first time a session consumes from the pseudo-queue
-/// amq.reply-to, declares an exclusive queue for it and consumes from that queue. Not thread-safe.
+/// Implements direct reply-to. A session that consumes from the pseudo-queue amq.reply-to actually
+/// consumes from its own exclusive queue. That queue is declared on first use. Not thread-safe.
 class ReplyQueues {
  public:
   ReplyQueues(TopologyRequests& topology, QueueRequestsPath& queues, SessionTable& sessions)

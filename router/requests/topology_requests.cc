@@ -9,8 +9,9 @@ namespace segue::router {
 void TopologyRequests::change(const RequestContext& context, v1::CatalogOperation operation,
                               Done callback) {
   *operation.mutable_asker() = lookup_.owner(context.session());
-  // A provisional login skipped authentication because the router's possibly outdated catalog
-  // listed no users. Such a session must not change anything, since users may exist after all.
+  // A session with a provisional login must not change the catalog. It was admitted without
+  // authentication because the router knew of no users. The router's catalog may have been
+  // outdated.
   const bool no_op_only = context.provisional_login();
   leader_.send(
       std::move(operation),

@@ -49,8 +49,8 @@ class TopologyRequests {
   /// includes the change. On failure, sends the error to the client instead.
   void change(const RequestContext& context, v1::CatalogOperation operation, Done callback);
   void change(const RequestContext& context, v1::CatalogOperation operation);
-  /// Replies to a queue declare. `index` is the catalog version that includes the declare, or 0 for
-  /// a passive declare.
+  /// Sends QueueDeclareOk to the client. `known` holds the reply fields filled in so far. `index`
+  /// is the catalog version after the declare, or 0 for a passive declare.
   void reply_declared(const RequestContext& context, const v1::QueueDefinition& queue,
                       v1::QueueDeclareOk known, std::uint64_t index);
   void delete_queue(const RequestContext& context, const v1::QueueDefinition& queue,

@@ -17,8 +17,9 @@ class ClientOutput {
   /// Sends `header`, a serialized RouterFrame, to the client with routing id `peer`. Never blocks.
   ///
   /// `bodies` are concatenated in a second ZeroMQ frame. If `with_bodies` is set, that frame is
-  /// sent even when empty. `bound` selects which limit applies to data that the client has not read
-  /// yet. Returns false, having sent nothing, if the client has disconnected or stopped reading.
+  /// sent even when empty. `bound` says whether the socket or the caller limits the data queued for
+  /// a slow client. If the client has disconnected or stopped reading, sends nothing and returns
+  /// false.
   virtual bool send(std::string_view peer, std::string header,
                     const std::vector<SharedBytes>& bodies, bool with_bodies,
                     ZmqSocket::Bound bound) = 0;

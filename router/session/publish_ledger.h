@@ -60,8 +60,8 @@ class PublishLedger {
   bool has_results() const {
     return !confirmed_.empty() || !unroutable_.empty() || !rejected_.empty();
   }
-  /// Moves the recorded confirms and rejections into `confirm`, merging adjacent ranges. Also sets
-  /// the total number of bytes that the client is allowed to send in this session.
+  /// Moves the recorded confirms and rejections into `confirm`, merging adjacent ranges. Also fills
+  /// in the client's publish credit, as a running total of bytes since the session began.
   void take_results(v1::Confirm& confirm);
 
   std::uint64_t unconfirmed() const { return unconfirmed_; }
@@ -71,8 +71,8 @@ class PublishLedger {
   void close() { closed_ = true; }
   bool closed() const { return closed_; }
 
-  /// True while PublishPath has a Confirm frame scheduled for this session. Prevents scheduling
-  /// two.
+  /// True while a Confirm frame is scheduled for this session. PublishPath checks it to avoid
+  /// scheduling a second one.
   bool listed = false;
   /// The number of this session's per-shard batches that await sending or a node's reply.
   std::size_t pending = 0;

@@ -20,8 +20,8 @@ class RequestContext {
   using SendReply =
       std::function<void(v1::Reply& reply, const SharedBytes& body, bool with_bodies)>;
 
-  /// `provisional_login` is true if the session skipped authentication because the router's
-  /// possibly outdated catalog listed no users.
+  /// `provisional_login` means that the router skipped authentication because its catalog listed no
+  /// users. That catalog may have been outdated.
   RequestContext(SessionId session, std::string vhost, bool provisional_login, SendReply send_reply)
       : session_(session),
         vhost_(std::move(vhost)),

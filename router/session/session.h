@@ -44,8 +44,8 @@ class Session {
   Link& link() { return link_; }
   const std::shared_ptr<PublishLedger>& ledger() const { return ledger_; }
 
-  /// Sets the producer identity. `session` increases with each reconnect of the producer, across
-  /// all routers.
+  /// Sets the producer identity. `session` is a counter that increases each time the producer
+  /// reconnects, even to a different router.
   void set_producer(std::string id, std::uint64_t session) {
     identity_.producer_id = std::move(id);
     ledger_->set_producer(identity_.producer_id, session);
@@ -53,8 +53,8 @@ class Session {
 
   /// Returns the logged-in user, or "" if the cluster had no users when the session opened.
   const std::string& user() const { return user_; }
-  /// Sets the user. `provisional` means that login was skipped because the router's catalog listed
-  /// no users, but that catalog may be outdated (see CatalogView::complete()).
+  /// Sets the user. `provisional` means that the router skipped authentication because its catalog
+  /// listed no users. That catalog may have been outdated (see CatalogView::complete()).
   void set_user(std::string user, bool provisional) {
     user_ = std::move(user);
     provisional_login_ = provisional;
@@ -86,8 +86,8 @@ class Session {
   bool logged() const { return logged_; }
   void set_logged() { logged_ = true; }
 
-  /// Sets the connection id (epoch) and the next frame number in `frame`, and sends it. Does
-  /// nothing once the session has ended.
+  /// Sends `frame` after filling in its connection id (epoch) and frame number. Does nothing once
+  /// the session has ended.
   void send(v1::RouterFrame& frame) { send(frame, {}, false); }
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies);
   void send(v1::RawDeliverFrame& frame, const SharedBytes& bodies);
@@ -99,9 +99,10 @@ class Session {
   void drop(Status reason);
   bool ended() const { return ended_; }
   const Status& end_reason() const { return end_reason_; }
-  /// Once the session has ended, send_before_close() can still send a frame, such as the final
-  /// confirms, and send_close() sends the Close frame. Both do nothing after drop().
+  /// Sends a frame, such as the final confirms, although the session has ended. Does nothing after
+  /// drop().
   void send_before_close(v1::RouterFrame& frame);
+  /// Sends the Close frame. Does nothing after drop().
   void send_close();
 
  private:

@@ -52,8 +52,9 @@ class ClientServer {
   void begin_drain() { draining_ = true; }
   /// Closes the sessions of virtual hosts that are deleted or being deleted.
   void on_vhost_closed();
-  /// Makes end_iteration() close the sessions whose user lost access. If the cluster turns out to
-  /// have users, also closes sessions that skipped login because an outdated catalog listed none.
+  /// Makes end_iteration() recheck every session and close those that lost access. This includes
+  /// sessions that were admitted without a login before the router learned that the cluster has
+  /// users.
   void on_users_changed() { users_changed_ = true; }
   /// Closes every session and notifies its client.
   void close_all(Code code, const std::string& text);

@@ -25,8 +25,8 @@ class Logger;
 
 namespace segue::storage {
 
-/// A segment that a checkpoint lists but whose .data file no longer exists. Either the log shows
-/// that its messages were settled after the checkpoint, or the file was lost.
+/// A segment that a checkpoint lists but whose .data file no longer exists. This is normal if all
+/// its messages were settled after the checkpoint. Otherwise, messages were lost.
 struct MissingSegment {
   QueueId queue;
   std::string path;  // path of the .data file
@@ -57,11 +57,11 @@ class DiskDataCenter : public DiskLog, public MessageStore, public DiskMaintenan
 
 /// The result of verifying the entire log at startup.
 struct VerifiedLog {
-  /// The catalog's WAL records, in order. The catalog logs under a shard number of `shard_count` or
-  /// above, and keeps its state in catalog.db instead of a checkpoint.
+  /// The WAL records that hold changes to the catalog (the cluster's metadata), in order. They
+  /// belong to no real shard, so their shard number is `shard_count` or above.
   std::vector<ReplayedRecord> elsewhere;
-  /// The index up to which the catalog's log (see `elsewhere`) was durable before this start. If
-  /// recovery ends at a lower index, data was lost.
+  /// The last catalog record known to have been durable before this start. If the recovered catalog
+  /// ends at a lower index, data was lost.
   std::vector<Committed> durable_elsewhere;
   /// The random id of the catalog that the stored messages belong to, or 0 if none is recorded.
   std::uint64_t catalog_history = 0;
@@ -83,21 +83,21 @@ struct DiskOptions {
   /// How long WAL records without LogRecord::sync may stay unsynced. 0 selects 1000 ms.
   std::uint32_t sync_interval_ms = 0;
   bool direct_io = true;  // use O_DIRECT for the WAL where it is supported
-  /// Bypasses the page cache for segment I/O. If false, recently stored messages can be read from
-  /// the cache, at the expense of other processes.
+  /// Bypasses the page cache for segment I/O. If false, recently stored messages are faster to
+  /// read, but they evict other processes' data from the cache.
   bool segments_past_page_cache = true;
   /// Prefetches segment data on a helper thread. Enabled by open_disk_data_center().
   bool segments_read_ahead = false;
   std::size_t kept_read_bytes = 8u << 20;     // max size of the idle read buffers kept for reuse
   std::optional<GcOptions> gc = GcOptions();  // if unset, only fully settled segments are deleted
   ScrubOptions scrub;                         // off unless a rate is given
-  /// Set if the `state` blob that the caller passes to checkpoint() records which messages are
-  /// settled. A damaged segment index then cannot cause redelivery, so it does not prevent startup.
+  /// Allows startup even if a damaged segment index no longer shows which messages are settled. Set
+  /// this only if the caller also saves that information in the `state` blob of each checkpoint.
   bool settles_in_state = false;
   /// Called once the checkpoints and the WAL are verified, before any file is modified, so that the
   /// caller can run its own startup checks. An error aborts the start.
   std::function<Status(const VerifiedLog&)> log_verified;
-  /// Returns a queue's name, which makes its directory name readable. Called on the reactor thread
+  /// Returns a queue's name, for use in the name of its directory. Called on the reactor thread
   /// when the queue's first message is stored. If unset, directories are named by id only.
   std::function<std::string(QueueId)> queue_name;
   /// Called on any thread when poll() has work to do. Must not block.
@@ -134,10 +134,13 @@ struct OpenedDisk {
 
 /// Creates the data directory if necessary, locks it, checks its identity and recovers it.
 ///
-/// Checkpoints, indexes and the log are verified first, so a refused start modifies no file except
-/// `node.lock` and the skeleton of a new directory. `shards_ready` then receives the checkpoints
-/// and must not start any I/O. Finally, `replay` receives every record newer than its shard's
-/// checkpoint, in log order, except the records passed to `log_verified`.
+/// Recovery has three steps:
+/// - The checkpoints, the indexes and the log are verified.
+/// - `shards_ready` receives the checkpoints. It must not start any I/O.
+/// - `replay` receives each record that is newer than its shard's checkpoint, in log order.
+///
+/// Catalog records go to `log_verified` instead of `replay`. If verification fails, no existing
+/// file except `node.lock` is modified.
 ///
 /// Returns INVALID_CONFIG if the directory is in use, belongs to another node or cluster, or has a
 /// different shard count. Other errors are CORRUPTION, with file and offset, and IO_ERROR.

@@ -25,7 +25,7 @@ struct StoredSegment {
   std::uint64_t valid_bytes = 0;  // size the files would have without settled messages
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
-  std::int64_t expires_ms = kNever;  // lower bound on the expiry times of its messages
+  std::int64_t expires_ms = kNever;  // no message in the segment expires before this time
 };
 
 /// Options for backing up a running node.
@@ -69,11 +69,12 @@ class DiskMaintenance {
 
   // ---- checkpoints
 
-  /// Syncs the shard's segments and indexes, then replaces its checkpoint with (applied, state).
-  /// Requires that every unsettled message enqueued at or below `applied` has been stored.
+  /// Saves the shard's serialized `state` as of log index `applied`. Syncs the shard's segments and
+  /// indexes first. The caller must already have stored every unsettled message enqueued up to
+  /// `applied`.
   ///
-  /// On success, log records up to `applied` are released so that WAL files can be recycled.
-  /// NO_SPACE leaves the old checkpoint in place.
+  /// On success, the WAL may discard the shard's records up to `applied`. NO_SPACE leaves the old
+  /// checkpoint in place.
   virtual void checkpoint(ShardId shard, LogIndex applied, std::string state,
                           std::function<void(Status)> done) = 0;
   /// Lets the WAL discard the shard's records up to `applied` without a checkpoint. Used for the
@@ -88,12 +89,12 @@ class DiskMaintenance {
 
   // ---- garbage collection
 
-  /// Returns up to `limit` of the queue's segments that start above `after`, in order. `rule` is
-  /// used to compute their expiry times.
+  /// Lists up to `limit` of the queue's segments in order, starting after sequence `after`. `rule`
+  /// is used to compute their expiry times.
   virtual std::vector<StoredSegment> segments(QueueId queue, Sequence after, std::size_t limit,
                                               const ExpiryRule& rule) const = 0;
-  /// Applies `command` to one queue, or to all queues. Returns PRECONDITION_FAILED for kRun while
-  /// collection is paused.
+  /// Controls garbage collection for `queue`, or for all queues if it is unset. kRun fails with
+  /// PRECONDITION_FAILED while collection is paused.
   virtual Status collect(GcCommand command, std::optional<QueueId> queue) = 0;
   virtual QueueGc collecting(QueueId queue) const = 0;
   /// Overrides the node's GC thresholds for `queue` until the queue is dropped.
@@ -101,7 +102,8 @@ class DiskMaintenance {
 
   // ---- backup
 
-  /// Starts a background copy of a crash-consistent snapshot that includes everything durable now.
+  /// Starts a backup in the background. The backup is crash-consistent and includes all data that
+  /// is durable at the time of this call.
   ///
   /// The backup is complete once its manifest is written. A failed or cancelled backup leaves no
   /// files behind. Returns PRECONDITION_FAILED if another backup is running.

@@ -53,10 +53,10 @@ struct GcStats {
   std::uint64_t copied_bytes = 0;
   std::uint64_t reclaimed_bytes = 0;  // freed by compactions and merges
   std::uint64_t dropped_bytes = 0;    // freed by deleting fully settled segments
-  /// The compaction backlog: bytes of settled messages in the queues that use too much disk space,
-  /// as of the compactor's last check of each queue.
+  /// The compaction backlog, in bytes of settled messages. Counts only queues that use too much
+  /// disk space. Updated whenever the compactor checks a queue.
   std::uint64_t debt_bytes = 0;
-  std::uint64_t paused_debt_bytes = 0;  // the part of debt_bytes in individually paused queues
+  std::uint64_t paused_debt_bytes = 0;  // the backlog of queues that are paused individually
   std::uint64_t waiting_queues = 0;     // queues waiting for the compactor
   std::uint64_t paused_queues = 0;      // queues paused individually
   std::uint64_t bytes_per_second = 0;   // bytes copied during the last full second

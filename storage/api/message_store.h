@@ -39,8 +39,8 @@ struct ExpiryScan {
   ExpiryRule rule;
   std::int64_t now_ms = 0;
   Sequence from;
-  /// A range to rescan, because it may hold expired messages that could not be removed earlier. The
-  /// range is empty by default.
+  /// An additional range of sequences to search, empty by default. Used to revisit expired messages
+  /// that could not be removed earlier.
   Sequence rescan_first{1};
   Sequence rescan_last;
   std::size_t max_ranges = 8192;  // approximate limit on the ranges returned by one call
@@ -87,16 +87,16 @@ class MessageStore {
  public:
   virtual ~MessageStore() = default;
 
-  /// Appends `runs` (slices of batches, each with consecutive sequences) to the queue's segments,
-  /// which are created on first use. Requires sequences that increase within and across calls.
+  /// Appends the messages in `runs` to the queue's segment files, creating the files if needed.
+  /// Sequence numbers must increase, both within a call and from one call to the next.
   ///
-  /// The messages can be settled immediately, but the caller must keep them until `done` reports
-  /// that they are written (not synced) and visible to load(). On NO_SPACE or IO_ERROR, none of
-  /// them is stored.
+  /// `done` is called once the messages are written and load() can read them. They are not synced
+  /// yet. The caller must keep the messages until then, but may settle them at once. On NO_SPACE or
+  /// IO_ERROR, none of them is stored.
   virtual void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
                      std::function<void(Status)> done) = 0;
-  /// Reads the unsettled messages in [from, through], in order. Stops after about `max_bytes`, but
-  /// not before the first message.
+  /// Reads the unsettled messages in [from, through], in order. Stops after about `max_bytes`. The
+  /// first message is read even if it is larger than that.
   virtual void load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,
                     std::function<void(Result<LoadedMessages>)> done) = 0;
   /// Marks [first, last] as settled and returns the body bytes of the affected messages. Ignores
@@ -105,12 +105,12 @@ class MessageStore {
   virtual std::uint64_t settle(QueueId queue, Sequence first, Sequence last) = 0;
   /// Returns true if find_expired() might find a message. Does no I/O.
   virtual bool has_expired(QueueId queue, const ExpiryScan& scan) const = 0;
-  /// Searches the index of one segment per call for expired messages. Skips messages that store()
-  /// has not written yet.
+  /// Finds expired messages. Each call searches the index of one segment. Skips messages that
+  /// store() has not written yet.
   virtual void find_expired(QueueId queue, const ExpiryScan& scan,
                             std::function<void(Result<ExpiredMessages>)> done) = 0;
-  /// Searches the index of one segment per call for delayed messages due within the scan's bounds.
-  /// Skips messages that store() has not written yet.
+  /// Finds delayed messages whose due times are within the scan's bounds. Each call searches the
+  /// index of one segment. Skips messages that store() has not written yet.
   virtual void find_due(QueueId queue, const DueScan& scan, std::function<void(FoundDue)> done) = 0;
   /// Deletes the queue's files in the background. Its pending calls fail with NOT_FOUND.
   virtual void drop_queue(QueueId queue) = 0;

@@ -206,7 +206,7 @@ Status prepare_empty_directory(FileSystem& files, const std::string& path,
     at.resize(slash == std::string::npos ? 0 : slash);
   }
   const auto unusable = [&](const char* what, const Status& status) {
-    // Pass on errors that are not caused by the choice of path, such as a full disk.
+    // Errors such as a full disk are unrelated to the chosen path, so return them unchanged.
     if (status.code() != Code::kIoError && status.code() != Code::kNotFound) return status;
     return Status(Code::kInvalidConfig, fmt::format("{}: {} ({}). Choose an empty or new directory",
                                                     path, what, status.message()));

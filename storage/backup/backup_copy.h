@@ -47,8 +47,9 @@ class FileCopy {
   std::string buffer_;
 };
 
-/// Lists a data directory's segments, checkpoints, `log_ends` and `quarantine`, one directory per
-/// call so that each step is short. Skips temporary and unknown files.
+/// Lists files to back up from a data directory: segments, checkpoints, and the files `log_ends`
+/// and `quarantine`. Skips temporary and unknown files. Each call reads only one directory, to keep
+/// it short.
 class BackupWalk {
  public:
   BackupWalk(FileSystem& files, std::string root) : files_(files), root_(std::move(root)) {}
@@ -66,18 +67,18 @@ class BackupWalk {
   std::vector<std::string> queues_;  // the current shard's queue directories not yet visited
 };
 
-/// Returns the end offset of the last record that the index lists for the segment file `data`.
-/// Later appends overwrite the padding after that record. Returns `size` if the segment is sealed
-/// (closed for appends) or the offset is unknown.
+/// Returns how many bytes of the segment file `data` are safe to copy while the node is running.
+/// They end with the last record in the segment's index; new messages may overwrite the padding
+/// after it. Returns the full `size` if the segment is sealed or that record cannot be located.
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
                                      std::uint64_t size);
 
 /// Removes a file or directory recursively. Succeeds if `path` does not exist.
 Status remove_tree(FileSystem& files, const std::string& path);
 
-/// Ensures that `path` is an empty directory, apart from an entry named `ignored`. Sets `created`
-/// to the topmost directory it created, or clears it. Returns INVALID_CONFIG if `path` is not
-/// empty, or is inside a data directory or backup.
+/// Creates the directory `path`, or checks that it is empty. An entry named `ignored` is allowed.
+/// Sets `created` to the topmost new directory, or to "" if `path` already existed. Returns
+/// INVALID_CONFIG if `path` is not empty, or is inside a data directory or backup.
 Status prepare_empty_directory(FileSystem& files, const std::string& path,
                                const std::string& ignored, std::string& created);
 

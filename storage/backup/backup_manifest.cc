@@ -85,8 +85,8 @@ std::optional<BackupManifest> parse_lines(std::string_view lines) {
     manifest.files.push_back(*std::move(file));
   }
   if (manifest.files.size() != *count || manifest.bytes() != *bytes) return {};
-  // The `identity` file must be listed, and so restored, last. A node refuses to start on data that
-  // lacks this file, so a partial restore is never used.
+  // Files are restored in manifest order, and `identity` must come last. A node refuses to start on
+  // data without that file, so a partial restore is never used.
   if (manifest.files.empty() || manifest.files.back().path != "identity") return {};
   return manifest;
 }

@@ -203,9 +203,8 @@ void OnlineBackup::end_hold() {
                                    .count()}});
 }
 
-/// Puts the WAL files at the front of the list of files to copy. The WAL's size is measured after
-/// the segments and checkpoints were hard-linked, so the copied WAL includes every change in those
-/// files.
+/// Measures the WAL files and schedules them to be copied first. Runs after the segments and
+/// checkpoints were hard-linked. The copied WAL is therefore at least as recent as they are.
 void OnlineBackup::take_log_extent() {
   std::vector<Item> log;
   for (const WalFileUse& file : parts_.log_extent()) {
@@ -260,8 +259,9 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
       work.held.push_back({to, path, *size});
       continue;
     }
-    // Copy only the records that the segment's index lists now. The running node may append more
-    // messages over the file's trailing padding, and the backup's WAL may lack those messages.
+    // Copy only the records that the segment's index lists now. The node may later overwrite the
+    // file's padding with new messages. Those must stay out of the backup, because its WAL may lack
+    // them.
     auto stored = end_of_indexed(parts_.messages, parts_.root + "/" + path, *size);
     if (!stored.is_ok()) return stored.status();
     work.throttled.push_back({to, path, *stored, *size});

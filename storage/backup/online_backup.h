@@ -22,10 +22,10 @@ inline constexpr const char* kBackupLinksName = "backup.links";
 
 /// Takes a crash-consistent backup of a running node's data directory.
 ///
-/// One background job hard-links all segments, checkpoints and the `log_ends` file, so that later
-/// deletions cannot affect the backup. Checkpoints, which modify indexes in place, and WAL
-/// recycling are suspended until the WAL, indexes and checkpoint files are copied. The append-only
-/// .data files are copied last, at a limited rate.
+/// First, one background job hard-links all segments, checkpoints and the `log_ends` file, so that
+/// later deletions cannot affect the backup. Next, the WAL, indexes and checkpoint files are
+/// copied. Checkpoints and WAL recycling would overwrite these files, so both are suspended until
+/// then. The append-only .data files are copied last, at a limited rate.
 ///
 /// Belongs to the reactor thread. Stop or abandon the executor before destroying this object.
 class OnlineBackup {

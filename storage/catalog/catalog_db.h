@@ -32,7 +32,7 @@ class CatalogDb {
   /// integrity check. Returns CORRUPTION if the database is damaged or has no tables.
   static Result<std::unique_ptr<CatalogDb>> open_image(const std::string& path,
                                                        std::string_view bytes);
-  /// Returns the result of open() and load() without modifying any file. Returns an empty entry
+  /// Reads the catalog at `path` as load() does, but never modifies a file. Returns an empty entry
   /// with index 0 if the file is missing or has no tables yet.
   static Result<v1::CatalogEntry> peek(FileSystem& files, const std::string& path);
   virtual ~CatalogDb() = default;

@@ -150,7 +150,7 @@ class LogReader {
   CatalogImage& image_;
   std::size_t page_ = 0;
   std::map<std::uint32_t, std::size_t>
-      pages_;  // page number to WAL offset, for the open transaction
+      pages_;  // WAL offset of each page of the current transaction, by page number
 };
 
 }  // namespace

@@ -13,7 +13,7 @@ namespace segue::storage {
 /// An index of the queues in a catalog, used to decide which of them survive a restart.
 class CatalogQueues {
  public:
-  /// Requires the complete catalog, as returned by CatalogDb::load().
+  /// `catalog` must hold the entire catalog, as returned by CatalogDb::load().
   explicit CatalogQueues(const v1::CatalogEntry& catalog);
 
   /// Returns true if the queue is transient or was deleted, so a restart discards its data.

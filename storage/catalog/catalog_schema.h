@@ -6,7 +6,7 @@ namespace segue::storage {
 /// exchange-to-exchange bindings. Version 3 added policies and virtual hosts. Version 4 added
 /// users, permissions and `history`, an id that tells separately created catalogs apart.
 inline constexpr int kCatalogSchemaVersion = 4;
-/// The oldest readable version. Opening an older schema for writing upgrades it.
+/// The oldest readable version. Opening a file for writing upgrades it to kCatalogSchemaVersion.
 inline constexpr int kOldestCatalogSchemaVersion = 2;
 /// Identifies a SQLite file as a Segue catalog ("SGCT"). Stored in `PRAGMA application_id`.
 inline constexpr int kCatalogApplicationId = 0x53474354;

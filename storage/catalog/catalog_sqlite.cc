@@ -124,8 +124,8 @@ CatalogSqlite::~CatalogSqlite() {
 
 Status CatalogSqlite::error(int result, const std::string& action) const {
   const std::string reason = database_ == nullptr ? "out of memory" : sqlite3_errmsg(database_);
-  // Valid SQL fails on an in-memory image only if the image is corrupt, for example in a column
-  // name.
+  // An in-memory copy of the database has no I/O errors. Any failure other than running out of
+  // memory therefore means that it is corrupt.
   const bool image = is_image_ && (result & 0xFF) != SQLITE_NOMEM;
   const Code code = image ? Code::kCorruption : code_of(result);
   if (code == Code::kCorruption) return damaged(action + ": " + reason);

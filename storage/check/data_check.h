@@ -14,13 +14,13 @@ namespace segue::storage {
 struct DataCheckOptions {
   CheckReport::FindingHandler found;  // called for each finding
   CheckReport::Progress progress;     // called periodically with the running totals
-  /// Decodes a WAL record and reports the messages that it enqueues or settles, which are not lost
-  /// even if their segment file is missing. If unset, all unsettled messages of missing segments
-  /// count as lost.
+  /// Decodes a WAL record and reports the messages that it enqueues or settles. Those messages do
+  /// not count as lost if their segment file is missing. Without this callback, every unsettled
+  /// message of a missing segment counts as lost.
   std::function<void(const ReplayedRecord&, MissingMessages&)> interpret;
-  /// Decodes which messages a WAL record enqueues or settles. The check uses the result to find
-  /// messages that exist only in segment files that no checkpoint lists. If this callback is unset,
-  /// such files are assumed to be harmless crash leftovers.
+  /// Decodes which messages a WAL record enqueues or settles. Used to check segment files that no
+  /// checkpoint lists: such a file may hold the only copy of a message. Without this callback,
+  /// those files are assumed to be harmless crash leftovers.
   std::function<void(const ReplayedRecord&, LogContent&)> content;
   bool catalog = true;  // whether to check catalog.db
 };

@@ -23,7 +23,8 @@ struct SegmentClaim {
   QueueId queue;
   Sequence first;
   std::string_view extension;
-  std::optional<bool> is_copy;  // whether compaction wrote the file; only .data headers say
+  /// True if compaction wrote the file. Unset if unknown: only a .data file's header records this.
+  std::optional<bool> is_copy;
   std::uint64_t file_bytes = 0;
 };
 
@@ -152,8 +153,9 @@ class PlacementCheck {
     }
     const auto segment = segment_of_file_name(name, claim->extension);
     if (directory == queue.directory && segment && name_matches(*segment, *claim, queue)) return;
-    // An index file does not record its generation (the "-3" suffix that compaction adds to file
-    // names), so infer the generation from the matching .data file next to it, if there is one.
+    // Work out the correct file name, including the generation suffix (such as "-3") that
+    // compaction adds. An index file's contents do not reveal the generation, so prefer the
+    // matching .data file.
     const auto data = read_segment_claim(files_, path.substr(0, path.rfind('.')) + ".data");
     const bool paired = data && data->queue == claim->queue && data->first == claim->first;
     const SegmentName expected{claim->first, expected_generation(paired ? *data : *claim, queue)};
@@ -164,9 +166,9 @@ class PlacementCheck {
     }
   }
 
-  /// Reports an index file that has the same wrong generation suffix (such as "-3") as its .data
-  /// file. The index header does not reveal the wrong name, and an operator who renamed only the
-  /// .data file back would lose the acknowledgements stored in the index.
+  /// Reports the index file of a misnamed .data file if both have the same wrong suffix (such as
+  /// "-3"). The operator must rename both. Renaming only the .data file would lose the
+  /// acknowledgements stored in the index.
   void check_index_generation(const std::string& directory, SegmentName actual,
                               SegmentName expected) {
     const std::string path = directory + "/" + segment_file_name(actual, ".index");
@@ -188,9 +190,9 @@ class PlacementCheck {
     if (!claim.is_copy.has_value()) return true;
     if (!*claim.is_copy) return name.generation == 0;
     if (name.generation == 0) return false;
-    // Compaction wrote this file. Its name is wrong if the checkpoint lists it with a higher
-    // generation (the "-3" suffix in file names) and no file has that name. Recovery would discard
-    // the misnamed file.
+    // Compaction wrote this file, so its name ends in a generation, such as "-3". Recovery would
+    // discard the file if the checkpoint lists a higher generation. That is correct only if the
+    // file with the higher generation exists too.
     const CheckpointSegment* const segment = find_checkpointed(claim, queue);
     return segment == nullptr || segment->generation <= name.generation ||
            files_.exists(queue.directory + "/" + segment_file_name(segment->name(), ".data"));

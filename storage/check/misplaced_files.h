@@ -14,9 +14,9 @@ struct MisplacedFile {
   std::string description;    // the problem and its remedy, for the operator
 };
 
-/// Finds WAL files, checkpoints, shard directories and segment files in a node's `directory` whose
-/// checksummed contents contradict their path. Such files are intact, but every other check would
-/// report them as corrupt, so run this first.
+/// Finds files in a node's `directory` that were moved or renamed, by comparing their checksummed
+/// contents with their paths. Covers WAL files, checkpoints, shard directories and segment files.
+/// Run this first, because other checks would report such files as corrupt.
 ///
 /// Segment files are examined only if all shard directories are in place. Unreadable files are
 /// skipped. Modifies nothing.

@@ -207,9 +207,8 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
   if (!checkpoint.is_ok()) {
     report_.file();
     report_.problem(path, checkpoint.status());
-    // Without a readable checkpoint, the check cannot know where this shard's WAL records should
-    // start or end. Erasing the shard skips the start check, and the maximum index passes the end
-    // check.
+    // Without its checkpoint, this shard's expected first and last WAL records are unknown. The
+    // next two lines disable the checks of the first and the last record.
     applied_.erase(shard);
     shards_.push_back({shard, LogIndex{std::numeric_limits<std::uint64_t>::max()}, {}, {}, {}});
     return;

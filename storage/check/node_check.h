@@ -61,7 +61,7 @@ class NodeCheck {
   void report_unlisted(UnlistedFiles& files);
   std::string path_of(const std::string& name) const { return directory_ + "/" + name; }
 
-  FileSystem& disk_;  // returns errors for bad disk blocks; used for the WAL and the catalog
+  FileSystem& disk_;  // the underlying file system; unlike files_, it fails reads of bad blocks
   CheckReport& report_;
   std::set<std::pair<std::string, std::uint64_t>> bad_blocks_;  // reported (path, offset) pairs
   BadBlocksFileSystem files_;

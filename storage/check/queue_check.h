@@ -13,7 +13,7 @@ namespace segue::storage {
 
 /// Files of a queue that the checkpoint does not list. The next startup deletes them.
 struct UnlistedFiles {
-  CheckFinding note;  // reported if deleting the files loses nothing
+  CheckFinding note;  // the finding to report if deleting the files loses no messages
   QueueId queue;
   std::string directory;
   Sequence above;  // highest sequence covered by the checkpoint

@@ -253,8 +253,8 @@ void SegmentCheck::check_entry(const IndexEntry& expected) {
   report_.add(std::move(finding));
 }
 
-/// Detects an outdated index file. Entries only change from unsettled to settled, and are synced
-/// before the checkpoint, so the index cannot have more unsettled messages than the checkpoint.
+/// Reports an outdated index file: one that lists more unsettled messages than the checkpoint. A
+/// current index never does, because it is synced before the checkpoint and settling is permanent.
 void SegmentCheck::check_flags() {
   if (unsettled_ <= listed_.valid) return;
   CheckFinding finding =
@@ -266,9 +266,9 @@ void SegmentCheck::check_flags() {
   report_.add(std::move(finding));
 }
 
-/// Returns true if a power loss interrupted the update of the index entry `raw`. Such an entry
-/// spans two disk sectors: one holds the settled form of `expected`, and the other the unsettled
-/// form.
+/// Returns true if the index entry `raw` was only half updated because of a power loss. This can
+/// happen to an entry that spans two disk sectors. One part then matches `expected` marked as
+/// settled, and the other part matches `expected` marked as unsettled.
 bool SegmentCheck::is_torn_write(const IndexEntry& expected, const char* raw) const {
   const std::uint64_t place = IndexEntry::file_offset(ordinal_, index_timed_);
   const std::size_t size = IndexEntry::size(index_timed_);

@@ -14,7 +14,7 @@ namespace segue::storage {
 
 namespace {
 
-/// Returns the end offset of the last record, or the file size if its header is corrupt.
+/// Returns the end offset of the last record. If that record's header is corrupt, returns `size`.
 Result<std::uint64_t> end_of_last(File& data, QueueId queue, const IndexEntry& last,
                                   std::uint64_t size) {
   auto bytes = read_bytes(data, last.data_offset, MessageRecord::kTimedSize);

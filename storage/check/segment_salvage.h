@@ -19,7 +19,9 @@ namespace segue::storage {
 struct SalvagedSegment {
   CheckpointSegment metadata;  // the segment's entry for a new checkpoint
   std::vector<IndexEntry> entries;
-  Sequence replaced_first;  // if compaction wrote this segment: first sequence it replaces
+  /// If compaction wrote this segment, the next two fields give the sequence range that it
+  /// replaces.
+  Sequence replaced_first;
   Sequence replaced_last;
   std::uint64_t file_bytes = 0;  // size of the .data file
   bool has_footer = false;
@@ -51,8 +53,8 @@ Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueI
 Result<std::vector<bool>> find_intact(FileSystem& files, QueueId queue,
                                       const std::string& directory, const SalvagedSegment& segment);
 
-/// Counts the intact, unsettled messages in a queue's `directory` with a sequence greater than
-/// `above` that the WAL neither enqueues nor settles. Recovery from the checkpoint would lose them.
+/// Counts the messages in a queue's `directory` that recovery from the checkpoint would lose. These
+/// are the intact, unsettled messages after sequence `above` that the WAL does not mention.
 Result<std::uint64_t> count_unlogged(FileSystem& files, QueueId id, const std::string& directory,
                                      Sequence above, const LogContent::Queue* in_log);
 

@@ -18,8 +18,8 @@ std::optional<RecoveredWal> check_wal(FileSystem& files, CheckReport& report,
                                       const WalRecoveryOptions& options,
                                       const std::function<void(const ReplayedRecord&)>& record);
 
-/// Returns the hash of the cluster name and node id that is stored in the first readable WAL file
-/// header. Used when the `identity` file, which holds those names, is lost.
+/// Identifies the node when its `identity` file is lost. Each WAL file header stores a hash of the
+/// cluster name and node id. Returns the hash from the first readable header.
 std::optional<std::uint64_t> node_hash_in_wal(FileSystem& files, const std::string& directory);
 
 }  // namespace segue::storage

@@ -59,7 +59,8 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
                         const Checkpoint& checkpoint,
                         const std::function<void(const Status&)>& fatal);
 
-/// Returns the CORRUPTION error for a checkpoint of `shard` found in another shard's directory.
+/// Builds the CORRUPTION error for a misplaced checkpoint. The file at `path` belongs to `shard`,
+/// but is in another shard's directory.
 Status wrong_shard_error(const std::string& path, ShardId shard);
 
 /// Returns the checkpoint in `directory`, or nullopt if there is none. A CORRUPTION error names the

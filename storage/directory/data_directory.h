@@ -51,8 +51,8 @@ class DataDirectory {
   /// Returns the full path of the entry `name` in this directory.
   std::string path_of(const std::string& name) const { return path_ + "/" + name; }
   std::uint64_t catalog_history() const { return identity_.catalog_history; }
-  /// Durably stores `history`, the id of the cluster's catalog, in the identity file. Keeps the old
-  /// value on NO_SPACE or IO_ERROR. Must not run concurrently with itself or catalog_history().
+  /// Durably stores the catalog's id (`history`) in the identity file. Keeps the old id on NO_SPACE
+  /// or IO_ERROR. No other thread may get or set the id during this call.
   Status set_catalog_history(FileSystem& files, std::uint64_t history);
   /// Returns true if open() initialized an empty directory.
   bool is_new() const { return is_new_; }

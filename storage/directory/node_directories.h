@@ -15,12 +15,12 @@ namespace segue::storage {
 /// Returns NOT_FOUND, with the reason, unless `directory` is a readable directory.
 Status expect_directory(FileSystem& files, const std::string& directory);
 
-/// Returns `directory` if it is a data directory. Otherwise returns the data directories directly
-/// inside it, as `segue up` creates them. Returns INVALID_CONFIG if there are none.
+/// Finds node data directories. `directory` may be one itself, or may be the parent of several, as
+/// with `segue up`. Returns INVALID_CONFIG if there are none.
 Result<std::vector<std::string>> find_node_directories(FileSystem& files,
                                                        const std::string& directory);
 
-/// Data directories that are locked against use by a node while this object lives.
+/// Holds the locks on a set of data directories, so that no node can start in them.
 struct LockedDirectories {
   std::string root;  // the requested directory, without a trailing slash
   std::vector<std::string> nodes;

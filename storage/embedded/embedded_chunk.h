@@ -21,8 +21,8 @@ struct EmbeddedChunk {
   std::uint64_t end() const { return blocks.back().end(); }
 };
 
-/// Prepares `chunk` for writing to a segment file. Each block (group of messages) for which
-/// `wanted(block)` is true becomes a single message of the storage engine.
+/// Prepares `chunk` for writing to a segment file. Each block of messages is stored as one segment
+/// record. Skips the blocks for which `wanted(block)` is false.
 template <typename Wanted>
 std::vector<MessageRun> runs_of(const EmbeddedChunk& chunk, Wanted wanted) {
   std::vector<MessageRun> runs;
@@ -56,8 +56,8 @@ std::vector<MessageRun> runs_of(const EmbeddedChunk& chunk, Wanted wanted) {
   return runs;
 }
 
-/// Converts data loaded from segment files to in-memory chunks. Each loaded message holds one block
-/// (group) of queue messages. Skips malformed blocks and adds their sequences to `damaged`.
+/// Converts records loaded from segment files to in-memory chunks. Each record holds one block of
+/// messages. Skips malformed blocks and adds their sequences to `damaged`.
 std::vector<EmbeddedChunk> chunks_of(const std::vector<MessageRun>& runs,
                                      std::vector<Sequence>& damaged);
 

@@ -68,8 +68,9 @@ void EmbeddedQueue::seal(bool last) {
 }
 
 std::uint64_t EmbeddedQueue::log_offers_or_undo(bool& will_sync) {
-  // Only the last WAL record requests a sync, which also makes the earlier records durable. If the
-  // write buffer is empty there is no such record, so an empty one is appended below.
+  // One sync at the end makes all the offers durable. Normally the WAL record made from the write
+  // buffer (`stage_`) requests that sync. If no such record is logged, an empty record requests it
+  // instead.
   will_sync = !stage_.empty();
   seal(/*last=*/true);
   will_sync = will_sync && unlogged_.empty();
@@ -135,8 +136,8 @@ bool EmbeddedQueue::begin_block() {
   return !pending_error_;
 }
 
-/// Fetches more messages after the reader has used up the cached front of the queue. Returns
-/// kMessage if the caller should search again.
+/// Fetches more messages when all cached messages at the front of the queue have been read. Returns
+/// kMessage if more are now cached, or kWait if they must first be loaded from disk.
 EmbeddedQueue::Ready EmbeddedQueue::end_of_head() {
   if (window_.has_gap()) {
     load_ahead();
@@ -230,7 +231,8 @@ PolledBatch EmbeddedQueue::take(std::size_t max, bool settle) {
                      static_cast<std::size_t>(count));
 }
 
-/// Advances over up to `max` messages that are contiguous in memory.
+/// Moves the read position past up to `max` messages that are contiguous in memory. Counts them in
+/// `count`, and points `end` just past the last one.
 void EmbeddedQueue::take_run(std::size_t max, const char*& end, std::uint64_t& count) {
   for (;;) {
     const EmbeddedBlock* const block = settles_.block_of(number_);

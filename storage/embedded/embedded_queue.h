@@ -22,12 +22,12 @@
 
 namespace segue::storage {
 
-/// The single-threaded core of a SegmentedQueue, stored as one queue in the broker's storage engine
-/// (DiskDataCenter).
+/// The single-threaded core of a SegmentedQueue. It stores its messages in the broker's storage
+/// engine (DiskDataCenter).
 ///
-/// Offered messages are copied into a write buffer, the stage. A full stage becomes an immutable
-/// chunk, which is appended to the WAL, kept in an in-memory cache (the window) and later flushed
-/// to segments. Messages that are polled promptly never reach a segment.
+/// offer() copies each message into a write buffer, called the stage. A full buffer becomes an
+/// immutable chunk. The chunk is appended to the WAL and kept in an in-memory cache, called the
+/// window. It is flushed to segment files later, unless its messages are consumed first.
 ///
 /// Not thread-safe. Calls block only for small WAL writes; pump() advances all other I/O.
 class EmbeddedQueue {
@@ -62,10 +62,11 @@ class EmbeddedQueue {
     stage_.add(message);
     return Offer::kTaken;
   }
-  /// Appends the buffered messages to the WAL, for Durability::kEveryCall. If the WAL is full,
-  /// removes the newest messages from the queue and returns their count. Sets `will_sync` to true
-  /// if the remaining messages become durable when the last WAL record commits, and to false if the
-  /// caller must request a checkpoint instead.
+  /// Appends the buffered messages to the WAL. Used with Durability::kEveryCall. Messages that do
+  /// not fit in the WAL are removed from the queue. Returns the number removed.
+  ///
+  /// Sets `will_sync` to true if a WAL sync was requested. If it is false, the caller must request
+  /// a checkpoint to make the remaining messages durable.
   std::uint64_t log_offers_or_undo(bool& will_sync);
 
   // ---- polling
@@ -81,7 +82,8 @@ class EmbeddedQueue {
     if (at_ != block_end_ && number_ < next_settled_ && !slow_path_) return Ready::kMessage;
     return find_message();
   }
-  /// Returns the message that ready() found. The view is valid until the next call.
+  /// Returns the next message. Requires that ready() returned kMessage. The view is valid until the
+  /// next call.
   std::string_view front() const;
   /// Dequeues up to `max` messages starting at front(). With `settle`, removes them permanently;
   /// otherwise they await an ack.
@@ -110,8 +112,8 @@ class EmbeddedQueue {
   bool needs_pump() const { return needs_pump_; }
   /// Processes completed I/O and starts any flush, read-ahead or checkpoint that is due.
   void pump(TimePoint now);
-  /// Does the periodic WAL write: pending settlements and, unless durability is kNone, the messages
-  /// in the write buffer.
+  /// Writes pending settlements to the WAL. Also writes the buffered messages, unless durability is
+  /// kNone. Call periodically.
   void tick();
   /// Appends pending settlements to the WAL. Returns false if it is full.
   bool log_settles();
@@ -143,14 +145,14 @@ class EmbeddedQueue {
     bool done = false;
   };
 
-  // Offering.
+  // Enqueuing messages.
   Offer make_room(std::size_t message_bytes);
   bool has_room() const;
   void seal(bool last = false);
   void log_offers();
   bool append(LogRecord record, std::size_t bytes, std::vector<NumberRange> settled_blocks);
 
-  // Polling.
+  // Dequeuing messages.
   Ready find_message();
   Ready find_released();
   bool begin_block();
@@ -165,7 +167,7 @@ class EmbeddedQueue {
   Status not_unacked_error(std::uint64_t first, std::uint64_t count) const;
   void update_slow_path() { slow_path_ = pending_error_.has_value() || !released_.empty(); }
 
-  // The disk.
+  // Recovery, segment I/O and checkpoints.
   void replay_offer(const ReplayedRecord& record, const OfferRecord& offer);
   void make_room_in_recovery();
   void take_committed();
@@ -195,13 +197,13 @@ class EmbeddedQueue {
   const char* block_end_ = nullptr;
   std::uint64_t number_ = 1;            // number of the next message to read
   std::uint64_t next_settled_ = ~0ull;  // first settled message at or after `number_`
-  // Polling records settlements in batches: messages [run_begin_, number_) are consumed but not yet
-  // added to `settles_`. Zero if there are no such messages.
+  // The first consumed message that is not yet recorded in `settles_`, or 0 if there is none. For
+  // speed, the messages [run_begin_, number_) are recorded later as one range.
   std::uint64_t run_begin_ = 0;
 
   bool slow_path_ = false;  // an error is pending, or requeued messages must be polled first
 
-  // Messages requeued by release(), and the location of the first one in memory.
+  // The messages requeued by release(). `released_at_` points to the first one's bytes.
   RangeSet released_;
   std::shared_ptr<const void> released_owner_;
   const char* released_at_ = nullptr;
@@ -209,7 +211,8 @@ class EmbeddedQueue {
   std::uint64_t unacked_ = 0;
 
   // Corruption and read errors.
-  std::set<std::uint64_t> corrupt_;  // first numbers of corrupt blocks not yet reached by polling
+  // Corrupt blocks ahead of the read position. Each is identified by its first message number.
+  std::set<std::uint64_t> corrupt_;
   std::optional<Status> pending_error_;
   std::uint64_t damaged_ = 0;
 
@@ -228,11 +231,11 @@ class EmbeddedQueue {
   std::uint64_t generation_ = 0;  // incremented by clear() so that pending disk reads are ignored
   std::deque<StoreCall> stores_;
   std::uint64_t store_id_ = 0;
-  std::uint64_t stored_end_ = 1;  // no message from this number on was ever written to a segment
+  std::uint64_t stored_end_ = 1;  // all messages ever written to segments have lower numbers
   bool store_failed_ = false;
   bool loading_ = false;
   std::uint64_t stored_bytes_ = 0;    // bytes sent to segment files since the last checkpoint
-  std::uint64_t recovered_last_ = 0;  // sequence of the last block in a segment at startup
+  std::uint64_t recovered_last_ = 0;  // sequence of the last block that recovery found in segments
   TimePoint now_{};
   TimePoint store_retry_at_{};
 

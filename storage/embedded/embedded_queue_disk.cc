@@ -18,8 +18,8 @@ const ShardId kShard{0};
 const QueueId kQueue{1};
 constexpr std::size_t kStoreBytes = 4u << 20;  // maximum size of one write to segment files
 constexpr std::size_t kMaxPendingStores = 4;
-// Size limits for one read from segment files. The messages of a larger read would be evicted from
-// the CPU cache before they are polled.
+// Size limits for one read from segment files. The maximum is small enough that the messages stay
+// in the CPU cache until they are polled.
 constexpr std::size_t kMinEmbeddedLoadBytes = 4u << 10;
 constexpr std::size_t kMaxEmbeddedLoadBytes = 1u << 20;
 constexpr std::size_t kFlushBytes = EmbeddedStage::kChunkBytes;
@@ -70,8 +70,8 @@ void EmbeddedQueue::replay_offer(const ReplayedRecord& replayed, const OfferReco
   EmbeddedChunk chunk;
   std::size_t skipped = 0;
   for (const EmbeddedBlock& block : offer.blocks) {
-    // Skip leading blocks of messages that need no replay, because they are settled or already in a
-    // segment file. `recovered_last_` is the last block found in the segment files.
+    // A block of messages needs no replay if it is settled or already in a segment file. Skip such
+    // blocks at the start of the record. `recovered_last_` is the last block in the segment files.
     const bool gone =
         block.first <= recovered_last_ || settles_.all_settled(block.first, block.end());
     if (gone && chunk.blocks.empty()) {
@@ -91,7 +91,7 @@ void EmbeddedQueue::make_room_in_recovery() {
   while (window_.memory_bytes() > options_.memory_bytes) {
     if (stores_.size() < kMaxPendingStores) store_some(kStoreBytes);
     disk_->poll();
-    if (store_failed_) return;  // exceed the memory limit until the disk has space
+    if (store_failed_) return;  // cannot spill to disk, so allow exceeding the memory limit
     if (window_.memory_bytes() > options_.memory_bytes && options_.wait) options_.wait();
   }
 }
@@ -296,8 +296,8 @@ void EmbeddedQueue::load_released(std::uint64_t block) {
               });
 }
 
-/// Drops the requeued messages in the unreadable block (group of messages) that starts at message
-/// `first`. The next poll reports the loss.
+/// Drops requeued messages that can no longer be read from disk. `first` is the first message of
+/// the unreadable block. The next poll reports the loss.
 void EmbeddedQueue::drop_released(std::uint64_t first) {
   const EmbeddedBlock* const open = settles_.block_of(first + 1) != nullptr
                                         ? settles_.block_of(first + 1)

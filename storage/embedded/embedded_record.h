@@ -10,9 +10,9 @@
 
 namespace segue::storage {
 
-/// A group of consecutive messages that the storage engine stores as one combined message. The
-/// combined message has the sequence `first`, a header that holds `count`, and a body that holds
-/// each message prefixed with a u32 length.
+/// A block of consecutive messages, which the storage engine stores as a single message with
+/// sequence `first`. Its header holds `count`. Its body holds the messages, each prefixed with a
+/// u32 length.
 struct EmbeddedBlock {
   std::uint64_t first = 0;
   std::uint32_t count = 0;
@@ -21,15 +21,15 @@ struct EmbeddedBlock {
   std::uint64_t end() const { return first + count; }
 };
 
-/// A WAL record of newly enqueued messages. `blocks` describes consecutive groups of those
-/// messages, whose bytes form the record's body.
+/// A WAL record of newly enqueued messages. The record's body holds the bytes of `blocks`, in
+/// order.
 struct OfferRecord {
   std::vector<EmbeddedBlock> blocks;
 };
 
-/// A WAL record of settled messages. Segment files store messages in groups (blocks) that can only
-/// be deleted whole. Every block that starts within one of the `blocks` ranges is now fully
-/// settled.
+/// A WAL record of settled messages. The storage engine can delete only whole blocks (see
+/// EmbeddedBlock), so the record also lists the blocks that are now fully settled. A block is
+/// listed if its first message lies in one of the `blocks` ranges.
 struct SettleRecord {
   std::vector<NumberRange> messages;
   std::vector<NumberRange> blocks;
@@ -38,7 +38,7 @@ struct SettleRecord {
 /// The queue state stored in a checkpoint. The messages themselves are in segments.
 struct EmbeddedState {
   std::uint64_t head = 1;            // all earlier messages are settled
-  std::uint64_t next = 1;            // the number of the next offered message
+  std::uint64_t next = 1;            // sequence number for the next enqueued message
   std::vector<NumberRange> settled;  // settled ranges after `head`
 };
 

@@ -13,7 +13,7 @@ namespace segue::storage {
 /// grows with the number of unacked messages, not with the queue length. Performs no I/O.
 class EmbeddedSettles {
  public:
-  /// Returns the number of the first unsettled message.
+  /// Returns the sequence number of the first unsettled message.
   std::uint64_t head() const { return head_; }
   /// Counts the settled messages after head().
   std::uint64_t count_above_head() const { return above_.count(); }
@@ -31,10 +31,11 @@ class EmbeddedSettles {
 
   // ---- recovery
 
-  /// Restores settlements from a checkpoint or WAL record, without queuing them for the WAL again.
+  /// These functions restore settlements during recovery. The settlements are already on disk, so
+  /// take_unlogged() does not return them.
   void recover_head(std::uint64_t head);
   void recover(NumberRange range);
-  /// Returns one past the highest settled message.
+  /// Returns the highest settled sequence number plus one.
   std::uint64_t end() const { return above_.empty() ? head_ : above_.highest() + 1; }
 
   // ---- normal operation
@@ -48,7 +49,8 @@ class EmbeddedSettles {
   /// Settles messages [first, end), whose blocks must have been passed to open_block(). Ignores
   /// messages already settled.
   void settle(std::uint64_t first, std::uint64_t end);
-  /// Settles messages [first, end), which are deleted or unreadable, and the blocks that held them.
+  /// Settles messages [first, end) that were deleted or are unreadable. Also marks their blocks as
+  /// fully settled. Unlike settle(), does not require open_block().
   void settle_missing(std::uint64_t first, std::uint64_t end);
   /// Settles every message before `end`, including messages that were never polled.
   void clear(std::uint64_t end);

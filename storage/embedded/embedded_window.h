@@ -46,14 +46,13 @@ class EmbeddedWindow {
   /// Returns the next unread block of messages and advances past it. Returns nothing if the cached
   /// front of the queue has been fully read.
   std::optional<BlockLocation> next_block();
-  /// Makes messages readable by moving them from the cached back of the queue (the tail) to its
-  /// front. Requires that no messages between the two are only on disk (!has_gap()). Returns false
-  /// if the tail is empty.
+  /// Moves messages from the tail to the head, so that next_block() can return them. Returns false
+  /// if the tail is empty. Requires !has_gap().
   bool read_tail();
   /// Returns the block of a previously read message, if it is still in memory.
   std::optional<BlockLocation> find(std::uint64_t number) const;
-  /// Frees the leading chunks whose messages have all been polled, provided that those messages are
-  /// settled or can be reloaded from a segment file.
+  /// Frees chunks that have been fully read, oldest first. Stops at a chunk that has unsettled
+  /// messages and is not in a segment file yet.
   void evict_read(const EmbeddedSettles& settles);
   /// Returns the number of unread bytes in the cached front of the queue.
   std::size_t unread_bytes() const { return unread_bytes_; }
@@ -63,13 +62,14 @@ class EmbeddedWindow {
   /// Returns about `max_bytes` of the next chunks to write to segment files. Later calls skip these
   /// chunks. The pointers are valid until the next call on this object.
   std::vector<EmbeddedChunk*> next_to_store(std::size_t max_bytes);
-  /// Records that all messages before `end` are in segment files, and frees those that do not fit
-  /// in the cached front of the queue.
+  /// Records that all messages numbered below `end` are now in segment files. Those in the tail
+  /// move to the head if there is room and no gap. Otherwise they are freed.
   void stored(std::uint64_t end);
   /// Records that writing to segment files failed from message `first` onward, so that
   /// next_to_store() returns those messages again.
   void not_stored(std::uint64_t first);
-  /// Returns the number before which every message is settled or submitted to the storage engine.
+  /// Returns the message number at which next_to_store() continues. Every earlier message is
+  /// settled or was already submitted to the storage engine.
   std::uint64_t submitted_end() const { return submitted_end_; }
 
   // ---- the gap: messages in the middle of the queue that are only on disk
@@ -85,7 +85,7 @@ class EmbeddedWindow {
 
   /// Records during recovery that all messages before `end` are in segment files or settled.
   void recovered(std::uint64_t end) { submitted_end_ = end_ = end; }
-  /// Frees leading chunks that are fully settled. Requires that reading has not started.
+  /// Frees fully settled chunks from the front of the queue. Call only before reading any message.
   void evict_settled(const EmbeddedSettles& settles);
   void clear();
 

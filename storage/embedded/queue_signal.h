@@ -10,9 +10,10 @@
 
 namespace segue::storage {
 
-/// Delivers wake-ups from the I/O threads to a SegmentedQueue. Wakes the waiting callers or, if
-/// there are none, the driver thread, which does the queue's work between calls. Thread-safe;
-/// `mutex_` guards only `failure_`.
+/// Lets the I/O threads wake a SegmentedQueue. A notification wakes the application threads that
+/// are blocked in a queue call. If there are none, it wakes the queue's background (driver) thread.
+///
+/// Thread-safe. `mutex_` guards only `failure_`.
 class QueueSignal {
  public:
   /// Signals that I/O has completed, so some thread must process it with EmbeddedQueue::pump().
@@ -38,8 +39,9 @@ class QueueSignal {
     epoch_.notify_all();
   }
 
-  /// Registers an application thread as a waiter. Construct a Caller before checking the awaited
-  /// condition: wait() returns after any notification since construction, so no wake-up is lost.
+  /// Registers an application thread as a waiter. To avoid a lost wake-up, construct the Caller
+  /// first, then check the condition, then call wait(). If a notification arrived in between,
+  /// wait() returns immediately.
   class Caller {
    public:
     explicit Caller(QueueSignal& signal) : signal_(signal) {

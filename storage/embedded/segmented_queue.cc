@@ -128,7 +128,8 @@ Result<bool> SegmentedQueue::poll(std::string& to) {
   if (ready == Ready::kEmpty) return false;
   to.assign(call.queue().front());
   call.queue().pop();
-  // Polling succeeds on a full disk, but a crash may then redeliver the message.
+  // Ignore NO_SPACE, so that the queue can be drained on a full disk. The message may then be
+  // redelivered after a crash.
   if (status = call.commit_settles(); !status.is_ok() && status.code() != Code::kNoSpace) {
     return status;
   }

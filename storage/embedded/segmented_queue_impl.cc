@@ -50,8 +50,8 @@ EmbeddedQueue::Options queue_options(const SegmentedQueueOptions& options, Queue
   to.log_bytes = options.log_bytes;
   to.max_unacked = options.max_unacked;
   if (!manual) {
-    // Recovery runs before the background (driver) thread starts, so recovery can wait for I/O on
-    // that thread's signal.
+    // Recovery borrows the background thread's signal to wait for I/O. This is safe because that
+    // thread has not started yet.
     to.wait = [&signal] { signal.driver().wait(std::chrono::milliseconds(10)); };
   }
   return to;
@@ -234,12 +234,13 @@ SegmentedQueue::Impl::Call::~Call() {
   if (impl_.closed_ || impl_.signal_.failed()) return;
   const bool owes_flush = impl_.deferred_flushes_ > 0;
   if (impl_.syncs_every_call()) flush();
-  // Other callers may have skipped their WAL flush so that this call flushes for them. Those
-  // callers sleep until pump() notices the commit and wakes them.
+  // Other threads may be asleep, waiting for this call to flush their WAL records. pump() wakes
+  // them if those records have committed.
   if (owes_flush || impl_.queue_.needs_pump()) impl_.pump();
 }
 
-/// Flushes the WAL, unless another call is waiting for the lock and can flush for both.
+/// Flushes the WAL. May leave the flush to a thread that is waiting for the lock, so that both
+/// threads share one sync.
 void SegmentedQueue::Impl::Call::flush() {
   if (impl_.syncs_every_call() && impl_.lock_waiters_.load() > 0 &&
       ++impl_.deferred_flushes_ < kMaxDeferredFlushes) {

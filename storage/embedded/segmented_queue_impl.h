@@ -44,8 +44,8 @@ class SegmentedQueue::Impl {
     /// for I/O. With `writes`, flushes the WAL before each attempt.
     template <typename Attempt>
     Status until(Attempt attempt, bool writes = true);
-    /// Waits until the offered messages are durable. Sets `undone` to the number rolled back on a
-    /// full disk. Requires Durability::kEveryCall.
+    /// Waits until the enqueued messages are durable. Messages that do not fit on disk are removed
+    /// from the queue, and `undone` is set to their count. Requires Durability::kEveryCall.
     Status commit_offers(std::uint64_t& undone);
     /// Waits until settlements are durable, if the durability is kEveryCall.
     Status commit_settles();

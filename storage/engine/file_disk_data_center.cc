@@ -104,8 +104,8 @@ void FileDiskDataCenter::write_log_ends() {
 
 FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(const WalMarks& note) const {
   LogEndsWritten written{log_ends_.write(note)};
-  // If the write failed, delete the outdated `log_ends` file. The WAL file it names could otherwise
-  // not be recycled, just when the disk may be full.
+  // The `log_ends` file names a WAL file that must not be recycled. If the update failed, the disk
+  // may be full, so delete `log_ends` to let recycling continue.
   if (!written.status) written.removed = log_ends_.remove().is_ok();
   return written;
 }
@@ -114,8 +114,8 @@ namespace {
 
 constexpr std::uint64_t kNoFile = ~std::uint64_t{0};
 
-/// Returns the number of the first WAL file to protect from recycling. `noted_file` is the number
-/// recorded in the `log_ends` file; 0 means that no WAL file needs protection.
+/// Converts the WAL file number stored in `log_ends` to an argument for keep_files_from(). A stored
+/// 0 means that no file must be kept.
 std::uint64_t kept_from(std::uint64_t noted_file) {
   return noted_file == 0 ? kNoFile : noted_file;
 }
@@ -407,7 +407,8 @@ void FileDiskDataCenter::stop() {
     context_.log.error("wal_not_closed", {{"reason", stopped}});
     return;
   }
-  // If checkpoints and catalog.db cover every record, the next start needs no WAL file.
+  // Record which WAL file the next startup must find. It needs none if every record is already
+  // saved in a checkpoint or in catalog.db.
   const std::uint64_t last_file = wal_->all_released() ? 0 : wal_->current_file();
   if (log_ends_.note({last_file, wal_->durable_ends()})) write_log_ends();
 }

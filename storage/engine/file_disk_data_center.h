@@ -100,19 +100,21 @@ class FileDiskDataCenter final : public DiskDataCenter {
   TimePoint now() const;
   void prepare_wal_files();
   Status load_log_ends();
-  /// Records how far the WAL is durable in the `log_ends` file, so that the next startup can detect
-  /// lost files. Writes in the background, once per WAL file.
+  /// Saves the current WAL file number and each shard's last durable log index in the `log_ends`
+  /// file. The next startup uses them to detect lost files. Writes in the background, once per WAL
+  /// file.
   void update_log_ends();
   struct LogEndsWritten {
     Status status;
-    bool removed = false;  // the write failed, and the old file was deleted instead
+    bool removed = false;  // the write failed, so the outdated `log_ends` file was deleted
   };
   /// Writes the `log_ends` file synchronously.
   void write_log_ends();
   /// Writes the `log_ends` file, or deletes it if the write fails. Callable from any thread.
   LogEndsWritten put_log_ends(const WalMarks& note) const;
-  /// Prepares to update the `log_ends` file, which names a WAL file that must exist at startup. A
-  /// crash could leave the old or the new version, so this protects both WAL files from recycling.
+  /// Protects WAL files from recycling while the `log_ends` file is rewritten. Startup requires the
+  /// WAL file that `log_ends` names. A crash could leave either version of `log_ends`, so the WAL
+  /// files named by both must stay.
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);
   void refresh_free_bytes();
@@ -134,7 +136,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   std::uint64_t last_marked_file_ = 0;
   std::uint64_t durable_marked_file_ = 0;  // WAL file number stored in the `log_ends` file, or 0
   bool writing_log_ends_ = false;
-  // Shards with a checkpoint in progress, each with the checkpoint calls queued after it.
+  // Has an entry for each shard that is writing a checkpoint. The value lists the checkpoint()
+  // calls that wait for that write to finish.
   std::map<ShardId, std::vector<CheckpointCall>> checkpoints_;
   // Set while checkpoints are postponed, because a backup needs the files to stay unchanged.
   bool checkpoints_held_ = false;

@@ -33,8 +33,8 @@ class SegmentScrubber {
  private:
   class Scan;
 
-  /// Selects the next segment. Returns false if all queues have been scanned or the search must
-  /// resume later.
+  /// Selects the next segment to verify. Returns false if this pass has no segments left, or if
+  /// none was found within kMaxScrubQueuesPerPoll queues.
   bool select_segment(TimePoint now);
   void begin_slice();
 

@@ -12,8 +12,8 @@ namespace {
 
 constexpr Duration kScanInterval = std::chrono::milliseconds(20);
 constexpr Duration kGcRetryDelay = std::chrono::seconds(1);
-/// Non-urgent compaction waits until none of the queue's stored messages has been settled for this
-/// long.
+/// Non-urgent compaction waits until the queue has been quiet for this long. Quiet means that no
+/// message in its segments is settled.
 constexpr Duration kQuietPeriod = std::chrono::seconds(5);
 /// Bytes copied per background job. Smaller jobs add overhead; larger ones delay shutdown.
 constexpr double kMinSliceBytes = 1u << 20;
@@ -346,7 +346,7 @@ void Compactor::end_copy() {
     next_scan_ = now_ + kGcRetryDelay;
     if (copier.status().code() == Code::kNoSpace) {
       max_copy_bytes_ = copy->planned_bytes / 2;
-      // Freeing the reserved disk space below makes room, so retry before other writers take it.
+      // release_reserve() below frees disk space. Retry at once, before other writers use it.
       if (has_reserve_) next_scan_ = now_;
       needs_space_ = !has_reserve_;
       release_reserve();
@@ -365,8 +365,8 @@ void Compactor::end_copy() {
   next_scan_ = now_;
   // Reserve disk space for future compactions again, before other writers take the reclaimed space.
   if (!has_reserve_) next_reserve_ = now_;
-  // Raise the compaction size limit gradually after a NO_SPACE failure, because a compaction that
-  // does not fit on the disk is wasted work.
+  // A NO_SPACE failure lowers the compaction size limit. Raise it again only gradually, because a
+  // compaction that does not fit on the disk is wasted work.
   if (max_copy_bytes_ < options_.thresholds.segment_bytes) {
     max_copy_bytes_ = std::max(max_copy_bytes_, copy->planned_bytes) * 2;
   } else {
@@ -417,9 +417,9 @@ void Compactor::release_reserve() {
                   {}});
 }
 
-// Saves the settled state of messages in the new segments' indexes, then deletes the old segments.
-// The order matters: an ack that arrived during the compaction may be recorded only in an old
-// index, if a checkpoint has since let the WAL discard it.
+// Records in the new segments' indexes which messages are settled, then deletes the old segments.
+// The reverse order could lose an ack that arrived during the compaction. After a checkpoint, the
+// old index may hold the only record of that ack.
 void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
   ++removing_;
   executor_.post({[this, removal] {

@@ -21,10 +21,12 @@
 
 namespace segue::storage {
 
-/// Reclaims the disk space of settled messages in all queues, one next_gc_step() at a time. A
-/// "copy" writes the unsettled messages of its source segments to new segments, which then replace
-/// the sources. It runs as a series of rate-limited, low-priority background jobs, called slices.
-/// See docs/design/garbage-collection.md.
+/// The garbage collector. Reclaims the disk space of settled (for example, acked) messages in all
+/// queues. next_gc_step() chooses which segments to compact.
+///
+/// A compaction, also called a copy, writes the unsettled messages to new segments. These then
+/// replace the old segments. Each compaction is split into low-priority background jobs, called
+/// slices, which are rate-limited. See docs/design/garbage-collection.md.
 ///
 /// Reactor thread only.
 class Compactor {
@@ -39,7 +41,8 @@ class Compactor {
   /// Stops starting new work. A compaction in progress is abandoned after its current background
   /// job.
   void stop() { stopped_ = true; }
-  /// Returns true if no work is running or scheduled, except work that needs a checkpoint first.
+  /// Returns true if no work is running or scheduled. Work that is waiting for a checkpoint does
+  /// not count.
   bool idle() const;
 
   /// Applies an operator's command to `queue`, or to all queues if it is nullopt. kRun returns
@@ -54,8 +57,8 @@ class Compactor {
   /// Frees the disk space reserved for compaction. Call when a compaction or a checkpoint fails
   /// with NO_SPACE.
   void release_reserve();
-  /// Returns true if, since the previous call, a compaction ran out of disk space and there was no
-  /// reserved space (GcReserve) left to free.
+  /// Returns true if the caller should free some disk space, and clears that request. A compaction
+  /// makes the request when the disk is full and its reserved space (GcReserve) is already gone.
   bool take_space_request() { return std::exchange(needs_space_, false); }
   /// Returns and clears the list of shards that need a checkpoint before collection can continue.
   std::vector<ShardId> take_wanted_checkpoints();
@@ -65,11 +68,11 @@ class Compactor {
   static constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
   struct Copy;
   struct Removal;
-  /// A queue whose compaction can wait for consumers to go idle, because it does not use too much
-  /// disk space (see exceeds_space_bound()).
+  /// A queue whose compaction is postponed until its consumers go idle. Only queues within their
+  /// disk space limit are postponed; see exceeds_space_bound().
   struct Deferred {
     std::uint64_t settled_count = 0;  // SegmentTable::settled_count() at the last scan
-    TimePoint quiet_at;               // when compaction may start, unless more are settled first
+    TimePoint quiet_at;               // when compaction may start; each settlement postpones it
   };
 
   void enqueue(QueueId queue);
@@ -79,11 +82,11 @@ class Compactor {
   static GcThresholds forced(GcThresholds thresholds);
   /// Schedules the next batch of queues for compaction during a `segue gc run` on all queues.
   void sweep();
-  /// Returns true if none of the queue's stored messages was settled for a while. Otherwise
-  /// arranges to check again later.
+  /// Returns true if the queue's consumers are idle: no stored message has been settled for
+  /// kQuietPeriod. Otherwise schedules another check.
   bool is_quiet(QueueId queue, const SegmentTable& table);
-  /// Schedules another check of the queues whose compaction was postponed, either until their
-  /// consumers go idle or until the byte budget for merging small segments grows.
+  /// Schedules a scan of the postponed queues that may now be ready for compaction. See
+  /// `awaiting_quiet_` and `awaiting_credit_`.
   void enqueue_waiting();
   void scan_queues(TimePoint now);
   /// Starts the queue's next garbage collection step. Returns false if there is none to start now.
@@ -117,8 +120,8 @@ class Compactor {
   std::unordered_map<QueueId, Deferred> deferred_;
   std::set<QueueId> awaiting_quiet_;  // queues to compact once their consumers go idle
   TimePoint next_quiet_check_{};
-  /// Queues whose small segments can be merged only after other compactions have reclaimed enough
-  /// space to justify the copying. See `credit` in next_gc_step().
+  /// Queues that are waiting to merge their small segments. Merging spends a byte budget (`credit`
+  /// in next_gc_step()), which grows as other compactions reclaim space.
   std::set<QueueId> awaiting_credit_;
   bool credit_changed_ = false;
   std::set<ShardId> wanted_checkpoints_;

@@ -12,8 +12,8 @@ namespace {
 
 constexpr std::uint64_t kReserveChunkBytes = 1u << 20;
 
-/// Caps the reserved space. On a full disk, a very large segment can then be compacted only if few
-/// of its messages are unsettled.
+/// The maximum disk space reserved for compaction. On a full disk, a segment can be compacted only
+/// if its unsettled messages fit in the reserved space.
 constexpr std::uint64_t kMaxReserveBytes = 256u << 20;
 
 /// Returns enough space to compact one segment that is mostly garbage. Half of `segment_bytes`

@@ -21,15 +21,16 @@ class GcReserve {
   /// `segment_bytes` is the maximum segment size. `context` must outlive the reserve.
   GcReserve(SegmentContext& context, std::uint64_t segment_bytes);
 
-  /// Writes about 1 MiB of the file. Returns true when finished. Gives up and deletes the file if
-  /// the disk has too little free space.
+  /// Grows the reserve file by about 1 MiB. Deletes the file on failure, such as too little free
+  /// space. Returns false if another call is needed. Afterwards, is_complete() tells success from
+  /// failure.
   bool fill();
   bool is_complete() const { return complete_; }
   /// Deletes the file to free its space.
   void release();
 
  private:
-  /// Returns true if more remains to be written.
+  /// Writes the next chunk of zeros. Returns true if the file is still incomplete.
   Result<bool> fill_some();
   /// Returns true if a full-size file already exists, for example from before a restart.
   bool exists() const;

@@ -241,8 +241,8 @@ Status SegmentCopier::finish_segment() {
   return {};
 }
 
-// Rewrites the output's header with the last sequence it covers. When a segment is split, that
-// sequence is known only once the output is full.
+// Stores the new segment's last sequence number in its header. If the copy is split into several
+// segments, that number is not known until the segment is full.
 Status SegmentCopier::write_header(Sequence replaced_last) {
   input_.clear();
   input_.resize(SegmentFiles::kBlock);
@@ -257,13 +257,13 @@ Status SegmentCopier::write_header(Sequence replaced_last) {
 
 Status SegmentCopier::finish() {
   SEGUE_CHECK(!segments_.empty());
-  // Renaming commits the new segments: after a crash, recovery uses them if any of the segments
-  // they replace is missing.
+  // Renaming makes the new segments visible to crash recovery. Recovery uses them if any source
+  // segment is missing.
   for (const auto& segment : segments_) {
     const Status renamed =
         context_.files.rename(path(segment->name(), kUnfinished), path(segment->name(), ".data"));
-    // Failing with only some of the new segments renamed is fatal, because only startup recovery
-    // can clean that up.
+    // A failure after the first rename is fatal. Only startup recovery can clean up a partly
+    // renamed set of segments.
     if (!renamed.is_ok() && renamed_) context_.fatal(renamed);
     SEGUE_RETURN_IF_ERROR(renamed);
     renamed_ = true;

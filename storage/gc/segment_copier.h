@@ -29,21 +29,21 @@ class SegmentCopier {
 
   /// Copies about 1 MiB. Returns true when the copy has finished or failed.
   bool step();
-  /// Returns the result. A failed copy deletes its partial output.
+  /// Returns the error if the copy failed. A failed copy deletes its partial output.
   const Status& status() const { return status_; }
   /// Returns the new segments' metadata in sequence order. Call once, after success.
   std::vector<std::unique_ptr<Segment>> take_segments() { return std::move(segments_); }
   /// Returns the number of bytes produced so far.
   std::uint64_t progress_bytes() const { return done_bytes_ + chunk_offset_ + chunk_.size(); }
   const CopyPlan& plan() const { return plan_; }
-  /// Returns the source segments whose damaged index was rebuilt. Such an index may list settled
-  /// messages as unsettled.
+  /// Returns the source segments whose index was damaged and had to be rebuilt during the copy. A
+  /// rebuilt index may list settled messages as unsettled.
   const std::vector<SegmentName>& rebuilt_indexes() const { return rebuilt_indexes_; }
 
  private:
-  /// Starts an output segment whose range begins at `first`.
+  /// Starts a new output segment at sequence number `first`.
   Status begin(Sequence first);
-  /// Copies the next records that one read can fetch. Sets `end_` after the last source segment.
+  /// Copies the next batch of records, using one data read. Sets `end_` if none are left to copy.
   Status copy_some();
   Status copy_records(const CopySource& source, OpenSegment& from,
                       const std::vector<IndexEntry>& entries, std::size_t count);

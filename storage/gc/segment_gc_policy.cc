@@ -119,7 +119,7 @@ class StepSelector {
   const GcThresholds& thresholds_;
   const std::uint64_t max_bytes_;
   std::optional<GcStep> best_;
-  std::optional<GcStep> smallest_;  // the smallest step that exceeds max_bytes_
+  std::optional<GcStep> smallest_;  // fallback: the cheapest step that copies over max_bytes_
   std::optional<GcStep> small_merge_;
 };
 

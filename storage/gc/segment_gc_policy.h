@@ -52,18 +52,19 @@ struct GcStep {
   bool operator==(const GcStep&) const = default;
 };
 
-/// Returns the step that reclaims the most bytes per byte copied, or nullopt if none is worthwhile.
-/// `segments` are one queue's segments in order. Splitting an oversized segment takes priority, so
-/// that later steps copy at most `segment_bytes`.
+/// Chooses the next garbage collection step for one queue, or returns nullopt if none is
+/// worthwhile. `segments` must be in order.
 ///
-/// `credit` limits the bytes copied to merge small segments with little garbage. The caller passes
-/// twice the bytes reclaimed so far, minus the bytes copied so far. This keeps the total at no more
-/// than two bytes copied per byte reclaimed.
+/// Oversized segments are split first, so that later steps copy at most `segment_bytes`. Otherwise
+/// the step that reclaims the most bytes per byte copied wins.
 ///
 /// Steps that copy at most `max_bytes` are preferred. If there is none, returns the smallest step,
 /// which has the best chance of fitting on a full disk.
 ///
-/// When no step is left and no checkpoint is needed, exceeds_space_bound() is false.
+/// `credit` limits write amplification. A merge of small segments with little garbage may copy at
+/// most that many bytes. Pass 2 * (bytes reclaimed so far) - (bytes copied so far).
+///
+/// Running all steps, and any checkpoints they need, makes exceeds_space_bound() false.
 std::optional<GcStep> next_gc_step(
     std::span<const SegmentUsage> segments, const GcThresholds& thresholds, std::uint64_t credit,
     std::uint64_t max_bytes = std::numeric_limits<std::uint64_t>::max());

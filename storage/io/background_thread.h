@@ -64,7 +64,7 @@ class BackgroundThread final : public BackgroundExecutor {
     BackgroundJob urgent;
     BackgroundJob bulk;
     BackgroundJob idle;
-    int since_idle = 0;  // jobs from post() started since a post_idle() job last ran a step
+    int since_idle = 0;  // bulk jobs started since idle jobs last had a turn
   };
   /// Waits for work and returns the job whose step() should run next, or null if the thread should
   /// exit.

@@ -22,7 +22,7 @@ struct BadBlocks {
   std::string path;
   std::vector<std::uint64_t> offsets;  // file offset of each bad block, ascending
   std::size_t wanted = 0;              // total number of blocks in the read
-  std::string reason;                  // the last failure
+  std::string reason;                  // error message of the last failed read
 };
 
 /// Decides the outcome of a read that hit bad blocks. If it returns OK, the blocks read as zeros
@@ -33,12 +33,14 @@ using OnBadBlocks = std::function<Status(const BadBlocks&)>;
 /// failing are reported to `on_bad`.
 std::unique_ptr<File> read_around_bad_blocks(std::unique_ptr<File> file, OnBadBlocks on_bad);
 
-/// The policy for files that must be fully readable. Returns CORRUPTION with the file and offset.
+/// An OnBadBlocks handler that always fails the read. Returns CORRUPTION with the file and offset.
 Status refuse_bad_blocks(const BadBlocks& bad);
 
-/// Returns the policy for a running node, which logs an error and continues. If every block of a
-/// large read fails, the disk is probably offline and may return, so the read fails with IO_ERROR
-/// instead.
+/// Returns an OnBadBlocks handler that logs an error and lets the read succeed. A running node uses
+/// it.
+///
+/// If every block of a large read is bad, the handler returns IO_ERROR instead. The disk is then
+/// probably offline, and the data may become readable again.
 OnBadBlocks tolerate_bad_blocks(Logger& log);
 
 /// Writes `bytes`, padded to block boundaries with the file's existing content. For a partial block

@@ -18,9 +18,9 @@ constexpr int kTruncatePauseFactor = 2;
 /// With more files than this queued, each is freed at once instead of being truncated gradually.
 constexpr std::size_t kMaxThrottledFiles = 4;
 
-/// Returns true if nobody else has the file open, which is when the kernel grants a write lease.
-/// Opening a leased file signals the holder, so the lease is dropped immediately, and the fatal
-/// default SIGIO is replaced by the harmless SIGURG.
+/// Returns true if nobody else has the file open. Tests this by briefly taking a write lease, which
+/// the kernel grants only in that case. If someone opens the file during the lease, the kernel
+/// signals this process. The default SIGIO would be fatal, so SIGURG is used.
 ///
 /// The result stays true, because an unlinked file can be opened again only through /proc/PID/fd.
 bool is_only_descriptor(int descriptor) {

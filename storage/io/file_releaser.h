@@ -36,7 +36,8 @@ class FileReleaser {
  private:
   void run();
   void truncate_gradually(int descriptor);
-  /// Sleeps for `time`. Returns false early if the remaining files must be closed without delay.
+  /// Sleeps for `time`. Wakes early and returns false on shutdown, during drain(), or if too many
+  /// files are queued.
   bool pause(std::chrono::nanoseconds time);
 
   std::mutex mutex_;  // guards the members below

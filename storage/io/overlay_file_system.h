@@ -40,10 +40,11 @@ class OverlayFileSystem final : public FileSystem {
   Result<std::uint64_t> free_bytes(const std::string& path) override;
   Result<std::unique_ptr<FileLock>> lock(const std::string& path) override;
 
-  /// The content of a modified file: written chunks on top of a prefix of a base file.
+  /// The content of a modified file. Written data is kept in `chunks`. Unchanged data is read from
+  /// the original file in the base file system.
   struct Content {
     std::string base;             // path of the base file; empty for a new file
-    std::uint64_t base_size = 0;  // length of the visible prefix of the base file
+    std::uint64_t base_size = 0;  // size of the base file, reduced by any truncate()
     std::uint64_t size = 0;
     std::map<std::uint64_t, std::string> chunks;  // by offset; they do not overlap
 

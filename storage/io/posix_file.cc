@@ -94,8 +94,9 @@ Status PosixFile::write(std::uint64_t offset, std::span<const std::string_view> 
     if (put < 0) return system_error(path(), bytes_at("write", wanted, offset), errno);
     if (put == 0) return system_error(path(), bytes_at("write", wanted, offset), EIO);
     std::size_t left = static_cast<std::size_t>(put);
-    // O_DIRECT needs aligned offsets, so resume a short write at the last block boundary. After too
-    // many retries without progress, resume unaligned, so that the kernel returns an error.
+    // O_DIRECT needs aligned offsets, so resume a short write at the last block boundary. If that
+    // repeatedly makes no progress, use the unaligned offset. The kernel then fails the write,
+    // which ends the loop.
     if (direct_ && left % kDirectAlignment != 0 && retries <= kMaxPartialBlockRetries) {
       left -= left % kDirectAlignment;
     }
@@ -117,7 +118,8 @@ void PosixFile::begin_sync(std::uint64_t offset, std::uint64_t size) {
 }
 
 Status PosixFile::sync() {
-  // Never retry, not even on EINTR: a sync that succeeds after a failed one proves nothing.
+  // Never retry, not even on EINTR. A failed sync may discard the unwritten data, and a retry would
+  // then wrongly report success.
   if (::fdatasync(descriptor_.get()) == 0) return Status::ok();
   return system_error(path(), "sync", errno);
 }

@@ -24,7 +24,8 @@ void ThreadSignal::wait(std::optional<std::chrono::nanoseconds> timeout) {
       limit.tv_sec = static_cast<std::time_t>(count / 1'000'000'000);
       limit.tv_nsec = static_cast<long>(count % 1'000'000'000);
     }
-    // Returns at once if a notify() came in between: the state is no longer kSleeping.
+    // A concurrent notify() cannot be missed: the futex sleeps only if the state is still
+    // kSleeping.
     ::syscall(SYS_futex, &state_, FUTEX_WAIT_PRIVATE, kSleeping, timeout ? &limit : nullptr,
               nullptr, 0);
   }

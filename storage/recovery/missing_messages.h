@@ -12,8 +12,8 @@
 
 namespace segue::storage {
 
-/// Distinguishes lost segment files from deliberately deleted ones. A missing segment's messages
-/// count as lost unless the WAL contains them or their settlement. Not thread-safe.
+/// Determines whether missing segment files have caused message loss. A message from a missing file
+/// is not lost if the WAL still contains it, or shows that it was settled. Not thread-safe.
 class MissingMessages {
  public:
   struct Loss {
@@ -27,7 +27,8 @@ class MissingMessages {
 
   void add(const MissingSegment& segment);
   bool empty() const { return queues_.empty(); }
-  /// Records that the WAL after the checkpoint contains these messages or their settlement.
+  /// Marks the messages [first, last] as not lost. Call it for each replayed WAL record that
+  /// enqueues or settles messages.
   void found_in_log(QueueId queue, Sequence first, Sequence last);
   /// Ignores a queue that was deleted or is not durable.
   void forget(QueueId queue) { queues_.erase(queue); }

@@ -28,29 +28,29 @@ struct FoundCopy {
 struct SegmentChoice {
   std::vector<CheckpointSegment> segments;  // segments to keep, in sequence order
   std::vector<SegmentName> replaced;        // old segments superseded by a compacted segment
-  std::vector<SegmentName> discarded;       // compacted segments whose inputs all still exist
-  std::vector<CheckpointSegment> missing;   // in the checkpoint, but gone and not replaced
+  std::vector<SegmentName> discarded;       // compacted segments dropped in favor of their sources
+  std::vector<CheckpointSegment> missing;   // lost segments that the checkpoint lists
 };
 
-/// Decides after a crash whether to keep each segment that compaction wrote (a "copy") or the older
-/// segments that it replaces (its "sources").
+/// Resolves compactions that a crash interrupted. Keeps either the segment that a compaction wrote
+/// (the "copy") or the older segments that it read (the "sources").
 ///
-/// Keeps the sources if they all exist, because a later checkpoint may have recorded settlements
-/// only in their indexes. Otherwise keeps the copy, whose index is updated and synced before any
-/// source is deleted. Copies of copies are resolved in the order they were created.
+/// If all sources still exist, they are kept. Their indexes may hold settlements that the copy
+/// lacks. Otherwise the copy is kept. That is safe because compaction updates and syncs the copy's
+/// index before deleting any source. Repeated compactions are resolved oldest first.
 SegmentChoice choose_segments(std::vector<NamedSegment> named, std::vector<FoundCopy> copies);
 
-/// Returns the segments in the directory listing `names` that compaction wrote and that the
-/// checkpoint's list `named` lacks. Compaction gives a file its final name only once the file is
-/// complete, so an incomplete file is reported as CORRUPTION.
+/// Finds the compacted segments that the checkpoint does not list. `names` are the files in
+/// `directory`, and `named` are the checkpoint's segments. Returns CORRUPTION for an incomplete
+/// file, because compaction gives only complete files their final name.
 Result<std::vector<FoundCopy>> find_copies(SegmentContext& context, QueueId queue,
                                            const std::string& directory,
                                            const std::vector<std::string>& names,
                                            const std::vector<CheckpointSegment>& named);
 
-/// Returns the paths of files that are named like a segment that compaction replaced, but whose
-/// header belongs to a different segment. Recovery would conclude that the old segment still
-/// exists, and wrongly delete its compacted replacement.
+/// Returns the paths of misnamed files that would make recovery delete a compacted segment. Such a
+/// file has the name of one of that segment's sources, but holds a different segment. Recovery
+/// would wrongly conclude that the source still exists.
 Result<std::vector<std::string>> find_hiding_files(SegmentContext& context, QueueId queue,
                                                    const std::string& directory,
                                                    const std::vector<NamedSegment>& named,

@@ -27,9 +27,9 @@ namespace segue::storage {
 /// call finish(). In this order, a refused startup leaves the disk unchanged.
 class SegmentRecovery {
  public:
-  /// Adds recovered queues to `store`. Set `settles_in_state` if the caller records settlements in
-  /// its own checkpoint state; an index that no longer shows which messages are settled is then not
-  /// an error.
+  /// Recovered queues are added to `store`. Recovery normally fails if a damaged index no longer
+  /// shows which messages are settled. Set `settles_in_state` to tolerate that damage if the caller
+  /// keeps its own record of settled messages in the checkpoint.
   SegmentRecovery(SegmentContext& context, SegmentStore& store, bool settles_in_state = false)
       : context_(context), store_(store), settles_in_state_(settles_in_state) {}
 
@@ -37,11 +37,11 @@ class SegmentRecovery {
   /// Returns CORRUPTION if a checkpoint is damaged, or if an index is too damaged to show which
   /// messages were settled. May also return IO_ERROR.
   Result<std::vector<RecoveredShard>> run();
-  /// Makes the changes that run() planned. After IO_ERROR or NO_SPACE, the next startup completes
-  /// them.
+  /// Makes the disk changes that run() planned. May fail with IO_ERROR or NO_SPACE. The next
+  /// startup then makes the remaining changes.
   Status apply();
-  /// Deletes files that no checkpoint lists, except segments that WAL replay has since recreated
-  /// under the same name. Requires a successful WAL replay.
+  /// Deletes files that no checkpoint lists. Keeps a segment file if WAL replay has recreated it
+  /// under the same name. Call only after a successful WAL replay.
   void finish();
 
  private:

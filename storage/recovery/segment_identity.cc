@@ -42,8 +42,9 @@ Status check_segment_identity(const QueueFiles& queue, const CheckpointSegment& 
     return misplaced_segment_error(
         data.path(), 16, fmt::format("a segment of queue {}", header->queue.value), queue);
   }
-  // An unexpected first sequence in the header does not prove that files were swapped, because a
-  // repair can extend a segment's range. In that case, check the first record instead.
+  // If the header and the checkpoint disagree on the first sequence, check the first record too.
+  // The mismatch alone does not prove that files were swapped, because a repair can extend a
+  // segment's range.
   if (header->first == named.first) return {};
   return check_first_record(queue, named, data);
 }

@@ -15,36 +15,40 @@
 
 namespace segue::storage {
 
-/// High-water marks: how far the WAL is known to be durable, and so must reach at the next startup.
+/// The WAL positions that are known to be durable. If the next startup finds that the WAL ends
+/// before them, data has been lost.
 struct WalMarks {
-  /// The WAL must reach at least this file number. Zero means that no WAL file is required.
+  /// The number of the newest WAL file known to be durable, or 0 if there is none.
   std::uint64_t last_file = 0;
-  /// Each shard's highest durable log index, whether in the synced WAL, a checkpoint or catalog.db.
+  /// Each shard's highest durable log index. A record is durable once it is synced to the WAL, or
+  /// included in a checkpoint or catalog.db.
   std::map<ShardId, LogIndex> ends;
 
   bool operator==(const WalMarks&) const = default;
 };
 
-/// Detects lost WAL files and checkpoints by recording the WAL's progress in a separate file,
-/// `log_ends`. A crash never undoes durable data, so a WAL that ends before the recorded positions
-/// is damaged. The file may lag behind the WAL, in which case the loss of the newest records goes
-/// undetected.
+/// Detects lost WAL files and checkpoints at startup.
+///
+/// The durable WAL positions are recorded in a separate file, `log_ends`. A crash never undoes
+/// durable data, so a WAL that ends before those positions is damaged. `log_ends` may lag behind
+/// the WAL, so losing only the newest records can go undetected.
 class WalHighWaterMarks {
  public:
   WalHighWaterMarks(FileSystem& files, std::string directory)
       : files_(files), directory_(std::move(directory)) {}
 
-  /// Loads the recorded WAL positions from `log_ends`. No positions are loaded if the file is
-  /// missing or on an error: CORRUPTION, IO_ERROR, or INVALID_CONFIG for a newer format version.
+  /// Loads the recorded WAL positions from `log_ends`, if that file exists. Fails with CORRUPTION,
+  /// IO_ERROR, or INVALID_CONFIG for a newer format version. A failure loads nothing.
   Status load();
   const WalMarks& noted() const { return marks_; }
-  /// Returns CORRUPTION if data recorded as durable is gone: the recorded WAL file is missing, or a
-  /// shard's checkpoint and WAL both end before the shard's recorded log index. Checks only the
-  /// first `shard_count` shards.
+  /// Checks that recovery found everything that was recorded as durable. Returns CORRUPTION if the
+  /// recorded WAL file is missing, or if a shard's recovered data ends before its recorded log
+  /// index. Checks only the first `shard_count` shards.
   Status check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
                const RecoveredWal& log) const;
-  /// Lowers WalMarks::last_file to the last WAL file that has records. Call before recycling empty
-  /// WAL files, or a startup after a crash could report them as lost. Succeeds on a full disk.
+  /// Lowers WalMarks::last_file to the last WAL file that has records. Call it before recycling
+  /// empty WAL files. Otherwise a later startup could report those files as lost. If `log_ends`
+  /// cannot be rewritten, for example on a full disk, it is deleted instead.
   Status lower_file_mark(const RecoveredWal& log);
 
   /// Updates the recorded WAL positions in memory only. A shard's log index never decreases.

@@ -20,8 +20,9 @@ namespace {
 constexpr std::uint64_t kSmallestLogFile = 64u << 10;
 constexpr std::uint64_t kLargestLogFile = 64u << 20;
 constexpr std::size_t kMaxHolesListed = 5;
-// Marker files in the rebuilt WAL's directory. The first is created once that WAL is complete, and
-// the second once the old WAL has been moved away.
+// Marker files in the rebuilt WAL's directory, which let an interrupted repair resume.
+// kCompleteMarker means that the rebuilt WAL is complete. kInstallingMarker means that the old WAL
+// has been moved away.
 constexpr const char* kCompleteMarker = "/whole";
 constexpr const char* kInstallingMarker = "/in-place";
 
@@ -172,13 +173,13 @@ NodeRepair::LogCoverage NodeRepair::log_coverage(ShardId shard,
   const auto noted = log_ends_.noted().ends.find(shard);
   const std::uint64_t known = noted == log_ends_.noted().ends.end() ? 0 : noted->second.value;
   const std::uint64_t base = checkpoint == nullptr ? 0 : checkpoint->applied.value;
-  // The `log_ends` file records how far the WAL reached. Every startup writes that file, so having
-  // no recorded positions means that the file was lost and the true end of the WAL is unknown.
+  // Every startup records the WAL's end in the `log_ends` file. If nothing is recorded, that file
+  // was lost, and the true end of the WAL is unknown.
   LogCoverage coverage{LogIndex{std::max(base, known)}, {}, log_ends_.noted() == WalMarks{}};
   std::uint64_t end = known;
   if (in_log != survey_.records.end()) {
     const std::uint64_t first = in_log->second.front().first;
-    // Assume that a lost checkpoint covered all records before the first one in the WAL.
+    // If the checkpoint is lost, assume that it ended just before the WAL's first record.
     coverage.applied = LogIndex{checkpoint != nullptr && first <= base + 1 ? base : first - 1};
     end = std::max(end, in_log->second.highest());
   }
@@ -221,8 +222,8 @@ Status NodeRepair::repair_shard(ShardId shard) {
     const auto counted = repair.count_unlogged(checkpoint);
     if (!counted.is_ok()) return counted.status();
     unlogged = *counted;
-    // Messages found in segment files but not in the WAL suggest that the end of the WAL is lost.
-    // The exception is a lost checkpoint, whose messages may have left the WAL normally.
+    // Messages that are in segment files but not in the WAL suggest that the WAL's end is lost.
+    // This does not hold if the checkpoint is lost: their WAL files may simply have been recycled.
     const bool covered = checkpoint == nullptr && coverage.applied > LogIndex{0};
     coverage.end_unknown = coverage.end_unknown || (unlogged > 0 && !covered);
   }
@@ -362,7 +363,7 @@ Status NodeRepair::commit_rebuilt_log() {
   return context_.files().sync_directory(context_.directory());
 }
 
-/// Moves the old WAL files to the repair folder and the rebuilt, higher-numbered ones into `wal/`.
+/// Replaces the WAL with the rebuilt one. Moves the old WAL files to the repair folder.
 Status NodeRepair::install_log() {
   FileSystem& files = context_.files();
   const std::string rebuilt = context_.path_of(kRebuiltWalDirectory);

@@ -20,9 +20,11 @@
 
 namespace segue::storage {
 
-/// Repairs one node's catalog, checkpoints and segments, WAL and `log_ends`, in that order, because
-/// each step depends on the previous ones. Requires the directory lock, and that no file is
-/// misplaced. Call run() only once.
+/// Repairs one node's data directory. Each step depends on the previous ones: first the catalog,
+/// then checkpoints and segments, then the WAL, and last the `log_ends` file.
+///
+/// Requires the directory lock. Every file must have its correct name and directory (see
+/// find_misplaced_files()). Call run() only once.
 class NodeRepair {
  public:
   NodeRepair(RepairContext& context, const DataRepairOptions& options);

@@ -100,8 +100,10 @@ Result<QueueSalvage::Segments> QueueSalvage::read_segments() {
   return segments;
 }
 
-/// Chooses between each segment that compaction wrote (a "copy") and the older segments that it
-/// replaces (its "sources"). Keeps the copy only if the sources lack one of its messages. A message
+/// Resolves overlapping segments left by compaction. A "copy" is a segment that compaction wrote,
+/// and its "sources" are the older segments that it replaces.
+///
+/// Keeps the sources if they contain every message of the copy. Otherwise keeps the copy. A message
 /// settled in either stays settled. Unlike choose_segments(), needs no checkpoint.
 Status QueueSalvage::resolve_copies(Segments& segments) {
   Segments chosen;
@@ -183,9 +185,9 @@ Status QueueSalvage::keep_remainder(const SalvagedSegment& source, Sequence firs
   return {};
 }
 
-/// Drops trailing messages that WAL replay will store again. The WAL is more reliable, because a
-/// power loss can destroy any part of a segment that was not checkpointed, even one with a valid
-/// footer.
+/// Drops the last messages of the segments if WAL replay will store them again. The WAL is the more
+/// reliable copy. Until a segment is checkpointed, a power loss can damage any part of it, even if
+/// its footer is valid.
 Status QueueSalvage::truncate_to_wal(Segments& segments) {
   if (in_log_ == nullptr || in_log_->enqueued.empty()) return {};
   const Sequence lowest{in_log_->enqueued.front().first};

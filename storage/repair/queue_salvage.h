@@ -22,9 +22,9 @@ struct SalvagedQueue {
   RepairLoss loss;
 };
 
-/// Turns the files in a queue's directory into a segment list for a new checkpoint. Chooses the
-/// list so that the segments and WAL replay together recover as many messages as possible. Moves
-/// redundant files to the folder in which the repair saves originals. Call run() only once.
+/// Rebuilds a queue's segment list from the files in its directory, for a new checkpoint. Picks the
+/// segments that recover the most messages when combined with the WAL. Moves the other files to the
+/// repair's backup folder. Call run() only once.
 class QueueSalvage {
  public:
   /// `in_log` summarizes the WAL records that will be replayed for this queue; null if none.
@@ -49,7 +49,8 @@ class QueueSalvage {
   Status truncate_from(Segments& segments, std::size_t first, Sequence from);
   Status write(const SalvagedSegment& segment);
   Status move_aside(SegmentName name);
-  /// Moves files that the next startup would delete to the repair folder.
+  /// Moves unused files to the repair's backup folder. The next startup would otherwise delete
+  /// them.
   Status move_unused_aside();
   std::string data_path(SegmentName name) const;
   std::string index_path(SegmentName name) const;

@@ -65,7 +65,8 @@ Status RepairContext::move_aside(const std::string& path) {
   auto saved_path = prepare_saved_path(path);
   if (!saved_path.is_ok()) return saved_path.status();
   SEGUE_RETURN_IF_ERROR(files_.rename(path, *saved_path));
-  // Sync the new name first, so that a crash leaves at least one of the two names.
+  // Sync the destination directory first, so that a crash cannot lose the file from both
+  // directories.
   SEGUE_RETURN_IF_ERROR(files_.sync_directory(parent_of(*saved_path)));
   return files_.sync_directory(parent_of(path));
 }

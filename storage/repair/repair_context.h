@@ -17,7 +17,7 @@ namespace segue::storage {
 struct RepairLoss {
   std::uint64_t log_records = 0;  // missing WAL records
   std::uint64_t messages = 0;     // messages that are certainly lost
-  std::uint64_t unaccounted = 0;  // messages that are lost unless a missing WAL record settled them
+  std::uint64_t unaccounted = 0;  // missing messages that may or may not have been settled
   std::uint64_t redelivered = 0;  // settled messages that will be redelivered
   bool uncounted = false;         // an unknown number of other messages may be lost or redelivered
 
@@ -62,7 +62,7 @@ class RepairContext {
   Status move_aside(const std::string& path);
   /// Copies the file's contents from `offset` onward into the repair folder.
   Status keep_copy(const std::string& path, std::uint64_t offset = 0);
-  /// Returns the error of a failed sync, after which the state on disk is unknown.
+  /// Returns an error if a file sync failed during the repair. The state on disk is then unknown.
   const Status& failure() const { return failure_; }
   /// Returns true if any file was saved in the repair folder.
   bool saved_files() const { return saved_files_; }

@@ -9,8 +9,7 @@
 
 namespace segue::storage {
 
-/// The sequence range of a segment that is still needed after compaction has moved the segment's
-/// other messages to a new file.
+/// The part of an old segment that compaction did not copy. Repair moves it to a new segment.
 struct Remainder {
   Sequence first;  // the range is inclusive
   Sequence last;
@@ -23,7 +22,8 @@ Result<SalvagedSegment> write_remainder(FileSystem& files, QueueId queue,
                                         const std::string& directory, const SalvagedSegment& source,
                                         const Remainder& wanted);
 
-/// Writes and syncs the segment's index if it changed, and the footer if a sealed segment lacks it.
+/// Saves a repaired segment. Rewrites the index if it changed. Adds the footer if the segment is
+/// sealed but has none. Syncs what it writes.
 Status write_salvaged(FileSystem& files, QueueId queue, const std::string& directory,
                       const SalvagedSegment& segment);
 

@@ -69,8 +69,8 @@ Result<std::vector<std::string>> ShardRepair::queue_directories() {
   return names;
 }
 
-/// Moves entries of `queues/` that are not queue directories to the repair's folder of saved files,
-/// because startup would delete them.
+/// Moves anything in `queues/` that is not a queue directory to the repair folder. Startup would
+/// otherwise delete it.
 Status ShardRepair::move_unknown_files_aside() {
   auto names = list_if_exists(context_.files(), directory_ + "/queues");
   if (!names.is_ok()) return names.status();
@@ -243,8 +243,8 @@ Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& dir
   return {};
 }
 
-/// Returns true if one of the older segments that the compacted segment `name` may have replaced is
-/// missing from disk.
+/// Returns true if a source of the compacted segment `name` is missing from disk. Any checkpointed
+/// segment that overlaps its sequence range counts as a source.
 bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& directory,
                                SegmentName name) {
   auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);
@@ -260,9 +260,8 @@ bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& 
                      });
 }
 
-/// Lists the compacted segment `name` in the checkpoint, in place of the segments it replaced.
-/// Recovery then takes the segment's range from the checkpoint instead of its corrupt header or
-/// footer.
+/// Makes the compacted segment `name` usable despite a corrupt header or footer. Adds it to the
+/// checkpoint in place of its source segments, so that recovery gets its sequence range from there.
 Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& directory,
                                     SegmentName name) {
   auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);
@@ -346,9 +345,9 @@ RepairLoss ShardRepair::losses_of(const Reason& reason, LogIndex applied,
   loss.log_records = reason.missing.count();
   loss.uncounted = loss.log_records > 0 || reason.end_unknown;
   if (reason.before == nullptr) {
-    // Without the old checkpoint, a missing segment file cannot be detected. Report a possible
-    // loss, unless the shard has no durable queues or the WAL goes back to the shard's first
-    // record.
+    // Report a possible loss, because missing segment files cannot be detected without the old
+    // checkpoint. No such loss is possible if the shard has no durable queues, or if the WAL still
+    // holds its entire history.
     const bool queues = catalog_ == nullptr || !catalog_->durable_of(shard_).empty();
     loss.uncounted = loss.uncounted || (queues && applied > LogIndex{0});
     return loss;

@@ -53,11 +53,11 @@ class ShardRepair {
   /// Rebuilds the checkpoint from the segment files. Startup will replay the WAL records after
   /// `applied` on top of it.
   Status rebuild_checkpoint(LogIndex applied, const Reason& reason, const MakeState& state);
-  /// Repairs corrupt index files, and corrupt segments that compaction wrote. Requires an intact
-  /// `checkpoint`, and that the WAL has every record after that checkpoint.
+  /// Repairs corrupt index files and corrupt compacted segments. `checkpoint` must be intact, and
+  /// the WAL must have every record after it.
   Status repair_segments(Checkpoint checkpoint);
-  /// Counts the messages in segment files that startup would delete, because neither the WAL nor
-  /// `checkpoint` (null if absent) has them.
+  /// Counts the messages in segment files that are unknown to both the WAL and `checkpoint`.
+  /// Startup would delete these messages. `checkpoint` may be null.
   Result<std::uint64_t> count_unlogged(const Checkpoint* checkpoint);
 
  private:

@@ -6,14 +6,16 @@ namespace segue::storage {
 
 namespace {
 
-/// Returns the sequences that the WAL enqueues but does not settle.
+/// Returns the sequences of the messages that have an enqueue record in the WAL but no settle
+/// record.
 RangeSet unsettled(const LogContent::Queue& in_log) {
   RangeSet left = in_log.enqueued;
   for (const auto& [first, last] : in_log.settled.ranges()) left.remove({first, last});
   return left;
 }
 
-/// Counts the members of a set below a bound. The bound must not decrease between calls.
+/// Counts how many numbers in a set are less than a bound. The bound must not decrease between
+/// calls.
 class CountBelow {
  public:
   explicit CountBelow(const RangeSet& set) : at_(set.ranges().begin()), end_(set.ranges().end()) {}

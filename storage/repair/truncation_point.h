@@ -17,20 +17,21 @@ struct SegmentMessageState {
   bool can_truncate = false;  // the segments can be truncated just before this message
 };
 
-/// The position at which a queue's segments end and WAL replay takes over.
+/// A position at which a repair can truncate a queue's segments, and the cost of doing so. WAL
+/// replay restores the messages after it.
 struct TruncationPoint {
-  std::size_t kept = 0;           // messages that stay in the segments
-  std::uint64_t lost = 0;         // unsettled messages that are neither kept nor replayed
-  std::uint64_t redelivered = 0;  // settled messages that replay will redeliver
+  std::size_t kept = 0;           // number of messages that stay in the segments
+  std::uint64_t lost = 0;         // number of unsettled messages that would be lost
+  std::uint64_t redelivered = 0;  // number of settled messages that would be delivered again
 };
 
-/// Chooses where to truncate a queue's segments. `held` lists every message in those segments, and
-/// must be sorted by sequence.
+/// Chooses where to truncate a queue's segments so that the fewest messages are lost. Ties go to
+/// the fewest redeliveries, and then to the earliest position. `held` must list every message in
+/// the segments, sorted by sequence.
 ///
-/// Replay skips every message up to the last one in the segments. Truncating too late therefore
-/// loses messages that only the WAL has, and truncating too early loses those that only the
-/// segments have. Minimizes lost messages first and redeliveries second. Ties go to the earliest
-/// position.
+/// WAL replay restores only messages after the end of the segments. Truncating too late therefore
+/// loses messages that only the WAL has. Truncating too early loses messages that only the segments
+/// have.
 TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& held,
                                         const LogContent::Queue& in_log);
 

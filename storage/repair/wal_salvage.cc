@@ -35,7 +35,7 @@ class LogWriter {
     return appender_->start();
   }
   Status add(const LogRecord& record) { return appender_->add(record, progress()); }
-  /// Syncs the WAL and appends a marker that records the sync.
+  /// Makes all added records durable, then appends a marker that tells recovery they were synced.
   Status close() {
     SEGUE_RETURN_IF_ERROR(appender_->finish(progress()));
     SEGUE_RETURN_IF_ERROR(appender_->sync());
@@ -159,8 +159,9 @@ Status WalSalvage::find_all_groups(WalSurvey& survey) {
     survey.highest_file = file.number;
     SEGUE_RETURN_IF_ERROR(find_groups(file, survey));
   }
-  // Ignore groups of records that an earlier startup discarded as the incompletely written end of
-  // the WAL. Such groups are recognizable because the next file reuses their sequence numbers.
+  // Ignore record groups that an earlier startup already discarded. After a crash, startup drops
+  // the incomplete end of the WAL and reuses those group numbers in the next file. A group was
+  // therefore discarded if a later file starts at or below its number.
   std::uint64_t limit = std::numeric_limits<std::uint64_t>::max();
   for (auto file = log_.rbegin(); file != log_.rend(); ++file) {
     std::erase_if(file->groups,
@@ -191,7 +192,8 @@ Result<WalSurvey> WalSalvage::survey(const std::map<ShardId, LogIndex>& applied,
     }
     return Status();
   };
-  // Pass no checkpoint indexes, so that a bad checkpoint does not make the WAL look corrupt.
+  // Read the WAL without comparing it with the checkpoints. A bad checkpoint could otherwise make
+  // an intact WAL look corrupt.
   const auto log = recover_wal(files_, {directory_, node_hash_, {}}, note);
   survey.contiguous = log.is_ok();
   if (survey.contiguous) return survey;

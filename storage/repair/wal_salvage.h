@@ -19,7 +19,7 @@ namespace segue::storage {
 /// Describes the readable parts of a possibly corrupt WAL.
 struct WalSurvey {
   /// True if normal recovery can read the WAL. If false, the fields below describe every intact
-  /// group of records (one group commit), including groups after the corruption.
+  /// group commit, even those after the corruption.
   bool contiguous = false;
   std::map<ShardId, RangeSet> records;       // indexes of the readable records
   LogContent content;                        // summary of the records after the checkpoints
@@ -38,8 +38,8 @@ struct WalHole {
   LogIndex last;
 };
 
-/// Finds every intact group of records (one group commit) in a corrupt WAL and copies the records
-/// to a new WAL. Does not modify the original files. Not thread-safe.
+/// Copies the records of every intact group commit from a corrupt WAL to a new WAL. Does not modify
+/// the original files. Not thread-safe.
 class WalSalvage {
  public:
   WalSalvage(FileSystem& files, std::string directory, std::uint64_t node_hash)
@@ -48,16 +48,17 @@ class WalSalvage {
   /// Decodes which messages a WAL record enqueues or settles.
   using Interpret = std::function<void(const ReplayedRecord&, LogContent&)>;
 
-  /// Scans all WAL files. `applied` holds each shard's checkpointed index. Returns IO_ERROR, or
-  /// INVALID_CONFIG if the WAL belongs to another node.
+  /// Scans all WAL files and reports what is readable. `applied` holds the last log index in each
+  /// shard's checkpoint. Fails with IO_ERROR, or with INVALID_CONFIG if the WAL belongs to another
+  /// node.
   Result<WalSurvey> survey(const std::map<ShardId, LogIndex>& applied, const Interpret& interpret);
 
   struct Rules {
     std::map<ShardId, LogIndex> applied;  // records up to these indexes are skipped
     /// An encoded no-op command, written in place of each lost record to keep indexes contiguous.
     std::string filler;
-    /// Shards whose records depend on all earlier ones, so every record after a lost one is
-    /// dropped.
+    /// Shards whose logs cannot tolerate a gap. If one of their records is lost, all later records
+    /// of that shard are dropped.
     std::vector<ShardId> strict;
   };
   struct Written {

@@ -33,7 +33,8 @@ class Quarantine {
 
   /// Returns the number of messages in the file. Thread-safe.
   std::uint64_t count() const { return count_.load(std::memory_order_relaxed); }
-  /// Returns the number of damaged messages discovered since startup, saved or not. Thread-safe.
+  /// Returns the number of damaged messages found since startup, including any that could not be
+  /// written to the file. Thread-safe.
   std::uint64_t found() const { return found_.load(std::memory_order_relaxed); }
   /// Returns `path` relative to the data directory.
   std::string relative_path(const std::string& path) const;

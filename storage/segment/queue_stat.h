@@ -8,8 +8,9 @@
 
 namespace segue::storage {
 
-/// Writes the message counts as "<total>\t<valid>\n" to `queue_stat` in the queue's directory. The
-/// file is for operators only; it is never synced or read back.
+/// Writes "<total>\t<valid>\n" to `queue_stat` in the queue's directory. `total` counts the stored
+/// messages, and `valid` counts the unsettled ones. The file is for operators only; it is never
+/// synced or read back.
 Status write_queue_stat(FileSystem& files, const std::string& directory, std::uint64_t total,
                         std::uint64_t valid);
 

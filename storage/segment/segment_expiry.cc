@@ -143,7 +143,8 @@ void SegmentTable::finish_due(const ExpiryPlan& plan, const SegmentExpiry& remai
     found.damage = {};
     found.scanned_through = Sequence{scan.first.value - 1};
   } else {
-    // Keep the previous earliest due time if the scan missed unwritten or unreadable messages.
+    // The scan cannot see messages that are unreadable or not yet on disk. If there are any, keep
+    // the earliest due time from before the scan.
     const bool all = plan.end == segment->messages() && found.damage.is_ok();
     segment->expiry.add(all ? remaining : plan.before);
     found.scanned_through = segment->sequences.at(plan.end - 1);

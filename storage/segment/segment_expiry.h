@@ -20,7 +20,7 @@ struct SegmentExpiry {
   std::int64_t due(const ExpiryRule& rule) const;
 };
 
-/// The part of one segment to scan for expired or due messages.
+/// The part of one segment to scan for expired messages, or for delayed messages that are due.
 struct ExpiryPlan {
   SegmentName segment;
   bool timed = false;       // the index has arrival times

@@ -164,8 +164,8 @@ bool SegmentFiles::remove_file(const std::string& path) {
 }
 
 void SegmentFiles::remove(QueueFiles& queue, std::span<const SegmentName> segments) {
-  // Delete the data files first, and durably. Recovery treats an index without data as an
-  // interrupted deletion, but data without an index could bring settled messages back.
+  // Durably delete the data files before the indexes. After a crash, a leftover index is harmless.
+  // A leftover data file without its index could bring settled messages back.
   std::vector<SegmentName> removed;
   for (const SegmentName& segment : segments) {
     close({queue.id, segment});

@@ -19,8 +19,8 @@
 
 namespace segue::storage {
 
-/// A queue's directory and write state, shared by the reactor and the background thread. Each
-/// mutable field belongs to one of the two threads.
+/// A queue's directory and the state of writes to it. Both the reactor and the background thread
+/// use this struct, but only one of them may access each mutable field.
 struct QueueFiles {
   QueueFiles(QueueId queue, ShardId shard_id, std::string path)
       : id(queue), shard(shard_id), directory(std::move(path)) {}
@@ -39,9 +39,9 @@ struct QueueFiles {
 
   // On the background thread only:
   bool created = false;  // the directory exists
-  /// Each SegmentStore::store() call carries the queue's current attempt number. Once a call fails,
-  /// later calls with that number also fail with `failure`, so the files never skip messages. The
-  /// reactor rolls those calls back and increments the number.
+  /// Prevents gaps in the files after a failed write. Each SegmentStore::store() call carries an
+  /// attempt number, and a failed call saves its number here. Later calls with that number fail
+  /// with `failure`. The reactor then rolls those calls back and increments the attempt number.
   std::uint64_t failed_attempt = std::numeric_limits<std::uint64_t>::max();
   Status failure;
 
@@ -49,7 +49,7 @@ struct QueueFiles {
   std::string index_path(SegmentName segment) const;
 };
 
-/// A segment's two files.
+/// A segment's open data file and index file.
 struct OpenSegment {
   std::shared_ptr<File> data;  // shared with the prefetcher
   bool direct = false;         // `data` uses direct I/O
@@ -87,15 +87,15 @@ class SegmentFiles {
   /// Opens an existing segment, or returns NOT_FOUND. The result is valid until the next call.
   Result<OpenSegment*> open(QueueFiles& queue, SegmentName segment, Access access = Access::kAny);
 
-  /// Syncs the segment's contents; sync_names() syncs its directory entries. A failed sync is also
-  /// reported to SegmentContext::fatal.
+  /// Syncs the segment's data and index files. New files also need sync_names(). A failed sync is
+  /// returned and also reported to SegmentContext::fatal.
   Status sync(QueueFiles& queue, SegmentName segment);
   /// Makes the directory entries of new files and directories durable.
   Status sync_names();
   /// Syncs the entire file system, which is faster than syncing many files individually.
   Status sync_everything();
-  /// Deletes the segments' data files and then their indexes, so that recovery recognizes an
-  /// interrupted deletion. Failures are only logged, because recovery retries them.
+  /// Deletes the segments' files. Data files go first, so recovery can treat a lone index file as
+  /// an interrupted deletion. Failures are only logged, because recovery retries the deletion.
   void remove(QueueFiles& queue, std::span<const SegmentName> segments);
   /// Removes the queue's directory with everything in it.
   void remove_queue(QueueFiles& queue);

@@ -51,7 +51,8 @@ struct SegmentHeader {
 
   bool operator==(const SegmentHeader&) const = default;
   void encode(char* to) const;
-  /// Returns CORRUPTION, or INVALID_CONFIG for a newer version. The caller adds the file name.
+  /// Parses a header. Returns CORRUPTION if it is damaged, or INVALID_CONFIG if its format version
+  /// is too new. The error does not name the file.
   static Result<SegmentHeader> decode(std::string_view bytes);
 };
 

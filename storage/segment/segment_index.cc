@@ -40,7 +40,8 @@ Status write_bytes(File& file, std::uint64_t offset, std::string_view bytes) {
   return file.write(offset, std::span(&bytes, 1));
 }
 
-/// Decodes `count` entries from `bytes`, which start at the index's entry number `first`.
+/// Decodes `count` entries from `bytes`. `first` is the first entry's position in the index, for
+/// error messages.
 Status decode_entries(const File& index, Sequence segment, bool timed, std::uint32_t first,
                       std::uint32_t count, std::string_view bytes,
                       std::vector<IndexEntry>& entries) {
@@ -160,8 +161,8 @@ namespace {
 /// The salvageable contents of a damaged index.
 class OldIndex {
  public:
-  /// Reads `index`, which may be null. `timed` specifies whether the data file has arrival times.
-  /// It determines the entry size only if that field of the index header is damaged.
+  /// Reads `index`, which may be null. The entry size normally comes from the index header. If it
+  /// is damaged there, it is derived from `timed`, which is true if the records have arrival times.
   static Result<OldIndex> read(File* index, Sequence segment, bool timed) {
     if (index == nullptr) return OldIndex(segment, {}, timed);
     auto size = index->size();
@@ -238,8 +239,8 @@ Result<std::uint64_t> next_record(SegmentScanner& scanner, QueueId queue, std::u
   return scanner.end();
 }
 
-/// Adds the old index's entries for damaged records, so that a read reports the damage. Skips
-/// entries that would overlap an intact record.
+/// Keeps damaged messages in the rebuilt index, so that reading them reports the damage. Copies
+/// their entries from `old` to `found`. Skips entries that would overlap an intact record.
 void add_damaged(std::map<std::uint32_t, IndexEntry>& found, const OldIndex& old,
                  std::uint64_t records_end) {
   for (const auto& [sequence, entry] : old.good()) {

@@ -26,8 +26,7 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
                   std::uint64_t records_end,
                   const std::function<void(std::span<const IndexEntry>)>& visit);
 
-/// The flags to write to index entries [first, end). A set flag means that the message is valid
-/// (not yet settled).
+/// Says which messages are still unsettled, for the index entries [first, end).
 struct IndexFlags {
   std::uint32_t first = 0;  // a multiple of 64
   std::uint32_t end = 0;
@@ -42,21 +41,22 @@ Status write_index_flags(File& index, Sequence segment, const IndexFlags& flags)
 struct RebuiltIndex {
   std::vector<IndexEntry> entries;
   std::uint32_t damaged_records = 0;  // regions of the data file that could not be decoded
-  /// Positions of the entries for which the old index no longer shows whether the message was
-  /// settled. They are marked unsettled.
+  /// Positions in `entries` of the messages whose settled flag was lost. They are assumed to be
+  /// unsettled.
   std::vector<std::uint32_t> uncertain;
 
   std::uint32_t valid() const;
-  /// Infers whether the messages in `uncertain` were settled, from the checkpoint's count of
-  /// unsettled messages. Returns false if only some of them were, since the count cannot show
-  /// which.
+  /// Recovers the lost settled flags of the messages in `uncertain`. The checkpoint's count of
+  /// unsettled messages shows whether all or none of them were settled. Returns false if it shows a
+  /// mix of both.
   bool decide(std::uint32_t valid_at_checkpoint);
 };
 
-/// Rebuilds an index in memory by scanning `data` up to `records_end`. Takes each message's settled
-/// state, and the entries of damaged records, from the old `index`, which may be null. An entry
-/// that fails its checksum is compared with its settled and unsettled encodings, so a single
-/// flipped bit cannot bring a settled message back.
+/// Rebuilds an index in memory by scanning `data` up to `records_end`. The old `index` may be null.
+/// It supplies the settled flags, and the entries for records that are damaged in `data`.
+///
+/// A single flipped bit in the old index cannot bring a settled message back. A corrupt entry is
+/// compared with both correct forms, settled and unsettled, to find out which it was.
 Result<RebuiltIndex> rebuild_index(File& data, File* index, QueueId queue, Sequence segment,
                                    std::uint64_t records_end);
 

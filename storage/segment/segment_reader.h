@@ -25,7 +25,9 @@ struct ReadMessages {
   std::vector<MessageRun> runs;
   std::vector<Sequence> corrupt;
   std::vector<Sequence> not_quarantined;  // the corrupt messages that could not be quarantined
-  bool index_rebuilt = false;  // if set, the index may list settled messages as unsettled
+  /// True if the read rebuilt a damaged index. The new index may list settled messages as
+  /// unsettled.
+  bool index_rebuilt = false;
 };
 
 /// Reads and verifies messages from segment files. Background thread only.
@@ -74,7 +76,7 @@ class SegmentReader {
 
     std::uint64_t begin = 0;  // file offset
     SegmentBuffer bytes;
-    bool ahead = false;  // prefetched, so the file may have been written since
+    bool ahead = false;  // true if the bytes were prefetched and may be stale
   };
 
   /// Returns the longest prefix of `wanted` that can be fetched with one read.
@@ -87,7 +89,8 @@ class SegmentReader {
   /// Starts prefetching the bytes [from, end).
   void begin_prefetch(const SegmentPrefetcher::Segment& segment, const OpenSegment& files,
                       std::uint64_t from, std::uint64_t end);
-  /// Verifies the records in the current chunk and appends them to `to` or `damaged`.
+  /// Verifies the records in the current chunk. Appends intact messages to `to` and corrupt ones to
+  /// `damaged`.
   Status decode_chunk(QueueFiles& queue, File& data, std::span<const RecordLocation> wanted,
                       ReadMessages& to, std::vector<QuarantineRecord>& damaged);
   std::optional<DecodedMessage> check(QueueId queue, const RecordLocation& wanted,

@@ -10,8 +10,8 @@ namespace segue::storage {
 namespace {
 
 constexpr std::uint32_t kBlockSize = 1u << 16;
-// A block with more ranges of consecutive sequences than this (4 bytes each) switches to a bitmap
-// (8.25 KiB).
+// A block stores its sequences as ranges of 4 bytes each. Above this many ranges, it switches to a
+// bitmap of 8.25 KiB.
 constexpr std::size_t kMaxRuns = 2048;
 constexpr std::uint32_t kWordsPerGroup = 8;
 constexpr std::uint32_t kBitsPerGroup = kWordsPerGroup * 64;
@@ -43,8 +43,8 @@ std::uint32_t SegmentSequences::Bitmap::rank(std::uint32_t low, std::uint32_t to
 }
 
 std::uint32_t SegmentSequences::Bitmap::select(std::uint32_t ordinal) const {
-  // Find the last group of words with at most `ordinal` set bits before it. Taking the last one
-  // skips empty groups, which have the same count as their successor.
+  // Find the group of words that holds the wanted bit. ranks[g] counts the set bits before group g.
+  // An empty group has the same rank as the next group, so take the last match.
   const auto* after = std::upper_bound(ranks, ranks + groups, ordinal);
   auto group = static_cast<std::uint32_t>(after - ranks) - 1;
   std::uint32_t left = ordinal - ranks[group];

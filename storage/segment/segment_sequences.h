@@ -9,9 +9,10 @@
 
 namespace segue::storage {
 
-/// Maps between the sequences in a segment and their ordinals (positions 0, 1, 2, ...). A block of
-/// 65,536 sequences takes about 70 bytes if all are present. Otherwise it takes 4 bytes per run
-/// (range of consecutive sequences), at most 8.3 KiB.
+/// Maps a message's sequence number to its ordinal (position 0, 1, 2, ...) in a segment, and back.
+///
+/// Sequence numbers are stored in blocks of 65,536. A block without gaps takes about 70 bytes. A
+/// block with gaps takes 4 bytes per range of consecutive numbers, up to 8.3 KiB.
 ///
 /// Not thread-safe. Lookups take logarithmic time.
 class SegmentSequences {
@@ -29,8 +30,8 @@ class SegmentSequences {
   std::uint32_t lower_bound(Sequence sequence) const;
   /// Returns the sequence of the message at position `ordinal`. Requires ordinal < count().
   Sequence at(std::uint32_t ordinal) const;
-  /// Returns the first position after `ordinal` where the sequences stop being consecutive, at most
-  /// `limit`.
+  /// Finds the run of consecutive sequences that starts at position `ordinal`. Returns the position
+  /// just past that run, capped at `limit`.
   std::uint32_t run_end(std::uint32_t ordinal, std::uint32_t limit) const;
   std::size_t memory_bytes() const;
 

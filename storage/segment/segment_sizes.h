@@ -6,9 +6,11 @@
 
 namespace segue::storage {
 
-/// Stores each message's body size by its position in the segment (ordinal), so that settling can
-/// subtract the exact size. Each block of 128 sizes holds its minimum and bit-packed differences,
-/// so equal sizes take half a bit each. Not thread-safe.
+/// Stores the body size of each message in a segment, so that byte counts stay exact when messages
+/// are settled. Sizes are indexed by the message's position in the segment (its ordinal).
+///
+/// Sizes are compressed in blocks of 128. A block stores its smallest size, and each size as a
+/// bit-packed difference from that. Not thread-safe.
 class SegmentSizes {
  public:
   void append(std::uint32_t size);

@@ -20,7 +20,7 @@ struct SegmentSnapshot {
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
   bool sealed = false;
-  bool seal = false;     // this checkpoint writes the footer
+  bool seal = false;     // true if this checkpoint must close the segment with a footer
   bool changed = false;  // modified since the last checkpoint, so it needs a sync
   IndexFlags flags;      // the messages' settled state, to be written to the index
 
@@ -29,8 +29,9 @@ struct SegmentSnapshot {
 
 struct QueueSnapshot {
   std::shared_ptr<QueueFiles> files;
-  /// Identifies the segment writes that this snapshot includes. If one of them fails,
-  /// QueueFiles::failed_attempt takes this value, and the checkpoint fails too.
+  /// The queue's write attempt number, which increases after a failed segment write. If it equals
+  /// QueueFiles::failed_attempt, a write included in this snapshot failed, so the checkpoint fails
+  /// too.
   std::uint64_t attempt = 0;
   std::uint64_t total = 0;  // messages in the segments
   std::uint64_t valid = 0;
@@ -38,7 +39,7 @@ struct QueueSnapshot {
   std::vector<SegmentSnapshot> segments;
 };
 
-/// The state of all a shard's segments at the start of a checkpoint.
+/// The state of every segment in a shard at the start of a checkpoint.
 struct ShardSnapshot {
   ShardId shard;
   std::vector<QueueSnapshot> queues;

@@ -11,8 +11,8 @@ namespace segue::storage {
 
 namespace {
 
-// A fully settled active segment below this size is kept until the next checkpoint, because
-// recreating its files would cost more than the space is worth.
+// While the active segment is below this size, it is kept until the next checkpoint even if all its
+// messages are settled. Recreating its files would cost more than the space is worth.
 constexpr std::uint64_t kKeepActiveBytes = 1u << 20;
 // Limits on one read planned by plan_load(): the number of message ranges, and the number of index
 // entries from its first message to its last.
@@ -35,8 +35,9 @@ struct OrdinalRange {
   }
 };
 
-/// Marks the settled messages in `copies`, the outputs of a segment split. `words` has one bit per
-/// message across all outputs, set if it is unsettled. All bits outside `settled_range` are set.
+/// Marks messages as settled after a compaction has produced several new segments, `copies`.
+/// `words` is one bitmap over all their messages, in which 0 means settled. Only the bits in
+/// `settled_range` can be 0.
 void distribute_flags(std::vector<std::unique_ptr<Segment>>& copies, std::uint32_t messages,
                       const std::vector<std::uint64_t>& words, const OrdinalRange& settled_range) {
   std::uint32_t begin = 0;  // the bit in `words` for this output segment's first message
@@ -319,7 +320,7 @@ std::vector<IndexFlags> SegmentTable::install(std::vector<std::unique_ptr<Segmen
   // Find the messages that were settled during the compaction. Compare the bitmaps 64 bits at a
   // time, because this blocks the reactor and a segment can hold a million messages.
   BitWriter still_valid;
-  OrdinalRange settled_range;  // message positions, numbered continuously across the new segments
+  OrdinalRange settled_range;  // spans the newly settled messages in `still_valid`
   std::uint64_t valid_body_bytes = 0;
   for (std::size_t i = 0; i < sources.size(); ++i) {
     const CopySource& source = sources[i];

@@ -67,14 +67,15 @@ struct Segment {
   std::uint64_t disk_bytes() const {
     return data_bytes + IndexEntry::file_offset(messages(), timed);
   }
-  /// Returns a lower bound on the next expiry time of an unsettled message, or kNever.
+  /// Returns the earliest time at which an unsettled message may expire, or kNever. The actual
+  /// expiry may be later.
   std::int64_t expires_ms(const ExpiryRule& rule) const;
   /// Appends messages that are already on disk, given their index entries.
   void append_recovered(std::span<const IndexEntry> entries);
   /// Undoes all append_recovered() calls.
   void forget_messages();
   void mark_dirty(std::uint32_t first_ordinal, std::uint32_t end_ordinal);
-  /// Returns the settled state of the range of messages that changed since the last checkpoint.
+  /// Returns the index flags (settled or not) that the next checkpoint must write.
   IndexFlags dirty_flags() const;
   std::size_t memory_bytes() const;
 };
@@ -82,9 +83,10 @@ struct Segment {
 /// The messages of one SegmentStore::store() call that go to the same segment.
 struct SegmentWrite {
   Sequence segment;
-  std::uint32_t first_ordinal = 0;  // position in the segment; at 0, its files must be created
-  std::uint64_t data_offset = 0;    // start of the first record
-  std::uint64_t records_end = 0;    // end of the last record
+  std::uint32_t first_ordinal =
+      0;                          // index of the first message in the segment; 0 creates the files
+  std::uint64_t data_offset = 0;  // start of the first record
+  std::uint64_t records_end = 0;  // end of the last record
   std::uint32_t messages = 0;
   std::vector<MessageRun> runs;
   bool timed = false;  // the segment's files carry arrival times
@@ -100,21 +102,21 @@ struct CopySource {
   bool timed = false;
 };
 
-/// Describes one compaction, merge or split. The sources are adjacent sealed segments with at least
-/// one unsettled message.
+/// Describes one compaction, merge or split. `sources` must be adjacent sealed segments. Together
+/// they must hold at least one unsettled message.
 struct CopyPlan {
   std::shared_ptr<QueueFiles> queue;
   std::vector<CopySource> sources;
   std::string queue_name = {};
-  /// The output segment's name. It starts at the same sequence as the first source, and its
-  /// generation (a version number in the file name) is above that of every source.
+  /// The output segment's name. The output starts at the same sequence as the first source. Its
+  /// generation (a version number in the file name) is higher than that of any source.
   SegmentName to = {};
-  /// If nonzero, the single source is split into data files of at most this size. A larger message
-  /// gets a file of its own.
+  /// If nonzero, the plan splits one segment into data files of at most this size. A message that
+  /// exceeds the size gets a file of its own.
   std::uint64_t split_bytes = 0;
 };
 
-/// The end of a queue's stored messages, used as the target of rollback().
+/// Records where a queue's segments end, so that rollback() can undo later appends.
 struct SegmentPosition {
   Sequence last;  // highest stored sequence, or 0 if there is none
   std::optional<Sequence> segment;
@@ -169,7 +171,8 @@ class SegmentTable {
   /// segments from deletion until install() or end_collecting().
   std::vector<CopySource> begin_collecting(std::size_t first, std::size_t count);
   /// Replaces `sources` with their compacted `copies`. Messages settled during the compaction stay
-  /// settled. Returns those settlements per new segment, for the caller to write to its index.
+  /// settled, but the new index files do not record that yet. Returns the flags that the caller
+  /// must write to those files.
   std::vector<IndexFlags> install(std::vector<std::unique_ptr<Segment>> copies,
                                   const std::vector<CopySource>& sources);
   /// Returns the settled state of every message in a segment, or an empty range if the segment does
@@ -187,16 +190,19 @@ class SegmentTable {
 
   /// Returns true if any segment may hold expired messages.
   bool any_expired(const ExpiryScan& scan) const;
-  /// Plans a scan of the first segment that may hold expired messages at or above scan.from. This
-  /// can clear Segment::expiry, so the caller must pass the plan to finish_expiry() to recompute
-  /// it.
+  /// Plans a scan for expired messages, starting at sequence `scan.from`. The plan covers only the
+  /// first segment that may hold any.
+  ///
+  /// The caller must call finish_expiry() afterwards. Planning may clear Segment::expiry, and
+  /// finish_expiry() recomputes it.
   std::optional<ExpiryPlan> plan_expiry(const ExpiryScan& scan);
-  /// Appends the expired messages that are still unsettled to `found` and advances
-  /// found.scanned_through.
+  /// Completes a scan planned by plan_expiry(). Adds the expired messages to `found`, except those
+  /// settled in the meantime. Advances `found.scanned_through`.
   void finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& findings, const ExpiryScan& scan,
                      ExpiredMessages& found);
 
-  /// Like plan_expiry() and finish_expiry(), but for delayed messages due before scan.below.
+  /// The next two functions scan for delayed messages that become due within the bounds of `scan`.
+  /// They work like plan_expiry() and finish_expiry().
   std::optional<ExpiryPlan> plan_due(const DueScan& scan);
   void finish_due(const ExpiryPlan& plan, const SegmentExpiry& left, const DueScan& scan,
                   FoundDue& found);
@@ -208,8 +214,8 @@ class SegmentTable {
   std::optional<NumberRange> valid_run(Sequence from, Sequence through) const;
   /// Returns the total body size of the unsettled messages in [first, last].
   std::uint64_t body_bytes(Sequence first, Sequence last) const;
-  /// Calls `body(first, count)` for each range of consecutive unsettled sequences in
-  /// [first, first + count), which must lie within one segment.
+  /// Visits the unsettled messages in [first, first + count). Calls `body` with the start and
+  /// length of each consecutive run. Requires that the whole range lies in one segment.
   template <typename Body>
   void for_valid(Sequence first, std::uint32_t count, Body body) const {
     const Segment* segment = find(first);

@@ -38,7 +38,7 @@ class SegmentWriter {
   Status begin_chunk(OpenSegment& files, std::uint64_t offset);
   /// Pads the write buffer to a block boundary and writes it to the data file.
   Status end_chunk(OpenSegment& files);
-  /// Encodes message number `skip` of `run`, counted from 0, and its index entry.
+  /// Encodes the record and index entry of one message. `skip` is its zero-based position in `run`.
   void add_message(QueueId queue, const SegmentWrite& write, const MessageRun& run,
                    std::uint32_t skip);
 

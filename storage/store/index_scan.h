@@ -44,8 +44,8 @@ struct ExpiredIndexScan final : IndexScan {
 
 /// Collects the delayed messages that are due first.
 struct DueIndexScan final : IndexScan {
-  DueScan
-      request;  // request.below is lowered once enough messages with earlier due times are found
+  /// The scan lowers the cutoff `request.below` once it has found enough messages.
+  DueScan request;
   FoundDue found;
   SegmentExpiry remaining;
 

@@ -216,8 +216,8 @@ void SegmentStore::complete_load(const std::shared_ptr<LoadCall>& call, LoadedMe
     return call->done(not_found(call->queue));
   }
   loaded.scanned_through = call->through;
-  // If unsettled messages in the requested range remain unread, end `scanned_through` just before
-  // the first of them.
+  // The load may have stopped early. If so, report the range as scanned only up to the next
+  // unsettled message, excluding that message.
   const SegmentTable* const now = table(call->queue);
   const auto next = now == nullptr ? std::nullopt : now->next_valid(call->from);
   if (next && *next <= call->through) loaded.scanned_through = Sequence{next->value - 1};

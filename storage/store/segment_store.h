@@ -47,15 +47,15 @@ struct ScrubSegment {
 /// Reactor thread only.
 class SegmentStore {
  public:
-  /// `queue_name` may be empty. The references must outlive the store. Stop the executor before
-  /// destroying the store.
+  /// `queue_name` is an optional callback that looks up a queue's name. The references must outlive
+  /// the store. Stop the executor before destroying the store.
   SegmentStore(SegmentContext& context, BackgroundExecutor& executor,
                std::function<std::string(QueueId)> queue_name);
   ~SegmentStore();
 
-  /// If a store() call fails, the queue's later store() calls that are still in flight are rolled
-  /// back too. Their callbacks may run in a later poll, so a retry must resend everything from the
-  /// first failure on.
+  /// Writes messages to the queue's segments. A failure also rolls back the queue's later store()
+  /// calls that are still in flight. Their callbacks may not run until a later poll. To retry,
+  /// resend the messages of the failed call and of all later calls.
   void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
              std::function<void(Status)> done);
   void load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,
@@ -69,16 +69,17 @@ class SegmentStore {
   /// Returns the queue's table, or null if nothing is stored. Valid until the next non-const call.
   const SegmentTable* table(QueueId queue) const;
 
-  /// Snapshots the shard's segments for a checkpoint and marks them clean. Call checkpointed() or
-  /// put_back() before taking another snapshot of the shard.
+  /// Captures the state of the shard's segments for a checkpoint, and marks their changes as saved.
+  /// Call checkpointed() or put_back() before taking another snapshot of the shard.
   ShardSnapshot snapshot(ShardId shard);
   /// Marks the snapshot's full segments as sealed after a successful checkpoint.
   void checkpointed(const ShardSnapshot& snapshot);
-  /// Makes the next checkpoint save the snapshot's changes. Call after a failed checkpoint.
+  /// Call after a failed checkpoint. Marks the snapshot's changes as unsaved again, so that the
+  /// next checkpoint writes them.
   void put_back(const ShardSnapshot& snapshot);
 
-  /// Makes the next checkpoint write the settled state of every message to a rebuilt index. The
-  /// index may lack settlements that are no longer in the WAL.
+  /// Call after a segment's index file was rebuilt. The new index may list settled messages as
+  /// unsettled. This call makes the next checkpoint rewrite the state of every message in it.
   void on_index_rebuilt(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
 
   /// Adds a queue found by recovery.
@@ -86,7 +87,7 @@ class SegmentStore {
 
   // ---- garbage collection
 
-  /// Returns the queues that may have gained garbage collection work since the previous call.
+  /// Returns the queues that changed since the previous call and may now need garbage collection.
   std::vector<QueueId> take_touched();
   struct Position {
     ShardId shard;
@@ -106,7 +107,8 @@ class SegmentStore {
   /// queue was deleted in the meantime.
   std::optional<std::vector<IndexFlags>> install(const CopyPlan& plan,
                                                  std::vector<std::unique_ptr<Segment>> copies);
-  /// Returns the first sealed segment that starts above `after` and has an unsettled message.
+  /// Returns the next sealed segment that starts after sequence `after`. Skips fully settled
+  /// segments.
   std::optional<ScrubSegment> next_sealed(QueueId queue, Sequence after) const;
   /// Returns which of a segment's messages are unsettled, or an empty range if the segment no
   /// longer exists.
@@ -138,7 +140,8 @@ class SegmentStore {
   void begin_load(std::shared_ptr<LoadCall> call);
   void end_load(const std::shared_ptr<LoadCall>& call);
   void complete_load(const std::shared_ptr<LoadCall>& call, LoadedMessages loaded);
-  /// Runs `scan` in the background, then calls `done` with the queue, or null if it was deleted.
+  /// Runs `scan` in the background, then calls `done` with the scanned queue. Passes null if the
+  /// queue was deleted in the meantime.
   void run_scan(const std::shared_ptr<IndexScan>& scan, std::function<void(Queue*)> done);
   void touch(Queue& queue);
   void remove_segments(Queue& queue, std::vector<SegmentName> segments);

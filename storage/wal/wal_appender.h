@@ -12,8 +12,8 @@
 
 namespace segue::storage {
 
-/// The write position of a WAL file and the highest index written to it per shard. `highest` is
-/// unordered and may list a shard more than once.
+/// Reports how much of a WAL file has been written. `highest` holds each shard's highest log index
+/// in the file. It is unordered and may list a shard more than once.
 struct WalFileProgress {
   std::uint64_t number = 0;
   std::uint64_t file_bytes = 0;
@@ -32,9 +32,8 @@ class WalAppender {
   /// `stopping` aborts any wait for disk space.
   WalAppender(WalFiles& files, std::uint64_t last_group, const std::atomic<bool>& stopping);
 
-  /// Opens the first preallocated file, if any, and syncs a marker: an empty group whose header
-  /// states that all earlier groups are durable. Recovery then reports damage to those groups as
-  /// corruption, instead of discarding them as an interrupted write.
+  /// Opens the first preallocated file, then calls write_mark() and syncs. Does nothing if no file
+  /// could be preallocated.
   Status start();
 
   /// Buffers `record` for the next group commit, first writing the buffer if it is full, and
@@ -50,7 +49,9 @@ class WalAppender {
 
   Status sync();
   bool is_synced() const { return synced_ + 1 == next_sequence_; }
-  /// Writes a group commit without records, whose header shows recovery how far the log was synced.
+  /// Writes an empty group whose header names the last synced group. Recovery needs this to tell
+  /// corruption of synced data from an interrupted write.
+  ///
   /// Does nothing if the file is full and no preallocated file is ready.
   Status write_mark();
 

@@ -55,8 +55,8 @@ Status WalFiles::open(const RecoveredWal& recovered) {
 }
 
 Status WalFiles::collect_spares(const RecoveredWal& recovered) {
-  // A file in which recovery found no records may still hold a partial write. Renaming it to .spare
-  // now, and giving it a new checksum salt on reuse, ensures that this data is never replayed.
+  // Turn the WAL files without records into spares. They may hold a partial write, which must never
+  // be replayed. Recovery ignores spares, and a reused spare gets a new checksum salt.
   for (const std::uint64_t number : recovered.unused) {
     SEGUE_RETURN_IF_ERROR(
         files_.rename(path_of(wal_file_name(number)), path_of(wal_spare_name(number))));
@@ -78,8 +78,8 @@ Status WalFiles::collect_spares(const RecoveredWal& recovered) {
       SEGUE_RETURN_IF_ERROR(files_.remove(path_of(name)));
     }
   }
-  // Reuse the files that recovery has already read first, so that startup need not check another
-  // file for bad sectors.
+  // Prefer the spares that recovery has already read. They need no check for bad sectors, which
+  // saves time at startup.
   std::stable_partition(spares_.begin(), spares_.end(),
                         [](const Spare& spare) { return spare.was_read; });
   return files_.sync_directory(options_.directory);
@@ -161,8 +161,8 @@ Status WalFiles::recycle(const Released& file) {
     SEGUE_RETURN_IF_ERROR(keep ? files_.rename(path_of(name), path_of(spare))
                                : files_.remove(path_of(name)));
   }
-  // Sync after each file. Otherwise a crash could keep an older file but not a newer one, leaving a
-  // gap in the log.
+  // Sync after each file, so that the removals become durable in order. Otherwise a crash could
+  // leave a gap in the log.
   SEGUE_RETURN_IF_ERROR(files_.sync_directory(options_.directory));
   if (keep) spares_.push_back({spare, true});
   return Status::ok();
@@ -208,8 +208,9 @@ Result<std::string> WalFiles::next_spare() {
   return spares_.front().name;
 }
 
-/// Deletes files with bad sectors from the reuse list `spares_` until the first one is readable.
-/// Files are not rewritten before reuse, and recovery would treat an unreadable block as lost data.
+/// Ensures that the next spare file to be reused is readable, by deleting spares with bad sectors.
+/// Spares are not rewritten before reuse, so a bad sector would remain. Recovery would mistake it
+/// for lost data.
 Status WalFiles::drop_bad_spares() {
   while (!spares_.empty() && !spares_.front().was_read) {
     const std::string path = path_of(spares_.front().name);

@@ -37,8 +37,8 @@ class WalFiles {
  public:
   WalFiles(FileSystem& files, const WalOptions& options);
 
-  /// Keeps the recovered files that have no records for reuse, and makes one file ready for
-  /// writing. On a full disk it succeeds and sets is_short_of_space(). Must be the first call.
+  /// Prepares the first file for writing. Files in which recovery found no records become spares. A
+  /// full disk is not an error; is_short_of_space() reports it. Must be the first call.
   Status open(const RecoveredWal& recovered);
 
   /// Marks a file as recyclable. Files must be released in order.
@@ -57,13 +57,13 @@ class WalFiles {
   Result<PreparedWalFile> take(const std::atomic<bool>& stopping);
   /// Sleeps for about a second, or until wake() is called or `stopping` is set.
   void wait_for_space(const std::atomic<bool>& stopping);
-  /// Makes take() and wait_for_space() recheck their condition.
+  /// Wakes any thread that is blocked in take() or wait_for_space().
   void wake();
 
   /// Returns the total capacity of the preallocated files that are ready for writing.
   std::uint64_t prepared_bytes() const { return prepared_bytes_.load(std::memory_order_relaxed); }
-  /// Returns true after preparing a file failed or a write ran out of space, until prepare()
-  /// succeeds.
+  /// Returns true if a file could not be prepared or a write ran out of space. The next successful
+  /// prepare() resets it.
   bool is_short_of_space() const { return short_.load(std::memory_order_acquire); }
   /// Returns the error behind is_short_of_space(), or an empty string.
   std::string problem() const;
@@ -76,7 +76,7 @@ class WalFiles {
   };
   struct Spare {
     std::string name;
-    bool was_read;  // no bad-sector check is needed: this process has read or written every block
+    bool was_read;  // true if the file is known to have no bad sectors
   };
 
   Status collect_spares(const RecoveredWal& recovered);
@@ -118,7 +118,7 @@ class WalFiles {
   std::uint64_t wakes_ = 0;
   std::atomic<std::uint64_t> prepared_bytes_{0};
   std::atomic<bool> give_up_spare_{false};
-  std::atomic<std::uint64_t> recyclable_{0};  // files in released_ that are below keep_from_
+  std::atomic<std::uint64_t> recyclable_{0};  // number of released files that may be recycled now
   std::atomic<bool> short_{false};
   std::atomic<std::int64_t> retry_at_{0};  // when to retry a failed prepare(), in ns on clock_
 };

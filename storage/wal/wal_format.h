@@ -67,7 +67,7 @@ struct WalGroupHeader {
 
   std::uint32_t records = 0;
   std::uint64_t sequence = 0;  // increases by one per group, across files
-  std::uint64_t synced = 0;    // the last group that was synced when this group was written
+  std::uint64_t synced = 0;    // highest group sequence synced before this group was written
   std::uint64_t first = 0;     // the sequence of the file's first group
   std::uint64_t bytes = 0;     // size of the header and records, without padding
 

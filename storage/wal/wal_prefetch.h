@@ -14,8 +14,9 @@ namespace segue::storage {
 /// ignored, because recovery reports them.
 class WalPrefetch {
  public:
-  /// Evicts the .wal files in `directory` from the page cache. If `executor` is not null, then
-  /// reads them in order at idle priority. `files` must outlive the executor's work.
+  /// Evicts the .wal files in `directory` from the page cache. Then reads them back in order on
+  /// `executor`, at idle priority. A null `executor` skips the reading. `files` must outlive the
+  /// executor's work.
   WalPrefetch(FileSystem& files, const std::string& directory, BackgroundExecutor* executor);
   /// Cancels prefetching after the current chunk.
   ~WalPrefetch() { cancelled_->store(true); }

@@ -40,10 +40,10 @@ enum class WalReading {
 class WalReader {
  public:
   /// Opens a file and checks its header. Returns CORRUPTION if the header is damaged or does not
-  /// match `number`, and INVALID_CONFIG for another node's file or an unsupported version.
+  /// match `number`. Returns INVALID_CONFIG for another node's file or an unsupported version.
   ///
-  /// Every call reports bad sectors as CORRUPTION, because at the end of the log they could
-  /// otherwise be mistaken for a write that a crash interrupted.
+  /// The reader reports every bad sector as CORRUPTION. Otherwise, a bad sector at the end of the
+  /// log could be mistaken for a write that a crash interrupted.
   static Result<std::unique_ptr<WalReader>> open(FileSystem& files, const std::string& path,
                                                  std::uint64_t number, std::uint64_t node_hash,
                                                  WalReading reading = WalReading::kPastCache);
@@ -56,8 +56,8 @@ class WalReader {
   /// Returns the records of the group commit at `offset`, or nullopt if it is missing or damaged.
   /// The view is valid until the next call.
   Result<std::optional<WalGroupView>> group_at(std::uint64_t offset);
-  /// Returns true if part of a group commit survives at `offset`: its header is damaged, but the
-  /// header of its first record is valid.
+  /// Detects a group commit whose header is damaged. Returns true if the group at `offset` still
+  /// has a valid header on its first record.
   Result<bool> has_remains_at(std::uint64_t offset);
   /// Calls `visit` for every valid group header at or after `offset`, even if its records are
   /// damaged.
@@ -77,8 +77,8 @@ class WalReader {
 
   Status open_file(FileSystem& files, WalReading reading, const OnBadBlocks& on_bad);
   Status check_header(std::uint64_t node_hash);
-  /// Returns bytes [offset, offset + length). Requires a block-aligned range start and a range
-  /// within the file.
+  /// Returns bytes [offset, offset + length). `offset` must be block-aligned, and the range must
+  /// lie within the file.
   Result<std::string_view> bytes(std::uint64_t offset, std::uint64_t length);
   bool parse_records(std::string_view group, WalGroupView& view) const;
 

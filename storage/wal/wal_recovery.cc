@@ -71,9 +71,9 @@ Status Recovery::find_files() {
   auto names = files_.list(options_.directory);
   if (!names) return names.status().code() == Code::kNotFound ? Status::ok() : names.status();
   for (const std::string& name : *names) {
-    // Number new files above the .spare files (old files kept for reuse) too. After a power failure
-    // a .spare file may have the highest number, and recycling a .wal file with that number would
-    // overwrite it.
+    // New files must not reuse the number of a .spare file (an old file kept for reuse). Recycling
+    // the new file would overwrite that spare. After a power failure, a spare may have the highest
+    // number in the directory.
     const auto spare = parse_wal_spare_name(name);
     if (spare) result_.next_file = std::max(result_.next_file, *spare + 1);
     if (const auto number = parse_wal_file_name(name)) numbers_.push_back(*number);
@@ -174,9 +174,9 @@ LogIndex Recovery::applied(ShardId shard) const {
   return found == options_.applied.end() ? LogIndex{0} : found->second;
 }
 
-/// Distinguishes an interrupted last write (torn tail) from corruption by scanning past the last
-/// valid group. If a later header states that the missing group had been synced, the log is
-/// corrupt.
+/// Decides whether the log ends in an interrupted write or is corrupt. Scans the headers after the
+/// last valid group commit. Each header names the last group that was synced when it was written.
+/// The log is corrupt if a synced group is unreadable.
 Status Recovery::check_tail(std::size_t at) {
   auto remains = reader_->has_remains_at(offset_);
   if (!remains) return remains.status();
@@ -192,8 +192,9 @@ Status Recovery::check_tail(std::size_t at) {
     WalReader& reader = file == at ? *reader_ : *later;
     SEGUE_RETURN_IF_ERROR(reader.each_header(
         file == at ? offset_ : kWalBlock, [&](std::uint64_t offset, const WalGroupHeader& header) {
-          // `missing` is the number of the first group commit that could not be read. If none was
-          // read at all, it is 0 for later files, so that any header there proves data loss.
+          // `missing` is the sequence number of the first unreadable group commit. If no group was
+          // readable, any header in a later file proves data loss. Using 0 makes every such header
+          // count.
           const std::uint64_t missing = expected_ != 0 ? expected_ : file == at ? header.first : 0;
           if (header.sequence < missing) return;
           ++torn.dropped_groups;

@@ -15,8 +15,7 @@
 
 namespace segue::storage {
 
-/// A WAL file that contains records. It can be recycled once no shard needs its records up to the
-/// index in `highest`.
+/// A WAL file that contains records. It can be recycled once no shard needs any of them.
 struct WalFileUse {
   std::uint64_t number = 0;
   std::uint64_t file_bytes = 0;         // its size on disk
@@ -37,11 +36,13 @@ struct WalTornTail {
 /// The result of recover_wal(), from which WalWriter::open() resumes.
 struct RecoveredWal {
   std::vector<WalFileUse> files;       // files with records, in log order
-  std::vector<std::uint64_t> unused;   // numbers of the later files, which have no records
+  std::vector<std::uint64_t> unused;   // numbers of the trailing files without records
   std::vector<std::uint64_t> numbers;  // numbers of all files, ascending
-  std::uint64_t last_written = 0;      // the last file with a group commit, even an empty one, or 0
+  /// The number of the last file that holds a group commit, even one without records. 0 if no file
+  /// does.
+  std::uint64_t last_written = 0;
   std::uint64_t last_group = 0;
-  std::uint64_t next_file = 1;  // higher than every number in the directory
+  std::uint64_t next_file = 1;  // higher than every file number in the directory
   std::uint64_t records = 0;
   std::optional<WalTornTail> torn;  // an interrupted last write, which the caller should log
   std::vector<Committed> ends;      // the highest index of each shard that has records
@@ -49,11 +50,12 @@ struct RecoveredWal {
 
 struct WalRecoveryOptions {
   std::string directory;        // holds the .wal files; need not exist
-  std::uint64_t node_hash = 0;  // wal_node_hash(): files of another node are refused
-  /// The checkpointed index per shard, or 0 for none. Records up to it are not replayed and may be
-  /// missing. The log of an unlisted shard may start at any index.
+  std::uint64_t node_hash = 0;  // from wal_node_hash(); files with another hash are refused
+  /// The last log index that each shard's checkpoint covers, or 0 without a checkpoint. Records up
+  /// to that index are not replayed and may be missing. For a shard not in this map, the log may
+  /// start at any index.
   std::map<ShardId, LogIndex> applied;
-  /// Records of lower-numbered shards are verified but not replayed.
+  /// Records of shards with an id below this value are verified but not replayed.
   std::uint32_t first_shard = 0;
   WalReading reading = WalReading::kPastCache;
 };

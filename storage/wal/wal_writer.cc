@@ -16,13 +16,13 @@ namespace segue::storage {
 
 namespace {
 
-/// The maximum number of flush() calls waiting for the WAL thread. Further ones are merged into
-/// one.
+/// The maximum number of record batches waiting for the WAL thread. At the limit, flush() leaves
+/// new records queued, and they are passed on later as one batch.
 constexpr std::size_t kMaxInFlight = 64;
 /// Space that no record may use, kept for padding and the clean-shutdown marker.
 constexpr std::uint64_t kMargin = 16 * kWalBlock;
-/// WalUsage::written_bytes shrinks in steps of about this size as checkpoints make records
-/// obsolete.
+/// Written records are tracked in spans of about this size. A span stops counting toward
+/// WalUsage::written_bytes once checkpoints cover all its records.
 constexpr std::uint64_t kLogSpanBytes = 1 << 20;
 constexpr std::uint64_t kMinWalFileBytes = 4 * kWalBlock;
 constexpr int kFatalExitCode = 71;
@@ -33,8 +33,8 @@ WalOptions adjusted(WalOptions options) {
   return options;
 }
 
-/// Returns true if all records are acks or similar records that no client waits for. They always go
-/// to the WAL thread, so that a disk busy with reads does not stall the reactor.
+/// Returns true if all records are acks or similar records that no client waits for. The reactor
+/// leaves such writes to the WAL thread, because a busy disk could stall the reactor.
 bool has_only_acks(const std::vector<LogRecord>& records) {
   return std::all_of(records.begin(), records.end(),
                      [](const LogRecord& record) { return record.uses_reserve && !record.sync; });
@@ -72,8 +72,9 @@ WalWriter::WalWriter(FileSystem& files, WalOptions options, const RecoveredWal& 
       handovers_(kMaxInFlight),
       reports_(kMaxInFlight),
       appender_(files_, recovered.last_group, stopping_) {
-  // Every restart begins a new file, so a crash loop could fill the disk with nearly empty files.
-  // Count older files at their full size to trigger a checkpoint before that happens.
+  // Count every WAL file except the newest at its full size, so that a checkpoint frees them
+  // sooner. Each restart begins a new file, so a crash loop could otherwise fill the disk with
+  // nearly empty files.
   for (const WalFileUse& file : used_) {
     const bool last = &file == &used_.back();
     spans_.push_back({(last ? file.used_bytes : file.file_bytes) - kWalBlock, file.highest});
@@ -194,8 +195,8 @@ std::vector<Committed> WalWriter::poll() {
 }
 
 void WalWriter::drain_reports() {
-  // The WAL thread does not wake the reactor while report_waits_ is set. Clear it before popping,
-  // so that a later report triggers a wake-up. Using exchange() makes all earlier reports visible.
+  // Clear report_waits_ first, so that any report added from now on wakes the reactor. Unlike a
+  // plain store, exchange() also makes all earlier reports visible to this thread.
   report_waits_.exchange(false);
   Report report;
   while (reports_.pop(report)) {
@@ -380,8 +381,7 @@ void WalWriter::run() {
       static_cast<void>(sync_if_due());
       continue;
     }
-    // `stopping` was read before take_handovers() found no work, so every record passed to this
-    // thread before stop() has been handled.
+    // Exiting here cannot skip a record: the queue was found empty after `stopping` was read.
     if (stopping) return;
     signal_.wait(sync_if_due());
   }

@@ -53,11 +53,12 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
 
   /// Queues `record` for the next flush(), without locking or I/O.
   ///
-  /// Returns NO_SPACE if no further file can be created and the remaining space is exhausted or
-  /// reserved, CONTENT_TOO_LARGE above 1 GiB, and IO_ERROR after a fatal failure.
+  /// Returns NO_SPACE if the log cannot grow and has no room for the record. Only records with
+  /// `uses_reserve` may use the reserved space. Returns CONTENT_TOO_LARGE above 1 GiB, and IO_ERROR
+  /// after a fatal failure.
   Status append(LogRecord record);
-  /// Starts writing the queued records as one group. If nothing is in flight, a small group is
-  /// written and synced on the calling thread.
+  /// Starts writing the queued records as one group commit. If no other write is in progress, a
+  /// small group may be written and synced on the calling thread.
   void flush();
   /// Returns the new commit index of each shard that has advanced, sorted by shard. Also resumes a
   /// flush() that was deferred because too many groups were in flight.
@@ -71,23 +72,23 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Returns the WAL files that are still needed, in order, ending with the one being written. The
   /// first `used_bytes` of each make up the committed log.
   std::vector<WalFileUse> extent() const { return {used_.begin(), used_.end()}; }
-  /// Returns the shards that still need records in the oldest file, which prevents its recycling.
-  /// Returns none if that file is being written.
+  /// Returns the shards that keep the oldest file from being recycled, because they still need its
+  /// records. Returns an empty list if that file is still being written.
   std::vector<ShardId> pinning() const;
   WalUsage usage() const;
   /// Returns the number of the last file known to be in use, or 0 if there is none.
   std::uint64_t current_file() const { return used_.empty() ? 0 : used_.back().number; }
-  /// Prevents recycling of files numbered `number` and up, until the next call. Used to protect the
-  /// WAL file that the data directory's `log_ends` file names, because startup fails without it.
+  /// Prevents recycling of files numbered `number` and up, until the next call. The `log_ends` file
+  /// records a WAL file number, and startup fails if that WAL file is gone.
   void keep_files_from(std::uint64_t number) { files_.keep_from(number); }
-  /// Returns, per shard, the highest index known to be durable, because it was passed to release()
-  /// or is in a file before the active one. After a successful stop(), covers all records.
+  /// Returns each shard's highest log index that is known to be durable. Counts released records
+  /// and the files before the one being written. After a successful stop(), counts all records.
   std::map<ShardId, LogIndex> durable_ends() const;
   /// Returns true if release() has marked every record in the log as no longer needed.
   bool all_released() const;
 
-  /// Returns true if prepare_files() has work to do, but only about once a second after a failure.
-  /// Cheap and thread-safe.
+  /// Returns true if prepare_files() has work to do. After a failure, returns false for about a
+  /// second to delay the retry. Cheap and thread-safe.
   bool wants_files() const { return files_.wants_preparation(); }
   /// Recycles released files and preallocates new ones. Blocks while zero-filling files, so it
   /// normally runs on the background thread. Must not be called after stop(). Failures surface

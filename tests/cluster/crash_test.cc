@@ -25,7 +25,7 @@ using std::chrono::seconds;
 struct Progress {
   std::mutex mutex;
   std::condition_variable changed;
-  std::uint64_t allowed = 0;    // messages that each producer may have published by now
+  std::uint64_t allowed = 0;    // current limit on the messages published per producer
   std::uint64_t confirmed = 0;  // total over all producers
   std::uint64_t consumed = 0;
   bool finished = false;
@@ -49,7 +49,7 @@ class Producer {
     if (thread_.joinable()) thread_.join();
   }
 
-  // Waits until all allowed messages are published and confirmed.
+  // Waits until this producer has published Progress::allowed messages and all are confirmed.
   client::Status finish() {
     thread_.join();
     return connection_->publisher().wait_for_confirms(seconds(120));

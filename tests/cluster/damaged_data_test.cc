@@ -91,8 +91,8 @@ TEST_F(DamagedData, CorruptCheckpointPreventsStartupUntilRepaired) {
   const CommandResult repaired = check({directory, "--repair"});
   EXPECT_EQ(repaired.code, 4) << repaired.out;
   EXPECT_NE(repaired.out.find(" 0 unresolved"), std::string::npos) << repaired.out;
-  // Only the lost checkpoint listed which segment files should exist, so the repair reports that it
-  // cannot tell how many messages are missing.
+  // The repair cannot tell how many messages are missing, because the list of segment files was
+  // lost with the checkpoint.
   EXPECT_NE(repaired.out.find("\nAn unknown number"), std::string::npos) << repaired.out;
   EXPECT_EQ(check({directory}).code, 0);
 

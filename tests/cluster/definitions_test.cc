@@ -1,4 +1,4 @@
-// `segue definitions`, through real processes.
+// Tests `segue definitions` against real router and node processes.
 
 #include <gtest/gtest.h>
 

@@ -271,8 +271,8 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
     Connection connection = cluster.connect();
     const std::string new_queue = declare_on_n2(connection, "new");
     ASSERT_FALSE(new_queue.empty()) << cluster.logs();
-    // Restart the leader so that it forgets that its catalog is new. The mismatch with n2's catalog
-    // must still be detected.
+    // After a restart, the leader no longer knows that it recreated the catalog. The mismatch with
+    // n2's catalog must still be detected.
     ASSERT_EQ(cluster.process("n1").terminate(), 0) << cluster.logs();
     cluster.start("n1");
     auto published = connection.publisher().publish_confirmed(Message::to_queue(new_queue, "new"));

@@ -43,8 +43,8 @@ class SegueTool : public testing::Test {
     const auto code = process.wait();
     return {code, process.stdout_text(), process.stderr_text()};
   }
-  /// Completes `line` in bash and expands the first suggestion. Returns "<word count>|<first
-  /// word>".
+  /// Tab-completes `line` in bash. Then parses the first suggestion as shell words, to test its
+  /// quoting. Returns "<word count>|<first word>".
   std::string complete(const std::string& line) {
     const std::string script = directory_.write("complete", run({"completion", "bash"}).out);
     Process bash("/bin/bash",

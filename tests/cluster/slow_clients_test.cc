@@ -54,8 +54,8 @@ class SlowClients : public testing::Test {
     return filler_->admin().queue_status(queue).value().ready;
   }
 
-  // A node lets in-flight publishes use the larger of memory_limit / 8 and max_message_bytes, so a
-  // small memory_limit needs a small max_message_bytes too.
+  // Lower max_message_bytes along with memory_limit. Otherwise in-flight publishes could use too
+  // much memory, because a node allows them max(memory_limit / 8, max_message_bytes).
   static constexpr const char* kLimits =
       "memory_limit: 64MiB\nlimits: {max_message_bytes: 4MiB, max_frame_bytes: 8MiB}\n";
   explicit SlowClients(const std::string& yaml = kLimits)
@@ -126,8 +126,8 @@ TEST_F(SlowClientsOfARouter, StalledSessionsShareABudgetAndDoNotBlockOthers) {
     batch.value().ack();
   }
   EXPECT_GE(ready("large"), 1600u - 64 * 4 - 60);
-  // Allow more than the 64 MiB of router_delivery_bytes, which excludes per-client and socket
-  // buffers.
+  // router_delivery_bytes limits deliveries to 64 MiB. The rest of the allowance is for per-client
+  // and socket buffers.
   expect_router_grew_at_most(120 * kMiB);
 }
 

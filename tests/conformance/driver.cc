@@ -149,8 +149,8 @@ std::string Driver::step(const Operation& operation) {
   if (difference.empty()) difference = take_deliveries();
   if (difference.empty()) difference = check_cancellations();
   if (difference.empty()) difference = wait_for_counters();
-  // A node counts a dead letter only once it is in the WAL, so the counters may have matched before
-  // an unroutable dead letter was processed. Sync the WALs and compare again.
+  // The counters may have matched too early, with an unroutable dead letter still pending. A node
+  // counts a dead letter only once it is in the WAL, so sync the WALs and compare again.
   if (difference.empty() && model_.lost_letters()) {
     if (const auto synced = shared_cluster_.sync_logs(); !synced)
       difference = synced.error().to_string();

@@ -9,7 +9,8 @@
 
 namespace segue::conformance {
 
-/// Generates random programs. The result depends only on the seed and the options.
+/// Generates test programs: random sequences of broker operations. The result depends only on the
+/// seed and the options.
 class Generator {
  public:
   struct Options {

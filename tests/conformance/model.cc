@@ -48,8 +48,8 @@ std::optional<Outcome> Model::apply(const Operation& operation) {
 bool Model::is_a_race() const {
   // Forwarding a dead letter races with queue deletion.
   if (deleted_ && forwarded_) return true;
-  // Forwarding a dead letter also races with a policy change to an alternate exchange or to the
-  // target queue.
+  // Forwarding a dead letter also races with a policy change. The new policy may set a different
+  // alternate exchange, or change the target queue's settings.
   if (alternates_changed_ && forwarded_) return true;
   for (const std::string& queue : changed_) {
     if (changed_.size() > 1 && events_.contains(queue) && events_.at(queue).arrived > 0)
@@ -319,7 +319,7 @@ std::optional<Outcome> Model::perform(const Cancel& op) {
 
 std::optional<Outcome> Model::perform(const Settle& op) {
   const auto wanted = op.again ? Handle::State::kSettled : Handle::State::kOpen;
-  // Only acks get a reply, so the failure of any other repeated settlement cannot be observed.
+  // Settling a delivery twice must fail. Only acks can test this, because only they get a reply.
   if (op.again && op.how != Settle::How::kAck) return std::nullopt;
   int before = 0;
   std::size_t at = handles_.size();
@@ -378,8 +378,8 @@ std::optional<Outcome> Model::perform(const Reopen& op) {
 
 std::optional<Outcome> Model::perform(const Restart& op) {
   for (const auto& [name, queue] : queues_) {
-    // Skip the restart, because an auto-delete queue then waits some time for its consumers to
-    // reconnect, and the model does not track time.
+    // Skip the restart if an auto-delete queue has consumers. After a restart, such a queue waits a
+    // while for them to reconnect, and the model does not track time.
     if (queue.declared.auto_delete && !queue.consumers.empty()) return std::nullopt;
     if (!op.nodes) continue;
     for (const auto& [lane, letters] : queue.letters) {

@@ -77,7 +77,7 @@ class Model {
   /// Returns the index in handles() of the delivery that the last operation settled or fetched.
   std::size_t handle() const { return handle_; }
   const std::vector<Handle>& handles() const { return handles_; }
-  /// Returns the index, among the delayed messages, of the one that was last cancelled.
+  /// Returns the position that the last cancelled message had among its queue's delayed messages.
   std::size_t cancelled() const { return cancelled_; }
   /// Returns true if the last operation produced an unroutable dead letter.
   bool lost_letters() const { return lost_letters_; }

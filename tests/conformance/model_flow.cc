@@ -20,8 +20,8 @@ void Model::run_until_stable() {
   }
 }
 
-// Returns true if an earlier, cancelled consumer still has unsettled deliveries, which keeps
-// `consumer` from taking over as the single active consumer (semantics rule 19).
+// Returns true if `consumer` must wait before it becomes the single active consumer. It waits while
+// an earlier, cancelled consumer has unsettled deliveries (semantics rule 19).
 bool Model::waits_for_earlier(const ModelQueue& queue, const ModelConsumer& consumer) const {
   return std::any_of(handles_.begin(), handles_.end(), [&](const Handle& handle) {
     return handle.queue_id == queue.id && handle.state == Handle::State::kOpen && handle.consumer &&
@@ -112,7 +112,7 @@ bool Model::enqueue_due(ModelQueue& queue) {
   return any;
 }
 
-// Makes messages ready whose retry backoff has elapsed (semantics rule 31).
+// Makes requeued messages ready once their retry backoff has elapsed (semantics rule 31).
 bool Model::end_backoffs(ModelQueue& queue) {
   std::vector<ModelMessage> elapsed;
   std::erase_if(queue.backing_off, [&](const ModelMessage& message) {

@@ -92,7 +92,7 @@ struct ModelQueue {
   ModelMessage arrived(ObservedMessage seen) const;
   /// Inserts `message` after all others of its priority.
   void append(ModelMessage message);
-  /// Returns true if the deduplication id in `headers` is in the window.
+  /// Returns true if the queue has recently seen the deduplication id in `headers`.
   bool remembers(const Table& headers) const;
   void remember(const Table& headers);
   /// Evicts the oldest ids until the deduplication window is within its limit.
@@ -101,7 +101,7 @@ struct ModelQueue {
 
 /// Returns true if the arguments are valid according to docs/reference/semantics/.
 bool valid_queue_arguments(const Table& queue_arguments);
-/// Returns true if an update may change the argument.
+/// Returns true if the argument may be changed on an existing queue.
 bool can_change(const std::string& queue_argument);
 
 /// Returns true if dead-lettering to `queue` would form a cycle that involves no client rejection.

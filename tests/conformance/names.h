@@ -7,7 +7,8 @@
 
 namespace segue::conformance {
 
-/// Translates between a program's names and their prefixed forms in the shared cluster.
+/// Adds a test program's prefix to its queue and exchange names, and removes it again. The prefix
+/// lets several programs share one cluster.
 class Names {
  public:
   explicit Names(std::string prefix) : prefix_(std::move(prefix)) {}
@@ -18,7 +19,7 @@ class Names {
   Table qualify(const Table& table) const;
   /// Removes the prefix, if present.
   std::string unqualify(const std::string& name) const;
-  /// Restricts a policy pattern to this program's names.
+  /// Rewrites a policy pattern so that it matches only names with the prefix.
   std::string qualify_pattern(const std::string& pattern) const;
   std::string unqualify_pattern(const std::string& pattern) const;
   Table unqualify(const Table& table) const;

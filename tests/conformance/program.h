@@ -13,8 +13,8 @@ namespace segue::conformance {
 using client::Table;
 using client::Value;
 
-/// The model treats delays of at least this many milliseconds as infinite, and shorter ones as
-/// elapsing before the next operation.
+/// In the model, a delay of at least this many milliseconds never ends. A shorter delay ends before
+/// the next operation.
 constexpr int kInfiniteDelayMs = 1'000'000;
 
 // Client operations. Queues are named q0 to q9, exchanges e0 to e9 and policies p0 to p9. Sessions
@@ -107,8 +107,8 @@ struct Cancel {
   int consumer = 0;
 };
 
-/// Settles the unsettled delivery at index `newest`, where 0 is the most recent. With `again`,
-/// picks an already settled delivery instead, which must fail.
+/// Settles one unsettled delivery. `newest` selects it by counting back from the most recent, which
+/// is 0. With `again`, settles an already settled delivery instead, which must fail.
 struct Settle {
   enum class How { kAck, kReject, kRequeue, kRelease };
   How how = How::kAck;
@@ -125,7 +125,8 @@ struct Browse {
   bool delayed = false;
 };
 
-/// Cancels the delayed message at index `newest`, where 0 is the most recent.
+/// Cancels one delayed message. `newest` selects it by counting back from the most recent, which is
+/// 0.
 struct CancelDelayed {
   int session = 0;
   std::string queue{};

@@ -26,7 +26,8 @@ constexpr off_t kBlock = 4096;
 // A partial transfer is a multiple of this size, as direct I/O requires.
 constexpr std::size_t kSector = 512;
 
-/// Returns true if the range overlaps the bad block or, if `all` is set, covers it.
+/// Returns true if the byte range overlaps the simulated bad block. If `all` is set, the range must
+/// cover the entire block.
 bool is_bad(int descriptor, off_t offset, std::size_t size, bool all = false) {
   const char* control_path = std::getenv("SEGUE_TEST_READ_FAILS");
   std::FILE* const file = control_path == nullptr ? nullptr : std::fopen(control_path, "re");

@@ -1,8 +1,10 @@
 // An LD_PRELOAD library that injects faults into fsync() and fdatasync().
 //
-// Two environment variables each name a control file that contains a path substring. Syncs of
-// matching files fail with EIO while the SEGUE_TEST_SYNC_FAILS file exists, and block while another
-// process holds an flock() on the SEGUE_TEST_SYNC_WAITS file.
+// Each environment variable below names a control file. A fault affects the files whose path
+// contains the control file's text.
+//
+//  - SEGUE_TEST_SYNC_FAILS: syncs fail with EIO while the control file exists.
+//  - SEGUE_TEST_SYNC_WAITS: syncs block while another process holds an flock() on the control file.
 
 #include <dlfcn.h>
 #include <fcntl.h>

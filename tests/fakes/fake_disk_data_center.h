@@ -45,7 +45,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
   std::uint64_t free_bytes = 1ull << 40;
   std::uint64_t history_of_catalog = 0;
 
-  /// Commits the oldest records that were flushed and are not committed.
+  /// Commits up to `records` flushed records, oldest first.
   void commit(std::size_t records = std::numeric_limits<std::size_t>::max()) {
     while (records-- > 0 && !written_.empty()) {
       ReplayedRecord record = std::move(written_.front());
@@ -442,7 +442,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
       const auto& [sequence, entry] = *at;
       ++found.scanned;
       found.scanned_through = sequence;
-      // As on disk, a message stored without an arrival time has no per-message TTL.
+      // Ignore the TTL of a message that has no arrival time, as the real storage engine does.
       const std::int64_t own =
           entry.arrived_ms == 0 ? kNoExpiration : entry.batch->expiration(entry.message);
       if (scan.rule.due(entry.arrived_ms, own) > scan.now_ms) continue;

@@ -38,7 +38,7 @@ class FakeRouter {
     bool confirm = true;
     /// If false, requests are recorded but get no reply.
     bool answer_requests = true;
-    /// If false, confirmed settlements get no SettleOk.
+    /// If false, a Settle frame that asks for confirmation gets no SettleOk.
     bool answer_settles = true;
     /// The Close frame sent in reply to Hello. Ignored if its code is 0.
     v1::Close refusal;

@@ -117,9 +117,9 @@ class FaultyFileSystem final : public FileSystem {
     std::uint64_t times;
   };
 
-  /// Counts a call and returns its injected fault, if any. Sets `interrupted` if the power fails
-  /// during this call. The caller must then apply the operation without syncing it, and report
-  /// failure.
+  /// Called at the start of a file operation. Counts it and returns its injected fault, if any.
+  /// Sets `interrupted` if the power fails during the operation. In that case, the caller must
+  /// still apply the operation, leave it unsynced and return an error.
   Status enter(Call kind, const std::string& path, bool* interrupted = nullptr);
   Status write_chunks(MemoryDisk::Inode& inode, const std::string& path, std::uint64_t offset,
                       std::span<const std::string_view> chunks);

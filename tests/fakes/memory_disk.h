@@ -78,8 +78,8 @@ class MemoryDisk {
   }
   void sync_directory(const std::string& path) {
     std::erase_if(unsynced_names_, [&](const NameChange& change) {
-      // In a rename, the first two entries are the old and the new path. Further entries move the
-      // contents of a renamed directory, and do not decide which sync makes the rename durable.
+      // A rename becomes durable when the parent of its old or new path is synced. Those paths are
+      // the first two entries. Any further entries are the contents of a renamed directory.
       const auto end = change.begin() + std::min<std::ptrdiff_t>(2, std::ssize(change));
       const bool here = std::any_of(change.begin(), end,
                                     [&](const auto& step) { return parent(step.first) == path; });
@@ -219,7 +219,7 @@ class MemoryDisk {
   }
 
  private:
-  using Name = InodePtr;  // null for a directory
+  using Name = InodePtr;  // the file at a path, or null if the path is a directory
   using Names = std::map<std::string, Name>;
   // Paths to set, or to remove if the value is nullopt. They survive a crash together or not at
   // all.
@@ -253,9 +253,8 @@ class MemoryDisk {
         names.erase(path);
         continue;
       }
-      // If a rename survives a crash, so do the file's earlier renames, so remove all its old
-      // paths. A change with a single entry creates a file or a hard link, and leaves other paths
-      // in place.
+      // A change with two entries is a rename. Remove all old paths of the file, because a rename
+      // cannot survive a crash without the renames before it.
       const auto& file = *name;  // Clang 14 cannot capture a structured binding
       if (file != nullptr && change.size() > 1) {
         std::erase_if(names, [&](const auto& entry) { return entry.second == file; });

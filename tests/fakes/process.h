@@ -201,7 +201,8 @@ class Process {
     _exit(127);
   }
 
-  // Scans stderr because killed processes have no exit code, and many tests do not check it.
+  // Looks for a sanitizer report on stderr. The exit code is not enough: a killed process has none,
+  // and many tests ignore it.
   void expect_no_sanitizer_report() const {
     for (const std::string_view mark : {"Sanitizer: ", "runtime error: "}) {
       const std::size_t at = stderr_.text.find(mark);

@@ -22,8 +22,8 @@
 
 namespace segue {
 
-/// Configuration with small WAL files and message limits that fit them. A node zero-fills several
-/// WAL files at startup, which at the production size dominates a short test. Callers may append
+/// Configuration with small WAL files, for fast startup. Zero-filling production-size files would
+/// take most of a short test's time. The message size limits are lowered to fit. Callers may append
 /// more `storage` keys.
 inline constexpr char kSmallWal[] =
     "limits: {max_message_bytes: 512KiB, max_frame_bytes: 1MiB}\n"

@@ -325,7 +325,7 @@ class RouterFixture : public ::testing::Test {
   FakeNode n2;
   std::unique_ptr<Router> router;
   std::string feeding_node = "n1";  // the node from which feed() sends catalog entries
-  // Whether feed() reports the leader's catalog as up to date (WHOLE), unverified or stale.
+  // The state of the leader's catalog, as reported by feed(). WHOLE means up to date.
   v1::CatalogStanding entry_standing = v1::CATALOG_STANDING_WHOLE;
   std::uint64_t window_bytes = 64ull << 20;
   std::vector<std::uint64_t> last_applied;  // catalog indexes acked after the last feed()

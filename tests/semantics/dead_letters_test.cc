@@ -315,7 +315,7 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
     }
     cluster().start(node);
     publish_some(target);
-    // check() also reads the router's log, which would fill its pipe in a long run.
+    // check() also drains the router's log output. Otherwise the pipe would fill in a long run.
     ASSERT_TRUE(cluster().check().empty()) << cluster().logs();
     ASSERT_TRUE(connection().publisher().wait_for_confirms(kLong)) << cluster().logs();
   }
@@ -334,8 +334,9 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
   }
 }
 
-/// Rejects every second message, so the dead letters are scattered on disk. Reading them back must
-/// count against the node's memory limit only once, or forwarding would stall.
+/// Rejects every second message, so the dead letters are scattered on disk. The node must not count
+/// their memory more than once when it reads them back. Otherwise it would reach its memory limit
+/// and stop forwarding.
 TEST_F(DeadLetters, Line28BacklogOnDiskIsForwardedWhenTheTargetHasRoom) {
   constexpr int kMessages = 4'000;
   queue("dead", {{"x-max-length", 0}, {"x-overflow", "reject-publish"}});

@@ -1,4 +1,4 @@
-// Rule 26 of docs/reference/semantics/: limits of a queue's length.
+// Tests queue length limits (rule 26 in docs/reference/semantics/).
 
 #include <memory>
 #include <mutex>
@@ -50,8 +50,8 @@ TEST_F(Limits, Line26DropHeadRemovesTheOldestMessages) {
     const std::string name = durable ? "durable" : "transient";
     queue(name, {{"x-max-length", 3}}, durable);
     for (int i = 1; i <= 5; ++i) publish_routed("", name, std::to_string(i));
-    // The queue drops excess messages shortly after confirming the publish, so that consumers can
-    // take them first.
+    // Wait, because excess messages are dropped shortly after the confirm. That delay gives
+    // consumers a chance to take them.
     wait_for_ready(name, 3);
     EXPECT_EQ(admin().queue_status(name)->dropped_total, 2u);
     EXPECT_EQ(take(name), (Bodies{"3", "4", "5"}));

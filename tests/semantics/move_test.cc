@@ -1,4 +1,4 @@
-// `segue move` through real processes.
+// Tests `segue move` against real router and node processes.
 
 #include <algorithm>
 

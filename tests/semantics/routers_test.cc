@@ -1,4 +1,4 @@
-// A catalog change made through one router must be visible through another as soon as it returns.
+// Once one router confirms a catalog change, the change must be visible through the other router.
 
 #include <gtest/gtest.h>
 

@@ -17,11 +17,11 @@ namespace segue::storage {
 class CrashCounter {
  public:
   void add_site() { ++sites_; }
-  /// Records an image that the test recovers from, given its FaultyFileSystem::fingerprint().
+  /// Counts a tested disk image. `fingerprint` comes from FaultyFileSystem::fingerprint().
   void add_image(std::uint64_t fingerprint) { images_.insert(fingerprint); }
 
-  /// Prints the totals in the format that the test script adds up, and expects at least `min_sites`
-  /// sites. Sanitizer builds run shorter sweeps and are exempt.
+  /// Prints the totals, which the test script parses. Fails the test if it covered fewer than
+  /// `min_sites` crash sites. Sanitizer builds test fewer sites and skip that check.
   void report(std::uint64_t min_sites) const {
     std::printf("crash sites: %" PRIu64 ", distinct disk images: %zu\n", sites_, images_.size());
     EXPECT_TRUE(kSanitized || sites_ >= min_sites) << "expected at least " << min_sites << " sites";

@@ -16,7 +16,8 @@
 
 namespace segue::storage {
 
-/// The disk of a node killed after a random workload, its expected messages, and ways to damage it.
+/// Runs a random workload on a node and kills it. Keeps the resulting disk and the messages it
+/// should hold. Provides helpers that damage the disk.
 struct KilledNode {
   explicit KilledNode(std::uint64_t seed) : random(seed) {
     Workload workload(seed, Workload::Kind::kRealistic);
@@ -143,7 +144,7 @@ inline std::string lacks(const Model& held, const Model& wanted) {
   return text.str();
 }
 
-/// Lists the data files that a repair removed without saving an exact copy in its directory.
+/// Lists the .data files that a repair removed without saving an exact copy in /data/repair-now.
 inline std::string not_kept(const std::map<std::string, std::string>& before,
                             FaultyFileSystem& files) {
   std::string text;

@@ -224,7 +224,7 @@ class ModelNode {
     bool committed = false;
     const bool ended = eventually([&] {
       if (dead_ || files_.halted()) return true;
-      // A WAL that is out of space needs the background work to free some.
+      // Pause background work, unless the WAL is full and needs that work to free space.
       clock_.set_paused(true);
       if (own_->stats().wal_out_of_space) clock_.set_paused(false);
       for (const Committed& commit : own_->poll()) {

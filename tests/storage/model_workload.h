@@ -236,8 +236,9 @@ inline std::uint64_t seeds(std::uint64_t usual) {
   return kSanitized ? (usual + 9) / 10 : usual * effort();
 }
 
-/// Draws kOutcomes random results of one power loss. Recovers from each distinct disk image with
-/// `open` and compares the node with the model. `name` labels failures.
+/// Simulates the same power loss kOutcomes times. Each time, a random subset of the unsynced writes
+/// survives. Recovers from each distinct disk image with `open` and compares the node with the
+/// model. `name` labels failures.
 ///
 /// Duplicate images are skipped only within one call, because the expected messages differ between
 /// crash points.

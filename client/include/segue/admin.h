@@ -190,8 +190,9 @@ class Admin {
   Status declare_vhost(const std::string& name, const VhostOptions& options = {});
   std::future<Status> declare_vhost_async(const std::string& name,
                                           const VhostOptions& options = {});
-  /// Deletes a virtual host and everything in it, and returns when that is complete. Its sessions
-  /// are closed first, so call this from another virtual host. Deletion continues after a timeout.
+  /// Deletes a virtual host and everything in it, and waits for the deletion to finish. Its
+  /// sessions are closed first, so call this from another virtual host. If the call times out, the
+  /// broker still continues the deletion.
   Status delete_vhost(const std::string& name);
   std::future<Status> delete_vhost_async(const std::string& name);
   struct VhostPage {
@@ -273,9 +274,9 @@ class Admin {
     /// The number of messages omitted because they are damaged on disk.
     std::uint64_t corrupt = 0;
   };
-  /// Reads a queue's messages in order without consuming them, including unacknowledged ones.
-  /// `after` is the previous page's `through`. `max_bytes` is the approximate page size; 0 means 1
-  /// MiB.
+  /// Reads a page of a queue's messages in order, without consuming them. Includes unacknowledged
+  /// messages. To get the next page, pass BrowsePage::through as `after`. `max_bytes` is the
+  /// approximate page size; 0 means 1 MiB.
   Result<BrowsePage> browse(const std::string& queue, std::uint64_t after = 0,
                             std::uint64_t max_bytes = 0);
   std::future<Result<BrowsePage>> browse_async(const std::string& queue, std::uint64_t after = 0,

@@ -14,7 +14,7 @@ enum class BackupAction { kStatus, kStart, kCancel };
 struct BackupDescription {
   enum class State { kNone, kRunning, kDone, kFailed };
   State state = State::kNone;
-  /// A directory on the node's machine.
+  /// The directory that receives the backup, on the node's machine.
   std::string target;
   /// The cause, if the state is kFailed.
   std::optional<Error> failure{};

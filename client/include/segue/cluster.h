@@ -154,8 +154,9 @@ struct RouterDescription {
   std::uint32_t sessions = 0;
   std::uint64_t unconfirmed = 0;
   std::chrono::milliseconds uptime{0};
-  /// The router's process id, or 0 if unknown, and an opaque id of the machine it runs on.
+  /// The router's process id, or 0 if unknown.
   std::uint32_t pid = 0;
+  /// An opaque id of the machine that the router runs on.
   std::string machine{};
 };
 
@@ -176,8 +177,9 @@ struct NodeDescription {
   std::uint64_t unacked = 0;
   /// Time since the router last heard from the node, or the router's uptime if it never has.
   std::chrono::milliseconds silent{0};
-  /// The node's process id, or 0 if unknown, and an opaque id of the machine it runs on.
+  /// The node's process id, or 0 if unknown.
   std::uint32_t pid = 0;
+  /// An opaque id of the machine that the node runs on.
   std::string machine{};
   /// The number of damaged messages that the node has set aside in its quarantine file.
   std::uint64_t quarantined = 0;
@@ -198,7 +200,7 @@ struct ClusterDescription {
   std::uint64_t catalog_index = 0;
   /// The node that leads the catalog (the cluster's metadata), even if that node is down.
   std::string catalog_leader;
-  /// True if the catalog leader is connected, which declaring and deleting require.
+  /// True if the catalog leader is connected. Without it, nothing can be declared or deleted.
   bool catalog_available = false;
   std::vector<RouterDescription> routers;
   std::vector<NodeDescription> nodes;

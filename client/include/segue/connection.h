@@ -38,9 +38,9 @@ class Connection {
  public:
   /// Connects to a router, blocking for up to `options.connect_timeout`.
   ///
-  /// Returns INVALID_ARGUMENT for invalid options, or DISCONNECTED with each router's error if none
-  /// accepts the connection. With a single router, a refusal keeps its own code, such as
-  /// ACCESS_REFUSED.
+  /// Returns INVALID_ARGUMENT for invalid options. If no router accepts the connection, returns
+  /// DISCONNECTED and lists each router's error. If only one router is configured and it refuses
+  /// the connection, returns that router's error code, such as ACCESS_REFUSED.
   static Result<Connection> open(ConnectionOptions options);
 
   Connection(Connection&&) noexcept;

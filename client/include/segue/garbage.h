@@ -52,8 +52,8 @@ struct GarbageDescription {
   bool paused = false;
   /// True while a manually requested collection (GarbageAction::kRun) is running.
   bool running = false;
-  /// Disk space still occupied by removed (for example, acked) messages, in queues that exceed
-  /// their limit for such space. Updated whenever the garbage collector examines a queue.
+  /// The garbage collector's backlog: the bytes of garbage in queues that hold more garbage than
+  /// allowed. Updated whenever the collector examines a queue.
   std::uint64_t debt_bytes = 0;
   /// The number of queues that the garbage collector has yet to examine for reclaimable space.
   std::uint64_t waiting_queues = 0;
@@ -75,7 +75,7 @@ struct GarbageDescription {
   /// The rate limit of the scrubber, which verifies sealed segments in the background. 0 means off.
   std::uint64_t scrub_bytes_per_second = 0;
   std::uint64_t scrubbed_bytes = 0;
-  /// How often the scrubber has verified all segments, and the time since it last finished.
+  /// The number of complete scrubber passes over all segments, and the time since the last one.
   std::uint64_t scrub_passes = 0;
   std::chrono::milliseconds last_scrub_ago{0};
   /// Damaged messages found by the scrubber.

@@ -49,7 +49,7 @@ struct MessageHeader {
   /// key.
   std::string exchange;
   std::string routing_key;
-  /// Returns the message through Publisher::on_return() if it matches no queue.
+  /// If true, a message that matches no queue is sent back through Publisher::on_return().
   bool mandatory = false;
   Properties properties;
 

@@ -93,7 +93,7 @@ class Publisher {
   Result<std::uint64_t> publish(Message message);
 
   /// Publishes `message` and returns a future for its confirm. All errors are reported through the
-  /// future. Allocates for each message.
+  /// future. Slower than publish(), because each future needs a memory allocation.
   std::future<Result<Confirmation>> publish_confirmed(Message message);
   /// Publishes `message` and calls `on_settled` once, on the I/O thread, with the confirm or
   /// rejection. If this call returns an error, `on_settled` is never called.

@@ -59,8 +59,8 @@ class PolledBatch {
 
   bool empty() const { return count_ == 0; }
   std::size_t size() const { return count_; }
-  /// Returns the number of the first message, for ack() and release(). Later messages follow
-  /// consecutively. A message's number never changes and is never reused.
+  /// Returns the sequence number of the first message, for ack() and release(). The other messages
+  /// are numbered consecutively. A sequence number never changes and is never reused.
   std::uint64_t first() const { return first_; }
   Iterator begin() const { return Iterator(begin_); }
   Iterator end() const { return Iterator(end_); }

@@ -42,9 +42,11 @@ struct SegmentedQueueOptions {
   std::uint64_t segment_bytes = 64ull << 20;
   /// Bytes written to the WAL between checkpoints. Limits how much open() replays after a crash.
   std::uint64_t log_bytes = 256ull << 20;
-  /// Whether segment files use the OS page cache. The cache speeds up polling of recent messages.
-  /// Bypassing it speeds up offers and suits queues larger than RAM. Defaults to true, except with
-  /// Durability::kEveryCall, where cache write-back would delay syncs.
+  /// Whether segment files use the OS page cache. The cache speeds up poll() for recent messages.
+  /// Bypassing it speeds up offer() and suits queues larger than RAM.
+  ///
+  /// Defaults to false with Durability::kEveryCall, because cache write-back would delay syncs.
+  /// Defaults to true otherwise.
   std::optional<bool> page_cache;
   /// Maximum number of unacknowledged messages. Disk space is reclaimed in blocks of about 4 KiB,
   /// so each such message can keep a whole block on disk.

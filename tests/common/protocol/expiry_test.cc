@@ -77,7 +77,7 @@ TEST(ExpiryRule, UsesTheShorterOfQueueAndMessageTtl) {
   EXPECT_EQ(queue.due(1000, kNoExpiration), 1100);
   EXPECT_EQ(queue.due(1000, 5), 1005);
   EXPECT_EQ(queue.due(1000, 500), 1100);
-  // An arrival time of 0 means unknown, so the TTL of 100 counts from the rule's fallback time, 50.
+  // Arrival time 0 means unknown. The TTL (100) then counts from `unknown_arrival_ms` (50).
   EXPECT_EQ(queue.due(0, kNoExpiration), 150);
   EXPECT_EQ(queue.due(kNever - 1, kNoExpiration), kNever);
 }

@@ -140,8 +140,9 @@ TEST(ExportStream, RejectsReorderedForeignAndTrailingData) {
   const std::string none = stream_of({});
   const std::string one = stream_of({example()[0]});
   const std::size_t head = none.size() - 48;
-  // The parser must reject a stream that lacks its first block, one with the end record of a
-  // shorter stream, and one with blocks from another export (a different checksum salt).
+  // The parser must reject three spliced streams. The first lacks its first block. The second has
+  // the end record of a shorter stream. The third has blocks from another export, whose checksum
+  // salt differs.
   EXPECT_FALSE(read(stream.substr(0, head) + stream.substr(one.size() - 48), 4096).status.is_ok());
   EXPECT_FALSE(read(one.substr(0, one.size() - 48) + none.substr(head), 4096).status.is_ok());
   const std::string other = stream_of(example(), 8);

@@ -68,8 +68,8 @@ TEST(MessageIds, ScanSurvivesTruncatedAndCorruptHeaders) {
     changed[bit / 8] = static_cast<char>(changed[bit / 8] ^ (1 << (bit % 8)));
     v1::MessageHeader header;
     if (!header.ParseFromString(changed)) continue;
-    // The find functions must agree with protobuf or return nothing. They give up at protobuf wire
-    // types that a valid header never uses.
+    // Each id must match the fully parsed header, or be empty. It can be empty because the scan
+    // stops at protobuf wire types that a valid header never uses.
     const std::string_view group = find_group_id(changed);
     const std::string_view id = find_deduplication_id(changed);
     EXPECT_TRUE(group.empty() || group == header.properties().group_id()) << bit;

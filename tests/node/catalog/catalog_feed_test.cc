@@ -150,7 +150,7 @@ TEST_F(CatalogFeedTest, ReportsLeaderStalenessToAllFollowers) {
   feed_.follow(PeerId(2), {0, CatalogIndex(99)});
   feed_.end_iteration();
   const auto feeds = take(peer_);
-  // The change of standing is sent even though there are no new catalog entries.
+  // The follower is told that the leader's catalog is up to date, even without new entries.
   ASSERT_EQ(feeds.size(), 1u);
   EXPECT_EQ(feeds[0].standing(), v1::CATALOG_STANDING_WHOLE);
   EXPECT_EQ(take(PeerId(2)).back().standing(), v1::CATALOG_STANDING_WHOLE);
@@ -191,7 +191,7 @@ TEST_F(CatalogFeedTest, RepliesWaitUntilAllFollowersHaveApplied) {
   EXPECT_EQ(replied(other), Requests{});
   feed_.on_applied(other, CatalogIndex(2));
   EXPECT_EQ(replied(other), Requests{2});
-  // A reply at an index that all followers have applied is sent immediately.
+  // The reply is sent immediately if all followers have already applied the operation.
   reply_when_applied(peer_, 3, 2);
   EXPECT_EQ(replied(peer_), (Requests{1, 3}));
 }

@@ -15,7 +15,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-/// A minimal catalog leader: a state, its feed, and a link server that accepts followers.
+/// A minimal catalog leader. It accepts connections from followers and sends them its catalog.
 struct Leader final : PeerHandler {
   Leader(FakeNetwork& network, Logger& log, bool leads = true) {
     LinkServer::Options options;

@@ -1,5 +1,5 @@
-// Tests that bulk operations run incrementally on queues fragmented by settling every other
-// message.
+// Tests that bulk operations on a fragmented queue run in small steps. The tests fragment a queue
+// by settling every second message.
 #include "node/base/incremental_task_queue.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 

@@ -252,8 +252,8 @@ TEST_F(MessageGroupQueue, LookaheadPastBusyGroupIsBounded) {
   settle(1, 1, 1);
   run_until_idle();
   run_until_idle();
-  // The queue searches only a fixed number of messages ahead for a deliverable group. Delivering
-  // another message of group a brought b1 within that window.
+  // The queue looks only a fixed number of messages ahead for one that it can deliver. The ack let
+  // it deliver an "a2", which brought "b1" within that distance.
   const Bodies one = take_bodies(1);
   const Bodies two = take_bodies(2);
   ASSERT_EQ(one.size() + two.size(), 2u);

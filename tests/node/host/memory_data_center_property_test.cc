@@ -28,7 +28,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     bool settle_sent = false;
     bool settled = false;      // the settle was confirmed
     bool may_be_lost = false;  // was in a transient queue when the node restarted
-    bool gone = false;         // must be lost: transient, and confirmed before a restart
+    bool gone = false;         // must not reappear: a restart wiped it from a transient queue
     int deliveries = 0;
     int ended_without_ack = 0;
     bool out = false;  // currently delivered and unsettled
@@ -101,8 +101,8 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     Batch batch;
     batch.queue = 1 + pick(kQueues);
     batch.first_seq = next_seq_;
-    // The node logs permission to deliver 10,000 messages at a time. Occasionally publish more, so
-    // that one batch needs several such log records.
+    // Occasionally publish a very large batch. The node writes a log record for at most 10,000
+    // deliveries at a time, so such a batch needs several records.
     const std::uint64_t count = !large_ && pick(60) == 0 ? 1 + pick(12'000) : 1 + pick(8);
     for (std::uint64_t i = 0; i < count; ++i) batch.bodies.push_back(new_body(batch.queue));
     next_seq_ += count;
@@ -253,7 +253,8 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     message.set_request_id(++last_request);
     message.mutable_purge();
     center->on_queue_request(kRouter, message);
-    // The model cannot tell which messages were ready, so any that no consumer holds may be purged.
+    // The model does not know which messages the purge removes. Allow any message of this queue to
+    // disappear unless a consumer holds it.
     for (auto& [body, promise] : promises_) {
       if (queue_of(body) == queue && !promise.out) promise.settle_sent = true;
     }

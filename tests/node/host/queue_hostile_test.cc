@@ -171,7 +171,7 @@ TEST_F(Hostile, PendingGetOfLostPeerConsumesNothing) {
   message.set_queue_id(1);
   message.set_request_id(1);
   message.mutable_get()->set_consumer(50);
-  // The get stays pending, because the log record that permits the delivery is not committed.
+  // The get request stays pending: the node must commit a log record before it can deliver.
   center->on_queue_request(PeerId{8}, message);
   center->on_peer_lost(PeerId{8});
   disk.commit_on_flush = true;

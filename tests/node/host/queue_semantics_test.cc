@@ -307,9 +307,9 @@ TEST_F(QueueSemantics, S15_IfUnusedAndIfEmptyErrorsIncludeCounts) {
 
 // ---- Semantics rule 22: deletion
 
-// The node delivers messages only up to a logged sequence, the delivery mark. After this restart
-// every message up to the mark is already acked, so the node must log a higher mark to deliver the
-// backlog.
+// The node logs a delivery mark: the highest sequence number that it may deliver. Here, every
+// message up to the mark is acked before a restart. The node must then raise the mark to deliver
+// the remaining messages.
 TEST_F(QueueSemantics, S20_DeliversBacklogAfterSettledPrefixOnRestart) {
   declare(1);
   subscribe(7, 1);

@@ -399,7 +399,7 @@ TEST_F(Limits, ARestartedNodeDropsNothingBeforeItKnowsTheLatestLimits) {
   center->end_of_catalog_load();
   for (int i = 0; i < 30; ++i) tick();
   EXPECT_EQ(drain(1), (Bodies{"a", "b"}));
-  // A limit that is still set once the catalog has loaded is enforced.
+  // This time the up-to-date catalog has the limit too, so it is enforced after loading.
   limit_of(definitions.back(), {.messages = 1});
   publish({"c", "d"}, {1});
   run_until_idle();

@@ -8,8 +8,8 @@ namespace segue::node {
 namespace {
 
 TEST(LinkBudget, StalledSessionHoldsAtMostHalfOfFreePool) {
-  // All sessions compete for a pool of 1,000 bytes. The rest is reserved for 10 sessions, at 100
-  // bytes each.
+  // Of the 2,000 bytes, 1,000 form a pool that all sessions share. The other 1,000 are reserved:
+  // 100 for each of 10 sessions.
   LinkBudget budget(2000, 10);
   LinkBudget::Session& first = budget.join(1);
   EXPECT_EQ(budget.room(first, 0), 500u);
@@ -46,8 +46,9 @@ TEST(LinkBudget, IdleConsumerInStalledSessionGetsOneMessage) {
   EXPECT_EQ(budget.room(session, 0), 0u);
 }
 
-/// A node that limits the delivery bytes in flight to each router: a pool of 16,000 for all client
-/// sessions, plus 1,600 reserved for each of 10 sessions. Each test message counts as 1,000 bytes.
+/// A node that allows 32,000 bytes of deliveries in flight to each router. All client sessions
+/// share half of that. The other half is reserved: 1,600 bytes for each of 10 sessions. Each test
+/// message counts as 1,000 bytes.
 class DeliveryBudget : public MemoryDataCenterTest {
  protected:
   static constexpr std::uint64_t kWindow = 1'000'000;

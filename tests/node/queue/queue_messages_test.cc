@@ -150,8 +150,8 @@ RC_GTEST_PROP(QueueMessages, ArePresentUntilSettledOrEvicted, ()) {
         model[n] = bodies.back();
       }
       messages.insert(run_of(range.first, make_batch(bodies)));
-      // insert() does not revive settled messages within a range that is still in memory. The model
-      // does not track these ranges, so rebuild it from the actual contents.
+      // insert() skips a settled message if the run that held it is still in memory. The model
+      // cannot predict that, so rebuild the model from `messages`.
       std::vector<MessageRun> runs;
       messages.collect(Sequence{0}, kEnd, UINT64_MAX, runs);
       model.clear();

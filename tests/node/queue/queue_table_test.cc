@@ -76,7 +76,8 @@ TEST(QueueTable, VirtualHostsWithoutQueuesAreForgotten) {
   EXPECT_EQ(table.totals().queues, 1u);
   for (int i = 0; i < 100; ++i) table.totals_of("v" + std::to_string(i));
   EXPECT_EQ(table.body_bytes("third"), 10u);
-  EXPECT_EQ(table.vhosts(), 2u);  // only "third", which has a queue, and the newest, "v99", remain
+  // "third" remains because it has a queue, and "v99" because it was added last.
+  EXPECT_EQ(table.vhosts(), 2u);
 }
 
 class VhostBytesTest : public MemoryDataCenterTest {

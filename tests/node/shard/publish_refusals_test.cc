@@ -16,7 +16,7 @@ class PublishRefusalsTest : public MemoryDataCenterTest {
     run_until_idle();
     return confirm_of(batch) != nullptr && confirm_of(batch)->has_error();
   }
-  /// Publishes as a peer that has not seen the refusal yet.
+  /// Simulates a publish that the router sent before it learned that an earlier one was refused.
   std::uint64_t publish_without_resume(const std::string& body) {
     v1::ShardPublish message = publish_of({body}, {1});
     message.set_batch_id(++last_batch);

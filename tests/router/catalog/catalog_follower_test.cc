@@ -85,7 +85,7 @@ TEST_F(StaleLeaderTest, RejectsPublishesToUnknownQueuesWhileTheLeaderIsStale) {
   const v1::Confirm refused = publish_to_unknown(client);
   ASSERT_EQ(refused.rejected_size(), 1);
   EXPECT_EQ(refused.rejected(0).error().code(), number(Code::kCatalogUnavailable));
-  // The router distrusts a stale leader until it reconnects, even if it claims to be up to date.
+  // The leader now claims to be up to date. The router ignores this until the link is reconnected.
   leader_reports(v1::CATALOG_STANDING_WHOLE);
   EXPECT_FALSE(catalog_available(client));
 

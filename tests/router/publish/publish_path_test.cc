@@ -281,7 +281,8 @@ TEST_F(PublishPathTest, FollowsBindingChanges) {
   EXPECT_EQ(text_of(client->next_confirm().unroutable()), "3");
 }
 
-// A follower's catalog may lag, so a message that looks unroutable may have a destination.
+// Until the router hears from the catalog leader, it may be missing queues or bindings. It must not
+// report a message as unroutable before then.
 TEST_F(PublishPathTest, ReportsUnroutableOnlyAfterTheLeadersFeed) {
   start(config.limits);
   up("n2");

@@ -122,8 +122,8 @@ TEST(OnlineBackup, SurvivesPowerLossAtAnySystemCall) {
         workload.run(node, 30);
         files.halt_at(nth);
         ASSERT_TRUE(node.disk().begin_backup(fast()));
-        // Stop at the simulated power loss, after which ModelNode cannot keep its segment writes in
-        // order.
+        // Stop at the simulated power loss. If ModelNode kept running, its segment writes would be
+        // out of order.
         while (node.disk().backup().stage == BackupState::Stage::kRunning && !node.dead() &&
                !files.halted()) {
           workload.run(node, 1);

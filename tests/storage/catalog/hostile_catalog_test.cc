@@ -51,7 +51,8 @@ struct HostileCatalog : testing::Test {
     disk.files.set_content(kCatalog, original);
     image = disk.files.image();
   }
-  /// Returns true if the check reports `bytes` as damaged, and expects the repair to agree.
+  /// Writes `bytes` to catalog.db, then runs check and repair. Returns true if the check finds
+  /// damage. Fails the test if the repair disagrees.
   bool is_reported(const std::string& bytes, const std::string& what) {
     disk.files.restore(image);
     disk.files.set_content(kCatalog, bytes);
@@ -60,7 +61,7 @@ struct HostileCatalog : testing::Test {
     const bool damaged = found.text().find("problem: catalog.db") != std::string::npos;
     const Repaired done = repair(disk.files);
     EXPECT_TRUE(done.status.is_ok()) << what << done.status.to_string();
-    if (done.totals.unresolved > 0) {  // the damage looks like a newer format
+    if (done.totals.unresolved > 0) {  // the corruption changed the file's format version
       EXPECT_THAT(done.text, testing::HasSubstr("has format version")) << what;
       EXPECT_TRUE(damaged) << what;
       return true;

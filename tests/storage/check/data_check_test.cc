@@ -162,9 +162,8 @@ class UnusedBytes {
     if (begin < end) ranges_[path].emplace_back(begin, end);
   }
 
-  /// Marks a WAL file's unused bytes: the padding after the file header and after each group of
-  /// records, and everything after the last record, including the empty group that records the
-  /// final sync.
+  /// Marks a WAL file's padding as unused. Padding follows the file header and each group of
+  /// records. Also marks everything after the last record, including the final sync marker.
   void mark_wal(FaultyFileSystem& files, const std::string& path, std::uint64_t number) {
     auto reader = WalReader::open(files, path, number, wal_node_hash("c", "n"));
     ASSERT_TRUE(reader.is_ok()) << reader.status().to_string();

@@ -39,8 +39,8 @@ SegmentedQueueOptions options_of(const std::string& directory) {
   return options;
 }
 
-/// Offers and polls until killed. Offers twice as much as it polls, so the queue grows into
-/// segments.
+/// Enqueues and dequeues messages until killed. Dequeues only half of them, so that the backlog
+/// spills to segment files.
 [[noreturn]] void work(const std::string& directory, Progress progress, int pipe) {
   auto opened = SegmentedQueue::open(options_of(directory));
   if (!opened.is_ok()) ::_exit(2);

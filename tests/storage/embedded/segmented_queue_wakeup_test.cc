@@ -23,8 +23,8 @@ TEST(QueueSignal, PassesAnUnhandledWakeupToTheDriver) {
   QueueSignal signal;
   {
     const QueueSignal::Caller caller(signal);
-    // The caller leaves without waiting, so this notification must wake the background driver
-    // instead.
+    // `caller` is destroyed without waiting on the signal, so the notification must pass to the
+    // background thread (the driver).
     signal.notify();
   }
   const auto begin = std::chrono::steady_clock::now();

@@ -38,8 +38,9 @@ TEST(FileDiskDataCenter, PreservesMessagesWhenKilled) {
   }
 }
 
-/// Cuts the power at the nth file system call, recovers (sometimes through a second power failure),
-/// verifies the state and resumes the workload. Returns false if the workload made fewer calls.
+/// Cuts the power at the nth file system call. Then recovers, verifies the state and resumes the
+/// workload. Sometimes cuts the power again during recovery. Returns false if the workload ended
+/// before the nth call.
 bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, CrashCounter& crashes) {
   FaultyFileSystem files;
   SeededRandom random(seed * 1'000'003 + nth);

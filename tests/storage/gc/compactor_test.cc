@@ -59,8 +59,8 @@ class CompactorTest : public ::testing::Test {
     FAIL() << "garbage collection does not finish";
   }
   std::uint64_t disk_bytes() const { return store_.stored(kQueue).disk_bytes; }
-  /// Expects that the GC policy has nothing left to do for the queue within its current budget of
-  /// bytes to copy.
+  /// Expects that garbage collection has no work left for the queue. Ignores compactions that would
+  /// copy more bytes than the current budget allows.
   void expect_no_work_left(QueueId queue, const GcThresholds& thresholds) {
     const SegmentTable* const table = store_.table(queue);
     if (table == nullptr) return;
@@ -98,7 +98,8 @@ TEST_F(CompactorTest, EnforcesTheSpaceBoundAndReportsStatistics) {
 
 TEST_F(CompactorTest, FinishesCompactingAndMergingOnceWithinTheSpaceBound) {
   GcOverrides overrides;
-  // Make the threshold as large as a segment, as the default gc.min_bytes is with 4 MiB segments.
+  // Set the garbage threshold to one segment. This mimics the default gc.min_bytes with 4 MiB
+  // segments.
   overrides.min_bytes = kSegment;
   compactor_.set_overrides(kQueue, overrides);
   fill(kQueue, 790);
@@ -424,13 +425,13 @@ TEST_F(CompactorTest, AppliesPerQueueThresholds) {
   fill(other, 1000);
   settle_except(kQueue, 1000, 10);
   settle_except(other, 1000, 10);
-  // The higher min_bytes lets kQueue keep its garbage until it has been idle for a while. The other
-  // queue is compacted immediately.
+  // kQueue's garbage is below its min_bytes, so compaction waits until kQueue has been idle for a
+  // while. The other queue is compacted immediately.
   for (int i = 0; i < 80; ++i) poll();
   EXPECT_GT(disk_bytes(), 900'000u);
   EXPECT_EQ(compactor_.stats().debt_bytes, 0u);
   EXPECT_LT(store_.stored(other).disk_bytes, 2 * 100 * 1100 + (16u << 10));
-  // Divide the 2 MiB threshold among 256 priority levels, which leaves 8 KiB for this one.
+  // Treat kQueue as one of 256 priority levels that share the 2 MiB threshold. Each gets 8 KiB.
   wide.shared_by = 256;
   compactor_.set_overrides(kQueue, wide);
   poll();

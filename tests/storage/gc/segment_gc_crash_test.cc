@@ -22,7 +22,8 @@ namespace {
 constexpr std::uint64_t kSegmentBytes = 4096;
 constexpr std::uint64_t kLargeBytes = 16 << 10;
 
-/// Returns a random number of background steps per poll, to vary the interleaving with the node.
+/// Returns a function that randomly picks how many steps of background work each poll() runs. This
+/// varies how that work interleaves with the node's own.
 std::function<int()> random_steps(std::uint64_t seed) {
   auto random = std::make_shared<SeededRandom>(seed);
   return [random] { return static_cast<int>(random->below(5)); };
@@ -60,9 +61,8 @@ class Differences {
   std::ostringstream text_;
 };
 
-/// Specifies where the in-memory list of segments comes from. On a running node (kLive), a
-/// segment's earliest expiry time may be stale and its file may be padded. After recovery
-/// (kRebuilt), both must be exact.
+/// Whether the segments being verified belong to a running node (kLive) or were just recovered
+/// (kRebuilt). Only kLive tolerates padded files and outdated expiry times.
 enum class Table { kLive, kRebuilt };
 
 /// Compares a segment's metadata with the model and the files. Returns the mismatches, or an empty
@@ -244,9 +244,9 @@ void leave_large_segments(FaultyFileSystem& files, Workload& workload, std::uint
   node.stop();
 }
 
-/// Cuts the power at the nth file system call, recovers (sometimes crashing again during recovery),
-/// verifies the node, and continues the workload. Starts from `before` if given. Returns false on
-/// failure or if the workload ended before that call.
+/// Runs a workload and cuts the power at the `nth` file system call. Then verifies that the node
+/// recovers and keeps working. Some runs also crash during recovery. `before` is an optional
+/// starting state. Returns false if a check fails or the workload ends before the crash.
 bool crash_at(std::uint64_t seed, std::uint64_t nth, int steps, std::uint64_t& copies,
               CrashCounter& crashes, const SavedState* before = nullptr) {
   FaultyFileSystem files;
@@ -445,8 +445,8 @@ TEST(SegmentGcCrash, RetriesStoresInOrderWhenTheirFailuresArriveSeparately) {
 }
 
 TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
-  // GC reserves disk space in a file, which it releases when the disk is full. With seed 35 a
-  // checkpoint needs that space. With seed 70 the WAL takes the space once it is released.
+  // GC keeps a reserve of disk space and frees it when the disk is full. Two fixed seeds cover
+  // other users of the freed space: a checkpoint (35) and the WAL (70).
   std::set<std::uint64_t> all_seeds{35, 70};
   for (std::uint64_t seed = 1; seed <= seeds(10); ++seed) all_seeds.insert(seed);
   for (const std::uint64_t seed : all_seeds) {
@@ -458,8 +458,8 @@ TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
     workload.run(node, 100);
     const auto checkpoint = [&] {
       for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
-        // Retry like a real node: a checkpoint that finds the disk full releases the space reserved
-        // for GC.
+        // Try twice, like a real node. On a full disk the first attempt fails, but frees the space
+        // reserved for GC.
         EXPECT_TRUE(node.checkpoint(ShardId{shard}) || node.checkpoint(ShardId{shard}))
             << "seed " << seed;
       }
@@ -483,7 +483,7 @@ TEST(SegmentGcCrash, GivesSpaceBackOnAFullDisk) {
     checkpoint();
     collect_all(node);
     ASSERT_EQ(workload.difference(node), "") << "seed " << seed;
-    // Failed stores leave partial data that only recovery truncates, so verify after a restart.
+    // Verify after a restart, because failed writes leave partial data that only recovery removes.
     node.stop();
     ASSERT_EQ(verify_after_restart(workload, files), "") << "seed " << seed;
   }

@@ -117,8 +117,8 @@ TEST(BackgroundThread, WakesTheReactorAndRunsDoneInPoll) {
   thread.stop();
 }
 
-// The reactor is woken only for the first pending callback. If post_done() queued one without a
-// wake-up, jobs that finish later would not wake the reactor either.
+// Only the first pending callback wakes the reactor. If post_done() skipped that wake-up, all later
+// callbacks would be stuck too.
 TEST(BackgroundThread, PostDoneWakesTheReactor) {
   std::atomic<int> wakeups{0};
   BackgroundThread thread([&] { ++wakeups; });

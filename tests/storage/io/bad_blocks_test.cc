@@ -127,7 +127,7 @@ TEST_F(BadBlocksTest, TotalFailureOfALargeReadIsAnIoError) {
   EXPECT_TRUE(logger.contains("event=disk_block_unreadable path=/d/a offset=0 blocks=63"));
   bad.offsets.push_back(63 * kDiskBlock);
   EXPECT_EQ(policy(bad), Status(Code::kIoError, "no answer"));
-  // A small read that fails entirely does not indicate an offline disk.
+  // A failed read of a single block counts as a bad sector, not as an offline disk.
   EXPECT_TRUE(policy({"/d/a", {0}, 1, "no answer"}).is_ok());
 }
 
@@ -339,8 +339,8 @@ TEST(BadBlocksOfANode, DoNotKeepItFromStartingAfterARepair) {
         disk.files.restore(image);
         disk.files.mark_bad_block(path, block);
         std::string repairs;
-        // Start twice, because the first start may begin to use a preallocated WAL file with the
-        // bad block.
+        // Start twice. A bad block in an unused WAL file may be noticed only on the second start,
+        // once the file is in use.
         for (int starts = 0; starts < 2; ++starts) {
           const Status refused = disk.start();
           if (refused.is_ok()) continue;
@@ -358,8 +358,7 @@ TEST(BadBlocksOfANode, DoNotKeepItFromStartingAfterARepair) {
         }
         const auto held = disk.held();
         ASSERT_TRUE(held.has_value()) << repairs;
-        // The loss must be small: a bad WAL block damages one record, and each record has 20
-        // messages.
+        // Allow the loss of at most two WAL records, of 20 messages each.
         EXPECT_GE(count(*held) + 40, count(disk.whole)) << repairs;
       }
     }

@@ -117,10 +117,12 @@ TEST_F(RemovedFile, CanBeOpenedThroughProcWhileBeingTruncated) {
   ASSERT_EQ(::fcntl(file, F_SETLEASE, F_UNLCK), 0);
   ASSERT_EQ(::unlink(path_.c_str()), 0);
   FileReleaser releaser;
-  // dup() shares the open file description, so the releaser's lease is visible through `file`.
+  // Pass a duplicate descriptor. Duplicates share file leases (F_SETLEASE), so the test can see the
+  // releaser's lease through `file`.
   releaser.release(FileDescriptor(::dup(file)));
   ASSERT_TRUE(eventually([&] { return info().st_size != kBytes; }));
-  // If the lease were still held, the open below could kill the process with SIGIO.
+  // The releaser must have dropped its lease. Opening a leased file sends SIGIO to the lease
+  // holder, which would kill this process.
   EXPECT_EQ(::fcntl(file, F_GETLEASE), F_UNLCK);
   const std::string path = "/proc/self/fd/" + std::to_string(file);
   const int reader = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);

@@ -121,8 +121,8 @@ TEST(RecoveryCopies, KeepsSplitOutputsWhenTheSourceIsDeleted) {
 }
 
 TEST(RecoveryCopies, ResolvesACopyOfASplitOutputAgainstThatOutput) {
-  // A split produced segment 6-8, which GC then rewrote as generation 2. Recovery keeps generation
-  // 1 while it exists, because generation 2 may lack recent settlements.
+  // A split produced segment 6-8 (generation 1), which GC then rewrote (generation 2). If both
+  // files exist, recovery keeps generation 1, because generation 2 may lack recent settlements.
   auto choice =
       choose_segments({deleted(1, 10)}, {kSplitOutputs[0], kSplitOutputs[1], copy(6, 8, 2)});
   EXPECT_EQ(names(choice.segments), (Names{name(1, 1), name(6, 1)}));

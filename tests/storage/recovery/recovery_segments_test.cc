@@ -113,9 +113,9 @@ TEST(SegmentRecovery, PowerLossDuringDeletionDoesNotRestoreSettledMessages) {
     {
       StoreHarness harness(files);
       ASSERT_TRUE(harness.put(kQueue, {run_of(11, 120)}).is_ok());  // fills the segment
-      // Settle the entire segment, which starts its deletion. A real node could replay this
-      // settlement from the WAL, whereas only the index file records that messages 3 and 4 are
-      // settled.
+      // Settle the entire segment, which starts its deletion. The crash may undo this settlement,
+      // which a real node would replay from the WAL. Messages 3 and 4 must stay settled, because
+      // only the index file records their settlement.
       harness.settle(kQueue, 1, harness.store().table(kQueue)->segments()[0]->last().value);
       files.halt_at(2 + nth % 3);
       harness.executor().poll();
@@ -194,8 +194,9 @@ TEST(SegmentRecovery, InfersLostFlagsFromTheCheckpointsValidCount) {
     }
     files.set_content(file(1, ".index"), index);
   };
-  // Messages 3 and 4 are settled. From the checkpoint's count of unsettled messages, recovery can
-  // infer the state of damaged index entries if they are all settled or all unsettled.
+  // Messages 3 and 4 are settled. The checkpoint records how many messages are unsettled. That
+  // count lets recovery rebuild the damaged index entries, provided they are all settled or all
+  // unsettled.
   for (const auto& lost : {std::vector<std::uint32_t>{2, 3}, {2}, {0}, {0, 1, 9}}) {
     FaultyFileSystem files;
     with_lost(files, lost);

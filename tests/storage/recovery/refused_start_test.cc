@@ -19,8 +19,9 @@ using ::testing::HasSubstr;
 
 constexpr std::uint64_t kLastQueue = 5;
 
-/// A disk that needs many recovery changes: segments extended or created after the checkpoint,
-/// settled messages, and an unfinished checkpoint, backup and compaction.
+/// Prepares a disk on which a successful recovery would modify many files. Segments were extended
+/// and created after the checkpoint, and messages were settled. A checkpoint, a backup and a
+/// compaction were left unfinished.
 class RefusedStart : public ::testing::Test {
  protected:
   RefusedStart() {

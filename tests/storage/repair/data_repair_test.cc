@@ -22,8 +22,9 @@ namespace {
 using ::testing::HasSubstr;
 using End = WorkedDisk::End;
 
-/// Expects startup to fail, a dry run to predict the repair without changing anything, and startup
-/// to succeed after the repair. Returns the repair's output.
+/// Repairs a damaged disk and returns the repair's output. Checks that startup fails before the
+/// repair and succeeds after it. Also checks that a dry run predicts the repair and changes
+/// nothing.
 std::string refuse_and_repair(WorkedDisk& disk) {
   EXPECT_EQ(disk.start().code(), Code::kCorruption);
   const auto before = contents(disk.files);
@@ -40,7 +41,8 @@ std::string refuse_and_repair(WorkedDisk& disk) {
   return repaired.text;
 }
 
-/// Counts the original messages missing from `held`. Fails if `held` has an unknown message.
+/// Counts the messages that are in `whole` (before the damage) but not in `held` (after the
+/// repair). Fails the test if `held` has an unknown message.
 std::uint64_t lost(const Model& whole, const Model& held) {
   std::uint64_t found = 0;
   for (const auto& [queue, messages] : held) {
@@ -268,7 +270,8 @@ TEST(DataRepair, MayBeInterruptedAnywhereAndRunAgain) {
   }
 }
 
-/// Covers compactions, deletions and flushes after the last checkpoint, and power losses.
+/// The workload compacts, deletes and flushes segments after the last checkpoint. Some runs end in
+/// a power loss.
 TEST(DataRepair, RebuiltCheckpointNeitherLosesNorRedeliversMessages) {
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {
     FaultyFileSystem files;

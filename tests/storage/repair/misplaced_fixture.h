@@ -21,8 +21,8 @@ inline void swap_paths(FileSystem& files, const std::string& one, const std::str
   EXPECT_TRUE(files.rename("/data/swap", other).is_ok());
 }
 
-/// Expects check and repair to report misplaced files, count no loss and change nothing. Returns
-/// the repair's output.
+/// Runs a data check and a repair. Expects them to report misplaced files but no lost messages, and
+/// to leave all files unchanged. Returns the repair's output.
 inline std::string expect_repair_refused(FaultyFileSystem& files) {
   const auto before = files.image();
   const Checked checked = check(files);

@@ -78,8 +78,8 @@ const std::map<std::string, Damage> kMisplacements{
     {"another generation",
      [](KilledNode& node) {
        rename_some(node, [](KilledNode& killed, SegmentName& name) {
-         // Skip segments that GC wrote (generation above 0), whose names would still be valid with
-         // a higher generation.
+         // Rename only segments of generation 0. The others were written by GC, so a higher
+         // generation would still be a valid name for them.
          if (name.generation == 0)
            name.generation = 1 + static_cast<std::uint32_t>(killed.random.below(4));
        });

@@ -1,5 +1,5 @@
 // Swaps, renames and duplicates the shard directories of a killed node. Check and repair must
-// report the expected paths and change nothing.
+// report where each directory belongs, and must change nothing.
 
 #include <gtest/gtest.h>
 

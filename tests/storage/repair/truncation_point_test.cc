@@ -1,4 +1,4 @@
-// Tests the choice of the position at which segments end and WAL replay takes over.
+// Tests where a repair truncates a queue's segments. Later messages are replayed from the WAL.
 #include "storage/repair/truncation_point.h"
 
 #include <gtest/gtest.h>

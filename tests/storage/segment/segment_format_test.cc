@@ -7,7 +7,7 @@
 namespace segue::storage {
 namespace {
 
-/// Checks that `refused` holds for the bytes with each single bit flipped.
+/// Flips each bit of `bytes` in turn, and expects `refused` to return true every time.
 void expect_every_flip_refused(std::string bytes,
                                const std::function<bool(const std::string&)>& refused) {
   for (std::size_t bit = 0; bit < bytes.size() * 8; ++bit) {

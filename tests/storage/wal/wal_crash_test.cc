@@ -167,8 +167,8 @@ class WalModel {
     }
   }
 
-  /// Checks that recovery returns a gap-free prefix of the records after the checkpoints, reaching
-  /// at least the indexes in `required`.
+  /// Checks that recovery replays the records after each shard's checkpoint in order and without
+  /// gaps. `required` gives the lowest log index at which each shard may end.
   void verify(const std::map<ShardId, std::uint64_t>& required) {
     const auto recovered = wal_.recover();
     ASSERT_TRUE(recovered) << recovered.status().to_string();

@@ -118,7 +118,7 @@ class WalHarness {
     }
     return paths;
   }
-  /// Returns the file offset of each group, the records that one group commit wrote.
+  /// Returns the file offset at which each group commit starts.
   std::vector<std::uint64_t> groups_of(const std::string& path) const {
     const std::string content = files.content(path);
     const auto header = WalFileHeader::decode(content.data(), path);
@@ -145,7 +145,7 @@ class WalHarness {
 
   SeededRandom salts_{1};
   ThreadSignal signal_;
-  mutable std::mutex mutex_;  // the fatal handler runs on the WAL thread
+  mutable std::mutex mutex_;  // guards fatals_, which the WAL thread appends to
   std::vector<Status> fatals_;
 };
 

@@ -66,8 +66,7 @@ TEST(WalWriter, LeavesAcknowledgementsToItsThread) {
   };
   ASSERT_TRUE(wal.open());
   ASSERT_TRUE(wal.write(WalHarness::record(1, 1)));
-  // The calling thread writes a record itself if a publisher awaits the confirm, so no wake-up is
-  // needed.
+  // The calling thread wrote the record itself, so the WAL thread did not have to wake it.
   EXPECT_EQ(woken, 0);
   LogRecord acknowledged = WalHarness::record(1, 2, "", false);
   acknowledged.uses_reserve = true;
