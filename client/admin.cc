@@ -350,7 +350,8 @@ Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& b
   page.messages.reserve(messages.count());
   for (std::uint32_t i = 0; i < messages.count(); ++i) {
     const auto header = static_cast<int>(messages.header_number(i));
-    if (header >= wire.batch().headers_size()) break;  // parse() has already ruled this out
+    // Defensive check: parse() has already validated the header indexes.
+    if (header >= wire.batch().headers_size()) break;
     page.messages.push_back(
         {from_wire(wire.batch().headers(header)), std::string(messages.body(i))});
   }

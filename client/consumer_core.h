@@ -108,16 +108,19 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   std::size_t buffered_messages_ = 0;
   std::uint64_t buffered_bytes_ = 0;
   std::uint64_t session_ = 0;
-  std::uint64_t last_tag_ = 0;      // highest delivery tag received
-  std::uint64_t received_due_ = 0;  // highest tag to report to the broker for flow control
+  std::uint64_t last_tag_ = 0;  // highest delivery tag received
+  // Flow control: deliveries up to this tag may be reported to the broker as received. Stops
+  // advancing while the local buffer is full.
+  std::uint64_t received_due_ = 0;
   std::uint64_t received_reported_ = 0;
   std::uint64_t unreported_bytes_ = 0;
   SettleCollector settled_;
-  bool dirty_ = false;  // true if there are frames to send and the I/O thread was notified
+  bool dirty_ = false;  // true while acks or flow control updates wait for the I/O thread
   bool urgent_ = false;
-  std::optional<TimePoint> dirty_since_;  // when the I/O thread first saw the unsent output
+  // When the I/O thread first saw `dirty_` set. Limits how long acks are held back for batching.
+  std::optional<TimePoint> dirty_since_;
   bool stopped_ = false;
-  std::optional<Error> ended_;  // set if the broker cancelled the consumer or on connection close
+  std::optional<Error> ended_;  // why consuming ended: a broker cancel or a closed connection
   bool cancelled_ = false;
 
   std::thread thread_;

@@ -62,11 +62,11 @@ class PublishSender {
   bool in_session_ = false;
   // The batches that have unconfirmed messages, keyed by their first sequence number.
   std::map<std::uint64_t, std::unique_ptr<PublishBatch>> batches_;
-  std::uint64_t next_unseen_seq_;   // first sequence number not yet taken from window_
-  std::uint64_t send_from_ = 0;     // sending resumes at the batch with this sequence number
+  std::uint64_t next_unseen_seq_;  // first sequence number of the next batch to arrive from window_
+  std::uint64_t send_from_ = 0;    // the send loop skips batches below this sequence number
   std::uint64_t sent_through_ = 0;  // highest sequence number ever sent
-  std::uint64_t sent_before_ = 0;   // highest sequence number sent in an earlier session
-  std::uint64_t granted_ = 0;       // total bytes that the router allows in this session
+  std::uint64_t sent_before_ = 0;   // highest sequence number sent before the last reconnect
+  std::uint64_t granted_ = 0;       // total publish credit granted in this session, in bytes
   std::uint64_t spent_ = 0;
   std::uint64_t outstanding_ = 0;  // messages sent in this session and still unconfirmed
   std::uint64_t max_outstanding_ = 0;

@@ -43,8 +43,8 @@ class ReconnectPolicy {
   const std::vector<std::string> routers_;
   const Options options_;
   Random& random_;
-  std::size_t at_ = 0;     // the router to try next
-  std::size_t tried_ = 0;  // routers tried since the last backoff
+  std::size_t at_ = 0;     // index in `routers_` of the router to try next
+  std::size_t tried_ = 0;  // number of routers tried since the last backoff
   std::size_t rounds_ = 0;
   bool backoff_due_ = false;
 };

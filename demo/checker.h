@@ -97,9 +97,9 @@ class Checker {
 
   struct Queue {
     QueuePlan plan;
-    std::vector<bool> matches;  // whether each record matches the bindings
+    std::vector<bool> matches;  // true for each input record that should be routed to this queue
     Marks seen;
-    std::vector<std::uint64_t> highest;  // highest delivered sequence per producer
+    std::vector<std::uint64_t> highest;  // highest sequence number delivered from each producer
     std::uint64_t expected = 0;
     QueueCounts counts;
     std::uint64_t awaited = 0;  // messages confirmed for this queue but not yet delivered

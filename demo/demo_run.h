@@ -19,7 +19,7 @@ namespace segue::demo {
 struct DemoOptions {
   std::string file_name;                  // for display only
   std::string binaries;                   // directory of segue-router and segue-node
-  std::uint64_t messages = 0;             // repeat the file until at least this many are sent
+  std::uint64_t messages = 0;             // minimum messages to send; the input repeats as needed
   std::uint64_t producers = 0;            // at least 1
   std::uint64_t rate = 0;                 // messages per second; 0 picks a rate for a 10 s demo
   std::string victim;                     // the node to kill; empty picks a busy one

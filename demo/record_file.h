@@ -26,7 +26,7 @@ class RecordFile {
   struct Record {
     std::string_view body;  // valid for the lifetime of the RecordFile
     std::string key;
-    std::uint64_t hash = 0;  // body_hash(body)
+    std::uint64_t hash = 0;  // hash of `body`, used to verify that it is delivered intact
   };
 
   /// Input limits. kMaxRecordBytes equals a cluster's default maximum message size.

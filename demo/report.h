@@ -16,7 +16,7 @@ struct QueueReport {
   std::uint32_t shard = 0;
   std::string node;
   QueueCounts counts;
-  std::chrono::nanoseconds active{0};  // from the first to the last delivery
+  std::chrono::nanoseconds active{0};  // time between the queue's first and last delivery
 };
 
 /// Formats a table of the queues with their placement, counts and rates.

@@ -18,11 +18,12 @@ namespace {
 // Large enough for a frame with several publishes, or for a catalog snapshot.
 constexpr std::int64_t kMaxPeerFrameBytes = 256ll << 20;
 
-// A killed process with a large heap can take seconds to exit and release its lock.
+// How long startup waits for the lock on the data directory. A killed node with a large heap can
+// take seconds to exit and release it.
 constexpr std::chrono::seconds kDirectoryLockTimeout{5};
 
-// Keep this many checkpoints' worth of log files for reuse. Zero-filling a new file costs as much
-// I/O as logging to it.
+// Old WAL files are kept for reuse, because zero-filling a new file doubles the I/O. Keep enough of
+// them to hold the log for this many checkpoint intervals.
 constexpr std::uint64_t kSpareCheckpoints = 2;
 
 MemoryDataCenter::Options memory_options(const ClusterConfig& config, const NodeConfig& self,
@@ -280,9 +281,9 @@ NodeCatalog::Options Node::catalog_options() {
   options.link = outgoing_link();
   options.link.node_id = leader_of(config).id;
   options.link.endpoint = leader_of(config).endpoint;
-  // At startup, the catalog leader waits for the other nodes to connect. Allow them one reconnect
-  // backoff plus a handshake. Do not exceed half the request timeout, because routers keep new
-  // clients waiting for the catalog only that long.
+  // At startup, the catalog leader waits for the other nodes to connect. Give them enough time to
+  // reconnect and complete a handshake. Routers make new clients wait for the catalog for only half
+  // the request timeout, so do not wait longer than that.
   options.follower_timeout = std::min(
       config.timeouts.reconnect_max + config.timeouts.link_heartbeat, config.timeouts.request / 2);
   return options;

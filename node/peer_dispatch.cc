@@ -91,9 +91,9 @@ Status PeerDispatch::on_publishes(PeerId peer, const v1::ShardPublishes& publish
 }
 
 void PeerDispatch::on_follow(PeerId peer, const CatalogPosition& after) {
-  // Check whether the leader has lost catalog entries. It sends only durable entries, so no node
-  // should be ahead of it. Routers are not checked, because a router may remember entries that no
-  // node has any more.
+  // The leader sends only durable catalog entries. If another node has a newer catalog, the leader
+  // must therefore have lost data. Skip this check for routers, because a router may remember
+  // entries that every node has lost.
   const auto node = nodes_.find(peer);
   if (parts_.stale_detector != nullptr && node != nodes_.end()) {
     parts_.stale_detector->on_follow(node->second, after, parts_.feed.position());

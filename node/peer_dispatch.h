@@ -12,8 +12,9 @@
 
 namespace segue::node {
 
-/// Unpacks peer frames and passes each item to the MemoryDataCenter, the catalog leader or the
-/// catalog feed. Validates the frame type and the total body size. Reactor thread only.
+/// Dispatches the frames received from routers and other nodes. Queue operations go to
+/// MemoryDataCenter, which hosts this node's queues. Catalog operations go to CatalogLeader or
+/// CatalogFeed. Validates each frame's type and body size. Reactor thread only.
 class PeerDispatch final : public PeerHandler {
  public:
   struct Parts {

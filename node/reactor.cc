@@ -48,8 +48,8 @@ bool Reactor::run_iteration() {
   // If the write-ahead log was idle, flush() may have committed its records synchronously.
   more |= take_commits();
   parts_.catalog.publish(now_);
-  // Handle the frames that were waiting for a newer catalog. If there were any, run another
-  // iteration to flush their writes to disk.
+  // Some requests wait until this node has a newer catalog version. Handle those that can now
+  // proceed. They may write to disk, so they need another loop iteration.
   more |= parts_.links.set_catalog(parts_.catalog.position(), now_);
   parts_.links.flush(now_);
   return more || parts_.memory.has_pending_work() || parts_.catalog.has_pending_work() ||

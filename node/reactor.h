@@ -35,9 +35,9 @@ class Reactor {
   /// The objects in `parts` must outlive the reactor.
   Reactor(Parts parts, Duration shutdown_timeout);
 
-  /// Runs until SIGTERM or SIGINT, then stops reading from peers, checkpoints, and returns within
-  /// the shutdown timeout. A second signal skips the checkpoints, which is safe because the log is
-  /// complete.
+  /// Runs the event loop until SIGTERM or SIGINT. Then stops reading from peers, writes
+  /// checkpoints, and returns within the shutdown timeout. A second signal skips the checkpoints.
+  /// That loses nothing, because the next start replays the WAL.
   void run();
   /// Runs one loop iteration. Returns true if more work is pending, so the loop must not sleep.
   bool run_iteration();

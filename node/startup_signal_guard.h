@@ -22,7 +22,7 @@ class StartupSignalGuard {
 
   ShutdownSignals& signals_;
   Logger& log_;
-  int done_fd_;  // an eventfd that becomes readable when startup ends
+  int done_fd_;  // an eventfd that the destructor writes to stop the signal-waiting thread
   pthread_t thread_;
 };
 

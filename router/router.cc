@@ -107,7 +107,9 @@ struct Router::Components final : CatalogView::Observer {
   }
 
   LoopTime time;
-  bool node_went_down = false;  // makes end_iteration() flush the output once more
+  /// Set when a node goes down, which can queue new outgoing frames. Tells end_iteration() to flush
+  /// again so that they are sent.
+  bool node_went_down = false;
   Logger& log;
   const std::uint64_t incarnation;
   NodeTable nodes;

@@ -37,8 +37,8 @@ class Router {
   void on_client_message(WireMessage& message);
   void on_node_up(const std::string& node, const v1::PeerHelloOk& hello);
   void on_node_down(const std::string& node, const std::string& reason);
-  /// Handles a frame and may move from it. Returns an error if the frame is invalid, in which case
-  /// the caller must reconnect to the node.
+  /// Handles a frame received from `node`. May move data out of `frame`. Returns an error if the
+  /// frame is invalid. The caller must then reconnect to the node.
   Status on_node_frame(const std::string& node, v1::NodeFrame& frame, const SharedBytes& bodies);
   /// Runs timeouts, retries and heartbeats. Call it about every 50 ms.
   void on_tick();

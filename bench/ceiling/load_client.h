@@ -14,7 +14,7 @@ struct Load {
   std::uint64_t size = 1024;    // bytes per message body
   std::uint64_t batch = 64;     // messages per frame; 1 if `rate` is set
   std::uint64_t window = 1000;  // maximum number of unconfirmed messages
-  std::uint64_t count = 0;      // total messages; 0 publishes for `duration`
+  std::uint64_t count = 0;      // messages to publish; 0 means publish until `duration` ends
   std::uint64_t rate = 0;       // messages per second; 0 means unlimited
   std::chrono::milliseconds duration{5000};
 };

@@ -14,8 +14,8 @@ namespace segue::bench {
 class SyncFile {
  public:
   enum class Mode {
-    kBuffered,  // pwritev through the page cache, fdatasync
-    kDirect,    // O_DIRECT from an aligned buffer, fdatasync
+    kBuffered,  // writes through the page cache with pwritev(), then calls fdatasync()
+    kDirect,    // bypasses the page cache with O_DIRECT, then calls fdatasync()
   };
 
   /// Maximum number of bytes per write_group() call.
@@ -39,7 +39,8 @@ class SyncFile {
   int fd_;
   std::uint64_t bytes_;
   Mode mode_;
-  char* buffer_;  // block-aligned; holds kMaxGroup bytes plus one block
+  /// The aligned buffer that O_DIRECT writes require. Its size is kMaxGroup plus one block.
+  char* buffer_;
   std::uint64_t offset_ = 0;
 };
 

@@ -185,8 +185,10 @@ Status measure_churn(const BenchmarkOptions& options, Results& results) {
   }
   results.record("published/s", static_cast<double>(run.published) / kRun.count());
   results.record("acknowledged/s", static_cast<double>(run.acked) / kRun.count());
-  results.record("peak disk use above the bound, first half, MiB", peak_excess[0] / kMib);
-  results.record("peak disk use above the bound, second half, MiB", peak_excess[1] / kMib);
+  results.record("peak disk use above the GC space guarantee, first half of the run, MiB",
+                 peak_excess[0] / kMib);
+  results.record("peak disk use above the GC space guarantee, second half of the run, MiB",
+                 peak_excess[1] / kMib);
   results.record("time to reach the bound after the load, s", run.idle_seconds);
   results.record("copied, MiB", run.garbage.copied_bytes / kMib);
   results.record("reclaimed, MiB",

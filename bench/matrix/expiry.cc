@@ -135,7 +135,7 @@ Status measure_expiry(const BenchmarkOptions& options, Results& results) {
   results.record("median expiry lateness, s", median(late));
   results.record("maximum expiry lateness, s", std::ranges::max(late), at_most(1));
   results.record("peak disk use, MiB", peak_file_bytes / kMib);
-  results.record("peak disk use above the bound, MiB", peak_excess / kMib);
+  results.record("peak disk use above the GC space guarantee, MiB", peak_excess / kMib);
   results.record("peak memory after recovery, MiB", after.peak_kib / 1024.0);
   return Status::ok();
 }

@@ -41,7 +41,8 @@ bool nine_of_ten(std::uint64_t number) {
 struct Pattern {
   const char* name;
   bool (*is_removed)(std::uint64_t number);
-  int requeue_rounds = 0;  // times that every message is requeued before any is removed
+  /// How many times the benchmark requeues all messages before it starts removing them.
+  int requeue_rounds = 0;
   int priorities = 1;
   bool expires = false;  // messages are removed by TTL instead of acknowledgement
 };

@@ -13,7 +13,7 @@
 namespace segue::bench {
 namespace {
 
-constexpr std::uint64_t kBatchMessages = 512;  // per read or write call
+constexpr std::uint64_t kBatchMessages = 512;  // max messages per file read or write
 constexpr std::size_t kHeaderBytes = 32;
 
 Status io_error(const std::string& what) {

@@ -37,7 +37,7 @@ class StopTheWorldQueue {
   const std::string path_;
   const std::size_t record_bytes_;
   std::mutex mutex_;  // deliberately held across I/O: the benchmark measures that pause
-  int file_ = -1;     // positioned at the end of the file
+  int file_ = -1;     // file descriptor; its offset stays at the end of the file for appends
   std::uint64_t messages_ = 0;
 };
 

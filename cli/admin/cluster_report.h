@@ -11,9 +11,11 @@ bool healthy(const client::ClusterDescription& cluster);
 
 /// The health of one router or node.
 struct MemberHealth {
-  bool known = false;  // the cluster has a router or node with the requested id
-  bool up = false;     // the member is the router that replied, or a node connected to it
-  std::string text;    // a one-line description
+  bool known = false;  // true if the cluster has a router or node with the requested id
+  /// For a router, true if the CLI is connected to it. For a node, true if the CLI's router is
+  /// connected to it.
+  bool up = false;
+  std::string text;  // a one-line description
 };
 MemberHealth member_health(const client::ClusterDescription& cluster, const std::string& id);
 

@@ -49,7 +49,9 @@ class DefinitionsImport {
   using Reply = std::function<client::Status()>;  // blocks until the reply arrives
   struct Job {
     DefinedObject wanted;
-    std::string difference;  // how the existing object differs; empty if it is missing
+    /// Describes how the cluster's object differs from `wanted`. Empty if the cluster has no such
+    /// object.
+    std::string difference;
     bool exists() const { return !difference.empty(); }
   };
 

@@ -10,7 +10,7 @@ namespace {
 
 struct CommandSyntax {
   const CommandEntry* entry;
-  std::unique_ptr<Command> command;  // owns the variables that `table` is bound to
+  std::unique_ptr<Command> command;  // kept alive because `table` points to its member variables
   OptionTable table;
 
   bool two_words() const { return entry->path.find(' ') != std::string::npos; }

@@ -263,7 +263,7 @@ class ConsumeCommand final : public SessionCommand {
   std::vector<client::Delivery> held_;
   std::deque<std::pair<std::size_t, std::future<client::Status>>> acks_;
   std::uint64_t unsettled_ = 0;
-  std::uint64_t unknown_ = 0;  // acks that were unconfirmed when the connection was lost
+  std::uint64_t unknown_ = 0;  // number of messages whose ack may have been lost in a disconnect
   std::optional<client::Error> first_problem_;
   std::optional<std::future<client::Result<client::QueueDescription>>> pending_status_;
   steady_clock::time_point last_poll_{};

@@ -260,7 +260,7 @@ class ExportCommand final : public SessionCommand {
   std::optional<std::uint64_t> count_;
   std::vector<std::string> filters_;
   MessageFilter filter_;
-  std::uint64_t initial_count_ = 0;  // exportable messages at the start
+  std::uint64_t initial_count_ = 0;  // number of exportable messages when the export started
   std::uint64_t delayed_ = 0;
   std::uint64_t limit_ = 0;
   std::uint64_t taken_ = 0;  // messages consumed with --remove

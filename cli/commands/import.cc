@@ -128,7 +128,7 @@ class ImportCommand final : public SessionCommand {
       int code = kExitOk;
       switch (event->kind) {
         case ExportParser::Kind::kMore:
-          if (ended_) return kExitOk;  // no trailing data followed the end marker
+          if (ended_) return kExitOk;  // the export's end marker was read, so the import is done
           if (const Status got = input.read(bytes); !got) {
             return fail(console, got.message(), kExitInputOutput);
           }

@@ -19,10 +19,12 @@ struct LoadOptions {
   std::uint64_t prefetch = 1000;               // max unacknowledged messages per subscription
   std::uint64_t rate = 0;                      // total messages per second; 0 is unlimited
   std::optional<std::uint64_t> count;          // total messages to publish
-  std::chrono::milliseconds duration{10'000};  // ignored if `count` is set
+  std::chrono::milliseconds duration{10'000};  // how long to publish; ignored if `count` is set
   bool drain = false;                          // consume only after publishing has finished
   bool transient = false;                      // use in-memory queues
-  std::optional<std::string> durability;       // "sync" or milliseconds; unset uses the default
+  // The queues' x-durability argument: "sync", or an fsync interval in milliseconds. If unset, the
+  // broker's default applies.
+  std::optional<std::string> durability;
   client::ConnectionOptions connection;
 };
 

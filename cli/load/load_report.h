@@ -16,8 +16,8 @@ struct LoadReport {
   std::uint64_t rejected = 0;
   std::uint64_t consumed = 0;
   std::uint64_t redelivered = 0;
-  double publish_seconds = 0;  // from the start to the last confirm
-  double consume_seconds = 0;  // from the start of consuming to the last delivery
+  double publish_seconds = 0;  // time from the start of the run to the last publisher confirm
+  double consume_seconds = 0;  // time from the start of consuming to the last delivery
   LatencyHistogram confirm_ns;
   LatencyHistogram end_to_end_ns;
   double cpu_seconds = 0;                         // CPU time of the load generator

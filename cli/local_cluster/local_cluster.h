@@ -24,7 +24,7 @@ class LocalCluster {
   struct Options {
     std::string config_path;
     std::string binaries;       // directory of segue-router and segue-node
-    std::string log_directory;  // receives one <id>.log per process
+    std::string log_directory;  // each process writes its log to <id>.log in this directory
     bool restart = true;
     std::vector<std::string> node_arguments{};  // passed in addition to --config and --id
   };
@@ -79,7 +79,9 @@ class LocalCluster {
     std::streamoff log_start = 0;  // size of the log file when the process last started
     TimePoint started;
     TimePoint restart_at;
-    std::uint32_t failures = 0;  // consecutive failures
+    /// How many times in a row the process has failed. Determines the restart delay and when to
+    /// give up.
+    std::uint32_t failures = 0;
     bool gave_up = false;
   };
 
@@ -97,8 +99,9 @@ class LocalCluster {
 
 /// A warning or error from a process's log.
 struct LogProblem {
-  std::string line;    // the log line without its timestamp
-  std::string reason;  // the log's last "reason" field, which may come from another line
+  std::string line;  // the log line without its timestamp
+  /// The cause of the problem, taken from the last "reason" field anywhere in the log.
+  std::string reason;
 };
 
 /// Returns the last warning or error in a text or JSON log. The result is empty if there is none.

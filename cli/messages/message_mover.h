@@ -128,8 +128,10 @@ class MessageMover {
   const Options& options_;
   Counts counts_;
   std::uint64_t delayed_ = 0;
-  std::uint64_t limit_ = 0;    // the number of messages to scan, fixed when run() begins
-  std::uint64_t scanned_ = 0;  // progress toward limit_; rewound when a reconnect redelivers
+  std::uint64_t limit_ = 0;  // the number of messages to scan, fixed when run() begins
+  /// The number of messages scanned so far. Reduced after a reconnect, so that redelivered messages
+  /// do not count twice toward `limit_`.
+  std::uint64_t scanned_ = 0;
   std::uint64_t last_tag_ = 0;
   std::uint64_t prefetch_ = 0;
   std::uint64_t in_flight_ = 0;

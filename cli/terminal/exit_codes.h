@@ -6,7 +6,7 @@ namespace segue::cli {
 enum ExitCode : int {
   kExitOk = 0,
   kExitRefused = 1,       // the cluster refused the operation, or it failed
-  kExitNothing = 3,       // no messages, or fewer than requested
+  kExitNothing = 3,       // the command received no messages, or fewer than requested
   kExitUsage = 64,        // invalid arguments or configuration
   kExitUnavailable = 69,  // no router is reachable
   kExitInternal = 70,

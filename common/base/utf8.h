@@ -10,7 +10,7 @@ namespace segue {
 /// One decoded UTF-8 character.
 struct Utf8Character {
   std::uint32_t code_point = 0;
-  std::size_t size = 1;  // bytes; 1 for a byte that is not UTF-8
+  std::size_t size = 1;  // length of the encoded character in bytes; 1 if it is invalid
   bool valid = false;
 };
 

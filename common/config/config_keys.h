@@ -20,7 +20,7 @@ enum class ConfigType {
   kListen,
   kPath,
   kPaths,         // a path or a list of paths
-  kSize,          // bytes
+  kSize,          // a size in bytes
   kCount,         // an integer
   kMilliseconds,  // an integer without a unit suffix
   kDuration,      // an integer with a unit suffix, such as 30s

@@ -14,7 +14,7 @@ enum class ServerRole { kNode, kRouter };
 /// The command-line options that segue-node and segue-router share.
 struct ServerArguments {
   std::string config;     // path of the cluster's YAML file
-  std::string id;         // this server's id in that file; optional with --check
+  std::string id;         // id of the node or router to run; optional with --check
   std::string log_level;  // overrides logging.level unless empty
   bool check = false;     // validate the configuration and exit
 };

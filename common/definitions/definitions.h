@@ -19,18 +19,20 @@ namespace segue {
 struct Definitions {
   using Key = std::pair<std::string, std::string>;  // virtual host, name
 
-  std::map<std::string, v1::VhostDefinition> vhosts{};  // empty if the document omits them
+  /// Empty if the definitions file lists no virtual hosts.
+  std::map<std::string, v1::VhostDefinition> vhosts{};
   std::map<Key, v1::ExchangeDefinition> exchanges{};
   std::map<Key, v1::QueueDefinition> queues{};
   std::map<Key, v1::PolicyDefinition> policies{};
   std::vector<v1::BindingDefinition> bindings{};
-  std::map<std::string, v1::UserDefinition> users{};      // empty if the document omits them
+  /// Empty if the definitions file lists no users.
+  std::map<std::string, v1::UserDefinition> users{};
   std::map<Key, v1::PermissionDefinition> permissions{};  // keyed by (vhost, user)
 };
 
 /// Describes an object that was adapted or skipped when importing from RabbitMQ.
 struct DefinitionNote {
-  bool left_out = false;  // true if skipped, false if adapted
+  bool left_out = false;  // true if the import skipped the object; false if it modified it
   std::string object;     // label shown to the user, e.g. "queue 'a'"
   std::string text;
 };

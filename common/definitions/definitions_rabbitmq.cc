@@ -392,7 +392,7 @@ class RabbitReader {
   /// highest-priority matching policy, whereas Segue merges all matching policies key by key.
   void note_merged_policies() {
     struct Joins {
-      std::string first;  // label of the first queue or exchange that the policy affects
+      std::string first;  // one queue or exchange that the policy affects, shown as an example
       std::set<std::string> keys;
     };
     std::map<Definitions::Key, Joins> joining;

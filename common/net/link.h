@@ -13,8 +13,8 @@ namespace segue {
 class Link {
  public:
   enum class Verdict {
-    kAccept,      // the next expected frame
-    kOtherEpoch,  // the frame belongs to another connection
+    kAccept,      // the frame is the next in sequence, so process it
+    kOtherEpoch,  // the frame carries the id (epoch) of a different connection
     kGap,         // frames were lost, so the connection must be reset
   };
 

@@ -76,7 +76,8 @@ class OutgoingConnection {
   /// Outstanding DNS lookups by host name, oldest first. A lost DNS query stalls its lookup for 5
   /// seconds, so a reconnect starts another one. The first to succeed is used.
   std::map<std::string, std::vector<std::shared_ptr<const NameLookup>>> lookups_;
-  std::map<std::string, std::vector<std::string>> known_;  // last resolved addresses by name
+  // The last resolved addresses of each host name. They are a fallback when DNS does not answer.
+  std::map<std::string, std::vector<std::string>> known_;
   std::size_t attempts_ = 0;
 };
 

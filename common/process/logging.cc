@@ -62,7 +62,9 @@ class Logger::RateLimits {
  public:
   struct Decision {
     bool write = true;
-    std::uint64_t suppressed_before = 0;  // events dropped in the previous window
+    /// The number of events with this name that the rate limit dropped in the previous one-second
+    /// window.
+    std::uint64_t suppressed_before = 0;
   };
 
   explicit RateLimits(std::uint32_t per_second) : per_second_(per_second) {}

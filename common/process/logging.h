@@ -98,7 +98,8 @@ class Logger {
  public:
   struct Options {
     LogLevel level = LogLevel::kInfo;
-    std::uint32_t events_per_second = 10;  // per event name; 0 disables the limit
+    std::uint32_t events_per_second =
+        10;  // rate limit for log events with the same name; 0: unlimited
   };
 
   /// `clock` must outlive the logger.

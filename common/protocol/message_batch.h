@@ -72,10 +72,12 @@ class MessageBatch {
   std::shared_ptr<const std::string> header_store_;
   std::vector<std::string_view> headers_;  // views into header_store_
   std::vector<std::uint32_t> header_index_;
-  std::vector<std::uint64_t> offsets_;     // body offsets, count() + 1 entries
-  std::vector<std::int64_t> expirations_;  // TTL of each header; empty if none has a TTL
+  std::vector<std::uint64_t> offsets_;  // start of each body in bodies_, then the end of the last
+  // The message TTL specified by each entry of headers_. Empty if no message has a TTL.
+  std::vector<std::int64_t> expirations_;
   std::int64_t min_expiration_ = kNoExpiration;
-  std::vector<MessageTimes> delays_;  // delay of each header; empty if none has a delay
+  // The delivery delay specified by each entry of headers_. Empty if no message is delayed.
+  std::vector<MessageTimes> delays_;
 };
 
 using MessageBatchPtr = std::shared_ptr<const MessageBatch>;
@@ -84,7 +86,7 @@ using MessageBatchPtr = std::shared_ptr<const MessageBatch>;
 struct MessageRun {
   Sequence first;
   MessageBatchPtr batch;
-  std::uint32_t begin = 0;  // position of the first message in the batch
+  std::uint32_t begin = 0;  // index in `batch` at which this run starts
   std::uint32_t count = 0;
   /// Enqueue time in Unix milliseconds, or 0 if unknown.
   std::int64_t arrived_ms = 0;
@@ -124,7 +126,7 @@ class MessageBatchBuilder {
 
   struct Built {
     std::string batch;                // a serialized segue.v1.MessageBatch
-    std::vector<SharedBytes> bodies;  // in order; one buffer may hold several bodies
+    std::vector<SharedBytes> bodies;  // the message bodies in order; a buffer may hold several
     std::uint64_t body_bytes = 0;
     std::uint32_t count = 0;
   };

@@ -41,7 +41,8 @@ class HeadersExchange final : public ExchangeRouter {
     RouteTarget target;
     bool all = true;
     std::vector<Condition> conditions;
-    std::vector<std::string> found_by;  // the keys under which by_condition_ lists this binding
+    /// This binding's keys in the `by_condition_` index. Used to remove those entries on unbind.
+    std::vector<std::string> found_by;
   };
   using Numbers = std::unordered_set<BindingNumber>;
 

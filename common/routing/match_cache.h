@@ -15,9 +15,9 @@ namespace segue {
 class MatchCache {
  public:
   struct Limits {
-    std::size_t entries = 1024;        // maximum routing keys in each of the two maps
-    std::size_t targets = 64 << 10;    // maximum destinations in each of the two maps
-    std::size_t entry_targets = 4096;  // keys with more destinations than this are not cached
+    std::size_t entries = 1024;        // maximum routing keys per cache generation
+    std::size_t targets = 64 << 10;    // maximum total destinations per cache generation
+    std::size_t entry_targets = 4096;  // a key with more destinations is not cached
     std::size_t key_bytes = 255;       // longer keys are not cached
   };
 

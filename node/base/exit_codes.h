@@ -12,10 +12,11 @@ enum ExitCode : int {
   kExitLoss = 4,          // the node can start, but messages may be lost or damaged
   kExitUsage = 64,        // invalid arguments
   kExitNoInput = 66,      // the input does not exist
-  kExitUnavailable = 69,  // cannot listen
+  kExitUnavailable = 69,  // the node cannot listen on its network address
   kExitStorage = 71,      // I/O error, full disk or corrupt data
-  kExitDataDirectory = 73,  // locked, not a data directory, or owned by another node
-  kExitOutput = 74,         // standard output cannot be written
+  /// The data directory is locked, belongs to another node, or is not a Segue data directory.
+  kExitDataDirectory = 73,
+  kExitOutput = 74,  // standard output cannot be written
   kExitConfig = 78,
   kExitInterrupted = 130
 };

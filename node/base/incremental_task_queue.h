@@ -32,7 +32,8 @@ class IncrementalTaskQueue {
   /// Returns true if any task is incomplete.
   bool has_pending_work() const { return !pending_.empty(); }
 
-  /// The work budget of one loop iteration. This many message ranges take a few milliseconds.
+  /// How many message ranges the tasks may process per loop iteration. This is a few milliseconds
+  /// of work.
   static constexpr std::size_t kRangesPerIteration = 2000;
 
  private:

@@ -20,14 +20,15 @@ class MemoryBudget {
   explicit MemoryBudget(std::uint64_t limit)
       : limit_(limit), used_(std::make_shared<std::atomic<std::uint64_t>>(0)) {}
 
-  /// Charges `bytes` plus `extra` bytes of overhead to the budget until the returned buffer is
-  /// released. Copies small slices, which would otherwise keep their entire network frame alive.
+  /// Returns a buffer with the contents of `bytes` that counts against the budget until it is
+  /// released. `extra` is overhead to count on top of its size. A small buffer is copied, so that
+  /// it does not keep an entire network frame in memory.
   SharedBytes track(SharedBytes bytes, std::size_t extra);
   /// Charges messages read from disk to the budget. Returns a copy of `loaded` whose batches stay
   /// charged until they are released.
   storage::LoadedMessages tracked(const storage::LoadedMessages& loaded);
 
-  /// Charges or releases memory that is not a message buffer.
+  /// add() and remove() account for memory other than message buffers, such as deduplication ids.
   void add(std::uint64_t bytes) { used_->fetch_add(bytes, std::memory_order_relaxed); }
   void remove(std::uint64_t bytes) { used_->fetch_sub(bytes, std::memory_order_relaxed); }
 

@@ -102,14 +102,15 @@ void CatalogFeed::update(PeerId peer, Follower& follower, std::vector<v1::Catalo
 void CatalogFeed::send_tail(PeerId peer, CatalogIndex after) {
   v1::CatalogFeed feed;
   std::size_t bytes = 0;
-  // Cached entries have consecutive indexes, so count back from the newest to the first to send.
+  // The follower lacks the newest `missing` entries, which are at the end of the cache `tail_`.
   const std::size_t missing = state_.index().value - after.value;
   for (auto entry = tail_.end() - static_cast<std::ptrdiff_t>(missing); entry != tail_.end();
        ++entry) {
     *feed.add_entries() = *entry;
     bytes += entry->ByteSizeLong();
     if (bytes < options_.feed_bytes || std::next(entry) == tail_.end()) continue;
-    // More entries follow. UNSURE keeps the follower from treating its catalog as up to date yet.
+    // Send a partial batch. Mark it UNSURE, so that the follower does not consider its catalog up
+    // to date before the last batch arrives.
     feed.set_standing(v1::CATALOG_STANDING_UNSURE);
     feed.set_history(state_.position().history);
     output_.catalog_feed(peer, std::exchange(feed, {}));

@@ -18,10 +18,11 @@ class CatalogFeed {
  public:
   struct Options {
     std::size_t tail_bytes = 4 << 20;  // max size of the cache of recent entries
-    std::size_t feed_bytes = 1 << 20;  // approximate max size of one feed message
+    /// Entries are sent to a follower in batches of up to about this many bytes.
+    std::size_t feed_bytes = 1 << 20;
     std::size_t snapshot_changes = 5'000;
-    /// True on the catalog leader. This matters when a follower is ahead of this node. The leader
-    /// sends such a follower a snapshot. Any other node sends nothing until it has caught up.
+    /// True if this node is the catalog leader. If a follower has a newer catalog, the leader still
+    /// sends it a snapshot. Other nodes send it nothing until their own catalog catches up.
     bool leads = false;
   };
 
@@ -30,13 +31,14 @@ class CatalogFeed {
       : options_(options), state_(state), output_(output), tail_begin_(state.index()) {}
 
   CatalogPosition position() const { return state_.position(); }
-  /// Registers a follower. The next end_iteration() replies to it, even if it is up to date.
+  /// Subscribes `peer` to catalog changes. `after` is the catalog version that the peer already
+  /// has. A peer that is up to date gets an empty update as confirmation.
   void follow(PeerId peer, const CatalogPosition& after);
   void on_peer_lost(PeerId peer);
   /// Records that the follower has applied the catalog through `index`.
   void on_applied(PeerId peer, CatalogIndex index);
-  /// Sets whether the leader's catalog is current, unverified or stale. The next end_iteration()
-  /// reports a change to all followers.
+  /// Sets whether the leader's catalog is known to be up to date. If the value changes, the next
+  /// end_iteration() sends it to all followers.
   void set_standing(v1::CatalogStanding standing);
   /// Sends the reply to a catalog change once every follower has applied that change. The client
   /// then sees the change through any router. A stalled follower delays the reply until its link
@@ -44,7 +46,8 @@ class CatalogFeed {
   void reply_when_applied(PeerId peer, v1::CatalogReply reply);
   /// Queues `entry` for the followers. Requires that this node's catalog already includes it.
   void on_entry(const v1::CatalogEntry& entry);
-  /// Schedules a snapshot for every follower. Call after the state has been replaced.
+  /// Schedules sending the entire catalog to every follower. Call after this node's catalog has
+  /// been replaced.
   void on_reset();
   /// Sends followers the entries they lack. Call once per loop iteration.
   void end_iteration();
@@ -53,8 +56,8 @@ class CatalogFeed {
   struct Follower {
     /// The last catalog index sent to the follower.
     CatalogIndex sent;
-    /// The last catalog index that the follower has applied. Set to UINT64_MAX if the follower's
-    /// catalog conflicts with this node's, so that reply_when_applied() does not wait for it.
+    /// The last catalog index that the follower has applied. UINT64_MAX means that the follower's
+    /// catalog conflicts with this node's. Replies never wait for such a follower.
     CatalogIndex applied;
     bool reply_due = true;
     bool snapshot_due = false;

@@ -6,10 +6,12 @@
 namespace segue::node {
 namespace {
 
-// Each transaction costs an fsync on the disk that also holds the log, so entries are batched.
+// How long changes are collected before they are written to catalog.db in one transaction. Each
+// transaction costs an fsync, which competes with the WAL for the disk.
 constexpr Duration kCatalogBatchDelay = std::chrono::milliseconds(200);
 constexpr Duration kCatalogRetryDelay = std::chrono::seconds(1);
-// Bounds the backlog kept in memory while the file cannot be written.
+// The maximum number of unwritten changes kept in memory. Beyond this, they are discarded and
+// catalog.db is rewritten from a full snapshot.
 constexpr std::size_t kMaxWaitingChanges = 200'000;
 
 }  // namespace

@@ -40,8 +40,9 @@ class CatalogFollower final : public NodeLink::Events {
   void on_frame(v1::NodeFrame& frame, SharedBytes bodies) override;
 
  private:
-  /// Returns the random id that identifies this node's catalog, and the last applied index. If the
-  /// node has no catalog yet, returns the catalog id saved with its messages, and index 0.
+  /// Returns the version of this node's catalog replica: the catalog's id and the last applied
+  /// index. If the replica is empty, the index is 0 and the id comes from the node's data
+  /// directory.
   CatalogPosition position() const;
   void on_feed(v1::CatalogFeed& feed);
   void on_snapshot(v1::CatalogFeed& feed);

@@ -13,14 +13,15 @@
 namespace segue::node {
 namespace {
 
-// An entry that reaches this size is logged without waiting for the end of the loop iteration.
+// Catalog changes are batched into one log entry per loop iteration. A batch that reaches this size
+// is written early.
 constexpr std::size_t kEntryBytes = 1 << 20;
 // Deleting a virtual host removes about this many of its objects per loop iteration.
 constexpr std::size_t kDeletesPerIteration = 500;
 // Delay before retrying a deletion that could not be logged.
 constexpr Duration kDeletionBackoff = std::chrono::seconds(1);
 
-/// Returns the change that undoes `change`. Requires the state from before `change`.
+/// Returns the catalog change that undoes `change`. Call before `change` is applied to `state`.
 v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& change) {
   v1::CatalogChange back;
   switch (change.kind_case()) {
@@ -236,8 +237,8 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
     }
   }
   logger_.info("vhost_deletion", {{"vhost", name}, {"queues", proposed_state_.queue_count(name)}});
-  // Log the queued changes first, so that the deletion gets its own log entry. An entry that only
-  // deletes may use reserved space when the disk is full.
+  // Write the pending changes first, so that the deletion gets its own log entry. On a full disk,
+  // an entry can use the reserved space if it contains nothing but deletions.
   end_iteration();
   change(closing);
   if (const Status proposed = propose(); !proposed.is_ok()) {
@@ -251,8 +252,8 @@ void CatalogLeader::delete_vhost(const std::string& name, std::vector<v1::Catalo
 
 void CatalogLeader::step() {
   if (!has_pending_work()) return;
-  // Log the queued changes first, so that the deletions get their own log entry. An entry that only
-  // deletes may use reserved space when the disk is full.
+  // Write the pending changes first, so that the deletions get their own log entry. On a full disk,
+  // an entry can use the reserved space if it contains nothing but deletions.
   end_iteration();
   ClosingVhost& target = closing_vhosts_.front();
   const bool deleted = delete_some_objects(target.name);
@@ -279,10 +280,10 @@ void CatalogLeader::defer_deletion(const Status& reason) {
   std::vector<PendingReply> replies;
   for (ClosingVhost& target : closing_vhosts_) {
     v1::CatalogOutcome outcome;
-    *outcome.mutable_error() = status_error(
-        Status(reason.code(), fmt::format("the catalog cannot be changed now: {}; virtual host {} "
-                                          "is closed, and its deletion will resume automatically",
-                                          reason.message(), quoted_name(target.name))));
+    *outcome.mutable_error() = status_error(Status(
+        reason.code(), fmt::format("the catalog cannot be changed now: {}; virtual host {} "
+                                   "is partly deleted, and the deletion will resume automatically",
+                                   reason.message(), quoted_name(target.name))));
     outcome.set_index(committed_.value);
     for (Reply& reply : std::exchange(target.replies, {})) {
       replies.push_back({std::move(reply), outcome});
@@ -405,8 +406,8 @@ void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t ex
   if (queues.empty()) return;
   logger_.info("exclusive_queues_deleted",
                {{"router", router}, {"queues", queues.size()}, {"reason", reason}});
-  // Log the queued changes first, so that the deletions get their own log entry. An entry that only
-  // deletes may use reserved space when the disk is full.
+  // Write the pending changes first, so that the deletions get their own log entry. On a full disk,
+  // an entry can use the reserved space if it contains nothing but deletions.
   end_iteration();
   for (const v1::QueueDefinition& queue : queues) {
     std::vector<v1::CatalogChange> changes = CatalogRules::deletion(proposed_state_, queue);

@@ -108,7 +108,9 @@ class CatalogLeader final : public LogFollower {
   std::deque<ClosingVhost> closing_vhosts_;
   bool deletion_deferred_ = false;  // step() could not log its changes and must retry later
   TimePoint deletion_tried_{};
-  std::vector<v1::CatalogChange> undo_;  // inverses of this iteration's changes, oldest first
+  /// Rolls back `proposed_state_` if the queued changes cannot be logged. Holds the inverse of each
+  /// queued change, oldest first.
+  std::vector<v1::CatalogChange> undo_;
 };
 
 /// Returns INVALID_CONFIG if the catalog's cluster name or shard count differs from the given one.

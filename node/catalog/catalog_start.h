@@ -13,13 +13,18 @@ namespace segue::node {
 
 /// Facts gathered at startup, against which catalog.db is validated.
 struct CatalogStart {
-  std::vector<v1::CatalogEntry> logged;  // entries in the log; may overlap catalog.db
-  LogIndex durable_end;                  // the catalog was durable at least up to this index
-  bool leads = false;                    // this node leads the catalog
-  std::string cluster;                   // from the configuration
+  /// The catalog entries found in the WAL. catalog.db may already contain some of them.
+  std::vector<v1::CatalogEntry> logged;
+  /// The index of the last catalog entry known to have been synced before the restart. A catalog
+  /// that ends earlier has lost entries.
+  LogIndex durable_end;
+  bool leads = false;   // this node leads the catalog
+  std::string cluster;  // the cluster name in the node's configuration
   std::uint32_t shard_count = 0;
-  QueueId highest_queue;      // highest queue id with messages on this node
-  std::uint64_t history = 0;  // random id of the catalog that the stored messages belong to
+  QueueId highest_queue;  // highest id of any queue that has messages on this node
+  /// The id of the catalog that was in use when this node stored its messages. Every new catalog
+  /// gets a random id, so a mismatch shows that catalog.db was replaced.
+  std::uint64_t history = 0;
 };
 
 /// Checks that the node can start with `stored`, the contents of catalog.db. Returns CORRUPTION if
@@ -29,8 +34,9 @@ Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& s
 
 // ---- Individual checks. Each fails with CORRUPTION and a recovery hint.
 
-/// Calls `apply` for each entry that is newer than `state`. `apply` must return false if earlier
-/// entries are missing. The replay then fails with CORRUPTION.
+/// Brings the catalog up to date by calling `apply` for each entry that is newer than `state`.
+/// `apply` must return false if it finds a gap in the entry indexes. Returns CORRUPTION in that
+/// case.
 Status replay_catalog(const CatalogState& state, const std::vector<v1::CatalogEntry>& entries,
                       const std::function<bool(const v1::CatalogEntry&)>& apply);
 Status check_reaches_durable_end(const CatalogState& state, LogIndex durable_end);

@@ -14,7 +14,8 @@ constexpr std::size_t kDefinitionsPerIteration = 500;
 constexpr std::size_t kMaxDefinitionsInFlight = 5000;
 constexpr Duration kMinDefinitionsBackoff = std::chrono::seconds(1);
 constexpr Duration kMaxDefinitionsBackoff = std::chrono::seconds(30);
-// Validation ignores the queue limit; the leader enforces it when the queue is submitted.
+// Disables the limit on the number of queues while validating definitions files. The catalog leader
+// enforces the real limit when it creates each queue.
 constexpr std::uint32_t kAnyNumberOfQueues = UINT32_MAX;
 
 /// Validates definitions by applying them to a scratch catalog. Ignores "not found" and resource
@@ -141,7 +142,8 @@ void DefinitionsAtStart::submit(std::size_t number) {
 void DefinitionsAtStart::on_reply(std::size_t number, const v1::CatalogOutcome& outcome) {
   Object& object = objects_[number];
   --in_flight_;
-  if (object.outcome == Outcome::kFinished) return;  // submit() already counted the refusal
+  // If the leader refused the operation immediately, submit() has already handled that.
+  if (object.outcome == Outcome::kFinished) return;
   if (!outcome.has_error()) {
     ++counts_[object.document].created;
     object.outcome = Outcome::kFinished;

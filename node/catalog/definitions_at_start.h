@@ -29,7 +29,8 @@ Result<std::vector<DefinitionsDocument>> load_definitions_documents(
 /// retries with backoff if the disk is full. Does no I/O. Reactor thread only.
 class DefinitionsAtStart {
  public:
-  /// The references must outlive this object, and `leader` must not reply after it is destroyed.
+  /// `leader` and `log` must outlive this object. Once this object is destroyed, `leader` must not
+  /// run the reply callbacks that it registered.
   DefinitionsAtStart(std::vector<DefinitionsDocument> documents, CatalogLeader& leader,
                      Logger& log);
 

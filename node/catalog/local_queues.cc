@@ -8,10 +8,11 @@
 namespace segue::node {
 namespace {
 
-// These limits keep one step() call short. The first caps the queues visited, which take a few
-// microseconds each. The second caps the steps of the matcher that compares queue names with policy
-// patterns. A typical pattern needs about twenty matcher steps of up to a microsecond each.
+// The maximum number of queues that one step() call checks for policy changes. Each queue takes a
+// few microseconds.
 constexpr std::uint64_t kQueuesPerStep = 200;
+// Limits the work that one step() call spends matching queue names against policy patterns. A
+// typical pattern needs about twenty matcher operations, each taking up to a microsecond.
 constexpr std::uint64_t kPatternStepsPerStep = 40'000;
 
 }  // namespace

@@ -33,7 +33,7 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   bool has_stale_queues() const override { return remaining_ > 0; }
   void catch_up(QueueId queue) override;
   void describe(QueueId queue, v1::QueueDescription& to) const override;
-  /// Applies changed policies to the next few queues. Call once per loop iteration.
+  /// Continues applying a policy change, a few queues at a time. Call once per loop iteration.
   void step();
 
  private:
@@ -42,8 +42,11 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   Add add_;
   Remove remove_;
   struct PolicyState {
-    std::uint64_t generation = 0;  // version of the policies last applied to the queue
-    std::string fingerprint;       // identifies the policy values last applied
+    /// The value of Policies::generation() when this queue was last checked for policy changes.
+    std::uint64_t generation = 0;
+    /// A fingerprint of the settings that policies gave this queue. Used to skip the update when a
+    /// policy change does not affect the queue.
+    std::string fingerprint;
   };
 
   void add(const v1::QueueDefinition& queue, PolicyState& entry);

@@ -28,11 +28,16 @@ class NodeCatalog {
  public:
   struct Options {
     CatalogLeader::Options leader;
-    NodeLink::Options link;                        // configures the link to the catalog leader
-    std::string node_id;                           // this node's id
-    std::vector<DefinitionsDocument> definitions;  // applied only on the leader
-    LogIndex durable_end;         // load() fails if the recovered catalog ends before this index
-    Duration follower_timeout{};  // how long a new leader process waits for nodes to connect
+    NodeLink::Options link;  // configures the link to the catalog leader
+    std::string node_id;
+    /// Files that define the queues, exchanges and other objects to create at startup. Only the
+    /// catalog leader uses them.
+    std::vector<DefinitionsDocument> definitions;
+    /// The last catalog log index known to be durable before this restart. Used to detect data
+    /// loss: on the leader, load() fails if the recovered catalog ends earlier.
+    LogIndex durable_end;
+    /// How long the catalog leader waits at startup for the other nodes to connect.
+    Duration follower_timeout{};
   };
   struct Parts {
     storage::DiskDataCenter& disk;
@@ -65,7 +70,7 @@ class NodeCatalog {
   }
   const CatalogState& state() const { return state_; }
   CatalogPosition position() const { return state_.position(); }
-  /// Returns an empty string if the queue does not exist.
+  /// Returns the queue's name, or an empty string if the queue does not exist.
   std::string queue_name(QueueId queue) const;
   /// Asks the leader to delete the queue. The request may be lost and is not retried.
   void request_delete(QueueId queue);
@@ -85,10 +90,11 @@ class NodeCatalog {
            (leader_.has_value() && leader_->has_pending_work()) ||
            (definitions_.has_value() && definitions_->has_pending_work());
   }
-  /// Appends this loop iteration's catalog operations to the WAL, and applies policies to queues.
-  /// Call before flushing the WAL.
+  /// On the leader, appends pending catalog changes to the WAL. On every node, applies changed
+  /// policies to a few more queues. Call once per loop iteration, before flushing the WAL.
   void propose(TimePoint now);
-  /// Passes applied entries to followers and catalog.db. Call after processing commits.
+  /// Sends committed catalog changes to the followers, and saves them to catalog.db in batches.
+  /// Call once per loop iteration, after processing WAL commits.
   void publish(TimePoint now);
 
   /// Closes the link to the leader and writes pending changes to catalog.db without delay.
@@ -114,8 +120,11 @@ class NodeCatalog {
   std::optional<DefinitionsAtStart> definitions_;
   std::optional<CatalogFollower> follower_;
   std::optional<NodeLink> link_;
-  bool loaded_ = false;    // end_of_catalog_load() has been called
-  bool stopping_ = false;  // disables write batching for catalog.db
+  /// True once MemoryDataCenter has been told that the catalog is up to date. Prevents telling it
+  /// twice.
+  bool loaded_ = false;
+  /// True during shutdown. Changes are then written to catalog.db immediately.
+  bool stopping_ = false;
 };
 
 }  // namespace segue::node

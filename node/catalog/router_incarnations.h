@@ -19,8 +19,8 @@ class RouterIncarnations {
   void up(const std::string& router) { down_since_.erase(router); }
   void down(const std::string& router, TimePoint now) { down_since_.emplace(router, now); }
 
-  /// Returns the routers that have been disconnected for the whole grace period. Each disconnection
-  /// is reported only once.
+  /// Returns the ids of the routers that have been disconnected long enough to count as dead. A
+  /// router is returned only once per disconnection.
   std::vector<std::string> take_dead(TimePoint now) {
     std::vector<std::string> dead;
     for (auto at = down_since_.begin(); at != down_since_.end();) {

@@ -9,14 +9,16 @@
 
 namespace segue::node {
 
-/// Detects that the catalog leader is stale: its data directory was lost or restored from an old
-/// copy. Compares the leader's catalog with that of each node that connects. If no node reveals a
-/// problem, the result is UNSURE until all have connected or a deadline has passed. Reactor thread
-/// only.
+/// Detects that the catalog leader has lost catalog changes. This happens if its data directory was
+/// lost or restored from an old copy.
+///
+/// The leader is stale if any node connects with a newer or different catalog. Otherwise it counts
+/// as current once all nodes have connected or a deadline has passed. Until then, at() returns
+/// UNSURE. Reactor thread only.
 class StaleLeaderDetector {
  public:
-  /// `others` lists all nodes except the leader; any that has not connected by `until` is
-  /// considered down. `new_catalog` is true if the leader started without a catalog and created
+  /// `others` lists all nodes except the leader. The detector waits for them to connect until the
+  /// deadline `until`. `new_catalog` is true if the leader found no catalog at startup and created
   /// one.
   StaleLeaderDetector(std::string leader, std::set<std::string> others, TimePoint until,
                       bool new_catalog)
@@ -25,7 +27,9 @@ class StaleLeaderDetector {
         awaited_until_(until),
         new_catalog_(new_catalog) {}
 
-  /// Compares the `remote` position reported by `node` with the leader's `local` position.
+  /// Call when `node` subscribes to catalog updates. Marks the leader as stale if the node has a
+  /// newer or different catalog. `remote` is the node's catalog version, and `local` is the
+  /// leader's.
   void on_follow(const std::string& node, const CatalogPosition& remote,
                  const CatalogPosition& local);
   v1::CatalogStanding at(TimePoint now) const;

@@ -20,13 +20,13 @@ constexpr std::uint64_t kMinDeadLetterBytes = 1 << 20;
 constexpr std::uint64_t kMaxDeadLetterBytes = 16 << 20;
 constexpr std::size_t kLoadBytes = 512 << 10;
 constexpr std::size_t kSmallLoadBytes = 32 << 10;
-/// Overhead charged per message, in addition to its header and body.
+/// The bytes added to each dead letter's header and body size when applying byte limits.
 constexpr std::uint64_t kMessageBytes = 64;
 
 constexpr Duration kMinForwardBackoff = std::chrono::milliseconds(50);
 constexpr Duration kMaxForwardBackoff = std::chrono::seconds(1);
-/// An unroutable dead letter is dropped only after this delay, because this node's catalog may lag
-/// a binding that a client just created.
+/// How long to wait before dropping an unroutable dead letter. A client may have just created a
+/// binding that this node has not learned about yet.
 constexpr std::int64_t kUnroutableGraceMs = 1000;
 constexpr Duration kUnroutableGrace = std::chrono::milliseconds(kUnroutableGraceMs);
 
@@ -34,9 +34,11 @@ constexpr Duration kUnroutableGrace = std::chrono::milliseconds(kUnroutableGrace
 /// node resends the same messages in the same order, so its earlier publishes need no fencing.
 constexpr std::uint64_t kSession = 1;
 
-/// Returns the prefix of the producer id under which a queue publishes its dead letters. The caller
-/// appends the target queue's id, so each target deduplicates independently. The prefix is too long
-/// to collide with a client's producer id. It is stored on disk, so its text must not change.
+/// Returns the prefix of the producer id that `queue` uses to publish dead letters. The caller
+/// appends the target queue's id, so that each target detects duplicates separately.
+///
+/// The prefix is deliberately longer than any client's producer id, so the two cannot collide. Do
+/// not change its text, because producer ids are stored on disk.
 std::string producer_of(const Queue& queue, std::uint64_t incarnation) {
   std::string id = "dead letters of a queue, published by the node that has it; queue number ";
   static_assert(sizeof("dead letters of a queue, published by the node that has it; ") - 1 +
@@ -243,15 +245,15 @@ bool DeadLetterForwarder::available(ShardId shard) {
   if (transport_ == nullptr || !transport_->reachable(shard)) return false;
   const auto found = flows_.find(shard);
   if (found == flows_.end() || !found->second.refusing) return true;
-  // The shard refused a batch. To preserve order, resend only when every batch in flight to that
-  // shard has been answered and the backoff has elapsed.
+  // The shard refused a batch. To keep dead letters in order, wait until it has answered all
+  // batches in flight. Also wait for the retry backoff to end.
   return found->second.batches == 0 && clock_.now >= found->second.retry_at;
 }
 
 void DeadLetterForwarder::add_to_parts(Lane& lane, DeadLetterStream& stream, const MessageRun& run,
                                        std::uint32_t position, std::uint64_t number) {
   const SharedBytes body = run.batch->body_run(position, 1);
-  // `bytes` is an overestimate, because adjacent messages with the same header store it only once.
+  // This may overestimate the size, because adjacent messages in a batch can share one header.
   const std::uint64_t bytes = body.size() + rewritten_.header.size() + kMessageBytes;
   for (const DeadLetterTarget& target : rewritten_.targets) {
     Part& part = parts_[target.queue];
@@ -371,8 +373,8 @@ void DeadLetterForwarder::on_lost(std::uint64_t batch_id) {
   Batch batch;
   DeadLetterStream* stream = complete_batch(batch_id, batch);
   if (batch.numbers.empty()) return;
-  // The link failed. The target node remembers refused batches only per link, so the shard no
-  // longer counts as refusing.
+  // The connection failed. The target node forgets its earlier refusals on a new connection, so
+  // forget them here too.
   flows_[batch.shard].refusing = false;
   if (stream != nullptr) stream->rewind();
 }

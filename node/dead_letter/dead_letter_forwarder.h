@@ -19,19 +19,21 @@
 
 namespace segue::node {
 
-/// Publishes each queue's dead letters to its dead-letter exchange, in the order they died, and
-/// removes them from the queue once every target has stored them. Each queue acts as an idempotent
-/// producer that numbers its dead letters, so resending after a crash creates no duplicates.
-/// Messages that cannot be sent yet are not buffered; they are read again later.
+/// Publishes each queue's dead letters to its dead-letter exchange, in the order they died. A dead
+/// letter stays in its source queue until every target queue has stored it.
 ///
-/// An unavailable target blocks the later dead letters of the same source queue, but no other
-/// queue. Reactor thread only.
+/// Each source queue acts as an idempotent producer, so resending after a crash creates no
+/// duplicates. A message that cannot be sent yet is read from its queue again later.
+///
+/// An unavailable target blocks only the source queues that are sending to it. Reactor thread only.
 class DeadLetterForwarder final : public DeadLetterListener {
  public:
   struct Options {
-    std::uint64_t incarnation = 0;  // unique to this start of the node
-    /// The maximum size of a batch of several messages. A batch must fit in one WAL file on the
-    /// target node.
+    /// An id that changes each time the node starts. Transient queues include it in their producer
+    /// id, so that dead letters sent after a restart are not mistaken for duplicates.
+    std::uint64_t incarnation = 0;
+    /// The maximum batch size. A larger message is sent alone. A batch must fit in one WAL file on
+    /// the target node.
     std::uint64_t batch_bytes = 512 << 10;
   };
 
@@ -71,7 +73,7 @@ class DeadLetterForwarder final : public DeadLetterListener {
   };
   /// Flow-control state of a target shard.
   struct ShardFlow {
-    std::uint32_t batches = 0;  // number in flight
+    std::uint32_t batches = 0;  // number of unconfirmed batches sent to the shard
     bool refusing = false;
     TimePoint retry_at{};
     Duration backoff{};
@@ -114,17 +116,17 @@ class DeadLetterForwarder final : public DeadLetterListener {
   ForwardResult drop(Lane& lane, DeadLetterStream& stream, std::uint64_t number, Sequence sequence,
                      std::int64_t died_ms);
   bool available(ShardId shard);
-  /// Returns true if the shards of all queues in `rewritten_.targets` are available. Otherwise
-  /// makes `stream` wait for the first unavailable shard.
+  /// Returns true if the current dead letter can be sent to all its target queues now. Otherwise
+  /// pauses `stream`, and records which shard it is waiting for.
   bool targets_available(DeadLetterStream& stream);
   void add_to_parts(Lane& lane, DeadLetterStream& stream, const MessageRun& run,
                     std::uint32_t position, std::uint64_t number);
   void send_parts(Lane& lane, DeadLetterStream& stream);
   void send_part(Lane& lane, DeadLetterStream& stream, QueueId target, Part& part);
   void settle(Lane& lane, Sequence sequence);
-  /// Removes `batch_id` from the batches in flight and moves it into `batch`. Returns the
-  /// forwarding state of its source queue. Returns null if the batch's result no longer matters,
-  /// for example because its messages will be resent anyway.
+  /// Stops tracking an in-flight batch once its result is known, and moves it into `batch`. Returns
+  /// the source queue's DeadLetterStream. Returns null if the caller should ignore the result, for
+  /// example because the messages will be resent anyway.
   DeadLetterStream* complete_batch(std::uint64_t batch_id, Batch& batch);
 
   const Options options_;

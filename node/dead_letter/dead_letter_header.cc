@@ -56,8 +56,9 @@ std::int64_t saturated_sum(std::int64_t one, std::int64_t other) {
   return one > kMaxCount - other ? kMaxCount : one + other;
 }
 
-/// Splits the x-death header `deaths` in two. Entries that match both `death.queue` and `reason`
-/// are merged into `same`. The other entries are returned. Malformed entries are dropped.
+/// Returns the entries of the x-death header `deaths` that record a different queue or reason than
+/// this death. Entries with the same queue and reason are merged into the output `same`, which sums
+/// their counts. Malformed entries are dropped.
 std::vector<v1::FieldValue> other_entries(const Death& death, std::string_view reason,
                                           v1::FieldValue& deaths,
                                           std::optional<v1::FieldValue>& same) {

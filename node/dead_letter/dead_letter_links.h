@@ -63,7 +63,9 @@ class DeadLetterLinks final : public DeadLetterTransport {
   Random& random_;
   Logger& log_;
   CompiledExchanges exchanges_;
-  CatalogIndex compiled_at_;  // catalog index for which exchanges_ is valid
+  /// The catalog version that the `exchanges_` cache was built from. A newer version clears the
+  /// cache.
+  CatalogIndex compiled_at_;
   std::vector<QueueId> queues_;
   std::map<std::string, std::unique_ptr<Peer>> peers_;  // by node id
   bool closed_ = false;

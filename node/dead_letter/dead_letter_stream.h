@@ -26,12 +26,13 @@ class DeadLetterStream {
 
   struct Letter {
     Sequence sequence;
-    std::uint32_t parts = 0;  // targets that have not confirmed yet
+    std::uint32_t parts = 0;  // number of target queues that have not confirmed this message yet
   };
 
   explicit DeadLetterStream(std::string producer) : producer_(std::move(producer)) {}
 
-  /// Returns the producer id prefix used to publish this queue's dead letters.
+  /// Returns the prefix of the producer ids under which this queue's dead letters are published.
+  /// The ids let the receiving shard detect resent messages.
   const std::string& producer() const { return producer_; }
   /// Returns a counter that rewind() increments. It is used to ignore replies to batches sent
   /// before the last rewind().
@@ -43,7 +44,8 @@ class DeadLetterStream {
   std::optional<DeadLetters::Range> next(const DeadLetters& dead);
   /// Records that dead letter `number`, obtained from next(), was sent to `parts` target queues.
   void sent(std::uint64_t number, Sequence sequence, std::uint32_t parts);
-  /// Marks a message as finished or unreadable, so it is not sent again.
+  /// Ensures that next() never returns dead letter `number` again. Call once the message is
+  /// forwarded, dropped or found to be unreadable.
   void skip(std::uint64_t number);
   /// Records that one target queue confirmed dead letter `number`. Once all targets have, sets
   /// `sequence` to the message's position in the source queue and returns true.
@@ -55,7 +57,8 @@ class DeadLetterStream {
   /// Schedules all unconfirmed dead letters for resending, and allows only one in flight. Frees the
   /// messages read from disk, since the retry may be far off.
   void rewind();
-  /// Returns true while a recent failure keeps the in-flight limit below its initial value.
+  /// Returns true while sending is throttled after a failure. During that time, fewer than
+  /// kInitialSendWindow dead letters may be in flight.
   bool is_probing() const { return window_ < kInitialSendWindow; }
   bool has_in_flight() const { return !in_flight_.empty(); }
 
@@ -73,7 +76,8 @@ class DeadLetterStream {
   /// read. Returns kHere and sets `run` if they are found. Returns kLoading if the caller must
   /// first read them from disk (see plan_load()).
   Found find(const Queue& queue, NumberRange range, MessageRun* run) const;
-  /// Returns the sequences to read from disk for `range` and nearby dead letters.
+  /// Returns the range of sequence numbers to read from disk in order to forward `range`. Includes
+  /// later dead letters that are stored nearby, to save reads.
   static NumberRange plan_load(const Queue& queue, const DeadLetters::Range& range);
   bool loading() const { return loading_; }
   void begin_load(NumberRange range);
@@ -87,13 +91,16 @@ class DeadLetterStream {
 
   // ---- Scheduling state, managed by DeadLetterForwarder
 
-  bool queued = false;  // on DeadLetterForwarder's list of streams to process
+  /// True while this stream is on DeadLetterForwarder's work list. Prevents adding it twice.
+  bool queued = false;
   /// An unavailable target shard. Forwarding waits until the shard is back or until `recheck_at`.
   std::optional<ShardId> blocked_on;
   TimePoint recheck_at{};
-  TimePoint paused_until{};  // set when a target queue is full
+  /// When a target queue is full, forwarding pauses until this time.
+  TimePoint paused_until{};
   Duration backoff{};
-  /// The number of the dead letter that currently routes to no queue, and when that was noticed.
+  /// A dead letter that routes to no queue is dropped after a grace period. These fields record
+  /// which dead letter is waiting, and since when.
   std::uint64_t unroutable = 0;
   TimePoint unroutable_since{};
 
@@ -103,13 +110,14 @@ class DeadLetterStream {
   std::uint64_t next_ = 0;
   std::uint64_t window_ = kInitialSendWindow;
   std::map<std::uint64_t, Letter> in_flight_;  // keyed by dead-letter number
-  RangeSet done_;                              // dead letters that must not be resent
+  /// Dead letters that were already forwarded, dropped or found unreadable. next() skips them.
+  RangeSet done_;
   std::uint64_t bytes_ = 0;
   std::uint32_t batches_ = 0;
 
   bool loading_ = false;
   TimePoint load_retry_at_{};
-  NumberRange load_range_;  // range of the current or last load
+  NumberRange load_range_;  // sequence numbers requested by the most recent disk read
   std::optional<NumberRange> loaded_range_;
   std::vector<MessageRun> loaded_;
   std::vector<Sequence> must_stay_;

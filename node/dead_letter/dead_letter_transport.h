@@ -24,8 +24,8 @@ class DeadLetterTransport {
  public:
   virtual ~DeadLetterTransport() = default;
 
-  /// Sets `targets` to the distinct queues that the message routes to, or clears it if the exchange
-  /// does not exist. Returns the catalog index used for routing.
+  /// Fills `targets` with the message's destination queues, without duplicates. `targets` ends up
+  /// empty if the exchange does not exist. Returns the catalog version used for routing.
   virtual CatalogIndex route(std::string_view vhost, const v1::MessageHeader& header,
                              std::vector<DeadLetterTarget>& targets) = 0;
   /// Returns true if the shard's node is connected. Otherwise starts connecting to it.

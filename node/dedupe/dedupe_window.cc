@@ -13,9 +13,9 @@ namespace segue::node {
 
 namespace {
 
-/// Seed for the high half of the hash.
+/// A message id is stored as two 64-bit hashes. This is the seed of the second hash.
 constexpr std::uint64_t kHighSeed = 0x9e3779b97f4a7c15;
-/// Size of a checkpoint entry: both hash halves and the timestamp, each little-endian.
+/// The size of one message id in a checkpoint: its two hashes and a timestamp, each little-endian.
 constexpr std::size_t kStoredBytes = 24;
 
 void put(std::string& to, std::uint64_t value) {

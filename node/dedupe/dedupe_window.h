@@ -91,13 +91,16 @@ class DedupeWindow {
 
   MemoryBudget& memory_;
   DedupeLimits limits_;
-  std::vector<Times> parts_ = std::vector<Times>(kParts);  // last enqueue time of each id
-  std::deque<Entry> order_;                                // oldest first; an id may appear twice
+  /// Maps each deduplication id to the time when it was last enqueued.
+  std::vector<Times> parts_ = std::vector<Times>(kParts);
+  /// The ids in eviction order, oldest first. An id has one entry for each time it was enqueued.
+  std::deque<Entry> order_;
   std::unordered_map<DedupeId, std::uint32_t, DedupeHash> proposed_;
   std::uint64_t duplicates_ = 0;
 };
 
-/// The deduplication ids of a batch, computed once per distinct header.
+/// Holds the hashed deduplication id of each message in a batch. Messages that share a header share
+/// an id, which is hashed only once.
 class DedupeIds {
  public:
   explicit DedupeIds(const MessageBatch& batch);
@@ -122,7 +125,9 @@ class DedupeIds {
   bool any() const { return any_; }
 
  private:
-  std::vector<DedupeId> ids_;  // one per distinct header; zero means no id
+  /// The deduplication id of each distinct message header in the batch. Zero if the header has
+  /// none.
+  std::vector<DedupeId> ids_;
   bool any_ = false;
 };
 
@@ -136,9 +141,9 @@ class DedupeFilter {
                 std::int64_t now_ms, std::vector<std::uint32_t>& positions);
   /// Returns false if every message was a duplicate.
   bool any_left() const { return any_left_; }
-  /// Refuses the duplicates of refused messages too. A duplicate must not be confirmed unless its
-  /// original is stored. `refused` holds the sorted batch positions that a full queue rejected.
-  /// This call adds the positions of their duplicates.
+  /// Extends `refused`, the sorted batch positions of the messages that a full queue rejected, with
+  /// the positions of their duplicates. Otherwise a duplicate would be confirmed although no copy
+  /// of the message was stored.
   void add_repeats(std::vector<std::uint32_t>& refused);
   /// Returns the number of messages discarded as duplicates.
   std::uint64_t duplicates() const { return known_.size() + repeats_.size(); }

@@ -14,13 +14,13 @@
 
 namespace segue::node {
 
-/// Tracks exactly which sequence numbers (seqs) of each producer a shard has enqueued, so that
-/// retries are idempotent. Part of the shard's state: applied commands update it and checkpoints
-/// save it. Uncommitted seqs are tracked but never saved, since a crash may lose them.
+/// Detects resent publishes, so that a producer's retries are idempotent. Tracks the producer
+/// sequence numbers (`seqs`) that one shard has enqueued. Checkpoints save only the committed ones,
+/// because a crash may lose the others.
 ///
-/// A client is evicted after an hour of inactivity, or in LRU order if the table is full. Nodes
-/// forwarding dead letters, recognized by their longer ids, are kept for 30 days because they retry
-/// after outages of any length. Reactor thread only.
+/// A client is forgotten after an hour of inactivity, or in LRU order if the table is full. A node
+/// that forwards dead letters is also a producer, recognized by its longer id. It is remembered for
+/// 30 days, because it retries even after a long outage. Reactor thread only.
 class ProducerDedupe {
  public:
   static constexpr std::size_t kMaxClientIdBytes = 64;
@@ -30,9 +30,11 @@ class ProducerDedupe {
   /// Returns STALE_EPOCH if the shard has seen a newer session of this producer.
   Status check_session(std::string_view producer, std::uint64_t session) const;
 
-  /// Finds the messages that are not resends, and appends their indexes in `seqs` to `fresh`.
-  /// Sequence numbers below `settled_below` count as resends, because the producer already has
-  /// replies for them. Requires ascending `seqs`.
+  /// Filters out resent messages. Appends `i` to `fresh` for each `seqs[i]` that is new. Requires
+  /// ascending `seqs`.
+  ///
+  /// The producer already has replies for all sequence numbers below `settled_below`, so they are
+  /// never new.
   void find_fresh(std::string_view producer, std::uint64_t settled_below,
                   const std::vector<std::uint64_t>& seqs, std::vector<std::uint32_t>& fresh) const;
   /// Returns true if none of `seqs` is a resend (see find_fresh()).
@@ -57,7 +59,7 @@ class ProducerDedupe {
     std::uint64_t session = 0;
     std::uint64_t settled_below = 0;
     std::int64_t last_time_ms = 0;
-    RangeSet enqueued;   // committed sequence numbers at or above settled_below
+    RangeSet enqueued;   // committed sequence numbers that the producer may still resend
     RangeSet in_flight;  // sequence numbers submitted to the log but not yet committed
   };
   using Entries = std::list<Entry>;
@@ -71,11 +73,12 @@ class ProducerDedupe {
   void forget_old(Entries& entries, std::int64_t time_ms);
 
   const std::size_t max_producers_;
-  // The known producers, least recently used first. Nodes act as producers when they forward dead
-  // letters.
+  // The known producers, least recently used first. `nodes_` holds the nodes that forward dead
+  // letters to this shard, and `clients_` holds all other producers.
   Entries clients_;
   Entries nodes_;
-  std::unordered_map<std::string_view, Entries::iterator> by_producer_;  // keys point into entries
+  // Finds an entry by producer id. Each key is a view of the id stored in its entry.
+  std::unordered_map<std::string_view, Entries::iterator> by_producer_;
 };
 
 }  // namespace segue::node

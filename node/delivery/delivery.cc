@@ -16,7 +16,7 @@ constexpr std::uint64_t kBytesPerIteration = 16 << 20;
 constexpr std::uint64_t kQueueMessages = 8192;
 constexpr std::uint64_t kQueueBytes = 4 << 20;
 
-/// Max consecutive messages for one consumer when several compete.
+/// When consumers share a queue, each gets at most this many messages per round-robin turn.
 constexpr std::uint64_t kSlice = 32;
 
 /// The maximum number of delivery frames being filled at once, one per consumer. When another is
@@ -145,7 +145,7 @@ bool Delivery::serve_groups(HostedQueue& hosted) {
   std::vector<Consumer*> wait_for_disk;
   bool more = true;
   while (more && has_room()) {
-    // First deliver messages whose group is already assigned to a consumer that has credit.
+    // First serve the consumers that already own a message group with waiting messages.
     for (Consumer* const consumer : groups.take_runnable()) {
       bool delivered = true;
       while (delivered && has_room() && consumer->in_ring() && groups.has_held_for(*consumer)) {
@@ -155,7 +155,8 @@ bool Delivery::serve_groups(HostedQueue& hosted) {
     }
     Consumer* const next = hosted.readers->ring.front();
     more = has_room() && next != nullptr && serve_group_slice(hosted, *next);
-    // A consumer that just acquired a group may be able to take more of its messages.
+    // The delivery above may have assigned a message group to a consumer. Loop again to deliver the
+    // rest of that group.
     more = more || groups.has_runnable();
   }
   for (Consumer* const consumer : wait_for_disk) groups.on_credit(*consumer);

@@ -7,7 +7,7 @@ namespace segue::node {
 
 namespace {
 
-/// Number of messages examined per scan step.
+/// How many messages to examine at a time when searching for one whose message group is available.
 constexpr std::uint32_t kGroupScanMessages = 256;
 
 }  // namespace
@@ -86,7 +86,8 @@ GroupReader::Next GroupReader::next(HostedQueue& hosted, Consumer& consumer, std
     truncate_to_recipient(hosted, found, consumer, mode);
     hosted.queue.skip(run);
     for (std::uint32_t i = 0; i < run.count; ++i) groups.hold(keys_[i], run.first.next(i));
-    // A get skipped these messages, so schedule delivery to the consumers that own their groups.
+    // This Get request could not take these messages. Schedule a delivery, so that the queue's
+    // consumers can receive them.
     if (mode == Mode::kGet) shard.settler.wake(hosted);
   }
 }

@@ -18,14 +18,14 @@ class GroupReader {
   explicit GroupReader(ShardTable& shards) : shards_(shards) {}
 
   struct Next {
-    Queue::Next next;               // kEmpty means that nothing is deliverable now
-    Consumer* recipient = nullptr;  // the requesting consumer, or the owner of the group
+    Queue::Next next;               // the messages to deliver, or the reason why there are none
+    Consumer* recipient = nullptr;  // the consumer that must receive the messages
     /// True if the recipient lacked the credit for some or all of the available messages.
     bool cut = false;
   };
-  /// Returns the next run (consecutive messages) to deliver. Its recipient is `consumer`, unless
-  /// another consumer owns the group. The run has at most `limit` messages and `room` body bytes,
-  /// except that its first message may be larger.
+  /// Selects the next consecutive messages to deliver. They go to `consumer`, unless another
+  /// consumer owns their message group. `limit` caps their count, and `room` caps their total body
+  /// size. The first message may exceed `room`.
   Next next_for(HostedQueue& hosted, Consumer& consumer, std::uint32_t limit, std::uint64_t room);
   /// Returns one message for a get, skipping all groups owned by other consumers.
   Queue::Next next_for_get(HostedQueue& hosted, Consumer& consumer);
@@ -48,7 +48,9 @@ class GroupReader {
   void truncate_to_recipient(const HostedQueue& hosted, Next& next, Consumer& consumer, Mode mode);
 
   ShardTable& shards_;
-  std::vector<MessageGroups::Key> keys_;  // the group of each message last returned by next()
+  /// The group key of each message that next() last selected. on_delivered() assigns these groups
+  /// to the consumer.
+  std::vector<MessageGroups::Key> keys_;
 };
 
 }  // namespace segue::node

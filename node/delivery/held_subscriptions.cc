@@ -8,7 +8,8 @@ namespace segue::node {
 
 namespace {
 
-/// Returns the time of the consumer's original subscription. New consumers sort last.
+/// Returns the time at which the consumer first subscribed. For a new consumer, returns the maximum
+/// value so that it sorts last.
 std::int64_t since(const HeldSubscriptions::Commands& commands) {
   const std::int64_t ms = commands.front().second.subscribe().subscribed_ms();
   return ms > 0 ? ms : std::numeric_limits<std::int64_t>::max();

@@ -40,8 +40,8 @@ class HeldSubscriptions {
   void on_peer_lost(PeerId peer);
 
   using Commands = std::vector<std::pair<PeerId, v1::ConsumerCommand>>;
-  /// Returns the postponed commands once all routers have restored their consumers or kMaxHoldTime
-  /// has passed. Until then, returns an empty list.
+  /// Ends the wait if all routers have restored their consumers, or if kMaxHoldTime has passed.
+  /// Returns the postponed commands, or an empty list if the wait continues.
   Commands take_if_over(TimePoint now);
 
  private:
@@ -50,7 +50,8 @@ class HeldSubscriptions {
   std::set<PeerId> resumed_;
   /// Each consumer's postponed commands, subscribe first. Emptied if its router disconnects.
   std::vector<Commands> held_;
-  std::map<std::pair<PeerId, std::uint64_t>, std::size_t> positions_;  // indexes into held_
+  /// Maps (router, consumer number) to that consumer's index in `held_`.
+  std::map<std::pair<PeerId, std::uint64_t>, std::size_t> positions_;
 };
 
 }  // namespace segue::node

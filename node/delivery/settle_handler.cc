@@ -17,8 +17,9 @@ std::string range_text(std::uint64_t first, std::uint64_t last) {
   return first == last ? std::to_string(first) : fmt::format("{}..{}", first, last);
 }
 
-/// A settle request may process this many ranges of delivery tags as soon as it arrives. The rest
-/// is queued as an incremental task.
+/// The maximum number of delivery tag ranges that are settled as soon as a request arrives. Any
+/// further ranges are settled later in small steps, so that a large request cannot stall the
+/// reactor.
 constexpr std::size_t kImmediateSettleRanges = 64;
 
 }  // namespace

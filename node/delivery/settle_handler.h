@@ -37,24 +37,30 @@ class SettleHandler {
     std::uint64_t consumer;
     std::uint64_t confirm_id;
     std::vector<Tags> tags;
-    std::uint64_t delivered = 0;  // the consumer's last delivery number when the request arrived
-    std::size_t next = 0;         // index of the current range in `tags`
-    std::uint64_t settled = 0;    // messages settled so far in the current range
-    std::uint64_t extended = 0;   // extend() resumes after this delivery number
+    /// The highest delivery tag that the consumer had been sent when the request arrived. The
+    /// request cannot settle higher tags.
+    std::uint64_t delivered = 0;
+    std::size_t next = 0;       // index in `tags` of the range being processed
+    std::uint64_t settled = 0;  // number of messages settled so far in `tags[next]`
+    /// The last delivery tag whose ack deadline was extended. If a range takes several loop
+    /// iterations, extend() continues after this tag.
+    std::uint64_t extended = 0;
     Subscriptions::PausedQueues paused{};
-    /// The shards whose durable queues this request changed. Only messages fetched with gets can
-    /// come from several shards.
+    /// The shards whose durable queues this request changed. The reply waits until each of them has
+    /// committed. There are several only if the client fetched the messages with Get requests.
     std::vector<Shard*> shards{};
     bool sync = false;
-    std::string error{};  // describes the first invalid range
+    std::string error{};  // error text for the first range of tags that could not be settled
   };
 
-  /// Continues the request. Returns true when it is complete and the reply is scheduled.
+  /// Processes the settle request `work` until it is finished or `budget` runs out. If it is
+  /// finished, schedules the reply and returns true.
   bool advance(Consumer& consumer, Work& work, std::size_t& budget);
   /// Settles the delivery tags in `work.tags[work.next]`. Returns false if `budget` ran out first.
   bool settle_next(Consumer& consumer, Work& work, std::size_t& budget);
   void take(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
-  /// Extends acknowledgement deadlines. Returns false if the budget ran out first.
+  /// Gives the consumer more time to acknowledge the delivery tags in `numbers`. `budget` limits
+  /// how many ranges of tags one call handles. Returns false if another call is needed.
   bool extend(Consumer& consumer, NumberRange numbers, Work& work, std::size_t& budget);
   void settle_runs(const std::vector<Unacked::Run>& runs, Work& work);
   void reply(const Work& work);

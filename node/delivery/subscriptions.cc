@@ -19,7 +19,8 @@ namespace {
 /// This limits how many are remembered per peer.
 constexpr std::size_t kMaxOrphanedConsumers = 10'000;
 
-/// Max blocked consumers checked per peer in one loop iteration.
+/// Limits the work of resuming consumers that flow control has blocked. Each loop iteration checks
+/// at most this many per peer.
 constexpr std::size_t kVisitsPerIteration = 256;
 
 }  // namespace
@@ -181,7 +182,7 @@ void Subscriptions::lease(Consumer& consumer, const Lane& lane, NumberRange numb
 // Applies a changed x-consumer-timeout by restarting the ack deadlines of the affected deliveries.
 // Also called for cancelled consumers and gets, which can have unsettled messages.
 void Subscriptions::restart_deadlines(Consumer& consumer) {
-  // A timeout set on the consumer overrides the queue's timeout, so its deadlines do not change.
+  // A consumer with its own ack timeout is not affected by the queue's timeout.
   if (consumer.ack_timeout(Duration::zero()) > Duration::zero()) return;
   for (const Unacked::Numbered& part : consumer.unacked().find({1, consumer.next_number()})) {
     const Lane* lane = queues_.find(part.queue);
@@ -312,8 +313,8 @@ std::uint64_t Subscriptions::take(Consumer& consumer, NumberRange numbers, std::
                                   std::vector<Unacked::Run>& taken) {
   Unacked& unacked = consumer.unacked();
   const Lane* lane = unacked.empty() ? nullptr : queues_.find(unacked.first_queue());
-  // A queue with message groups tracks each message separately, so charge `budget` per message
-  // rather than per range.
+  // `budget` limits the work per loop iteration and normally counts ranges. With message groups it
+  // counts messages, because each message is processed separately.
   const bool groups = lane != nullptr && lane->groups;
   Unacked::Limit limit{budget};
   if (groups) limit.messages = budget;

@@ -77,14 +77,18 @@ class Subscriptions {
   /// Calls after_change() when the consumer has no tasks left. May destroy `consumer` before
   /// returning.
   void add_task(Consumer& consumer, IncrementalTaskQueue::Task work);
-  /// Moves the consumer's unsettled deliveries in `numbers` to `taken`, oldest first. Subtracts the
-  /// work done from `budget` and stops at zero. Returns how many messages were moved.
+  /// Removes the consumer's unsettled deliveries in the range `numbers`, and appends them to
+  /// `taken`, oldest first. Returns how many were removed.
+  ///
+  /// Stops early when `budget` reaches 0. Each range of consecutive messages costs one unit. In a
+  /// queue with message groups, each message does.
   std::uint64_t take(Consumer& consumer, NumberRange numbers, std::size_t& budget,
                      std::vector<Unacked::Run>& taken);
   /// Queues whose deliveries are paused until end_requeue(). The pause keeps newer messages from
   /// overtaking those being requeued.
   using PausedQueues = std::set<QueueId>;
-  /// Requeues the deliveries obtained from take(), and adds their queues to `queues`.
+  /// Requeues the deliveries obtained from take(). Pauses the affected queues and records them in
+  /// `queues`, which the caller must pass to end_requeue().
   void requeue(const std::vector<Unacked::Run>& runs, std::int64_t backoff_ms,
                PausedQueues& queues);
   /// Acts like requeue(), but does not increment the delivery counts.
@@ -107,7 +111,9 @@ class Subscriptions {
         : budget(std::make_shared<LinkBudget>(limits.peer_delivery_bytes, limits.peer_sessions)) {}
     std::shared_ptr<LinkBudget> budget;  // shared by the peer's consumers
     std::unordered_map<std::uint64_t, std::shared_ptr<Consumer>> consumers;
-    std::deque<std::uint64_t> gone;  // consumers whose queue was deleted, oldest first
+    // Consumers whose queue was deleted, oldest first. Used to evict the oldest when there are more
+    // than kMaxOrphanedConsumers.
+    std::deque<std::uint64_t> gone;
   };
 
   Peer& peer_of(PeerId peer) { return peers_.try_emplace(peer, limits_).first->second; }
@@ -126,8 +132,8 @@ class Subscriptions {
                                 bool timed_out);
   /// Requeues all of the consumer's unsettled deliveries.
   void requeue_all(Consumer& consumer);
-  /// Pauses the queue and adds it to `queues`. Returns the lane (per-priority sub-queue) with id
-  /// `queue`, or null if it was deleted.
+  /// Pauses deliveries from `queue` until end_requeue(), and records the pause in `queues`. Returns
+  /// the sub-queue (Lane) to requeue into, or null if the queue was deleted.
   Lane* begin_requeue(QueueId queue, PausedQueues& queues);
   /// Returns why exclusivity forbids the subscription, or an empty string if it is allowed.
   static std::string refusal_of(const HostedQueue& hosted, const v1::Subscribe& terms);

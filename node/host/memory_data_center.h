@@ -35,16 +35,20 @@ class MemoryDataCenter {
     std::uint64_t memory_limit = 512ull << 20;
     std::uint64_t free_disk_limit = 1ull << 30;
     std::uint64_t backup_bytes_per_second = 64ull << 20;
-    std::string backup_directory{};  // backups must be inside it; empty allows any path
+    /// Backups may be written only under this directory. If empty, any path is allowed.
+    std::string backup_directory{};
     std::uint64_t checkpoint_wal_bytes = 256ull << 20;
     Duration checkpoint_interval = std::chrono::minutes(5);
-    bool durability_sync = true;  // cluster default; x-durability overrides it per queue
+    /// Whether publishes are synced to disk before they are confirmed. A queue can override this
+    /// default with its x-durability argument.
+    bool durability_sync = true;
     std::uint32_t durability_interval_ms = 0;
-    /// Per-router limits on delivery bytes in flight and on sessions.
+    /// The maximum number of delivery bytes in flight to one router.
     std::uint64_t peer_delivery_bytes = 512ull << 20;
+    /// The maximum number of client sessions per router.
     std::uint64_t peer_sessions = 10'000;
-    /// Number of routers in the cluster. Each may resubscribe its consumers after this node
-    /// restarts.
+    /// The number of routers in the cluster. After a restart, the node briefly waits for all of
+    /// them to resubscribe their consumers.
     std::size_t routers = 0;
     /// A random number that identifies this start of the node process.
     std::uint64_t incarnation = 0;
@@ -98,7 +102,7 @@ class MemoryDataCenter {
 
   void on_publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
   void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
-  /// Records that the router has resubscribed all consumers from its previous link.
+  /// Called when a router has reconnected and finished resubscribing its consumers.
   void on_consumers_resumed(PeerId peer);
   void on_settle(PeerId peer, const v1::PeerSettle& settle);
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
@@ -107,7 +111,8 @@ class MemoryDataCenter {
 
   // ---- Event loop
 
-  /// Applies a commit reported by DiskDataCenter::poll().
+  /// Applies the shard's log records through index `up_to`. Call when DiskDataCenter::poll()
+  /// reports that they are committed.
   void on_committed(ShardId shard, LogIndex up_to);
   /// Runs timeouts and periodic maintenance. Call about every 100 ms.
   void on_tick(TimePoint now, std::int64_t wall_ms);
@@ -127,7 +132,8 @@ class MemoryDataCenter {
 
   /// Returns true while publishes are refused.
   bool blocked() const;
-  /// Returns message counts, resource usage and the reason for any block on publishes.
+  /// Returns the node's message counts and resource usage. If publishing is blocked, includes the
+  /// reason.
   v1::NodeState state() const;
 
  private:

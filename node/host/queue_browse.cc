@@ -14,14 +14,15 @@ namespace {
 
 constexpr std::uint64_t kDefaultPageBytes = 1u << 20;
 constexpr std::uint64_t kMaxPageBytes = 8u << 20;
-/// Overhead charged per message, in addition to its header and body.
+/// Each message counts this many bytes toward the page size limit, on top of its header and body.
 constexpr std::uint64_t kPageBytesPerMessage = 64;
 /// A browse position identifies a message in a queue. The high 16 bits select the priority level,
 /// where 0 is the queue's highest. The low 48 bits hold the sequence number within that level.
 constexpr int kLanesShift = 48;
 constexpr std::uint64_t kSequenceMask = (std::uint64_t{1} << kLanesShift) - 1;
 
-/// Returns a prefix of `runs` of about `max_bytes`, with at least one message.
+/// Returns the messages for one page. Takes messages from the front of `runs` until their total
+/// size reaches `max_bytes`.
 std::vector<MessageRun> page_prefix(const std::vector<MessageRun>& runs, std::uint64_t max_bytes) {
   std::vector<MessageRun> kept;
   std::uint64_t bytes = 0;

@@ -33,7 +33,8 @@ class QueueBrowse {
     Sequence after;
     std::uint64_t max_bytes = 0;
     std::uint64_t corrupt = 0;
-    std::uint64_t lanes_before = 0;  // number of priority levels above the one being read
+    /// The priority level being read, counted from the top. 0 means the queue's highest priority.
+    std::uint64_t lanes_before = 0;
     bool more_lanes = false;
     bool delayed = false;
   };

@@ -20,8 +20,8 @@ namespace segue::node {
 /// node-wide requests: garbage collection, backup and virtual host sizes. Reactor thread only.
 class QueueRequests {
  public:
-  /// `backup` supplies all backup options except the target, which each request specifies. The
-  /// references must outlive this object.
+  /// `backup` holds the options for all backups. Its target directory is ignored, because each
+  /// backup request names its own. The references must outlive this object.
   QueueRequests(const storage::BackupOptions& backup, storage::DiskDataCenter& disk,
                 QueueTable& queues, ShardTable& shards, QueueGets& gets, QueueBrowse& browse,
                 UnusedQueues& unused, IncrementalTaskQueue& tasks, PeerOutput& output)

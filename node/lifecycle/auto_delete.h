@@ -9,9 +9,9 @@
 
 namespace segue::node {
 
-/// Deletes auto-delete queues after their last consumer leaves, repeating the catalog request every
-/// second until it succeeds. If a router's link failed, its consumers first get a grace period to
-/// reconnect. Reactor thread only.
+/// Deletes an auto-delete queue after its last consumer leaves. Asks the catalog to delete the
+/// queue, and retries every second. If the consumer was lost because its router disconnected, first
+/// waits 30 seconds for it to return. Reactor thread only.
 class AutoDelete {
  public:
   using Request = std::function<void(QueueId)>;
@@ -21,8 +21,8 @@ class AutoDelete {
       : queues_(queues), clock_(clock), request_(std::move(request)) {}
 
   void last_consumer_gone(HostedQueue& hosted, bool peer_lost);
-  /// Asks the catalog to delete the queue, which need not be auto-delete. The queue refuses new
-  /// consumers from now on.
+  /// Asks the catalog to delete the queue. The queue refuses new consumers from now on. Also works
+  /// for queues that were not declared auto-delete.
   void request_deletion(HostedQueue& hosted);
   void on_tick();
 
@@ -30,8 +30,10 @@ class AutoDelete {
   QueueTable& queues_;
   const LoopTime& clock_;
   Request request_;
-  std::map<QueueId, TimePoint> grace_;     // deadline for consumers to reconnect
-  std::map<QueueId, TimePoint> retry_at_;  // when to repeat each deletion request
+  // Queues that lost their last consumer when a router disconnected. Each is deleted at the given
+  // time unless it has a consumer again.
+  std::map<QueueId, TimePoint> grace_;
+  std::map<QueueId, TimePoint> retry_at_;  // when to ask the catalog again to delete each queue
 };
 
 }  // namespace segue::node

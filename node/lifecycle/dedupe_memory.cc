@@ -28,8 +28,9 @@ void DedupeMemory::on_tick(TimePoint now, std::int64_t wall_ms) {
   if (total > memory_.ids_limit()) shrink(now, total);
 }
 
-// Brings the deduplication windows back toward their shared memory limit. Computes a size cap at
-// which they would all fit, then evicts the oldest ids from each window above that cap.
+// Evicts deduplication ids because all queues together exceed the memory limit for ids. First
+// computes a per-queue size cap that would bring the total within the limit. Then evicts the oldest
+// ids of each queue that exceeds the cap.
 void DedupeMemory::shrink(TimePoint now, std::uint64_t total) {
   std::vector<HostedQueue*> largest;
   for (std::size_t i = 0; i < queues_.dedupes().size(); ++i) {

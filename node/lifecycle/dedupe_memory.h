@@ -19,7 +19,8 @@ class DedupeMemory {
   DedupeMemory(QueueTable& queues, const MemoryBudget& memory, Logger& log)
       : queues_(queues), memory_(memory), log_(log) {}
 
-  /// Evicts a bounded number of ids. Call about every 100 ms.
+  /// Evicts expired or excess deduplication ids, a limited number per call. Call about every 100
+  /// ms.
   void on_tick(TimePoint now, std::int64_t wall_ms);
 
  private:

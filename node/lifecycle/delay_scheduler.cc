@@ -10,17 +10,17 @@ namespace segue::node {
 
 namespace {
 
-/// Max messages per log record.
+/// The maximum number of delayed messages that one log record enqueues when they become due.
 constexpr std::size_t kMaxDuePerRecord = 1000;
 /// How long before its due time a message is prefetched.
 constexpr std::int64_t kAheadMs = 1000;
 constexpr std::size_t kMaxPrefetchedDue = 4096;
 constexpr std::size_t kMaxDueLoads = 128;
 constexpr std::size_t kMaxDueExamined = 4096;
-/// Max bytes per read of consecutive messages.
+/// The maximum bytes of delayed messages to load in one disk read.
 constexpr std::size_t kDueLoadBytes = 256 << 10;
-/// Limits the due messages that wait for a log commit, counted in ranges of consecutive sequences.
-/// At this limit, a queue stops enqueueing due messages.
+/// A queue pauses enqueueing due messages when too many of them are waiting for a log commit. This
+/// is the limit. A range of consecutive messages counts as one.
 constexpr std::size_t kMaxUncommittedDue = 20'000;
 /// Delay before retrying messages that could not be enqueued.
 constexpr std::int64_t kRetryMs = 100;
@@ -85,8 +85,8 @@ void DelayScheduler::set_timer(QueueId id, LaneState& state, std::int64_t wake_m
 
 std::int64_t DelayScheduler::next_step(const Lane& lane, const LaneState& state) const {
   const Due* const first = lane.schedule->first();
-  // The schedule is empty, for example because its messages were cancelled. If it needs refilling,
-  // run step() again now. No other event is guaranteed to start the refill.
+  // The in-memory schedule is empty, but more delayed messages may be stored. If so, run step()
+  // again now to scan for them, because nothing else is sure to start that scan.
   if (first == nullptr) return lane.schedule->wants_scan() ? clock_.wall_ms : 0;
   std::int64_t next = first->due_ms;
   if (next <= clock_.wall_ms) {
@@ -141,8 +141,8 @@ std::optional<DelayScheduler::Gathered> DelayScheduler::gather(Lane& lane, LaneS
       builder.add(run->batch, run->begin, 1);
       gathered.messages.push_back(message);
     } else {
-      // This message is due but not in memory, so load it now. Prefetching misses a message that is
-      // spilled or published shortly before its due time.
+      // This message is due but was not prefetched, so load it now. This happens if it was
+      // published or paged out to disk just before its due time.
       if (!state.loading.contains(message.sequence)) {
         load(lane.queue.id(), state, {message.sequence});
         state.prefetched_through = message;
@@ -264,7 +264,7 @@ void DelayScheduler::discard_corrupt(Lane& lane, const storage::LoadedMessages& 
 
 void DelayScheduler::begin_scan(Lane& lane, LaneState& state) {
   lane.schedule->begin_scan();
-  // Scan the messages that are only in memory here. scan_disk() covers those in segment files.
+  // Schedule the messages that are not yet written to segment files. scan_disk() handles the rest.
   state.scan_end = lane.queue.window().written_through();
   state.scanned_through = Sequence{0};
   std::vector<MessageRun> runs;

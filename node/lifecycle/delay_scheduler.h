@@ -53,13 +53,13 @@ class DelayScheduler {
   using Due = storage::DueMessage;
   /// The scheduling state of one queue's delayed messages.
   struct LaneState {
-    std::map<Sequence, MessageRun> loaded;  // prefetched from disk; each run holds one message
+    std::map<Sequence, MessageRun> loaded;  // messages prefetched from disk, one per entry
     std::set<Sequence> loading;
-    Due prefetched_through;  // last schedule entry considered for prefetching
+    Due prefetched_through;  // prefetching resumes after this delayed message
     Sequence scanned_through;
     Sequence scan_end;
-    std::int64_t wake_ms = 0;    // key in timers_, or 0 if no timer is set
-    std::int64_t paused_ms = 0;  // no messages are enqueued before this time
+    std::int64_t wake_ms = 0;    // wall-clock time at which the queue's timer fires; 0 if unset
+    std::int64_t paused_ms = 0;  // wall-clock time to retry a failed read or enqueue; 0 if none
   };
   struct Gathered {
     std::vector<Due> messages;
@@ -68,7 +68,8 @@ class DelayScheduler {
 
   void step(Lane& lane, LaneState& state);
   void set_timer(QueueId id, LaneState& state, std::int64_t wake_ms);
-  /// Returns the wall-clock time of the next step(), or 0 if a commit or disk read will trigger it.
+  /// Returns the wall-clock time at which to process `lane` again. Returns 0 if no timer is needed,
+  /// for example because a pending disk read will wake the scheduler.
   std::int64_t next_step(const Lane& lane, const LaneState& state) const;
   void forget(QueueId id);
 

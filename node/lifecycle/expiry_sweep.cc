@@ -20,8 +20,8 @@ constexpr std::size_t kMaxExpiredRanges = 8192;
 constexpr std::uint64_t kSweepNsPerIteration = 3'000'000;
 /// Max concurrent disk scans.
 constexpr std::size_t kMaxExpiryScans = 4;
-/// Limits a queue's backlog of uncommitted removals, counted in message ranges. At this limit, the
-/// queue's expiry scan on disk is postponed.
+/// Keeps expiry from outrunning the WAL. A queue's disk scan is postponed while this many ranges of
+/// removed messages are waiting to be committed.
 constexpr std::size_t kMaxUncommittedExpired = 50'000;
 
 }  // namespace

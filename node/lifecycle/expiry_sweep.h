@@ -51,9 +51,10 @@ class ExpirySweep {
   ShardTable& shards_;
   const LoopTime& clock_;
   std::deque<Cursor> cursors_;
-  std::size_t scans_ = 0;  // disk scans in flight
+  std::size_t scans_ = 0;  // number of disk scans in progress
   bool sweeping_ = false;
-  std::uint64_t cost_ns_ = 0;  // estimated CPU time of the current sweep
+  /// The estimated CPU time that the current sweep has used. A costly sweep delays the next one.
+  std::uint64_t cost_ns_ = 0;
   TimePoint next_{};
 };
 

@@ -10,8 +10,9 @@ void MaxLengthEnforcer::end_iteration() {
   std::size_t budget = IncrementalTaskQueue::kRangesPerIteration;
   HostedQueue* unfinished = nullptr;
   for (HostedQueue* hosted : queues_.over_length().take_all()) {
-    // Postpone this queue if the iteration's work budget is used up. Also postpone it during a
-    // requeue, which pauses deliveries. Consumers may take the excess messages afterwards.
+    // Trim this queue later if this loop iteration has reached its work limit. Also wait while
+    // messages are being requeued. Deliveries are paused then, and consumers may drain the excess
+    // once they resume.
     if (budget == 0 || hosted->pending_requeues > 0) {
       queues_.over_length().add(*hosted);
       continue;
@@ -19,7 +20,8 @@ void MaxLengthEnforcer::end_iteration() {
     drop_head(*hosted, budget);
     if (budget == 0) unfinished = hosted;
   }
-  // For fairness, the queue that used up the budget goes last in the next iteration.
+  // Move the queue that hit the work limit to the back of the list, so that it cannot starve the
+  // other queues.
   if (unfinished != nullptr) queues_.note_length(*unfinished);
 }
 

@@ -20,7 +20,7 @@ class UnusedQueues {
   UnusedQueues(QueueTable& queues, AutoDelete& auto_delete, const LoopTime& clock)
       : queues_(queues), auto_delete_(auto_delete), clock_(clock) {}
 
-  /// Restarts the queue's timer. Call when it is used or its settings change.
+  /// Restarts the queue's x-expires timer. Call when the queue is used or its settings change.
   void touch(const HostedQueue& hosted);
   void on_tick();
 

@@ -5,8 +5,9 @@
 
 namespace segue::node {
 
-/// Narrows down, during log replay, which messages of missing segment files are really lost.
-/// Removes a message from `missing` if `command` contains it, settles it or deletes its queue.
+/// Helps recovery decide whether a missing segment file means that messages were lost. Call it for
+/// each replayed command. A message is not lost if `command` enqueues it, settles it or deletes its
+/// queue. Such messages are removed from `missing`.
 void track_replayed_command(const ShardCommand& command, storage::MissingMessages& missing);
 
 }  // namespace segue::node

@@ -14,7 +14,9 @@ struct Proposal {
   std::string command;              // a serialized v1::ShardCommand or v1::CatalogEntry
   std::vector<SharedBytes> bodies;  // message bodies, if the command is an enqueue
   bool sync = true;                 // true: commit after fsync; false: commit once written
-  bool uses_reserve = false;        // may use the WAL space kept for acks on a full disk
+  /// If true, the command may use the WAL's reserved space. The reserve lets acks be logged even
+  /// when the disk is full.
+  bool uses_reserve = false;
 };
 
 /// The log of one shard. The leader proposes commands. Committed commands are applied in order on

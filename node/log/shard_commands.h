@@ -20,13 +20,14 @@ namespace segue::node {
 struct EnqueueTarget {
   QueueId queue;
   Sequence first;
-  std::vector<std::uint32_t> positions;  // indexes into the batch; empty means all
-  /// The highest sequence that the queue may deliver, or 0 to leave it unchanged. After a restart,
-  /// messages up to this sequence are flagged as redelivered.
+  /// The batch indexes of the messages that go to this queue. If empty, the whole batch does.
+  std::vector<std::uint32_t> positions;
+  /// Allows the queue to deliver messages up to this sequence number. After a restart, those
+  /// messages are flagged as redelivered. 0 keeps the previous limit.
   Sequence mark;
   DedupeLimits dedupe{};  // the queue's deduplication limits, if enabled
-  /// If not 0, the queue is full and the messages are dead-lettered at once. They are numbered from
-  /// this value; see DeadRanges::first_number.
+  /// Nonzero if the messages are dead-lettered at once because the queue is full. Each queue
+  /// numbers its dead letters, and the first of these messages gets this number.
   std::uint64_t first_dead_number = 0;
 
   std::uint32_t count(const MessageBatch& batch) const {
@@ -37,7 +38,9 @@ struct EnqueueTarget {
 struct QueueRanges {
   QueueId queue;
   std::vector<NumberRange> sequences;
-  std::int64_t retry_at_ms = 0;  // requeues only: end of the backoff, or 0 for none
+  /// The time at which requeued messages may be delivered again, or 0 for immediately. Used only in
+  /// a RequeueCommand.
+  std::int64_t retry_at_ms = 0;
 };
 
 struct EnqueueCommand {
@@ -68,7 +71,8 @@ struct DeleteQueueCommand {
 struct DeliveryMarkCommand {
   QueueId queue;
   Sequence mark;
-  bool had_consumer = false;  // records that an auto-delete queue has had a consumer
+  /// True once an auto-delete queue has had a consumer. Only then may it be deleted automatically.
+  bool had_consumer = false;
 };
 
 struct DeadRanges {

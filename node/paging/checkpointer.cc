@@ -65,7 +65,8 @@ void Checkpointer::step() {
     if (stores.empty()) {
       write();
     } else if (shutting_down_ && flusher_.paused()) {
-      // Flushing failed and shutdown cannot wait. Skip the shard; the log still has its messages.
+      // Writing messages to segments failed, and shutdown cannot wait for a retry. Skip this
+      // shard's checkpoint. Its messages are still in the WAL.
       current_.reset();
     }
   }

@@ -18,10 +18,11 @@
 
 namespace segue::node {
 
-/// Checkpoints shards so that log files can be reused. Runs when the log has grown, when a change
-/// is older than the interval, and at shutdown. Handles one shard at a time without blocking the
-/// loop: captures its state, flushes its messages to segments, then writes the checkpoint. Reactor
-/// thread only.
+/// Checkpoints shards so that WAL files can be recycled. Checkpoints are due after the WAL grows by
+/// Options::wal_bytes, Options::interval after a shard changes, and at shutdown.
+///
+/// A checkpoint captures the shard's state, flushes its messages to segment files, and then writes
+/// the state to disk. One checkpoint runs at a time. Never blocks. Reactor thread only.
 class Checkpointer {
  public:
   struct Options {
@@ -60,7 +61,8 @@ class Checkpointer {
     ShardId shard;
     LogIndex applied;
     std::string state;
-    /// For each queue, the last message that must be in a segment before the checkpoint is written.
+    /// The checkpoint waits until each queue listed here is flushed to segment files up to the
+    /// given sequence number.
     std::vector<std::pair<QueueId, Sequence>> stores;
     bool writing = false;
   };

@@ -23,8 +23,8 @@ class QueueFlusher {
                AdmissionControl& gate, const LoopTime& clock, Logger& log)
       : disk_(disk), queues_(queues), memory_(memory), gate_(gate), clock_(clock), log_(log) {}
 
-  /// Schedules writing the queue's messages up to `through` to segment files. Poll
-  /// MessageWindow::is_written() for completion.
+  /// Schedules a write of the queue's messages to segment files, up to and including sequence
+  /// number `through`. Poll MessageWindow::is_written() for completion.
   void request_flush(Lane& lane, Sequence through);
   /// Starts writes up to the in-flight limit. Call once per loop iteration.
   void step();
@@ -43,7 +43,7 @@ class QueueFlusher {
   const LoopTime& clock_;
   Logger& log_;
   std::map<QueueId, Sequence> wanted_;
-  std::deque<QueueId> waiting_;  // queues in wanted_ with no write in flight
+  std::deque<QueueId> waiting_;  // queues that need flushing and are waiting to start a write
   std::uint64_t bytes_in_flight_ = 0;
   TimePoint paused_until_{};
 };

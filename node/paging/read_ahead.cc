@@ -12,8 +12,10 @@ constexpr std::uint64_t kMaxWindow = 8 << 20;
 constexpr std::uint64_t kMinWindow = 64 << 10;
 constexpr std::uint64_t kMaxLoad = 4 << 20;
 constexpr std::uint64_t kMaxLoads = 32;
-constexpr int kMaxDeferredVisits = 16;          // max deferred reads retried per loop iteration
-constexpr std::uint32_t kMaxBackoffTicks = 64;  // max wait before retrying a failed read
+// Disk reads are postponed while memory is low. Each loop iteration retries at most this many.
+constexpr int kMaxDeferredVisits = 16;
+// The longest wait before retrying a failed disk read, in timer ticks.
+constexpr std::uint32_t kMaxBackoffTicks = 64;
 
 }  // namespace
 

@@ -13,9 +13,9 @@
 
 namespace segue::node {
 
-/// Prefetches spilled messages so that consumers do not wait for the disk. Each consumed queue
-/// issues one read at a time until it has prefetched window() bytes. All queues share a fixed
-/// fraction of the memory budget. Reactor thread only.
+/// Prefetches messages from disk so that consumers do not wait for reads. A queue with consumers
+/// issues one read at a time, until it reaches its prefetch limit. The limit is the queue's share
+/// of a fixed fraction of the node's memory. Reactor thread only.
 class ReadAhead {
  public:
   /// The references must outlive this object and its pending disk reads.
@@ -34,8 +34,8 @@ class ReadAhead {
   void on_tick();
 
  private:
-  /// Returns true if `lane` may read from disk although memory is low. This requires that its next
-  /// message is not in memory, and that no queue has a read in flight.
+  /// Returns true if the queue may read from disk although memory is low. The read is allowed only
+  /// if the queue's next message is not in memory and no other read is in flight.
   bool may_read_on_low_memory(const Lane& lane) const;
   /// Starts at most one of the reads that were deferred for lack of memory. Queues take turns.
   void resume_one();
@@ -54,9 +54,9 @@ class ReadAhead {
   std::uint64_t loads_ = 0;       // reads in flight
   std::vector<QueueId> waiting_;  // queues blocked by the limit on concurrent reads
   std::set<QueueId> deferred_;    // queues blocked by low memory
-  QueueId last_visited_;          // round-robin position in deferred_
+  QueueId last_visited_;          // the deferred queue retried last; the next retry starts after it
   struct Failed {
-    std::uint32_t times = 0;  // consecutive failures
+    std::uint32_t times = 0;  // number of consecutive failed reads
     std::uint32_t ticks = 0;  // ticks until the next retry
   };
   std::map<QueueId, Failed> failed_;

@@ -44,7 +44,8 @@ void Spiller::spill() {
   const std::uint64_t surplus = memory_.surplus();
   const std::uint64_t window = read_ahead_.window();
   std::uint64_t freed = 0;
-  std::uint64_t flushing = flusher_.bytes_in_flight();  // bytes that can be freed once written
+  // Count the messages being written to disk, because their memory can be freed soon.
+  std::uint64_t flushing = flusher_.bytes_in_flight();
   const std::vector<Lane*> queues = largest();
   for (Lane* lane : queues) {
     if (freed + flushing >= surplus) return;
@@ -73,7 +74,9 @@ void Spiller::on_tick() {
     if (lane.queue.has_memory()) {
       ++swept_;
     } else {
-      list.remove(lane);  // the last queue moves to index swept_, so do not advance
+      // remove() fills this slot with the list's last queue. Leave `swept_` as is to visit that
+      // queue next.
+      list.remove(lane);
     }
     if (swept_ == 0 && i > 0) break;
   }

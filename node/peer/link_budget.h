@@ -10,15 +10,16 @@ namespace segue::node {
 
 class Consumer;
 
-/// Limits the delivery bytes in flight to one router, and divides them so that stalled clients
-/// cannot starve the others.
+/// Limits the delivery bytes in flight to one router. Divides the limit among client sessions, so
+/// that stalled clients cannot starve the others.
 ///
-/// Half of the limit is a common pool. A session stops drawing from the pool once its bytes in
-/// flight equal the pool's free bytes. A stalled session therefore leaves room for others.
+/// Half of the limit is a shared pool. A session may take from the pool only while it holds fewer
+/// bytes than remain free.
 ///
-/// The other half is divided equally among the maximum number of sessions. Each session's share is
-/// guaranteed, and admits at least one message of any size. The total can therefore exceed the
-/// limit by one message per session. Reactor thread only.
+/// The other half is reserved in equal shares, one for each possible session. A share always allows
+/// one message of any size. The total can therefore exceed the limit by one message per session.
+///
+/// Reactor thread only.
 class LinkBudget {
  public:
   /// A client's session at the router.
@@ -49,13 +50,13 @@ class LinkBudget {
   /// result permits at least one message, however large.
   std::uint64_t room(const Session& session, std::uint64_t consumer_bytes) const {
     const std::uint64_t free = common_ > bytes_ ? common_ - bytes_ : 0;
-    // The session may grow until `session.bytes` equals `free`. Each byte granted raises the first
-    // and lowers the second, so they meet halfway.
+    // A session may hold only as many bytes as it leaves free in the shared pool. Granting bytes
+    // also shrinks the pool, so grant half of the difference.
     const std::uint64_t of_common = session.bytes < free ? (free - session.bytes + 1) / 2 : 0;
     const std::uint64_t of_share = session.bytes < share_ ? share_ - session.bytes : 0;
     if (const std::uint64_t room = std::max(of_common, of_share); room > 0) return room;
-    // The session has used up its budget. Still allow one message to a consumer with nothing in
-    // flight, so that the session's stalled consumers cannot starve it.
+    // The session has used up its budget. If this consumer has nothing in flight, allow it one
+    // message anyway. Otherwise a stalled consumer in the same session could starve it.
     return consumer_bytes == 0 && free > 0 ? 1 : 0;
   }
   void add(Session& session, std::uint64_t bytes) {
@@ -77,9 +78,10 @@ class LinkBudget {
     waiting_.erase(position);
     to_visit_ = std::min(to_visit_, waiting_.size());
   }
-  /// Returns true if some waiting consumers have not been checked since bytes were last freed.
+  /// Returns true if some blocked consumers should be retried, because bytes were freed since their
+  /// last attempt.
   bool has_to_visit() const { return to_visit_ > 0; }
-  /// Returns the next consumer to check and moves it to the end of the wait list.
+  /// Returns the next blocked consumer to retry, and moves it to the end of the wait list.
   Consumer& visit_next() {
     --to_visit_;
     waiting_.splice(waiting_.end(), waiting_, waiting_.begin());
@@ -92,7 +94,7 @@ class LinkBudget {
   std::uint64_t bytes_ = 0;
   std::unordered_map<std::uint64_t, Session> sessions_;
   std::list<Consumer*> waiting_;
-  std::size_t to_visit_ = 0;  // unchecked consumers at the front of waiting_
+  std::size_t to_visit_ = 0;  // how many consumers at the front of waiting_ are due for a retry
 };
 
 }  // namespace segue::node

@@ -56,7 +56,9 @@ struct LinkServer::Peer {
   bool dirty = false;
   bool failed = false;
   TimePoint state_sent_at{};
-  std::deque<WireMessage> held;  // frames that need a newer catalog on this node, oldest first
+  /// Received frames that wait until this node's catalog catches up with the sender's, oldest
+  /// first.
+  std::deque<WireMessage> held;
   std::size_t held_bytes = 0;
 };
 
@@ -220,7 +222,8 @@ void LinkServer::on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame
 }
 
 bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
-  // Never postpone a subscription to catalog changes: the peer needs the reply to get in sync.
+  // Handle a request for catalog updates immediately. The peer needs the reply to synchronize its
+  // catalog.
   if (frame.has_catalog_follow()) return false;
   if (frame.catalog_index() > applied_.index.value && options_.catalog_leader) {
     fail(
@@ -315,7 +318,7 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   now_ = now;
   for (const auto& [id, peer] : peers_) {
     // Send the node's state once per heartbeat interval, or at once if `blocked_reason` changed.
-    // Heartbeats cannot do this, because a busy link sends none.
+    // The state needs its own frame, because a busy link sends no heartbeats that could carry it.
     if (!notify && now - peer->state_sent_at < options_.heartbeat) continue;
     peer->state_sent_at = now;
     v1::NodeFrame frame;

@@ -52,7 +52,7 @@ class LinkServer final : public PeerOutput {
     std::uint64_t publish_window_bytes = 64ull << 20;
     /// Max bytes of frames buffered per peer while this node's catalog lags behind the peer's.
     std::size_t held_bytes = 128ull << 20;
-    std::uint32_t pid = 0;  // this process's id on `machine`
+    std::uint32_t pid = 0;  // this node's process id, sent to peers in the handshake
     std::string machine = {};
   };
 
@@ -69,9 +69,8 @@ class LinkServer final : public PeerOutput {
   /// Sends heartbeats and closes timed-out links. Call when next_timer() is reached.
   void on_timers(TimePoint now);
   TimePoint next_timer() const;
-  /// Reports that this node's catalog has advanced to `applied`. Dispatches the frames that were
-  /// held back until the catalog caught up. Returns false, doing nothing, if the catalog index is
-  /// unchanged.
+  /// Call when this node's catalog advances to version `applied`. Dispatches the received frames
+  /// that were waiting for that version. Returns false if the version has not changed.
   bool set_catalog(const CatalogPosition& applied, TimePoint now);
   /// Sets the node state reported in heartbeats. Sends it immediately if the reason for blocking
   /// publishes has changed.
@@ -111,7 +110,8 @@ class LinkServer final : public PeerOutput {
 
   void transmit(Peer& peer, v1::NodeFrame& frame, const std::vector<SharedBytes>& bodies);
   void send_close(const std::string& route, std::uint64_t epoch, const Status& reason);
-  /// Marks the link as failed. Safe to call anywhere, because removal is left to reap().
+  /// Marks the peer's link as failed. The Peer object stays valid until reap() removes it, so this
+  /// is safe to call while iterating over the peers.
   void fail(Peer& peer, const Status& reason, Notify notify);
   void reap();
   PeerOutbox* outbox(PeerId id);

@@ -58,8 +58,8 @@ void PeerOutbox::flush() {
   flush_queue_replies();
 }
 
-// The flush functions below avoid a copy by lending each protobuf message to frame_ during the
-// send.
+// To avoid a copy, the flush functions attach each protobuf message to `frame_` by pointer. They
+// detach it after sending, so that `frame_` does not free it.
 
 void PeerOutbox::flush_feed() {
   for (v1::CatalogFeed& feed : feeds_) {

@@ -18,7 +18,8 @@ class PeerOutput {
  public:
   virtual ~PeerOutput() = default;
   virtual void confirm(PeerId peer, v1::ShardConfirm confirm) = 0;
-  /// Requires that delivery.body_bytes is the total size of `bodies`.
+  /// Sends messages to `peer` for a consumer. `delivery.body_bytes` must equal the total size of
+  /// `bodies`.
   virtual void deliver(PeerId peer, v1::NodeDelivery delivery, std::vector<SharedBytes> bodies) = 0;
   virtual void consumer_event(PeerId peer, v1::ConsumerEvent event) = 0;
   /// Replies to a queue request. If the reply delivers messages, `bodies` holds their bodies.

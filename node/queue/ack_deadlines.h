@@ -19,8 +19,9 @@ class AckDeadlines {
  public:
   /// Sets the deadline of the deliveries `numbers`, replacing any earlier setting.
   void set(Consumer& consumer, NumberRange numbers, TimePoint until);
-  /// Call when the consumer has settled all deliveries below `number`. Drops their deadlines, but
-  /// keeps a range that is only partly settled.
+  /// Drops deadlines that are no longer needed. Requires that the consumer has settled all delivery
+  /// tags below `number`. A range of tags that shares one deadline is dropped only when the whole
+  /// range is below `number`.
   void settled_below(Consumer& consumer, std::uint64_t number);
   /// Drops all deadlines of `consumer`.
   void forget(Consumer& consumer);
@@ -39,8 +40,11 @@ class AckDeadlines {
     TimePoint until;
   };
   struct Deadlines {
-    std::map<std::uint64_t, Deadline> by_first;  // disjoint ranges, keyed by first delivery number
-    TimePoint earliest = TimePoint::max();       // lower bound of all deadlines
+    // One deadline per range of delivery tags, keyed by the range's first tag. Ranges do not
+    // overlap.
+    std::map<std::uint64_t, Deadline> by_first;
+    // No deadline falls before this time, so take_due() can skip the consumer until then.
+    TimePoint earliest = TimePoint::max();
   };
   static void erase_range(Deadlines& deadlines, NumberRange numbers);
 

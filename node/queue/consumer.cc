@@ -58,8 +58,8 @@ void Consumer::attach_budget(std::shared_ptr<LinkBudget> budget, std::uint64_t s
 void Consumer::on_queue_deleted() {
   stop();
   queue_gone_ = true;
-  // Release the bytes in flight. The router has dropped this consumer and will never report them as
-  // received.
+  // Stop counting this consumer's in-flight deliveries for flow control. The router has dropped the
+  // consumer, so it will never confirm receiving them.
   release(window_.bytes());
   window_.clear();
 }

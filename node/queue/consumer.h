@@ -31,8 +31,8 @@ class DeliveryWindow {
     in_flight_.push_back({last_number, bytes});
     bytes_ += bytes;
   }
-  /// Records that the deliveries up to tag `number` have arrived. A batch stays counted until all
-  /// of it has arrived.
+  /// Records that the client has received the deliveries up to tag `number`. A partly received
+  /// batch still counts as in flight in full.
   void received(std::uint64_t number) {
     while (!in_flight_.empty() && in_flight_.front().last_number <= number) {
       bytes_ -= in_flight_.front().bytes;
@@ -75,8 +75,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
     prefetch_count_ = count;
     prefetch_bytes_ = bytes;
   }
-  /// Returns the subscribed queue. Returns null after stop(), or if this object is for get
-  /// requests.
+  /// Returns the subscribed queue. Returns null after stop(). Also returns null if this Consumer
+  /// only tracks messages fetched with Get.
   HostedQueue* queue() const { return queue_; }
   /// Stops deliveries. Outstanding deliveries can still be settled.
   void stop() {
@@ -88,9 +88,9 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Stops the consumer because its queue was deleted. Late settlements are then not errors.
   void on_queue_deleted();
   bool queue_gone() const { return queue_gone_; }
-  /// Returns the queue if it uses single active consumer and this consumer is active or on standby.
-  /// Otherwise returns null. A cancelled consumer keeps its place in line until it has settled its
-  /// deliveries.
+  /// Returns the single-active-consumer queue on which this consumer is active or on standby, or
+  /// null if there is none. After a cancel, still returns the queue until the consumer has settled
+  /// all its deliveries.
   HostedQueue* in_line_of() const { return in_line_of_; }
   bool for_gets() const { return queue_ == nullptr && !stopped_; }
   bool no_ack() const { return no_ack_; }
@@ -110,8 +110,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   const Unacked& unacked() const { return unacked_; }
   /// Returns the pending settle and requeue tasks, which run one at a time, in order.
   std::list<IncrementalTaskQueue::Task>& tasks() { return tasks_; }
-  /// Records that the deliveries up to tag `number` have arrived. Their bytes no longer count as in
-  /// flight.
+  /// Records that the client has received the deliveries up to tag `number`. Their bytes no longer
+  /// count as in flight.
   void received(std::uint64_t number);
 
   /// Returns the consumer's own acknowledgement timeout, or else `queue_timeout`. 0 means none.
@@ -130,9 +130,9 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
 
   /// Returns true if the consumer is in its queue's round-robin of consumers with credit.
   bool in_ring() const { return in_ring_; }
-  /// Registers this consumer to be resumed when fewer bytes are in flight to its router. Call when
-  /// the consumer runs out of credit. Does nothing if the consumer is at one of its own limits,
-  /// such as prefetch.
+  /// Puts this consumer on the waiting list of its router connection, which limits the bytes in
+  /// flight. The consumer resumes when the connection has room again. Call when has_credit()
+  /// becomes false. Does nothing if the consumer has reached a limit of its own, such as prefetch.
   void wait_for_room();
   void end_wait();
 

@@ -6,7 +6,7 @@ namespace segue::node {
 
 namespace {
 
-/// Returns the part of `range` that covers `sequences`, which must lie inside it.
+/// Returns a copy of `range` narrowed to `sequences`. Requires that `range` contains `sequences`.
 DeadLetters::Range part_of(const DeadLetters::Range& range, NumberRange sequences) {
   DeadLetters::Range part = range;
   part.first_number += sequences.first - range.sequences.first;

@@ -49,7 +49,8 @@ class DeadLetters {
   }
 
  private:
-  using BySequence = std::map<std::uint64_t, Range>;  // by first sequence
+  /// Ranges of dead letters, keyed by the sequence number of their first message.
+  using BySequence = std::map<std::uint64_t, Range>;
 
   void insert(const Range& range);
   BySequence::const_iterator find(std::uint64_t sequence) const;

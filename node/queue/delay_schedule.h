@@ -42,13 +42,14 @@ class DelaySchedule {
     return at == entries_.end() ? nullptr : &*at;
   }
 
-  /// Returns true if the index needs refilling: it is running low, and more delayed messages may
-  /// exist.
+  /// Returns true if a scan should refill the index, because few entries remain and some delayed
+  /// messages may not be indexed.
   bool wants_scan() const {
     return !scanning_ && horizon_ < kEnd && entries_.size() <= capacity_ / 4;
   }
-  /// Starts refilling the index. The caller must then offer() every stored message with a due time
-  /// in [horizon(), below()). Messages added during the scan are offered automatically.
+  /// Starts refilling the index. The caller must then scan the stored messages and pass them to
+  /// offer(). It may skip messages due outside [horizon(), below()), and new messages that it
+  /// passes to add().
   void begin_scan();
   bool scanning() const { return scanning_; }
   Due horizon() const { return horizon_; }
@@ -67,7 +68,8 @@ class DelaySchedule {
   std::set<Due> entries_;
   Due horizon_ = kEnd;
   bool scanning_ = false;
-  bool scan_stale_ = false;  // horizon_ changed during the scan, so its results are unusable
+  // Makes end_scan() discard its results. Set if the index was cleared or trimmed during the scan.
+  bool scan_stale_ = false;
   std::vector<Due> offered_;
   Due below_ = kEnd;
 };

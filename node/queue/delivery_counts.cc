@@ -31,7 +31,7 @@ void DeliveryCounts::split_at(std::uint64_t sequence) {
 void DeliveryCounts::increment(NumberRange range) {
   split_at(range.first);
   split_at(range.last + 1);
-  std::uint64_t next = range.first;  // the lowest sequence not yet incremented
+  std::uint64_t next = range.first;  // sequence number of the next message to count
   auto at = spans_.lower_bound(range.first);
   while (next <= range.last) {
     if (at == spans_.end() || at->first > next) {

@@ -15,7 +15,7 @@ class DeliveryCounts {
     std::uint64_t last = 0;
     std::uint32_t count = 0;
   };
-  using Map = std::map<std::uint64_t, Span>;  // by first sequence
+  using Map = std::map<std::uint64_t, Span>;  // keyed by each span's first sequence number
 
   bool empty() const { return spans_.empty(); }
   /// Returns how many deliveries of the message ended without an acknowledgement.
@@ -24,13 +24,15 @@ class DeliveryCounts {
   void increment(NumberRange range);
   /// Subtracts one from the count of each message in `range` that has an entry.
   void decrement(NumberRange range);
-  /// Sets the count of `range`. Requires that none of its messages has an entry.
+  /// Sets the delivery count of every message in `range`. Requires that none of them has a count
+  /// yet.
   void set(NumberRange range, std::uint32_t count) { spans_[range.first] = {range.last, count}; }
   void erase(NumberRange range);
   const Map& spans() const { return spans_; }
 
  private:
-  /// Splits the span that contains `sequence`, if any, so that a span starts there.
+  /// Splits the entry that covers `sequence` in two, so that the second part starts at `sequence`.
+  /// The counts of the two parts can then change independently.
   void split_at(std::uint64_t sequence);
   void merge_around(NumberRange range);
 

@@ -28,11 +28,11 @@ class DeliveryHistory {
 
   /// Counts one delivery that ended without an acknowledgement.
   void apply_requeue(NumberRange range) { counts_.edit().applied.increment(range); }
-  /// Raises the delivery counts of requeued messages provisionally, until the log commits the
-  /// requeue.
+  /// Increments the messages' delivery counts while their requeue is still uncommitted in the WAL.
+  /// end_proposed_requeue() undoes this temporary increment.
   void propose_requeue(NumberRange range) { counts_.edit().proposed.increment(range); }
   void end_proposed_requeue(NumberRange range) { counts_.edit().proposed.decrement(range); }
-  /// Flags the messages as redelivered without counting a delivery.
+  /// Flags the messages as redelivered, but leaves their delivery counts unchanged.
   void on_released(NumberRange range) { counts_.edit().released.add(range); }
   void erase(NumberRange range);
 
@@ -57,7 +57,9 @@ class DeliveryHistory {
   };
 
   Sequence mark_{0};
-  Sequence recovered_mark_{0};  // messages up to here may have been delivered before the restart
+  // Messages up to this sequence number are flagged as redelivered, because they may have been
+  // delivered before the node restarted.
+  Sequence recovered_mark_{0};
   Lazy<Counts> counts_;
 };
 

@@ -24,9 +24,9 @@ class ExpiryState {
 
   bool in_delay_lane() const { return delay_lane_; }
   const ExpiryRule& rule() const { return rule_; }
-  /// Sets the queue's TTL for both new and existing messages. kNoExpiration removes it. `end` is
-  /// the sequence of the next new message. Messages stored without an arrival time are treated as
-  /// arriving at `now_ms`.
+  /// Sets the queue's message TTL, which also applies to existing messages. Pass kNoExpiration for
+  /// no TTL. `end` is the sequence number that the next enqueued message will get. Messages without
+  /// a stored arrival time start aging when the TTL is enabled.
   void set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end);
   void on_enqueued(const MessageBatch& batch) {
     has_message_ttl_ = has_message_ttl_ || batch.can_expire();
@@ -54,8 +54,8 @@ class ExpiryState {
 
   /// Returns true if messages with a TTL of 0 arrived since the last end_zero_ttl_grace().
   bool has_zero_ttl_messages() const { return has_zero_ttl_; }
-  /// Lets messages with a TTL of 0 and a sequence below `end` expire. Call once they have had their
-  /// one chance at immediate delivery.
+  /// Allows messages with a TTL of 0 to expire. Applies to sequence numbers below `end`. Call after
+  /// trying once to deliver those messages.
   void end_zero_ttl_grace(Sequence end) {
     grace_from_ = end;
     has_zero_ttl_ = false;
@@ -64,7 +64,8 @@ class ExpiryState {
   /// Schedules `range` for another expiry scan. Requeued messages need one, because an earlier scan
   /// could not remove them while they were unacknowledged.
   void schedule_rescan(NumberRange range);
-  /// Returns and clears the scheduled range. Its `last` is 0 if nothing is scheduled.
+  /// Returns the range of messages that need another expiry scan, and clears it. Returns {0, 0} if
+  /// there are none.
   NumberRange take_rescan_range() { return std::exchange(rescan_, {}); }
 
  private:

@@ -18,8 +18,8 @@ namespace segue::node {
 
 struct HostedQueue;
 
-/// The value of a `*_slot` member when the queue is not in the corresponding work list (QueueList).
-/// Otherwise the member holds the queue's index in that list, which makes removal O(1).
+/// Means that a queue is not in a work list (QueueList). For each such list, a queue stores its
+/// index in a `*_slot` member, so that it can be removed in O(1).
 inline constexpr std::uint32_t kNoSlot = std::numeric_limits<std::uint32_t>::max();
 
 /// One FIFO sequence of messages, with its own id in the log and on disk. A queue has a lane for
@@ -41,7 +41,7 @@ struct Lane {
   std::uint32_t dead_slot = kNoSlot;
   std::uint32_t delay_slot = kNoSlot;
   std::uint32_t backoff_slot = kNoSlot;
-  bool defined = false;  // the queue's settings have been loaded from the catalog
+  bool defined = false;  // true once the queue's settings are loaded from the catalog
 
   /// Returns this lane as a HostedQueue, or null if it is not one. Only the lane for priority 0 is
   /// a HostedQueue.
@@ -65,8 +65,10 @@ struct HostedQueue : Lane {
   }
 
   bool auto_delete = false;
-  bool deleting = false;      // the catalog has been asked to delete the queue
-  bool had_consumer = false;  // an auto-delete queue has had a consumer; survives restarts
+  bool deleting = false;  // the catalog has been asked to delete the queue
+  /// True once an auto-delete queue has had a consumer. The queue is not auto-deleted before then.
+  /// The flag survives restarts.
+  bool had_consumer = false;
   /// The number of unfinished requeue operations, which may span several loop iterations. Delivery
   /// pauses until they finish, so that newer messages cannot overtake the requeued ones.
   std::uint32_t pending_requeues = 0;

@@ -18,21 +18,23 @@ namespace segue::node {
 
 class Consumer;
 
-/// Tracks which consumer owns each message group of a queue (docs/decisions/0010). A consumer owns
-/// a group while it has unacknowledged messages from it. Ready messages that were skipped because
-/// their group is busy, or that were requeued, are "held". Only held and unacknowledged messages
-/// are tracked, so the cost does not grow with the queue's length. Reactor thread only.
+/// Keeps each message group in order by delivering it to one consumer at a time
+/// (docs/decisions/0010). A consumer owns a group while it has unacknowledged messages from it.
+///
+/// Delivery skips a message whose group is busy, so that other groups can proceed. Skipped and
+/// requeued messages are called "held". Only held and unacknowledged messages are tracked, so the
+/// cost does not grow with the queue's length. Reactor thread only.
 class MessageGroups {
  public:
   /// A hash of the group id, or 0 for no group. Groups whose hashes collide act as one group, which
   /// still preserves their order.
   using Key = std::uint64_t;
   static constexpr Key kNoGroup = 0;
-  /// Limits the skipped or requeued messages waiting for delivery. At this limit, delivery waits at
-  /// a message whose group is busy instead of skipping it.
+  /// Bounds how far delivery looks past blocked groups. Once this many skipped or requeued messages
+  /// are waiting, no further messages are skipped.
   static constexpr std::size_t kWindow = 10'000;
 
-  /// Charges tracked messages to `memory`, which must outlive this object.
+  /// This object's memory use counts against the budget `memory`, which must outlive it.
   explicit MessageGroups(MemoryBudget& memory) : memory_(memory) {}
   ~MessageGroups();
   MessageGroups(const MessageGroups&) = delete;
@@ -42,14 +44,15 @@ class MessageGroups {
 
   /// Specifies which consumer may receive the next new message of a group.
   struct Claim {
-    bool waits = false;         // true if earlier messages of the group must be delivered first
+    /// True if the new message must wait, because its group has older undelivered messages.
+    bool waits = false;
     Consumer* owner = nullptr;  // null if any consumer may receive the message
   };
   Claim claim(Key key) const;
 
-  /// Returns true if so many messages are waiting for busy groups that no more may be skipped.
+  /// Returns true if the limit on skipped and requeued messages (kWindow) has been reached.
   bool is_full() const { return held_ >= kWindow; }
-  /// Records that this message was skipped because its group is busy. first_for() offers it later.
+  /// Sets a message aside for later delivery, because its group cannot take a delivery now.
   void hold(Key key, Sequence sequence);
   /// Records an unacknowledged delivery, which makes `consumer` the group's owner.
   void deliver(Consumer& consumer, Key key, Sequence sequence);
@@ -58,10 +61,11 @@ class MessageGroups {
   /// Records that these messages were requeued, so that first_for() can return them for redelivery.
   void on_requeued(NumberRange sequences);
 
-  /// Returns the oldest skipped or requeued message that `consumer` may receive, or 0 if none.
+  /// Finds the oldest skipped or requeued message that `consumer` may receive. Returns its sequence
+  /// number, or 0 if there is none.
   Sequence first_for(const Consumer& consumer) const;
-  /// Returns how many held messages can be delivered together starting at `first`, up to
-  /// `max_count`. They must be consecutive and belong to the same group.
+  /// Returns how many skipped or requeued messages can be delivered as one batch, up to
+  /// `max_count`. A batch starts at `first` and holds consecutive messages of the same group.
   std::uint32_t run_length(Sequence first, std::uint32_t max_count) const;
   /// Returns the group of a skipped, requeued or unacknowledged message, or kNoGroup.
   Key key_at(Sequence sequence) const;
@@ -84,9 +88,11 @@ class MessageGroups {
   struct Group {
     Key key = kNoGroup;
     Consumer* owner = nullptr;
-    std::uint64_t unacked = 0;     // messages delivered to the owner
+    std::uint64_t unacked = 0;     // number of messages that `owner` has not acked yet
     std::set<std::uint64_t> held;  // skipped or requeued messages awaiting delivery
-    std::uint64_t listed_at = 0;   // this group's key in ready_[listed_for], or 0 if absent
+    /// Locates this group in `ready_`: its entry is ready_[listed_for][listed_at]. `listed_at` is 0
+    /// if the group has no entry.
+    std::uint64_t listed_at = 0;
     const Consumer* listed_for = nullptr;
   };
   struct Tracked {
@@ -109,8 +115,9 @@ class MessageGroups {
   RangeSet ungrouped_;  // requeued messages that have no group
   std::size_t held_ = 0;
   std::size_t owned_ = 0;
-  /// The groups that have held messages. The outer key is the group's owner, or null if it has
-  /// none. The inner key is the sequence of the group's oldest held message.
+  /// Indexes the groups that have skipped or requeued messages, to find a consumer's next message
+  /// quickly. The outer key is the consumer that owns the group, or null. The inner key is the
+  /// sequence number of the group's oldest waiting message.
   std::unordered_map<const Consumer*, std::map<std::uint64_t, Group*>> ready_;
   std::map<std::pair<PeerId, std::uint64_t>, Consumer*> runnable_;
 };

@@ -84,8 +84,8 @@ Sequence MessageWindow::collect(Sequence after, std::uint64_t max_bytes,
 std::uint64_t MessageWindow::body_bytes(QueueId lane, NumberRange range,
                                         const storage::MessageStore& disk) const {
   std::uint64_t bytes = 0;
-  // Ask `disk` about all messages submitted to it. It knows their sizes even before they are
-  // written.
+  // Messages up to `stored_through_` have been handed to `disk`. It knows their sizes even if their
+  // writes are still in progress.
   if (range.first <= stored_through_.value) {
     bytes += disk.body_bytes(lane, Sequence{range.first},
                              Sequence{std::min(range.last, stored_through_.value)});

@@ -63,8 +63,7 @@ class MessageWindow {
   std::optional<NumberRange> first_range(QueueId lane, Sequence from,
                                          const storage::MessageStore& disk) const;
   /// Appends about `max_bytes` of in-memory messages to `runs`, starting after sequence number
-  /// `after`. Returns the last sequence number examined. Skips messages that are only on disk;
-  /// there are none after written_through().
+  /// `after`. Skips messages that are only on disk. Returns the last sequence number examined.
   Sequence collect(Sequence after, std::uint64_t max_bytes, std::vector<MessageRun>& runs) const;
   /// Returns the body bytes of the unsettled messages in `range`, wherever they are.
   std::uint64_t body_bytes(QueueId lane, NumberRange range,
@@ -77,11 +76,12 @@ class MessageWindow {
   Sequence gap_end() const { return gap_end_; }
   /// Records that the stored messages from `first` on are only on disk. Used after recovery.
   void open_gap(Sequence first);
-  /// Moves the start of the disk-only range up to `begin`, clearing the range if nothing remains.
+  /// Records that the messages that are only on disk now start at sequence number `begin`. If none
+  /// are left, has_gap() becomes false.
   void shrink_gap(Sequence begin);
   /// Adds messages that were loaded from the start of the disk-only range. Requires has_gap().
   void fill_gap(const storage::LoadedMessages& loaded);
-  /// Returns the estimated body bytes that can be delivered before reaching the disk-only range.
+  /// Returns roughly how many body bytes can be delivered from memory before a disk read is needed.
   std::uint64_t read_ahead_bytes() const { return read_ahead_bytes_; }
   void consume_read_ahead(std::uint64_t bytes) {
     read_ahead_bytes_ -= std::min(read_ahead_bytes_, bytes);
@@ -122,7 +122,8 @@ class MessageWindow {
   Sequence end_{1};
   Sequence gap_begin_{0};
   Sequence gap_end_{0};
-  Sequence stored_through_{0};  // last sequence whose disk write has been started
+  /// The highest sequence number submitted for writing to disk. The write may still be in progress.
+  Sequence stored_through_{0};
   Sequence written_through_{0};
   std::uint64_t unstored_bytes_ = 0;
   std::uint64_t read_ahead_bytes_ = 0;

@@ -23,15 +23,15 @@ bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch,
 /// entire batch.
 std::uint64_t body_bytes_at(const MessageBatch& batch, const std::vector<std::uint32_t>& positions);
 
-/// Stops counting the messages of `target` as uncommitted when the queue's length limits are
-/// checked. Call when their enqueue commits or is abandoned.
+/// Releases the queue capacity that was reserved for the messages of `target` while they awaited
+/// commit. Call when their enqueue commits or is abandoned.
 void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatch& batch);
 
 /// Returns the QUEUE_FULL error that the producer receives.
 v1::Error overflow_error(const HostedQueue& hosted);
 
-/// Remembers which queues refused a message that other queues of the shard accepted. If the
-/// producer resends the message, it gets the same refusals.
+/// Remembers which full queues rejected a message that was routed to several queues and accepted by
+/// some. If the producer resends the message, the node reports the same rejections.
 ///
 /// Refusals are kept only in memory. They are lost if the node crashes after the commit but before
 /// the confirm. Reactor thread only.
@@ -40,7 +40,8 @@ class PartialRefusals {
   void add(const std::string& producer, std::uint64_t seq, QueueId queue);
   /// Returns the queues that refused the message, or null.
   const std::vector<QueueId>* find(const std::string& producer, std::uint64_t seq) const;
-  /// Forgets the producer's messages below `seq`. Call once it has received their confirms.
+  /// Forgets the rejections of the producer's messages with sequence numbers below `seq`. Call once
+  /// the producer has received their confirms.
   void forget_below(const std::string& producer, std::uint64_t seq);
   bool empty() const { return producers_.empty(); }
 

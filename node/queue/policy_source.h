@@ -15,8 +15,8 @@ class PolicySource {
   virtual bool has_stale_queues() const = 0;
   /// Applies the current policies to `queue` if it is out of date.
   virtual void catch_up(QueueId queue) = 0;
-  /// Fills in the description `to` with the queue's effective settings. Each names the policy or
-  /// queue argument that it comes from.
+  /// Writes the queue's effective settings into `to`. Also records which policy or queue argument
+  /// supplied each setting.
   virtual void describe(QueueId queue, v1::QueueDescription& to) const = 0;
 };
 

@@ -11,11 +11,17 @@ namespace segue::node {
 /// Tracks the effect of a queue's proposed commands. A command is proposed when it has been
 /// submitted to the log but not yet applied.
 struct ProposalState {
-  Sequence next_sequence{1};           // assigned to the next proposed message
-  Sequence mark{0};                    // latest proposed limit on the sequences to deliver
-  std::uint64_t next_dead_number = 1;  // assigned to the next proposed dead letter
-  std::uint64_t bytes = 0;             // pending body bytes; counted only under a byte limit
-  std::uint32_t dead = 0;              // pending messages that will be enqueued as dead letters
+  Sequence next_sequence{1};  // the sequence number for the next message written to the log
+  /// The last delivery mark submitted to the log. A delivery mark is the highest sequence number
+  /// that the queue may deliver.
+  Sequence mark{0};
+  /// The number for the next dead letter. Dead letters are numbered so that resent ones can be
+  /// deduplicated.
+  std::uint64_t next_dead_number = 1;
+  /// The total body size of the uncommitted messages. Counted only if the queue has a byte limit.
+  std::uint64_t bytes = 0;
+  /// The number of uncommitted messages that will be dead-lettered because the queue is full.
+  std::uint32_t dead = 0;
 
   /// Returns the number of uncommitted messages, excluding those to be enqueued as dead letters.
   /// `applied_through` is the sequence of the last committed message.

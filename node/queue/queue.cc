@@ -213,8 +213,8 @@ Queue::Next Queue::next_requeued(NumberRange range, std::uint32_t max_count,
 Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms) {
   skip_dead_gap();
   if (window_.has_gap() && cursor_ >= window_.gap_begin()) {
-    // The next message is only on disk, so the count of prefetched bytes must be zero. Reset the
-    // count, because it may still include messages that were removed without being delivered.
+    // The next message is only on disk, so no prefetched messages are left. Reset the prefetch
+    // counter, which may still include messages that were removed without being delivered.
     window_.reset_read_ahead();
     return {Wait::kDisk, {}};
   }
@@ -228,9 +228,9 @@ Queue::Next Queue::next_undelivered(std::uint32_t max_count, std::int64_t now_ms
     on_lost(ready_ - std::min(sets_->requeued.count(), ready_));
     return {};
   }
-  // Move the cursor past settled messages, even if nothing can be delivered yet. Delivery stops at
-  // the logged delivery mark, which is at most a fixed distance ahead of the cursor. A long run of
-  // settled messages could otherwise stall the queue.
+  // Skip settled messages now, even if nothing can be delivered yet. The delivery limit,
+  // history_.mark(), is raised only a fixed distance past the cursor. If the cursor stayed before a
+  // long run of settled messages, the limit would never reach the next ready message.
   cursor_ = run->first;
   run->count = std::min(run->count, max_count);
   if (durable() && run->last() > history_.mark()) {
@@ -350,8 +350,8 @@ std::vector<NumberRange> Queue::end_backoff(std::int64_t now_ms, std::size_t& bu
       make_ready({range.first, std::min(range.last, cursor_.value - 1)});
     }
     if (range.last < cursor_.value) continue;
-    // After a restart, a message in retry backoff can be ahead of the cursor. Just count it as
-    // ready. It is delivered when the cursor reaches it.
+    // After a restart, the delivery cursor may not have reached these messages yet. They will be
+    // delivered when it does, so they only need to be counted as ready.
     on_requeued({std::max(range.first, cursor_.value), range.last});
   }
   return ended;
@@ -399,7 +399,7 @@ std::optional<NumberRange> Queue::take_head(std::uint64_t max_count, std::uint64
   head->last = std::min(head->last, head->first + std::min(max_count, ready_) - 1);
   std::uint64_t bytes = window_.body_bytes(id_, *head, disk);
   if (bytes >= enough_bytes) {
-    // Binary search for the shortest prefix that reaches `enough_bytes`.
+    // Use binary search to find the fewest messages whose bodies total at least `enough_bytes`.
     std::uint64_t low = head->first;
     while (low < head->last) {
       const std::uint64_t middle = low + (head->last - low) / 2;
@@ -456,8 +456,8 @@ std::vector<NumberRange> Queue::take_expired(const std::vector<NumberRange>& fou
       take(part.first, part.last);
       at = part.last + 1;
     }
-    // From the delivery position on, all messages are ready except for dead letters and those in
-    // retry backoff or being removed.
+    // Take the ready messages at or after `cursor_`. Skip dead letters, messages in retry backoff
+    // and messages that are already being removed.
     at = std::max(range.first, cursor_.value);
     while (at <= range.last) {
       NumberRange unavailable{range.last + 1, range.last + 1};
@@ -519,8 +519,8 @@ std::optional<Queue::LoadPlan> Queue::plan_load(std::uint64_t window) const {
   if (!sets_->requeued.empty()) {
     NumberRange first = sets_->requeued.front();
     if (by_sequence_) {
-      // A queue with message groups needs one specific message: `wanted`, which next_at() did not
-      // find in memory. Start the load there if that message is still ready.
+      // A queue with message groups delivers out of order. Start the disk read at `wanted`, the
+      // message it is waiting to deliver, if that message is still ready.
       if (!sets_->requeued.find_from(sets_->wanted.value, &first) ||
           first.first > sets_->wanted.value) {
         return plan_gap_load(window);

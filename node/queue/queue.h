@@ -68,10 +68,11 @@ class Queue {
   std::uint64_t ready() const { return ready_; }
   std::uint64_t unacked() const { return unacked_; }
   std::uint64_t in_backoff() const { return sets_->backoff.count(); }
-  /// Returns how many sequence ranges are waiting for their removal to commit. Covers only
-  /// undelivered messages.
+  /// Returns the number of message ranges that are being removed without delivery, such as expired
+  /// messages. A range counts until the log commits its removal.
   std::size_t pending_removal_ranges() const { return sets_->removing.ranges().size(); }
-  /// Returns the body bytes of the ready messages, or 0 unless track_ready_bytes() is on.
+  /// Returns the total body size of the ready messages. Returns 0 if track_ready_bytes() has not
+  /// enabled this counter.
   std::uint64_t ready_bytes() const { return ready_bytes_; }
   /// Starts maintaining ready_bytes(), or stops if `disk` is null. `disk` supplies the sizes of
   /// stored messages and must outlive the queue.
@@ -83,13 +84,13 @@ class Queue {
 
   // ---- Applying committed commands, in log order
 
-  /// Appends the messages of `batch` at `positions` and makes them ready. Empty `positions` selects
-  /// all messages. Their sequences start at `first`.
+  /// Appends messages from `batch` and makes them ready. `positions` lists their indexes in the
+  /// batch; an empty list selects the whole batch. They get sequence numbers starting at `first`.
   void apply_enqueue(Sequence first, const MessageBatchPtr& batch,
                      std::span<const std::uint32_t> positions, std::int64_t arrived_ms);
-  /// Like apply_enqueue(), but for messages that the queue's length limit rejected. They become
-  /// dead letters immediately. Dead letters have their own numbering, which continues at
-  /// `first_number`.
+  /// Appends messages that the queue's length limit rejected, and dead-letters them immediately.
+  /// Each queue numbers its dead letters; these get numbers starting at `first_number`. The other
+  /// arguments are as for apply_enqueue().
   void apply_enqueue_dead(Sequence first, const MessageBatchPtr& batch,
                           std::span<const std::uint32_t> positions, std::int64_t time_ms,
                           std::uint64_t first_number);
@@ -112,10 +113,12 @@ class Queue {
   // ---- Delivering
 
   enum class Wait : std::uint8_t {
-    kNothing,  // the messages in Next::run can be delivered
+    kNothing,  // no need to wait: the messages in Next::run can be delivered now
     kEmpty,    // no message is ready
     kDisk,     // the next message must be loaded from disk
-    kMark,     // delivery must wait for a WAL record that permits it (see DeliveryHistory)
+    /// The WAL must first record that the next message may be delivered. That record lets the node
+    /// flag the message as redelivered after a crash.
+    kMark,
     kExpired,  // the messages in Next::run have expired; pass them to take_expired()
   };
   struct Next {
@@ -138,9 +141,10 @@ class Queue {
   void take(const MessageRun& run);
   /// Lowers the unacknowledged count for `count` messages that are about to be removed or requeued.
   void end_unacked(std::uint64_t count);
-  /// Makes delivered messages ready again at their original positions.
+  /// Requeues delivered messages. They keep their original positions in the queue.
   void make_ready(NumberRange range);
-  /// Holds delivered messages in backoff until `until_ms`. During replay, 0 cancels a backoff.
+  /// Postpones the redelivery of the messages in `range` until the time `until_ms`. Log replay
+  /// passes 0 to cancel an earlier postponement.
   void schedule_retry(NumberRange range, std::int64_t until_ms);
   /// Makes messages ready again once their retry backoff has elapsed, and returns their ranges.
   /// Each range uses one unit of `budget`. Stops when `budget` reaches 0.
@@ -149,7 +153,9 @@ class Queue {
   // ---- Taking ready messages without delivering them. The caller must then settle them.
 
   struct ReadyRanges {
-    RangeSet ranges;  // may include sequences that are already settled
+    /// The sequence numbers of the ready messages. A range may also span messages that are already
+    /// settled, so use `count` for the number of messages.
+    RangeSet ranges;
     std::uint64_t count = 0;
   };
   ReadyRanges take_all_ready();
@@ -158,12 +164,13 @@ class Queue {
   /// if no message is ready.
   std::optional<NumberRange> take_head(std::uint64_t max_count, std::uint64_t enough_bytes,
                                        const storage::MessageStore& disk);
-  /// Takes and returns the messages in `found` that are ready. `found` must list only expired,
-  /// unsettled messages.
+  /// Withdraws expired messages from delivery and returns their ranges. `found` must list only
+  /// expired, unsettled messages. Those that are not ready, such as unacknowledged ones, are
+  /// skipped.
   std::vector<NumberRange> take_expired(const std::vector<NumberRange>& found);
   void take_expired(const MessageRun& run);
-  /// Takes delayed messages that are now due or were cancelled. Call only on the sub-queue for
-  /// delayed messages, which counts its waiting messages as ready.
+  /// Marks delayed messages as no longer waiting, because they are due or were cancelled. Call only
+  /// on the sub-queue that holds delayed messages.
   void take_delayed(const std::vector<NumberRange>& ranges);
   /// Returns the delayed messages in `range` that have been neither enqueued nor cancelled yet.
   std::vector<NumberRange> find_waiting(NumberRange range, const storage::MessageStore& disk) const;
@@ -174,7 +181,8 @@ class Queue {
   struct LoadPlan {
     Sequence from;
     Sequence through;
-    bool requeued = false;  // reloads requeued messages rather than reading ahead
+    /// True if the read fetches requeued messages. False if it prefetches undelivered messages.
+    bool requeued = false;
   };
   /// Returns the next range to read from disk. The goal is to keep about `window` bytes of upcoming
   /// deliveries in memory. Returns nullopt if enough is loaded or a load is in progress.
@@ -193,11 +201,13 @@ class Queue {
   /// Normally, messages before `cursor_` (the next sequence to deliver) have been delivered and all
   /// others are ready. These sets hold the exceptions.
   struct Sets {
-    RangeSet requeued;  // messages before cursor_ that are ready for delivery
+    RangeSet requeued;  // requeued or skipped messages that are waiting for delivery
     RangeSet removing;  // undelivered messages whose removal is waiting to commit
     DeadLetters dead;
     RetrySchedule backoff;
-    Sequence wanted{0};  // the requeued message that next_at() needs from disk
+    /// The sequence number of a requeued message that next_at() did not find in memory. It tells
+    /// plan_load() what to read from disk.
+    Sequence wanted{0};
 
     bool empty() const {
       return requeued.empty() && removing.empty() && dead.empty() && backoff.empty();
@@ -209,8 +219,8 @@ class Queue {
   Next next_requeued(NumberRange range, std::uint32_t max_count, std::int64_t now_ms) const;
   Next next_undelivered(std::uint32_t max_count, std::int64_t now_ms);
   Next check_expiry(MessageRun run, std::int64_t now_ms) const;
-  /// Returns the first run of ready, in-memory messages in [cursor_, through]. Advances `cursor_`
-  /// past any unavailable messages before that run (see find_unavailable()).
+  /// Returns the next consecutive undelivered messages that are in memory, up to sequence number
+  /// `through`. Moves `cursor_` past messages that cannot be delivered, such as dead letters.
   std::optional<MessageRun> first_undelivered(Sequence through);
   /// Returns the first range of ready messages at or after `cursor_`, including messages on disk.
   std::optional<NumberRange> undelivered_head(const storage::MessageStore& disk) const;
@@ -244,7 +254,7 @@ class Queue {
   ExpiryState expiry_;
   DeliveryHistory history_;
   QueueStats stats_;
-  // The attribute saves memory by letting the next three fields use ProposalState's tail padding.
+  // [[no_unique_address]] saves memory: the three fields after `proposed_` can use its padding.
   [[no_unique_address]] ProposalState proposed_;
   const ShardId shard_;
   QueueDurability durability_ = QueueDurability::kSync;
@@ -254,7 +264,8 @@ class Queue {
   std::uint64_t ready_ = 0;
   std::uint64_t unacked_ = 0;
   std::uint64_t ready_bytes_ = 0;
-  const storage::MessageStore* sizes_ = nullptr;  // null unless ready_bytes_ is maintained
+  /// Supplies the sizes of on-disk messages for `ready_bytes_`. Null if that counter is disabled.
+  const storage::MessageStore* sizes_ = nullptr;
   QueueTotals* totals_;
 };
 

@@ -10,7 +10,7 @@ namespace segue::node {
 
 namespace {
 
-/// The memory overhead of one block, excluding bodies.
+/// The memory that one block of messages uses for bookkeeping, excluding message bodies.
 constexpr std::uint64_t kBlockBytes = 80;
 /// Limits one expiry scan to a few milliseconds.
 constexpr std::uint64_t kMaxExaminedPerScan = 1u << 17;
@@ -244,8 +244,8 @@ void QueueMessages::scan_block(const Block& block, Sequence from, const ExpirySt
   block.next_expiry_ms = kNever;
   const auto skip = from > block.first ? static_cast<std::uint32_t>(from.value - block.first.value)
                                        : std::uint32_t{0};
-  // This scan starts in the middle of the block. Clear the cached expiry time, so that the next
-  // scan also examines the earlier messages.
+  // If this scan skips the block's first messages, their expiry times remain unknown. Mark the
+  // block as due, so that the next scan examines it again.
   if (skip > 0 && !uniform) block.next_expiry_ms = 0;
   std::uint32_t at = skip;
   while (at < block.count) {

@@ -13,19 +13,20 @@
 
 namespace segue::node {
 
-/// The unsettled in-memory messages of one Queue, in sequence order. They are stored as blocks of
-/// consecutive messages from one batch. Settling at either end of a block trims it; messages
-/// settled in the middle are flagged in a bitmap. An absent message is either settled or only on
-/// disk. Reactor thread only.
+/// Holds the unsettled messages that one Queue has in memory, ordered by sequence number.
+///
+/// Messages are stored in blocks. A block holds consecutive messages from one batch. Settling a
+/// block's first or last message shrinks the block. Other settled messages are flagged in a bitmap.
+/// Reactor thread only.
 class QueueMessages {
  public:
   bool empty() const { return blocks_.empty(); }
-  /// Returns the highest sequence, or 0 if empty.
+  /// Returns the highest sequence number in memory, or 0 if there are no messages.
   Sequence highest() const { return blocks_.empty() ? Sequence{0} : blocks_.back().last(); }
-  /// Returns the body bytes held, plus an overhead per block.
+  /// Returns the estimated memory use: the message bodies plus bookkeeping overhead.
   std::uint64_t memory_bytes() const { return memory_bytes_; }
 
-  /// Appends the messages in `run`. Requires that their sequences are above highest().
+  /// Appends the messages in `run`. Requires that their sequence numbers are above highest().
   void append(MessageRun run);
   /// Inserts the messages in `run` in sequence order, skipping those already in memory.
   void insert(const MessageRun& run);
@@ -34,30 +35,30 @@ class QueueMessages {
     std::uint64_t messages = 0;
     std::uint64_t body_bytes = 0;
   };
-  /// Removes the messages in `range` from memory, and returns their count and body size. The size
-  /// includes only messages with a sequence above `counted_after`.
+  /// Removes the messages in `range` from memory. Returns their count and total body size. The size
+  /// leaves out messages with sequence numbers up to and including `counted_after`.
   Settled settle(NumberRange range, Sequence counted_after);
 
   /// Returns the first run of consecutive messages from one batch within [from, through], if any.
   std::optional<MessageRun> first_run(Sequence from, Sequence through) const;
-  /// Appends the messages with sequences in (after, through] to `runs`. Stops at the end of the
-  /// block that reaches `max_bytes`. Returns the last sequence examined, or `after` if there was
-  /// none.
+  /// Appends the messages that follow sequence number `after` to `runs`, one block at a time. Stops
+  /// after the block that contains `through`, or once about `max_bytes` are collected. Returns the
+  /// last sequence number examined, to pass as `after` in the next call.
   Sequence collect(Sequence after, Sequence through, std::uint64_t max_bytes,
                    std::vector<MessageRun>& runs) const;
-  /// Returns the total body size of the messages with sequences in (after, through].
+  /// Returns the total body size of the messages with sequence numbers in (after, through].
   std::uint64_t body_bytes(Sequence after, Sequence through) const;
   std::uint64_t count_messages() const;
 
   struct Expired {
-    std::vector<NumberRange> ranges;  // sequences of the expired messages, ascending
-    Sequence scanned_through;         // the last sequence examined
-    bool more = false;                // the scan stopped before the end
-    std::uint64_t examined = 0;       // blocks plus messages examined
+    std::vector<NumberRange> ranges;  // sequence numbers of the expired messages, ascending
+    Sequence scanned_through;         // sequence number of the last message scanned
+    bool more = false;                // true if the scan hit its work limit and must be continued
+    std::uint64_t examined = 0;       // cost of the scan: number of blocks and messages visited
   };
-  /// Finds expired messages, starting at sequence `from`. Includes messages that are not ready,
-  /// such as unacked ones. Stops after finding about `max_ranges` ranges. Skips blocks in which
-  /// nothing can have expired since the previous scan.
+  /// Finds expired messages, including unacked ones, starting at sequence number `from`. Stops
+  /// after finding about `max_ranges` ranges. Skips blocks whose earliest expiry time is still in
+  /// the future.
   Expired find_expired(Sequence from, const ExpiryState& expiry, std::int64_t now_ms,
                        std::size_t max_ranges) const;
   /// Makes find_expired() report expired messages in `range` again.
@@ -65,8 +66,9 @@ class QueueMessages {
   /// Returns true if any message in memory may have a per-message TTL.
   bool has_message_ttl() const;
 
-  /// Returns the sequence that lies about `bytes` past `from`, rounded up to the start of a block.
-  /// If no block starts that late, returns the sequence after the last block.
+  /// Skips about `bytes` of messages, starting at sequence number `from`. Returns the first
+  /// sequence number of the next block. If no block is left, returns the sequence number after the
+  /// last message.
   Sequence block_after(Sequence from, std::uint64_t bytes) const;
   /// Drops the blocks that lie entirely within `range`. Returns the bytes freed.
   std::uint64_t evict(NumberRange range);
@@ -77,10 +79,12 @@ class QueueMessages {
     MessageBatchPtr batch;  // null once all messages are settled
     std::uint32_t begin = 0;
     std::uint32_t count = 0;
-    std::uint32_t live = 0;                      // number of unsettled messages
-    std::unique_ptr<std::uint64_t[]> settled{};  // one bit per message; null if none is set
+    std::uint32_t live = 0;  // number of unsettled messages
+    /// A bitmap of the block's settled messages. Null until the first bit is set.
+    std::unique_ptr<std::uint64_t[]> settled{};
     std::int64_t arrived_ms = 0;
-    /// When the next per-message TTL in this block runs out. 0 makes find_expired() rescan it.
+    /// The earliest time at which a per-message TTL in this block expires. Set to 0 to force
+    /// find_expired() to scan the block.
     mutable std::int64_t next_expiry_ms = 0;
 
     Sequence last() const { return first.next(count - 1); }

@@ -11,8 +11,8 @@
 
 namespace segue::node {
 
-/// A get request that cannot be answered yet. It waits for a disk read, or for the WAL record that
-/// permits the delivery (see DeliveryHistory).
+/// A get request that cannot be answered yet. Either its messages are still being read from disk,
+/// or the WAL has yet to record that they may be delivered (see DeliveryHistory).
 struct WaitingGet {
   PeerId peer;
   std::uint64_t request_id = 0;
@@ -38,18 +38,19 @@ struct QueueReaders {
     consumer.line_position_ = line.empty() ? 1 : line.rbegin()->first + 1;
     line[consumer.line_position_] = &consumer;
   }
-  /// Unsubscribes `consumer`, but keeps its position in the single-active-consumer order (`line`).
+  /// Unsubscribes `consumer`. In a single-active-consumer queue, it keeps its position until
+  /// leave_line() is called.
   void remove(const Consumer& consumer) { consumers.erase({consumer.peer(), consumer.number()}); }
-  /// Removes `consumer` from `line`. Returns the standby consumer that takes over as the active
-  /// one, or null if none does.
+  /// Removes `consumer` from the list of active and standby consumers. Returns the standby consumer
+  /// that becomes active as a result, or null.
   Consumer* leave_line(Consumer& consumer) {
     const bool was_active = serves(consumer);
     line.erase(consumer.line_position_);
     consumer.in_line_of_ = nullptr;
     return was_active && !line.empty() ? line.begin()->second : nullptr;
   }
-  /// Clears the single-active-consumer order and each consumer's pointer to this queue, because
-  /// consumers can outlive a deleted queue.
+  /// Detaches the active and standby consumers from this queue. They can outlive a deleted queue,
+  /// so they must not keep a pointer to it.
   void end_line() {
     for (const auto& [position, consumer] : line) consumer->in_line_of_ = nullptr;
     line.clear();

@@ -50,8 +50,8 @@ struct QueueSettings {
   bool single_active_consumer = false;
   bool message_groups = false;
   std::uint8_t max_priority = 0;  // 0 disables priorities
-  Duration expires{};             // delete the queue when unused this long; 0: never
-  Duration consumer_timeout{};    // requeue if unacknowledged this long; 0: never
+  Duration expires{};             // the queue is deleted if unused for this long; 0 means never
+  Duration consumer_timeout{};    // a message is requeued if unacked for this long; 0 means never
   std::unique_ptr<const DeadLettering> dead_letters;  // null disables dead-lettering
   /// The max number of times a message is requeued. One more failed delivery removes the message.
   std::optional<std::uint32_t> delivery_limit;

@@ -10,16 +10,18 @@ struct QueueStats {
   std::uint64_t delivered = 0;
   std::uint64_t settled = 0;
   std::uint64_t expired = 0;
-  std::uint64_t dropped = 0;       // removed from the head by a length limit
+  std::uint64_t dropped = 0;       // oldest messages dropped to enforce a queue length limit
   std::uint64_t dead_dropped = 0;  // dead letters discarded instead of forwarded
 };
 
 /// Sums over this node's queues in one virtual host.
 struct QueueTotals {
-  std::uint64_t queues = 0;  // counts each priority and delay sub-queue separately
-  std::uint64_t ready = 0;   // excludes delayed messages
+  /// The number of queues. Internal sub-queues for priorities and delays each count as one.
+  std::uint64_t queues = 0;
+  std::uint64_t ready = 0;  // excludes delayed messages
   std::uint64_t unacked = 0;
-  /// Body bytes in memory and on disk. Meaningless for queues that the catalog has not defined yet.
+  /// The total size of message bodies, in memory and on disk. Not valid for queues whose definition
+  /// has yet to arrive from the catalog.
   std::uint64_t body_bytes = 0;
 };
 

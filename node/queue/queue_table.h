@@ -64,10 +64,10 @@ class QueueTable {
     return at == lanes_.end() ? nullptr : at->second.get();
   }
   Lane& find_or_add(QueueId id, ShardId shard);
-  /// Destroys the sub-queue `lane`. Destroying the one for priority 0 destroys the queue itself.
-  /// Requires that `lane` has been removed from its shard's lists.
+  /// Destroys the sub-queue `lane`. Requires that its shard no longer refers to it. If `lane` has
+  /// priority 0, it is the queue object itself, so the queue is destroyed.
   void erase(Lane& lane);
-  /// Links `lane`, a sub-queue for one priority or for delayed messages, to its queue. Idempotent.
+  /// Makes `lane` a sub-queue of `queue`. Does nothing if it already is one.
   static void attach(HostedQueue& queue, Lane& lane);
 
   /// Returns the number of queues, not counting their internal sub-queues.
@@ -76,8 +76,8 @@ class QueueTable {
   /// Returns the queue and message counts of all virtual hosts combined. The result's `body_bytes`
   /// is not meaningful.
   QueueTotals totals() const;
-  /// Returns the message totals of `vhost`. The reference stays valid while a queue is attached to
-  /// it (see Queue::attach_totals()). Otherwise the next call may invalidate it.
+  /// Returns the message totals of `vhost`. The reference stays valid while `vhost` has queues.
+  /// Otherwise, the next totals_of() call may invalidate it.
   QueueTotals& totals_of(const std::string& vhost);
   std::size_t vhosts() const { return vhosts_.size(); }
   std::uint64_t body_bytes(std::string_view vhost) const;
@@ -110,19 +110,21 @@ class QueueTable {
   auto& in_backoff() { return in_backoff_; }
 
  private:
-  QueueTotals undefined_;  // totals of recovered queues whose virtual host is not known yet
+  /// Message totals of the queues whose virtual host is not known yet, as during recovery.
+  QueueTotals undefined_;
   std::map<std::string, QueueTotals, std::less<>> vhosts_;
   std::unordered_map<QueueId, std::unique_ptr<HostedQueue>> queues_;
   std::unordered_map<QueueId, std::unique_ptr<Lane>> lanes_;  // priority and delay sub-queues
 
-  /// Queues that may be able to deliver.
+  /// Queues to check for deliverable messages, because a consumer or get request is waiting.
   QueueList<HostedQueue, &HostedQueue::ready_slot> ready_;
   /// Queues that may exceed a length limit.
   QueueList<HostedQueue, &HostedQueue::over_length_slot> over_length_;
   /// Queues with deduplication enabled.
   QueueList<HostedQueue, &HostedQueue::dedupe_slot> dedupes_;
 
-  QueueList<Lane, &Lane::memory_slot> in_memory_;    // sub-queues that use heap memory
+  /// Sub-queues that hold data in memory. They are the candidates for spilling to disk.
+  QueueList<Lane, &Lane::memory_slot> in_memory_;
   QueueList<Lane, &Lane::dead_slot> dead_;           // sub-queues with new dead letters to forward
   QueueList<Lane, &Lane::expiring_slot> expiring_;   // sub-queues whose messages can expire
   QueueList<Lane, &Lane::zero_ttl_slot> zero_ttl_;   // sub-queues with new messages whose TTL is 0

@@ -20,7 +20,7 @@ class RetrySchedule {
     std::uint64_t last = 0;
     std::int64_t until_ms = 0;
   };
-  using Map = std::map<std::uint64_t, Span>;  // by first sequence
+  using Map = std::map<std::uint64_t, Span>;  // keyed by each span's first sequence number
 
   bool empty() const { return spans_.empty(); }
   /// Returns the number of messages in backoff.

@@ -42,8 +42,8 @@ std::uint64_t Unacked::take(NumberRange numbers, std::vector<Run>& taken, const 
     const auto before = static_cast<std::uint32_t>(low - run_first);
     const auto cut = static_cast<std::uint32_t>(high - low + 1);
     const std::uint32_t after = run.count - before - cut;
-    // Individual message sizes are not stored, so divide the entry's bytes evenly among its
-    // messages. The removed messages get the rounding remainder.
+    // Only the total size of `run` is stored, so assume that its messages are equally large. Bytes
+    // left over from the division count toward the messages being removed.
     const std::uint64_t each = run.bytes / run.count;
     const std::uint64_t before_bytes = each * before;
     const std::uint64_t after_bytes = each * after;

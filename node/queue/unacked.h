@@ -26,13 +26,13 @@ class Unacked {
     NumberRange sequences() const { return {first.value, first.value + count - 1}; }
   };
 
-  /// Adds the deliveries in `run`. `number` is the first one's delivery number, and must exceed all
-  /// existing numbers.
+  /// Adds the deliveries in `run`, numbered from `number`. Delivery numbers must increase.
   ///
-  /// An entry stores only the total size of its messages. Set `exact` to keep bytes() accurate:
-  /// `run` then joins the previous entry only if their messages have the same size.
+  /// Consecutive deliveries are merged into one entry, which stores only their total size. If
+  /// `exact` is true, only messages of equal size are merged. That keeps bytes() accurate when part
+  /// of an entry is acknowledged.
   void add(std::uint64_t number, Run run, bool exact);
-  /// Bounds the work of one take().
+  /// The maximum number of ranges and of messages that one take() call may remove.
   struct Limit {
     std::size_t runs = std::numeric_limits<std::size_t>::max();
     std::uint64_t messages = std::numeric_limits<std::uint64_t>::max();

@@ -8,8 +8,8 @@
 
 namespace segue::node {
 
-/// Blocks publishes while memory or disk space is low. Consuming and settling continue, so the
-/// condition can clear, and refused publishes can then be resent. Reactor thread only.
+/// Blocks publishes while memory or disk space is low. Deliveries and acks continue, so consumers
+/// can free space. Refused publishes can be resent afterwards. Reactor thread only.
 class AdmissionControl {
  public:
   /// Publishes are blocked if the WAL grows by more than `wal_limit` bytes without a checkpoint.
@@ -49,7 +49,9 @@ class AdmissionControl {
   bool out_of_space_ = false;
   TimePoint no_space_until_{};
   bool waiting_for_gc_ = false;
-  std::uint64_t reclaimed_ = 0;  // bytes that GC had reclaimed at the last check
+  /// Total bytes freed by garbage collection as of the last disk check. Used to detect that
+  /// collection has stalled.
+  std::uint64_t reclaimed_ = 0;
   TimePoint last_progress_{};
 };
 

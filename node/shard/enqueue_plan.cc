@@ -73,9 +73,9 @@ void EnqueuePlan::add(HostedQueue& hosted, Positions positions, bool dead) {
 }
 
 void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
-  // The log must mark a message as possibly delivered before a consumer gets it. After a restart,
-  // that mark sets the redelivered flag. If the backlog is below this limit, the enqueue record
-  // carries the mark, which saves a second commit.
+  // Before a message is delivered, the WAL must mark it as possibly delivered. Recovery uses that
+  // mark to set the redelivered flag. With a backlog below this limit, delivery is likely to be
+  // soon. The mark is then written together with the message, which saves a second commit.
   constexpr std::uint64_t kMarkedBacklog = 10'000;
   Queue& queue = lane.queue;
   if (!queue.durable()) return transient_.push_back({&lane, std::move(positions), dead});
@@ -85,8 +85,8 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   EnqueueTarget& target = durable_.back();
   const std::uint32_t count = target.count(*batch_);
   proposed.next_sequence = target.first.next(count);
-  // Always fsync dead letters, so that their sequence numbers are not reused after a crash. A
-  // target queue would discard a dead letter with a reused number as a duplicate.
+  // Always fsync dead letters. Each one gets a number, which the target queue uses to detect
+  // duplicates. If a crash caused a number to be reused, the target would drop a new message.
   sync_ = sync_ || dead || queue.durability() == QueueDurability::kSync;
   if (dead) {
     target.first_dead_number = proposed.next_dead_number;
@@ -138,7 +138,8 @@ Status EnqueuePlan::propose(ShardLeader& leader, EnqueueCommand command) {
 }
 
 void EnqueuePlan::abandon() {
-  // Undo in reverse order, because several targets can reserve sequences in the same sub-queue.
+  // Release the newest reservation first, because each release rewinds a sub-queue's next sequence
+  // number.
   for (; !durable_.empty(); durable_.pop_back()) {
     const EnqueueTarget& target = durable_.back();
     Lane& lane = *context_.queues.find(target.queue);

@@ -43,9 +43,9 @@ class EnqueuePlan {
   /// Returns true if a durable queue dropped a message as a duplicate.
   bool has_durable_duplicates() const { return durable_duplicates_; }
   std::vector<v1::QueueRefusal>& refusals() { return refusals_; }
-  /// Returns the batch indexes of the messages that at least one queue accepted. A dropped
-  /// duplicate counts as accepted. An empty result means no messages, not the entire batch. Must be
-  /// called before propose().
+  /// Returns the batch indexes of the messages that at least one queue accepted. Messages dropped
+  /// as duplicates count as accepted. The list is empty if no message was accepted. Call before
+  /// propose().
   Positions accepted_positions() const;
 
   /// Adds the messages for durable queues to `command` and submits it to the log. Calls abandon()
@@ -53,7 +53,8 @@ class EnqueuePlan {
   Status propose(ShardLeader& leader, EnqueueCommand command);
   /// Enqueues the messages for transient queues, which bypass the log.
   void apply_transient();
-  /// Releases the reserved sequences, dead-letter numbers, bytes and message ids.
+  /// Cancels the planned enqueues to durable queues. Releases everything reserved for them, such as
+  /// sequence numbers and deduplication ids.
   void abandon();
 
  private:

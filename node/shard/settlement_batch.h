@@ -15,7 +15,8 @@ namespace segue::node {
 /// record can cover several queues. Merges adjacent ranges as they arrive.
 class SettlementBatch {
  public:
-  /// Adds `range`. `retry_at_ms` is used only for requeues with a backoff.
+  /// Records that the messages in `range` were settled. If they were requeued with a delay,
+  /// `retry_at_ms` is the time at which they may be redelivered.
   void add(QueueId queue, NumberRange range, std::int64_t retry_at_ms = 0);
   bool empty() const { return queues_.empty(); }
   /// Empties the batch. Returns its contents in chunks of at most `max_ranges` ranges, so that each

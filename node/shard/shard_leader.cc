@@ -74,14 +74,14 @@ void ShardLeader::send(DeferredReply deferred) {
 void ShardLeader::note_consumer(HostedQueue& hosted) {
   if (hosted.had_consumer) return;
   ShardCommand command(DeliveryMarkCommand{hosted.queue.id(), hosted.queue.history().mark(), true});
-  // If the log is full, `had_consumer` stays false, so the next subscription tries again.
+  // Proposing fails if the log is full. The queue's next subscription then tries again.
   hosted.had_consumer = propose(command, true).is_ok();
 }
 
 void ShardLeader::propose_mark(Lane& lane) {
-  // Instead of logging each delivery, the node logs a delivery mark: the highest sequence number
-  // that it may deliver. A new mark is up to kMarkStep messages ahead of the cursor. It is renewed
-  // when the cursor has covered half of that distance.
+  // The delivery mark is the highest sequence number that the queue may deliver. To keep log writes
+  // rare, set it up to kMarkStep messages ahead of the delivery position. Raise it again once half
+  // of those messages have been delivered.
   constexpr std::uint64_t kMarkStep = 10'000;
   Queue& queue = lane.queue;
   ProposalState& proposed = queue.proposed();

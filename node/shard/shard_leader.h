@@ -23,7 +23,8 @@ struct DeferredConfirm {
 struct DeferredEvent {
   PeerId peer;
   v1::ConsumerEvent event;
-  std::uint32_t pending_shards = 0;  // shards that must still commit before the event is sent
+  /// The number of shards that have yet to commit. The event is sent when this reaches 0.
+  std::uint32_t pending_shards = 0;
 };
 struct DeferredQueueReply {
   PeerId peer;
@@ -57,8 +58,10 @@ class ShardLeader final : public LogFollower {
   /// Logs that an auto-delete queue has had a consumer, so that the queue is deleted if no consumer
   /// returns after a restart.
   void note_consumer(HostedQueue& hosted);
-  /// Deletes the sub-queue `lane` with its files and logs the deletion. Deleting the lane for
-  /// priority 0 deletes the entire queue, which must have no consumers or waiting gets.
+  /// Deletes the sub-queue `lane` and its files, and logs the deletion.
+  ///
+  /// The priority 0 sub-queue represents the whole queue, so deleting it also deletes the other
+  /// sub-queues. In that case the queue must have no consumers and no waiting Get requests.
   void delete_lane(Lane& lane);
   /// Retries delivery from the queues for which propose_mark() failed because the log was full.
   void on_tick();
@@ -73,7 +76,7 @@ class ShardLeader final : public LogFollower {
   ShardStateMachine& state_;
   const ShardContext& context_;
   std::unique_ptr<ReplicatedLog> log_;  // null until start()
-  std::deque<Pending> pending_;         // proposed but not committed, in log order
+  std::deque<Pending> pending_;         // commands waiting to commit, in log order
   std::vector<QueueId> mark_retries_;
 };
 

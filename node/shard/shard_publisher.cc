@@ -50,8 +50,10 @@ struct ShardPublisher::Work {
   /// If the batch contains resent messages, the indexes of its new messages. Otherwise empty.
   std::vector<std::uint32_t> fresh{};
   bool any_fresh = true;
-  bool any_known = false;                           // the producer resent at least one message
-  v1::Durability durability = v1::DURABILITY_SYNC;  // the weakest setting of any target queue
+  /// True if the batch contains a resent message that this shard has already accepted.
+  bool any_known = false;
+  /// The weakest durability guarantee among the target queues.
+  v1::Durability durability = v1::DURABILITY_SYNC;
 };
 
 void ShardPublisher::refuse(PeerId peer, std::uint64_t batch_id, const Status& status) {
@@ -158,14 +160,15 @@ void ShardPublisher::record_partial_refusals(const v1::ShardPublish& publish, Wo
 
 Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
   const std::string& producer = publish.producer_id();
-  // A message dropped for its x-deduplication-id still has its producer sequence number logged. The
-  // producer may resend it after that id is forgotten. The sequence number then identifies it as a
-  // duplicate.
+  // Log the producer's sequence numbers even for messages dropped as x-deduplication-id duplicates.
+  // The producer may resend such a message after its id has expired. Only the sequence number can
+  // then reveal the duplicate.
   const bool logged =
       work.plan.has_durable() || (work.plan.has_durable_duplicates() && !producer.empty());
   if (!logged && !work.plan.has_transient() && !work.plan.has_duplicates()) return {};
   std::vector<NumberRange> seqs;
-  std::vector<std::uint32_t> accepted;  // set only if a queue refused messages
+  // The batch indexes of the accepted messages. Filled only if a queue refused some messages.
+  std::vector<std::uint32_t> accepted;
   if (!producer.empty() && work.plan.refusals().empty()) {
     seqs = seq_ranges(work.checked, work.fresh);
   } else if (!producer.empty()) {

@@ -10,8 +10,8 @@
 
 namespace segue::node {
 
-/// Turns publishes, and delayed messages that are due, into enqueues on one shard. Recognizes
-/// messages that a producer resends, so that each is enqueued only once. Reactor thread only.
+/// Enqueues messages into the queues of one shard. Handles both new publishes and delayed messages
+/// that have become due. Deduplicates messages that a producer resends. Reactor thread only.
 class ShardPublisher {
  public:
   ShardPublisher(ShardStateMachine& state, ShardLeader& leader, const ShardContext& context)
@@ -19,9 +19,12 @@ class ShardPublisher {
 
   /// Validates and enqueues a batch. `peer` receives one confirm, which carries any error.
   void publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies);
-  /// Atomically moves delayed messages that are due from the sub-queue `lane` into their queue.
-  /// `batch` holds the messages listed in `sequences`, in the same order. Stops early at the
-  /// queue's length limit. Returns the number of messages moved, which is 0 if the log is full.
+  /// Enqueues delayed messages that have become due. Atomically removes them from `lane`, the
+  /// sub-queue where they waited. `batch` holds the messages, and `sequences` their sequence
+  /// numbers in `lane`.
+  ///
+  /// Stops at the queue's length limit. Returns the number of messages moved, or 0 if the log is
+  /// full.
   std::size_t end_delay(Lane& lane, const MessageBatchPtr& batch,
                         const std::vector<Sequence>& sequences);
 
@@ -31,9 +34,9 @@ class ShardPublisher {
   Status plan_targets(const v1::ShardPublish& publish, Work& work);
   Status add_target(const v1::QueueTarget& target, Work& work);
   Status enqueue(const v1::ShardPublish& publish, Work& work);
-  /// Gives a resent message the same queue-full errors as its first attempt. If another queue
-  /// accepted that attempt, the resend is skipped as a duplicate and would otherwise look
-  /// successful.
+  /// Repeats the original queue-full errors when a producer resends a message. A message can be
+  /// accepted by one queue and rejected by another. Its resend is dropped as a duplicate, so
+  /// without this the producer would see only success.
   void repeat_refusals(const v1::ShardPublish& publish, Work& work) const;
   void record_partial_refusals(const v1::ShardPublish& publish, Work& work,
                                const std::vector<std::uint32_t>& accepted);

@@ -7,7 +7,7 @@ namespace segue::node {
 
 namespace {
 
-/// Larger batches are split, so that each command fits in one log record.
+/// The maximum number of message ranges in one log command, so that it fits in one log record.
 constexpr std::size_t kMaxRangesPerCommand = 50'000;
 
 /// Retry times are rounded up to a multiple of this value. Adjacent messages then often get the
@@ -42,7 +42,8 @@ bool ShardSettler::has_unflushed() const {
 }
 
 void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reason) {
-  // Removing a group's last unacknowledged message frees the group for other consumers.
+  // A message group stays with one consumer while it has unacknowledged messages. If this removal
+  // frees a group, schedule delivery so that another consumer can take it.
   if (lane.groups && lane.groups->on_removed(sequences)) context_.queues.wake(lane);
   if (lane.queue_settings().dead_letters != nullptr) {
     if (const auto dead = dead_reason_of(reason)) return dead_letter(lane, sequences, *dead);
@@ -179,7 +180,8 @@ void ShardSettler::propose_dead(DeadBatch& dead) {
     // Always fsync dead letters. Target queues deduplicate them by number, so a number reused after
     // a crash would make them discard a new dead letter.
     if (leader_.propose(proposed, true)) continue;
-    // Even the log's reserved disk space is full. Roll back and retry on the next tick.
+    // The log is out of disk space, including its reserve. Restore each queue's dead-letter
+    // counter, and keep the messages for a retry on the next tick.
     for (DeadRanges& part : std::get<DeadLetterCommand>(proposed).queues) {
       context_.queues.find(part.queue)->queue.proposed().next_dead_number = part.first_number;
       for (const NumberRange& range : part.sequences) dead.messages.add(part.queue, range);

@@ -18,7 +18,7 @@ enum class RemovalReason : std::uint8_t {
   kExpired,
   kMaxlen,
   kDeliveryLimit,
-  kForwarded,  // a dead letter that all its target queues confirmed, or that has no target
+  kForwarded,  // the message's dead-lettering finished: all target queues, if any, confirmed it
 };
 
 /// Removes, requeues and dead-letters the messages of one shard. Changes to durable queues are
@@ -30,9 +30,10 @@ class ShardSettler {
       : leader_(leader), context_(context) {}
 
   /// Permanently removes messages from the queue. Requires that the caller has already taken them
-  /// out of the ready or unacknowledged state. If the queue has a dead-letter exchange,
-  /// dead-letters the messages that were rejected, expired, or exceeded the length or delivery
-  /// limit.
+  /// out of the ready or unacknowledged state.
+  ///
+  /// If the queue has a dead-letter exchange, `reason` decides whether the messages go there. They
+  /// do after a rejection, on expiry, and when the length or delivery limit is exceeded.
   void remove(Lane& lane, NumberRange sequences, RemovalReason reason);
   /// Returns the next messages to deliver, after removing any expired messages at the queue's head.
   Queue::Next next(Lane& lane, std::uint32_t max_count);
@@ -58,10 +59,10 @@ class ShardSettler {
   /// Schedules delivery from the queue that owns `lane`, if a consumer or a get is waiting.
   void wake(Lane& lane) { context_.queues.wake(lane); }
 
-  /// Sends `reply` once all message removals so far have committed. With `sync`, the removals that
-  /// are still batched commit only after an fsync.
+  /// Sends `reply` after all earlier message removals have committed to the shard's log. If `sync`
+  /// is set, also requests an fsync for the removals that flush() has not yet submitted.
   void reply_after_removals(DeferredReply reply, bool sync);
-  /// Requests an fsync before the current batch of removals commits.
+  /// Makes the next flush() request an fsync when it submits message removals to the log.
   void sync_removals() { sync_removals_ = true; }
   /// Submits the batched changes to the shard's log. If the log is out of space, keeps them for a
   /// later flush().

@@ -193,7 +193,7 @@ void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, Queu
   const bool first_time = !std::exchange(lane.defined, true);
   queue.set_durability(durability);
   if (first_time && !queue.durable() && queue.window().applied_through() > Sequence{0}) {
-    // Discard the messages that this transient queue spilled before the restart.
+    // A non-durable queue restarts empty, so delete the messages that it had spilled to disk.
     context_.disk.drop_queue(queue.id());
     queue.start_empty();
     if (lane.schedule) lane.schedule->clear();
@@ -357,7 +357,8 @@ void ShardStateMachine::apply(const DeliveryMarkCommand& command) {
 }
 
 void ShardStateMachine::apply(const DeleteQueueCommand& command) {
-  // Outside replay, ShardLeader::delete_lane() has already performed the deletion.
+  // Only WAL replay deletes the queue here. In normal operation, ShardLeader::delete_lane() has
+  // already deleted it.
   Lane* lane = context_.queues.find(command.queue);
   if (replaying_ && lane != nullptr) drop_lane(*lane);
 }

@@ -46,9 +46,11 @@ class ShardStateMachine {
   /// Returns the sub-queue `id` of `hosted`, creating it with the queue's settings if necessary.
   /// Requires that define() has been called for the queue.
   Lane& lane_of(HostedQueue& hosted, QueueId id);
-  /// Applies `hosted.settings` to a new or changed queue and all its sub-queues. For a transient
-  /// queue, the first call also discards messages left on disk from before a restart. `totals`
-  /// holds the counters of the queue's virtual host.
+  /// Configures a new or changed queue, including its sub-queues, from `hosted.settings`. The
+  /// queue's usage is counted in `totals`, which belongs to its virtual host.
+  ///
+  /// A transient queue must start empty, so the first call deletes any messages that it left on
+  /// disk before a restart.
   void define(HostedQueue& hosted, const std::string& name, QueueDurability durability,
               bool auto_delete, QueueTotals& totals);
   /// Destroys the sub-queue `lane` and deletes its files.

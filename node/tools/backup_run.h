@@ -9,7 +9,8 @@ namespace segue::node {
 /// Returns the process exit code.
 int run_backup(const std::string& directory, const std::string& target, bool json);
 
-/// Restores `backup` into `directory`. Output, signals and the result are as for run_backup().
+/// Restores `backup` into `directory` and returns the process exit code. Prints progress and
+/// handles shutdown signals like run_backup().
 int run_restore(const std::string& backup, const std::string& directory, bool json);
 
 }  // namespace segue::node

@@ -6,8 +6,9 @@
 
 namespace segue::node {
 
-// These functions decode a shard's WAL record for check and repair, and note which messages it
-// enqueues, settles or deletes. Malformed records are ignored.
+// These functions decode a shard's WAL record for the data check and repair tools. They tell their
+// second argument which messages the record enqueues, settles or deletes. Malformed records are
+// ignored.
 
 void interpret(const storage::ReplayedRecord& record, storage::MissingMessages& missing);
 void interpret(const storage::ReplayedRecord& record, storage::LogContent& content);

@@ -39,9 +39,11 @@ class PermissionCheck {
   PermissionCheck& exchange(Right right, const std::string& name) {
     return check(right, "exchange", name.empty() ? kDefaultExchange : name);
   }
-  /// Checks write permission on exchange `to`. For the default exchange, write permission on the
-  /// queue named `key` is enough. A user with that permission could reach the queue anyway, by
-  /// binding it to an exchange.
+  /// Checks that the user may publish to exchange `to` with routing key `key`. This needs write
+  /// permission on the exchange.
+  ///
+  /// For the default exchange, write permission on the destination queue is also accepted. That is
+  /// safe, because it already lets the user bind the queue to another exchange.
   PermissionCheck& publish(const std::string& to, const std::string& key) {
     const bool to_any =
         !to.empty() || key.empty() || users_.may(user_, vhost_, Right::kWrite, kDefaultExchange);
@@ -81,8 +83,8 @@ std::optional<std::string> string_argument(const Arguments& arguments, std::stri
   return found->second.string_value();
 }
 
-/// Returns true if the message targets an exclusive queue with a server-generated name. Such a name
-/// cannot be guessed, so knowing it counts as permission to reply.
+/// Returns true if the message is addressed to a reply queue: an exclusive queue with a
+/// server-generated name. Publishing to it needs no permission, because its name cannot be guessed.
 bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
                          const v1::MessageHeader& header) {
   if (!header.exchange().empty() || !header.routing_key().starts_with(kGeneratedNamePrefix))

@@ -22,9 +22,11 @@ Status check_vhost_access(const Users& users, const std::string& user, const std
 /// Checks that the user has the permissions that `request` needs.
 Status check_request(const Users& users, const std::string& user, const std::string& vhost,
                      const v1::Request& request);
-/// Checks that the user may publish a message with this header. Returns null if allowed, and
-/// otherwise a Route whose `status` holds the error. Anyone may publish to a session's reply queue.
-/// The error is PRECONDITION_FAILED if the message's user_id names another user.
+/// Checks that the user may publish a message with this header. Returns null if so. Otherwise
+/// returns the error in Route::status.
+///
+/// Publishing to a reply queue needs no permission. A user_id that names another user fails with
+/// PRECONDITION_FAILED.
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header);

@@ -62,8 +62,8 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
                                      std::vector<v1::CatalogEntry>& parts) {
   parts.insert(parts.end(), feed.entries().begin(), feed.entries().end());
   if (!feed.snapshot_end()) return;
-  // A node sends a full snapshot only if its change log cannot bring the router's replica up to
-  // date. Install the snapshot if it is newer than the replica, or equally new and from the leader.
+  // Install the snapshot if it is newer than the router's copy of the catalog. If the versions are
+  // equal, install it only if it comes from the catalog leader.
   if (!parts.empty()) {
     const CatalogIndex index(parts.back().index());
     if (index > view_.index() || (index == view_.index() && node.hello.catalog_leader())) {
@@ -75,12 +75,12 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
   parts.clear();
 }
 
-/// Stops trusting a leader that has lost catalog entries. Applying its catalog would make the
-/// router forget existing queues and confirm publishes to them as unroutable. A healthy leader is
-/// never behind a router, because it persists each entry before sending it.
+/// Stops following a catalog leader that is behind this router. Such a leader has lost data,
+/// because a leader persists each entry before sending it. Following it would make the router
+/// forget existing queues and drop their messages as unroutable.
 ///
-/// The router keeps its own copy of the catalog. If the leader reports that another node has newer
-/// entries, that copy is marked as possibly outdated.
+/// The router keeps its current catalog. It marks that catalog as incomplete if the leader reports
+/// that another node has newer entries.
 void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& feed) {
   leader.catalog_stale = true;
   if (!view_.complete() || feed.standing() == v1::CATALOG_STANDING_BEHIND) view_.set_incomplete();

@@ -169,8 +169,8 @@ std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::s
 CatalogIndex CatalogView::required_index_for(QueueId queue) const {
   const auto created = created_at_.find(queue);
   const CatalogIndex queue_at = created == created_at_.end() ? snapshot_index_ : created->second;
-  // The node must also have applied the latest policy change, or it could use outdated queue
-  // settings.
+  // The queue's node must have applied two catalog changes: the queue's creation and the latest
+  // policy change. Without the policy change, it could use outdated queue settings.
   return std::max(queue_at, policies_at_);
 }
 

@@ -29,7 +29,7 @@ struct Route {
 
   /// If not OK, messages with this route are rejected with this error.
   Status status;
-  /// Sorted by shard, then by queue. Empty if the message is unroutable.
+  /// The destination queues, sorted by shard and then by queue. Empty if the message is unroutable.
   std::vector<Target> targets;
   /// The minimum catalog version that a node needs to serve all the target queues.
   CatalogIndex required_index;
@@ -57,8 +57,8 @@ class CatalogView final : private CatalogState::Listener {
     virtual void on_catalog_replaced() = 0;
   };
 
-  /// `leader_timeout` limits how long when_reached() waits for the catalog leader to send its
-  /// catalog. The timer starts with the first when_reached() call.
+  /// `leader_timeout` is the longest wait for the leader's catalog at startup. It counts from the
+  /// first when_reached() call.
   explicit CatalogView(const LoopTime& time, Duration leader_timeout = Duration{0});
   ~CatalogView() override;
 
@@ -68,8 +68,8 @@ class CatalogView final : private CatalogState::Listener {
   CatalogIndex index() const { return state_.index(); }
   /// Returns true once the cluster's shards are known, which routing requires.
   bool ready() const { return state_.shard_count() > 0; }
-  /// Returns true once this process has received the catalog from an up-to-date leader. Until then
-  /// the view is "incomplete": it comes from nodes that may lag, so it may lack existing objects.
+  /// Returns true once the router has received the catalog from an up-to-date leader. Until then,
+  /// the router's copy may be missing objects, because it comes from nodes that may lag.
   bool complete() const { return complete_; }
   void set_complete();
   /// Makes complete() false. Call when the leader reports that its own catalog is outdated.

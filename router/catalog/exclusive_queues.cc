@@ -50,8 +50,8 @@ void ExclusiveQueues::request_deletion(QueueId id, PendingDeletion& deletion) {
       log_.warn("exclusive_queue_not_deleted",
                 {{"queue_id", id}, {"reason", outcome.error().text()}});
     }
-    // Schedule a retry even on success. The retry is dropped once the queue disappears from the
-    // router's catalog replica.
+    // The deletion is complete only when the queue disappears from this router's copy of the
+    // catalog. Until then on_tick() keeps retrying, even after a successful reply.
     found->second.in_flight = false;
     found->second.retry_at = time_.now + kDeletionRetryDelay;
   });

@@ -31,8 +31,8 @@ struct Consumer {
   Node* node = nullptr;
   v1::Subscribe subscribe;
   State state = State::kWaiting;
-  /// The node numbers the deliveries of each subscription from 1. The client sees delivery number n
-  /// as the tag base + n.
+  /// The offset that converts the node's delivery numbers to the client's delivery tags: tag = base
+  /// + number. It is needed because the node restarts at 1 whenever the router resubscribes.
   std::uint64_t base = 0;
   std::uint64_t delivered = 0;
   /// The node's numbers for the deliveries that the client has acked, rejected or requeued. Using a
@@ -55,8 +55,8 @@ struct Consumer {
   }
 };
 
-/// A client's Settle frame (acks, rejects and requeues), prepared for the node. The client's
-/// delivery tags are replaced by the node's delivery numbers; see Consumer::base.
+/// A client's acks, rejects and requeues, ready to forward to the node. Each delivery tag has been
+/// converted to the number that the node uses for that delivery.
 struct TranslatedSettle {
   v1::PeerSettle settle;
   /// True if some tags were delivered before the router last reconnected to the node. They can no

@@ -443,8 +443,9 @@ void DeliveryPath::on_node_down(Node& node) {
     }
     consumer->end_subscription();
   }
-  // Cancelled consumers were kept only so that their deliveries could still be acked. The node
-  // requeues those messages after a disconnect, so remove the consumers.
+  // Remove the cancelled consumers. They were kept only so that clients could ack their outstanding
+  // deliveries. That is no longer possible, because the node requeues those messages on a
+  // disconnect.
   for (const ConsumerId id : done) remove_cancelled(*find(id));
   for (const ConsumerId id : cancelling) {
     const Callback callback = std::move(find(id)->on_cancelled);
@@ -506,8 +507,9 @@ void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
   finish_settle(join, !translated.invalid.empty());
 }
 
-// Fails an ack, reject or requeue for an unknown or removed consumer. The error is stale_error() if
-// the deliveries predate a lost connection to the node. Otherwise the tags are reported as invalid.
+// Fails an ack, reject or requeue whose consumer does not exist. The delivery tags are reported as
+// stale if they were issued before the connection to the node was lost. Otherwise they are reported
+// as invalid.
 void DeliveryPath::settle_removed(Session& session, const v1::Settle& settle) {
   std::uint64_t stale_tag = 0;
   if (const SessionConsumers* state = consumers_of(session)) {

@@ -74,9 +74,9 @@ class DeliveryPath {
     /// Number N is stored as N - 1, because RangeSet cannot hold 2^64 - 1.
     RangeSet used_numbers;
     GetDeliveries gets;
-    /// The highest invalid delivery tag of each cancelled consumer, by consumer number. Tags become
-    /// invalid when the router loses its connection to the node, because the node requeues those
-    /// messages.
+    /// Lets the router recognize late acks from cancelled consumers. When a node disconnects, it
+    /// requeues its deliveries, so their tags become invalid. Maps each consumer number to its
+    /// highest invalid tag.
     std::map<std::uint64_t, std::uint64_t> stale_tags;
   };
 
@@ -98,9 +98,10 @@ class DeliveryPath {
   /// PRECONDITION_FAILED.
   void remove_cancelled(Consumer& consumer);
   void remove(ConsumerId id);
-  /// Ends a consumer from the server side. A pending Consume request fails with `reason`, and a
-  /// pending Cancel request succeeds. Otherwise the client gets ConsumerCancelled, unless it has
-  /// already cancelled.
+  /// Removes a consumer that the broker has ended, and tells the client. If the client is waiting
+  /// for a reply to Consume, that request fails with `reason`. If it is waiting for a reply to
+  /// Cancel, that request succeeds. Otherwise a consumer that was still active gets
+  /// ConsumerCancelled.
   void ended(ConsumerId id, const v1::Error& reason);
   void settle_removed(Session& session, const v1::Settle& settle);
   void settle_gets(Session& session, const v1::Settle& settle);

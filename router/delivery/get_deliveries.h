@@ -12,15 +12,16 @@
 
 namespace segue::router {
 
-/// Tracks the unsettled messages that one session fetched with Get. The client sees a single series
-/// of delivery tags, under the reserved consumer number 0. Nodes number the deliveries separately,
-/// in one subscription per queue. This class maps tags to those numbers. Not thread-safe.
+/// Tracks the unsettled messages that one session fetched with Get. Nodes number these deliveries
+/// per queue, but the client sees one series of delivery tags for all queues. This class maps each
+/// tag to its queue and the node's delivery number. Not thread-safe.
 class GetDeliveries {
  public:
   struct Subscription {
     ConsumerId id;
     Node* node = nullptr;
-    /// Incremented whenever the link to the node fails, after which delivery numbers restart at 1.
+    /// Counts the failures of the connection to the node. Used to detect acks for deliveries from
+    /// an earlier connection, because the node restarts its delivery numbers at 1.
     std::uint64_t incarnation = 0;
   };
   /// The acks, rejects and requeues from one client Settle frame that concern a single queue.

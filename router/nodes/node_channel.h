@@ -11,8 +11,8 @@ namespace segue::router {
 class NodeChannel {
  public:
   virtual ~NodeChannel() = default;
-  /// Numbers and sends the frame, with `bodies` concatenated in a second ZeroMQ frame. A failure
-  /// drops the connection and may call Router::on_node_down() before returning.
+  /// Assigns `frame` a sequence number and sends it. `bodies` follow in one further ZeroMQ frame. A
+  /// failed send drops the connection and may call Router::on_node_down() before returning.
   virtual void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) = 0;
 };
 

@@ -13,8 +13,8 @@ constexpr std::size_t kFrameBytes = 1 << 20;
 // Bodies of at least this size get a frame of their own, which avoids copying them.
 constexpr std::size_t kMinZeroCopyBytes = 64 << 10;
 
-// Returns true if a command of kind `a` may overtake a queued frame of kind `b`. Overtaking lets
-// the command join an earlier frame of its own kind.
+// Returns true if a new command of kind `a` may be sent ahead of a queued frame of kind `b`.
+// Reordering lets more commands of the same kind share one frame.
 bool may_reorder(Kind a, Kind b) {
   if (a == Kind::kCatalogRequests || b == Kind::kCatalogRequests) return true;
   if (a == Kind::kCatalogFollow || b == Kind::kCatalogFollow) return true;

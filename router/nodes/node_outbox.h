@@ -32,8 +32,8 @@ class NodeOutbox {
   bool empty() const { return frames_.empty(); }
   /// Discards all unsent frames.
   void clear() { frames_.clear(); }
-  /// Sends the queued frames. `catalog_history` is the random id of the router's catalog, with
-  /// which the node checks that both use the same catalog.
+  /// Sends the queued frames. `catalog_history` is the unique id of the router's catalog. The node
+  /// rejects the frames if its own catalog has a different id.
   void flush(NodeChannel& channel, std::uint64_t catalog_history);
 
  private:

@@ -24,7 +24,8 @@ class NodeRequests {
   struct Options {
     /// If the node is down, wait for it until the timeout instead of failing immediately.
     bool wait_for_node = false;
-    /// If `wait_for_node` is also set, resend the request after a reconnect instead of failing.
+    /// If true, the request is resent after a reconnect instead of failing. Requires
+    /// `wait_for_node`.
     bool idempotent = false;
     /// Wait for the reply as long as the node is connected. A Get needs this, because discarding a
     /// late reply would discard the message in it.

@@ -70,7 +70,8 @@ class InflightPublishes {
   struct Backlog {
     ShardId shard;
     std::string node_id;
-    Peer* peer = nullptr;  // null if the node is not configured
+    Peer* peer =
+        nullptr;  // the shard's node; null if it is missing from the router's configuration
     std::map<std::uint64_t, std::unique_ptr<PendingPublish>> pending;  // by batch id
     std::uint64_t next_unsent = 0;  // batch id of the next publish to send
     std::size_t unsent = 0;

@@ -38,15 +38,18 @@ struct PendingPublish {
   CatalogIndex required_index;
   std::shared_ptr<PublishLedger> ledger;
   std::uint32_t count = 0;
-  /// The flow-control size in bytes: the bodies plus a fixed overhead per message. Counts against
-  /// the node's limit on unconfirmed data. If `split` is null, the client regains this much publish
-  /// credit when the publish completes.
+  /// The bytes charged for flow control: the bodies plus a fixed overhead per message. They count
+  /// against the node's limit on unconfirmed data.
+  ///
+  /// When the publish completes, the client regains this much publish credit. A batch that fans out
+  /// to several shards uses SplitBatch::costs for that instead.
   std::uint64_t cost = 0;
   /// The size of the message headers and other metadata. Counts against the session's metadata
   /// memory limit (max_batch_bytes) until the publish is confirmed or rejected.
   std::uint64_t held_bytes = 0;
-  /// Set if any message of the client's batch goes to several shards. Message i of this publish is
-  /// then message `positions[i]` of the client's batch.
+  /// Collects the shards' replies when a message in the client's batch fans out to several shards.
+  /// Null otherwise. `positions` maps each message of this publish to its index in the client's
+  /// batch.
   std::shared_ptr<SplitBatch> split;
   std::vector<std::uint32_t> positions;
 

@@ -19,8 +19,8 @@ namespace segue::router {
 
 namespace {
 
-// The maximum nesting depth of a header. Protobuf parsers stop at depth 100, and a Deliver frame
-// nests the header four levels deeper.
+// The maximum nesting depth of a message header. It must stay well below Protobuf's parsing limit
+// of 100, because delivery wraps the header in four more levels.
 constexpr int kMaxHeaderNesting = 64;
 constexpr std::size_t kMaxHeaderBytes = 64 << 10;
 // Limits the memory used to route a batch whose messages go to different queues. Such a batch is
@@ -365,7 +365,8 @@ class PublishPath::Refusals {
   }
 
   bool empty() const { return all_ == nullptr && some_.empty(); }
-  /// Returns the message's refusal, or nullopt if it was accepted.
+  /// Returns the error and queue names for a refused message, or nullopt if the message was
+  /// accepted. `message` is its index in the batch.
   std::optional<Refusal> of(std::uint32_t message) const {
     if (all_ != nullptr) return Refusal{all_, path_.queues_of(publish_, message)};
     const auto found = some_.find(message);

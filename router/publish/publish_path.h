@@ -54,7 +54,9 @@ class PublishPath final : private InflightPublishes::Listener {
     bool mandatory = false;
     bool too_large = false;
     bool bad_property = false;
-    bool no_reply_queue = false;  // uses amq.reply-to, but the session has no reply queue
+    /// True if the message must be rejected because it asks for direct reply-to (amq.reply-to) and
+    /// the session has no reply queue.
+    bool no_reply_queue = false;
     std::string exchange;
   };
   /// The state of a batch during on_publish().

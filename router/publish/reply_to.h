@@ -9,8 +9,9 @@
 
 namespace segue::router {
 
-/// Returns a copy of `batch` with `reply_to` set in the selected headers. `headers` holds indexes
-/// into batch.distinct_headers(). The copy shares the message bodies.
+/// Returns a copy of `batch` in which some message headers have their reply-to address set to
+/// `reply_to`. `headers` selects them by their index in batch.distinct_headers(). Message bodies
+/// are not copied.
 Result<MessageBatchPtr> with_reply_to(const MessageBatch& batch,
                                       const std::vector<std::size_t>& headers,
                                       const std::string& reply_to);

@@ -9,9 +9,8 @@ namespace segue::router {
 void TopologyRequests::change(const RequestContext& context, v1::CatalogOperation operation,
                               Done callback) {
   *operation.mutable_asker() = lookup_.owner(context.session());
-  // A session with a provisional login must not change the catalog. It was admitted without
-  // authentication because the router knew of no users. The router's catalog may have been
-  // outdated.
+  // A router that knows of no users admits sessions without authentication (a provisional login).
+  // Its user list may be outdated, so such a session must not change the catalog.
   const bool no_op_only = context.provisional_login();
   leader_.send(
       std::move(operation),

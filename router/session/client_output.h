@@ -15,11 +15,12 @@ class ClientOutput {
  public:
   virtual ~ClientOutput() = default;
   /// Sends `header`, a serialized RouterFrame, to the client with routing id `peer`. Never blocks.
+  /// Returns false and sends nothing if the client has disconnected or stopped reading.
   ///
-  /// `bodies` are concatenated in a second ZeroMQ frame. If `with_bodies` is set, that frame is
-  /// sent even when empty. `bound` says whether the socket or the caller limits the data queued for
-  /// a slow client. If the client has disconnected or stopped reading, sends nothing and returns
-  /// false.
+  /// `bodies` are concatenated in a second ZeroMQ frame. Set `with_bodies` to send that frame even
+  /// when it is empty.
+  ///
+  /// `bound` selects who limits the backlog of a slow client: the socket or the caller.
   virtual bool send(std::string_view peer, std::string header,
                     const std::vector<SharedBytes>& bodies, bool with_bodies,
                     ZmqSocket::Bound bound) = 0;

@@ -53,7 +53,8 @@ class PublishLedger {
   void reject(std::uint64_t first_seq, std::uint64_t last_seq, std::uint64_t cost,
               const v1::Error& error, const std::vector<std::string>& queues);
 
-  /// Charges the metadata of an unconfirmed batch against max_batch_bytes.
+  /// Records that an unconfirmed batch uses `bytes` of memory for its metadata. admit() refuses
+  /// batches that would take the total above max_batch_bytes.
   void hold_batch_bytes(std::uint64_t bytes) { batch_bytes_ += bytes; }
   void release_batch_bytes(std::uint64_t bytes) { batch_bytes_ -= bytes; }
 
@@ -74,7 +75,8 @@ class PublishLedger {
   /// True while a Confirm frame is scheduled for this session. PublishPath checks it to avoid
   /// scheduling a second one.
   bool listed = false;
-  /// The number of this session's per-shard batches that await sending or a node's reply.
+  /// The number of this session's batches that are unsent or awaiting a node's reply. A client
+  /// batch counts once for each shard that it goes to.
   std::size_t pending = 0;
 
  private:

@@ -20,8 +20,9 @@ class RequestContext {
   using SendReply =
       std::function<void(v1::Reply& reply, const SharedBytes& body, bool with_bodies)>;
 
-  /// `provisional_login` means that the router skipped authentication because its catalog listed no
-  /// users. That catalog may have been outdated.
+  /// `provisional_login` is true if the client was admitted without authentication while the
+  /// router's catalog may have been outdated. The router skips authentication when its catalog
+  /// lists no users.
   RequestContext(SessionId session, std::string vhost, bool provisional_login, SendReply send_reply)
       : session_(session),
         vhost_(std::move(vhost)),

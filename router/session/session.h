@@ -82,12 +82,12 @@ class Session {
   ReplyQueue& reply_queue() { return reply_queue_; }
 
   Duration open_for() const { return time_.now - opened_at_; }
-  /// Returns true if session_opened was logged, in which case session_closed is logged too.
+  /// Returns true if this session's `session_opened` event has been written to the router's log.
   bool logged() const { return logged_; }
   void set_logged() { logged_ = true; }
 
-  /// Sends `frame` after filling in its connection id (epoch) and frame number. Does nothing once
-  /// the session has ended.
+  /// Sends `frame` to the client. First stamps it with the connection's id and the next frame
+  /// number. Does nothing once the session has ended.
   void send(v1::RouterFrame& frame) { send(frame, {}, false); }
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies);
   void send(v1::RawDeliverFrame& frame, const SharedBytes& bodies);

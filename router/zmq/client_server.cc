@@ -22,8 +22,8 @@ constexpr std::size_t kMaxClientName = 255;
 constexpr Duration kShortSession = std::chrono::seconds(1);
 constexpr Duration kMinHeartbeat = std::chrono::milliseconds(100);
 constexpr Duration kMaxHeartbeat = std::chrono::minutes(10);
-// How long a Hello waits if no node has sent the catalog yet. Short, so that the client gets the
-// reason for the failure before its own timeout expires.
+// How long a client's handshake waits while the router has no catalog yet. The wait is short, so
+// that the client receives the error before its own timeout expires.
 constexpr Duration kWaitForAnyNode = std::chrono::seconds(1);
 constexpr Duration kRevocationGracePeriod = std::chrono::seconds(1);
 
@@ -283,7 +283,7 @@ Status ClientServer::check_vhost(const Session& session) const {
                             vhost->max_sessions()));
 }
 
-// Destroys `other`, an older session with the same socket or producer id as a new one.
+// Ends the old session `other`, because a new session uses the same socket or producer id.
 void ClientServer::replace_session(Session* other, bool same_socket) {
   if (other == nullptr) return;
   if (same_socket) {
@@ -298,8 +298,8 @@ void ClientServer::replace_session(Session* other, bool same_socket) {
 
 void ClientServer::end_iteration() {
   if (std::exchange(users_changed_, false)) recheck_access();
-  // ended_ can grow during this loop: destroying a session sends frames, and a failed send ends the
-  // receiving session.
+  // ended_ can grow during this loop. Destroying one session may send frames to another session,
+  // which also ends if the send fails.
   while (!ended_.empty()) {
     const SessionId id = ended_.back();
     ended_.pop_back();
@@ -341,7 +341,8 @@ void ClientServer::log_opened(Session& session) {
 
 void ClientServer::on_tick() {
   sessions_.for_each([&](Session& session) {
-    // Heartbeats start after HelloOk. Until then, Options::catalog_wait limits the handshake.
+    // Skip sessions that are still in the handshake. They have their own timeout,
+    // Options::catalog_wait.
     if (!session.open()) return;
     close_if_revoked(session);
     if (!session.logged() && session.open_for() >= kShortSession) log_opened(session);

@@ -52,9 +52,8 @@ class ClientServer {
   void begin_drain() { draining_ = true; }
   /// Closes the sessions of virtual hosts that are deleted or being deleted.
   void on_vhost_closed();
-  /// Makes end_iteration() recheck every session and close those that lost access. This includes
-  /// sessions that were admitted without a login before the router learned that the cluster has
-  /// users.
+  /// Call when the cluster's users change. The next end_iteration() closes the sessions that no
+  /// longer have access. Once the cluster has users, that includes sessions that never logged in.
   void on_users_changed() { users_changed_ = true; }
   /// Closes every session and notifies its client.
   void close_all(Code code, const std::string& text);

@@ -32,13 +32,13 @@ struct MissingSegment {
   std::string path;  // path of the .data file
   Sequence first;
   Sequence last;
-  std::uint32_t valid = 0;  // messages that were unsettled at the checkpoint
+  std::uint32_t valid = 0;  // number of messages that were unsettled at the checkpoint
 };
 
 /// A shard as restored from its last checkpoint and its index files, before log replay.
 struct RecoveredShard {
   ShardId shard;
-  LogIndex applied;   // last log index in the checkpoint; 0 without a checkpoint
+  LogIndex applied;   // index of the last log record that the checkpoint covers, or 0 if none
   std::string state;  // the blob passed to checkpoint(); empty without a checkpoint
   std::vector<StoredQueue> queues;
   /// Segments whose data file is gone. Log replay determines whether their messages were lost.
@@ -60,8 +60,8 @@ struct VerifiedLog {
   /// The WAL records that hold changes to the catalog (the cluster's metadata), in order. They
   /// belong to no real shard, so their shard number is `shard_count` or above.
   std::vector<ReplayedRecord> elsewhere;
-  /// The last catalog record known to have been durable before this start. If the recovered catalog
-  /// ends at a lower index, data was lost.
+  /// The log index of the last catalog change known to be on disk before this restart. Used to
+  /// detect data loss: the recovered catalog must include that change.
   std::vector<Committed> durable_elsewhere;
   /// The random id of the catalog that the stored messages belong to, or 0 if none is recorded.
   std::uint64_t catalog_history = 0;
@@ -79,7 +79,8 @@ struct DiskOptions {
   std::uint64_t wal_file_bytes = 64ull << 20;
   std::uint64_t segment_bytes = 64ull << 20;
   std::uint64_t wal_reserve_bytes = 64ull << 20;  // WAL space kept for acks on a full disk
-  std::uint64_t wal_spare_bytes = 128ull << 20;   // size of the old WAL files kept for reuse
+  std::uint64_t wal_spare_bytes = 128ull
+                                  << 20;  // how many bytes of old WAL files to keep for reuse
   /// How long WAL records without LogRecord::sync may stay unsynced. 0 selects 1000 ms.
   std::uint32_t sync_interval_ms = 0;
   bool direct_io = true;  // use O_DIRECT for the WAL where it is supported
@@ -90,7 +91,8 @@ struct DiskOptions {
   bool segments_read_ahead = false;
   std::size_t kept_read_bytes = 8u << 20;     // max size of the idle read buffers kept for reuse
   std::optional<GcOptions> gc = GcOptions();  // if unset, only fully settled segments are deleted
-  ScrubOptions scrub;                         // off unless a rate is given
+  /// Configures background verification of segment checksums. Disabled if its rate is 0.
+  ScrubOptions scrub;
   /// Allows startup even if a damaged segment index no longer shows which messages are settled. Set
   /// this only if the caller also saves that information in the `state` blob of each checkpoint.
   bool settles_in_state = false;
@@ -118,7 +120,7 @@ class FileSystem;
 /// Time spent on the log at startup. The log is read twice: from disk to verify it before anything
 /// is modified, then mostly from the page cache to replay it.
 struct LogRecoveryTimes {
-  std::uint64_t bytes = 0;  // used bytes of the WAL files that contain records
+  std::uint64_t bytes = 0;  // total size of the WAL's contents, excluding preallocated space
   Duration verifying{0};
   Duration replaying{0};
 };

@@ -17,7 +17,7 @@ namespace segue::storage {
 /// One segment of a queue: a data file and its index.
 struct StoredSegment {
   enum class State { kActive, kFull, kSealed, kCompacting, kMerging };
-  Sequence first;  // lower bound on the sequences in the segment
+  Sequence first;  // no message in the segment has a lower sequence number
   Sequence last;
   std::uint32_t generation = 0;
   State state = State::kActive;
@@ -44,16 +44,17 @@ struct BackupState {
   Status failure;           // set in stage kFailed
   std::uint64_t files = 0;  // files copied so far
   std::uint64_t copied_bytes = 0;
-  std::uint64_t total_bytes = 0;  // 0: not known yet
+  std::uint64_t total_bytes = 0;  // total bytes to copy; 0 until that is known
 };
 
 struct DiskStats {
   std::uint64_t wal_bytes = 0;  // size of the WAL files that cannot be recycled yet
-  /// WAL bytes written since the oldest record that no checkpoint covers.
+  /// The size of the WAL from its oldest uncheckpointed record to its end.
   std::uint64_t wal_bytes_since_checkpoint = 0;
-  std::uint64_t free_bytes = 0;   // free space on the file system; refreshed about once a second
-  bool wal_space_low = false;     // the WAL accepts only acks and similar records
-  bool wal_out_of_space = false;  // space is low and no further WAL file can be created
+  std::uint64_t free_bytes = 0;  // free space on the file system; refreshed about once a second
+  /// True if the WAL is nearly full. It then refuses publishes but still accepts acks.
+  bool wal_space_low = false;
+  bool wal_out_of_space = false;  // true if the WAL is nearly full and cannot create another file
   std::uint64_t quarantined = 0;  // damaged messages saved in the quarantine file
   GcStats gc;
   ScrubStats scrub;
@@ -80,8 +81,8 @@ class DiskMaintenance {
   /// Lets the WAL discard the shard's records up to `applied` without a checkpoint. Used for the
   /// catalog, whose state is durable in its own database.
   virtual void release_log(ShardId shard, LogIndex applied) = 0;
-  /// Returns the shards that need a checkpoint() or release_log() before the oldest WAL file can be
-  /// recycled. Returns none if that file is still being written.
+  /// Returns the shards that prevent the oldest WAL file from being recycled. Each needs a call to
+  /// checkpoint() or release_log(). Returns an empty list if that file is still being written.
   virtual std::vector<ShardId> pinning_log() const = 0;
 
   /// Returns and clears the set of shards whose garbage collection is waiting for a checkpoint.
@@ -93,8 +94,8 @@ class DiskMaintenance {
   /// is used to compute their expiry times.
   virtual std::vector<StoredSegment> segments(QueueId queue, Sequence after, std::size_t limit,
                                               const ExpiryRule& rule) const = 0;
-  /// Controls garbage collection for `queue`, or for all queues if it is unset. kRun fails with
-  /// PRECONDITION_FAILED while collection is paused.
+  /// Runs, pauses or resumes garbage collection for `queue`. Pass nullopt for all queues.
+  /// GcCommand::kRun returns PRECONDITION_FAILED while collection is paused.
   virtual Status collect(GcCommand command, std::optional<QueueId> queue) = 0;
   virtual QueueGc collecting(QueueId queue) const = 0;
   /// Overrides the node's GC thresholds for `queue` until the queue is dropped.
@@ -117,12 +118,15 @@ class DiskMaintenance {
   /// Runs `work` on the background thread, then `done` on the reactor thread.
   virtual void run_in_background(std::function<void()> work, std::function<void()> done) = 0;
 
-  /// Returns the random id of the catalog that the stored messages belong to, or 0 if none is
-  /// recorded. A catalog recreated after data loss gets a new id (ClusterCreated.history). Call
-  /// before any background work starts.
+  /// Returns the id of the catalog (the cluster metadata) that the stored messages belong to, or 0
+  /// if none is recorded. Call before any background work starts.
+  ///
+  /// Each catalog gets a random id when it is created, so a catalog recreated after data loss has a
+  /// different id.
   virtual std::uint64_t catalog_history() const = 0;
-  /// Durably records the catalog id that catalog_history() returns. On NO_SPACE or IO_ERROR,
-  /// nothing changes. Blocks, so after startup call it only on the background thread.
+  /// Durably saves the id of the catalog that the stored messages belong to. On NO_SPACE or
+  /// IO_ERROR, the old id remains. This call blocks, so after startup it must run on the background
+  /// thread.
   virtual Status set_catalog_history(std::uint64_t history) = 0;
   virtual DiskStats stats() const = 0;
 };

@@ -10,14 +10,18 @@ namespace segue::storage {
 /// Decides when a segment has enough garbage (settled messages) to be compacted. Compaction copies
 /// the valid (unsettled) messages to a new segment. Sizes are on-disk sizes.
 struct GcThresholds {
-  std::uint64_t segment_bytes = 64ull << 20;  // max segment size, also for compaction output
-  /// A segment that exceeds `min_bytes` or `min_messages` is large enough to be compacted alone,
-  /// without merging it with its neighbors.
+  /// The maximum size of a segment. It also applies to segments written by compaction.
+  std::uint64_t segment_bytes = 64ull << 20;
+  /// A segment is compacted on its own only if it exceeds `min_bytes` or `min_messages`. Smaller
+  /// segments are merged with their neighbors.
   std::uint64_t min_bytes = 4ull << 20;
   std::uint32_t min_messages = 2000;
-  std::uint32_t valid_percent = 50;        // compact when less than this share is unsettled
-  std::uint32_t merge_percent = 75;        // max size of a merged segment, in % of segment_bytes
-  std::uint64_t slack_bytes = 4ull << 20;  // garbage tolerated per queue
+  /// A segment is compacted when unsettled messages make up less than this percentage of its size.
+  std::uint32_t valid_percent = 50;
+  std::uint32_t merge_percent = 75;  // max size of a merged segment, in % of segment_bytes
+  /// Extra disk space allowed per queue. A queue may use twice the size of its unsettled messages,
+  /// plus this many bytes.
+  std::uint64_t slack_bytes = 4ull << 20;
 };
 
 /// Per-queue overrides of the node's GcThresholds.
@@ -51,26 +55,28 @@ struct GcStats {
   std::uint64_t copies = 0;         // completed compactions and merges
   std::uint64_t failed_copies = 0;  // aborted compactions and merges, e.g. on a full disk
   std::uint64_t copied_bytes = 0;
-  std::uint64_t reclaimed_bytes = 0;  // freed by compactions and merges
-  std::uint64_t dropped_bytes = 0;    // freed by deleting fully settled segments
-  /// The compaction backlog, in bytes of settled messages. Counts only queues that use too much
-  /// disk space. Updated whenever the compactor checks a queue.
+  std::uint64_t reclaimed_bytes = 0;  // disk space freed by compactions and merges
+  std::uint64_t dropped_bytes = 0;    // disk space freed by deleting fully settled segments
+  /// The bytes of settled messages that compaction has yet to free. Counts only queues that use
+  /// more disk space than GcThresholds allows. Updated whenever the compactor checks a queue.
   std::uint64_t debt_bytes = 0;
-  std::uint64_t paused_debt_bytes = 0;  // the backlog of queues that are paused individually
-  std::uint64_t waiting_queues = 0;     // queues waiting for the compactor
-  std::uint64_t paused_queues = 0;      // queues paused individually
-  std::uint64_t bytes_per_second = 0;   // bytes copied during the last full second
+  /// The part of `debt_bytes` that belongs to queues whose compaction an operator has paused.
+  std::uint64_t paused_debt_bytes = 0;
+  std::uint64_t waiting_queues = 0;  // number of queues awaiting or undergoing compaction
+  /// The number of queues whose compaction an operator has paused. Ignores a node-wide pause.
+  std::uint64_t paused_queues = 0;
+  std::uint64_t bytes_per_second = 0;  // bytes copied during the last full second
   /// How long the reactor thread was blocked while swapping in the last compaction's output.
   Duration last_pause{};
   Duration longest_pause{};
-  bool paused = false;   // collection is paused for the entire node
-  bool running = false;  // a kRun command is in progress
+  bool paused = false;   // true if compaction is paused for the entire node
+  bool running = false;  // true while a compaction requested by an operator is in progress
 };
 
 /// The garbage collection state of one queue.
 struct QueueGc {
-  bool paused = false;   // this queue is paused individually
-  bool running = false;  // a kRun command is in progress
+  bool paused = false;   // true if an operator has paused compaction for this specific queue
+  bool running = false;  // true while a compaction requested by an operator is in progress
 };
 
 }  // namespace segue::storage

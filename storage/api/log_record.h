@@ -12,11 +12,15 @@ namespace segue::storage {
 struct LogRecord {
   ShardId shard;
   Epoch epoch{1};
-  LogIndex index;                   // one more than the shard's previous record
-  std::string command;              // opaque to the storage layer
-  std::vector<SharedBytes> bodies;  // written after the command, back to back
-  bool sync = true;                 // if false, the record commits once written, before the sync
-  bool uses_reserve = false;        // may use the WAL space kept for acks on a full disk
+  LogIndex index;                   // position in the shard's log; increases by one per record
+  std::string command;              // the serialized command; the storage layer never parses it
+  std::vector<SharedBytes> bodies;  // message bodies, written directly after the command
+  /// If true, the record commits only after an fsync. If false, it commits as soon as it is
+  /// written.
+  bool sync = true;
+  /// If true, the record may use the WAL's reserved space. That space lets consumers keep
+  /// acknowledging messages when the disk is full.
+  bool uses_reserve = false;
 };
 
 /// A record read back during recovery. `command` and `bodies` are separate allocations, so keeping

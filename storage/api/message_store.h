@@ -19,8 +19,8 @@ struct StoredQueue {
   std::uint64_t messages = 0;
   std::uint64_t body_bytes = 0;
   std::uint64_t disk_bytes = 0;
-  Sequence first_valid;  // meaningless if `messages` is 0
-  Sequence last_stored;  // highest sequence that an existing segment covers; 0 if none
+  Sequence first_valid;  // sequence number of the oldest unsettled message; ignore if there is none
+  Sequence last_stored;  // last sequence number of the newest segment; 0 if there are no segments
 };
 
 /// Messages read back from a queue's segments.
@@ -31,7 +31,8 @@ struct LoadedMessages {
   /// Corrupt messages that could not be saved to the quarantine file. Settling them destroys the
   /// only copy.
   std::vector<Sequence> not_quarantined = {};
-  Sequence scanned_through;  // each unsettled message up to here is in `runs` or `corrupt`
+  /// The last sequence number that this read covered. The next read should start after it.
+  Sequence scanned_through;
 };
 
 /// Parameters of a search for expired messages in a queue's segments.
@@ -47,8 +48,8 @@ struct ExpiryScan {
 };
 
 struct ExpiredMessages {
-  std::vector<NumberRange> ranges;  // sequences of expired, unsettled messages, in order
-  Sequence scanned_through;         // last sequence scanned
+  std::vector<NumberRange> ranges;  // sequence numbers of expired, unsettled messages, ascending
+  Sequence scanned_through;         // last sequence number that the search covered
   bool more = false;                // more expired messages may follow `scanned_through`
   std::uint64_t scanned = 0;        // number of messages scanned
 };
@@ -65,17 +66,20 @@ struct DueMessage {
 
 /// Parameters of a search for the stored delayed messages that are due soonest.
 struct DueScan {
-  DueMessage from;   // inclusive lower bound
-  DueMessage below;  // exclusive upper bound
+  /// The range of due times to search. A message matches if `from <= message < below`.
+  DueMessage from;
+  DueMessage below;
   Sequence first{1};
   std::size_t max_messages = 100'000;
 };
 
 struct FoundDue {
-  std::vector<DueMessage> messages;  // the earliest matches, up to the scan's limit; unordered
-  Sequence scanned_through;          // last sequence scanned
-  bool more = false;                 // more matches may follow `scanned_through`
-  Status damage;                     // an error if the scanned range could not be read
+  /// The matching messages that are due soonest, in no particular order. Holds at most
+  /// DueScan::max_messages.
+  std::vector<DueMessage> messages;
+  Sequence scanned_through;  // last sequence number that the search covered
+  bool more = false;         // more matches may follow `scanned_through`
+  Status damage;             // the error, if the segment's index could not be read
 };
 
 /// Stores the messages of queues in segment files. A stored message is "valid" until it is
@@ -90,18 +94,18 @@ class MessageStore {
   /// Appends the messages in `runs` to the queue's segment files, creating the files if needed.
   /// Sequence numbers must increase, both within a call and from one call to the next.
   ///
-  /// `done` is called once the messages are written and load() can read them. They are not synced
-  /// yet. The caller must keep the messages until then, but may settle them at once. On NO_SPACE or
-  /// IO_ERROR, none of them is stored.
+  /// Calls `done` once the messages are written, but not yet synced. From then on, load() can read
+  /// them. The caller must keep the messages in memory until `done` runs. It may call settle() on
+  /// them earlier. On NO_SPACE or IO_ERROR, no message is stored.
   virtual void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
                      std::function<void(Status)> done) = 0;
   /// Reads the unsettled messages in [from, through], in order. Stops after about `max_bytes`. The
   /// first message is read even if it is larger than that.
   virtual void load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,
                     std::function<void(Result<LoadedMessages>)> done) = 0;
-  /// Marks [first, last] as settled and returns the body bytes of the affected messages. Ignores
-  /// sequences that are not stored or already settled. Segments left without valid messages are
-  /// deleted in the background.
+  /// Settles the messages with sequence numbers in [first, last], and returns their total body
+  /// size. Skips messages that are already settled or not stored. A segment is deleted in the
+  /// background once all its messages are settled.
   virtual std::uint64_t settle(QueueId queue, Sequence first, Sequence last) = 0;
   /// Returns true if find_expired() might find a message. Does no I/O.
   virtual bool has_expired(QueueId queue, const ExpiryScan& scan) const = 0;
@@ -114,7 +118,8 @@ class MessageStore {
   virtual void find_due(QueueId queue, const DueScan& scan, std::function<void(FoundDue)> done) = 0;
   /// Deletes the queue's files in the background. Its pending calls fail with NOT_FOUND.
   virtual void drop_queue(QueueId queue) = 0;
-  /// Returns the first range of consecutive unsettled sequences in [from, through]. Does no I/O.
+  /// Returns the sequence numbers of the first unbroken run of unsettled messages in [from,
+  /// through]. Does no I/O.
   virtual std::optional<NumberRange> valid_run(QueueId queue, Sequence from,
                                                Sequence through) const = 0;
   /// Returns the total body size of the unsettled messages in [first, last]. Does no I/O.

@@ -20,8 +20,11 @@ struct ScrubStats {
   std::uint64_t bytes_per_second = 0;  // the configured rate
   std::uint64_t bytes = 0;             // bytes read since the node started
   std::uint64_t passes = 0;            // completed full scans that verified at least one segment
-  Duration since_last_pass{};  // time since the last full scan; meaningless if `passes` is 0
-  std::uint64_t found = 0;     // damaged messages first detected by the scrubber
+  /// The time since the scrubber last completed a full scan. Valid only if `passes` is above 0.
+  Duration since_last_pass{};
+  /// The number of damaged messages that the scrubber found. Excludes damage that was already
+  /// known.
+  std::uint64_t found = 0;
 };
 
 }  // namespace segue::storage

@@ -13,12 +13,12 @@
 namespace segue::storage {
 
 struct WalOptions {
-  std::string directory;                      // holds the .wal files; created if missing
-  std::uint64_t node_hash = 0;                // identifies the owning node; see wal_node_hash()
-  std::uint64_t file_bytes = 64ull << 20;     // rounded up to 4096
+  std::string directory;        // holds the .wal files; created if missing
+  std::uint64_t node_hash = 0;  // marks the WAL files as this node's; see wal_node_hash()
+  std::uint64_t file_bytes = 64ull << 20;  // size of a WAL file; rounded up to whole 4 KiB blocks
   std::uint64_t reserve_bytes = 64ull << 20;  // space kept for acks on a full disk
-  /// Group commits up to this size are written on the caller's thread if the log is idle. 0
-  /// disables this.
+  /// The largest group commit that the calling thread writes itself when the WAL is idle. This
+  /// avoids a handoff to the WAL thread. 0 disables the optimization.
   std::size_t inline_bytes = 64u << 10;
   std::uint32_t spare_files = 2;  // obsolete WAL files kept for later reuse
   /// How long records without LogRecord::sync may remain unsynced.

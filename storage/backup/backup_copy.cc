@@ -127,7 +127,8 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
 
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
                                      std::uint64_t size) {
-  constexpr std::uint64_t kBlock = 4096;  // a segment still being written is padded to this unit
+  // While a segment is being written, its file size is a multiple of this block size.
+  constexpr std::uint64_t kBlock = 4096;
   constexpr std::string_view kData = ".data";
   const std::size_t slash = data.rfind('/');
   const auto name = segment_of_file_name(std::string_view(data).substr(slash + 1), kData);

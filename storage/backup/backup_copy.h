@@ -47,9 +47,9 @@ class FileCopy {
   std::string buffer_;
 };
 
-/// Lists files to back up from a data directory: segments, checkpoints, and the files `log_ends`
-/// and `quarantine`. Skips temporary and unknown files. Each call reads only one directory, to keep
-/// it short.
+/// Lists the files to back up from a data directory. These are the segments, the checkpoints, and
+/// the metadata files `log_ends` and `quarantine`. Each call to next() reads only one directory, so
+/// that it returns quickly.
 class BackupWalk {
  public:
   BackupWalk(FileSystem& files, std::string root) : files_(files), root_(std::move(root)) {}
@@ -68,8 +68,10 @@ class BackupWalk {
 };
 
 /// Returns how many bytes of the segment file `data` are safe to copy while the node is running.
-/// They end with the last record in the segment's index; new messages may overwrite the padding
-/// after it. Returns the full `size` if the segment is sealed or that record cannot be located.
+/// The safe part ends after the last record listed in the segment's index. New messages may
+/// overwrite anything beyond that.
+///
+/// Returns `size` if the segment is sealed or its last record cannot be found.
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
                                      std::uint64_t size);
 

@@ -80,9 +80,11 @@ class Target {
  private:
   FileSystem& files_;
   const std::string path_;
-  std::vector<std::string> names_;  // top-level entries created so far
+  std::vector<std::string> names_;  // files and folders created directly in `path_`, for cleanup
   std::string directory_;           // most recently created subdirectory
-  std::string created_;             // topmost directory that prepare() created
+  /// The outermost directory that prepare() had to create, so that cleanup can remove it. Empty if
+  /// `path_` already existed.
+  std::string created_;
   bool prepared_ = false;
   bool kept_ = false;
 };

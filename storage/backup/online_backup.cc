@@ -32,8 +32,9 @@ bool is_named_below(const std::string& path, std::string directory) {
          (path + "/").find("/../") == std::string::npos;
 }
 
-/// Returns true if `path` is inside `directory`, either as written or with symlinks resolved.
-/// Anyone who can create symlinks in `directory` is trusted.
+/// Returns true if `path` is inside `directory`, either as written or with symlinks resolved. A
+/// symlink inside `directory` is accepted even if it points outside, because users who can write
+/// there are trusted.
 bool is_path_below(const std::string& path, const std::string& directory) {
   return is_named_below(path, directory) ||
          is_named_below(resolved_path(path), resolved_path(directory));
@@ -203,8 +204,9 @@ void OnlineBackup::end_hold() {
                                    .count()}});
 }
 
-/// Measures the WAL files and schedules them to be copied first. Runs after the segments and
-/// checkpoints were hard-linked. The copied WAL is therefore at least as recent as they are.
+/// Records how much of each WAL file to back up, and puts those files first in the copy list.
+/// Requires that the segments and checkpoints are already hard-linked for the backup. This ensures
+/// that they are not newer than the backup's WAL.
 void OnlineBackup::take_log_extent() {
   std::vector<Item> log;
   for (const WalFileUse& file : parts_.log_extent()) {
@@ -259,9 +261,9 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
       work.held.push_back({to, path, *size});
       continue;
     }
-    // Copy only the records that the segment's index lists now. The node may later overwrite the
-    // file's padding with new messages. Those must stay out of the backup, because its WAL may lack
-    // them.
+    // Copy only the messages that the segment's index lists now. The file size is not a safe limit,
+    // because the node may write new messages into the padding at the end of the file. The backup's
+    // WAL might not contain those messages.
     auto stored = end_of_indexed(parts_.messages, parts_.root + "/" + path, *size);
     if (!stored.is_ok()) return stored.status();
     work.throttled.push_back({to, path, *stored, *size});
@@ -269,8 +271,9 @@ Status OnlineBackup::link_files(Work& work, const std::vector<std::string>& path
   return {};
 }
 
-/// Copies catalog.db. Runs before the WAL's size is measured, so that the backup's catalog is never
-/// newer than its WAL. Writes directly to the target, because the node's own disk may be full.
+/// Copies catalog.db into the backup. Must run before take_log_extent(), so that the copied catalog
+/// is never newer than the copied WAL. Makes no temporary copy on the node's disk, which may be
+/// full.
 Result<bool> OnlineBackup::copy_catalog_file(Work& work) const {
   const std::string from = parts_.root + "/catalog.db";
   if (!parts_.files.exists(from)) return true;

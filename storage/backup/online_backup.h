@@ -22,17 +22,17 @@ inline constexpr const char* kBackupLinksName = "backup.links";
 
 /// Takes a crash-consistent backup of a running node's data directory.
 ///
-/// First, one background job hard-links all segments, checkpoints and the `log_ends` file, so that
-/// later deletions cannot affect the backup. Next, the WAL, indexes and checkpoint files are
-/// copied. Checkpoints and WAL recycling would overwrite these files, so both are suspended until
-/// then. The append-only .data files are copied last, at a limited rate.
+/// The backup has three steps:
+/// 1. Hard-link the segments, checkpoints and `log_ends` file, to protect them from deletion.
+/// 2. Copy the WAL, indexes and checkpoints. Checkpointing and WAL recycling are paused meanwhile.
+/// 3. Copy the append-only .data files at a limited rate.
 ///
 /// Belongs to the reactor thread. Stop or abandon the executor before destroying this object.
 class OnlineBackup {
  public:
   struct Parts {
     FileSystem& files;
-    FileSystem& messages;  // used for segment files; tolerates bad disk blocks
+    FileSystem& messages;  // reads segment files without failing on bad sectors
     BackgroundExecutor& executor;
     Logger& log;
     const Clock& clock;
@@ -55,8 +55,8 @@ class OnlineBackup {
   enum class Phase { kLink, kCatalog, kHeld, kThrottled, kFinish, kCleanUp };
   /// A file to be copied.
   struct Item {
-    std::string from;  // absolute
-    std::string path;  // relative to the backup directory
+    std::string from;  // absolute path of the source file
+    std::string path;  // destination path, relative to the backup directory
     std::uint64_t bytes = 0;
     std::uint64_t padded = 0;  // the copy is padded with zeros to this size
   };
@@ -64,19 +64,22 @@ class OnlineBackup {
   /// the reactor thread uses it only between jobs.
   struct Work {
     BackupOptions options;
-    std::string created_target;  // topmost directory created for the target
+    /// The outermost directory that this backup created. It is removed if the backup fails.
+    std::string created_target;
     bool target_prepared = false;
     std::vector<Item> held;  // files to copy while checkpoints are suspended
     std::vector<Item> throttled;
-    std::size_t next = 0;  // index of the file to copy next, in `held` or `throttled`
+    std::size_t next = 0;  // index of the next file to copy in the current phase's list
     std::unique_ptr<FileCopy> copy;
     std::unique_ptr<BackupWalk> walk;
     BackupManifest manifest;
     std::uint64_t log_bytes = 0;
     std::uint64_t total_bytes = 0;
     std::uint64_t job_bytes = 0;  // bytes copied by the current background job
-    std::uint64_t job_cost = 0;   // rate limit charge: `job_bytes` plus a cost per file
-    std::string last_directory;   // most recently created directory
+    /// The bytes that the current job counts against the rate limit. Includes an overhead per file.
+    std::uint64_t job_cost = 0;
+    /// The directory created last. Avoids a repeated mkdir for every file in that directory.
+    std::string last_directory;
     Status status;
     bool finished = false;  // the current phase is complete
   };

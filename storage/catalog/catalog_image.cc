@@ -126,9 +126,9 @@ class LogReader {
     return true;
   }
 
-  /// Decides whether the invalid frames from offset `end` onward are an interrupted write or
-  /// corruption. SQLite syncs each transaction before the next, so an invalid transaction that is
-  /// followed by another one must be corrupt.
+  /// Checks the invalid frames that start at offset `end`. A crash can tear only the last
+  /// transaction, because SQLite syncs each one before starting the next. Returns CORRUPTION if
+  /// another transaction follows the invalid one.
   Status check_tail(std::size_t end) {
     bool committed = false;
     bool begun = false;
@@ -149,8 +149,8 @@ class LogReader {
   const std::string log_;
   CatalogImage& image_;
   std::size_t page_ = 0;
-  std::map<std::uint32_t, std::size_t>
-      pages_;  // WAL offset of each page of the current transaction, by page number
+  /// The pages changed by the transaction being read. Maps each page number to its WAL offset.
+  std::map<std::uint32_t, std::size_t> pages_;
 };
 
 }  // namespace

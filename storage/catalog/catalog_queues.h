@@ -10,7 +10,8 @@
 
 namespace segue::storage {
 
-/// An index of the queues in a catalog, used to decide which of them survive a restart.
+/// Looks up the queues of a catalog by id. Used to decide whether a queue's stored messages survive
+/// a restart.
 class CatalogQueues {
  public:
   /// `catalog` must hold the entire catalog, as returned by CatalogDb::load().

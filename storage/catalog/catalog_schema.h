@@ -84,7 +84,8 @@ CREATE TABLE vhosts (
 ) WITHOUT ROWID;
 )sql";
 
-/// Upgrades version 3 to version 4. The row checksum also covers the new `history` column.
+/// Upgrades version 3 to version 4. From version 4 on, the checksum of the `cluster` table's row
+/// includes the `history` column.
 inline constexpr char kCatalogSchemaOfUsers[] = R"sql(
 ALTER TABLE cluster ADD COLUMN history INTEGER NOT NULL DEFAULT 0;
 CREATE TABLE users (

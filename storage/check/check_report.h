@@ -32,8 +32,8 @@ struct CheckTotals {
   std::uint64_t nodes = 0;
   std::uint64_t files = 0;
   std::uint64_t messages = 0;     // intact messages in segment files
-  std::uint64_t log_records = 0;  // in the write-ahead log
-  std::uint64_t bytes = 0;        // bytes read
+  std::uint64_t log_records = 0;  // number of WAL records checked
+  std::uint64_t bytes = 0;        // total bytes read by the check
   std::uint64_t problems = 0;
   std::uint64_t notes = 0;
   std::uint64_t lost_messages = 0;  // unsettled messages that can no longer be delivered
@@ -64,7 +64,8 @@ class CheckReport {
   }
   /// Records a read error, extracting the path and offset from its message if they are present.
   void problem(const std::string& file, const Status& status);
-  /// Reports how many findings of the last file were suppressed. Call once, after the check.
+  /// Ends the report. If the last file had more than kMaxPerFile findings, reports how many were
+  /// omitted. Call once, after the check.
   void finish() { end_of_file(); }
 
   void node() { ++totals_.nodes; }
@@ -90,8 +91,10 @@ class CheckReport {
   const Progress progress_;
   CheckTotals totals_;
   std::uint64_t bytes_reported_ = 0;
-  CheckFinding last_;          // most recent finding
-  std::uint64_t in_file_ = 0;  // consecutive findings for `last_.file`
+  /// The previous finding. Used to detect when the check moves on to another file.
+  CheckFinding last_;
+  /// The number of findings in a row for the current file. Used to enforce kMaxPerFile.
+  std::uint64_t in_file_ = 0;
 };
 
 }  // namespace segue::storage

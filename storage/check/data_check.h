@@ -18,9 +18,9 @@ struct DataCheckOptions {
   /// not count as lost if their segment file is missing. Without this callback, every unsettled
   /// message of a missing segment counts as lost.
   std::function<void(const ReplayedRecord&, MissingMessages&)> interpret;
-  /// Decodes which messages a WAL record enqueues or settles. Used to check segment files that no
-  /// checkpoint lists: such a file may hold the only copy of a message. Without this callback,
-  /// those files are assumed to be harmless crash leftovers.
+  /// Decodes which messages a WAL record enqueues or settles. The check uses this to find messages
+  /// that recovery would lose: those in a segment file, but in neither a checkpoint nor the WAL. If
+  /// unset, segment files that no checkpoint lists are assumed to be harmless.
   std::function<void(const ReplayedRecord&, LogContent&)> content;
   bool catalog = true;  // whether to check catalog.db
 };

@@ -38,7 +38,7 @@ class LogContent {
   }
 
  private:
-  /// Returns true if RangeSet can store the range.
+  /// Returns false if the range is reversed or ends at UINT64_MAX. RangeSet cannot store either.
   static bool is_valid_range(Sequence first, Sequence last) {
     return first <= last && last.value < std::numeric_limits<std::uint64_t>::max();
   }

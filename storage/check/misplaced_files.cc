@@ -23,7 +23,8 @@ struct SegmentClaim {
   QueueId queue;
   Sequence first;
   std::string_view extension;
-  /// True if compaction wrote the file. Unset if unknown: only a .data file's header records this.
+  /// True if compaction wrote the file. Only a .data file's header records this, so the value is
+  /// nullopt if no such header was read.
   std::optional<bool> is_copy;
   std::uint64_t file_bytes = 0;
 };
@@ -129,8 +130,8 @@ class PlacementCheck {
     }
   }
 
-  /// Reports a checkpoint found in the wrong shard directory. If the queues it lists are there too,
-  /// reports the whole directory as misplaced; otherwise reports only the checkpoint file.
+  /// Reports a checkpoint file that is in the wrong shard's directory. If that directory also holds
+  /// any of the checkpoint's queues, reports the whole directory as misplaced instead.
   void report_checkpoint(const std::string& directory, const Checkpoint& checkpoint) {
     const bool queues_moved = std::any_of(
         checkpoint.queues.begin(), checkpoint.queues.end(), [&](const CheckpointQueue& queue) {
@@ -153,9 +154,9 @@ class PlacementCheck {
     }
     const auto segment = segment_of_file_name(name, claim->extension);
     if (directory == queue.directory && segment && name_matches(*segment, *claim, queue)) return;
-    // Work out the correct file name, including the generation suffix (such as "-3") that
-    // compaction adds. An index file's contents do not reveal the generation, so prefer the
-    // matching .data file.
+    // Work out the correct file name. Compaction adds a generation number to the name, such as
+    // "-3". Only the .data file records whether compaction wrote it, so read that file even when
+    // checking an index.
     const auto data = read_segment_claim(files_, path.substr(0, path.rfind('.')) + ".data");
     const bool paired = data && data->queue == claim->queue && data->first == claim->first;
     const SegmentName expected{claim->first, expected_generation(paired ? *data : *claim, queue)};
@@ -166,9 +167,8 @@ class PlacementCheck {
     }
   }
 
-  /// Reports the index file of a misnamed .data file if both have the same wrong suffix (such as
-  /// "-3"). The operator must rename both. Renaming only the .data file would lose the
-  /// acknowledgements stored in the index.
+  /// Reports that a misnamed segment's .index file must be renamed too. Renaming only the .data
+  /// file would lose the acknowledgements stored in the index.
   void check_index_generation(const std::string& directory, SegmentName actual,
                               SegmentName expected) {
     const std::string path = directory + "/" + segment_file_name(actual, ".index");
@@ -190,9 +190,9 @@ class PlacementCheck {
     if (!claim.is_copy.has_value()) return true;
     if (!*claim.is_copy) return name.generation == 0;
     if (name.generation == 0) return false;
-    // Compaction wrote this file, so its name ends in a generation, such as "-3". Recovery would
-    // discard the file if the checkpoint lists a higher generation. That is correct only if the
-    // file with the higher generation exists too.
+    // Compaction wrote this file, so its name ends in a generation number, such as "-3". If the
+    // checkpoint lists a higher generation, that newer file must exist. Otherwise this file is
+    // misnamed, and recovery would wrongly delete it as obsolete.
     const CheckpointSegment* const segment = find_checkpointed(claim, queue);
     return segment == nullptr || segment->generation <= name.generation ||
            files_.exists(queue.directory + "/" + segment_file_name(segment->name(), ".data"));
@@ -211,8 +211,8 @@ class PlacementCheck {
         generation = std::max(generation, partner->generation);
     }
     if (!claim.is_copy.has_value()) return generation;
-    // A file that compaction wrote after the checkpoint must have a higher generation (file name
-    // suffix) than the segment it replaces.
+    // Compaction wrote this file after the checkpoint. Its generation number must be higher than
+    // that of the segment it replaced.
     for (const CheckpointSegment& source : queue.checkpointed) {
       if (source.first > claim.first || source.last < claim.first) continue;
       generation = std::max(generation, source.generation + 1);

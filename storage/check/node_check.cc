@@ -207,8 +207,8 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
   if (!checkpoint.is_ok()) {
     report_.file();
     report_.problem(path, checkpoint.status());
-    // Without its checkpoint, this shard's expected first and last WAL records are unknown. The
-    // next two lines disable the checks of the first and the last record.
+    // The checkpoint is unreadable, so it is unknown which WAL records this shard needs. Skip the
+    // checks for records missing from the start and the end of its log.
     applied_.erase(shard);
     shards_.push_back({shard, LogIndex{std::numeric_limits<std::uint64_t>::max()}, {}, {}, {}});
     return;

@@ -27,7 +27,8 @@
 
 namespace segue::storage {
 
-/// Verifies one node's data directory. The caller must hold its lock and call run() only once.
+/// Verifies one node's data directory. The caller must lock the directory first. Call run() only
+/// once.
 class NodeCheck {
  public:
   NodeCheck(FileSystem& files, CheckReport& report, std::string directory,
@@ -56,14 +57,16 @@ class NodeCheck {
   void check_ends();
   void report_losses();
   bool is_gone(QueueId queue) const { return catalog_ && catalog_->queues.is_gone(queue); }
-  /// Reports files that no checkpoint lists, and whether deleting them at startup loses messages.
+  /// Reports the files that startup would delete because no checkpoint lists them. Also reports
+  /// whether that would lose messages.
   void report_unlisted();
   void report_unlisted(UnlistedFiles& files);
   std::string path_of(const std::string& name) const { return directory_ + "/" + name; }
 
   FileSystem& disk_;  // the underlying file system; unlike files_, it fails reads of bad blocks
   CheckReport& report_;
-  std::set<std::pair<std::string, std::uint64_t>> bad_blocks_;  // reported (path, offset) pairs
+  /// The (path, offset) of each bad block reported so far. Prevents duplicate reports.
+  std::set<std::pair<std::string, std::uint64_t>> bad_blocks_;
   BadBlocksFileSystem files_;
   const std::string directory_;
   const DataCheckOptions& options_;
@@ -73,14 +76,15 @@ class NodeCheck {
 
   std::optional<Identity> identity_;
   WalHighWaterMarks log_ends_;
-  std::vector<RecoveredShard> shards_;  // only shards with a checkpoint
+  std::vector<RecoveredShard> shards_;  // the shards that have a checkpoint file
   std::map<ShardId, LogIndex> applied_;
   std::vector<MissingSegment> missing_;
   MissingMessages losses_;
   std::vector<UnlistedFiles> unlisted_;
   DamagedMessages damaged_;
-  // The messages that the WAL enqueues or settles after the checkpoints. Filled only if the check
-  // found corrupt messages, or files that no checkpoint lists.
+  // The enqueues and settlements logged since the checkpoints. Used to decide whether damage
+  // actually loses messages. Filled only if the check found corrupt messages, or files that no
+  // checkpoint lists.
   LogContent content_;
   std::optional<RecoveredWal> log_;
   struct Catalog {

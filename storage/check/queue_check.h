@@ -13,18 +13,19 @@ namespace segue::storage {
 
 /// Files of a queue that the checkpoint does not list. The next startup deletes them.
 struct UnlistedFiles {
-  CheckFinding note;  // the finding to report if deleting the files loses no messages
+  /// The note to print about these files if deleting them would lose no messages.
+  CheckFinding note;
   QueueId queue;
   std::string directory;
-  Sequence above;  // highest sequence covered by the checkpoint
+  Sequence above;  // highest sequence number in the queue's checkpointed segments
 };
 
-/// Verifies every segment of a checkpointed queue that recovery would use.
+/// Verifies the segments that recovery would load for the queue `listed`. Outputs:
+/// - `missing`: segments that are in the checkpoint but not on disk.
+/// - `unlisted`: files that are on disk but not in the checkpoint.
+/// - `damaged`: corrupt messages that are not quarantined yet.
 ///
-/// Appends to `missing` the segments that the checkpoint lists but the disk lacks, and to
-/// `unlisted` the files that the checkpoint does not list. The caller compares both with the WAL to
-/// decide whether messages are lost. Adds corrupt messages to `damaged`, unless they are already in
-/// the quarantine file.
+/// The caller compares `missing` and `unlisted` with the WAL to decide whether messages are lost.
 void check_queue(SegmentContext& context, CheckReport& report, const std::string& queues_directory,
                  const CheckpointQueue& listed, std::vector<MissingSegment>& missing,
                  std::vector<UnlistedFiles>& unlisted, DamagedMessages& damaged);

@@ -232,7 +232,7 @@ bool SegmentCheck::skip_corrupt_record() {
 
 void SegmentCheck::check_entry(const IndexEntry& expected) {
   const char* const raw = entries_->raw(ordinal_);
-  if (raw == nullptr) return;  // already reported as a truncated or missing index
+  if (raw == nullptr) return;  // the missing index entry has already been reported
   const std::uint64_t place = IndexEntry::file_offset(ordinal_, index_timed_);
   auto entry = IndexEntry::decode(raw, listed_.first, index_timed_);
   if (entry) {
@@ -253,8 +253,9 @@ void SegmentCheck::check_entry(const IndexEntry& expected) {
   report_.add(std::move(finding));
 }
 
-/// Reports an outdated index file: one that lists more unsettled messages than the checkpoint. A
-/// current index never does, because it is synced before the checkpoint and settling is permanent.
+/// Reports an index file that is older than the checkpoint. The index is synced before each
+/// checkpoint, and settling is permanent. An index with more unsettled messages than the checkpoint
+/// must therefore be outdated.
 void SegmentCheck::check_flags() {
   if (unsettled_ <= listed_.valid) return;
   CheckFinding finding =
@@ -315,8 +316,8 @@ void SegmentCheck::report_damaged(CheckFinding finding, bool settled) {
   report_.add(std::move(finding));
 }
 
-/// Reports a .data file that is shorter than the checkpoint says. Missing messages that the node
-/// has already recorded in its quarantine file do not count as new losses.
+/// Reports a .data file that is shorter than the size recorded in the checkpoint. Messages that the
+/// node already knows to be corrupt (quarantined) are not counted as lost again.
 void SegmentCheck::report_truncation() {
   CheckFinding finding = in_data(
       data_bytes_, fmt::format("is truncated: the checkpoint lists {} bytes", listed_.data_bytes));

@@ -36,9 +36,10 @@ class IndexCursor {
   std::uint32_t window_first_ = 0;
 };
 
-/// Verifies a segment's data and index files against their checksums, each other and the
-/// checkpoint. Uses two buffers of about 1 MiB, or the size of the largest message. Call run() only
-/// once.
+/// Checks one segment for corruption. Verifies the checksums in its data file and index file. Also
+/// verifies that both files agree with each other and with the checkpoint.
+///
+/// Uses about 2 MiB of buffers, or more for a larger message. Call run() only once.
 class SegmentCheck {
  public:
   struct Queue {
@@ -89,11 +90,11 @@ class SegmentCheck {
 
   std::uint64_t offset_ = SegmentHeader::kSize;
   std::uint32_t ordinal_ = 0;
-  std::uint64_t min_sequence_;  // lower bound for the next record's sequence
+  std::uint64_t min_sequence_;  // the next record's sequence number must be at least this
   std::uint64_t body_bytes_ = 0;
   std::uint64_t intact_messages_ = 0;
-  std::uint64_t unsettled_ = 0;  // index entries marked as unsettled
-  bool intact_ = true;           // no corrupt record header so far
+  std::uint64_t unsettled_ = 0;  // number of messages that the index lists as unsettled
+  bool intact_ = true;           // false once a corrupt record header has been found
 };
 
 }  // namespace segue::storage

@@ -19,15 +19,16 @@ namespace segue::storage {
 struct SalvagedSegment {
   CheckpointSegment metadata;  // the segment's entry for a new checkpoint
   std::vector<IndexEntry> entries;
-  /// If compaction wrote this segment, the next two fields give the sequence range that it
-  /// replaces.
+  /// The first and last sequence numbers of the segments that were compacted into this one. Set
+  /// only if compaction wrote this segment.
   Sequence replaced_first;
   Sequence replaced_last;
   std::uint64_t file_bytes = 0;  // size of the .data file
   bool has_footer = false;
-  bool write_index = false;     // the index file differs from `entries`
-  std::uint32_t damaged = 0;    // unreadable regions in the .data file
-  std::uint32_t uncertain = 0;  // messages assumed unsettled because their index entry is lost
+  bool write_index = false;   // true if the index file must be rewritten from `entries`
+  std::uint32_t damaged = 0;  // number of unreadable regions in the .data file
+  /// The number of messages whose index entry is lost. They are assumed to be unsettled.
+  std::uint32_t uncertain = 0;
 
   std::string data_path(const std::string& directory) const {
     return directory + "/" + segment_file_name(metadata.name(), ".data");
@@ -43,8 +44,9 @@ struct SalvagedSegment {
   std::uint32_t truncate_from(Sequence from);
 };
 
-/// Reads a segment, skipping corrupt records. With `complete`, assumes that the file ends with a
-/// footer even if that footer is corrupt. Returns nothing if the segment contains no message.
+/// Reads a segment, skipping corrupt records. Returns nullopt if it contains no message. Set
+/// `complete` if the file is known to be fully written. Its last bytes are then treated as the
+/// footer, even if they are corrupt.
 Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueId queue,
                                                        const std::string& directory,
                                                        SegmentName name, bool complete);
@@ -53,8 +55,9 @@ Result<std::optional<SalvagedSegment>> salvage_segment(FileSystem& files, QueueI
 Result<std::vector<bool>> find_intact(FileSystem& files, QueueId queue,
                                       const std::string& directory, const SalvagedSegment& segment);
 
-/// Counts the messages in a queue's `directory` that recovery from the checkpoint would lose. These
-/// are the intact, unsettled messages after sequence `above` that the WAL does not mention.
+/// Counts the messages that recovery would lose because neither the checkpoint nor the WAL lists
+/// them. Scans the segment files in `directory` for intact, unsettled messages with a sequence
+/// number greater than `above`.
 Result<std::uint64_t> count_unlogged(FileSystem& files, QueueId id, const std::string& directory,
                                      Sequence above, const LogContent::Queue* in_log);
 

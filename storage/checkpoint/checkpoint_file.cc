@@ -15,13 +15,17 @@ namespace {
 
 constexpr std::string_view kMagic = "SGCHECKP";
 constexpr std::uint32_t kVersion = 1;
-// Field sizes in bytes: magic 8, version 4, shard 4, applied 8, list bytes 8, state bytes 8, list
-// checksum 8, state checksum 8, header checksum 8.
+// Layout of the file header, with sizes in bytes:
+//   magic (8), format version (4), shard id (4), last applied log index (8),
+//   size of the queue list (8), size of the shard state (8),
+//   checksum of the queue list (8), checksum of the shard state (8), checksum of the header (8)
 constexpr std::size_t kHeaderBytes = 64;
-// A queue entry's field sizes in bytes: id 8, name length 4, segment count 4. The name follows.
+// Layout of a queue entry, with sizes in bytes. The queue's directory name follows these fields.
+//   queue id (8), length of the directory name (4), segment count (4)
 constexpr std::size_t kQueueBytes = 16;
-// A segment entry's field sizes in bytes: first sequence 8, last sequence 8, data size 8, message
-// count 4, unsettled count 4, flags 4, generation 4.
+// Layout of a segment entry, with sizes in bytes:
+//   first sequence number (8), last sequence number (8), data size (8), message count (4),
+//   unsettled message count (4), flags (4), compaction generation (4)
 constexpr std::size_t kSegmentBytes = 40;
 constexpr std::uint32_t kSealedFlag = 1;
 

@@ -21,8 +21,8 @@ struct CheckpointSegment {
   std::uint32_t generation = 0;
   Sequence last;
   std::uint64_t data_bytes = 0;
-  std::uint32_t messages = 0;  // entries in the index
-  std::uint32_t valid = 0;     // unsettled messages at the checkpoint; the index records which ones
+  std::uint32_t messages = 0;  // number of messages in the segment, including settled ones
+  std::uint32_t valid = 0;     // number of messages still unsettled at the checkpoint
   bool sealed = false;
 
   SegmentName name() const { return {first, generation}; }

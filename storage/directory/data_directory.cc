@@ -146,8 +146,8 @@ Status check_empty(const std::string& path, const std::vector<std::string>& name
   return Status::ok();
 }
 
-/// Returns the directory's identity, or nothing if it is empty. Fails if the identity differs from
-/// `expected`.
+/// Checks that the data directory belongs to this node, by comparing its `identity` file with
+/// `expected`. Returns the stored identity, or nullopt for an empty directory.
 Result<std::optional<Identity>> verify_owner(FileSystem& files, const std::string& path,
                                              const Identity& expected) {
   const auto names = files.list(path);
@@ -164,7 +164,8 @@ Result<std::optional<Identity>> verify_owner(FileSystem& files, const std::strin
 }
 
 Status make_durable(FileSystem& files, const std::string& path) {
-  std::vector<std::string> parents;  // directories that gain an entry and need a sync
+  // A new directory survives a crash only after its parent directory is synced.
+  std::vector<std::string> parents;
   for (std::string at = path; !files.exists(at); at = parent_of(at))
     parents.push_back(parent_of(at));
   SEGUE_RETURN_IF_ERROR(files.make_directories(path));

@@ -7,8 +7,9 @@
 
 namespace segue::storage {
 
-/// The directory in which a repair rebuilds the WAL, and the file that marks that WAL as complete.
+/// The directory in which a repair rebuilds the WAL.
 inline constexpr const char* kRebuiltWalDirectory = "wal.repaired";
+/// A repair creates this marker file once the rebuilt WAL is complete.
 inline constexpr const char* kRebuiltWalMarker = "wal.repaired/whole";
 
 /// Returns CORRUPTION if a repair was interrupted while moving rebuilt WAL files into `wal/`. A

@@ -12,7 +12,7 @@
 
 namespace segue::storage {
 
-/// Returns NOT_FOUND, with the reason, unless `directory` is a readable directory.
+/// Checks that `directory` is a readable directory. Returns NOT_FOUND with the reason otherwise.
 Status expect_directory(FileSystem& files, const std::string& directory);
 
 /// Finds node data directories. `directory` may be one itself, or may be the parent of several, as

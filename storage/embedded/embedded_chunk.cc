@@ -5,7 +5,9 @@ namespace segue::storage {
 std::vector<EmbeddedChunk> chunks_of(const std::vector<MessageRun>& runs,
                                      std::vector<Sequence>& damaged) {
   std::vector<EmbeddedChunk> chunks;
-  const char* end = nullptr;  // end of the last chunk's bytes
+  // Points just past the previous message body. A body that starts here in the same buffer joins
+  // the same chunk.
+  const char* end = nullptr;
   for (const MessageRun& run : runs) {
     for (std::uint32_t i = 0; i < run.count; ++i) {
       const std::uint32_t message = run.begin + i;

@@ -10,8 +10,8 @@
 
 namespace segue::storage {
 
-/// A contiguous buffer of messages, the unit in which the queue caches them. The buffer is divided
-/// into blocks, each a group of consecutive messages (see EmbeddedBlock).
+/// A buffer of messages that the embedded queue caches as one unit. It is divided into blocks of
+/// consecutive messages (see EmbeddedBlock).
 struct EmbeddedChunk {
   SharedBytes bytes;
   std::vector<EmbeddedBlock> blocks;

@@ -68,9 +68,9 @@ void EmbeddedQueue::seal(bool last) {
 }
 
 std::uint64_t EmbeddedQueue::log_offers_or_undo(bool& will_sync) {
-  // One sync at the end makes all the offers durable. Normally the WAL record made from the write
-  // buffer (`stage_`) requests that sync. If no such record is logged, an empty record requests it
-  // instead.
+  // A single sync makes all the new messages durable. The WAL record for the last buffered messages
+  // normally requests that sync. If nothing is buffered or the record cannot be logged, log an
+  // empty record to request the sync.
   will_sync = !stage_.empty();
   seal(/*last=*/true);
   will_sync = will_sync && unlogged_.empty();
@@ -107,8 +107,8 @@ void EmbeddedQueue::skip_settled() {
   next_settled_ = settles_.next_settled(number_);
 }
 
-/// Moves the read position to the next cached block (group of messages). Returns false if there is
-/// none or an error is pending.
+/// Starts reading the next block of messages in memory. Returns false if no further block is in
+/// memory, or if an error must be reported to the caller first.
 bool EmbeddedQueue::begin_block() {
   settle_run();
   if (at_ != nullptr) {
@@ -231,8 +231,8 @@ PolledBatch EmbeddedQueue::take(std::size_t max, bool settle) {
                      static_cast<std::size_t>(count));
 }
 
-/// Moves the read position past up to `max` messages that are contiguous in memory. Counts them in
-/// `count`, and points `end` just past the last one.
+/// Reads a batch of up to `max` messages that are adjacent in memory. Adds the number of messages
+/// read to `count`. Sets `end` to the end of the last message.
 void EmbeddedQueue::take_run(std::size_t max, const char*& end, std::uint64_t& count) {
   for (;;) {
     const EmbeddedBlock* const block = settles_.block_of(number_);
@@ -253,8 +253,8 @@ void EmbeddedQueue::take_run(std::size_t max, const char*& end, std::uint64_t& c
       return;
     }
     if (count == max) return;
-    // Extend the batch into the next block of messages if that block directly follows in the same
-    // buffer.
+    // Continue with the next block of messages. A batch is a single span of memory, so that block
+    // must start exactly where this one ends.
     const auto owner = reading_;
     const std::uint64_t run = run_begin_;
     const std::uint64_t number = number_;
@@ -286,8 +286,8 @@ Status EmbeddedQueue::take_error() {
   return status;
 }
 
-/// Adds the consumed messages [run_begin_, number_) to `settles_` as one range. For speed, pop()
-/// does not record each message individually.
+/// Marks the recently consumed messages as settled, all at once. This is faster than settling each
+/// message in pop().
 void EmbeddedQueue::settle_run() {
   if (run_begin_ == 0) return;
   settles_.settle(run_begin_, number_);

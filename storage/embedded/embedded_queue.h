@@ -62,11 +62,11 @@ class EmbeddedQueue {
     stage_.add(message);
     return Offer::kTaken;
   }
-  /// Appends the buffered messages to the WAL. Used with Durability::kEveryCall. Messages that do
-  /// not fit in the WAL are removed from the queue. Returns the number removed.
+  /// Appends the buffered messages to the WAL, for Durability::kEveryCall. If the WAL fills up,
+  /// removes the unwritten messages from the queue. Returns how many were removed.
   ///
-  /// Sets `will_sync` to true if a WAL sync was requested. If it is false, the caller must request
-  /// a checkpoint to make the remaining messages durable.
+  /// Sets `will_sync` to whether a WAL sync was requested. Without that sync, the caller must
+  /// request a checkpoint to make the written messages durable.
   std::uint64_t log_offers_or_undo(bool& will_sync);
 
   // ---- polling
@@ -88,7 +88,8 @@ class EmbeddedQueue {
   /// Dequeues up to `max` messages starting at front(). With `settle`, removes them permanently;
   /// otherwise they await an ack.
   PolledBatch take(std::size_t max, bool settle);
-  /// Permanently removes the first message. The view from front() stays valid until the next call.
+  /// Permanently removes the first message. A view obtained from front() survives pop(), but not
+  /// the next call on this queue.
   void pop() {
     if (released_at_ != nullptr || run_begin_ == 0) return pop_slow_path();
     at_ += EmbeddedStage::kFrameBytes + load_le<std::uint32_t>(at_);
@@ -115,7 +116,7 @@ class EmbeddedQueue {
   /// Writes pending settlements to the WAL. Also writes the buffered messages, unless durability is
   /// kNone. Call periodically.
   void tick();
-  /// Appends pending settlements to the WAL. Returns false if it is full.
+  /// Appends pending settlements to the WAL. Returns false if the WAL is full.
   bool log_settles();
   /// Appends an empty record that forces a sync. Returns false if the WAL is full.
   bool log_sync_marker();
@@ -133,7 +134,8 @@ class EmbeddedQueue {
   void stop();
 
  private:
-  struct InflightRecord {  // appended to the WAL but not yet committed
+  /// A record that was appended to the WAL but is not committed yet.
+  struct InflightRecord {
     LogIndex index;
     std::size_t bytes = 0;
     std::vector<NumberRange> settled_blocks;
@@ -195,23 +197,26 @@ class EmbeddedQueue {
   std::shared_ptr<const void> reading_;
   const char* at_ = nullptr;
   const char* block_end_ = nullptr;
-  std::uint64_t number_ = 1;            // number of the next message to read
-  std::uint64_t next_settled_ = ~0ull;  // first settled message at or after `number_`
-  // The first consumed message that is not yet recorded in `settles_`, or 0 if there is none. For
-  // speed, the messages [run_begin_, number_) are recorded later as one range.
+  std::uint64_t number_ = 1;  // number of the next message to read
+  // The number of the next message that polling must skip because it is already settled.
+  std::uint64_t next_settled_ = ~0ull;
+  // For speed, pop() does not update `settles_` for each message. The popped messages, numbered
+  // [run_begin_, number_), are settled later as one range. 0 means that no range is pending.
   std::uint64_t run_begin_ = 0;
 
-  bool slow_path_ = false;  // an error is pending, or requeued messages must be polled first
+  // Disables the fast path of ready(). Set while an error or a requeued message is waiting.
+  bool slow_path_ = false;
 
-  // The messages requeued by release(). `released_at_` points to the first one's bytes.
+  // The numbers of the messages that release() requeued. `released_at_` points to the data of the
+  // first requeued message.
   RangeSet released_;
   std::shared_ptr<const void> released_owner_;
   const char* released_at_ = nullptr;
   std::optional<EmbeddedChunk> reloaded_;
   std::uint64_t unacked_ = 0;
 
-  // Corruption and read errors.
-  // Corrupt blocks ahead of the read position. Each is identified by its first message number.
+  // The corrupt message blocks that polling has not reached yet. Holds the number of each block's
+  // first message.
   std::set<std::uint64_t> corrupt_;
   std::optional<Status> pending_error_;
   std::uint64_t damaged_ = 0;
@@ -227,15 +232,18 @@ class EmbeddedQueue {
   bool needs_pump_ = false;
   std::uint64_t unlogged_run_ = 0;
 
-  // Segments.
+  // The state of segment file reads and writes.
   std::uint64_t generation_ = 0;  // incremented by clear() so that pending disk reads are ignored
   std::deque<StoreCall> stores_;
   std::uint64_t store_id_ = 0;
-  std::uint64_t stored_end_ = 1;  // all messages ever written to segments have lower numbers
+  // Messages with this number or higher have never been written to a segment file.
+  std::uint64_t stored_end_ = 1;
   bool store_failed_ = false;
   bool loading_ = false;
-  std::uint64_t stored_bytes_ = 0;    // bytes sent to segment files since the last checkpoint
-  std::uint64_t recovered_last_ = 0;  // sequence of the last block that recovery found in segments
+  std::uint64_t stored_bytes_ = 0;  // bytes written to segment files since the last checkpoint
+  // Lets WAL replay skip messages that are already in segment files. Replay skips a block of
+  // messages if its first message number is at most this value.
+  std::uint64_t recovered_last_ = 0;
   TimePoint now_{};
   TimePoint store_retry_at_{};
 

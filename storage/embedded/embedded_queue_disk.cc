@@ -70,8 +70,8 @@ void EmbeddedQueue::replay_offer(const ReplayedRecord& replayed, const OfferReco
   EmbeddedChunk chunk;
   std::size_t skipped = 0;
   for (const EmbeddedBlock& block : offer.blocks) {
-    // A block of messages needs no replay if it is settled or already in a segment file. Skip such
-    // blocks at the start of the record. `recovered_last_` is the last block in the segment files.
+    // Skip the record's leading blocks of messages if they are settled or already in a segment
+    // file. A block is in a segment file if its first sequence number is at most `recovered_last_`.
     const bool gone =
         block.first <= recovered_last_ || settles_.all_settled(block.first, block.end());
     if (gone && chunk.blocks.empty()) {
@@ -274,7 +274,8 @@ void EmbeddedQueue::loaded(std::uint64_t generation, Result<LoadedMessages> resu
     return update_slow_path();
   }
   window_.shorten_gap(result->scanned_through.value);
-  if (window_.has_gap()) load_ahead();  // overlap the next read with decoding
+  // If more messages remain on disk, start reading them while this result is being decoded.
+  if (window_.has_gap()) load_ahead();
   window_.add_loaded(chunks_of(result->runs, result->corrupt));
   for (const Sequence block : result->corrupt) corrupt_.insert(block.value);
 }
@@ -296,8 +297,8 @@ void EmbeddedQueue::load_released(std::uint64_t block) {
               });
 }
 
-/// Drops requeued messages that can no longer be read from disk. `first` is the first message of
-/// the unreadable block. The next poll reports the loss.
+/// Drops the requeued messages of a block that can no longer be read from disk. `first` is the
+/// sequence number of the block's first message. The next poll returns an error for the loss.
 void EmbeddedQueue::drop_released(std::uint64_t first) {
   const EmbeddedBlock* const open = settles_.block_of(first + 1) != nullptr
                                         ? settles_.block_of(first + 1)

@@ -8,12 +8,15 @@ namespace segue::storage {
 
 namespace {
 
-// Binary layouts of the two WAL record types and of the checkpoint state. Numbers are
-// little-endian, and `*` marks a repeated group.
+// Binary layouts of the embedded queue's records. The first byte is the type. Numbers are
+// little-endian, and `(...)*` repeats.
 //
-//   offer    u8 1  u32 blocks  u64 first number  (u32 messages  u32 bytes)*
-//   settle   u8 2  u32 ranges of messages  u32 ranges of blocks  (u64 first  u64 last)*
-//   state    u8 3  u32 ranges  u64 head  u64 next  (u64 first  u64 last)*
+// Offer, the WAL record for enqueued messages:
+//   u8 1, u32 block_count, u64 first_sequence_number, (u32 message_count, u32 bytes)*
+// Settle, the WAL record for removed messages:
+//   u8 2, u32 message_range_count, u32 block_range_count, (u64 first, u64 last)*
+// State, stored in a checkpoint:
+//   u8 3, u32 settled_range_count, u64 head, u64 next, (u64 first, u64 last)*
 constexpr char kOffer = 1;
 constexpr char kSettle = 2;
 constexpr char kState = 3;

@@ -27,9 +27,9 @@ struct OfferRecord {
   std::vector<EmbeddedBlock> blocks;
 };
 
-/// A WAL record of settled messages. The storage engine can delete only whole blocks (see
-/// EmbeddedBlock), so the record also lists the blocks that are now fully settled. A block is
-/// listed if its first message lies in one of the `blocks` ranges.
+/// A WAL record of settled messages. It also lists the blocks (see EmbeddedBlock) that are now
+/// fully settled, because the storage engine deletes only whole blocks. `blocks` identifies each
+/// block by the sequence number of its first message.
 struct SettleRecord {
   std::vector<NumberRange> messages;
   std::vector<NumberRange> blocks;
@@ -37,9 +37,9 @@ struct SettleRecord {
 
 /// The queue state stored in a checkpoint. The messages themselves are in segments.
 struct EmbeddedState {
-  std::uint64_t head = 1;            // all earlier messages are settled
+  std::uint64_t head = 1;            // all messages below this sequence number are settled
   std::uint64_t next = 1;            // sequence number for the next enqueued message
-  std::vector<NumberRange> settled;  // settled ranges after `head`
+  std::vector<NumberRange> settled;  // sequence numbers above `head` that are already settled
 };
 
 std::string encode(const OfferRecord& record);

@@ -80,8 +80,8 @@ void EmbeddedSettles::add(std::uint64_t first, std::uint64_t end) {
 void EmbeddedSettles::open_block(const EmbeddedBlock& block) {
   const std::uint64_t unsettled = block.count - count_settled(block.first, block.end());
   if (unsettled == 0) {
-    // All messages in this block are settled, but the WAL does not mark the block as deletable yet.
-    // Mark it in the next WAL record.
+    // All messages in this block are already settled. Mark the block as deletable in the next WAL
+    // record.
     new_blocks_.add({block.first, block.end() - 1});
     return;
   }
@@ -128,8 +128,8 @@ void EmbeddedSettles::note(std::uint64_t first, std::uint64_t end) {
 void EmbeddedSettles::clear(std::uint64_t end) {
   open_.clear();
   if (head_ < end) {
-    // Settle all messages and blocks before `end`. The block range starts at 1 because the oldest
-    // block may begin before `head_`, the first unsettled message.
+    // Settle everything before `end`. The oldest block may begin before `head_`, so start at
+    // sequence number 1 to cover that block entirely.
     new_messages_.add({head_, end - 1});
     new_blocks_.add({1, end - 1});
   }

@@ -40,8 +40,8 @@ class EmbeddedSettles {
 
   // ---- normal operation
 
-  /// Starts counting the unsettled messages of `block`, to detect when the whole block can be
-  /// deleted. Call once per block, before settling any of its messages.
+  /// Starts tracking `block`, a batch of messages stored together, so that it can be deleted once
+  /// they are all settled. Call once per block, before settling any of its messages.
   void open_block(const EmbeddedBlock& block);
   /// Returns the block that contains message `number`, or null if that block was not passed to
   /// open_block() or is fully settled.
@@ -72,8 +72,9 @@ class EmbeddedSettles {
   void note(std::uint64_t first, std::uint64_t end);
 
   std::uint64_t head_ = 1;
-  RangeSet above_;                      // settled messages after `head_`
-  std::map<std::uint64_t, Open> open_;  // blocks with unsettled messages, by first message
+  RangeSet above_;  // settled messages after `head_`
+  /// The blocks that still have unsettled messages, keyed by their first sequence number.
+  std::map<std::uint64_t, Open> open_;
   RangeSet new_messages_;
   RangeSet new_blocks_;
 };

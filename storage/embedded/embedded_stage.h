@@ -30,7 +30,7 @@ class EmbeddedStage {
   /// Each buffer holds `chunk_bytes`, unless a single message needs more.
   explicit EmbeddedStage(std::size_t chunk_bytes) : chunk_bytes_(chunk_bytes) {}
 
-  /// Returns the number that the next message will get.
+  /// Returns the sequence number that the next added message will get.
   std::uint64_t next() const { return next_; }
   void set_next(std::uint64_t next) { first_ = next_ = next; }
   bool empty() const { return at_ == begin_; }
@@ -74,11 +74,11 @@ class EmbeddedStage {
   const std::size_t chunk_bytes_;
   SegmentBodyPool pool_{16u << 20};
   std::shared_ptr<char[]> buffer_;
-  char* begin_ = nullptr;  // start of the bytes that seal() has not yet returned
+  char* begin_ = nullptr;  // start of the messages added since the last seal()
   char* block_ = nullptr;  // start of the current block
   char* at_ = nullptr;
   char* limit_ = nullptr;
-  std::uint64_t first_ = 1;  // first message of the current block
+  std::uint64_t first_ = 1;  // sequence number of the current block's first message
   std::uint64_t next_ = 1;
   std::vector<EmbeddedBlock> blocks_;
 };

@@ -8,7 +8,7 @@ namespace segue::storage {
 
 namespace {
 
-/// Returns the first chunk that ends after message `number`.
+/// Returns an iterator to the first chunk whose end() is greater than the message number `number`.
 template <typename Chunks>
 auto first_above(Chunks& chunks, std::uint64_t number) {
   return std::upper_bound(
@@ -110,7 +110,7 @@ std::vector<EmbeddedChunk*> EmbeddedWindow::next_to_store(std::size_t max_bytes)
   std::size_t bytes = 0;
   for (std::deque<EmbeddedChunk>* part : {&head_, &tail_}) {
     for (auto at = first_above(*part, submitted_end_); at != part->end(); ++at) {
-      if (at->stored) continue;  // this chunk was loaded from a segment file
+      if (at->stored) continue;  // already in a segment file, so it need not be written
       if (bytes > 0 && bytes + size_of(*at) > max_bytes) return chunks;
       bytes += size_of(*at);
       unstored_bytes_ -= size_of(*at);

@@ -16,8 +16,8 @@ namespace segue::storage {
 /// I/O.
 class EmbeddedWindow {
  public:
-  /// `head_bytes` limits the cache of messages about to be polled (the head). Further messages wait
-  /// in the tail to be written to disk.
+  /// `head_bytes` limits the cache of messages at the front of the queue. Messages that do not fit
+  /// are buffered until they are written to disk.
   explicit EmbeddedWindow(std::size_t head_bytes) : head_limit_(head_bytes) {}
 
   std::size_t memory_bytes() const { return head_bytes_ + tail_bytes_; }
@@ -37,17 +37,18 @@ class EmbeddedWindow {
 
   // ---- reading
 
-  /// The location of a block in memory.
+  /// Locates a block (a group of consecutive messages) within an in-memory chunk.
   struct BlockLocation {
     const EmbeddedChunk* chunk = nullptr;
     EmbeddedBlock block;
     std::size_t offset = 0;  // byte offset within the chunk
   };
-  /// Returns the next unread block of messages and advances past it. Returns nothing if the cached
-  /// front of the queue has been fully read.
+  /// Returns the next unread block of messages and advances past it. Returns nullopt once all
+  /// messages cached at the front of the queue have been read.
   std::optional<BlockLocation> next_block();
-  /// Moves messages from the tail to the head, so that next_block() can return them. Returns false
-  /// if the tail is empty. Requires !has_gap().
+  /// Lets next_block() read on into the newest messages, by moving chunks from `tail_` to `head_`.
+  /// Returns false if `tail_` is empty. Requires that no earlier messages remain to be loaded from
+  /// disk (!has_gap()).
   bool read_tail();
   /// Returns the block of a previously read message, if it is still in memory.
   std::optional<BlockLocation> find(std::uint64_t number) const;
@@ -62,8 +63,8 @@ class EmbeddedWindow {
   /// Returns about `max_bytes` of the next chunks to write to segment files. Later calls skip these
   /// chunks. The pointers are valid until the next call on this object.
   std::vector<EmbeddedChunk*> next_to_store(std::size_t max_bytes);
-  /// Records that all messages numbered below `end` are now in segment files. Those in the tail
-  /// move to the head if there is room and no gap. Otherwise they are freed.
+  /// Records that all messages numbered below `end` are now in segment files. Frees their memory,
+  /// except for the messages that fit in the cache at the front of the queue.
   void stored(std::uint64_t end);
   /// Records that writing to segment files failed from message `first` onward, so that
   /// next_to_store() returns those messages again.
@@ -77,8 +78,8 @@ class EmbeddedWindow {
   bool has_gap() const { return gap_.has_value(); }
   const NumberRange& gap() const { return *gap_; }
   void set_gap(NumberRange gap) { gap_ = gap; }
-  /// Removes the messages up to `through` from the disk-only range (the gap), after they were read
-  /// from disk.
+  /// Records that the messages numbered up to and including `through` no longer need loading from
+  /// disk. Removes them from gap().
   void shorten_gap(std::uint64_t through);
   /// Appends chunks that were read from disk to the cached front of the queue.
   void add_loaded(std::vector<EmbeddedChunk> chunks);
@@ -100,8 +101,8 @@ class EmbeddedWindow {
   std::size_t tail_bytes_ = 0;
   std::size_t unread_bytes_ = 0;
   std::size_t unstored_bytes_ = 0;
-  // The read position: an index into `head_`, and the next block's index and byte offset within
-  // that chunk.
+  // The position of the next block that next_block() returns. `chunk_` is an index into `head_`.
+  // `block_` and `offset_` are the block's index and byte offset within that chunk.
   std::size_t chunk_ = 0;
   std::size_t block_ = 0;
   std::size_t offset_ = 0;

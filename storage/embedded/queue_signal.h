@@ -50,9 +50,9 @@ class QueueSignal {
     }
     ~Caller() {
       signal_.waiters_.fetch_sub(1);
-      // While a caller is registered, notify() does not wake the background (driver) thread. A
-      // caller that waited processes the completed I/O itself. A caller that never waited must wake
-      // the background thread to do so.
+      // Make sure that some thread processes completed I/O. While this Caller existed, notify() did
+      // not wake the background thread. If this thread called wait(), it processes the I/O itself.
+      // Otherwise wake the background thread now.
       if (!waited_ && signal_.needs_pump_.load()) signal_.driver_.notify();
     }
     Caller(const Caller&) = delete;

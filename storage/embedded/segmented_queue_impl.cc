@@ -14,8 +14,8 @@ namespace segue::storage {
 namespace {
 
 constexpr auto kMaxTickInterval = std::chrono::milliseconds(100);
-/// A call may skip its WAL flush when another call is waiting for the lock and can flush for both.
-/// This constant limits how many calls in a row may do so.
+/// The limit on consecutive skipped WAL flushes. A thread skips its flush when another thread is
+/// waiting for the lock, so that one fsync serves both.
 constexpr std::uint32_t kMaxDeferredFlushes = 32;
 
 /// Forwards log lines to the application's callback.
@@ -50,8 +50,8 @@ EmbeddedQueue::Options queue_options(const SegmentedQueueOptions& options, Queue
   to.log_bytes = options.log_bytes;
   to.max_unacked = options.max_unacked;
   if (!manual) {
-    // Recovery borrows the background thread's signal to wait for I/O. This is safe because that
-    // thread has not started yet.
+    // Let recovery sleep until disk I/O completes. Normally only the background thread may wait on
+    // signal.driver(), but that thread has not started yet during recovery.
     to.wait = [&signal] { signal.driver().wait(std::chrono::milliseconds(10)); };
   }
   return to;
@@ -131,7 +131,8 @@ void SegmentedQueue::Impl::run() {
       if (due) queue_.tick();
       pump();
     }
-    // Let waiting callers recheck conditions that have no wake-up, such as freed disk space.
+    // Wake blocked application threads on every tick. They may be waiting for an event that sends
+    // no notification, such as disk space becoming free.
     if (due) signal_.notify_callers();
   }
 }

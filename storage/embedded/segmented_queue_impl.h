@@ -16,8 +16,8 @@
 
 namespace segue::storage {
 
-/// Makes an EmbeddedQueue thread-safe and blocking. Owns its lock, and the driver thread that does
-/// background work between calls.
+/// Wraps an EmbeddedQueue in a thread-safe, blocking interface. Owns the mutex that guards the
+/// queue. Also owns a thread that does the queue's background work between API calls.
 class SegmentedQueue::Impl {
  public:
   Impl(SegmentedQueueOptions options, SegmentedQueueOpener::Parts parts);
@@ -29,8 +29,8 @@ class SegmentedQueue::Impl {
   void abandon();
   void tick();
 
-  /// Holds the queue's lock for one public call. With Durability::kEveryCall, concurrent calls
-  /// share one WAL write and sync, performed by the last call to get the lock.
+  /// Holds the queue's lock for one public API call. With Durability::kEveryCall, concurrent calls
+  /// share one WAL sync. Each call leaves the sync to the next thread that is waiting for the lock.
   class Call {
    public:
     explicit Call(Impl& impl);
@@ -40,16 +40,17 @@ class SegmentedQueue::Impl {
 
     /// Returns an error if the queue is closed or has failed.
     const Status& status() const { return status_; }
-    /// Retries `attempt` until it returns true or the queue fails, releasing the lock while waiting
-    /// for I/O. With `writes`, flushes the WAL before each attempt.
+    /// Retries `attempt` until it returns true or the queue fails. Releases the lock while waiting
+    /// for I/O. If `writes` is true, flushes the WAL before each attempt.
     template <typename Attempt>
     Status until(Attempt attempt, bool writes = true);
     /// Waits until the enqueued messages are durable. Messages that do not fit on disk are removed
     /// from the queue, and `undone` is set to their count. Requires Durability::kEveryCall.
     Status commit_offers(std::uint64_t& undone);
-    /// Waits until settlements are durable, if the durability is kEveryCall.
+    /// Waits until the removal of consumed messages is durable. Does nothing unless the queue uses
+    /// Durability::kEveryCall.
     Status commit_settles();
-    /// Waits for a checkpoint of everything up to now.
+    /// Requests a checkpoint that includes all changes so far, and waits for it to finish.
     Status checkpoint();
     EmbeddedQueue& queue() { return impl_.queue_; }
 
@@ -88,8 +89,12 @@ class SegmentedQueue::Impl {
   mutable std::mutex mutex_;
   EmbeddedQueue queue_;
   bool closed_ = true;
-  std::atomic<std::uint32_t> lock_waiters_{0};  // calls waiting for the lock; kEveryCall only
-  std::uint32_t deferred_flushes_ = 0;          // calls in a row that skipped the WAL flush
+  /// The number of threads waiting for `mutex_`. A call can leave its WAL flush to one of them, so
+  /// that they share a sync. Used only with Durability::kEveryCall.
+  std::atomic<std::uint32_t> lock_waiters_{0};
+  /// How many times in a row the WAL flush was left to another thread. The count is limited, so
+  /// that the flush cannot be postponed forever.
+  std::uint32_t deferred_flushes_ = 0;
   std::atomic<bool> stopping_{false};
   std::thread thread_;
 };

@@ -104,8 +104,8 @@ void FileDiskDataCenter::write_log_ends() {
 
 FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(const WalMarks& note) const {
   LogEndsWritten written{log_ends_.write(note)};
-  // The `log_ends` file names a WAL file that must not be recycled. If the update failed, the disk
-  // may be full, so delete `log_ends` to let recycling continue.
+  // A WAL file cannot be recycled while the `log_ends` file refers to it. If `log_ends` cannot be
+  // updated, delete it. Otherwise a full disk could stop WAL recycling forever.
   if (!written.status) written.removed = log_ends_.remove().is_ok();
   return written;
 }
@@ -114,8 +114,8 @@ namespace {
 
 constexpr std::uint64_t kNoFile = ~std::uint64_t{0};
 
-/// Converts the WAL file number stored in `log_ends` to an argument for keep_files_from(). A stored
-/// 0 means that no file must be kept.
+/// Returns the number of the oldest WAL file to protect from recycling. `noted_file` is the file
+/// number recorded in `log_ends`. If it is 0, no file needs protection and the result is kNoFile.
 std::uint64_t kept_from(std::uint64_t noted_file) {
   return noted_file == 0 ? kNoFile : noted_file;
 }
@@ -407,8 +407,8 @@ void FileDiskDataCenter::stop() {
     context_.log.error("wal_not_closed", {{"reason", stopped}});
     return;
   }
-  // Record which WAL file the next startup must find. It needs none if every record is already
-  // saved in a checkpoint or in catalog.db.
+  // Record the newest WAL file's number, so that the next startup can detect missing files. Record
+  // 0 if startup needs no WAL, because checkpoints and catalog.db already cover every record.
   const std::uint64_t last_file = wal_->all_released() ? 0 : wal_->current_file();
   if (log_ends_.note({last_file, wal_->durable_ends()})) write_log_ends();
 }

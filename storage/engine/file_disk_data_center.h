@@ -22,7 +22,8 @@
 
 namespace segue::storage {
 
-/// The file-backed DiskDataCenter. Combines the WAL, the segment store and checkpoints.
+/// The node's storage engine, implemented on files. Combines the WAL, the segment store and
+/// checkpoints.
 class FileDiskDataCenter final : public DiskDataCenter {
  public:
   using ShardsReady = std::function<Status(DiskDataCenter&, const std::vector<RecoveredShard>&)>;
@@ -106,15 +107,16 @@ class FileDiskDataCenter final : public DiskDataCenter {
   void update_log_ends();
   struct LogEndsWritten {
     Status status;
-    bool removed = false;  // the write failed, so the outdated `log_ends` file was deleted
+    bool removed = false;  // true if the old `log_ends` file was deleted because the write failed
   };
   /// Writes the `log_ends` file synchronously.
   void write_log_ends();
-  /// Writes the `log_ends` file, or deletes it if the write fails. Callable from any thread.
+  /// Saves the WAL positions in `note` to the `log_ends` file. If the write fails, deletes the
+  /// outdated file. Callable from any thread.
   LogEndsWritten put_log_ends(const WalMarks& note) const;
-  /// Protects WAL files from recycling while the `log_ends` file is rewritten. Startup requires the
-  /// WAL file that `log_ends` names. A crash could leave either version of `log_ends`, so the WAL
-  /// files named by both must stay.
+  /// Prepares to rewrite the `log_ends` file, which names a WAL file that must exist at startup.
+  /// Protects both the old and the new WAL file from recycling, because a crash may interrupt the
+  /// rewrite.
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);
   void refresh_free_bytes();
@@ -123,8 +125,11 @@ class FileDiskDataCenter final : public DiskDataCenter {
   const DiskOptions options_;
   std::unique_ptr<DataDirectory> directory_;
   const SystemClock clock_;
-  std::unique_ptr<Logger> own_logger_;  // used if none was supplied; refers to clock_
-  // Reads bad sectors as zeros. Not used for the WAL, which must be fully readable.
+  // The default logger, used if the caller supplies none. Must be declared after clock_, which it
+  // uses.
+  std::unique_ptr<Logger> own_logger_;
+  // A file system wrapper that returns zeros for bad sectors instead of failing the read. The WAL
+  // does not use it, because the WAL must be fully readable.
   BadBlocksFileSystem tolerant_files_;
   SegmentContext context_;
   std::unique_ptr<BackgroundExecutor> executor_;
@@ -134,10 +139,12 @@ class FileDiskDataCenter final : public DiskDataCenter {
   std::unique_ptr<WalWriter> wal_;
   WalHighWaterMarks log_ends_;
   std::uint64_t last_marked_file_ = 0;
-  std::uint64_t durable_marked_file_ = 0;  // WAL file number stored in the `log_ends` file, or 0
+  // The number of the WAL file that the next startup expects to find, as saved in `log_ends`. 0 if
+  // none is saved.
+  std::uint64_t durable_marked_file_ = 0;
   bool writing_log_ends_ = false;
-  // Has an entry for each shard that is writing a checkpoint. The value lists the checkpoint()
-  // calls that wait for that write to finish.
+  // Limits each shard to one checkpoint at a time. Maps each shard that is writing a checkpoint to
+  // its queued checkpoint() calls.
   std::map<ShardId, std::vector<CheckpointCall>> checkpoints_;
   // Set while checkpoints are postponed, because a backup needs the files to stay unchanged.
   bool checkpoints_held_ = false;

@@ -14,7 +14,7 @@ class ScrubPolicy {
   /// Bytes verified per background job. Smaller jobs add overhead; larger ones delay other I/O.
   static constexpr std::uint64_t kSliceBytes = 256u << 10;
 
-  /// The maximum wait before the scrubber scans again after it found no segment to verify.
+  /// If a scan finds no segments to verify, the next scan starts within this time.
   static constexpr Duration kAfterEmptyPass = std::chrono::seconds(10);
 
   explicit ScrubPolicy(const ScrubOptions& options) : options_(options) {}
@@ -34,7 +34,8 @@ class ScrubPolicy {
   const ScrubOptions options_;
   ScrubStats stats_;
   std::uint64_t pass_bytes_ = 0;  // bytes read by the current or most recent full scan
-  double allowance_ = 0;          // token bucket in bytes; negative after a large message
+  /// The bytes that the rate limit currently allows reading. Goes negative if a read exceeds it.
+  double allowance_ = 0;
   std::optional<TimePoint> allowed_at_;
   std::optional<TimePoint> pass_began_;
   std::optional<TimePoint> pass_ended_;  // unset while a full scan is running

@@ -80,7 +80,8 @@ class SegmentScrubber::Scan {
     return done_ ? verify_footer() : Status();
   }
 
-  /// Logs a damaged header. No message is lost, because the checkpoint also identifies the segment.
+  /// Checks the segment header and logs any damage. A damaged header loses no messages, because the
+  /// checkpoint also records the segment's queue and first sequence number.
   Status verify_header() {
     auto bytes = scanner_->bytes(0, SegmentHeader::kSize);
     if (!bytes.is_ok()) return bytes.status();
@@ -143,7 +144,7 @@ class SegmentScrubber::Scan {
   const ScrubSegment segment_;
   std::unique_ptr<File> data_;
   std::unique_ptr<SegmentScanner> scanner_;
-  std::uint32_t ordinal_ = 0;  // the next message to verify
+  std::uint32_t ordinal_ = 0;  // position in the segment of the next message to verify
   std::uint64_t bytes_ = 0;    // bytes read by the last step
   std::uint64_t found_ = 0;
   bool index_rebuilt_ = false;

@@ -33,8 +33,9 @@ class SegmentScrubber {
  private:
   class Scan;
 
-  /// Selects the next segment to verify. Returns false if this pass has no segments left, or if
-  /// none was found within kMaxScrubQueuesPerPoll queues.
+  /// Selects the next segment to verify. Returns false once all queues have been scrubbed. Also
+  /// returns false after searching kMaxScrubQueuesPerPoll queues; the next call continues the
+  /// search.
   bool select_segment(TimePoint now);
   void begin_slice();
 
@@ -42,10 +43,12 @@ class SegmentScrubber {
   BackgroundExecutor& executor_;
   SegmentStore& store_;
   ScrubPolicy policy_;
-  SegmentStore::Position queue_;   // the queue being scrubbed
-  std::optional<Sequence> after_;  // first sequence of the last segment selected in that queue
-  std::shared_ptr<Scan> scan_;     // the segment being verified
-  bool running_ = false;           // a background job is verifying part of a segment
+  SegmentStore::Position queue_;  // the queue being scrubbed
+  /// Marks the progress within `queue_`. Scrubbing continues after the segment that starts at this
+  /// sequence number.
+  std::optional<Sequence> after_;
+  std::shared_ptr<Scan> scan_;  // the segment being verified
+  bool running_ = false;        // a background job is verifying part of a segment
   bool stopped_ = false;
 };
 

@@ -18,7 +18,8 @@ constexpr Duration kQuietPeriod = std::chrono::seconds(5);
 /// Bytes copied per background job. Smaller jobs add overhead; larger ones delay shutdown.
 constexpr double kMinSliceBytes = 1u << 20;
 constexpr double kMaxSliceBytes = 16u << 20;
-/// The compaction rate limit is the base rate * (1 + the queue's garbage / kRateDoublingBytes).
+/// Compaction speeds up as a queue accumulates garbage. With this many bytes of garbage, the rate
+/// limit is twice the configured rate. It keeps growing linearly.
 constexpr std::uint64_t kRateDoublingBytes = 256ull << 20;
 /// The wait between attempts to reserve disk space for compaction. It is long, because a full disk
 /// rarely gains free space quickly.
@@ -26,13 +27,14 @@ constexpr Duration kReserveRetryDelay = std::chrono::seconds(10);
 constexpr int kMaxScansPerPoll = 16;
 constexpr int kSweepBatchSize = 64;
 constexpr Duration kRateWindow = std::chrono::seconds(1);
-/// `segue gc run` compacts every segment in which less than this share of the bytes is unsettled.
+/// The threshold for `segue gc run`. It compacts a segment if unsettled messages make up less than
+/// this percentage of the segment's bytes.
 constexpr std::uint32_t kForcedValidPercent = 90;
 
 }  // namespace
 
-/// A compaction, merge or split in progress. The background thread owns `copier` while one of its
-/// jobs runs, and the reactor owns it otherwise.
+/// A compaction, merge or split in progress. While a background job is copying, only the background
+/// thread may use `copier`. Between jobs, only the reactor thread may use it.
 struct Compactor::Copy {
   Copy(SegmentContext& context, SegmentWorker& worker, CopyPlan plan)
       : copier(context, worker.files, worker.reader, std::move(plan)) {}
@@ -40,7 +42,9 @@ struct Compactor::Copy {
   SegmentCopier copier;
   std::uint64_t planned_bytes = 0;  // expected size of the output
   std::uint64_t source_bytes = 0;   // total size of the source files
-  std::uint64_t slice_end = 0;      // the current background job ends at this output size
+  // Enforces the rate limit: the current background job stops when copier.progress_bytes() reaches
+  // this value.
+  std::uint64_t slice_end = 0;
   bool finished = false;
 };
 
@@ -417,9 +421,9 @@ void Compactor::release_reserve() {
                   {}});
 }
 
-// Records in the new segments' indexes which messages are settled, then deletes the old segments.
-// The reverse order could lose an ack that arrived during the compaction. After a checkpoint, the
-// old index may hold the only record of that ack.
+// Deletes the old segments after a compaction. First marks the settled messages in the new
+// segments' index files. The order matters, because an ack that arrived during the compaction may
+// be stored only in an old index file.
 void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
   ++removing_;
   executor_.post({[this, removal] {
@@ -435,7 +439,8 @@ void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
                     context_.log.warn("segments_not_removed",
                                       {{"queue", removal->queue->id}, {"reason", removal->status}});
                     removal->status = Status();
-                    // More messages may have been settled, so refresh their state for the retry.
+                    // Prepare to retry. Fetch the settled flags again, because consumers may have
+                    // settled more messages since this attempt began.
                     for (std::size_t i = 0; i < removal->copies.size(); ++i) {
                       removal->flags[i] = store_.flags(removal->queue, removal->copies[i]);
                     }

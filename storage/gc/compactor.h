@@ -49,7 +49,7 @@ class Compactor {
   /// PRECONDITION_FAILED while paused. kPause lets a compaction in progress finish.
   Status command(GcCommand command, std::optional<QueueId> queue);
   QueueGc queue(QueueId queue) const { return {paused_.contains(queue), forced_.contains(queue)}; }
-  /// Replaces the queue's threshold overrides.
+  /// Sets garbage collection thresholds for one queue, overriding the node's defaults.
   void set_overrides(QueueId queue, const GcOverrides& overrides);
   /// Discards the state of a deleted queue.
   void forget(QueueId queue);
@@ -57,8 +57,8 @@ class Compactor {
   /// Frees the disk space reserved for compaction. Call when a compaction or a checkpoint fails
   /// with NO_SPACE.
   void release_reserve();
-  /// Returns true if the caller should free some disk space, and clears that request. A compaction
-  /// makes the request when the disk is full and its reserved space (GcReserve) is already gone.
+  /// Returns true if the caller should free disk space for compaction, and resets the flag. The
+  /// flag is set when a compaction fails with NO_SPACE and has no reserved space left.
   bool take_space_request() { return std::exchange(needs_space_, false); }
   /// Returns and clears the list of shards that need a checkpoint before collection can continue.
   std::vector<ShardId> take_wanted_checkpoints();
@@ -68,11 +68,13 @@ class Compactor {
   static constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
   struct Copy;
   struct Removal;
-  /// A queue whose compaction is postponed until its consumers go idle. Only queues within their
-  /// disk space limit are postponed; see exceeds_space_bound().
+  /// Tracks a queue whose compaction is postponed until its consumers go idle. Compaction is never
+  /// postponed for a queue that wastes too much disk space; see exceeds_space_bound().
   struct Deferred {
-    std::uint64_t settled_count = 0;  // SegmentTable::settled_count() at the last scan
-    TimePoint quiet_at;               // when compaction may start; each settlement postpones it
+    // The queue's settlement counter at the last scan. A change means that consumers are active.
+    std::uint64_t settled_count = 0;
+    // The time when compaction may start, provided that no more messages are settled.
+    TimePoint quiet_at;
   };
 
   void enqueue(QueueId queue);
@@ -85,8 +87,7 @@ class Compactor {
   /// Returns true if the queue's consumers are idle: no stored message has been settled for
   /// kQuietPeriod. Otherwise schedules another check.
   bool is_quiet(QueueId queue, const SegmentTable& table);
-  /// Schedules a scan of the postponed queues that may now be ready for compaction. See
-  /// `awaiting_quiet_` and `awaiting_credit_`.
+  /// Schedules another scan of the queues whose compaction was postponed, if it may now proceed.
   void enqueue_waiting();
   void scan_queues(TimePoint now);
   /// Starts the queue's next garbage collection step. Returns false if there is none to start now.
@@ -106,7 +107,8 @@ class Compactor {
   GcStats stats_;
   TimePoint measured_at_{};
   std::uint64_t measured_bytes_ = 0;
-  std::uint64_t slice_bytes_ = 0;  // total bytes copied, including by failed compactions
+  // Total bytes copied by all compactions, even failed ones. Used to report the copy rate.
+  std::uint64_t slice_bytes_ = 0;
   std::unordered_map<QueueId, std::uint64_t> debts_;
   std::unordered_map<QueueId, GcOverrides> overrides_;
   std::set<QueueId> paused_;
@@ -120,13 +122,13 @@ class Compactor {
   std::unordered_map<QueueId, Deferred> deferred_;
   std::set<QueueId> awaiting_quiet_;  // queues to compact once their consumers go idle
   TimePoint next_quiet_check_{};
-  /// Queues that are waiting to merge their small segments. Merging spends a byte budget (`credit`
-  /// in next_gc_step()), which grows as other compactions reclaim space.
+  /// Queues whose small segments cannot be merged yet, because of the limit on write amplification.
+  /// They are retried after another compaction reclaims space.
   std::set<QueueId> awaiting_credit_;
   bool credit_changed_ = false;
   std::set<ShardId> wanted_checkpoints_;
-  /// Preferred maximum output size of a compaction. After a compaction fails with NO_SPACE, this is
-  /// half of its planned size.
+  /// A soft limit on a compaction's output size, so that it fits on a nearly full disk. A NO_SPACE
+  /// failure sets the limit to half the size that was attempted.
   std::uint64_t max_copy_bytes_ = kNoLimit;
   std::uint64_t garbage_ = 0;  // garbage bytes in the most recently scanned queue
   double allowance_ = 0;       // bytes that the rate limit allows to be copied now

@@ -16,8 +16,9 @@ constexpr std::uint64_t kReserveChunkBytes = 1u << 20;
 /// if its unsettled messages fit in the reserved space.
 constexpr std::uint64_t kMaxReserveBytes = 256u << 20;
 
-/// Returns enough space to compact one segment that is mostly garbage. Half of `segment_bytes`
-/// covers the output's data, another quarter its index, and two blocks the padding of both files.
+/// Returns the disk space needed to compact one segment that is mostly garbage. Allows half of
+/// `segment_bytes` for the new data file and a quarter for its index. Adds one block of padding per
+/// file.
 std::uint64_t reserved_for(std::uint64_t segment_bytes) {
   return std::min(segment_bytes / 4 * 3, kMaxReserveBytes) + 2 * SegmentFiles::kBlock;
 }

@@ -21,9 +21,8 @@ class GcReserve {
   /// `segment_bytes` is the maximum segment size. `context` must outlive the reserve.
   GcReserve(SegmentContext& context, std::uint64_t segment_bytes);
 
-  /// Grows the reserve file by about 1 MiB. Deletes the file on failure, such as too little free
-  /// space. Returns false if another call is needed. Afterwards, is_complete() tells success from
-  /// failure.
+  /// Grows the reserve file by about 1 MiB. Call repeatedly until it returns true, then check
+  /// is_complete() for success. On failure, such as a full disk, the file is deleted.
   bool fill();
   bool is_complete() const { return complete_; }
   /// Deletes the file to free its space.
@@ -38,7 +37,7 @@ class GcReserve {
   SegmentContext& context_;
   const std::string path_;
   const std::uint64_t bytes_;
-  std::unique_ptr<File> file_;  // open only while it is being filled
+  std::unique_ptr<File> file_;  // the reserve file; open only while zeros are being written to it
   std::uint64_t written_ = 0;
   bool complete_ = false;
 };

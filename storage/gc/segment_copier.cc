@@ -107,8 +107,8 @@ Status SegmentCopier::copy_some() {
   if (index_rebuilt) rebuilt_indexes_.push_back(source.name);
   if (!entries.is_ok()) return entries.status();
   if (segment_ == nullptr) {
-    // The first output segment starts at the same sequence as the first source, even if that
-    // message is settled. Later outputs start at their own first message.
+    // The first new segment keeps the first source segment's starting sequence number, even if that
+    // message is settled. Each later segment starts at the first message copied into it.
     SEGUE_RETURN_IF_ERROR(begin(segments_.empty()
                                     ? plan_.to.first
                                     : source.name.first.next(entries->front().sequence_offset)));
@@ -257,8 +257,8 @@ Status SegmentCopier::write_header(Sequence replaced_last) {
 
 Status SegmentCopier::finish() {
   SEGUE_CHECK(!segments_.empty());
-  // Renaming makes the new segments visible to crash recovery. Recovery uses them if any source
-  // segment is missing.
+  // Give the new segments their final names, so that crash recovery can find them. Recovery
+  // switches to them if one of the segments they replace is already deleted.
   for (const auto& segment : segments_) {
     const Status renamed =
         context_.files.rename(path(segment->name(), kUnfinished), path(segment->name(), ".data"));

@@ -43,7 +43,8 @@ class SegmentCopier {
  private:
   /// Starts a new output segment at sequence number `first`.
   Status begin(Sequence first);
-  /// Copies the next batch of records, using one data read. Sets `end_` if none are left to copy.
+  /// Copies the next batch of messages with a single read of the source's .data file. Sets `end_`
+  /// when no messages remain.
   Status copy_some();
   Status copy_records(const CopySource& source, OpenSegment& from,
                       const std::vector<IndexEntry>& entries, std::size_t count);
@@ -68,19 +69,21 @@ class SegmentCopier {
   SegmentReader& reader_;
   const CopyPlan plan_;
   std::unique_ptr<File> data_;
-  std::unique_ptr<Segment> segment_;                // the output being written
-  std::vector<std::unique_ptr<Segment>> segments_;  // completed outputs
-  bool timed_ = false;                              // records may carry arrival times
+  std::unique_ptr<Segment> segment_;                // the new segment being written
+  std::vector<std::unique_ptr<Segment>> segments_;  // the new segments that are complete
+  /// True if the new segments use the file format that can store message arrival times.
+  bool timed_ = false;
   std::vector<IndexEntry> entries_;
   std::size_t source_ = 0;
-  std::uint32_t ordinal_ = 0;  // next message to copy from the current source
-  bool full_ = false;          // the next message needs a new output segment
+  /// The position, within the current source segment, of the next message to copy.
+  std::uint32_t ordinal_ = 0;
+  bool full_ = false;  // true if the next message does not fit in the segment being written
   bool end_ = false;
   bool renamed_ = false;
   SegmentBuffer input_;
-  SegmentBuffer chunk_;  // output to be written at chunk_offset_
+  SegmentBuffer chunk_;  // buffered bytes to write to the new .data file at `chunk_offset_`
   std::uint64_t chunk_offset_ = 0;
-  std::uint64_t done_bytes_ = 0;           // total size of segments_
+  std::uint64_t done_bytes_ = 0;           // total size of the completed new segments
   std::vector<QuarantineRecord> damaged_;  // damaged records found in input_
   std::vector<SegmentName> rebuilt_indexes_;
   Status status_;

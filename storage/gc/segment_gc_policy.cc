@@ -119,7 +119,9 @@ class StepSelector {
   const GcThresholds& thresholds_;
   const std::uint64_t max_bytes_;
   std::optional<GcStep> best_;
-  std::optional<GcStep> smallest_;  // fallback: the cheapest step that copies over max_bytes_
+  // The compaction that copies the fewest bytes. Used as a fallback if every candidate exceeds
+  // max_bytes_.
+  std::optional<GcStep> smallest_;
   std::optional<GcStep> small_merge_;
 };
 
@@ -138,7 +140,8 @@ SegmentUsage segment_usage(const Segment& segment) {
   if (usage.valid == 0) return usage;
   const std::uint64_t fixed =
       SegmentHeader::kSize + (segment.state == SegmentState::kSealed ? SegmentFooter::kSize : 0);
-  // If the segment stores arrival times, assume that every record has one; nearly all do.
+  // Estimate the overhead per record. If the segment stores arrival times, assume that every record
+  // includes one.
   const std::uint64_t head = MessageRecord::size(segment.timed);
   const std::uint64_t records =
       std::min(head * usage.messages, segment.data_bytes - fixed - segment.body_bytes);

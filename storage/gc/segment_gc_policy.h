@@ -52,19 +52,20 @@ struct GcStep {
   bool operator==(const GcStep&) const = default;
 };
 
-/// Chooses the next garbage collection step for one queue, or returns nullopt if none is
-/// worthwhile. `segments` must be in order.
+/// Chooses the next garbage collection step for one queue. Returns nullopt if no step is
+/// worthwhile. `segments` must be sorted by sequence number.
 ///
-/// Oversized segments are split first, so that later steps copy at most `segment_bytes`. Otherwise
-/// the step that reclaims the most bytes per byte copied wins.
+/// Oversized segments are split first, so that later steps copy at most `segment_bytes`. After
+/// that, the step that frees the most bytes per byte copied is chosen.
 ///
-/// Steps that copy at most `max_bytes` are preferred. If there is none, returns the smallest step,
-/// which has the best chance of fitting on a full disk.
+/// Prefers steps that copy at most `max_bytes`. If there is none, returns the smallest step, which
+/// is the most likely to fit on a nearly full disk.
 ///
-/// `credit` limits write amplification. A merge of small segments with little garbage may copy at
-/// most that many bytes. Pass 2 * (bytes reclaimed so far) - (bytes copied so far).
+/// Small segments may be merged even if that frees little space. To limit write amplification, such
+/// a merge copies at most `credit` bytes. Pass 2 * (bytes freed so far) - (bytes copied so far).
 ///
-/// Running all steps, and any checkpoints they need, makes exceeds_space_bound() false.
+/// Once no step remains and no segment is waiting for a checkpoint, exceeds_space_bound() returns
+/// false.
 std::optional<GcStep> next_gc_step(
     std::span<const SegmentUsage> segments, const GcThresholds& thresholds, std::uint64_t credit,
     std::uint64_t max_bytes = std::numeric_limits<std::uint64_t>::max());

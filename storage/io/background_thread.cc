@@ -7,8 +7,8 @@ namespace segue::storage {
 
 namespace {
 
-/// After this many normal-priority jobs, a waiting idle-priority job runs one step, so that it
-/// cannot starve.
+/// Keeps idle-priority jobs from starving. One of them runs a step each time this many
+/// normal-priority jobs have run.
 constexpr int kBulkJobsPerIdleStep = 8;
 
 }  // namespace

@@ -37,7 +37,8 @@ class BackgroundExecutor {
   virtual void poll() = 0;
   /// Finishes all jobs, including jobs posted by callbacks, and stops.
   virtual void stop() = 0;
-  /// Stops after the current step. Discards the remaining jobs and callbacks.
+  /// Stops as soon as the running job returns from step(). Discards all unfinished jobs and pending
+  /// callbacks.
   virtual void abandon() = 0;
 };
 
@@ -45,7 +46,8 @@ class BackgroundExecutor {
 /// job runs.
 class BackgroundThread final : public BackgroundExecutor {
  public:
-  /// `wakeup` is called, on either thread, when poll() has callbacks to run. It must not block.
+  /// `wakeup` tells the owner to call poll(). It may run on the background thread or the reactor
+  /// thread, and must not block.
   explicit BackgroundThread(std::function<void()> wakeup);
   ~BackgroundThread() override;
 
@@ -64,7 +66,9 @@ class BackgroundThread final : public BackgroundExecutor {
     BackgroundJob urgent;
     BackgroundJob bulk;
     BackgroundJob idle;
-    int since_idle = 0;  // bulk jobs started since idle jobs last had a turn
+    /// The number of bulk jobs started since idle-priority jobs last had a turn. Used to keep
+    /// idle-priority jobs from starving.
+    int since_idle = 0;
   };
   /// Waits for work and returns the job whose step() should run next, or null if the thread should
   /// exit.
@@ -90,7 +94,8 @@ class BackgroundThread final : public BackgroundExecutor {
 /// Runs jobs deterministically on the caller's thread, inside poll(). Used in tests and at startup.
 class InlineExecutor final : public BackgroundExecutor {
  public:
-  /// `steps` returns the maximum number of steps for the next poll(). The default is unlimited.
+  /// The optional callback `steps` limits the work done by each poll(). It returns the maximum
+  /// number of BackgroundJob::step() calls.
   explicit InlineExecutor(std::function<int()> steps = {}) : steps_(std::move(steps)) {}
   void post(BackgroundJob job) override { bulk_.push_back(std::move(job)); }
   void post_urgent(BackgroundJob job) override { urgent_.push_back(std::move(job)); }

@@ -14,8 +14,8 @@ namespace segue::storage {
 
 namespace {
 
-/// Attempts per block. Disks already retry internally, so more would rarely help. The attempts are
-/// made in rounds, so that other reads separate two attempts on one block.
+/// How many times to try reading a failing block. Disks already retry internally, so more attempts
+/// would rarely help. Each round tries every failing block once, which spaces out the attempts.
 constexpr int kBlockReadAttempts = 3;
 /// If every block fails in a read of at least this many blocks, the disk is assumed to be offline.
 constexpr std::size_t kOfflineDiskBlocks = 16;

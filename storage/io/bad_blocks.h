@@ -43,8 +43,9 @@ Status refuse_bad_blocks(const BadBlocks& bad);
 /// probably offline, and the data may become readable again.
 OnBadBlocks tolerate_bad_blocks(Logger& log);
 
-/// Writes `bytes`, padded to block boundaries with the file's existing content. For a partial block
-/// the kernel would have to read the remainder, which fails on a bad sector.
+/// Writes `bytes` in a way that can overwrite a bad sector. A partial-block write would fail there,
+/// because the kernel must first read the block. This function therefore pads the write to whole
+/// blocks, using the file's existing content.
 Status write_whole_blocks(File& file, std::uint64_t offset, std::string_view bytes);
 
 /// Wraps a file system and applies read_around_bad_blocks() to every file it opens.

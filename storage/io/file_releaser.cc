@@ -18,11 +18,12 @@ constexpr int kTruncatePauseFactor = 2;
 /// With more files than this queued, each is freed at once instead of being truncated gradually.
 constexpr std::size_t kMaxThrottledFiles = 4;
 
-/// Returns true if nobody else has the file open. Tests this by briefly taking a write lease, which
-/// the kernel grants only in that case. If someone opens the file during the lease, the kernel
-/// signals this process. The default SIGIO would be fatal, so SIGURG is used.
+/// Returns true if nobody else has the file open. The file is already unlinked, so nobody can open
+/// it later either, except through /proc/PID/fd.
 ///
-/// The result stays true, because an unlinked file can be opened again only through /proc/PID/fd.
+/// The test briefly takes a write lease, which Linux grants only if the file is not open elsewhere.
+/// An open() during the lease sends this process a signal. The default, SIGIO, would kill the
+/// process, so the harmless SIGURG is selected instead.
 bool is_only_descriptor(int descriptor) {
   if (::fcntl(descriptor, F_SETSIG, SIGURG) != 0) return false;
   if (::fcntl(descriptor, F_SETLEASE, F_WRLCK) != 0) return false;

@@ -27,10 +27,10 @@ class FileReleaser {
   FileReleaser(const FileReleaser&) = delete;
   FileReleaser& operator=(const FileReleaser&) = delete;
 
-  /// Takes a writable descriptor of an unlinked file and closes it in the background. If the file
-  /// has no other link or descriptor, it is first truncated in small steps.
+  /// Closes a deleted file in the background. If nothing else refers to the file, first frees its
+  /// space by truncating it in small steps. Requires a writable `descriptor`.
   void release(FileDescriptor descriptor);
-  /// Blocks until all queued files are closed. Meanwhile, their space is freed without pauses.
+  /// Blocks until all queued files are closed. Disables throttling while it waits.
   void drain();
 
  private:

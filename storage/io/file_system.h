@@ -44,7 +44,7 @@ enum class OpenMode {
   kReadWrite,        // creates the file if it is missing
   kReadFresh,        // like kRead, but first evicts the file's clean pages from the page cache
   kReadDirect,       // O_DIRECT: offsets, sizes and buffers must be aligned to 4096
-  kReadWriteDirect,  // kReadWrite with O_DIRECT; NOT_IMPLEMENTED where that is unsupported
+  kReadWriteDirect,  // like kReadWrite, with O_DIRECT; fails with NOT_IMPLEMENTED if unsupported
 };
 
 /// A lock on a file, held until destroyed (or the process dies).
@@ -59,7 +59,8 @@ class FileSystem {
  public:
   virtual ~FileSystem() = default;
   virtual Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) = 0;
-  /// Replaces `to` if it exists. Durable after sync_directory of the parent.
+  /// Renames a file, replacing `to` if it exists. To make the rename durable, call sync_directory()
+  /// on the parent directory.
   virtual Status rename(const std::string& from, const std::string& to) = 0;
   /// Creates the hard link `to`, which must not exist. Returns NOT_IMPLEMENTED if the file system
   /// has no hard links.

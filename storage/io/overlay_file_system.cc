@@ -77,7 +77,7 @@ class OverlayFile final : public File {
 
   FileSystem& base_;
   const std::shared_ptr<Content> content_;
-  std::unique_ptr<File> file_;  // the base file, opened on first use
+  std::unique_ptr<File> file_;  // the file in the underlying file system, opened on first use
 };
 
 }  // namespace

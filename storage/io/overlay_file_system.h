@@ -14,8 +14,8 @@ namespace segue::storage {
 
 /// A copy-on-write view of another file system, for dry runs.
 ///
-/// Changes are kept in memory, except appended zeros, which take no space. The base file system is
-/// not modified, except that lock() may create a lock file. Hard links are not supported. Not
+/// Changes are kept in memory. Extending a file with zeros uses no memory. The base file system is
+/// never modified, except that lock() may create a lock file. Hard links are not supported. Not
 /// thread-safe. Must outlive the files it opens.
 class OverlayFileSystem final : public FileSystem {
  public:
@@ -46,7 +46,8 @@ class OverlayFileSystem final : public FileSystem {
     std::string base;             // path of the base file; empty for a new file
     std::uint64_t base_size = 0;  // size of the base file, reduced by any truncate()
     std::uint64_t size = 0;
-    std::map<std::uint64_t, std::string> chunks;  // by offset; they do not overlap
+    /// The data written to the file, keyed by file offset. Chunks never overlap.
+    std::map<std::uint64_t, std::string> chunks;
 
     void write(std::uint64_t offset, std::string_view bytes);
     void truncate(std::uint64_t to);
@@ -67,7 +68,8 @@ class OverlayFileSystem final : public FileSystem {
   const Locks locks_;
   std::map<std::string, std::shared_ptr<Content>> files_;  // modified, created or renamed files
   std::set<std::string> directories_;                      // created directories
-  std::set<std::string> deleted_;                          // base paths deleted in the overlay
+  /// Deleted paths. The overlay hides them, but they remain in the base file system.
+  std::set<std::string> deleted_;
 };
 
 }  // namespace segue::storage

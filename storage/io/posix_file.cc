@@ -15,10 +15,12 @@ namespace segue::storage {
 
 namespace {
 
-/// Chunks per pwritev call. Below IOV_MAX (1024), and small enough for the stack.
+/// The maximum number of buffers per pwritev() call. It is below IOV_MAX (1024), and keeps the
+/// iovec array small enough for the stack.
 constexpr std::size_t kMaxIovecs = 512;
 constexpr std::size_t kDirectAlignment = 4096;
-/// Limits consecutive retries of a direct transfer that completes less than one block.
+/// An O_DIRECT read or write is retried if it transfers less than one block. This is the maximum
+/// number of such retries in a row.
 constexpr int kMaxPartialBlockRetries = 8;
 
 std::string bytes_at(const char* action, std::size_t size, std::uint64_t offset) {

@@ -27,7 +27,8 @@ namespace {
 /// New files are readable only by their owner and group.
 constexpr mode_t kFilePermissions = 0640;
 
-/// Deleted files of at least this size are closed on the FileReleaser's thread.
+/// Closing a large deleted file is slow, because the kernel frees its blocks then. Files of at
+/// least this size are therefore closed on a background thread.
 constexpr std::int64_t kSlowToRelease = 64 << 10;
 
 class PosixLock final : public FileLock {
@@ -79,7 +80,8 @@ std::string lock_holder(int descriptor) {
   struct stat info {};
   std::ifstream locks("/proc/locks");
   if (::fstat(descriptor, &info) != 0) return kUnknownHolder;
-  // Example: "3: FLOCK  ADVISORY  WRITE 25750 fe:00:10993745 0 EOF" (pid, then major:minor:inode).
+  // A line of /proc/locks looks like "3: FLOCK  ADVISORY  WRITE 25750 fe:00:10993745 0 EOF". Here
+  // 25750 is the process id and 10993745 is the file's inode.
   std::string number, kind, advisory, access, process, file;
   for (std::string line; std::getline(locks, line);) {
     std::istringstream words(line);

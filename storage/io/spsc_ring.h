@@ -40,8 +40,8 @@ class SpscRing {  // NOLINT(*.Padding): the padding prevents false sharing
   static constexpr std::size_t kCacheLine = 64;
 
   std::vector<T> slots_;
-  alignas(kCacheLine) std::atomic<std::size_t> head_{0};  // written by the consumer
-  alignas(kCacheLine) std::atomic<std::size_t> tail_{0};  // written by the producer
+  alignas(kCacheLine) std::atomic<std::size_t> head_{0};  // read position; advanced only by pop()
+  alignas(kCacheLine) std::atomic<std::size_t> tail_{0};  // write position; advanced only by push()
 };
 
 }  // namespace segue::storage

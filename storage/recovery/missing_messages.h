@@ -40,7 +40,9 @@ class MissingMessages {
   struct Queue {
     std::vector<MissingSegment> segments;
     std::vector<Range> found;
-    std::size_t joined = 0;  // size of `found` after join() last merged its ranges
+    /// The size of `found` after its ranges were last merged. To keep merging cheap, the next merge
+    /// waits until the size has doubled.
+    std::size_t joined = 0;
   };
   /// Sorts `ranges` and merges overlapping or adjacent ones.
   static void join(std::vector<Range>& ranges);

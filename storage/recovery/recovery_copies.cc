@@ -12,9 +12,8 @@ namespace segue::storage {
 
 namespace {
 
-/// A segment that compaction may have replaced. `parts` holds the pieces of its sequence range for
-/// which no replacement has been found yet. One segment can be split into several replacements,
-/// each of which may since have been compacted again or deleted.
+/// A segment that compaction may have replaced with one or more new segments. `parts` lists the
+/// sequence number ranges for which recovery has not found a replacement yet.
 struct Source {
   NamedSegment named;
   std::vector<std::pair<Sequence, Sequence>> parts;
@@ -28,7 +27,7 @@ struct Source {
              return part.first <= copy.replaced_last && part.second >= copy.replaced_first;
            });
   }
-  /// Removes from `parts` the sequence range that the compacted segment `copy` replaces.
+  /// Records that the compacted segment `copy` replaces some or all of this segment.
   void subtract(const FoundCopy& copy) {
     std::vector<std::pair<Sequence, Sequence>> uncovered;
     for (const auto& [first, last] : parts) {

@@ -13,11 +13,11 @@ namespace segue::storage {
 /// A segment listed in the last checkpoint.
 struct NamedSegment {
   CheckpointSegment segment;
-  bool present = true;  // its data file exists
+  bool present = true;  // true if the segment's data file exists on disk
 };
 
-/// A "copy": a complete segment that compaction wrote to replace older segments, its "sources". The
-/// last checkpoint does not list the copy.
+/// A compaction output that recovery found on disk, but that the last checkpoint does not list. The
+/// output segment is called a "copy". The older segments that it replaces are its "sources".
 struct FoundCopy {
   CheckpointSegment segment;
   Sequence replaced_first;
@@ -28,8 +28,10 @@ struct FoundCopy {
 struct SegmentChoice {
   std::vector<CheckpointSegment> segments;  // segments to keep, in sequence order
   std::vector<SegmentName> replaced;        // old segments superseded by a compacted segment
-  std::vector<SegmentName> discarded;       // compacted segments dropped in favor of their sources
-  std::vector<CheckpointSegment> missing;   // lost segments that the checkpoint lists
+  /// Compaction outputs to delete, because the segments they would replace all still exist.
+  std::vector<SegmentName> discarded;
+  /// Segments that held unsettled messages at the last checkpoint, but whose data files are gone.
+  std::vector<CheckpointSegment> missing;
 };
 
 /// Resolves compactions that a crash interrupted. Keeps either the segment that a compaction wrote
@@ -40,17 +42,20 @@ struct SegmentChoice {
 /// index before deleting any source. Repeated compactions are resolved oldest first.
 SegmentChoice choose_segments(std::vector<NamedSegment> named, std::vector<FoundCopy> copies);
 
-/// Finds the compacted segments that the checkpoint does not list. `names` are the files in
-/// `directory`, and `named` are the checkpoint's segments. Returns CORRUPTION for an incomplete
-/// file, because compaction gives only complete files their final name.
+/// Finds the compaction outputs that the checkpoint does not list. `names` lists the files in
+/// `directory`. `named` lists the checkpoint's segments.
+///
+/// Returns CORRUPTION if an output is incomplete. A crash cannot cause that, because compaction
+/// writes under a temporary name until the file is complete.
 Result<std::vector<FoundCopy>> find_copies(SegmentContext& context, QueueId queue,
                                            const std::string& directory,
                                            const std::vector<std::string>& names,
                                            const std::vector<CheckpointSegment>& named);
 
-/// Returns the paths of misnamed files that would make recovery delete a compacted segment. Such a
-/// file has the name of one of that segment's sources, but holds a different segment. Recovery
-/// would wrongly conclude that the source still exists.
+/// Returns the paths of misnamed segment files that would make recovery lose messages.
+///
+/// Recovery deletes a compaction's output if all its input files still exist. An unrelated segment
+/// file with an input's name would make a deleted input appear to exist.
 Result<std::vector<std::string>> find_hiding_files(SegmentContext& context, QueueId queue,
                                                    const std::string& directory,
                                                    const std::vector<NamedSegment>& named,

@@ -147,8 +147,8 @@ void SegmentRecovery::finish_copies(const Queue& queue, const SegmentChoice& cho
       remove_file(queue->data_path(segment), "redundant compaction output");
       remove_file(queue->index_path(segment), "redundant compaction output");
     }
-    // Make the deletion durable, so that the discarded files cannot reappear after a crash.
-    // Recovery would mistake them for valid replacements of segments that are deleted later.
+    // Sync the directory, so that the deleted files cannot reappear after a crash. A later recovery
+    // could mistake them for valid compaction output.
     return context_.files.sync_directory(queue->directory);
   });
 }
@@ -227,9 +227,9 @@ Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegmen
   File& index = **opened;
   auto size = index.size();
   if (!size.is_ok()) return size.status();
-  // Drop index entries written after the checkpoint. This needs the entry size, which depends on
-  // the `timed` flag in the index header. If the header is damaged, the rebuild below drops the
-  // entries instead.
+  // Truncate the index to drop entries written after the checkpoint. If the index header is
+  // damaged, the entry size is unknown, so skip the truncation. The index is then rebuilt below
+  // without those entries.
   const auto timed = index_is_timed(index);
   segment.timed = timed.is_ok() && *timed;
   const std::uint64_t expected = IndexEntry::file_offset(listed.messages, segment.timed);

@@ -27,9 +27,9 @@ namespace segue::storage {
 /// call finish(). In this order, a refused startup leaves the disk unchanged.
 class SegmentRecovery {
  public:
-  /// Recovered queues are added to `store`. Recovery normally fails if a damaged index no longer
-  /// shows which messages are settled. Set `settles_in_state` to tolerate that damage if the caller
-  /// keeps its own record of settled messages in the checkpoint.
+  /// Recovered queues are added to `store`. Set `settles_in_state` if the caller's checkpoint also
+  /// records which messages are settled. Recovery then succeeds even if a damaged segment index has
+  /// lost that information.
   SegmentRecovery(SegmentContext& context, SegmentStore& store, bool settles_in_state = false)
       : context_(context), store_(store), settles_in_state_(settles_in_state) {}
 
@@ -59,7 +59,8 @@ class SegmentRecovery {
                  Segment& segment);
   Status write_rebuilt(QueueFiles& queue, const CheckpointSegment& listed,
                        const RebuiltIndex& rebuilt);
-  /// Plans to truncate the data file to its checkpointed size. Returns its current size.
+  /// Schedules truncating the segment's data file to the size recorded in the checkpoint. Returns
+  /// the file's size before truncation.
   Result<std::uint64_t> plan_data_truncation(QueueFiles& queue, const CheckpointSegment& listed);
   void plan_truncation(const std::string& path, std::uint64_t size);
   void remove_file(const std::string& path, const char* reason);

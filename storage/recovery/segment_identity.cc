@@ -42,9 +42,9 @@ Status check_segment_identity(const QueueFiles& queue, const CheckpointSegment& 
     return misplaced_segment_error(
         data.path(), 16, fmt::format("a segment of queue {}", header->queue.value), queue);
   }
-  // If the header and the checkpoint disagree on the first sequence, check the first record too.
-  // The mismatch alone does not prove that files were swapped, because a repair can extend a
-  // segment's range.
+  // The file header and the checkpoint normally give the same first sequence number. A mismatch can
+  // mean that this is the wrong file, or that a repair extended the segment. The first record tells
+  // the two cases apart.
   if (header->first == named.first) return {};
   return check_first_record(queue, named, data);
 }

@@ -7,9 +7,9 @@
 
 namespace segue::storage {
 
-/// Returns CORRUPTION if `data` is an intact file that belongs to another queue or segment. Without
-/// this check, all its messages would be quarantined as damaged. Returns OK for a damaged or
-/// unreadable header; any damage to the messages is detected when they are read.
+/// Detects a segment file that was moved or swapped, so that its messages are not mistaken for
+/// corrupt ones. Returns CORRUPTION if `data` belongs to another queue or segment. Returns OK if
+/// the header is too damaged to tell.
 Status check_segment_identity(const QueueFiles& queue, const CheckpointSegment& named, File& data);
 
 }  // namespace segue::storage

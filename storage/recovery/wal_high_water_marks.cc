@@ -95,8 +95,8 @@ Status WalHighWaterMarks::check(std::uint32_t shard_count,
                                 const std::vector<RecoveredShard>& checkpoints,
                                 const RecoveredWal& log) const {
   SEGUE_RETURN_IF_ERROR(check_ends(shard_count, checkpoints, log.ends));
-  // Detect the loss of the newest WAL file. The file named in `log_ends` may be absent only if a
-  // later file contains records. An empty, preallocated file does not count.
+  // Check that the newest WAL file was not lost. The `log_ends` file records its number. If a later
+  // WAL file contains records, that number is just out of date and the file need not exist.
   const bool present = marks_.last_file == 0 || log.last_written > marks_.last_file ||
                        std::binary_search(log.numbers.begin(), log.numbers.end(), marks_.last_file);
   if (present) return {};

@@ -46,13 +46,13 @@ class WalHighWaterMarks {
   /// index. Checks only the first `shard_count` shards.
   Status check(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
                const RecoveredWal& log) const;
-  /// Lowers WalMarks::last_file to the last WAL file that has records. Call it before recycling
-  /// empty WAL files. Otherwise a later startup could report those files as lost. If `log_ends`
-  /// cannot be rewritten, for example on a full disk, it is deleted instead.
+  /// Stops expecting the empty files at the end of the WAL to exist. Call before recycling them, or
+  /// a later startup could report them as lost. Updates the `log_ends` file, or deletes it if the
+  /// write fails.
   Status lower_file_mark(const RecoveredWal& log);
 
-  /// Updates the recorded WAL positions in memory only. A shard's log index never decreases.
-  /// Returns true if anything changed.
+  /// Remembers the durable WAL positions in `now`, without writing them to disk. Ignores a log
+  /// index that is lower than the one already known. Returns true if any position changed.
   bool note(const WalMarks& now);
   /// Atomically replaces the `log_ends` file with `noted`. On failure the old file remains. May be
   /// called from any thread, but not concurrently.

@@ -19,7 +19,8 @@ class DataRepair {
       : files_(files), locked_(locked), options_(options) {}
 
   Result<RepairTotals> run() {
-    // The repair would mistake a misplaced file for a corrupt one and remove it.
+    // Refuse to repair if any file is in the wrong place. The repair would treat such a file as
+    // corrupt and remove it.
     for (const std::string& node : locked_.nodes) {
       for (const MisplacedFile& file : find_misplaced_files(files_, node)) {
         refuse(file.path, file.description + ". Nothing was changed");
@@ -47,8 +48,8 @@ class DataRepair {
     return totals;
   }
 
-  /// Does a dry run of the repair in memory. If a node would still fail to start afterwards,
-  /// reports an unresolved problem, which cancels the real repair.
+  /// Simulates the repair in memory, to check that every node could start afterwards. If one could
+  /// not, reports the problem so that the real repair is not run.
   Status try_in_memory() {
     OverlayFileSystem overlay(files_, OverlayFileSystem::Locks::kHeldByCaller);
     const auto totals = repair(overlay, {});

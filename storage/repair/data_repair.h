@@ -17,7 +17,8 @@ struct DataRepairOptions {
   RepairContext::StepHandler on_step;  // called before each step is carried out
   /// Name of the folder, inside each data directory, that receives the original files.
   std::string folder;
-  /// Builds the shard state for a rebuilt checkpoint.
+  /// Called when the repair rebuilds a shard's checkpoint. Returns the serialized queue state to
+  /// store in it.
   ShardRepair::MakeState shard_state;
   /// Decodes which messages a WAL record enqueues or settles.
   WalSalvage::Interpret interpret;

@@ -44,7 +44,7 @@ constexpr const char* kCopyCatalog =
     "Copy the catalog.db of another node, choosing the highest catalog index (see "
     "docs/how-to/recover-the-catalog.md)";
 
-/// Strips the hint to run a repair from a startup error.
+/// Returns the text of a startup error without its closing advice to run a repair.
 std::string without_advice(const Status& status) {
   const std::string& text = status.message();
   return text.substr(0, text.find(". Files were removed"));
@@ -66,7 +66,8 @@ Status NodeRepair::run() {
   }
   identity_ = std::move(*identity);
   SEGUE_RETURN_IF_ERROR(finish_interrupted());
-  Status noted = log_ends_.load();  // a corrupt `log_ends` is tolerated; startup rewrites it
+  // Ignore corruption in the `log_ends` file, because the next startup rewrites that file.
+  Status noted = log_ends_.load();
   if (!noted.is_ok() && noted.code() != Code::kCorruption) return noted;
   SEGUE_RETURN_IF_ERROR(read_checkpoints());
   const Status log = read_log();
@@ -173,8 +174,8 @@ NodeRepair::LogCoverage NodeRepair::log_coverage(ShardId shard,
   const auto noted = log_ends_.noted().ends.find(shard);
   const std::uint64_t known = noted == log_ends_.noted().ends.end() ? 0 : noted->second.value;
   const std::uint64_t base = checkpoint == nullptr ? 0 : checkpoint->applied.value;
-  // Every startup records the WAL's end in the `log_ends` file. If nothing is recorded, that file
-  // was lost, and the true end of the WAL is unknown.
+  // Every startup saves the WAL's end position in the `log_ends` file. Without that file, the
+  // repair cannot tell whether records are missing from the end of the WAL.
   LogCoverage coverage{LogIndex{std::max(base, known)}, {}, log_ends_.noted() == WalMarks{}};
   std::uint64_t end = known;
   if (in_log != survey_.records.end()) {
@@ -222,8 +223,9 @@ Status NodeRepair::repair_shard(ShardId shard) {
     const auto counted = repair.count_unlogged(checkpoint);
     if (!counted.is_ok()) return counted.status();
     unlogged = *counted;
-    // Messages that are in segment files but not in the WAL suggest that the WAL's end is lost.
-    // This does not hold if the checkpoint is lost: their WAL files may simply have been recycled.
+    // `unlogged` counts messages that are in segment files but not in the WAL. They normally mean
+    // that the newest WAL records were lost. If the checkpoint is missing, they may instead be old
+    // messages whose WAL files were recycled.
     const bool covered = checkpoint == nullptr && coverage.applied > LogIndex{0};
     coverage.end_unknown = coverage.end_unknown || (unlogged > 0 && !covered);
   }
@@ -232,7 +234,8 @@ Status NodeRepair::repair_shard(ShardId shard) {
       shards_.push_back({shard, checkpoint->applied, {}, {}, {}});
       return repair.repair_segments(std::move(**read));
     }
-    if (coverage.applied == LogIndex{0}) return {};  // never checkpointed; the WAL is complete
+    // A shard that never wrote a checkpoint needs no repair, because the WAL has all its records.
+    if (coverage.applied == LogIndex{0}) return {};
   }
   return rebuild_checkpoint(shard, coverage, rebuild_reason(shard, coverage, unlogged));
 }
@@ -282,8 +285,9 @@ Status NodeRepair::repair_log_ends() {
   return context_.move_aside(context_.path_of("log_ends"));
 }
 
-/// Reports an unresolved problem if messages exist for a queue that was created after the last
-/// change in catalog.db. The catalog leader refuses to start in that state.
+/// Reports an outdated catalog.db, which the repair cannot fix. The file is outdated if messages
+/// exist for a queue that is newer than any it knows. The catalog leader refuses to start in that
+/// state.
 void NodeRepair::report_unknown_queues() {
   if (!leads_catalog() || !queues_) return;
   QueueId highest{0};
@@ -452,7 +456,8 @@ Status NodeRepair::rewrite_log(const std::string& reason) {
     loss.uncounted = true;
   }
   for (const WalHole& hole : written->holes) {
-    if (hole.shard != kCatalogShard) continue;  // rebuild_checkpoint() counted other shards' losses
+    // Count only lost catalog records. rebuild_checkpoint() has counted those of the other shards.
+    if (hole.shard != kCatalogShard) continue;
     loss.log_records += hole.last.value - hole.first.value + 1;
     loss.uncounted = true;
   }

@@ -29,8 +29,9 @@ class NodeRepair {
  public:
   NodeRepair(RepairContext& context, const DataRepairOptions& options);
 
-  /// Reports unrepairable problems through RepairContext::report_unresolved(). Returns IO_ERROR or
-  /// NO_SPACE if the disk fails, and CORRUPTION if segment files overlap.
+  /// Runs the repair. Problems that it cannot fix go to RepairContext::report_unresolved(). Returns
+  /// IO_ERROR or NO_SPACE if the disk fails. Returns CORRUPTION if the sequence ranges of two
+  /// segment files overlap.
   Status run();
 
  private:
@@ -42,9 +43,11 @@ class NodeRepair {
   Status repair_shard(ShardId shard);
   /// Describes which of a shard's records after its checkpoint are missing from the WAL.
   struct LogCoverage {
-    LogIndex applied;          // WAL replay can resume after this index
-    RangeSet missing;          // indexes of lost records after the checkpoint
-    bool end_unknown = false;  // more records may be lost at the end of the WAL
+    LogIndex applied;  // the shard's WAL replay can start after this log index
+    RangeSet missing;  // log indexes after the checkpoint that the WAL no longer contains
+    /// True if the `log_ends` file, which records where the WAL ended, was lost. `missing` may then
+    /// be incomplete.
+    bool end_unknown = false;
   };
   LogCoverage log_coverage(ShardId shard, const Checkpoint* checkpoint) const;
   std::string rebuild_reason(ShardId shard, const LogCoverage& coverage,
@@ -66,7 +69,8 @@ class NodeRepair {
   WalHighWaterMarks log_ends_;
   std::optional<WalSalvage> salvage_;
   WalSurvey survey_;
-  std::optional<LogIndex> catalog_;      // number of the last change in catalog.db, if readable
+  // The log index of the last change stored in catalog.db. Unset if the file cannot be read.
+  std::optional<LogIndex> catalog_;
   std::optional<CatalogQueues> queues_;  // the queues listed in catalog.db
   std::map<ShardId, Result<std::optional<Checkpoint>>> checkpoints_;
   std::vector<RecoveredShard> shards_;  // shards that have a checkpoint after the repair

@@ -28,9 +28,10 @@ bool have_all(const std::vector<const SalvagedSegment*>& sources, const Salvaged
   return true;
 }
 
-/// Finds segments that were sealed (closed with a footer) but whose footer is corrupt, and marks
-/// them as sealed. Such a segment precedes a sealed one, and has exactly a footer's worth of bytes
-/// after its last record.
+/// Restores the `sealed` flag of segments whose footer is corrupt. A segment is assumed to have
+/// been sealed (closed with a footer) if both conditions hold:
+/// - A later segment is sealed.
+/// - The data after its last record is exactly the size of a footer.
 void infer_sealed(std::vector<SalvagedSegment>& segments) {
   std::size_t end = segments.size();
   while (end > 0 && !segments[end - 1].metadata.sealed) --end;
@@ -100,11 +101,11 @@ Result<QueueSalvage::Segments> QueueSalvage::read_segments() {
   return segments;
 }
 
-/// Resolves overlapping segments left by compaction. A "copy" is a segment that compaction wrote,
-/// and its "sources" are the older segments that it replaces.
+/// Chooses between a compacted segment and its original segments when both are still on disk.
 ///
-/// Keeps the sources if they contain every message of the copy. Otherwise keeps the copy. A message
-/// settled in either stays settled. Unlike choose_segments(), needs no checkpoint.
+/// Keeps the originals if they contain every message of the compacted segment. Otherwise keeps the
+/// compacted segment. A message that is settled in either version stays settled. Works without a
+/// checkpoint.
 Status QueueSalvage::resolve_copies(Segments& segments) {
   Segments chosen;
   Segments copies;
@@ -138,9 +139,9 @@ Status QueueSalvage::resolve_copies(Segments& segments) {
   return {};
 }
 
-/// Replaces the old segments `sources` with the compacted segment `copy`. If garbage collection was
-/// interrupted while splitting a segment, `copy` covers only part of that segment; the remaining
-/// messages are written to new segments.
+/// Replaces the old segments `sources` with the compacted segment `copy`. After an interrupted
+/// compaction, `copy` may cover only part of an old segment. The messages that it does not cover
+/// are written to new segments.
 Status QueueSalvage::replace_sources(const std::vector<const SalvagedSegment*>& sources,
                                      SalvagedSegment& copy, Segments& chosen) {
   const Sequence first = copy.metadata.first;
@@ -185,9 +186,9 @@ Status QueueSalvage::keep_remainder(const SalvagedSegment& source, Sequence firs
   return {};
 }
 
-/// Drops the last messages of the segments if WAL replay will store them again. The WAL is the more
-/// reliable copy. Until a segment is checkpointed, a power loss can damage any part of it, even if
-/// its footer is valid.
+/// Truncates the segments to drop the newest messages, if WAL replay will restore them. The WAL is
+/// more reliable, because a power loss can damage any segment data written since the last
+/// checkpoint. Even a valid footer does not rule out such damage.
 Status QueueSalvage::truncate_to_wal(Segments& segments) {
   if (in_log_ == nullptr || in_log_->enqueued.empty()) return {};
   const Sequence lowest{in_log_->enqueued.front().first};

@@ -17,8 +17,8 @@ namespace segue::storage {
 /// A queue reconstructed from its segment files.
 struct SalvagedQueue {
   std::vector<CheckpointSegment> segments;
-  Sequence last;               // highest sequence found, or 0
-  std::uint64_t messages = 0;  // unsettled messages
+  Sequence last;               // last sequence number in `segments`; 0 if there are no segments
+  std::uint64_t messages = 0;  // number of unsettled messages in `segments`
   RepairLoss loss;
 };
 
@@ -27,7 +27,8 @@ struct SalvagedQueue {
 /// repair's backup folder. Call run() only once.
 class QueueSalvage {
  public:
-  /// `in_log` summarizes the WAL records that will be replayed for this queue; null if none.
+  /// `in_log` summarizes this queue's WAL records, which the next startup will replay. Pass null if
+  /// the queue has no such records.
   QueueSalvage(RepairContext& context, QueueId id, std::string directory,
                const LogContent::Queue* in_log)
       : context_(context), id_(id), directory_(std::move(directory)), in_log_(in_log) {}

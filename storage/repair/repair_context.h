@@ -17,8 +17,8 @@ namespace segue::storage {
 struct RepairLoss {
   std::uint64_t log_records = 0;  // missing WAL records
   std::uint64_t messages = 0;     // messages that are certainly lost
-  std::uint64_t unaccounted = 0;  // missing messages that may or may not have been settled
-  std::uint64_t redelivered = 0;  // settled messages that will be redelivered
+  std::uint64_t unaccounted = 0;  // missing messages that consumers may already have acked
+  std::uint64_t redelivered = 0;  // acked messages that consumers will receive again
   bool uncounted = false;         // an unknown number of other messages may be lost or redelivered
 
   bool any() const { return uncounted || log_records + messages + unaccounted + redelivered > 0; }
@@ -27,7 +27,7 @@ struct RepairLoss {
 
 /// One action of a repair, or one problem that it cannot fix.
 struct RepairStep {
-  bool done = true;   // false if the operator must act
+  bool done = true;   // false if the repair could not fix the problem and the operator must act
   std::string file;   // relative to the directory passed to repair_data()
   std::string queue;  // name of the affected queue, if any
   std::string what;   // description for the operator
@@ -40,14 +40,15 @@ class RepairContext {
  public:
   using StepHandler = std::function<void(const RepairStep&)>;
 
-  /// `folder` is the name of the repair folder, which is created in `directory` on first use.
+  /// `folder` names the subdirectory of `directory` that keeps the originals of changed files. It
+  /// is created on first use.
   RepairContext(FileSystem& files, std::string root, std::string directory, std::string folder,
                 StepHandler on_step);
 
   /// Returns a file system that reads bad disk blocks as zeros, so they fail checksums.
   FileSystem& files() { return files_; }
-  /// Returns the underlying file system, which returns an error when it reads a bad disk block.
-  /// Used for the WAL and the catalog.
+  /// Returns the file system to use for the WAL and the catalog. Unlike files(), it reports a bad
+  /// disk block as a read error.
   FileSystem& disk() { return disk_; }
   SegmentContext& segment_context() { return context_; }
   const std::string& directory() const { return directory_; }

@@ -44,7 +44,8 @@ class RemainderWriter {
         .encode(bytes);
     SEGUE_RETURN_IF_ERROR(write({bytes, sizeof bytes}));
     SEGUE_RETURN_IF_ERROR(data_->sync());
-    SEGUE_RETURN_IF_ERROR(write_salvaged(files_, queue_, directory_, segment_));  // writes .index
+    // Write the .index file before the .data file gets its final name.
+    SEGUE_RETURN_IF_ERROR(write_salvaged(files_, queue_, directory_, segment_));
     SEGUE_RETURN_IF_ERROR(files_.rename(path(".data.new"), path(".data")));
     return files_.sync_directory(directory_);
   }
@@ -62,7 +63,8 @@ class RemainderWriter {
   std::uint64_t written_ = 0;
 };
 
-/// Returns a record's bytes. If its header is corrupt, returns everything up to the next record.
+/// Returns the raw record of the message at position `ordinal` in `source`. If the record's header
+/// is corrupt, its length is unknown, so the result extends to the next record.
 Result<std::string_view> record_at(SegmentScanner& scanner, QueueId queue,
                                    const SalvagedSegment& source, std::size_t ordinal,
                                    std::uint64_t records_end) {

@@ -9,10 +9,11 @@
 
 namespace segue::storage {
 
-/// The part of an old segment that compaction did not copy. Repair moves it to a new segment.
+/// A range of messages that are in an old segment but not in its compacted copy. Repair saves them
+/// to a new segment.
 struct Remainder {
-  Sequence first;  // the range is inclusive
-  Sequence last;
+  Sequence first;  // first sequence number to copy
+  Sequence last;   // last sequence number to copy, inclusive
   SegmentName to;  // name of the new segment
 };
 

@@ -129,7 +129,8 @@ Status ShardRepair::rebuild_checkpoint(LogIndex applied, const Reason& reason,
                        {}, loss);
   SEGUE_RETURN_IF_ERROR(move_unknown_files_aside());
   SEGUE_RETURN_IF_ERROR(context_.move_aside(path));
-  // A shard that was never checkpointed has no directory yet. The caller syncs the parent.
+  // Create the shard's directory, which is missing if the shard was never checkpointed. The caller
+  // makes it durable by syncing the parent directory.
   SEGUE_RETURN_IF_ERROR(context_.files().make_directories(directory_));
   SEGUE_RETURN_IF_ERROR(
       write_checkpoint(context_.files(), directory_, checkpoint, context_.segment_context().fatal));
@@ -243,8 +244,8 @@ Status ShardRepair::repair_copies(CheckpointQueue& queue, const std::string& dir
   return {};
 }
 
-/// Returns true if a source of the compacted segment `name` is missing from disk. Any checkpointed
-/// segment that overlaps its sequence range counts as a source.
+/// Returns true if one of the segments that were compacted into `name` is missing from disk. Checks
+/// every segment in the checkpoint whose sequence range overlaps that of `name`.
 bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& directory,
                                SegmentName name) {
   auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);
@@ -260,8 +261,9 @@ bool ShardRepair::lacks_source(const CheckpointQueue& queue, const std::string& 
                      });
 }
 
-/// Makes the compacted segment `name` usable despite a corrupt header or footer. Adds it to the
-/// checkpoint in place of its source segments, so that recovery gets its sequence range from there.
+/// Repairs the compacted segment `name`, whose header or footer is corrupt. Lists it in the
+/// checkpoint in place of the segments it was compacted from. Recovery then reads its sequence
+/// range from the checkpoint.
 Status ShardRepair::replace_by_copy(CheckpointQueue& queue, const std::string& directory,
                                     SegmentName name) {
   auto copy = salvage_segment(context_.files(), queue.id, directory, name, true);

@@ -22,14 +22,15 @@ namespace segue::storage {
 /// A queue found in the segment files while rebuilding a checkpoint.
 struct RepairedQueue {
   QueueId id;
-  Sequence last;  // highest sequence found
+  Sequence last;  // highest sequence number in the queue's segment files
 };
 
 /// Repairs the checkpoint and segment files of one shard.
 class ShardRepair {
  public:
-  /// Serializes the node's state for a rebuilt checkpoint. `queues` lists the queues found on disk.
-  /// `before` is the state in the old checkpoint, or null if it is lost.
+  /// A callback that produces Checkpoint::state for a rebuilt checkpoint. `before` is the old
+  /// checkpoint's state, or null if that checkpoint is lost. `queues` lists the queues found on
+  /// disk.
   using MakeState = std::function<std::string(const std::string* before,
                                               const std::vector<RepairedQueue>& queues)>;
 
@@ -65,12 +66,12 @@ class ShardRepair {
   Status move_unknown_files_aside();
   RepairLoss losses_of(const Reason& reason, LogIndex applied,
                        const std::vector<CheckpointQueue>& found) const;
-  /// Returns the loss caused by a missing segment that the old checkpoint lists.
+  /// Counts the messages lost with `segment`, which is in the old checkpoint but missing from disk.
   RepairLoss loss_of_segment(const Reason& reason, QueueId queue,
                              const CheckpointSegment& segment) const;
   std::string loss_text(const Reason& reason, const RepairLoss& loss) const;
-  /// Finds sequences that are in neither the segments nor the WAL. Returns their count and a
-  /// description.
+  /// Finds messages that may be lost: their sequence numbers appear in neither the segments nor the
+  /// WAL. Returns how many there are, and a description for the repair report.
   std::pair<std::uint64_t, std::string> find_unaccounted(
       const std::vector<RepairedQueue>& found) const;
 

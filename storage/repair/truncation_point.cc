@@ -47,8 +47,8 @@ TruncationPoint choose_truncation_point(const std::vector<SegmentMessageState>& 
   const auto would_redeliver = [&](const SegmentMessageState& message) {
     return !message.valid && logged.contains(message.sequence.value);
   };
-  // These counters cover the messages after the truncation point under consideration.
-  std::uint64_t unlogged_after = 0;     // unsettled messages that the WAL lacks
+  // Count the harm done by cutting off the messages after a candidate truncation point.
+  std::uint64_t unlogged_after = 0;     // messages that would be lost, since the WAL has no copy
   std::uint64_t redelivered_after = 0;  // settled messages that WAL replay would redeliver
   for (const SegmentMessageState& message : held) {
     unlogged_after += is_unlogged(message);

@@ -12,13 +12,14 @@ namespace segue::storage {
 /// The state of one message in a queue's segment files.
 struct SegmentMessageState {
   Sequence sequence;
-  bool intact = false;        // passes its checksums
-  bool valid = false;         // not settled
-  bool can_truncate = false;  // the segments can be truncated just before this message
+  bool intact = false;        // true if the message passes its checksums
+  bool valid = false;         // true if the message has not been settled yet
+  bool can_truncate = false;  // true if repair may cut off the segments starting at this message
 };
 
-/// A position at which a repair can truncate a queue's segments, and the cost of doing so. WAL
-/// replay restores the messages after it.
+/// A position at which a repair can truncate a queue's segments. Includes how many messages that
+/// would lose or redeliver. WAL replay later restores the truncated messages that the WAL still
+/// has.
 struct TruncationPoint {
   std::size_t kept = 0;           // number of messages that stay in the segments
   std::uint64_t lost = 0;         // number of unsettled messages that would be lost

@@ -90,7 +90,8 @@ class WalRecordCopier {
  private:
   LogIndex& end_of(const ReplayedRecord& record) {
     const auto applied = rules_.applied.find(record.shard);
-    // The log of a shard with no known checkpoint may start at any index.
+    // A shard's records should continue right after its checkpoint. If no checkpoint is known,
+    // treat this record as the start of the shard's log.
     const LogIndex before =
         applied != rules_.applied.end() ? applied->second : LogIndex{record.index.value - 1};
     return written_.ends.try_emplace(record.shard, before).first->second;
@@ -159,9 +160,9 @@ Status WalSalvage::find_all_groups(WalSurvey& survey) {
     survey.highest_file = file.number;
     SEGUE_RETURN_IF_ERROR(find_groups(file, survey));
   }
-  // Ignore record groups that an earlier startup already discarded. After a crash, startup drops
-  // the incomplete end of the WAL and reuses those group numbers in the next file. A group was
-  // therefore discarded if a later file starts at or below its number.
+  // Ignore group commits that an earlier crash recovery already discarded. Recovery drops the
+  // incomplete end of the WAL, and the next file reuses the dropped sequence numbers. So keep only
+  // the group commits numbered below the first one in the next file.
   std::uint64_t limit = std::numeric_limits<std::uint64_t>::max();
   for (auto file = log_.rbegin(); file != log_.rend(); ++file) {
     std::erase_if(file->groups,

@@ -18,12 +18,15 @@ namespace segue::storage {
 
 /// Describes the readable parts of a possibly corrupt WAL.
 struct WalSurvey {
-  /// True if normal recovery can read the WAL. If false, the fields below describe every intact
-  /// group commit, even those after the corruption.
+  /// True if normal recovery can read the WAL. If false, the WAL is corrupt. The survey then also
+  /// includes the intact records that follow the corruption.
   bool contiguous = false;
-  std::map<ShardId, RangeSet> records;       // indexes of the readable records
-  LogContent content;                        // summary of the records after the checkpoints
-  std::uint64_t missing_groups = 0;          // group commits lost between readable ones
+  std::map<ShardId, RangeSet> records;  // log indexes of each shard's readable records
+  /// Which messages the readable records enqueue or settle. Omits records that a checkpoint already
+  /// includes.
+  LogContent content;
+  /// The number of lost group commits, counted from the gaps in their sequence numbers.
+  std::uint64_t missing_groups = 0;
   std::vector<std::string> unreadable;       // files with a corrupt header
   std::vector<std::string> truncated;        // files shorter than their header specifies
   std::vector<std::string> with_bad_blocks;  // files with unreadable disk blocks
@@ -54,7 +57,8 @@ class WalSalvage {
   Result<WalSurvey> survey(const std::map<ShardId, LogIndex>& applied, const Interpret& interpret);
 
   struct Rules {
-    std::map<ShardId, LogIndex> applied;  // records up to these indexes are skipped
+    /// The last log index in each shard's checkpoint. Only later records are copied to the new WAL.
+    std::map<ShardId, LogIndex> applied;
     /// An encoded no-op command, written in place of each lost record to keep indexes contiguous.
     std::string filler;
     /// Shards whose logs cannot tolerate a gap. If one of their records is lost, all later records
@@ -65,7 +69,9 @@ class WalSalvage {
     std::uint64_t records = 0;
     std::vector<WalHole> holes;
     std::map<ShardId, LogIndex> ends;
-    std::map<ShardId, std::uint64_t> dropped;  // records dropped because earlier ones are lost
+    /// For each shard, the number of readable records that were discarded because they follow a
+    /// lost record.
+    std::map<ShardId, std::uint64_t> dropped;
   };
   /// Writes the readable records, in order, to a new synced WAL in `directory`, numbering its files
   /// from `first_file`. Requires a previous call to survey().

@@ -13,8 +13,8 @@ inline std::uint64_t extract_bits(std::uint64_t value, std::uint64_t mask) {
   value &= mask;
   std::uint64_t zeros_below = ~mask << 1;
   for (int round = 0; round < 6; ++round) {
-    // Compute a prefix parity: bit i of `odd` is the XOR of bits 0 to i of `zeros_below`. It
-    // selects the bits that shift right by 2^round in this round.
+    // Find the bits that must move right by 2^round positions. Bit i of `odd` is set if
+    // `zeros_below` has an odd number of ones in bits 0 to i.
     std::uint64_t odd = zeros_below;
     for (int shift = 1; shift < 64; shift *= 2) odd ^= odd << shift;
     const std::uint64_t move = odd & mask;

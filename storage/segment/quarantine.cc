@@ -97,7 +97,7 @@ Status Quarantine::append(const std::string& bytes) {
   SEGUE_RETURN_IF_ERROR((*file)->write(*size, std::span(&view, 1)));
   Status synced = (*file)->sync();
   if (synced.is_ok() && *size == 0) synced = context_.files.sync_directory(context_.root);
-  // After a failed sync, the state of the disk is unknown.
+  // A failed sync is fatal, because there is no way to tell which writes reached the disk.
   if (!synced.is_ok()) context_.fatal(synced);
   return synced;
 }

@@ -37,7 +37,7 @@ struct QuarantineScan {
   std::uint64_t file_bytes = 0;
   /// Bytes outside any intact record, caused by an interrupted write or by damage.
   std::uint64_t lost_bytes = 0;
-  std::uint64_t lost_at = 0;  // offset of the first byte counted in `lost_bytes`
+  std::uint64_t lost_at = 0;  // file offset of the first byte that is not in an intact record
 };
 
 /// Calls `found` for every intact record. Treats a missing file as empty. May return IO_ERROR.

@@ -73,7 +73,8 @@ class SegmentBodyPool {
     std::mutex mutex;
     const std::size_t keep;
     std::size_t bytes = 0;
-    std::map<std::size_t, std::vector<std::unique_ptr<char[]>>> buffers;  // by capacity
+    /// The unused buffers, keyed by their size in bytes.
+    std::map<std::size_t, std::vector<std::unique_ptr<char[]>>> buffers;
   };
 
   std::shared_ptr<FreeList> free_;

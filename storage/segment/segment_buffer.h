@@ -32,7 +32,7 @@ class SegmentBuffer {
   void append(std::string_view bytes) {
     if (!bytes.empty()) std::memcpy(extend(bytes.size()), bytes.data(), bytes.size());
   }
-  /// Appends zeros up to the next block boundary.
+  /// Appends zeros until the size is a multiple of the disk block size.
   void pad() {
     const std::size_t past = size_ % SegmentFiles::kBlock;
     if (past == 0) return;

@@ -20,7 +20,8 @@ struct SegmentContext {
   /// except in tests.
   std::function<void(const Status&)> fatal;
   bool past_page_cache = true;  // use direct I/O for large transfers of segment data
-  /// Prefetch the next chunk on another thread during direct reads. Requires thread-safe files.
+  /// If true, reads that use direct I/O prefetch the following data on another thread. Requires a
+  /// thread-safe file system.
   bool reads_ahead = false;
   std::size_t kept_read_bytes = 8u << 20;  // maximum size of the pool of read buffers
 };

@@ -1,4 +1,4 @@
-// Tracks expiry and delay deadlines per segment, and plans the scans for them.
+// Finds the segments that hold expired messages, or delayed messages that are due.
 #include "storage/segment/segment_expiry.h"
 
 #include <algorithm>
@@ -62,8 +62,8 @@ std::optional<ExpiryPlan> SegmentTable::plan_expiry(const ExpiryScan& scan) {
   plan.end = segment.written;
   plan.records_end = segment.written_end;
   plan.valid = segment.validity.bits(0, plan.end);
-  // Reset the segment's earliest expiry time. It is recomputed from the scan's result and from
-  // concurrent appends.
+  // A scan from the start of the segment recomputes its earliest expiry time, so clear the old
+  // value. Messages appended during the scan still update the new value.
   if (plan.first == 0) segment.expiry_before = std::exchange(segment.expiry, {});
   return plan;
 }
@@ -78,8 +78,8 @@ void SegmentTable::finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& f
   }
   segment->expiry_before = {};
   segment->expiry.add(findings.remaining);
-  // Messages that the scan did not reach may have expired, so keep the segment due for another
-  // scan.
+  // If the scan covered only part of the segment, the rest may hold expired messages. Set the
+  // earliest expiry time to now at the latest, so that the segment is scanned again.
   const bool all = findings.scanned_end == plan.end && plan.end == segment->messages();
   if (!all) segment->expiry.own = std::min(segment->expiry.own, scan.now_ms);
   for (const auto& [first, end] : findings.expired) {
@@ -143,8 +143,8 @@ void SegmentTable::finish_due(const ExpiryPlan& plan, const SegmentExpiry& remai
     found.damage = {};
     found.scanned_through = Sequence{scan.first.value - 1};
   } else {
-    // The scan cannot see messages that are unreadable or not yet on disk. If there are any, keep
-    // the earliest due time from before the scan.
+    // Update the time at which the segment's next delayed message is due. Keep the old time if the
+    // scan missed any messages, because they were unreadable or not yet on disk.
     const bool all = plan.end == segment->messages() && found.damage.is_ok();
     segment->expiry.add(all ? remaining : plan.before);
     found.scanned_through = segment->sequences.at(plan.end - 1);

@@ -8,10 +8,11 @@
 
 namespace segue::storage {
 
-/// A lower bound on the earliest expiry time of a segment's unsettled messages. Scanning the entire
-/// index makes the bound exact; settling messages does not raise it.
+/// Tracks the earliest time at which an unsettled message in a segment can expire. The time may be
+/// too early, because it is not updated when messages are settled. A full scan of the segment's
+/// index corrects it.
 struct SegmentExpiry {
-  std::int64_t arrival = kNever;  // earliest known arrival time
+  std::int64_t arrival = kNever;  // earliest message arrival time, used to apply the queue's TTL
   std::int64_t own = kNever;      // earliest deadline from a per-message TTL
   bool unknown = false;           // some messages have no arrival time
 
@@ -23,12 +24,14 @@ struct SegmentExpiry {
 /// The part of one segment to scan for expired messages, or for delayed messages that are due.
 struct ExpiryPlan {
   SegmentName segment;
-  bool timed = false;       // the index has arrival times
+  bool timed = false;       // true if the segment's index stores message arrival times
   std::uint32_t first = 0;  // scan the messages at positions [first, end)
   std::uint32_t end = 0;
   std::uint64_t records_end = 0;
-  std::vector<std::uint64_t> valid;  // bit i is set if the segment's message i is unsettled
-  SegmentExpiry before;              // the segment's earliest due time, saved by plan_due()
+  std::vector<std::uint64_t> valid;  // bitmap of the segment's unsettled messages
+  /// The segment's earliest due time before the scan. It is restored if the scan cannot read every
+  /// message.
+  SegmentExpiry before;
 
   bool is_valid(std::uint32_t ordinal) const {
     return (valid[ordinal / 64] >> (ordinal % 64) & 1) != 0;
@@ -39,7 +42,7 @@ struct ExpiryPlan {
 struct ExpiryFindings {
   /// The expired messages, as ranges [first, end) of positions in the segment.
   std::vector<std::pair<std::uint32_t, std::uint32_t>> expired;
-  SegmentExpiry remaining;        // earliest expiry among the unexpired, unsettled messages
+  SegmentExpiry remaining;        // when the next of the remaining messages expires
   std::uint32_t scanned_end = 0;  // position of the first message that was not scanned
   std::uint64_t examined = 0;
 };

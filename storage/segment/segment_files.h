@@ -19,8 +19,8 @@
 
 namespace segue::storage {
 
-/// A queue's directory and the state of writes to it. Both the reactor and the background thread
-/// use this struct, but only one of them may access each mutable field.
+/// A queue's directory and its write status. Shared by the reactor thread and the background
+/// thread. There is no lock, because each mutable field belongs to just one thread.
 struct QueueFiles {
   QueueFiles(QueueId queue, ShardId shard_id, std::string path)
       : id(queue), shard(shard_id), directory(std::move(path)) {}
@@ -38,10 +38,10 @@ struct QueueFiles {
   bool dropped = false;  // the queue was deleted
 
   // On the background thread only:
-  bool created = false;  // the directory exists
-  /// Prevents gaps in the files after a failed write. Each SegmentStore::store() call carries an
-  /// attempt number, and a failed call saves its number here. Later calls with that number fail
-  /// with `failure`. The reactor then rolls those calls back and increments the attempt number.
+  bool created = false;  // true once the queue's directory exists on disk
+  /// After a write fails, the writes queued behind it must fail too, or the files would have a gap.
+  /// Each write therefore carries an attempt number, which the reactor increments before it
+  /// retries. Writes whose attempt number equals `failed_attempt` return `failure`.
   std::uint64_t failed_attempt = std::numeric_limits<std::uint64_t>::max();
   Status failure;
 
@@ -51,7 +51,7 @@ struct QueueFiles {
 
 /// A segment's open data file and index file.
 struct OpenSegment {
-  std::shared_ptr<File> data;  // shared with the prefetcher
+  std::shared_ptr<File> data;  // shared_ptr because the prefetcher also reads this file
   bool direct = false;         // `data` uses direct I/O
   std::unique_ptr<File> index;
   bool data_unsynced = false;
@@ -123,7 +123,7 @@ class SegmentFiles {
   SegmentContext& context_;
   const std::size_t max_open_;
   std::map<Key, Slot> open_;
-  std::list<Key> recent_;  // most recent first
+  std::list<Key> recent_;  // the open segments in LRU order, most recently used first
   struct Unsynced {
     bool data = false;
     bool index = false;

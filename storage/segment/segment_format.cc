@@ -32,7 +32,7 @@ void put_checksum(char* structure, std::size_t at) {
   store_le(structure + at, xxh3_64({structure, at}));
 }
 
-/// Checks magic, version and the checksum at the structure's end.
+/// Validates the magic number, checksum and format version of a header or footer.
 Status check(std::string_view bytes, std::size_t size, std::string_view magic, const char* label,
              std::uint32_t newest) {
   if (bytes.size() < size) return Status(Code::kCorruption, fmt::format("{} is truncated", label));
@@ -117,7 +117,8 @@ std::optional<MessageRecord> MessageRecord::decode(std::string_view bytes, Queue
   if (timed) {
     record.arrived_ms = static_cast<std::int64_t>(load_le<std::uint64_t>(bytes.data() + 40));
     record.expiration_ms = static_cast<std::int64_t>(load_le<std::uint64_t>(bytes.data() + 48));
-    if (record.arrived_ms == 0) return {};  // the kTimed attribute requires an arrival time
+    // A record that is flagged as having timestamps is invalid without an arrival time.
+    if (record.arrived_ms == 0) return {};
   }
   record.header_bytes = load_le<std::uint32_t>(bytes.data() + 4);
   record.body_bytes = load_le<std::uint32_t>(bytes.data() + 8);
@@ -220,7 +221,8 @@ std::optional<SegmentName> segment_of_file_name(std::string_view name, std::stri
     if (name[kNameDigits] != '-' || !generation) return {};
     segment.generation = *generation;
   }
-  // Accept only the canonical spelling: no "-0", and no leading zeros in the generation.
+  // Reject names that segment_file_name() would never produce, such as those ending in "-0" or
+  // "-01".
   if (segment_file_name(segment, {}) != name) return {};
   return segment;
 }

@@ -11,8 +11,10 @@
 #include "common/protocol/expiry.h"
 
 /// The on-disk format of a segment: a .data file of message records and an .index file with one
-/// entry per message. See docs/reference/storage-format.md. Numbers are little-endian. Each
-/// checksum is XXH3-64, or its low half, of the preceding bytes of its structure.
+/// entry per message. See docs/reference/storage-format.md.
+///
+/// Numbers are little-endian. Checksums are XXH3-64, truncated to the low 32 bits in 4-byte fields.
+/// Unless noted otherwise, a structure's checksum covers the fields before it.
 namespace segue::storage {
 
 inline constexpr std::uint32_t kSegmentVersion = 1;
@@ -23,7 +25,7 @@ inline constexpr std::uint32_t kTimedSegmentVersion = 2;
 /// 0. A segment written by garbage collection has a higher generation than those it replaces.
 struct SegmentName {
   SegmentName() = default;
-  // Implicit, so that a plain sequence identifies a segment of generation 0.
+  // Implicit, so that callers can name a generation 0 segment by its first sequence number.
   // NOLINTNEXTLINE(google-explicit-constructor)
   SegmentName(Sequence first_sequence, std::uint32_t copy_generation = 0)
       : first(first_sequence), generation(copy_generation) {}
@@ -43,11 +45,12 @@ struct SegmentHeader {
   static constexpr std::size_t kSize = 64;
 
   QueueId queue;
-  Sequence first;  // also part of the file name
-  /// If garbage collection wrote this segment, the sequence range that it replaces. Otherwise zero.
+  Sequence first;  // the segment's starting sequence number, which also appears in the file name
+  /// When garbage collection rewrites segments, these two fields give the range of sequence numbers
+  /// that the new segment replaces. They are zero in all other segments.
   Sequence replaced_first;
   Sequence replaced_last;
-  bool timed = false;  // records may carry arrival times
+  bool timed = false;  // true if the file uses the format that can store message arrival times
 
   bool operator==(const SegmentHeader&) const = default;
   void encode(char* to) const;
@@ -62,11 +65,12 @@ struct SegmentHeader {
 ///     24 payload checksum  32 record checksum
 ///     with attribute bit 0:  40 arrival (Unix time in ms)  48 message TTL (ms; -1 for none)
 ///
-/// The record checksum covers all the other fields. Both checksums are seeded with the queue id, so
-/// that message content or another queue's record is not mistaken for a record.
+/// The record checksum covers all the other fields. Both checksums are seeded with the queue id.
+/// This keeps recovery from accepting another queue's record, or a message body that looks like a
+/// record.
 struct MessageRecord {
   static constexpr std::size_t kSize = 40;
-  /// The size of a record that has an arrival time.
+  /// The encoded size of this struct when it includes the arrival time and TTL.
   static constexpr std::size_t kTimedSize = 56;
   static constexpr std::uint32_t kTimed = 1;
 
@@ -74,12 +78,12 @@ struct MessageRecord {
   std::uint32_t body_bytes = 0;
   Sequence sequence;
   std::uint64_t payload_checksum = 0;
-  std::int64_t arrived_ms = 0;  // 0 if not recorded
+  std::int64_t arrived_ms = 0;  // Unix time when the message was enqueued; 0 if not recorded
   std::int64_t expiration_ms = kNoExpiration;
 
   static std::size_t size(bool timed) { return timed ? kTimedSize : kSize; }
   bool timed() const { return arrived_ms != 0; }
-  /// Returns the number of bytes before the message header.
+  /// Returns the encoded size of this struct, without the message header and body that follow it.
   std::size_t head_bytes() const { return size(timed()); }
   std::uint64_t record_bytes() const {
     return head_bytes() + std::uint64_t{header_bytes} + body_bytes;
@@ -89,8 +93,8 @@ struct MessageRecord {
     return record.substr(head_bytes(), std::size_t{header_bytes} + body_bytes);
   }
   void encode(char* to, QueueId queue) const;
-  /// Returns nullopt unless `bytes` starts with a record of `queue`. Reads at most kTimedSize
-  /// bytes.
+  /// Parses the MessageRecord at the start of `bytes`, reading at most kTimedSize bytes. Returns
+  /// nullopt if it is truncated, is corrupt or belongs to another queue.
   static std::optional<MessageRecord> decode(std::string_view bytes, QueueId queue);
   static std::uint64_t checksum_payload(std::string_view header_and_body, QueueId queue);
 };
@@ -104,7 +108,7 @@ struct SegmentFooter {
 
   QueueId queue;
   std::uint32_t messages = 0;
-  std::uint64_t records_end = 0;  // where the footer begins
+  std::uint64_t records_end = 0;  // file offset where the message records end and the footer begins
   std::uint64_t body_bytes = 0;
   Sequence first;
   Sequence last;
@@ -122,7 +126,7 @@ struct IndexHeader {
 
   QueueId queue;
   Sequence first;
-  bool timed = false;  // entries carry arrival times
+  bool timed = false;  // true if each index entry includes the message's arrival time and TTL
 
   bool operator==(const IndexHeader&) const = default;
   void encode(char* to) const;
@@ -131,13 +135,13 @@ struct IndexHeader {
 
 /// One message's entry in an .index file. Byte offsets:
 ///
-///     0 sequence - first sequence of the segment  4 record offset in .data  8 body length
-///     12 flags (bit 0: unsettled)  16 checksum (low half)
+///     0 sequence number, relative to the segment's first  4 record offset in .data
+///     8 body length  12 flags (bit 0: unsettled)  16 checksum (low 32 bits)
 ///
 /// In an index with arrival times:
 ///
 ///     0 to 15 as above  16 arrival (Unix time in ms; 0 if not recorded)
-///     24 message TTL (ms; -1 for none)  32 checksum (low half)
+///     24 message TTL (ms; -1 for none)  32 checksum (low 32 bits)
 struct IndexEntry {
   static constexpr std::size_t kSize = 20;
   static constexpr std::size_t kTimedSize = 36;
@@ -154,7 +158,8 @@ struct IndexEntry {
   bool timed() const { return arrived_ms != 0; }
   bool valid() const { return (flags & kValid) != 0; }
   bool operator==(const IndexEntry&) const = default;
-  /// Encodes the entry. `first` is the segment's first sequence, which seeds the checksum.
+  /// Writes the entry to `to`. `first` is the segment's first sequence number, used as the checksum
+  /// seed.
   void encode(char* to, Sequence first, bool in_timed_index = false) const;
   static std::optional<IndexEntry> decode(const char* bytes, Sequence first,
                                           bool in_timed_index = false);

@@ -22,8 +22,8 @@ namespace {
 constexpr std::uint32_t kEntriesPerFlagWrite = 1u << 16;
 /// The batch size of scan_index(), small enough to stay in the CPU cache.
 constexpr std::uint32_t kEntriesScanned = 1u << 12;
-/// A damaged index entry with up to this many flipped bits still shows reliably whether its message
-/// was settled.
+/// The most flipped bits that repair tolerates in an index entry. With more damage, the entry no
+/// longer shows reliably whether its message was settled.
 constexpr int kMaxFlippedBits = 8;
 
 Status damaged(const File& index, std::uint64_t offset, const char* problem) {
@@ -31,7 +31,8 @@ Status damaged(const File& index, std::uint64_t offset, const char* problem) {
                 fmt::format("{}: {} at offset {}", index.path(), problem, offset));
 }
 
-/// Returns a lower bound on the record's end offset. The index omits the message header's length.
+/// Returns the earliest offset at which the record can end in the data file. The exact offset is
+/// unknown, because the index does not store the message header's length.
 std::uint64_t end_of(const IndexEntry& entry) {
   return std::uint64_t{entry.data_offset} + MessageRecord::kSize + entry.body_bytes;
 }
@@ -161,8 +162,8 @@ namespace {
 /// The salvageable contents of a damaged index.
 class OldIndex {
  public:
-  /// Reads `index`, which may be null. The entry size normally comes from the index header. If it
-  /// is damaged there, it is derived from `timed`, which is true if the records have arrival times.
+  /// Reads the damaged index file. `index` may be null. `timed` specifies whether entries include
+  /// an arrival time. It is only a fallback for when the index header is damaged.
   static Result<OldIndex> read(File* index, Sequence segment, bool timed) {
     if (index == nullptr) return OldIndex(segment, {}, timed);
     auto size = index->size();
@@ -187,9 +188,11 @@ class OldIndex {
       return found->second.flags;
     }
     if (slot(ordinal) == nullptr) return {};
-    // The stored entry is damaged. Encode it as settled and as unsettled, and pick the version
-    // closer to the stored bytes. If a crash interrupted the entry's update, either choice is safe,
-    // because WAL replay settles the message again.
+    // The entry is damaged, so infer whether its message was settled. Encode both possibilities and
+    // pick the one that differs from the stored bytes in fewer bits.
+    //
+    // A wrong guess is harmless for an entry torn by a crash, because WAL replay settles that
+    // message again.
     const int settled = distance(entry, 0, ordinal);
     const int valid = distance(entry, IndexEntry::kValid, ordinal);
     if (std::min(settled, valid) > kMaxFlippedBits || settled == valid) return {};
@@ -200,8 +203,8 @@ class OldIndex {
   OldIndex(Sequence segment, std::string bytes, bool timed)
       : segment_(segment), bytes_(std::move(bytes)), timed_(timed) {
     if (bytes_.size() < IndexHeader::kSize) return;
-    // Trust the header's entry size if it is one of the two legal values, even without a checksum:
-    // a single flipped bit cannot turn one into the other.
+    // Read the entry size without verifying the header's checksum. Only two sizes are legal, and a
+    // single flipped bit cannot turn one into the other.
     const auto size = load_le<std::uint32_t>(bytes_.data() + 12);
     if (size == IndexEntry::kSize || size == IndexEntry::kTimedSize) {
       timed_ = size == IndexEntry::kTimedSize;
@@ -226,7 +229,8 @@ class OldIndex {
   Sequence segment_;
   std::string bytes_;
   bool timed_;
-  std::map<std::uint32_t, IndexEntry> good_;  // intact entries, by IndexEntry::sequence_offset
+  // The index entries that are still intact, keyed by IndexEntry::sequence_offset.
+  std::map<std::uint32_t, IndexEntry> good_;
 };
 
 /// Returns the position of the next decodable record at or after `offset`, or the scanner's end.
@@ -254,7 +258,8 @@ void add_damaged(std::map<std::uint32_t, IndexEntry>& found, const OldIndex& old
   }
 }
 
-/// Returns an entry for each decodable record in the data file, keyed by sequence offset.
+/// Builds an index entry for each decodable record in the data file. The map key is the record's
+/// sequence number relative to the start of the segment.
 Result<std::map<std::uint32_t, IndexEntry>> find_records(File& data, QueueId queue,
                                                          Sequence segment,
                                                          std::uint64_t records_end,

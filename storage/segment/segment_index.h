@@ -26,9 +26,9 @@ Status scan_index(File& index, QueueId queue, Sequence segment, std::uint32_t co
                   std::uint64_t records_end,
                   const std::function<void(std::span<const IndexEntry>)>& visit);
 
-/// Says which messages are still unsettled, for the index entries [first, end).
+/// A bitmap of a segment's unsettled messages. Covers the index entries [first, end).
 struct IndexFlags {
-  std::uint32_t first = 0;  // a multiple of 64
+  std::uint32_t first = 0;  // position of the first entry covered; must be a multiple of 64
   std::uint32_t end = 0;
   std::vector<std::uint64_t> valid;  // bit i is set if message `first + i` is unsettled
 };
@@ -46,17 +46,20 @@ struct RebuiltIndex {
   std::vector<std::uint32_t> uncertain;
 
   std::uint32_t valid() const;
-  /// Recovers the lost settled flags of the messages in `uncertain`. The checkpoint's count of
-  /// unsettled messages shows whether all or none of them were settled. Returns false if it shows a
-  /// mix of both.
+  /// Decides whether the messages in `uncertain` were settled. `valid_at_checkpoint` is the
+  /// segment's number of unsettled messages at the last checkpoint. If that count shows that all of
+  /// them were settled, marks them as settled. Returns false if only some were, because a count
+  /// cannot tell which.
   bool decide(std::uint32_t valid_at_checkpoint);
 };
 
-/// Rebuilds an index in memory by scanning `data` up to `records_end`. The old `index` may be null.
-/// It supplies the settled flags, and the entries for records that are damaged in `data`.
+/// Rebuilds a segment's index in memory by scanning `data` up to the offset `records_end`. The old
+/// `index`, if not null, tells which messages are settled. It also supplies the entries for records
+/// that are damaged in `data`.
 ///
-/// A single flipped bit in the old index cannot bring a settled message back. A corrupt entry is
-/// compared with both correct forms, settled and unsettled, to find out which it was.
+/// One flipped bit in the old index cannot cause a settled message to be redelivered. For a corrupt
+/// entry, the rebuild computes a settled and an unsettled version and checks which one the entry
+/// resembles.
 Result<RebuiltIndex> rebuild_index(File& data, File* index, QueueId queue, Sequence segment,
                                    std::uint64_t records_end);
 

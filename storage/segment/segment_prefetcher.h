@@ -38,11 +38,11 @@ class SegmentPrefetcher {
   /// previous chunk. Holds a reference to `file` until the read completes.
   void begin(const Segment& segment, std::shared_ptr<File> file, std::uint64_t offset,
              std::size_t size);
-  /// Returns the end offset of the prefetched chunk if it covers `offset` in `segment`, otherwise
-  /// 0.
+  /// Returns the file offset at which the prefetched data ends. Returns 0 if that data does not
+  /// include byte `offset` of `segment`.
   std::uint64_t end_of(const Segment& segment, std::uint64_t offset) const;
-  /// Waits for the chunk and swaps it into `to`. Returns its file offset, or nullopt if the read
-  /// failed.
+  /// Waits for the read started by begin() and swaps its data into `to`. Returns the file offset of
+  /// the data, or nullopt if the read failed.
   std::optional<std::uint64_t> take(SegmentBuffer& to);
 
  private:
@@ -54,8 +54,8 @@ class SegmentPrefetcher {
 
   Segment segment_;
   std::uint64_t offset_ = 0;
-  std::uint64_t end_ = 0;  // 0 if there is no chunk
-  // The helper thread owns these three members in state kReading.
+  std::uint64_t end_ = 0;  // file offset at which the prefetched data ends, or 0 if there is none
+  // While a read is in progress, only the helper thread may access the next three members.
   std::shared_ptr<File> file_;
   SegmentBuffer bytes_;
   bool failed_ = false;

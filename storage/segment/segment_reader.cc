@@ -15,8 +15,8 @@ namespace segue::storage {
 
 namespace {
 
-// The size of one direct I/O read. It is slightly over 1 MiB, so that 2 MiB of 1 KiB bodies plus
-// their record headers take two reads, not three.
+// The size of one direct I/O read: 1 MiB for message bodies, plus 128 KiB for their record headers.
+// Without that margin, loading 2 MiB of 1 KiB messages would need a third read.
 constexpr std::uint64_t kDirectReadBytes = (1u << 20) + (1u << 17);
 // Buffered reads are smaller, so that the data stays in the CPU cache while it is verified and
 // copied.

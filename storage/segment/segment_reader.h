@@ -24,9 +24,10 @@ namespace segue::storage {
 struct ReadMessages {
   std::vector<MessageRun> runs;
   std::vector<Sequence> corrupt;
-  std::vector<Sequence> not_quarantined;  // the corrupt messages that could not be quarantined
-  /// True if the read rebuilt a damaged index. The new index may list settled messages as
-  /// unsettled.
+  /// The corrupt messages that could not be saved to the quarantine file for later inspection.
+  std::vector<Sequence> not_quarantined;
+  /// True if the segment's index file was damaged and had to be rebuilt. Rebuilding can lose the
+  /// flags that mark messages as settled.
   bool index_rebuilt = false;
 };
 
@@ -36,9 +37,11 @@ class SegmentReader {
   SegmentReader(SegmentContext& context, SegmentFiles& files, Quarantine& quarantine)
       : context_(context), files_(files), quarantine_(quarantine) {}
 
-  /// Reads the messages in `load`, producing one MessageBatch per chunk of about 1 MiB. Damaged
-  /// records are skipped, quarantined under the queue's `name`, and listed in the result. Returns
-  /// NOT_FOUND if the segment has been deleted.
+  /// Reads the messages in `load`, in batches of about 1 MiB. Returns NOT_FOUND if the segment has
+  /// been deleted.
+  ///
+  /// Skips corrupt messages and lists them in the result. Also saves them to the quarantine file
+  /// for later inspection, labeled with the queue name `name`.
   Result<ReadMessages> read(QueueFiles& queue, const std::string& name, const SegmentLoad& load);
 
   /// The part of a segment that has been written to its files.
@@ -57,8 +60,8 @@ class SegmentReader {
  private:
   struct RecordLocation {
     Sequence sequence;
-    std::uint64_t offset = 0;  // start of the record
-    std::uint64_t end = 0;     // upper bound on the end of the record
+    std::uint64_t offset = 0;  // offset in the data file where the record starts
+    std::uint64_t end = 0;     // offset where the next record starts, or where the last record ends
     std::uint32_t body_bytes = 0;
   };
   struct DecodedMessage {
@@ -74,9 +77,11 @@ class SegmentReader {
   struct Chunk {
     std::string_view record_of(const RecordLocation& message) const;
 
-    std::uint64_t begin = 0;  // file offset
+    std::uint64_t begin = 0;  // offset in the data file where `bytes` starts
     SegmentBuffer bytes;
-    bool ahead = false;  // true if the bytes were prefetched and may be stale
+    // True if `bytes` was prefetched. The file may have changed since then, so the chunk is read
+    // again if a record fails verification.
+    bool ahead = false;
   };
 
   /// Returns the longest prefix of `wanted` that can be fetched with one read.

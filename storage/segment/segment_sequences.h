@@ -17,7 +17,7 @@ namespace segue::storage {
 /// Not thread-safe. Lookups take logarithmic time.
 class SegmentSequences {
  public:
-  /// Appends `count` consecutive sequences, all above last().
+  /// Appends `count` consecutive sequence numbers, starting at `first`. Requires first > last().
   void append(Sequence first, std::uint32_t count);
   /// Keeps only the first `count` sequences.
   void truncate(std::uint32_t count);
@@ -39,12 +39,13 @@ class SegmentSequences {
   // A Block holds sequences that differ only in their low 16 bits. It stores them as Runs (ranges
   // of consecutive sequences) or as a Bitmap, whichever is smaller.
   struct Run {
-    std::uint16_t start;  // low bits of the run's first sequence
-    std::uint16_t base;   // number of sequences in the block before this run
+    std::uint16_t start;  // low 16 bits of the run's first sequence number
+    std::uint16_t base;   // total length of the earlier runs in this block
   };
   struct Bitmap {
     std::uint64_t words[1024] = {};
-    // ranks[g] counts the set bits before words[8 * g]. Only the first `groups` entries are filled.
+    // Prefix sums that speed up rank(). ranks[g] is the number of set bits before words[8 * g].
+    // Only the first `groups` entries are valid.
     std::uint16_t ranks[128] = {};
     std::uint32_t groups = 0;
 
@@ -53,8 +54,8 @@ class SegmentSequences {
     std::uint32_t select(std::uint32_t ordinal) const;
   };
   struct Block {
-    std::uint64_t key = 0;   // sequence >> 16
-    std::uint32_t base = 0;  // number of sequences in all earlier blocks
+    std::uint64_t key = 0;   // the high 48 bits shared by this block's sequence numbers
+    std::uint32_t base = 0;  // how many sequence numbers the earlier blocks hold
     std::uint32_t count = 0;
     std::vector<Run> runs;
     std::unique_ptr<Bitmap> bitmap;

@@ -15,8 +15,8 @@ void SegmentSizes::append(std::uint32_t size) {
 void SegmentSizes::pack() {
   const auto [smallest, largest] = std::minmax_element(open_.begin(), open_.end());
   const auto width = static_cast<std::uint32_t>(std::bit_width(*largest - *smallest));
-  // A block's 128 values of `width` bits fill exactly 2 * width words. Block::layout has 26 bits
-  // for `first_word`, which is enough for any segment.
+  // The block needs 128 * width bits, which is exactly 2 * width 64-bit words. Its start position
+  // must fit in the upper 26 bits of Block::layout. No segment is large enough to exceed that.
   const auto first_word = static_cast<std::uint32_t>(words_.size());
   SEGUE_CHECK(first_word < 1u << 26);
   const Block block{*smallest, first_word << 6 | width};

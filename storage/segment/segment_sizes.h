@@ -29,7 +29,9 @@ class SegmentSizes {
   static constexpr std::uint32_t kBlockSize = 128;
   struct Block {
     std::uint32_t smallest;
-    std::uint32_t layout;  // (the block's start in `words_` << 6) | bits per packed size
+    /// Locates the block's packed sizes. The low 6 bits give the bit width of each size. The other
+    /// bits give the index in `words_` where the block starts.
+    std::uint32_t layout;
 
     std::uint32_t width() const { return layout & 63; }
     std::uint32_t first_word() const { return layout >> 6; }
@@ -40,7 +42,8 @@ class SegmentSizes {
 
   std::vector<Block> blocks_;
   std::vector<std::uint64_t> words_;
-  std::vector<std::uint32_t> open_;  // the newest sizes, unpacked until they fill a block
+  /// The most recently appended sizes. They are compressed once there are enough to fill a block.
+  std::vector<std::uint32_t> open_;
 };
 
 }  // namespace segue::storage

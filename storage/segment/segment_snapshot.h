@@ -20,8 +20,8 @@ struct SegmentSnapshot {
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
   bool sealed = false;
-  bool seal = false;     // true if this checkpoint must close the segment with a footer
-  bool changed = false;  // modified since the last checkpoint, so it needs a sync
+  bool seal = false;     // true if this checkpoint must seal the segment (write its footer)
+  bool changed = false;  // true if the segment changed since the last checkpoint and needs a sync
   IndexFlags flags;      // the messages' settled state, to be written to the index
 
   std::uint64_t records_end() const { return data_bytes - (sealed ? SegmentFooter::kSize : 0); }
@@ -29,9 +29,9 @@ struct SegmentSnapshot {
 
 struct QueueSnapshot {
   std::shared_ptr<QueueFiles> files;
-  /// The queue's write attempt number, which increases after a failed segment write. If it equals
-  /// QueueFiles::failed_attempt, a write included in this snapshot failed, so the checkpoint fails
-  /// too.
+  /// Lets the checkpoint detect that a segment write it depends on has failed. This is a copy of
+  /// the queue's attempt counter, which increases after a failed write. The checkpoint fails if the
+  /// value equals QueueFiles::failed_attempt.
   std::uint64_t attempt = 0;
   std::uint64_t total = 0;  // messages in the segments
   std::uint64_t valid = 0;

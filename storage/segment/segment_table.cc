@@ -11,19 +11,20 @@ namespace segue::storage {
 
 namespace {
 
-// While the active segment is below this size, it is kept until the next checkpoint even if all its
-// messages are settled. Recreating its files would cost more than the space is worth.
+// A segment is normally deleted once all its messages are settled. If the active segment is smaller
+// than this, it stays until the next checkpoint. Recreating its files would cost more than the
+// space is worth.
 constexpr std::uint64_t kKeepActiveBytes = 1u << 20;
-// Limits on one read planned by plan_load(): the number of message ranges, and the number of index
-// entries from its first message to its last.
+// The maximum number of separate message ranges in one disk read (see plan_load()).
 constexpr std::size_t kMaxLoadRanges = 1024;
+// The maximum number of index entries that one disk read may span.
 constexpr std::uint32_t kMaxLoadSpan = 1u << 16;
 
 Sequence after(Sequence sequence) {
   return sequence.value == std::numeric_limits<std::uint64_t>::max() ? sequence : sequence.next();
 }
 
-/// The messages at positions [first, end).
+/// A half-open range [first, end) of zero-based message positions.
 struct OrdinalRange {
   std::uint32_t first = 0;
   std::uint32_t end = 0;
@@ -40,7 +41,7 @@ struct OrdinalRange {
 /// `settled_range` can be 0.
 void distribute_flags(std::vector<std::unique_ptr<Segment>>& copies, std::uint32_t messages,
                       const std::vector<std::uint64_t>& words, const OrdinalRange& settled_range) {
-  std::uint32_t begin = 0;  // the bit in `words` for this output segment's first message
+  std::uint32_t begin = 0;  // index in the bitmap of the first message of `copy`
   for (const auto& copy : copies) {
     const std::uint32_t end = begin + copy->messages();
     SEGUE_CHECK(end <= messages);
@@ -317,10 +318,11 @@ std::vector<IndexFlags> SegmentTable::install(std::vector<std::unique_ptr<Segmen
     return segment->name() == sources.front().name;
   });
   SEGUE_CHECK(segments_.end() - at >= static_cast<std::ptrdiff_t>(sources.size()));
-  // Find the messages that were settled during the compaction. Compare the bitmaps 64 bits at a
-  // time, because this blocks the reactor and a segment can hold a million messages.
-  BitWriter still_valid;
-  OrdinalRange settled_range;  // spans the newly settled messages in `still_valid`
+  // Find the messages that were settled while the compaction ran. A segment can hold a million
+  // messages, and this code blocks the reactor. The bitmaps are therefore compared 64 bits at a
+  // time.
+  BitWriter still_valid;       // one bit per copied message; 0 means it was settled meanwhile
+  OrdinalRange settled_range;  // the part of `still_valid` that may contain zero bits
   std::uint64_t valid_body_bytes = 0;
   for (std::size_t i = 0; i < sources.size(); ++i) {
     const CopySource& source = sources[i];

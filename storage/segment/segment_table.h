@@ -43,16 +43,20 @@ struct Segment {
   SegmentSequences sequences;
   SegmentValidity validity;
   SegmentSizes sizes;
-  bool timed = false;  // the files carry arrival times
+  bool timed = false;  // true if the segment's files store each message's arrival time
   SegmentExpiry expiry;
-  SegmentExpiry expiry_before;  // the old `expiry`, while a scan recomputes it
-  // The count and end offset of the messages already written. Later ones are still in flight.
+  // An expiry scan clears `expiry` and recomputes it. This field keeps the previous value for
+  // expires_ms() until the scan finishes.
+  SegmentExpiry expiry_before;
+  // `written` counts the messages whose disk writes have completed. `written_end` is the offset in
+  // the data file where those messages end.
   std::uint32_t written = 0;
   std::uint64_t written_end = SegmentHeader::kSize;
   // `changed` is set if the segment was modified since the last checkpoint. The next checkpoint
   // saves the settled state of the messages at positions [dirty_first, dirty_end).
   bool changed = true;
-  SegmentWork work = SegmentWork::kNone;  // a segment is never deleted while being compacted
+  // The compaction or merge that is reading this segment. The segment is not deleted until it ends.
+  SegmentWork work = SegmentWork::kNone;
   std::uint32_t dirty_first = 0;
   std::uint32_t dirty_end = 0;
 
@@ -83,13 +87,14 @@ struct Segment {
 /// The messages of one SegmentStore::store() call that go to the same segment.
 struct SegmentWrite {
   Sequence segment;
-  std::uint32_t first_ordinal =
-      0;                          // index of the first message in the segment; 0 creates the files
-  std::uint64_t data_offset = 0;  // start of the first record
-  std::uint64_t records_end = 0;  // end of the last record
+  // The position within the segment of this write's first message. If it is 0, the write also
+  // creates the segment's files.
+  std::uint32_t first_ordinal = 0;
+  std::uint64_t data_offset = 0;  // offset in the data file where the first record starts
+  std::uint64_t records_end = 0;  // offset in the data file where the last record ends
   std::uint32_t messages = 0;
   std::vector<MessageRun> runs;
-  bool timed = false;  // the segment's files carry arrival times
+  bool timed = false;  // true if the segment's files store each message's arrival time
 };
 
 /// A snapshot of a sealed segment, taken when garbage collection starts copying its messages.
@@ -130,8 +135,8 @@ struct SegmentLoad {
   std::vector<std::pair<std::uint32_t, std::uint32_t>> ranges;  // message positions [first, end)
   std::uint64_t body_bytes = 0;
   std::uint32_t messages = 0;     // number of messages written to the segment's files
-  std::uint64_t records_end = 0;  // end offset of the written messages
-  Sequence last;                  // the highest sequence in `ranges`
+  std::uint64_t records_end = 0;  // offset in the data file where the last written message ends
+  Sequence last;                  // sequence number of the last message to read
 };
 
 /// Tracks one queue's segments, in order, and which of their messages are settled. The table is
@@ -139,8 +144,9 @@ struct SegmentLoad {
 /// only.
 class SegmentTable {
  public:
-  /// Appends messages and returns the writes to perform. Requires sequences above all stored ones.
-  /// Starts a new segment when the active one would exceed `segment_bytes`.
+  /// Assigns new messages to segments, and returns the disk writes that the caller must perform.
+  /// Starts a new segment when the active one would exceed `segment_bytes`. Requires that the new
+  /// messages have higher sequence numbers than all stored messages.
   std::vector<SegmentWrite> append(const std::vector<MessageRun>& runs,
                                    std::uint64_t segment_bytes);
   SegmentPosition end() const;
@@ -151,8 +157,8 @@ class SegmentTable {
 
   /// Records that a checkpoint wrote the footer of a full segment.
   void set_sealed(SegmentName segment);
-  /// Makes the next checkpoint sync the segment and write the settled state of the given messages
-  /// to its index.
+  /// Makes the next checkpoint sync the segment's files. That checkpoint also updates the index
+  /// file's settled flags for the messages at positions [first_ordinal, end_ordinal).
   void mark_changed(SegmentName segment, std::uint32_t first_ordinal, std::uint32_t end_ordinal);
 
   struct Settled {
@@ -182,8 +188,9 @@ class SegmentTable {
   /// Drops and returns the fully settled segments, except the one being appended to.
   std::vector<SegmentName> drop_consumed();
 
-  /// Plans a read of about `max_bytes` of unsettled, already written messages in [from, through],
-  /// all from one segment. Returns nullopt if there are none.
+  /// Chooses about `max_bytes` of messages to read from a single segment. Considers the sequence
+  /// numbers [from, through]. Skips messages that are settled or not yet on disk. Returns nullopt
+  /// if there is nothing to read.
   std::optional<SegmentLoad> plan_load(Sequence from, Sequence through,
                                        std::size_t max_bytes) const;
   // ---- expiry and delay scans (segment_expiry.cc)
@@ -201,8 +208,8 @@ class SegmentTable {
   void finish_expiry(const ExpiryPlan& plan, const ExpiryFindings& findings, const ExpiryScan& scan,
                      ExpiredMessages& found);
 
-  /// The next two functions scan for delayed messages that become due within the bounds of `scan`.
-  /// They work like plan_expiry() and finish_expiry().
+  /// plan_due() plans a scan for delayed messages whose delivery time is in the range given by
+  /// `scan`. finish_due() completes that scan and adds the messages to `found`.
   std::optional<ExpiryPlan> plan_due(const DueScan& scan);
   void finish_due(const ExpiryPlan& plan, const SegmentExpiry& left, const DueScan& scan,
                   FoundDue& found);
@@ -267,7 +274,7 @@ class SegmentTable {
   template <typename Predicate>
   std::vector<SegmentName> erase_if(Predicate gone);
 
-  std::vector<std::unique_ptr<Segment>> segments_;  // by first sequence
+  std::vector<std::unique_ptr<Segment>> segments_;  // sorted by first sequence number
   std::uint64_t settled_count_ = 0;
   std::uint64_t dropped_bytes_ = 0;
 };

@@ -102,7 +102,8 @@ class SegmentValidity {
  private:
   static std::size_t words_for(std::uint32_t bits) { return (std::size_t{bits} + 63) / 64; }
 
-  /// Calls `body(word, mask)` for every word that has bits of [first, end).
+  /// Visits the bit range [first, end) one 64-bit word at a time. Calls `body(word_index, mask)`,
+  /// where `mask` selects the word's bits that are in the range.
   template <typename Body>
   static void for_words(std::uint32_t first, std::uint32_t end, Body body) {
     for (std::uint32_t at = first; at < end;) {
@@ -114,8 +115,8 @@ class SegmentValidity {
     }
   }
 
-  /// Returns the first set bit in [from, limit), or `limit` if there is none. Searches for a clear
-  /// bit instead if `flip` is all ones.
+  /// Searches the bit range [from, limit). Pass 0 as `flip` to find a set bit, or ~0 to find a
+  /// clear bit. Returns the position of the first match, or `limit` if there is none.
   std::uint32_t find(std::uint32_t from, std::uint32_t limit, std::uint64_t flip) const {
     if (from >= limit) return limit;
     std::size_t word = from / 64;
@@ -137,7 +138,9 @@ class SegmentValidity {
 
   std::uint32_t size_ = 0;
   std::uint32_t valid_ = 0;
-  std::vector<std::uint64_t> words_;  // bit i: message i is unsettled; empty until one is settled
+  /// A bitmap in which bit i is set if message i is unsettled. To save memory, it is not allocated
+  /// until the first message is settled.
+  std::vector<std::uint64_t> words_;
 };
 
 }  // namespace segue::storage

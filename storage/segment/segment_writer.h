@@ -10,7 +10,7 @@
 
 namespace segue::storage {
 
-/// The progress of a SegmentWrite.
+/// Records how much of a SegmentWrite is done, so that the next write_some() call can resume there.
 struct WriteProgress {
   std::size_t run = 0;
   std::uint32_t message = 0;   // position within SegmentWrite::runs[run]

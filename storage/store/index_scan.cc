@@ -6,7 +6,7 @@
 namespace segue::storage {
 
 bool IndexScan::step(SegmentFiles& open_files, SegmentReader& reader) {
-  constexpr std::uint32_t kEntriesPerStep = 1u << 16;  // one or two milliseconds of work
+  constexpr std::uint32_t kEntriesPerStep = 1u << 16;  // limits each step to about 1-2 ms
   const std::uint32_t first = plan.first + scanned;
   const std::uint32_t count = std::min(plan.end - first, kEntriesPerStep);
   const auto entries = [&]() -> Result<std::vector<IndexEntry>> {

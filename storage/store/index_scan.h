@@ -20,7 +20,7 @@ class IndexScan {
 
   std::shared_ptr<QueueFiles> files;
   ExpiryPlan plan;
-  std::uint32_t scanned = 0;  // entries visited or skipped, counted from plan.first
+  std::uint32_t scanned = 0;  // number of index entries processed so far
   bool index_rebuilt = false;
   Status status;
 
@@ -42,15 +42,17 @@ struct ExpiredIndexScan final : IndexScan {
   bool needs_index() const override { return plan.timed; }
 };
 
-/// Collects the delayed messages that are due first.
+/// Finds the delayed messages with the earliest delivery times.
 struct DueIndexScan final : IndexScan {
-  /// The scan lowers the cutoff `request.below` once it has found enough messages.
+  /// The search parameters. Once the scan has enough messages, it lowers the upper bound
+  /// `request.below` to ignore those that are due later.
   DueScan request;
   FoundDue found;
   SegmentExpiry remaining;
 
   bool visit(std::uint32_t ordinal, const IndexEntry& entry) override;
-  /// Trims `found` to the requested number of earliest messages.
+  /// Reduces `found` to at most `request.max_messages` messages, keeping those that are due
+  /// soonest.
   void finish() override;
 };
 

@@ -15,7 +15,7 @@ struct SegmentStore::StoreCall {
   SegmentPosition before;
   std::vector<SegmentWrite> writes;
   std::function<void(Status)> done;
-  // On the background thread:
+  // The background thread updates the following fields while it performs the writes.
   std::size_t write = 0;
   WriteProgress progress;
   Status status;
@@ -148,13 +148,13 @@ void SegmentStore::end_store(StoreCall& call) {
                                  write.records_end);
       }
     } else if (call.attempt == queue->attempt) {
-      // Roll back this failed store() call and the later ones in flight, which will fail too.
-      // Incrementing `attempt` lets new calls succeed again.
+      // This store() call failed, so all later calls with the same `attempt` number will fail too.
+      // Roll them all back. New calls get the next number, so they can succeed.
       ++queue->attempt;
       remove_segments(*queue, queue->table.rollback(call.before));
     }
-    // If the segments contain settled messages, have the compactor check the queue again: the
-    // change in size may have made a segment worth compacting.
+    // The segment sizes have changed, so a segment may now be worth compacting. Notify the
+    // compactor if there are settled messages to reclaim.
     if (queue->table.messages() < queue->table.total_messages()) touch(*queue);
     forget_if_empty(*queue);
   }
@@ -201,12 +201,13 @@ void SegmentStore::end_load(const std::shared_ptr<LoadCall>& call) {
   } else if (queue != nullptr && queue->table.has(call->plan.segment)) {
     return call->done(call->read->status());
   } else if (queue != nullptr) {
-    return begin_load(call);  // the segment was compacted or deleted during the read
+    return begin_load(call);  // retry: the segment was compacted or deleted during the read
   }
   call->from = call->plan.last.next();
   if (loaded.runs.empty() && loaded.corrupt.empty() && queue != nullptr &&
       call->from <= call->through) {
-    return begin_load(call);  // every message was settled during the read
+    // All messages just read were settled in the meantime, so read the rest of the range.
+    return begin_load(call);
   }
   complete_load(call, std::move(loaded));
 }
@@ -216,8 +217,8 @@ void SegmentStore::complete_load(const std::shared_ptr<LoadCall>& call, LoadedMe
     return call->done(not_found(call->queue));
   }
   loaded.scanned_through = call->through;
-  // The load may have stopped early. If so, report the range as scanned only up to the next
-  // unsettled message, excluding that message.
+  // The load may have stopped before the end of the requested range. If so, end `scanned_through`
+  // just before the first message that still needs loading.
   const SegmentTable* const now = table(call->queue);
   const auto next = now == nullptr ? std::nullopt : now->next_valid(call->from);
   if (next && *next <= call->through) loaded.scanned_through = Sequence{next->value - 1};
@@ -313,7 +314,8 @@ void SegmentStore::remove_segments(Queue& queue, std::vector<SegmentName> segmen
 
 void SegmentStore::forget_if_empty(Queue& queue) {
   if (!queue.table.empty() || queue.pending_stores > 0) return;
-  touch(queue);  // notify the compactor, so that it stops counting this queue's garbage
+  // The queue's entry is about to be erased. Notify the compactor, so that it updates its totals.
+  touch(queue);
   const auto files = queue.files;
   by_shard_[files->shard].erase(files->id);
   queues_.erase(files->id);

@@ -31,7 +31,7 @@ struct SegmentWorker {
   SegmentReader reader;
 };
 
-/// A snapshot of a sealed segment for the scrubber to verify.
+/// The segment metadata that the scrubber needs to verify a segment's checksums in the background.
 struct ScrubSegment {
   std::shared_ptr<QueueFiles> queue;
   std::string queue_name;
@@ -53,9 +53,10 @@ class SegmentStore {
                std::function<std::string(QueueId)> queue_name);
   ~SegmentStore();
 
-  /// Writes messages to the queue's segments. A failure also rolls back the queue's later store()
-  /// calls that are still in flight. Their callbacks may not run until a later poll. To retry,
-  /// resend the messages of the failed call and of all later calls.
+  /// Writes messages to the queue's segments in the background, then calls `done`.
+  ///
+  /// If the write fails, all later writes in flight for this queue are rolled back too. Their
+  /// callbacks may run in a later poll. To retry, store the messages of all those writes again.
   void store(ShardId shard, QueueId queue, std::vector<MessageRun> runs,
              std::function<void(Status)> done);
   void load(QueueId queue, Sequence from, Sequence through, std::size_t max_bytes,
@@ -72,14 +73,16 @@ class SegmentStore {
   /// Captures the state of the shard's segments for a checkpoint, and marks their changes as saved.
   /// Call checkpointed() or put_back() before taking another snapshot of the shard.
   ShardSnapshot snapshot(ShardId shard);
-  /// Marks the snapshot's full segments as sealed after a successful checkpoint.
+  /// Call after a successful checkpoint. Marks the segments that the checkpoint finalized as
+  /// sealed, which allows them to be compacted.
   void checkpointed(const ShardSnapshot& snapshot);
   /// Call after a failed checkpoint. Marks the snapshot's changes as unsaved again, so that the
   /// next checkpoint writes them.
   void put_back(const ShardSnapshot& snapshot);
 
-  /// Call after a segment's index file was rebuilt. The new index may list settled messages as
-  /// unsettled. This call makes the next checkpoint rewrite the state of every message in it.
+  /// Makes the next checkpoint rewrite the settled flag of every message in the segment. Call after
+  /// rebuilding the segment's index file, because a rebuilt index may list settled messages as
+  /// unsettled.
   void on_index_rebuilt(const std::shared_ptr<QueueFiles>& queue, SegmentName segment);
 
   /// Adds a queue found by recovery.
@@ -103,12 +106,13 @@ class SegmentStore {
   void end_active(QueueId queue) { queues_.at(queue)->table.end_active(); }
   CopyPlan begin_collecting(QueueId queue, std::size_t first, std::size_t count);
   void end_collecting(const CopyPlan& plan);
-  /// Replaces the plan's source segments with their compacted `copies`. Returns nullopt if the
-  /// queue was deleted in the meantime.
+  /// Finishes a compaction by replacing the original segments with `copies`. Messages may have been
+  /// settled during the compaction. Returns the updated flags, which the caller must write to the
+  /// new index files. Returns nullopt if the queue was deleted.
   std::optional<std::vector<IndexFlags>> install(const CopyPlan& plan,
                                                  std::vector<std::unique_ptr<Segment>> copies);
-  /// Returns the next sealed segment that starts after sequence `after`. Skips fully settled
-  /// segments.
+  /// Returns the next sealed segment whose checksums should be verified. Its first sequence number
+  /// is greater than `after`. Skips segments whose messages are all settled.
   std::optional<ScrubSegment> next_sealed(QueueId queue, Sequence after) const;
   /// Returns which of a segment's messages are unsettled, or an empty range if the segment no
   /// longer exists.

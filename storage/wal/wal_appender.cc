@@ -12,7 +12,8 @@ WalAppender::WalAppender(WalFiles& files, std::uint64_t last_group,
     : files_(files), stopping_(stopping), next_sequence_(last_group + 1), synced_(last_group) {}
 
 Status WalAppender::start() {
-  if (files_.prepared_bytes() == 0) return Status::ok();  // the disk is full; add() will wait
+  // No WAL file is ready, because the disk is full. Start anyway, since add() waits for a file.
+  if (files_.prepared_bytes() == 0) return Status::ok();
   SEGUE_RETURN_IF_ERROR(next_file());
   SEGUE_RETURN_IF_ERROR(write_mark());
   return sync();

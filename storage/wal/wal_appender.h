@@ -12,12 +12,13 @@
 
 namespace segue::storage {
 
-/// Reports how much of a WAL file has been written. `highest` holds each shard's highest log index
-/// in the file. It is unordered and may list a shard more than once.
+/// Reports how much of a WAL file has been written.
 struct WalFileProgress {
   std::uint64_t number = 0;
   std::uint64_t file_bytes = 0;
   std::uint64_t used_bytes = 0;
+  /// The highest log index that each shard has written to the file, in no particular order. If a
+  /// shard appears more than once, use its largest index.
   std::vector<Committed> highest;
 };
 
@@ -32,25 +33,27 @@ class WalAppender {
   /// `stopping` aborts any wait for disk space.
   WalAppender(WalFiles& files, std::uint64_t last_group, const std::atomic<bool>& stopping);
 
-  /// Opens the first preallocated file, then calls write_mark() and syncs. Does nothing if no file
-  /// could be preallocated.
+  /// Opens the first preallocated WAL file, writes an empty group commit (see write_mark()) and
+  /// syncs. Does nothing if the disk was too full to preallocate a file.
   Status start();
 
-  /// Buffers `record` for the next group commit, first writing the buffer if it is full, and
-  /// updates `progress`. Blocks while the disk is full, and returns NO_SPACE only when stopping.
+  /// Buffers `record` for the next group commit, and notes its log index in `progress`. Writes the
+  /// buffer first if the record does not fit.
+  ///
+  /// Blocks while the disk is full. Returns NO_SPACE only if shutdown interrupts that wait.
   Status add(const LogRecord& record, std::vector<WalFileProgress>& progress);
   /// Writes the records that add() has buffered, if any. Blocks on a full disk like add().
   Status finish(std::vector<WalFileProgress>& progress);
-  /// Writes `records` as one group. Requires fits(). Does not wait for space: on NO_SPACE, nothing
-  /// was written.
+  /// Writes `records` as one group commit. Requires that fits() returns true for them. If the disk
+  /// is full, returns NO_SPACE at once and appends nothing.
   Status write_small(std::span<const LogRecord> records, std::vector<WalFileProgress>& progress);
   /// Returns true if records totalling `record_bytes` fit into the current file as one group.
   bool fits(std::uint64_t record_bytes) const;
 
   Status sync();
   bool is_synced() const { return synced_ + 1 == next_sequence_; }
-  /// Writes an empty group whose header names the last synced group. Recovery needs this to tell
-  /// corruption of synced data from an interrupted write.
+  /// Records in the WAL which group commit was synced last, by writing a group commit without
+  /// records. Recovery uses this to distinguish corrupt synced data from an interrupted write.
   ///
   /// Does nothing if the file is full and no preallocated file is ready.
   Status write_mark();

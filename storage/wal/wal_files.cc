@@ -55,8 +55,9 @@ Status WalFiles::open(const RecoveredWal& recovered) {
 }
 
 Status WalFiles::collect_spares(const RecoveredWal& recovered) {
-  // Turn the WAL files without records into spares. They may hold a partial write, which must never
-  // be replayed. Recovery ignores spares, and a reused spare gets a new checksum salt.
+  // Keep the WAL files without records as spares, for later reuse. Such a file may hold a partial
+  // write, which must never be replayed. This is safe, because recovery ignores spares. Reuse
+  // changes the file's checksum salt, which invalidates the old bytes.
   for (const std::uint64_t number : recovered.unused) {
     SEGUE_RETURN_IF_ERROR(
         files_.rename(path_of(wal_file_name(number)), path_of(wal_spare_name(number))));
@@ -78,8 +79,8 @@ Status WalFiles::collect_spares(const RecoveredWal& recovered) {
       SEGUE_RETURN_IF_ERROR(files_.remove(path_of(name)));
     }
   }
-  // Prefer the spares that recovery has already read. They need no check for bad sectors, which
-  // saves time at startup.
+  // To speed up startup, first reuse the spare files that recovery has read. They are already known
+  // to have no bad sectors.
   std::stable_partition(spares_.begin(), spares_.end(),
                         [](const Spare& spare) { return spare.was_read; });
   return files_.sync_directory(options_.directory);
@@ -208,9 +209,8 @@ Result<std::string> WalFiles::next_spare() {
   return spares_.front().name;
 }
 
-/// Ensures that the next spare file to be reused is readable, by deleting spares with bad sectors.
-/// Spares are not rewritten before reuse, so a bad sector would remain. Recovery would mistake it
-/// for lost data.
+/// Deletes spare WAL files that have bad sectors, until the next spare is fully readable. If such a
+/// file were reused, recovery would mistake its bad sector for lost records.
 Status WalFiles::drop_bad_spares() {
   while (!spares_.empty() && !spares_.front().was_read) {
     const std::string path = path_of(spares_.front().name);
@@ -285,7 +285,8 @@ Result<std::unique_ptr<File>> WalFiles::open_file(const std::string& path) {
 }
 
 Result<PreparedWalFile> WalFiles::take(const std::atomic<bool>& stopping) {
-  bool waited = false;  // true if this thread has slept since it last called prepare()
+  // On a full disk, sleep between prepare() calls to avoid spinning. `waited` records that sleep.
+  bool waited = false;
   while (true) {
     bool idle = false;
     std::uint64_t seen = 0;

@@ -18,8 +18,8 @@
 
 namespace segue::storage {
 
-/// A durable WAL file with a valid header followed by zeros or stale data. Writing starts at its
-/// second block.
+/// A preallocated WAL file that is ready for writing. Its first block holds the header, which is
+/// already synced. Records start at the second block and overwrite zeros or stale data.
 struct PreparedWalFile {
   std::uint64_t number = 0;
   std::uint64_t bytes = 0;
@@ -37,8 +37,9 @@ class WalFiles {
  public:
   WalFiles(FileSystem& files, const WalOptions& options);
 
-  /// Prepares the first file for writing. Files in which recovery found no records become spares. A
-  /// full disk is not an error; is_short_of_space() reports it. Must be the first call.
+  /// Prepares the first WAL file for writing. Must be the first call. Existing files without
+  /// records are kept for reuse. Succeeds even on a full disk, in which case is_short_of_space()
+  /// returns true.
   Status open(const RecoveredWal& recovered);
 
   /// Marks a file as recyclable. Files must be released in order.
@@ -50,10 +51,12 @@ class WalFiles {
   /// Recycles the files passed to release(), then preallocates files until enough are ready for
   /// writing. Returns immediately if another thread is already doing so.
   void prepare();
-  /// Makes the next prepare() delete one old file that is kept for reuse, if any. Thread-safe.
+  /// Frees disk space by making the next prepare() delete one of the WAL files kept for reuse.
+  /// Thread-safe.
   void give_up_spare() { give_up_spare_.store(true); }
-  /// Returns the next file to write, preparing it on this thread if no other thread is. On a full
-  /// disk, retries about once a second and fails only when `stopping` is set.
+  /// Returns the next WAL file to write. If none is ready, prepares one or waits for the thread
+  /// that is doing so. On a full disk, retries about once a second. Fails only if `stopping` is
+  /// set.
   Result<PreparedWalFile> take(const std::atomic<bool>& stopping);
   /// Sleeps for about a second, or until wake() is called or `stopping` is set.
   void wait_for_space(const std::atomic<bool>& stopping);
@@ -76,12 +79,13 @@ class WalFiles {
   };
   struct Spare {
     std::string name;
-    bool was_read;  // true if the file is known to have no bad sectors
+    bool was_read;  // true if the file has been read without error, so it is safe to reuse
   };
 
   Status collect_spares(const RecoveredWal& recovered);
   Status recycle_released();
-  void count_recyclable();  // requires mutex_
+  /// Recounts the files that may be recycled now. The caller must hold `mutex_`.
+  void count_recyclable();
   Status recycle(const Released& file);
   Status prepare_one();
   Result<std::string> next_spare();
@@ -110,7 +114,7 @@ class WalFiles {
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
-  bool preparing_ = false;  // a thread is inside prepare()
+  bool preparing_ = false;  // ensures that only one thread at a time runs prepare()
   std::deque<PreparedWalFile> prepared_;
   std::deque<Released> released_;
   std::uint64_t keep_from_ = ~std::uint64_t{0};

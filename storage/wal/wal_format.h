@@ -9,8 +9,9 @@
 
 namespace segue::storage {
 
-// The on-disk layout of the WAL. A group is a batch of records written together (group commit). All
-// numbers are little-endian. The recovery rules are in docs/reference/storage-format.md.
+// The on-disk layout of the WAL. A "group" is one group commit: a batch of records written
+// together. The structs below describe the fields. All numbers are little-endian. The recovery
+// rules are in docs/reference/storage-format.md.
 //
 //   <16 decimal digits>.wal:  [file header, 1 block][group][group]...
 //   <anything>.spare:         a file kept for recycling; its content is ignored
@@ -29,8 +30,8 @@ namespace segue::storage {
 //                                                          56  command, bodies
 //
 // Each `checksum` is the XXH3-64 of the preceding header bytes. Group and record checksums use a
-// per-file seed, so data from another file, from before recycling, or inside a message body never
-// validates.
+// seed that is unique to the file and changes when the file is recycled. The seed keeps recovery
+// from mistaking leftover data or a message body for a valid record.
 
 /// The alignment required by O_DIRECT. Every group commit starts at a multiple of it.
 inline constexpr std::uint64_t kWalBlock = 4096;
@@ -38,7 +39,7 @@ inline constexpr std::uint32_t kWalVersion = 1;
 /// The maximum size of one group commit, unless a single record is larger. 1 MiB was fastest in
 /// measurements.
 inline constexpr std::uint64_t kWalGroupBytes = 1u << 20;
-/// The maximum size of a record, including command and bodies.
+/// The maximum size of one WAL record in bytes, including its message bodies.
 inline constexpr std::uint64_t kWalMaxPayload = 1u << 30;
 
 inline constexpr std::uint64_t wal_round_up(std::uint64_t bytes) {
@@ -57,7 +58,7 @@ struct WalFileHeader {
   void encode(char* to) const;
   /// Returns CORRUPTION for a checksum mismatch and INVALID_CONFIG for an unsupported version.
   static Result<WalFileHeader> decode(const char* from, const std::string& path);
-  /// Returns the seed for the checksums of the file's groups and records.
+  /// Returns the hash seed for checksumming the group commits and records in this file.
   std::uint64_t seed() const;
 };
 
@@ -66,13 +67,18 @@ struct WalGroupHeader {
   static constexpr std::size_t kBytes = 48;
 
   std::uint32_t records = 0;
-  std::uint64_t sequence = 0;  // increases by one per group, across files
-  std::uint64_t synced = 0;    // highest group sequence synced before this group was written
-  std::uint64_t first = 0;     // the sequence of the file's first group
-  std::uint64_t bytes = 0;     // size of the header and records, without padding
+  /// The sequence number of this group commit. Numbering continues from one WAL file to the next.
+  std::uint64_t sequence = 0;
+  /// The sequence number of the newest group commit known to be durable when this one was written.
+  /// Recovery uses it to distinguish lost durable data from a write that a crash interrupted.
+  std::uint64_t synced = 0;
+  /// The sequence number of the first group commit in this WAL file.
+  std::uint64_t first = 0;
+  std::uint64_t bytes = 0;  // size of the header and records, without padding
 
   void encode(char* to, std::uint64_t seed) const;
-  /// Returns nullopt unless `from` holds a valid group header for the file with this `seed`.
+  /// Parses the header at `from`. Returns nullopt if it is invalid. `seed` is the WAL file's
+  /// checksum seed.
   static std::optional<WalGroupHeader> decode(const char* from, std::uint64_t seed);
 };
 

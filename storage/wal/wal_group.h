@@ -16,16 +16,18 @@ inline std::uint64_t wal_record_bytes(const LogRecord& record) {
   return bytes;
 }
 
-/// Encodes a group of records into one aligned buffer, ready to be written. Not thread-safe.
+/// Encodes the WAL records of one group commit into an aligned write buffer. Not thread-safe.
 class WalGroup {
  public:
-  /// Starts a group; `header.records` and `header.bytes` are filled in by finish().
+  /// Starts a new group commit. finish() later fills in the header's record count and size.
   void begin(const WalGroupHeader& header, std::uint64_t seed);
   void add(const LogRecord& record);
   bool is_open() const { return bytes_ > 0; }
-  /// Returns the size of the open group including its header, or 0 if no group is open.
+  /// Returns the group commit's size so far, including its header. Returns 0 before begin() and
+  /// after close().
   std::uint64_t bytes() const { return bytes_; }
-  /// Returns the encoded group, padded to a multiple of kWalBlock. Valid until close().
+  /// Returns the bytes to write to the WAL, padded to a multiple of kWalBlock. The view is valid
+  /// until close().
   std::string_view finish();
   void close();
 

@@ -22,7 +22,7 @@ class SequentialFileReader {
   SequentialFileReader(FileSystem& files, std::deque<std::string> paths)
       : files_(files), paths_(std::move(paths)) {}
 
-  /// Returns false when all files have been read.
+  /// Reads the next chunk into the page cache. Returns false when all files have been read.
   bool read_chunk() {
     if (file_ == nullptr && !open_next()) return false;
     const auto read = file_->read(offset_, bytes_.data(), bytes_.size());
@@ -45,7 +45,7 @@ class SequentialFileReader {
   }
 
   FileSystem& files_;
-  std::deque<std::string> paths_;  // still to be read
+  std::deque<std::string> paths_;  // files that have not been opened yet
   std::unique_ptr<File> file_;
   std::uint64_t offset_ = 0;
   std::vector<char> bytes_ = std::vector<char>(kWalPrefetchChunkBytes);

@@ -17,8 +17,8 @@
 
 namespace segue::storage {
 
-/// A group (records written together) whose checksums have been verified. The payloads point into
-/// the reader's buffer.
+/// The records of one group commit, with verified checksums. Their payloads point into the
+/// WalReader's buffer.
 struct WalGroupView {
   struct Record {
     WalRecordHeader header;
@@ -26,17 +26,20 @@ struct WalGroupView {
   };
   WalGroupHeader header;
   std::vector<Record> records;
-  std::uint64_t next_offset = 0;  // where the next group would start
+  std::uint64_t next_offset = 0;  // file offset of the next group commit
 };
 
-/// The source of a WAL file's bytes.
+/// Selects whether WAL reads use the page cache.
 enum class WalReading {
-  kPastCache,  // the disk, using O_DIRECT where it is supported
-  kCached,     // the page cache, after WalPrefetch has evicted any stale pages
-  kAgain,      // the page cache, on a second pass over a log that is already verified
+  /// Bypasses the page cache with O_DIRECT, if the file system supports it.
+  kPastCache,
+  /// Reads through the page cache. Requires that WalPrefetch has evicted any stale pages.
+  kCached,
+  /// Rereads an already verified WAL through the page cache. Skips the check for a torn write.
+  kAgain,
 };
 
-/// Reads one WAL file group by group. Not thread-safe.
+/// Reads a WAL file, one group commit at a time. Not thread-safe.
 class WalReader {
  public:
   /// Opens a file and checks its header. Returns CORRUPTION if the header is damaged or does not
@@ -56,11 +59,11 @@ class WalReader {
   /// Returns the records of the group commit at `offset`, or nullopt if it is missing or damaged.
   /// The view is valid until the next call.
   Result<std::optional<WalGroupView>> group_at(std::uint64_t offset);
-  /// Detects a group commit whose header is damaged. Returns true if the group at `offset` still
-  /// has a valid header on its first record.
+  /// Returns true if `offset` holds a group commit with a damaged header. Recognizes it by the
+  /// valid record header that follows.
   Result<bool> has_remains_at(std::uint64_t offset);
-  /// Calls `visit` for every valid group header at or after `offset`, even if its records are
-  /// damaged.
+  /// Calls `visit` for every valid group commit header at or after `offset`. Does not verify the
+  /// records.
   Status each_header(std::uint64_t offset,
                      const std::function<void(std::uint64_t, const WalGroupHeader&)>& visit);
 

@@ -31,7 +31,8 @@ class Recovery {
       if (*next == numbers_.size()) break;
       at = *next;
     }
-    // The end of the log was already checked when startup verified the log.
+    // Startup reads the WAL twice: first to verify it, then to replay it (kAgain). Only the first
+    // pass needs to check the end of the WAL for damage.
     const bool tail_checked = options_.reading == WalReading::kAgain;
     if (reader_ != nullptr && !tail_checked) SEGUE_RETURN_IF_ERROR(check_tail(at));
     return finish();
@@ -60,7 +61,7 @@ class Recovery {
 
   std::vector<std::uint64_t> numbers_;  // numbers of the .wal files, ascending
   std::unique_ptr<WalReader> reader_;   // the file being read
-  std::uint64_t offset_ = 0;            // end of the intact data read from that file
+  std::uint64_t offset_ = 0;            // end of the intact data read so far from the current file
   std::uint64_t expected_ = 0;          // number of the next group commit; 0 until one is read
   std::vector<Use> used_;               // files with at least one intact group commit
   std::map<ShardId, LogIndex> ends_;
@@ -71,9 +72,10 @@ Status Recovery::find_files() {
   auto names = files_.list(options_.directory);
   if (!names) return names.status().code() == Code::kNotFound ? Status::ok() : names.status();
   for (const std::string& name : *names) {
-    // New files must not reuse the number of a .spare file (an old file kept for reuse). Recycling
-    // the new file would overwrite that spare. After a power failure, a spare may have the highest
-    // number in the directory.
+    // Number new WAL files above all .spare files, which are old WAL files kept for reuse. A new
+    // file with a spare's number would overwrite that spare when it later becomes a spare itself.
+    // Checking only .wal files is not enough: after a power failure, a spare may have the highest
+    // number.
     const auto spare = parse_wal_spare_name(name);
     if (spare) result_.next_file = std::max(result_.next_file, *spare + 1);
     if (const auto number = parse_wal_file_name(name)) numbers_.push_back(*number);
@@ -113,8 +115,9 @@ Status Recovery::read_file(std::size_t at) {
   return Status::ok();
 }
 
-/// Returns the index in numbers_ of the first file at or after `from` that continues the log with
-/// group commit number `expected_`, or numbers_.size() if there is none.
+/// Finds the file in which the WAL continues. That file starts with the next expected group commit.
+/// Searches `numbers_` from position `from`. Returns the file's position, or numbers_.size() if
+/// there is no such file.
 Result<std::size_t> Recovery::find_continuation(std::size_t from) {
   for (std::size_t at = from; at < numbers_.size(); ++at) {
     auto reader = open(at);
@@ -192,9 +195,10 @@ Status Recovery::check_tail(std::size_t at) {
     WalReader& reader = file == at ? *reader_ : *later;
     SEGUE_RETURN_IF_ERROR(reader.each_header(
         file == at ? offset_ : kWalBlock, [&](std::uint64_t offset, const WalGroupHeader& header) {
-          // `missing` is the sequence number of the first unreadable group commit. If no group was
-          // readable, any header in a later file proves data loss. Using 0 makes every such header
-          // count.
+          // `missing` is the sequence number of the first unreadable group commit.
+          //
+          // If not even one group commit was readable, any header in a later file proves that data
+          // was lost. `missing` is then 0, so that the check below always reports corruption.
           const std::uint64_t missing = expected_ != 0 ? expected_ : file == at ? header.first : 0;
           if (header.sequence < missing) return;
           ++torn.dropped_groups;

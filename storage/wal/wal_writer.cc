@@ -21,8 +21,8 @@ namespace {
 constexpr std::size_t kMaxInFlight = 64;
 /// Space that no record may use, kept for padding and the clean-shutdown marker.
 constexpr std::uint64_t kMargin = 16 * kWalBlock;
-/// Written records are tracked in spans of about this size. A span stops counting toward
-/// WalUsage::written_bytes once checkpoints cover all its records.
+/// The granularity at which WAL usage is tracked. Records are grouped into spans of about this
+/// size. A span counts as used until all its records are checkpointed.
 constexpr std::uint64_t kLogSpanBytes = 1 << 20;
 constexpr std::uint64_t kMinWalFileBytes = 4 * kWalBlock;
 constexpr int kFatalExitCode = 71;
@@ -72,9 +72,9 @@ WalWriter::WalWriter(FileSystem& files, WalOptions options, const RecoveredWal& 
       handovers_(kMaxInFlight),
       reports_(kMaxInFlight),
       appender_(files_, recovered.last_group, stopping_) {
-  // Count every WAL file except the newest at its full size, so that a checkpoint frees them
-  // sooner. Each restart begins a new file, so a crash loop could otherwise fill the disk with
-  // nearly empty files.
+  // Count every WAL file except the newest as full. The higher usage triggers an earlier
+  // checkpoint, which frees the files. Each restart begins a new file, so a crash loop could
+  // otherwise fill the disk with nearly empty files.
   for (const WalFileUse& file : used_) {
     const bool last = &file == &used_.back();
     spans_.push_back({(last ? file.used_bytes : file.file_bytes) - kWalBlock, file.highest});
@@ -157,7 +157,7 @@ bool WalWriter::write_inline() {
   if (status && sync) status = sync_log();
   if (status && !sync && !unsynced_since_) {
     note_unsynced();
-    signal_.notify();  // the WAL thread must arm its sync timer
+    signal_.notify();  // wake the WAL thread so that it schedules an fsync for these records
   }
   disown();
   queued_.clear();
@@ -381,7 +381,8 @@ void WalWriter::run() {
       static_cast<void>(sync_if_due());
       continue;
     }
-    // Exiting here cannot skip a record: the queue was found empty after `stopping` was read.
+    // No record is left unwritten on exit, because `stopping` was read before the check for new
+    // records.
     if (stopping) return;
     signal_.wait(sync_if_due());
   }
@@ -406,7 +407,8 @@ void WalWriter::write_handovers(const std::vector<Handover>& taken) {
     ++report.handovers;
     report.bytes += handover.bytes;
   }
-  SEGUE_CHECK(reports_.push(report));  // cannot fail: in-flight flushes never exceed its capacity
+  // The push cannot fail, because `reports_` has a slot for every batch that can be in flight.
+  SEGUE_CHECK(reports_.push(report));
   if (!report_waits_.exchange(true) && options_.wakeup) options_.wakeup();
 }
 

@@ -27,23 +27,32 @@ namespace segue::storage {
 /// The WAL's disk usage. A record is unreleased until WalWriter::release() marks it as no longer
 /// needed, normally after a checkpoint.
 struct WalUsage {
-  std::uint64_t file_bytes = 0;  // size of the active file and all files with unreleased records
-  // Bytes written since the oldest record that is still needed. Files from before a restart count
-  // at their full size, except the last one.
+  /// The total size of the WAL files that are still needed, including the one being written.
+  std::uint64_t file_bytes = 0;
+  /// The approximate number of bytes logged since the oldest record that is still needed.
+  ///
+  /// Each file recovered at startup counts as full, except the newest. This triggers a checkpoint
+  /// sooner, so that repeated restarts cannot fill the disk with nearly empty files.
   std::uint64_t written_bytes = 0;
-  bool space_low = false;     // only records with `uses_reserve`, such as acks, are accepted
-  std::string space_problem;  // why the next file could not be created, or empty
+  /// True if the WAL is almost out of disk space. It then accepts only records that set
+  /// LogRecord::uses_reserve, such as acks.
+  bool space_low = false;
+  /// The error that prevented creating the next WAL file. Empty if there is none.
+  std::string space_problem;
 };
 
 /// Appends to the node's write-ahead log with group commit.
 ///
-/// Call only from the reactor thread, except wants_files() and prepare_files(). Groups and their
-/// results travel to and from a dedicated WAL thread through lock-free rings. A write that fails
-/// for lack of space is retried; any other write or sync failure is fatal.
+/// A dedicated WAL thread does most of the writing. It exchanges records and results with the
+/// reactor through lock-free queues. A write that fails for lack of space is retried. Any other
+/// write or sync failure is fatal.
+///
+/// Reactor thread only, except for wants_files() and prepare_files().
 class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
  public:
-  /// Syncs the recovered log and continues it in a new file. Blocks on I/O. Afterwards, call
-  /// release() with the checkpoint index of every shard.
+  /// Opens the WAL for writing after recovery. Syncs the recovered log and starts a new file.
+  /// Blocks on I/O. The caller must then call release() for each shard, with the last log index
+  /// that its checkpoint covers.
   static Result<std::unique_ptr<WalWriter>> open(FileSystem& files, WalOptions options,
                                                  const RecoveredWal& recovered);
   /// Calls stop() if needed.
@@ -60,29 +69,32 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Starts writing the queued records as one group commit. If no other write is in progress, a
   /// small group may be written and synced on the calling thread.
   void flush();
-  /// Returns the new commit index of each shard that has advanced, sorted by shard. Also resumes a
-  /// flush() that was deferred because too many groups were in flight.
+  /// Returns the commit index of each shard that has committed records since the last call. The
+  /// result is sorted by shard. Also retries a flush() that was postponed because the WAL thread
+  /// was behind.
   std::vector<Committed> poll();
 
   /// Marks the shard's records up to `applied` as no longer needed. The next prepare_files()
   /// recycles the files that hold only such records, oldest first.
   void release(ShardId shard, LogIndex applied);
-  /// Suspends or resumes the recycling of files.
+  /// Suspends the recycling of WAL files while `holds` is true, so that a backup can copy them.
   void hold(bool holds);
-  /// Returns the WAL files that are still needed, in order, ending with the one being written. The
-  /// first `used_bytes` of each make up the committed log.
+  /// Returns the WAL files that are still needed, oldest first. In each file, the committed records
+  /// end at offset `used_bytes`.
   std::vector<WalFileUse> extent() const { return {used_.begin(), used_.end()}; }
   /// Returns the shards that keep the oldest file from being recycled, because they still need its
   /// records. Returns an empty list if that file is still being written.
   std::vector<ShardId> pinning() const;
   WalUsage usage() const;
-  /// Returns the number of the last file known to be in use, or 0 if there is none.
+  /// Returns the file number of the newest WAL file in use, or 0 if there is none.
   std::uint64_t current_file() const { return used_.empty() ? 0 : used_.back().number; }
-  /// Prevents recycling of files numbered `number` and up, until the next call. The `log_ends` file
-  /// records a WAL file number, and startup fails if that WAL file is gone.
+  /// Protects WAL file `number` and all later files from recycling. Each call replaces the previous
+  /// one. This is needed because startup fails if the WAL file named in the `log_ends` file is
+  /// missing.
   void keep_files_from(std::uint64_t number) { files_.keep_from(number); }
-  /// Returns each shard's highest log index that is known to be durable. Counts released records
-  /// and the files before the one being written. After a successful stop(), counts all records.
+  /// Returns each shard's highest log index that is known to be durable. Ignores records in the
+  /// file being written, unless they were passed to release(). After a successful stop(), no record
+  /// is ignored.
   std::map<ShardId, LogIndex> durable_ends() const;
   /// Returns true if release() has marked every record in the log as no longer needed.
   bool all_released() const;
@@ -90,9 +102,9 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// Returns true if prepare_files() has work to do. After a failure, returns false for about a
   /// second to delay the retry. Cheap and thread-safe.
   bool wants_files() const { return files_.wants_preparation(); }
-  /// Recycles released files and preallocates new ones. Blocks while zero-filling files, so it
-  /// normally runs on the background thread. Must not be called after stop(). Failures surface
-  /// through append() and usage() until a later call succeeds.
+  /// Recycles obsolete WAL files and preallocates new ones. Blocks on I/O, so it normally runs on
+  /// the background thread. If it fails, usage() reports the error and append() may return
+  /// NO_SPACE. Must not be called after stop().
   void prepare_files() { files_.prepare(); }
   /// Makes the next prepare_files() free disk space by deleting one obsolete file kept for reuse.
   /// Files already prepared for writing stay.
@@ -161,19 +173,23 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
 
   // Accessed only by the reactor thread.
   std::vector<LogRecord> queued_;
-  std::uint64_t queued_bytes_ = 0;    // size of `queued_`
-  bool flush_wanted_ = false;         // a flush() is deferred until the WAL thread catches up
-  std::uint64_t flight_bytes_ = 0;    // bytes passed to the WAL thread, not yet reported written
-  std::uint64_t in_flight_ = 0;       // flushes passed to the WAL thread, not yet reported written
-  std::vector<Committed> committed_;  // commit indexes for the next poll(); shards may repeat
-  std::deque<WalFileUse> used_;       // files that are still needed; the one being written is last
+  std::uint64_t queued_bytes_ = 0;  // total encoded size of the records in `queued_`
+  /// True if flush() was postponed because the WAL thread was behind. poll() retries it.
+  bool flush_wanted_ = false;
+  /// The number of bytes that the reactor is waiting for the WAL thread to write.
+  std::uint64_t flight_bytes_ = 0;
+  /// The number of flush() calls that the WAL thread has not answered yet.
+  std::uint64_t in_flight_ = 0;
+  /// New commit indexes for the next poll() to return. A shard may appear more than once.
+  std::vector<Committed> committed_;
+  std::deque<WalFileUse> used_;  // the WAL files that are still needed, oldest first
   /// True if used_.back() is the active file. False after starting on a full disk, until a file is
   /// available.
   bool writing_ = false;
-  // The part of the log that is still needed, in spans of about 1 MiB. This lets release() reduce
-  // written_bytes_ in smaller steps than entire files.
+  /// Divides the records that are still needed into spans of about 1 MiB. This lets release() lower
+  /// written_bytes_ without waiting for an entire file to become obsolete.
   std::deque<LogSpan> spans_;
-  std::uint64_t written_bytes_ = 0;  // total size of the spans
+  std::uint64_t written_bytes_ = 0;  // total size of `spans_`
   std::map<ShardId, LogIndex> released_;
   bool held_ = false;
   bool stopped_ = false;
@@ -181,8 +197,10 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   // Shared by both threads.
   SpscRing<Handover> handovers_;
   SpscRing<Report> reports_;
-  ThreadSignal signal_;                    // wakes the WAL thread
-  std::atomic<bool> report_waits_{false};  // the reactor was woken and has not polled yet
+  ThreadSignal signal_;  // wakes the WAL thread
+  /// Avoids waking the reactor more than once for unread reports. The WAL thread sets this flag
+  /// when it wakes the reactor. The reactor clears it before reading `reports_`.
+  std::atomic<bool> report_waits_{false};
 
   // owned_ is a lock for the members below. The WAL thread takes it to write or sync, and the
   // reactor takes it to write a small group commit itself.

@@ -284,7 +284,8 @@ TEST_F(Publishing, BlocksUntilConfirmsMakeRoom) {
   std::uint64_t confirmed = 0;
   while (confirmed < 1'000) {
     ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() > confirmed; }));
-    ++confirmed;  // even a single free slot must eventually unblock the publisher
+    // Confirm one message at a time. A single confirm must be enough to unblock the publisher.
+    ++confirmed;
     ASSERT_LE(one_.published().size(), confirmed + 8);
     one_.confirm(confirmed, confirmed);
   }

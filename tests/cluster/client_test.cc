@@ -225,7 +225,8 @@ TEST_F(ClientAndCluster, RouterAndNodeKillsCauseNoLossOrDuplicates) {
   // node may serve the new consumer before it notices that the old consumer's router is down.
   struct QueueHistory {
     std::set<int> numbers;
-    int last = -1;  // latest number that was not a redelivery
+    // The number of the latest message received, ignoring redeliveries. Used to check ordering.
+    int last = -1;
   };
   std::mutex mutex;
   std::condition_variable arrived;

@@ -25,8 +25,8 @@ using std::chrono::seconds;
 struct Progress {
   std::mutex mutex;
   std::condition_variable changed;
-  std::uint64_t allowed = 0;    // current limit on the messages published per producer
-  std::uint64_t confirmed = 0;  // total over all producers
+  std::uint64_t allowed = 0;    // each producer may publish up to this many messages
+  std::uint64_t confirmed = 0;  // number of confirmed messages, summed over all producers
   std::uint64_t consumed = 0;
   bool finished = false;
 };

@@ -190,7 +190,7 @@ class Garbage : public ::testing::Test {
   }
 
   TestCluster cluster_{small_segments()};
-  int priorities_ = 0;  // number of priority levels, or 0
+  int priorities_ = 0;  // the queue's number of priority levels; 0 disables priorities
   int ttl_ms_ = 0;      // message TTL, or 0 for none
 };
 

@@ -30,8 +30,8 @@ Names names_in(const std::string& text) {
 }
 
 struct Field {
-  bool always = true;  // false if the description starts with "only"
-  Names nested;        // nested fields named in the description
+  bool always = true;  // false for an optional field, whose text in cli.md starts with "only"
+  Names nested;        // the nested JSON fields that cli.md lists for this field
 };
 
 /// Parses the field table under `heading` in docs/reference/cli.md.

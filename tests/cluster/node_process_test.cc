@@ -32,7 +32,7 @@ class RouterEnd final : public NodeLink::Events {
   std::vector<v1::QueueReply> queue_replies;
   std::vector<v1::CatalogEntry> entries;
   int feeds = 0;
-  std::uint64_t catalog_history = 0;  // identity of the node's catalog, as last reported
+  std::uint64_t catalog_history = 0;  // the random catalog id that the node last reported
 
   bool wait(const std::function<bool()>& condition, Duration timeout = seconds(20)) {
     const TimePoint deadline = clock_.now() + timeout;

@@ -14,7 +14,8 @@
 namespace segue {
 namespace {
 
-constexpr std::uint64_t kMiB = 1024;  // memory is measured in KiB in this file
+// One MiB expressed in KiB, the unit in which these tests measure memory.
+constexpr std::uint64_t kMiB = 1024;
 
 class SlowClients : public testing::Test {
  protected:

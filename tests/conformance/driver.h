@@ -96,8 +96,9 @@ class Driver {
   std::unique_ptr<client::Connection> watcher_;
   std::array<Session, 2> sessions_;
   std::map<int, client::Consumer> consumers_;
-  std::map<int, int> session_of_;                            // consumer number -> session number
-  std::vector<std::optional<client::Delivery>> deliveries_;  // indexed like Model::handles()
+  std::map<int, int> session_of_;  // consumer number -> session number
+  /// The deliveries received by the real client. Entry i corresponds to the model's handles()[i].
+  std::vector<std::optional<client::Delivery>> deliveries_;
   std::optional<client::Delivery> got_;
   std::set<std::string> declared_;
   std::set<std::string> policies_;

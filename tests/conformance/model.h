@@ -172,7 +172,8 @@ class Model {
   std::set<int> ended_;
   std::size_t handle_ = 0;
   std::size_t cancelled_ = 0;
-  std::set<std::string> changed_;  // queues whose effective arguments changed
+  /// The queues whose effective arguments changed in the last apply_policies() call.
+  std::set<std::string> changed_;
   bool alternates_changed_ = false;
   std::vector<std::string> published_;
   bool deleted_ = false;

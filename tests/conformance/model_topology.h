@@ -56,7 +56,8 @@ class ModelTopology {
   std::set<std::string> erase_bindings(Predicate predicate);
 
   std::map<std::string, DeclareExchange> exchanges_;
-  std::map<std::string, std::string> alternates_;  // exchange -> alternate set by a policy
+  // Maps an exchange's name to the alternate exchange that a policy assigns to it.
+  std::map<std::string, std::string> alternates_;
   std::vector<Binding> bindings_;
 };
 

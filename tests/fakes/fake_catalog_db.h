@@ -40,7 +40,7 @@ class FakeCatalogDb final : public CatalogDb {
   CatalogIndex applied() const override { return state_.index(); }
 
  private:
-  CatalogState& state_;  // stands in for the file; must outlive this object
+  CatalogState& state_;  // simulates the database file; must outlive this object
 };
 
 }  // namespace segue::storage

@@ -489,7 +489,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
 
   std::deque<ReplayedRecord> queued_;   // appended but not yet flushed
   std::deque<ReplayedRecord> written_;  // flushed but not yet committed
-  std::vector<ReplayedRecord> log_;     // committed
+  std::vector<ReplayedRecord> log_;     // the committed WAL records
   std::map<ShardId, LogIndex> committed_;
   std::map<ShardId, LogIndex> last_index_;
   std::map<ShardId, LogIndex> released_;

@@ -132,7 +132,8 @@ class FaultyFileSystem final : public FileSystem {
 
   mutable std::mutex mutex_;  // tests use the file system from several threads
   MemoryDisk disk_;
-  std::uint64_t incarnation_ = 1;  // incremented to invalidate all handles
+  /// Incremented on each simulated crash or disk restore, which invalidates all open file handles.
+  std::uint64_t incarnation_ = 1;
   std::set<std::string> locked_;
   std::uint64_t calls_ = 0;
   std::map<Call, std::uint64_t> calls_by_kind_;

@@ -23,13 +23,15 @@ class MemoryDisk {
   struct Change {  // an unsynced write or truncation
     std::uint64_t offset = 0;
     std::string data;
-    std::optional<std::uint64_t> size;  // set for a truncation
+    std::optional<std::uint64_t>
+        size;  // the new file size if this is a truncation; unset for a write
   };
   struct Inode {
     std::string now;
     std::string synced;
     std::vector<Change> unsynced;
-    std::map<std::uint64_t, std::uint64_t> bad_blocks = {};  // offset -> remaining failures
+    // Simulated bad sectors. Maps a block's offset to the number of reads that will still fail.
+    std::map<std::uint64_t, std::uint64_t> bad_blocks = {};
   };
   static constexpr std::uint64_t kBlock = 4096;
   using InodePtr = std::shared_ptr<Inode>;

@@ -20,7 +20,7 @@ std::string with_right_checksums(std::string file) {
   if (file.size() < kHeaderBytes) file.resize(kHeaderBytes);
   const segue::storage::Checkpoint empty;
   const std::string model = empty.encode_head();
-  std::memcpy(file.data(), model.data(), 16);  // magic, version, shard
+  std::memcpy(file.data(), model.data(), 16);  // copy a valid magic number, version and shard id
   const std::string_view list = std::string_view(file).substr(kHeaderBytes);
   segue::store_le(file.data() + 24, std::uint64_t{list.size()});
   segue::store_le(file.data() + 32, std::uint64_t{0});

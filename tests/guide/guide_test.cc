@@ -24,7 +24,9 @@ constexpr std::chrono::milliseconds kCommandTimeout{300'000};
 /// A fenced code block in a tutorial page.
 struct Block {
   std::string info;  // text after the opening fence, e.g. "console"
-  std::string file;  // from a preceding "<!-- file: send.cc -->" comment
+  /// The file to save this block to, if any. A "<!-- file: send.cc -->" line before the block sets
+  /// it.
+  std::string file;
   std::vector<std::string> lines;
   int line = 0;  // line number of the opening fence
 };

@@ -328,7 +328,8 @@ class RouterFixture : public ::testing::Test {
   // The state of the leader's catalog, as reported by feed(). WHOLE means up to date.
   v1::CatalogStanding entry_standing = v1::CATALOG_STANDING_WHOLE;
   std::uint64_t window_bytes = 64ull << 20;
-  std::vector<std::uint64_t> last_applied;  // catalog indexes acked after the last feed()
+  // The catalog indexes that the router acknowledged to node n1 in response to the last feed().
+  std::vector<std::uint64_t> last_applied;
   v1::CatalogEntry entry;
   std::uint64_t catalog_index = 0;
   std::uint64_t next_queue_id = 1;

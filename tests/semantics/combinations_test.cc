@@ -159,7 +159,8 @@ TEST_F(Combinations, RetryBackOffAndLimit) {
   queue("soon", {{"x-retry-delay", 1}, {"x-max-length", 1}});
   publish_to("soon", "1", 0);
   next_of("soon").requeue();
-  publish_to("soon", "2", 0);  // "1" is dropped as the oldest when its backoff ends
+  // When the retry backoff of "1" ends, the queue exceeds its length limit and drops "1".
+  publish_to("soon", "2", 0);
   wait_for("soon", [](const QueueDescription& status) { return status.dropped_total == 1; });
   EXPECT_EQ(take("soon"), (Bodies{"2"}));
 }

@@ -35,7 +35,7 @@ class Semantics : public ::testing::Test {
   struct PublishOutcome {
     bool confirmed = false;
     bool unroutable = false;
-    bool returned = false;  // the message was returned as unroutable before its confirm
+    bool returned = false;  // true if the publisher got the message back before the confirm arrived
     ErrorCode error = ErrorCode::kInternalError;
     std::string text;
   };

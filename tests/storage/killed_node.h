@@ -124,7 +124,8 @@ struct KilledNode {
 
   SeededRandom random;
   FaultyFileSystem files;
-  std::map<std::string, std::string> older;  // file contents from earlier in the workload
+  // An earlier snapshot of each file's contents, by path. Used to simulate stale checkpoints.
+  std::map<std::string, std::string> older;
   Model held;
 };
 

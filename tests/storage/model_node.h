@@ -95,7 +95,7 @@ class ModelNode {
     }
     for (const Committed& end : opened->log_ends) index_[end.shard] = end.up_to;
     own_ = std::move(opened->disk);
-    recovered_.clear();  // needed only during replay
+    recovered_.clear();  // the recovered state is needed only during WAL replay
   }
 
   /// Returns options that collect even tiny amounts of garbage, with no effective rate limit.

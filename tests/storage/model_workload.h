@@ -107,7 +107,7 @@ class Workload {
       case 10:
         if (random_.below(4) == 0) {
           command(node, queue, "D", 0, 0);
-          ++generation_;  // queue ids are never reused
+          ++generation_;  // switch to new queue ids, since a deleted id is never reused
         }
         break;
       default:

@@ -61,7 +61,8 @@ struct WorkedDisk {
   }
 
   FaultyFileSystem files;
-  std::map<std::uint64_t, std::string> older;  // contents of an earlier checkpoint, by queue
+  // Maps a queue id to an outdated copy of its shard's checkpoint file.
+  std::map<std::uint64_t, std::string> older;
   Model whole;
 };
 

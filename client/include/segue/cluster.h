@@ -14,7 +14,7 @@ namespace segue::client {
 struct EffectiveSetting {
   std::string name;  // e.g. "x-message-ttl"
   Value value;
-  std::string origin;  // "argument", or "policy NAME"
+  std::string origin;  // where the value comes from: "argument" or "policy NAME"
 };
 
 struct QueueDescription {

@@ -14,7 +14,7 @@ enum class ErrorCode : std::uint16_t {
   kConnectionForced = 320,    // the broker closed the session
   kAccessRefused = 403,       // login failed, permission is missing or the name is reserved
   kNotFound = 404,            // no such queue or exchange
-  kResourceLocked = 405,      // the queue is exclusive to another session
+  kResourceLocked = 405,      // another session owns this exclusive queue
   kPreconditionFailed = 406,  // conflicting attributes, or an already settled delivery tag
   kFrameError = 501,          // a malformed frame
   kChannelError = 504,

@@ -20,7 +20,7 @@ class ConnectionCore;
 /// The minimum durability that a confirm guarantees.
 enum class Durability {
   kUnknown,
-  kSync,       // on disk, synced: survives power loss
+  kSync,       // synced to disk, so the message survives power loss
   kInterval,   // written to a file; synced within the queue's sync interval
   kTransient,  // in memory only
 };

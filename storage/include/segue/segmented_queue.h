@@ -48,16 +48,16 @@ struct SegmentedQueueOptions {
   /// Defaults to false with Durability::kEveryCall, because cache write-back would delay syncs.
   /// Defaults to true otherwise.
   std::optional<bool> page_cache;
-  /// Maximum number of unacknowledged messages. Disk space is reclaimed in blocks of about 4 KiB,
-  /// so each such message can keep a whole block on disk.
+  /// Maximum number of unacknowledged messages. Messages are stored in blocks of about 4 KiB. One
+  /// unacknowledged message keeps its whole block on disk.
   std::uint32_t max_unacked = 65536;
   /// Optional callback for log lines about recovery and corruption. May be called on any thread.
   std::function<void(const std::string& line)> log;
 };
 
 struct SegmentedQueueStats {
-  std::uint64_t messages = 0;      // ready and unacked messages
-  std::uint64_t unacked = 0;       // polled, neither acked nor released
+  std::uint64_t messages = 0;      // number of messages in the queue, including `unacked`
+  std::uint64_t unacked = 0;       // messages from poll_unacked() that await ack() or release()
   std::uint64_t damaged = 0;       // corrupt messages skipped since open()
   std::uint64_t memory_bytes = 0;  // size of the cached messages
   std::uint64_t disk_bytes = 0;    // size of the segment and WAL files
@@ -111,8 +111,9 @@ class SegmentedQueue {
   /// later messages, after release() or the next open(). Returns RESOURCE_ERROR if `max_unacked` is
   /// reached.
   Result<PolledBatch> poll_unacked(std::size_t max = 1);
-  /// Settles messages [first, first + count) from poll_unacked(). Ranges can be acknowledged in any
-  /// order. Returns NOT_FOUND and settles nothing unless all of them are awaiting an ack.
+  /// Acknowledges messages [first, first + count) from poll_unacked(), removing them permanently.
+  /// Ranges can be acknowledged in any order. If any message in the range is not awaiting an ack,
+  /// returns NOT_FOUND and changes nothing.
   Status ack(std::uint64_t first, std::uint64_t count = 1);
   Status ack(const PolledBatch& batch) { return ack(batch.first(), batch.size()); }
   /// Requeues messages from poll_unacked() for the next poll. Fails like ack().

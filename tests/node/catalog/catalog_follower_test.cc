@@ -60,7 +60,7 @@ struct Leader final : PeerHandler {
   std::unique_ptr<LinkServer> links;
   std::unique_ptr<CatalogFeed> feed;
   std::vector<v1::CatalogOperation> requested;
-  std::uint64_t applied = 0;  // last index reported by the follower
+  std::uint64_t applied = 0;  // the last catalog index that the follower reported as applied
 };
 
 class CatalogFollowerTest : public testing::Test {

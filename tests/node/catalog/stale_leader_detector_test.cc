@@ -43,7 +43,7 @@ TEST(StaleLeaderDetector, LeaderIsStaleIfHistoriesDiffer) {
   StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, true);
   EXPECT_TRUE(detector.holds_back(kBefore));
   detector.on_follow("n3", at(0, 0), at(5));
-  detector.on_follow("n3", at(5), at(5));  // n3 got its catalog from this leader
+  detector.on_follow("n3", at(5), at(5));  // n3 reconnects with a copy of this leader's catalog
   EXPECT_EQ(detector.at(kAwaitedUntil), v1::CATALOG_STANDING_WHOLE);
   detector.on_follow("n2", at(2, 7), at(5));
   EXPECT_EQ(detector.at(kBefore), v1::CATALOG_STANDING_BEHIND);

@@ -313,12 +313,14 @@ class DeadLetterProperty {
     std::uint64_t queue = 0;
     std::uint64_t batch = 0;
     bool confirmed = false;
-    std::uint64_t acked = 0;     // confirm id of the ack, reset when the node crashes
-    std::uint64_t rejected = 0;  // confirm id of the reject, reset when the node crashes
+    // The request ids used to check whether the node confirmed this message's ack or reject. 0 if
+    // none was sent since the node last crashed.
+    std::uint64_t acked = 0;
+    std::uint64_t rejected = 0;
     bool ack_sent = false;
     bool ack_done = false;
-    bool dead = false;     // the reject was confirmed
-    bool may_die = false;  // a reject was sent
+    bool dead = false;     // the node confirmed the reject, so the message must be dead-lettered
+    bool may_die = false;  // a reject was sent, so the message may be dead-lettered
   };
 
   std::uint64_t pick(std::uint64_t bound) { return random_.below(bound); }

@@ -279,7 +279,7 @@ class DeadLetterWorld {
   storage::FakeDiskDataCenter& disk(std::uint32_t node) { return nodes_[node]->disk; }
   MemoryDataCenter& center(std::uint32_t node) { return *nodes_[node]->center; }
 
-  std::set<std::uint64_t> full;  // queues that refuse dead letters as full
+  std::set<std::uint64_t> full;  // ids of queues that pretend to be full and refuse dead letters
   MemoryDataCenter::Options options;
   ManualClock clock;
   CaptureLogger logger;
@@ -289,7 +289,8 @@ class DeadLetterWorld {
 
   struct Wire {
     bool up = true;
-    PeerId peer;  // the receiving node's id for the sender; changes when the link breaks
+    // Identifies this connection at the receiving node. Each reconnect gets a new id.
+    PeerId peer;
     std::deque<std::pair<v1::ShardPublish, SharedBytes>> letters;
     std::set<std::uint64_t> open;  // ids of unconfirmed batches
   };

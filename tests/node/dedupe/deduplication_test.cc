@@ -162,7 +162,8 @@ TEST_F(Deduplication, PriorityLanesShareOneWindow) {
   v1::QueueDefinition& definition = define_window(1, 60'000);
   set(definition, "x-max-priority", 3);
   center->add_queue(definition);
-  publish_confirmed({"1:a", "2:b"}, {1});  // the fixture gives these priorities 0 and 1
+  publish_confirmed({"1:a", "2:b"},
+                    {1});  // the fixture gives "1:a" priority 0 and "2:b" priority 1
   publish_confirmed({"3:c", "1:again", "2:again"}, {1});
   EXPECT_EQ(status(1).ready(), 3u);
   open();

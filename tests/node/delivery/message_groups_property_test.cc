@@ -21,7 +21,7 @@ class MessageGroupsProperty : public MessageGroupsTest {
   using ConsumerKey = std::pair<std::uint64_t, std::uint64_t>;  // peer, consumer
   struct Message {
     bool ready = true;
-    ConsumerKey at;  // the consumer holding the message, unless it is ready
+    ConsumerKey at;  // the consumer that received the message; valid only if `ready` is false
     std::uint64_t number = 0;
   };
   struct LiveConsumer {

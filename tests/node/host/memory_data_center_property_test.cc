@@ -50,7 +50,7 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
     std::uint64_t queue = 0;
     bool no_ack = false;
     bool cancelled = false;
-    std::map<std::uint64_t, Out> out;  // by delivery number
+    std::map<std::uint64_t, Out> out;  // unsettled deliveries, keyed by delivery number
   };
 
   std::uint64_t pick(std::uint64_t bound) { return random_->below(bound); }
@@ -469,9 +469,10 @@ class MemoryDataCenterProperty : public MemoryDataCenterTest {
   std::map<std::string, Promise> promises_;
   std::map<std::uint64_t, Batch> batches_;
   std::map<ConsumerKey, LiveConsumer> consumers_;
-  std::map<std::uint64_t, std::vector<std::string>> waiting_settles_;  // by confirm id
-  std::map<std::uint64_t, std::vector<std::string>> waiting_retries_;  // by confirm id
-  std::map<std::uint64_t, std::uint64_t> gets_;                        // queue id by request id
+  // The bodies of the messages whose settle or retry is not yet confirmed, keyed by confirm id.
+  std::map<std::uint64_t, std::vector<std::string>> waiting_settles_;
+  std::map<std::uint64_t, std::vector<std::string>> waiting_retries_;
+  std::map<std::uint64_t, std::uint64_t> gets_;  // queue id by request id
   // The highest message number delivered without the redelivered flag, per queue and priority.
   std::map<std::uint64_t, std::uint64_t> last_fresh_;
   std::map<std::uint64_t, std::uint64_t> iteration_fresh_;

@@ -37,7 +37,7 @@ class Pressure : public MemoryDataCenterTest {
 
   /// Consumes all messages and returns their numbers in delivery order.
   std::vector<std::uint64_t> drain(std::uint64_t queue = 1, std::uint32_t prefetch = 500) {
-    take(1);  // discard deliveries to an earlier consumer 1
+    take(1);  // consumer id 1 is reused, so discard its leftover deliveries
     subscribe(1, queue, {.prefetch = prefetch});
     std::vector<std::uint64_t> numbers;
     for (int idle = 0; idle < 50; ++idle) {

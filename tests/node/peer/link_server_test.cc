@@ -21,7 +21,7 @@ using std::chrono::seconds;
 /// Records the peer events and frames that the server dispatches.
 class Handler final : public PeerHandler {
  public:
-  std::vector<std::string> events;  // "up r1", "lost r1"
+  std::vector<std::string> events;  // peer connects and disconnects, such as "up r1" or "lost r1"
   std::vector<v1::PeerFrame> frames;
   std::vector<std::string> bodies;
   PeerId last;

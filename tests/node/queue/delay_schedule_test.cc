@@ -72,9 +72,10 @@ RC_GTEST_PROP(DelaySchedule, MatchesReferenceSet, ()) {
       }
       case 3:
         if (all.empty()) break;
+        // Cancel a random delayed message without telling `schedule`.
         all.erase(std::next(all.begin(), *rc::gen::inRange<std::ptrdiff_t>(
                                              0, static_cast<std::ptrdiff_t>(all.size()))));
-        break;  // a cancellation does not notify the schedule
+        break;
       case 4:
         if (!schedule.scanning() && *rc::gen::inRange(0, 4) == 0) schedule.forget();
         break;

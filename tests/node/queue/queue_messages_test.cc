@@ -122,7 +122,7 @@ RC_GTEST_PROP(QueueMessages, ArePresentUntilSettledOrEvicted, ()) {
     const std::uint64_t low = 1 + at % std::max<std::uint64_t>(1, next);
     const NumberRange range{low, low + length};
     if (what <= 1) {
-      next += at % 3;  // leaves a gap in the sequences
+      next += at % 3;  // skip up to two sequence numbers, to test gaps
       std::vector<std::string> bodies;
       for (std::uint32_t i = 0; i < length; ++i) {
         bodies.push_back(std::to_string(next + i));

@@ -43,7 +43,8 @@ class InflightPublishesTest : public RouterFixture {
   using Seqs = std::vector<std::uint64_t>;
 
   std::optional<TestClient> client;
-  std::map<std::uint64_t, std::uint64_t> ids;  // first seq -> batch id
+  // Maps the first sequence number of each publish to the batch id that the router gave it.
+  std::map<std::uint64_t, std::uint64_t> ids;
 };
 
 TEST_F(InflightPublishesTest, KeepsPublishesOfADownNodeAndSendsThemInOrderOnItsReturn) {
@@ -250,7 +251,8 @@ TEST_F(InflightPublishesTest, KeepsWithinTheNodesWindow) {
   confirm("n1", ids[1]);
   EXPECT_EQ(first_seqs(n1), Seqs{3});
   confirm("n1", ids[2]);
-  EXPECT_EQ(first_seqs(n1), Seqs{5});  // 5 overtakes 4, because their shards take turns
+  // Publish 5 is sent before publish 4, because the router alternates between their two shards.
+  EXPECT_EQ(first_seqs(n1), Seqs{5});
   confirm("n1", ids[3]);
   EXPECT_EQ(first_seqs(n1), Seqs{4});
 }

@@ -58,7 +58,8 @@ class NodeModel {
     refusing_.clear();
   }
 
-  std::map<std::uint64_t, std::vector<std::uint64_t>> queues;  // queue id -> seqs, in order
+  // The sequence numbers of the messages that each queue received, in order. Keyed by queue id.
+  std::map<std::uint64_t, std::vector<std::uint64_t>> queues;
 
  private:
   void enqueue(const FakeNode::Publish& sent) {

@@ -141,7 +141,7 @@ TEST_F(RequestPathTest, WaitsOnlyBrieflyForAnUnavailableLeader) {
 TEST_F(RequestPathTest, AnIdenticalRedeclareNeedsNoLeader) {
   down("n1");
   declare("c");
-  EXPECT_EQ(n2.requests().size(), 1u);  // only a queue status request
+  EXPECT_EQ(n2.requests().size(), 1u);  // the router only asks n2 for the queue's status
   // A conflicting declare and a new queue both need the leader.
   declare("c", true);
   declare("new");

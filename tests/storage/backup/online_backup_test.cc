@@ -243,7 +243,8 @@ TEST(OnlineBackup, AcceptsASymlinkIntoTheAllowedDirectory) {
   fs::create_directories(directory + "/elsewhere");
   fs::create_directory_symlink(directory + "/real/backups", directory + "/link");
   fs::create_directory_symlink(directory + "/elsewhere", directory + "/other");
-  FaultyFileSystem files;  // only the path check uses the real directories
+  // The backup goes to a fake file system. The real directories serve only to validate its path.
+  FaultyFileSystem files;
   ModelNode node(files);
   Workload workload(1);
   const auto begun = [&](const std::string& target, const std::string& allowed) {

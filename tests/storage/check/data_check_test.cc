@@ -169,7 +169,7 @@ class UnusedBytes {
     ASSERT_TRUE(reader.is_ok()) << reader.status().to_string();
     mark(path, WalFileHeader::kBytes, kWalBlock);
     std::uint64_t offset = kWalBlock;
-    std::uint64_t last_records = offset;  // where the last group with records ends
+    std::uint64_t last_records = offset;  // end offset of the last non-empty group commit
     while (true) {
       const auto group = (*reader)->group_at(offset);
       ASSERT_TRUE(group.is_ok());
@@ -201,7 +201,9 @@ class UnusedBytes {
 /// Returns true for header bytes. The test flips every bit of a header byte, and only one bit of
 /// any other byte.
 bool is_header_byte(const std::string& path, std::uint64_t offset) {
-  constexpr std::uint64_t kHeaders = 112;  // covers a file header, or a WAL group and record header
+  // Enough bytes to cover a file header. In the WAL, they also cover a group commit's header plus
+  // its first record header.
+  constexpr std::uint64_t kHeaders = 112;
   return offset < kHeaders ||
          (path.find("/wal/") != std::string::npos && offset % kWalBlock < kHeaders);
 }

@@ -110,7 +110,8 @@ TEST(DataDirectory, RefusesFilesWithoutAnIdentity) {
 TEST(DataDirectory, CreatesNoFileInAnotherNodesDirectory) {
   FaultyFileSystem files;
   ASSERT_TRUE(open_status(files, kMine));
-  ASSERT_TRUE(files.remove("/var/segue/node.lock").is_ok());  // a backup has no lock file either
+  // Remove the lock file, to check that the refused open does not create a new one.
+  ASSERT_TRUE(files.remove("/var/segue/node.lock").is_ok());
   EXPECT_EQ(open_status(files, {"orders", "n2", 32}).code(), Code::kInvalidConfig);
   EXPECT_THAT(files.paths(), ElementsAre("/var/segue/identity"));
 }

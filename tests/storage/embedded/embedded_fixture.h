@@ -43,7 +43,7 @@ inline Result<std::unique_ptr<SegmentedQueue>> open_queue(FaultyFileSystem& file
   parts.executor = std::make_unique<InlineExecutor>(std::move(steps));
   parts.clock = &clock;
   parts.gc = ModelNode::gc_options();
-  parts.gc.keeps_reserve = false;  // matches SegmentedQueue::open()
+  parts.gc.keeps_reserve = false;  // as in production, the embedded queue reserves no space for GC
   parts.wal_file_bytes = 64 << 10;
   parts.wal_reserve_bytes = 8 << 10;
   parts.manual = true;

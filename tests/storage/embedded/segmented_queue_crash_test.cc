@@ -92,7 +92,8 @@ class Driver {
     const std::set<std::uint64_t> present(order.begin(), order.end());
     for (const std::uint64_t offered : must_) EXPECT_TRUE(present.contains(offered)) << offered;
     for (const std::uint64_t offered : present) EXPECT_TRUE(may_.contains(offered)) << offered;
-    ASSERT_TRUE(queue_->sync().is_ok());  // make the draining durable
+    ASSERT_TRUE(
+        queue_->sync().is_ok());  // the messages removed above must not return after a crash
     must_.clear();
     may_.clear();
     unsure_.clear();
@@ -265,11 +266,12 @@ class Driver {
   SegmentedQueueOptions options_;
   std::unique_ptr<SegmentedQueue> queue_;
   std::uint64_t next_ = 0;
-  std::map<std::uint64_t, std::uint64_t> unacked_;  // model id by the queue's message number
+  // Maps each unacked message's sequence number to the id that the test wrote into its body.
+  std::map<std::uint64_t, std::uint64_t> unacked_;
   std::set<std::uint64_t> must_;
   std::set<std::uint64_t> may_;
-  std::set<std::uint64_t> unsure_;   // messages whose offer may not be durable yet
-  std::set<std::uint64_t> settled_;  // messages whose removal may not be durable yet
+  std::set<std::uint64_t> unsure_;   // ids of enqueued messages that a crash may still lose
+  std::set<std::uint64_t> settled_;  // ids of removed messages that a crash may still bring back
 };
 
 class SegmentedQueueCrash : public ::testing::TestWithParam<Durability> {};

@@ -209,7 +209,7 @@ TEST(SegmentGcCrash, KeepsTheBoundAndTheMessagesThroughRestarts) {
       workload.run(node, 150);
       ASSERT_FALSE(node.dead());
       if (incarnation == 1) {
-        files.kill_process();  // all writes survive, but pending work is abandoned
+        files.kill_process();  // simulates kill -9, so even unsynced writes survive
         continue;
       }
       for (std::uint16_t shard = 0; shard < ModelNode::kShards; ++shard) {
@@ -435,7 +435,7 @@ TEST(SegmentGcCrash, RetriesStoresInOrderWhenTheirFailuresArriveSeparately) {
   node.store(2, 10);
   node.store(2, 10);
   steps = 1;
-  node.poll();  // reports the failure of the first store() only
+  node.poll();  // the first store() reports its failure; the second is still pending
   ASSERT_EQ(node.disk().stored(QueueId{2}).messages, 0u);
   node.store(2, 30);
   steps = 100;

@@ -176,7 +176,8 @@ std::set<std::uint64_t> messages_in(const std::string& data, std::size_t block,
     const std::string body = body_of(sequence);
     const std::size_t at = data.find(body);
     if (at == std::string::npos) continue;
-    const std::size_t begin = at - 2 - MessageRecord::kSize;  // 2 bytes for a header such as "h0"
+    // The body is preceded by the record header and a 2-byte message header such as "h0".
+    const std::size_t begin = at - 2 - MessageRecord::kSize;
     if (begin < end && at + body.size() > block) messages.insert(sequence);
   }
   return messages;

@@ -306,7 +306,8 @@ TEST(LostFiles, ReportsAndRewritesDamagedMarks) {
   const std::string good = disk.files.content(path);
   std::vector<std::string> damaged;
   for (std::size_t cut = 0; cut < good.size(); ++cut) damaged.push_back(good.substr(0, cut));
-  for (std::size_t bit = 0; bit < 8 * good.size(); ++bit) {  // includes the version number
+  // Flip each bit of the file in turn, including the bits of its format version.
+  for (std::size_t bit = 0; bit < 8 * good.size(); ++bit) {
     damaged.push_back(good);
     damaged.back()[bit / 8] = static_cast<char>(good[bit / 8] ^ (1 << (bit % 8)));
   }

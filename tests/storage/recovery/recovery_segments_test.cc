@@ -181,7 +181,7 @@ TEST(SegmentRecovery, RefusesALostIndexThatWouldBringSettledMessagesBack) {
                 file(1, ".index") + ": is damaged or missing: the acknowledgement state of 10 "),
             std::string::npos)
       << harness.recovery().message();
-  EXPECT_FALSE(files.exists(file(1, ".index")));  // the refused recovery wrote nothing
+  EXPECT_FALSE(files.exists(file(1, ".index")));  // a failed recovery must not write an index
 }
 
 TEST(SegmentRecovery, InfersLostFlagsFromTheCheckpointsValidCount) {

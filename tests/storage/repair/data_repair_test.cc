@@ -345,9 +345,12 @@ TEST(DataRepair, RefusesSwappedOrRenamedWalFiles) {
   const std::string spare = "/data/wal/" + wal_file_name(900);
   using Move = std::pair<std::string, std::string>;
   const std::vector<std::vector<Move>> damages{
-      {{log[0], spare}, {log[1], log[0]}, {spare, log[1]}},                     // swapped
-      {{log[0], spare}},                                                        // renamed
-      {{log[0], spare}, {log[1], log[0]}, {log[2], log[1]}, {spare, log[2]}}};  // rotated
+      // Two WAL files swap names.
+      {{log[0], spare}, {log[1], log[0]}, {spare, log[1]}},
+      // One WAL file gets an unused name.
+      {{log[0], spare}},
+      // Three WAL files rotate their names.
+      {{log[0], spare}, {log[1], log[0]}, {log[2], log[1]}, {spare, log[2]}}};
   for (const auto& moves : damages) {
     disk.files.restore(image);
     for (const auto& [from, to] : moves) ASSERT_TRUE(disk.files.rename(from, to).is_ok());

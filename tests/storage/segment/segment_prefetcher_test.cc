@@ -12,7 +12,7 @@ namespace {
 
 constexpr QueueId kRead{7};
 constexpr std::size_t kBody = 4000;
-constexpr std::uint64_t kQueued = 2000;  // 8 MB, so that loads span several chunks
+constexpr std::uint64_t kQueued = 2000;  // messages; 8 MB in total, to need several prefetch reads
 
 /// A stored queue that is read with prefetching enabled.
 class SegmentPrefetcherTest : public ::testing::Test {
@@ -55,7 +55,7 @@ TEST_F(SegmentPrefetcherTest, RereadsADamagedPrefetchedChunk) {
   for (const std::string& each : files_.paths()) {
     if (each.ends_with(".data")) path = each;
   }
-  const std::uint64_t bit = 8 * 600'000;  // inside the next prefetched chunk
+  const std::uint64_t bit = 8 * 600'000;  // corrupt a byte that the next prefetch will read
   files_.flip_bit(path, bit);
   const std::uint64_t before = reads();
   load(100'000);

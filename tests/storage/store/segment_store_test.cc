@@ -72,7 +72,7 @@ TEST(SegmentStore, SettlesImmediatelyAndPreservesSequenceGaps) {
     return harness.store().settle(kQueue, Sequence{first}, Sequence{last});
   };
   EXPECT_EQ(settled(1, 5), body_of(5).size());
-  EXPECT_EQ(settled(7, 8), 0u);  // never stored
+  EXPECT_EQ(settled(7, 8), 0u);  // messages 7 and 8 were never stored
   EXPECT_EQ(settled(101, 102), body_of(101).size() + body_of(102).size());
   EXPECT_EQ(settled(101, 101), 0u);  // already settled
   EXPECT_EQ(harness.store().settle(QueueId{99}, Sequence{1}, Sequence{9}), 0u);

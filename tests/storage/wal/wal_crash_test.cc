@@ -17,7 +17,7 @@ namespace {
 
 struct Entry {
   std::string text;
-  std::uint64_t position = 0;  // position in append order, across shards
+  std::uint64_t position = 0;  // the record's position in the WAL, counting all shards' records
 };
 
 /// Drives a WAL with random operations and tracks which records must, and which may, survive.

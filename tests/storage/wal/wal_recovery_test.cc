@@ -186,7 +186,7 @@ TEST(WalRecovery, ABodyThatIsACopyOfTheLogIsNotTakenForTheLog) {
   ASSERT_TRUE(wal.recover());
   ASSERT_EQ(wal.replayed[kOne].size(), 3u);
   EXPECT_EQ(wal.replayed[kOne][2].bodies.view(), copy);
-  damage(wal, path, 4 * kWalBlock);  // the header of the group with record 3
+  damage(wal, path, 4 * kWalBlock);  // corrupt the header of the group commit that holds record 3
   ASSERT_TRUE(wal.recover());
   EXPECT_EQ(wal.replayed[kOne].size(), 2u);
 }

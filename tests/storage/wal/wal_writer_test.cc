@@ -447,7 +447,8 @@ TEST(WalWriter, RecordsAcceptedBeforeTheDiskFilledWaitForSpace) {
   WalHarness wal;
   wal.options.inline_bytes = 0;
   wal.files.set_capacity(wal.options.file_bytes);
-  ASSERT_TRUE(wal.open());  // prepares one file, so the full disk is not noticed yet
+  // The disk has room for exactly one WAL file, so open() succeeds and appends are accepted.
+  ASSERT_TRUE(wal.open());
   for (std::uint64_t i = 1; i <= 20; ++i)
     ASSERT_TRUE(wal.wal->append(WalHarness::record(1, i, std::string(3000, 'x'))));
   wal.wal->flush();
