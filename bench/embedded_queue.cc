@@ -54,9 +54,10 @@ void measure(const char* label, const Load& load, Work work) {
   const double elapsed =
       std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
   const auto count = static_cast<double>(load.messages);
-  std::printf("%s %zu B: %.0f messages/s, %.0f MB/s, %.0f ns and %.0f ns of CPU each\n", label,
-              load.bytes, count / elapsed, count * static_cast<double>(load.bytes) / elapsed / 1e6,
-              elapsed / count * 1e9, (cpu_seconds() - cpu) / count * 1e9);
+  std::printf(
+      "%s %zu B: %.0f messages/s, %.0f MB/s, %.0f ns elapsed and %.0f ns of CPU per message\n",
+      label, load.bytes, count / elapsed, count * static_cast<double>(load.bytes) / elapsed / 1e6,
+      elapsed / count * 1e9, (cpu_seconds() - cpu) / count * 1e9);
   std::fflush(stdout);
 }
 

@@ -22,8 +22,8 @@ namespace {
 constexpr std::uint32_t kEntriesPerFlagWrite = 1u << 16;
 /// The batch size of scan_index(), small enough to stay in the CPU cache.
 constexpr std::uint32_t kEntriesScanned = 1u << 12;
-/// The most flipped bits that repair tolerates in an index entry. With more damage, the entry no
-/// longer shows reliably whether its message was settled.
+/// Maximum number of flipped bits that a repair tolerates in an index entry. With more damage, the
+/// entry no longer shows reliably whether its message was settled.
 constexpr int kMaxFlippedBits = 8;
 
 Status damaged(const File& index, std::uint64_t offset, const char* problem) {

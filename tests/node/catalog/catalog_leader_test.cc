@@ -188,8 +188,8 @@ TEST_F(CatalogLeaderTest, FullLogRollsBackUserChanges) {
   submit(deletion);
   leader_->end_iteration();
   log_.full = false;
-  // The leader rolled back the changes that the full log refused, so setting bob's old permission
-  // again changes nothing.
+  // The log ran out of space, so the leader rolled the changes back. User bob therefore still
+  // exists and has his old permission.
   EXPECT_FALSE(run(permission("bob", "first")).has_error());
   EXPECT_EQ(run(permission("new", "any")).error().code(), 404u);
   EXPECT_EQ(all(), before);

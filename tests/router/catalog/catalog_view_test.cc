@@ -119,7 +119,7 @@ TEST_F(CatalogViewTest, TracksTheCatalogIndexThatEachQueueRequires) {
   EXPECT_EQ(view.route("/", "", {"b", v1::Properties::default_instance()})->required_index,
             CatalogIndex(3));
   // required_index is the catalog version that a node needs before it accepts the publish. A newer
-  // binding does not raise it, because the router does the routing.
+  // binding does not raise it, because the node does not need the binding.
   EXPECT_EQ(view.route("/", "amq.fanout", {"", v1::Properties::default_instance()})->required_index,
             CatalogIndex(2));
 }
