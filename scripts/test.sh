@@ -165,7 +165,7 @@ phase_tsan() {
 }
 
 phase_separate() {
-  step 'build separate' build separate all segue_benchmarks && step 'benchmark help' check_benchmark_help
+  step 'build separate' build separate -k 0 all segue_benchmarks && step 'benchmark help' check_benchmark_help
 }
 
 phases=()
