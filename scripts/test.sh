@@ -75,10 +75,12 @@ run_sanitized() {
   local logging=log_exe_name=1:log_path=$reports/report
   rm -rf "$reports"
   mkdir -p "$reports"
+  # ThreadSanitizer would load debug information even for a suppressed report, which freezes a process
+  # for longer than the link timeout. Resolve the addresses in its reports with `addr2line -Cfe PROGRAM`.
   SEGUE_CRASH_ROUNDS=6 \
     ASAN_OPTIONS=detect_stack_use_after_return=1:$logging \
     UBSAN_OPTIONS=print_stacktrace=1:$logging \
-    TSAN_OPTIONS=suppressions=$PWD/tests/tsan.supp:ignore_noninstrumented_modules=1:$logging \
+    TSAN_OPTIONS=suppressions=$PWD/tests/tsan.supp:ignore_noninstrumented_modules=1:symbolize=0:$logging \
     run_ctest "$@" || status=$?
   for report in "$reports"/*; do
     [ -e "$report" ] || continue
