@@ -1,8 +1,8 @@
 // Tests message groups through the MemoryDataCenter interface.
 
 #include "node/queue/message_groups.h"
-#include "node/base/incremental_task_queue.h"
 
+#include "node/base/incremental_task_queue.h"
 #include "tests/node/delivery/groups_fixture.h"
 
 namespace segue::node {

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "router/base/errors.h"
+#include "segue/v1/peer.pb.h"
 
 namespace segue::router {
 namespace {
