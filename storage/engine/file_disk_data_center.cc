@@ -10,6 +10,9 @@ namespace segue::storage {
 namespace {
 
 constexpr auto kFreeBytesRefreshInterval = std::chrono::seconds(1);
+/// How often the durable end of the WAL is recorded. Recovery cannot detect the loss of newer
+/// records.
+constexpr auto kLogEndsInterval = std::chrono::seconds(1);
 
 DiskOptions with_defaults(DiskOptions options) {
   if (!options.fatal) options.fatal = stop_after_failed_sync;
@@ -80,33 +83,39 @@ FileDiskDataCenter::~FileDiskDataCenter() {
 
 // ---- the `log_ends` file, which records how far the WAL is durable
 
-void FileDiskDataCenter::update_log_ends() {
-  if (writing_log_ends_ || wal_->current_file() == last_marked_file_) return;
+void FileDiskDataCenter::update_log_ends(TimePoint time) {
+  if (writing_log_ends_) return;
+  if (time < log_ends_due_ && wal_->current_file() == last_marked_file_) return;
+  log_ends_due_ = time + kLogEndsInterval;
   last_marked_file_ = wal_->current_file();
-  if (!log_ends_.note({last_marked_file_, wal_->durable_ends()})) return;
+  if (!log_ends_.note({last_marked_file_, wal_->durable_ends()}) && !log_ends_failed_) return;
   writing_log_ends_ = true;
   begin_log_ends();
   auto written = std::make_shared<LogEndsWritten>();
-  executor_->post({[this, written, noted = log_ends_.noted()] {
-                     *written = put_log_ends(noted);
-                     return true;
-                   },
-                   [this, written] {
-                     writing_log_ends_ = false;
-                     end_log_ends(*written);
-                   }});
+  executor_->post_urgent(
+      {[this, written, noted = log_ends_.noted(), marked = durable_marked_file_] {
+         *written = put_log_ends(noted, marked);
+         return true;
+       },
+       [this, written] {
+         writing_log_ends_ = false;
+         end_log_ends(*written);
+       }});
 }
 
 void FileDiskDataCenter::write_log_ends() {
   begin_log_ends();
-  end_log_ends(put_log_ends(log_ends_.noted()));
+  end_log_ends(put_log_ends(log_ends_.noted(), durable_marked_file_));
 }
 
-FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(const WalMarks& note) const {
+FileDiskDataCenter::LogEndsWritten FileDiskDataCenter::put_log_ends(
+    const WalMarks& note, std::uint64_t marked_file) const {
   LogEndsWritten written{log_ends_.write(note)};
   // A WAL file cannot be recycled while the `log_ends` file refers to it. If `log_ends` cannot be
   // updated, delete it. Otherwise a full disk could stop WAL recycling forever.
-  if (!written.status) written.removed = log_ends_.remove().is_ok();
+  if (!written.status && note.last_file != marked_file) {
+    written.removed = log_ends_.remove().is_ok();
+  }
   return written;
 }
 
@@ -128,14 +137,14 @@ void FileDiskDataCenter::begin_log_ends() {
 }
 
 void FileDiskDataCenter::end_log_ends(const LogEndsWritten& written) {
-  if (!written.status) {
-    const char* const effect = written.removed
-                                   ? "log_ends was deleted; until the next WAL file is started, a "
-                                     "restart cannot detect missing files"
-                                   : "WAL files are not recycled until log_ends can be updated";
-    context_.log.warn("log_ends_not_written", {{"reason", written.status}, {"effect", effect}});
-    if (!written.removed) return;
+  if (!written.status && !log_ends_failed_) {
+    context_.log.warn(
+        "log_ends_not_written",
+        {{"reason", written.status},
+         {"effect", "until a retry succeeds, a restart may not detect lost WAL records"}});
   }
+  log_ends_failed_ = !written.status;
+  if (log_ends_failed_ && !written.removed) return;
   durable_marked_file_ = written.removed ? 0 : log_ends_.noted().last_file;
   wal_->keep_files_from(kept_from(durable_marked_file_));
 }
@@ -161,8 +170,9 @@ std::vector<Committed> FileDiskDataCenter::poll() {
   if (scrubber_) scrubber_->poll(now());
   backup_->poll(now());
   prepare_wal_files();
-  update_log_ends();
-  refresh_free_bytes();
+  const TimePoint time = now();
+  update_log_ends(time);
+  refresh_free_bytes(time);
   return committed;
 }
 
@@ -181,11 +191,10 @@ void FileDiskDataCenter::prepare_wal_files() {
                           [this] { preparing_wal_files_ = false; }});
 }
 
-void FileDiskDataCenter::refresh_free_bytes() {
-  const TimePoint now = this->now();
+void FileDiskDataCenter::refresh_free_bytes(TimePoint time) {
   if (refreshing_free_bytes_) return;
-  if (free_bytes_refreshed_ && now - *free_bytes_refreshed_ < kFreeBytesRefreshInterval) return;
-  free_bytes_refreshed_ = now;
+  if (free_bytes_refreshed_ && time - *free_bytes_refreshed_ < kFreeBytesRefreshInterval) return;
+  free_bytes_refreshed_ = time;
   refreshing_free_bytes_ = true;
   auto free = std::make_shared<std::optional<std::uint64_t>>();
   executor_->post_urgent({[this, free] {
@@ -410,7 +419,7 @@ void FileDiskDataCenter::stop() {
   // Record the newest WAL file's number, so that the next startup can detect missing files. Record
   // 0 if startup needs no WAL, because checkpoints and catalog.db already cover every record.
   const std::uint64_t last_file = wal_->all_released() ? 0 : wal_->current_file();
-  if (log_ends_.note({last_file, wal_->durable_ends()})) write_log_ends();
+  if (log_ends_.note({last_file, wal_->durable_ends()}) || log_ends_failed_) write_log_ends();
 }
 
 }  // namespace segue::storage

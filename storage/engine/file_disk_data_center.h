@@ -102,9 +102,9 @@ class FileDiskDataCenter final : public DiskDataCenter {
   void prepare_wal_files();
   Status load_log_ends();
   /// Saves the current WAL file number and each shard's last durable log index in the `log_ends`
-  /// file. The next startup uses them to detect lost files. Writes in the background, once per WAL
-  /// file.
-  void update_log_ends();
+  /// file. The next startup uses them to detect lost records. Writes in the background, once per
+  /// second and for each new WAL file, unless nothing has changed.
+  void update_log_ends(TimePoint time);
   struct LogEndsWritten {
     Status status;
     bool removed = false;  // true if the old `log_ends` file was deleted because the write failed
@@ -112,14 +112,14 @@ class FileDiskDataCenter final : public DiskDataCenter {
   /// Writes the `log_ends` file synchronously.
   void write_log_ends();
   /// Saves the WAL positions in `note` to the `log_ends` file. If the write fails, deletes the
-  /// outdated file. Callable from any thread.
-  LogEndsWritten put_log_ends(const WalMarks& note) const;
+  /// old file if it names another WAL file, `marked_file`. Callable from any thread.
+  LogEndsWritten put_log_ends(const WalMarks& note, std::uint64_t marked_file) const;
   /// Prepares to rewrite the `log_ends` file, which names a WAL file that must exist at startup.
   /// Protects both the old and the new WAL file from recycling, because a crash may interrupt the
   /// rewrite.
   void begin_log_ends();
   void end_log_ends(const LogEndsWritten& written);
-  void refresh_free_bytes();
+  void refresh_free_bytes(TimePoint time);
 
   FileSystem& files_;
   const DiskOptions options_;
@@ -143,6 +143,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   // none is saved.
   std::uint64_t durable_marked_file_ = 0;
   bool writing_log_ends_ = false;
+  bool log_ends_failed_ = false;  // true if the last write of `log_ends` failed
+  TimePoint log_ends_due_{};
   // Limits each shard to one checkpoint at a time. Maps each shard that is writing a checkpoint to
   // its queued checkpoint() calls.
   std::map<ShardId, std::vector<CheckpointCall>> checkpoints_;

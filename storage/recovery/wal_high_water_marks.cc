@@ -21,7 +21,7 @@ constexpr std::string_view kMarksTitle = "segue-log-ends ";
 constexpr std::string_view kLastFile = "last file: ";
 constexpr std::string_view kShardLine = "shard ";
 constexpr const char* kLostWalHint =
-    "Files were removed, truncated or replaced by older copies. Nothing has been deleted; restore "
+    "Files were removed, damaged or replaced by older copies. Nothing has been deleted; restore "
     "them from a backup. To accept the loss instead, run segue check --repair, which resets";
 
 std::string format(const WalMarks& note) {
@@ -94,22 +94,23 @@ Status WalHighWaterMarks::load() {
 Status WalHighWaterMarks::check(std::uint32_t shard_count,
                                 const std::vector<RecoveredShard>& checkpoints,
                                 const RecoveredWal& log) const {
-  SEGUE_RETURN_IF_ERROR(check_ends(shard_count, checkpoints, log.ends));
+  std::string problem = lost_records(shard_count, checkpoints, log.ends);
   // Check that the newest WAL file was not lost. The `log_ends` file records its number. If a later
   // WAL file contains records, that number is just out of date and the file need not exist.
   const bool present = marks_.last_file == 0 || log.last_written > marks_.last_file ||
                        std::binary_search(log.numbers.begin(), log.numbers.end(), marks_.last_file);
-  if (present) return {};
-  return Status(Code::kCorruption,
-                fmt::format("{}/wal: WAL file {} is missing (last file with records: {}). {} {}",
-                            directory_, wal_file_name(marks_.last_file),
-                            log.last_written == 0 ? "none" : wal_file_name(log.last_written),
-                            kLostWalHint, path()));
+  if (!present) {
+    problem += fmt::format("{}/wal: WAL file {} is missing (last file with records: {}). ",
+                           directory_, wal_file_name(marks_.last_file),
+                           log.last_written == 0 ? "none" : wal_file_name(log.last_written));
+  }
+  if (problem.empty()) return {};
+  return Status(Code::kCorruption, fmt::format("{}{} {}", problem, kLostWalHint, path()));
 }
 
-Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
-                                     const std::vector<RecoveredShard>& checkpoints,
-                                     const std::vector<Committed>& log) const {
+std::string WalHighWaterMarks::lost_records(std::uint32_t shard_count,
+                                            const std::vector<RecoveredShard>& checkpoints,
+                                            const std::vector<Committed>& log) const {
   std::string problem;
   std::uint32_t others = 0;
   for (const auto& [noted_shard, index] : marks_.ends) {
@@ -138,7 +139,7 @@ Status WalHighWaterMarks::check_ends(std::uint32_t shard_count,
   }
   if (problem.empty()) return {};
   if (others > 0) problem += fmt::format(" ({} other shards are also affected)", others);
-  return Status(Code::kCorruption, fmt::format("{}. {} {}", problem, kLostWalHint, path()));
+  return problem + ". ";
 }
 
 Status WalHighWaterMarks::lower_file_mark(const RecoveredWal& log) {

@@ -27,11 +27,11 @@ struct WalMarks {
   bool operator==(const WalMarks&) const = default;
 };
 
-/// Detects lost WAL files and checkpoints at startup.
+/// Detects lost WAL records and checkpoints at startup.
 ///
 /// The durable WAL positions are recorded in a separate file, `log_ends`. A crash never undoes
-/// durable data, so a WAL that ends before those positions is damaged. `log_ends` may lag behind
-/// the WAL, so losing only the newest records can go undetected.
+/// durable data, so a WAL that ends before those positions is damaged. `log_ends` lags about a
+/// second behind the WAL, so losing only the newest records can go undetected.
 class WalHighWaterMarks {
  public:
   WalHighWaterMarks(FileSystem& files, std::string directory)
@@ -62,8 +62,10 @@ class WalHighWaterMarks {
   Status remove() const;
 
  private:
-  Status check_ends(std::uint32_t shard_count, const std::vector<RecoveredShard>& checkpoints,
-                    const std::vector<Committed>& log) const;
+  /// Describes the durable records that recovery did not find. Returns "" if there are none.
+  std::string lost_records(std::uint32_t shard_count,
+                           const std::vector<RecoveredShard>& checkpoints,
+                           const std::vector<Committed>& log) const;
   std::string path() const { return directory_ + "/log_ends"; }
 
   FileSystem& files_;

@@ -70,7 +70,7 @@ bool WalAppender::group_fits(std::uint64_t bytes) const {
 }
 
 void WalAppender::begin_group() {
-  group_.begin({0, next_sequence_, synced_, first_in_file_, 0}, file_.seed);
+  group_.begin({0, next_sequence_, synced_group(), first_in_file_, 0}, file_.seed);
 }
 
 Status WalAppender::finish(std::vector<WalFileProgress>& progress) {
@@ -82,6 +82,7 @@ Status WalAppender::write_gathered(bool may_wait, std::vector<WalFileProgress>& 
   SEGUE_RETURN_IF_ERROR(write_group(may_wait));
   progress.back().used_bytes = position_;
   progress.back().file_bytes = file_.bytes;
+  progress.back().last_group = next_sequence_ - 1;
   return Status::ok();
 }
 
@@ -122,7 +123,7 @@ Status WalAppender::sync() {
   // A failed sync must not be retried, even for lack of space: the writes may have been lost.
   if (synced.code() == Code::kNoSpace) return Status(Code::kIoError, synced.message());
   SEGUE_RETURN_IF_ERROR(synced);
-  synced_ = next_sequence_ - 1;
+  synced_.store(next_sequence_ - 1, std::memory_order_relaxed);
   return Status::ok();
 }
 

@@ -20,6 +20,7 @@ struct WalFileProgress {
   /// The highest log index that each shard has written to the file, in no particular order. If a
   /// shard appears more than once, use its largest index.
   std::vector<Committed> highest;
+  std::uint64_t last_group = 0;  // sequence number of the last group commit written
 };
 
 /// Appends records to the log in groups (batches written together), switching files as they fill
@@ -51,7 +52,9 @@ class WalAppender {
   bool fits(std::uint64_t record_bytes) const;
 
   Status sync();
-  bool is_synced() const { return synced_ + 1 == next_sequence_; }
+  /// Returns the sequence number of the last group commit that is synced. Thread-safe.
+  std::uint64_t synced_group() const { return synced_.load(std::memory_order_relaxed); }
+  bool is_synced() const { return synced_group() + 1 == next_sequence_; }
   /// Records in the WAL which group commit was synced last, by writing a group commit without
   /// records. Recovery uses this to distinguish corrupt synced data from an interrupted write.
   ///
@@ -78,7 +81,7 @@ class WalAppender {
   PreparedWalFile file_;
   std::uint64_t position_ = 0;
   std::uint64_t next_sequence_;
-  std::uint64_t synced_;
+  std::atomic<std::uint64_t> synced_;
   std::uint64_t first_in_file_ = 0;
   WalGroup group_;
   std::atomic<std::uint64_t> room_{0};

@@ -80,6 +80,7 @@ WalWriter::WalWriter(FileSystem& files, WalOptions options, const RecoveredWal& 
     spans_.push_back({(last ? file.used_bytes : file.file_bytes) - kWalBlock, file.highest});
     written_bytes_ += spans_.back().bytes;
   }
+  for (const Committed& end : recovered.ends) ends_[end.shard].written = end.up_to;
 }
 
 Status WalWriter::start(const RecoveredWal& recovered) {
@@ -217,6 +218,8 @@ void WalWriter::take_report(Report& report) {
     for (const Committed& highest : file.highest) {
       LogIndex& index = use.highest[highest.shard];
       index = std::max(index, highest.up_to);
+      ShardEnd& end = ends_[highest.shard];
+      end = {index, file.last_group, end.durable(appender_.synced_group())};
     }
     committed_.insert(committed_.end(), file.highest.begin(), file.highest.end());
   }
@@ -277,13 +280,8 @@ std::vector<ShardId> WalWriter::pinning() const {
 
 std::map<ShardId, LogIndex> WalWriter::durable_ends() const {
   std::map<ShardId, LogIndex> ends = released_;
-  const bool all = stopped_ && !failed_.load();
-  const std::size_t synced = used_.size() - (all || !writing_ ? 0 : 1);
-  for (std::size_t i = 0; i < synced; ++i) {
-    for (const auto& [shard, index] : used_[i].highest) {
-      LogIndex& end = ends[shard];
-      end = std::max(end, index);
-    }
+  for (const auto& [shard, end] : ends_) {
+    ends[shard] = std::max(released(shard), end.durable(appender_.synced_group()));
   }
   return ends;
 }

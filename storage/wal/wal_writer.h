@@ -92,9 +92,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   /// one. This is needed because startup fails if the WAL file named in the `log_ends` file is
   /// missing.
   void keep_files_from(std::uint64_t number) { files_.keep_from(number); }
-  /// Returns each shard's highest log index that is known to be durable. Ignores records in the
-  /// file being written, unless they were passed to release(). After a successful stop(), no record
-  /// is ignored.
+  /// Returns each shard's highest log index that is synced or was passed to release().
   std::map<ShardId, LogIndex> durable_ends() const;
   /// Returns true if release() has marked every record in the log as no longer needed.
   bool all_released() const;
@@ -125,6 +123,17 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
     std::vector<WalFileProgress> progress;
     std::uint64_t handovers = 0;
     std::uint64_t bytes = 0;
+  };
+
+  /// The end of one shard's records in the log.
+  struct ShardEnd {
+    LogIndex written{};
+    std::uint64_t group = 0;  // the group commit whose sync makes `written` durable
+    LogIndex synced{};        // the durable index until then
+
+    LogIndex durable(std::uint64_t synced_group) const {
+      return group <= synced_group ? written : synced;
+    }
   };
 
   WalWriter(FileSystem& files, WalOptions options, const RecoveredWal& recovered);
@@ -191,6 +200,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   std::deque<LogSpan> spans_;
   std::uint64_t written_bytes_ = 0;  // total size of `spans_`
   std::map<ShardId, LogIndex> released_;
+  std::map<ShardId, ShardEnd> ends_;
   bool held_ = false;
   bool stopped_ = false;
 

@@ -187,5 +187,32 @@ TEST(DamagedCatalog, FollowerRefetchesItAfterRepair) {
   }
 }
 
+TEST_F(DamagedData, ZeroedWalTailPreventsStartupUntilRepaired) {
+  stop_node();
+  start_node();
+  const auto shard_marks = [&] {
+    const std::string text = file_contents(data("log_ends"));
+    return text.substr(0, text.find("shard 65535"));  // omits the catalog
+  };
+  const std::string before = shard_marks();
+  ASSERT_TRUE(connection_->publisher().publish_confirmed(Message::to_queue("q", "the tail")).get());
+  ASSERT_TRUE(eventually([&] { return shard_marks() != before; }));
+  cluster_.process("n1").kill_now();
+  for (const auto& entry : fs::directory_iterator(data("wal"))) {
+    const std::string content = file_contents(entry.path());
+    const std::size_t at = content.find("the tail");
+    if (at == std::string::npos) continue;
+    fs::resize_file(entry.path(), at / 4096 * 4096);
+    fs::resize_file(entry.path(), content.size());
+  }
+  cluster_.start("n1");
+  ASSERT_EQ(cluster_.process("n1").wait(), 71);
+  EXPECT_NE(node_log().find("are lost"), std::string::npos) << node_log();
+  EXPECT_EQ(check({cluster_.data_dir("n1")}).code, 1);
+  EXPECT_EQ(check({cluster_.data_dir("n1"), "--repair"}).code, 4);
+  start_node();
+  EXPECT_EQ(ready(), static_cast<std::uint64_t>(kStored));
+}
+
 }  // namespace
 }  // namespace segue::client

@@ -327,5 +327,24 @@ TEST(LostFiles, RefusesMarksWithANewerFormatVersion) {
   EXPECT_EQ(disk.start().code(), Code::kInvalidConfig);
 }
 
+TEST(LostFiles, KeepsTheOldMarksUntilAFailedUpdateIsRetried) {
+  FaultyFileSystem files;
+  ModelNode node(files);
+  const auto marks_a_second_later = [&] {
+    node.clock().advance(std::chrono::seconds(1));
+    for (int i = 0; i < 5; ++i) node.poll();
+    return files.content("/data/log_ends");
+  };
+  const std::string before = marks_a_second_later();
+  files.fail_path("log_ends.new", FaultyFileSystem::kWrite, Code::kNoSpace);
+  ASSERT_TRUE(node.run(1, "E 1 1 1"));
+  EXPECT_EQ(marks_a_second_later(), before);
+  files.clear_faults();
+  EXPECT_THAT(marks_a_second_later(), HasSubstr("shard 1: 1\n"));
+  const std::uint64_t syncs = files.calls(FaultyFileSystem::kSync);
+  marks_a_second_later();
+  EXPECT_EQ(files.calls(FaultyFileSystem::kSync), syncs) << "an idle node must not write";
+}
+
 }  // namespace
 }  // namespace segue::storage

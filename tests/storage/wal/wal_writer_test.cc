@@ -529,5 +529,20 @@ TEST(WalWriter, AppendsWritesAndPreparesFilesConcurrently) {
   for (const Committed& end : recovered->ends) EXPECT_EQ(end.up_to.value, last[end.shard.value]);
 }
 
+TEST(WalWriter, TheDurableEndIsTheLastSyncedRecord) {
+  for (const std::size_t inline_bytes : {std::size_t{0}, std::size_t{65536}}) {
+    WalHarness wal;
+    wal.options.sync_interval = std::chrono::hours(1);
+    wal.options.inline_bytes = inline_bytes;
+    ASSERT_TRUE(wal.open());
+    for (std::uint64_t index = 1; index <= 3; ++index) {
+      ASSERT_TRUE(wal.write(WalHarness::record(1, index, "b", /*sync=*/index == 1)));
+      EXPECT_EQ(wal.wal->durable_ends()[kOne], LogIndex{1});
+    }
+    ASSERT_TRUE(wal.write(WalHarness::record(2, 1)));  // its sync covers every shard
+    EXPECT_EQ(wal.wal->durable_ends()[kOne], LogIndex{3});
+  }
+}
+
 }  // namespace
 }  // namespace segue::storage
