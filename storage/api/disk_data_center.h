@@ -93,9 +93,6 @@ struct DiskOptions {
   std::optional<GcOptions> gc = GcOptions();  // if unset, only fully settled segments are deleted
   /// Configures background verification of segment checksums. Disabled if its rate is 0.
   ScrubOptions scrub;
-  /// Allows startup even if a damaged segment index no longer shows which messages are settled. Set
-  /// this only if the caller also saves that information in the `state` blob of each checkpoint.
-  bool settles_in_state = false;
   /// Called once the checkpoints and the WAL are verified, before any file is modified, so that the
   /// caller can run its own startup checks. An error aborts the start.
   std::function<Status(const VerifiedLog&)> log_verified;

@@ -84,10 +84,9 @@ Status SegmentCheck::open() {
   report_.file();
   auto index = files_.open(index_path_, OpenMode::kRead);
   if (!index.is_ok()) {
-    CheckFinding finding =
-        in_index(0,
-                 "is missing; the next startup rebuilds it from the .data file, but refuses to "
-                 "start if that would redeliver settled messages");
+    CheckFinding finding = in_index(0,
+                                    "is missing; the next startup rebuilds it from the .data file, "
+                                    "which may redeliver settled messages");
     if (files_.exists(index_path_)) finding.what = index.status().message();
     finding.messages = listed_.messages;
     report_.add(std::move(finding));

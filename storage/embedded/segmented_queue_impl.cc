@@ -77,7 +77,6 @@ DiskOptions SegmentedQueue::Impl::disk_options() {
   disk.cluster = identity.cluster;
   disk.node_id = identity.node_id;
   disk.shard_count = identity.shard_count;
-  disk.settles_in_state = true;
   disk.wal_file_bytes = parts_.wal_file_bytes;
   disk.wal_reserve_bytes = parts_.wal_reserve_bytes;
   disk.segment_bytes = options_.segment_bytes;

@@ -26,7 +26,7 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   SEGUE_RETURN_IF_ERROR(segments_.worker().quarantine.load());
   std::optional<WalPrefetch> prefetch(std::in_place, files_, directory_->path_of("wal"),
                                       options_.segments_read_ahead ? executor_.get() : nullptr);
-  SegmentRecovery segment_recovery(context_, segments_, options_.settles_in_state);
+  SegmentRecovery segment_recovery(context_, segments_);
   auto shards = segment_recovery.run();
   prefetch.reset();  // prefetching would compete with verification for the disk
   if (!shards.is_ok()) return shards.status();

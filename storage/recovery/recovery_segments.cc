@@ -8,7 +8,6 @@
 #include <optional>
 #include <utility>
 
-#include "common/text/number_format.h"
 #include "storage/io/file_system.h"
 #include "storage/recovery/recovery_copies.h"
 #include "storage/recovery/segment_identity.h"
@@ -30,6 +29,16 @@ std::uint64_t records_end(const CheckpointSegment& listed) {
 
 bool contains(const std::vector<std::string>& names, const std::string& name) {
   return std::binary_search(names.begin(), names.end(), name);
+}
+
+/// Reports that a segment has more unsettled messages (`valid`) than its checkpoint lists.
+void report_reappeared(Logger& log, const QueueFiles& queue, const CheckpointSegment& listed,
+                       std::uint32_t valid, const char* reason) {
+  log.error("settled_messages_reappeared", {{"queue", queue.name_in_directory()},
+                                            {"queue_id", queue.id},
+                                            {"path", queue.index_path(listed.name())},
+                                            {"messages", valid - listed.valid},
+                                            {"reason", reason}});
 }
 
 }  // namespace
@@ -238,14 +247,9 @@ Status SegmentRecovery::recover_index(const Queue& queue, const CheckpointSegmen
       scan_index(index, queue->id, listed.first, listed.messages, records_end(listed),
                  [&](std::span<const IndexEntry> entries) { segment.append_recovered(entries); });
   if (scanned.is_ok() && segment.validity.valid() > listed.valid) {
-    context_.log.error("settled_messages_reappeared",
-                       {{"queue", queue->name_in_directory()},
-                        {"queue_id", queue->id},
-                        {"path", index.path()},
-                        {"messages", segment.validity.valid() - listed.valid},
-                        {"reason",
-                         "the index lacks settlements from the last checkpoint; it was replaced by "
-                         "an older copy, or was rebuilt just before the node stopped"}});
+    report_reappeared(context_.log, *queue, listed, segment.validity.valid(),
+                      "the index lacks settlements from the last checkpoint; it was replaced by "
+                      "an older copy, or was rebuilt just before the node stopped");
   }
   if (scanned.code() != Code::kCorruption) return scanned;
   context_.log.warn(
@@ -261,16 +265,9 @@ Status SegmentRecovery::rebuild(const Queue& queue, const CheckpointSegment& lis
   if (!data.is_ok()) return data.status();
   auto rebuilt = rebuild_index(**data, index, queue->id, listed.first, records_end(listed));
   if (!rebuilt.is_ok()) return rebuilt.status();
-  if (!rebuilt->decide(listed.valid) && !settles_in_state_) {
-    return Status(
-        Code::kCorruption,
-        fmt::format("{}: is damaged or missing: the acknowledgement state of {} in queue '{}' is "
-                    "unknown. Restore the index from a backup, or rebuild it with segue check "
-                    "--repair. Rebuilding redelivers up to {}",
-                    queue->index_path(listed.name()), counted(rebuilt->uncertain.size(), "message"),
-                    queue->name_in_directory(),
-                    counted(rebuilt->valid() - listed.valid, "acknowledged message")));
-  }
+  // Messages whose state cannot be inferred stay unsettled, because a duplicate is better than a
+  // loss.
+  rebuilt->decide(listed.valid);
   segment.timed = any_timed(rebuilt->entries);
   segment.append_recovered(rebuilt->entries);
   changes_.emplace_back([this, queue, listed, new_index = std::move(*rebuilt)] {
@@ -281,7 +278,12 @@ Status SegmentRecovery::rebuild(const Queue& queue, const CheckpointSegment& lis
 
 Status SegmentRecovery::write_rebuilt(QueueFiles& queue, const CheckpointSegment& listed,
                                       const RebuiltIndex& rebuilt) {
-  auto index = context_.files.open(queue.index_path(listed.name()), OpenMode::kReadWrite);
+  // An index that revives settled messages is replaced atomically. If it were half written, the
+  // next startup could infer from their number that the remaining messages are settled. Any other
+  // index is rewritten in place, which also works on a full disk.
+  const bool revives = rebuilt.valid() > listed.valid;
+  const std::string path = queue.index_path(listed.name());
+  auto index = context_.files.open(revives ? path + ".new" : path, OpenMode::kReadWrite);
   if (!index.is_ok()) return index.status();
   SEGUE_RETURN_IF_ERROR(write_index(**index, queue.id, listed.first, rebuilt.entries));
   const auto found = static_cast<std::uint32_t>(rebuilt.entries.size());
@@ -291,10 +293,17 @@ Status SegmentRecovery::write_rebuilt(QueueFiles& queue, const CheckpointSegment
     context_.fatal(synced);
     return synced;
   }
+  if (revives) {
+    report_reappeared(
+        context_.log, queue, listed, rebuilt.valid(),
+        "the damaged index no longer showed which messages were settled; check the disk");
+    SEGUE_RETURN_IF_ERROR(context_.files.rename(path + ".new", path));
+    SEGUE_RETURN_IF_ERROR(context_.files.sync_directory(queue.directory));
+  }
   context_.log.log(found == listed.messages ? LogLevel::kWarn : LogLevel::kError, "index_rebuilt",
                    {{"queue", queue.name_in_directory()},
                     {"queue_id", queue.id},
-                    {"path", (*index)->path()},
+                    {"path", path},
                     {"messages", found},
                     {"expected", listed.messages},
                     {"damaged_records", rebuilt.damaged_records}});

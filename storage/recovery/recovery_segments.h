@@ -27,15 +27,13 @@ namespace segue::storage {
 /// call finish(). In this order, a refused startup leaves the disk unchanged.
 class SegmentRecovery {
  public:
-  /// Recovered queues are added to `store`. Set `settles_in_state` if the caller's checkpoint also
-  /// records which messages are settled. Recovery then succeeds even if a damaged segment index has
-  /// lost that information.
-  SegmentRecovery(SegmentContext& context, SegmentStore& store, bool settles_in_state = false)
-      : context_(context), store_(store), settles_in_state_(settles_in_state) {}
+  /// Recovered queues are added to `store`.
+  SegmentRecovery(SegmentContext& context, SegmentStore& store)
+      : context_(context), store_(store) {}
 
   /// Plans the recovery without modifying the disk, and returns the shards that have a checkpoint.
-  /// Returns CORRUPTION if a checkpoint is damaged, or if an index is too damaged to show which
-  /// messages were settled. May also return IO_ERROR.
+  /// Returns CORRUPTION if a checkpoint is damaged or a segment is misplaced. May also return
+  /// IO_ERROR.
   Result<std::vector<RecoveredShard>> run();
   /// Makes the disk changes that run() planned. May fail with IO_ERROR or NO_SPACE. The next
   /// startup then makes the remaining changes.
@@ -68,7 +66,6 @@ class SegmentRecovery {
 
   SegmentContext& context_;
   SegmentStore& store_;
-  const bool settles_in_state_;
   std::vector<std::function<Status()>> changes_;  // planned by run(), executed in order by apply()
   struct UnlistedFile {
     QueueId queue;

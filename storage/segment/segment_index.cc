@@ -164,12 +164,15 @@ class OldIndex {
  public:
   /// Reads the damaged index file. `index` may be null. `timed` specifies whether entries include
   /// an arrival time. It is only a fallback for when the index header is damaged.
-  static Result<OldIndex> read(File* index, Sequence segment, bool timed) {
+  static Result<OldIndex> read(File* index, QueueId queue, Sequence segment, bool timed) {
     if (index == nullptr) return OldIndex(segment, {}, timed);
     auto size = index->size();
     if (!size.is_ok()) return size.status();
     auto bytes = read_bytes(*index, 0, static_cast<std::size_t>(*size));
     if (!bytes.is_ok()) return bytes.status();
+    // Another queue's entries can pass their checksums, but their flags describe other messages.
+    const auto header = IndexHeader::decode(std::string_view(*bytes).substr(0, IndexHeader::kSize));
+    if (header.is_ok() && header->queue != queue) bytes->clear();
     OldIndex old(segment, std::move(*bytes), timed);
     for (std::uint32_t i = 0; old.slot(i) != nullptr; ++i) {
       if (const auto entry = IndexEntry::decode(old.slot(i), segment, old.timed_)) {
@@ -304,7 +307,7 @@ Result<RebuiltIndex> rebuild_index(File& data, File* index, QueueId queue, Seque
   if (!found.is_ok()) return found.status();
   const bool timed = std::any_of(found->begin(), found->end(),
                                  [](const auto& record) { return record.second.timed(); });
-  auto old = OldIndex::read(index, segment, timed);
+  auto old = OldIndex::read(index, queue, segment, timed);
   if (!old.is_ok()) return old.status();
   if (rebuilt.damaged_records > 0) add_damaged(*found, *old, records_end);
   rebuilt.entries.reserve(found->size());
@@ -326,7 +329,8 @@ std::uint32_t RebuiltIndex::valid() const {
 bool RebuiltIndex::decide(std::uint32_t valid_at_checkpoint) {
   const std::uint32_t max_valid = valid();
   if (uncertain.empty() || max_valid <= valid_at_checkpoint) return true;
-  if (max_valid - uncertain.size() < valid_at_checkpoint) return false;
+  // If more messages are known to be unsettled than the checkpoint lists, its count proves nothing.
+  if (max_valid - uncertain.size() != valid_at_checkpoint) return false;
   for (const std::uint32_t ordinal : uncertain) entries[ordinal].flags = 0;
   return true;
 }

@@ -214,5 +214,21 @@ TEST_F(DamagedData, ZeroedWalTailPreventsStartupUntilRepaired) {
   EXPECT_EQ(ready(), static_cast<std::uint64_t>(kStored));
 }
 
+TEST_F(DamagedData, EmptiedIndexIsRebuiltAndItsRedeliveriesAreReported) {
+  stop_node();
+  start_node();
+  consume(100, false);
+  stop_node();
+  auto location = find(".data", stored_body(100));
+  ASSERT_TRUE(location);
+  fs::resize_file(location->first.replace_extension(".index"), 0);
+  ASSERT_NO_FATAL_FAILURE(start_node());
+  EXPECT_NE(node_log().find("ERROR event=settled_messages_reappeared queue=q "), std::string::npos)
+      << node_log();
+  EXPECT_EQ(consume(kStored).size(), static_cast<std::size_t>(kStored));
+  stop_node();
+  EXPECT_EQ(check({cluster_.data_dir("n1")}).code, 0);
+}
+
 }  // namespace
 }  // namespace segue::client

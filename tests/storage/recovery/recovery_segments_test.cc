@@ -171,17 +171,47 @@ TEST(SegmentRecovery, RebuildsALostIndexOfMessagesThatWereAllUnsettled) {
   EXPECT_TRUE(harness.log().contains("WARN event=index_rebuilt queue=a/b queue_id=7"));
 }
 
-TEST(SegmentRecovery, RefusesALostIndexThatWouldBringSettledMessagesBack) {
+TEST(SegmentRecovery, RebuildingALostIndexLosesNoMessageEvenIfInterrupted) {
+  const MemoryDisk::Image image = small_disk();
+  bool interrupted = true;
+  for (std::uint64_t nth = 1; interrupted; ++nth) {
+    FaultyFileSystem files;
+    files.restore(image);
+    files.set_content(file(1, ".index"), "");
+    files.halt_at(nth);
+    interrupted = !StoreHarness(files).recovery().is_ok() && files.halted();
+    SeededRandom random(nth);
+    files.crash(random);
+    StoreHarness harness(files);
+    ASSERT_TRUE(harness.recovery().is_ok()) << harness.recovery().message();
+    EXPECT_EQ(harness.all(kQueue), expected(1, 10));
+    EXPECT_TRUE(harness.log().contains("ERROR event=settled_messages_reappeared queue=a/b"));
+    EXPECT_TRUE(harness.log().contains(" messages=2 "));
+    EXPECT_FALSE(files.exists(file(1, ".index.new")));
+  }
+}
+
+TEST(SegmentRecovery, ASecondDamageBeforeTheNextCheckpointLosesNoMessage) {
   FaultyFileSystem files;
   files.restore(small_disk());
-  ASSERT_TRUE(files.remove(file(1, ".index")).is_ok());
-  StoreHarness harness(files);
-  EXPECT_EQ(harness.recovery().code(), Code::kCorruption);
-  EXPECT_NE(harness.recovery().message().find(
-                file(1, ".index") + ": is damaged or missing: the acknowledgement state of 10 "),
-            std::string::npos)
-      << harness.recovery().message();
-  EXPECT_FALSE(files.exists(file(1, ".index")));  // a failed recovery must not write an index
+  const std::string path = file(1, ".index");
+  for (const std::uint32_t entries : {0u, 9u}) {
+    files.set_content(path, files.content(path).substr(0, IndexEntry::file_offset(entries)));
+    EXPECT_EQ(StoreHarness(files).all(kQueue), expected(1, 10));
+  }
+}
+
+TEST(SegmentRecovery, IgnoresTheFlagsInAnotherQueuesIndex) {
+  FaultyFileSystem files;
+  files.restore(small_disk());
+  {
+    StoreHarness harness(files);
+    ASSERT_TRUE(harness.put(QueueId{8}, {run_of(1, 10)}).is_ok());
+    ASSERT_TRUE(harness.checkpoint(LogIndex{6}).is_ok());
+  }
+  files.set_content("/data/shards/3/queues/a%2Fb-8/" + segment_file_name(Sequence{1}, ".index"),
+                    files.content(file(1, ".index")));
+  EXPECT_EQ(StoreHarness(files).all(QueueId{8}), expected(1, 10));
 }
 
 TEST(SegmentRecovery, InfersLostFlagsFromTheCheckpointsValidCount) {
@@ -206,8 +236,9 @@ TEST(SegmentRecovery, InfersLostFlagsFromTheCheckpointsValidCount) {
   }
   FaultyFileSystem files;
   with_lost(files, {2, 5});
-  StoreHarness harness(files);
-  EXPECT_EQ(harness.recovery().code(), Code::kCorruption);
+  auto redelivered = expected(1, 10);
+  redelivered.erase(redelivered.begin() + 3);  // message 4 is still known to be settled
+  EXPECT_EQ(StoreHarness(files).all(kQueue), redelivered);
 }
 
 TEST(SegmentRecovery, NoFlippedBitOfAnIndexChangesAnything) {

@@ -140,14 +140,6 @@ TEST_F(RefusedStart, BecauseACheckpointIsDamagedMissingOrFromAnotherShard) {
   expect_intact_after_undoing_the_damage();
 }
 
-TEST_F(RefusedStart, BecauseTheFlagsOfAnIndexAreUnrecoverable) {
-  const std::string path = "/data/shards/1/queues/-5/00000000000000000001.index";
-  ASSERT_TRUE(files_.exists(path));
-  ASSERT_TRUE(files_.remove(path).is_ok());
-  EXPECT_THAT(refused_start(files_).message(), HasSubstr(path));
-  expect_intact_after_undoing_the_damage();
-}
-
 TEST_F(RefusedStart, BecauseACopyOfSegmentsIsDamaged) {
   const std::string path = "/data/shards/1/queues/-5/00000000000000000001-1.data";
   files_.set_content(path, std::string(4096, 'x'));
