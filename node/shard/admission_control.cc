@@ -44,7 +44,9 @@ void AdmissionControl::check_disk(const storage::DiskStats& stats, TimePoint now
         human_bytes(free_disk_limit_));
   } else if (stats.wal_out_of_space) {
     out_of_space_ = true;
-    disk_reason_ = "disk: the write-ahead log cannot grow; free disk space or consume messages";
+    disk_reason_ =
+        fmt::format("disk: the write-ahead log cannot grow ({}); fix the cause or consume messages",
+                    stats.wal_problem);
   } else if (now < no_space_until_) {
     return;
   } else if (stats.wal_space_low) {

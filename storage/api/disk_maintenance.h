@@ -55,6 +55,7 @@ struct DiskStats {
   /// True if the WAL is nearly full. It then refuses publishes but still accepts acks.
   bool wal_space_low = false;
   bool wal_out_of_space = false;  // true if the WAL is nearly full and cannot create another file
+  std::string wal_problem = {};   // the system's reason for wal_out_of_space
   std::uint64_t quarantined = 0;  // damaged messages saved in the quarantine file
   GcStats gc;
   ScrubStats scrub;

@@ -402,6 +402,9 @@ DiskStats FileDiskDataCenter::stats() const {
   stats.wal_bytes_since_checkpoint = usage.written_bytes;
   stats.wal_space_low = usage.space_low;
   stats.wal_out_of_space = usage.space_low && !usage.space_problem.empty();
+  // Omit the path and operation, because clients see this text.
+  const std::size_t reason = usage.space_problem.rfind(": ");
+  stats.wal_problem = usage.space_problem.substr(reason == std::string::npos ? 0 : reason + 2);
   return stats;
 }
 

@@ -39,12 +39,19 @@ FileDescriptor::~FileDescriptor() {
   if (number_ >= 0) ::close(number_);
 }
 
+bool is_out_of_descriptors(int error_number) {
+  return error_number == EMFILE || error_number == ENFILE;
+}
+
 Status system_error(const std::string& path, const std::string& action, int error_number) {
   Code code = Code::kIoError;
   if (error_number == ENOSPC || error_number == EDQUOT) code = Code::kNoSpace;
   if (error_number == ENOENT) code = Code::kNotFound;
-  return Status(
-      code, fmt::format("{}: {}: {}", path, action, std::generic_category().message(error_number)));
+  const char* const hint = is_out_of_descriptors(error_number)
+                               ? "; raise the file descriptor limit (ulimit -n, LimitNOFILE)"
+                               : "";
+  return Status(code, fmt::format("{}: {}: {}{}", path, action,
+                                  std::generic_category().message(error_number), hint));
 }
 
 Result<std::size_t> PosixFile::read(std::uint64_t offset, char* to, std::size_t size) {

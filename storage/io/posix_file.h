@@ -27,6 +27,9 @@ class FileDescriptor {
   int number_;
 };
 
+/// Returns true if the errno means that the process or the system has no free file descriptor.
+bool is_out_of_descriptors(int error_number);
+
 /// Converts an errno to a status with the message "path: action: reason". The code is NO_SPACE for
 /// ENOSPC and EDQUOT, NOT_FOUND for ENOENT, and IO_ERROR otherwise.
 Status system_error(const std::string& path, const std::string& action, int error_number);

@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
 #include <climits>
 #include <cstdio>
 #include <cstring>
@@ -17,6 +18,7 @@
 #include <fstream>
 #include <sstream>
 #include <system_error>
+#include <thread>
 
 #include "storage/io/posix_file.h"
 
@@ -33,10 +35,11 @@ constexpr std::int64_t kSlowToRelease = 64 << 10;
 
 class PosixLock final : public FileLock {
  public:
-  explicit PosixLock(FileDescriptor descriptor) : descriptor_(std::move(descriptor)) {}
+  explicit PosixLock(std::shared_ptr<FileDescriptor> descriptor)
+      : descriptor_(std::move(descriptor)) {}
 
  private:
-  FileDescriptor descriptor_;  // closing the descriptor releases the flock
+  std::shared_ptr<FileDescriptor> descriptor_;  // closing the descriptor releases the flock
 };
 
 int flags_of(OpenMode mode) {
@@ -54,11 +57,26 @@ int flags_of(OpenMode mode) {
   return O_RDONLY;
 }
 
+/// Repeats `attempt`, which returns an errno or 0, if it is interrupted or lacks a descriptor. A
+/// flood of connections can take every descriptor for a moment.
+template <typename Attempt>
+void retry_briefly(const Attempt& attempt) {
+  constexpr std::chrono::milliseconds kBackoff{10};
+  constexpr int kMaxRetries = 25;
+  for (int retries = 0;;) {
+    const int error_number = attempt();
+    if (error_number == EINTR) continue;
+    if (!is_out_of_descriptors(error_number) || ++retries > kMaxRetries) return;
+    std::this_thread::sleep_for(kBackoff);
+  }
+}
+
 int open_retrying(const std::string& path, int flags) {
   int descriptor = -1;
-  do {
+  retry_briefly([&] {
     descriptor = ::open(path.c_str(), flags | O_CLOEXEC, kFilePermissions);
-  } while (descriptor < 0 && errno == EINTR);
+    return descriptor < 0 ? errno : 0;
+  });
   return descriptor;
 }
 
@@ -142,7 +160,7 @@ Status PosixFileSystem::link(const std::string& from, const std::string& to) {
 
 Status PosixFileSystem::remove(const std::string& path) {
   // Keeping the file open makes unlink fast, because the blocks are freed only on close.
-  FileDescriptor kept(open_retrying(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK));
+  FileDescriptor kept(::open(path.c_str(), O_CLOEXEC | O_WRONLY | O_NOFOLLOW | O_NONBLOCK));
   if (::unlink(path.c_str()) != 0) {
     return errno == ENOENT ? Status::ok() : system_error(path, "remove", errno);
   }
@@ -170,22 +188,41 @@ Status PosixFileSystem::make_directories(const std::string& path) {
 
 Status PosixFileSystem::sync_directory(const std::string& path) {
   const FileDescriptor descriptor(open_retrying(path, O_RDONLY | O_DIRECTORY));
-  if (descriptor.get() < 0) return system_error(path, "open the directory to sync it", errno);
+  if (descriptor.get() < 0) return sync_unopened(path, errno);
   if (::fsync(descriptor.get()) == 0) return Status::ok();
   return system_error(path, "sync the directory", errno);
 }
 
 Status PosixFileSystem::sync_all(const std::string& path) {
   const FileDescriptor descriptor(open_retrying(path, O_RDONLY));
-  if (descriptor.get() < 0) return system_error(path, "open to sync the file system", errno);
+  if (descriptor.get() < 0) return sync_unopened(path, errno);
   if (::syncfs(descriptor.get()) == 0) return Status::ok();
+  return system_error(path, "sync the file system", errno);
+}
+
+Status PosixFileSystem::sync_unopened(const std::string& path, int error_number) {
+  std::unique_lock guard(mutex_);
+  const std::shared_ptr<FileDescriptor> held = lock_file_.lock();
+  guard.unlock();
+  struct stat target {};
+  struct stat locked {};
+  if (!is_out_of_descriptors(error_number) || held == nullptr ||
+      ::stat(path.c_str(), &target) != 0 || ::fstat(held->get(), &locked) != 0 ||
+      target.st_dev != locked.st_dev) {
+    return system_error(path, "open the directory to sync it", error_number);
+  }
+  if (::syncfs(held->get()) == 0) return Status::ok();
   return system_error(path, "sync the file system", errno);
 }
 
 Result<std::vector<std::string>> PosixFileSystem::list(const std::string& path) {
   std::error_code error;
   std::vector<std::string> names;
-  std::filesystem::directory_iterator at(path, error);
+  std::filesystem::directory_iterator at;
+  retry_briefly([&] {
+    at = std::filesystem::directory_iterator(path, error);
+    return error.value();
+  });
   const std::filesystem::directory_iterator end;
   while (!error && at != end) {
     names.push_back(at->path().filename().string());
@@ -217,8 +254,12 @@ Result<std::unique_ptr<FileLock>> PosixFileSystem::lock(const std::string& path)
   do {
     result = ::flock(descriptor.get(), LOCK_EX | LOCK_NB);
   } while (result != 0 && errno == EINTR);
-  if (result == 0)
-    return std::unique_ptr<FileLock>(std::make_unique<PosixLock>(std::move(descriptor)));
+  if (result == 0) {
+    auto held = std::make_shared<FileDescriptor>(std::move(descriptor));
+    const std::lock_guard guard(mutex_);
+    lock_file_ = held;
+    return std::unique_ptr<FileLock>(std::make_unique<PosixLock>(std::move(held)));
+  }
   if (errno == EWOULDBLOCK) {
     return Status(Code::kResourceLocked,
                   fmt::format("{}: lock: {} holds it", path, lock_holder(descriptor.get())));

@@ -1,16 +1,20 @@
 #pragma once
 
 #include <memory>
+#include <mutex>
 #include <string>
 #include <vector>
 
 #include "storage/io/file_releaser.h"
 #include "storage/io/file_system.h"
+#include "storage/io/posix_file.h"
 
 namespace segue::storage {
 
 /// The real file system. Thread-safe. The space of a large deleted file is reclaimed
 /// asynchronously, at the latest when this object is destroyed.
+///
+/// If the process is out of file descriptors, calls wait briefly for one before they fail.
 class PosixFileSystem final : public FileSystem {
  public:
   Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override;
@@ -27,7 +31,13 @@ class PosixFileSystem final : public FileSystem {
   Result<std::unique_ptr<FileLock>> lock(const std::string& path) override;
 
  private:
+  /// Handles the failure to open `path` for a sync. A failed sync stops the process, so if only a
+  /// descriptor was lacking, this syncs the whole file system through the lock file instead.
+  Status sync_unopened(const std::string& path, int error_number);
+
   FileReleaser releaser_;
+  std::mutex mutex_;                         // guards lock_file_
+  std::weak_ptr<FileDescriptor> lock_file_;  // the latest lock, while it is held
 };
 
 /// Resolves symbolic links, "." and ".." in the existing part of `path`. Returns `path` on error.

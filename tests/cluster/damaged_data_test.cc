@@ -2,6 +2,9 @@
 
 #include "tests/cluster/damaged_data.h"
 #include "tests/fakes/eventually.h"
+#include "tests/fakes/sanitized.h"
+
+#include <sys/resource.h>
 
 namespace segue::client {
 namespace {
@@ -228,6 +231,25 @@ TEST_F(DamagedData, EmptiedIndexIsRebuiltAndItsRedeliveriesAreReported) {
   EXPECT_EQ(consume(kStored).size(), static_cast<std::size_t>(kStored));
   stop_node();
   EXPECT_EQ(check({cluster_.data_dir("n1")}).code, 0);
+}
+
+TEST_F(DamagedData, NodeOutOfDescriptorsNamesTheCauseAndLosesNothing) {
+  if (kSanitized) GTEST_SKIP() << "the sanitizers need descriptors themselves";
+  const pid_t node = cluster_.process("n1").pid();
+  rlimit before{};
+  ASSERT_EQ(::prlimit(node, RLIMIT_NOFILE, nullptr, &before), 0);
+  // The limit is not 0, because it also caps the number of descriptors that poll() accepts.
+  const rlimit exhausted{10, before.rlim_max};
+  ASSERT_EQ(::prlimit(node, RLIMIT_NOFILE, &exhausted, nullptr), 0);
+  ASSERT_TRUE(connection_->publisher()
+                  .publish_confirmed(Message::to_queue("q", stored_body(kStored)))
+                  .get());
+  ASSERT_TRUE(eventually([&] {
+    return node_log().find("Too many open files; raise") != std::string::npos;
+  })) << node_log();
+  ASSERT_EQ(::prlimit(node, RLIMIT_NOFILE, &before, nullptr), 0);
+  EXPECT_EQ(consume(kStored + 1).size(), static_cast<std::size_t>(kStored + 1));
+  stop_node();
 }
 
 }  // namespace

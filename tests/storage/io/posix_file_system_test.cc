@@ -1,5 +1,6 @@
 #include "storage/io/posix_file_system.h"
 #include "tests/fakes/process.h"
+#include "tests/fakes/sanitized.h"
 
 #include <fcntl.h>
 #include <gmock/gmock.h>
@@ -169,6 +170,19 @@ TEST_F(PosixFileSystemTest, ALockIsExclusiveUntilDestroyed) {
   EXPECT_THAT(second.message(), HasSubstr("process " + std::to_string(::getpid()) + ", "));
   first->reset();
   EXPECT_TRUE(files_.lock(in("lock")));
+}
+
+TEST_F(PosixFileSystemTest, SyncsWithoutAFreeDescriptorAndExplainsAFailedOpen) {
+  if (kSanitized) GTEST_SKIP() << "the sanitizers need descriptors themselves";
+  const auto lock = files_.lock(in("lock"));
+  rlimit before{};
+  ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &before), 0);
+  const rlimit none{0, before.rlim_max};
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &none), 0);
+  EXPECT_TRUE(files_.sync_directory(directory_));
+  EXPECT_THAT(files_.open(in("a"), OpenMode::kReadWrite).status().message(),
+              HasSubstr("Too many open files; raise the file descriptor limit"));
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &before), 0);
 }
 
 }  // namespace
