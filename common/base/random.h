@@ -1,11 +1,15 @@
 #pragma once
 
+#include <unistd.h>
+
 #include <cstdint>
 #include <random>
 
+#include "common/base/check.h"
+
 namespace segue {
 
-/// A source of non-cryptographic random numbers, used for ids and for backoff jitter.
+/// A source of random numbers, used for ids and for backoff jitter.
 class Random {
  public:
   virtual ~Random() = default;
@@ -15,18 +19,16 @@ class Random {
   std::uint64_t below(std::uint64_t bound) { return next_u64() % bound; }
 };
 
-/// A generator seeded by the operating system. Not thread-safe.
+/// Reads each number from the operating system. Generated queue names are secrets, so a client that
+/// has seen many of them must not be able to predict another.
 class SystemRandom final : public Random {
  public:
-  SystemRandom() {
-    std::random_device device;
-    std::seed_seq seed{device(), device(), device(), device()};
-    engine_.seed(seed);
+  std::uint64_t next_u64() override {
+    std::uint64_t value = 0;
+    const int result = ::getentropy(&value, sizeof(value));
+    SEGUE_CHECK(result == 0);
+    return value;
   }
-  std::uint64_t next_u64() override { return engine_(); }
-
- private:
-  std::mt19937_64 engine_;
 };
 
 /// A deterministic generator. Not thread-safe.
