@@ -247,6 +247,7 @@ void Router::on_tick() {
   components_->delivery.on_tick();
   components_->exclusive.on_tick();
   components_->usage.on_tick();
+  components_->lists.on_tick();
   components_->server.on_tick();
 }
 

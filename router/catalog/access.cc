@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <iterator>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -27,6 +28,25 @@ Status refused(std::string text) {
   return Status(Code::kAccessRefused, std::move(text));
 }
 
+bool has_right_on(const Users& users, const std::string& user, const std::string& vhost,
+                  std::string_view name) {
+  return users.may(user, vhost, Right::kRead, name) ||
+         users.may(user, vhost, Right::kWrite, name) ||
+         users.may(user, vhost, Right::kConfigure, name);
+}
+
+bool may_write_to_every_queue(const Users& users, const std::string& user,
+                              const std::string& vhost) {
+  return users.may(user, vhost, Right::kWrite, kDefaultExchange);
+}
+
+/// Returns true if the user's permission in the virtual host has a nonempty pattern.
+bool has_any_pattern(const Users& users, const std::string& user, const std::string& vhost) {
+  const v1::PermissionDefinition* const permission = users.find_permission(vhost, user);
+  return permission != nullptr && !(permission->configure().empty() &&
+                                    permission->write().empty() && permission->read().empty());
+}
+
 /// Runs a chain of permission checks for one user and virtual host, and keeps the first failure.
 class PermissionCheck {
  public:
@@ -46,8 +66,16 @@ class PermissionCheck {
   /// safe, because it already lets the user bind the queue to another exchange.
   PermissionCheck& publish(const std::string& to, const std::string& key) {
     const bool to_any =
-        !to.empty() || key.empty() || users_.may(user_, vhost_, Right::kWrite, kDefaultExchange);
+        !to.empty() || key.empty() || may_write_to_every_queue(users_, user_, vhost_);
     return to_any ? exchange(Right::kWrite, to) : queue(Right::kWrite, key);
+  }
+  /// These check that the user has any right on the object. The result does not reveal whether the
+  /// object exists.
+  Status inspect_queue(const std::string& name) const {
+    return may_write_to_every_queue(users_, user_, vhost_) ? Status() : inspect("queue", name);
+  }
+  Status inspect_exchange(const std::string& name) const {
+    return name.empty() ? Status() : inspect("exchange", name);
   }
   Status administrator(const char* action) const {
     if (users_.is_administrator(user_)) return {};
@@ -59,14 +87,21 @@ class PermissionCheck {
  private:
   PermissionCheck& check(Right right, const char* kind, const std::string& name) {
     if (!status_.is_ok() || users_.may(user_, vhost_, right, name)) return *this;
-    const std::string permission = right == Right::kConfigure ? "configure"
+    const char* const permission = right == Right::kConfigure ? "configure"
                                    : right == Right::kWrite   ? "write"
                                                               : "read";
-    status_ = refused(
+    status_ = missing(permission, kind, name);
+    return *this;
+  }
+  Status inspect(const char* kind, const std::string& name) const {
+    if (has_right_on(users_, user_, vhost_, name)) return {};
+    return missing("configure, write or read", kind, name);
+  }
+  Status missing(const char* permission, const char* kind, const std::string& name) const {
+    return refused(
         fmt::format("user {} has no {} permission for {} {} in virtual host {}; an administrator "
                     "can grant it (segue permission set)",
                     in_quotes(user_), permission, kind, in_quotes(name), in_quotes(vhost_)));
-    return *this;
   }
 
   const Users& users_;
@@ -83,14 +118,21 @@ std::optional<std::string> string_argument(const Arguments& arguments, std::stri
   return found->second.string_value();
 }
 
-/// Returns true if the message is addressed to a reply queue: an exclusive queue with a
-/// server-generated name. Publishing to it needs no permission, because its name cannot be guessed.
+/// Returns true for an exclusive queue with a generated name.
+bool has_secret_name(const CatalogState& catalog, const std::string& vhost,
+                     const std::string& name) {
+  if (!name.starts_with(kGeneratedNamePrefix)) return false;
+  const v1::QueueDefinition* const queue = catalog.find_queue(vhost, name);
+  return queue != nullptr && queue->exclusive();
+}
+
+/// Returns true if the message is addressed to a reply queue. Its secret name shows that the sender
+/// received a request. A queue with bindings is a subscription, which must not accept messages that
+/// bypass its exchanges.
 bool targets_reply_queue(const CatalogState& catalog, const std::string& vhost,
                          const v1::MessageHeader& header) {
-  if (!header.exchange().empty() || !header.routing_key().starts_with(kGeneratedNamePrefix))
-    return false;
-  const v1::QueueDefinition* const queue = catalog.find_queue(vhost, header.routing_key());
-  return queue != nullptr && queue->exclusive();
+  return header.exchange().empty() && has_secret_name(catalog, vhost, header.routing_key()) &&
+         catalog.bindings_to(vhost, header.routing_key()).empty();
 }
 
 template <typename BindingRequest>
@@ -138,12 +180,16 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
                                              const std::string& vhost,
                                              const v1::MessageHeader& header) {
   if (user.empty()) return nullptr;
-  Status status = PermissionCheck(catalog.users(), user, vhost)
-                      .publish(header.exchange(), header.routing_key())
-                      .status();
-  if (!status && targets_reply_queue(catalog, vhost, header)) status = {};
+  const Users& users = catalog.users();
+  Status status;
+  if (!targets_reply_queue(catalog, vhost, header) || !has_any_pattern(users, user, vhost)) {
+    status = PermissionCheck(users, user, vhost)
+                 .publish(header.exchange(), header.routing_key())
+                 .status();
+  }
   const std::string& claimed_user = header.properties().user_id();
-  if (status.is_ok() && !claimed_user.empty() && claimed_user != user) {
+  if (status.is_ok() && !claimed_user.empty() && claimed_user != user &&
+      !users.is_administrator(user)) {
     status = Status(Code::kPreconditionFailed,
                     fmt::format("the message's user_id is {}, but the publisher is logged in as "
                                 "{}; correct or omit user_id",
@@ -155,14 +201,62 @@ std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const 
   return refusal;
 }
 
+bool remove_untrusted_deaths(const Users& users, const std::string& user, const std::string& vhost,
+                             v1::MessageHeader& header) {
+  if (user.empty() || header.properties().headers().empty()) return false;
+  auto& fields = *header.mutable_properties()->mutable_headers();
+  const std::size_t before = fields.size();
+  for (auto field = fields.begin(); field != fields.end();) {
+    const std::string_view name = field->first;
+    // x-death also holds routing keys, which can lead to any queue.
+    const bool untrusted =
+        name == "x-death" || ((name == "x-first-death-queue" || name == "x-last-death-queue") &&
+                              !users.may(user, vhost, Right::kWrite, field->second.string_value()));
+    if (untrusted && may_write_to_every_queue(users, user, vhost)) return false;
+    field = untrusted ? fields.erase(field) : std::next(field);
+  }
+  return fields.size() < before;
+}
+
+Status check_read_access(const Users& users, const std::string& user,
+                         const v1::QueueDefinition& queue) {
+  if (user.empty()) return {};
+  return PermissionCheck(users, user, queue.vhost()).queue(Right::kRead, queue.name()).status();
+}
+
+bool Visibility::everything() const {
+  return user_.empty() || catalog_.users().is_administrator(user_);
+}
+
+bool Visibility::queue(const std::string& name) const {
+  if (everything()) return true;
+  return !has_secret_name(catalog_, vhost_, name) &&
+         (has_right_on(catalog_.users(), user_, vhost_, name) ||
+          may_write_to_every_queue(catalog_.users(), user_, vhost_));
+}
+
+bool Visibility::exchange(const std::string& name) const {
+  return everything() || has_right_on(catalog_.users(), user_, vhost_, name);
+}
+
+bool Visibility::vhost(const std::string& name) const {
+  return everything() || catalog_.users().may_enter(user_, name);
+}
+
+bool Visibility::policies() const {
+  return everything() || has_any_pattern(catalog_.users(), user_, vhost_);
+}
+
 Status check_request(const Users& users, const std::string& user, const std::string& vhost,
                      const v1::Request& request) {
   if (user.empty()) return {};
+  // A session stays open briefly after its user has lost access.
+  SEGUE_RETURN_IF_ERROR(check_vhost_access(users, user, vhost));
   PermissionCheck rights(users, user, vhost);
   switch (request.operation_case()) {
     case v1::Request::kExchangeDeclare: {
       const v1::ExchangeDeclare& declare = request.exchange_declare();
-      if (declare.passive()) return {};
+      if (declare.passive()) return rights.inspect_exchange(declare.name());
       rights.exchange(Right::kConfigure, declare.name());
       // Setting an alternate exchange needs read permission on the declared exchange and write
       // permission on the alternate.
@@ -175,7 +269,7 @@ Status check_request(const Users& users, const std::string& user, const std::str
       return rights.exchange(Right::kConfigure, request.exchange_delete().name()).status();
     case v1::Request::kQueueDeclare: {
       const v1::QueueDeclare& declare = request.queue_declare();
-      if (declare.passive()) return {};
+      if (declare.passive()) return rights.inspect_queue(declare.name());
       rights.queue(Right::kConfigure, declare.name());
       if (const auto dead_letters =
               string_argument(declare.arguments(), kDeadLetterExchange.name)) {
@@ -216,23 +310,32 @@ Status check_request(const Users& users, const std::string& user, const std::str
       return rights.administrator("managing users and permissions");
     case v1::Request::kNodeBackup:
       return rights.administrator("backing up a node");
-    case v1::Request::kCollectGarbage:
-      if (request.collect_garbage().action() == v1::CollectGarbage::ACTION_STATUS) return {};
-      return rights.administrator("controlling garbage collection");
+    case v1::Request::kCollectGarbage: {
+      const v1::CollectGarbage& collect = request.collect_garbage();
+      if (collect.action() != v1::CollectGarbage::ACTION_STATUS) {
+        return rights.administrator("controlling garbage collection");
+      }
+      return collect.queue().empty() ? Status() : rights.inspect_queue(collect.queue());
+    }
     case v1::Request::kQueueStatus:
+      return rights.inspect_queue(request.queue_status().name());
+    case v1::Request::kListSegments:
+      return rights.inspect_queue(request.list_segments().queue());
+    // These affect only the session's own consumers.
     case v1::Request::kCancel:
     case v1::Request::kQos:
+    // These return only the objects that Visibility allows.
     case v1::Request::kListQueues:
     case v1::Request::kListExchanges:
     case v1::Request::kListBindings:
-    case v1::Request::kClusterStatus:
-    case v1::Request::kListSegments:
     case v1::Request::kListPolicies:
     case v1::Request::kListVhosts:
+    // Health checks need the cluster's status, which names no user's objects.
+    case v1::Request::kClusterStatus:
     case v1::Request::OPERATION_NOT_SET:
       return {};
   }
-  return {};
+  return rights.administrator("this operation");
 }
 
 }  // namespace segue::router

@@ -25,10 +25,39 @@ Status check_request(const Users& users, const std::string& user, const std::str
 /// Checks that the user may publish a message with this header. Returns null if so. Otherwise
 /// returns the error in Route::status.
 ///
-/// Publishing to a reply queue needs no permission. A user_id that names another user fails with
-/// PRECONDITION_FAILED.
+/// Publishing to a reply queue needs no permission on that queue. A user_id that names another user
+/// fails with PRECONDITION_FAILED, except for administrators, who move and import such messages.
 std::shared_ptr<const Route> publish_refusal(const CatalogState& catalog, const std::string& user,
                                              const std::string& vhost,
                                              const v1::MessageHeader& header);
+/// Removes the dead-letter headers that could make `segue move` send the message to a queue to
+/// which its publisher may not write. Returns true if it removed any.
+bool remove_untrusted_deaths(const Users& users, const std::string& user, const std::string& vhost,
+                             v1::MessageHeader& header);
+/// Checks that the user may receive and settle the queue's messages.
+Status check_read_access(const Users& users, const std::string& user,
+                         const v1::QueueDefinition& queue);
+
+/// Decides which names may be revealed to a user. The arguments must outlive this object.
+class Visibility {
+ public:
+  Visibility(const CatalogState& catalog, const std::string& user, const std::string& vhost)
+      : catalog_(catalog), user_(user), vhost_(vhost) {}
+
+  /// Returns true for administrators and anonymous sessions.
+  bool everything() const;
+  /// Returns true if the user has any right on the queue. Exclusive queues with generated names are
+  /// hidden regardless of permissions, because knowing such a name is enough to send a reply.
+  bool queue(const std::string& name) const;
+  bool exchange(const std::string& name) const;
+  bool vhost(const std::string& name) const;
+  /// Returns true if the user has rights on objects to which policies could apply.
+  bool policies() const;
+
+ private:
+  const CatalogState& catalog_;
+  const std::string& user_;
+  const std::string& vhost_;
+};
 
 }  // namespace segue::router

@@ -77,6 +77,7 @@ void CatalogView::on_change(const v1::CatalogChange& change) {
       break;
     case v1::CatalogChange::kUserSet:
     case v1::CatalogChange::kUserDeleted:
+    case v1::CatalogChange::kPermissionSet:
     case v1::CatalogChange::kPermissionDeleted:
       if (observer_ != nullptr) observer_->on_users_changed();
       break;

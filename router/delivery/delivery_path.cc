@@ -7,6 +7,7 @@
 
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
+#include "router/catalog/access.h"
 
 namespace segue::router {
 
@@ -317,6 +318,30 @@ void DeliveryPath::end_session(Session& session) {
     unsubscribe(*subscription.node, subscription.id, true);
   }
   sessions_consumers_.erase(session.id());
+}
+
+void DeliveryPath::recheck_access(Session& session) {
+  const SessionConsumers* state = consumers_of(session);
+  if (state == nullptr) return;
+  const auto check = [&](QueueId id) {
+    const v1::QueueDefinition* queue = catalog_.state().find_queue(id);
+    if (queue == nullptr || queue->name() == session.reply_queue().name) return Status::ok();
+    return check_read_access(catalog_.state().users(), session.user(), *queue);
+  };
+  for (auto next = state->by_number.begin(); next != state->by_number.end();) {
+    // Advance first, because ended() erases the entry.
+    const Consumer& consumer = *find((next++)->second);
+    const Status allowed = check(consumer.queue);
+    if (allowed) continue;
+    unsubscribe(*consumer.node, consumer.id, true);
+    ended(consumer.id, make_error(allowed, catalog_.queue_name(consumer.queue)));
+  }
+  if (state->gets.unsettled() == 0 && state->gets.pending_requests.empty()) return;
+  // The protocol has no frame that withdraws a message fetched with Get.
+  for (const auto& [queue, subscription] : state->gets.subscriptions()) {
+    const Status allowed = check(queue);
+    if (!allowed) return session.close(allowed.code(), allowed.message());
+  }
 }
 
 void DeliveryPath::on_queue_deleted(QueueId queue) {

@@ -44,6 +44,9 @@ class DeliveryPath {
   void on_settle(Session& session, const v1::Settle& settle);
   void on_received(Session& session, const v1::Received& received);
   void end_session(Session& session);
+  /// Takes back the messages of queues that the session's user may no longer read. Cancels
+  /// consumers of those queues, and closes a session that may hold such messages from Get requests.
+  void recheck_access(Session& session);
 
   // ---- node events
 

@@ -13,7 +13,7 @@
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
 #include "router/publish/property_checks.h"
-#include "router/publish/reply_to.h"
+#include "router/publish/replace_headers.h"
 
 namespace segue::router {
 
@@ -43,6 +43,18 @@ std::uint32_t shard_count(const Route& route) {
     if (i == 0 || route.targets[i].shard != route.targets[i - 1].shard) ++count;
   }
   return count;
+}
+
+/// Removes the names of the queues that the publisher may not see from a rejection.
+void hide_queue_names(const Visibility& visible, v1::Rejected& rejected) {
+  auto& queues = *rejected.mutable_queues();
+  if (queues.empty()) return;
+  const auto hidden = [&](const std::string& name) { return !visible.queue(name); };
+  queues.erase(std::remove_if(queues.begin(), queues.end(), hidden), queues.end());
+  v1::Error& error = *rejected.mutable_error();
+  if (error.entity().empty() || !hidden(error.entity())) return;
+  error.clear_entity();
+  error.set_text("a queue that this user cannot list refused the message; ask an administrator");
 }
 
 std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
@@ -101,7 +113,7 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
 bool PublishPath::read_headers(Incoming& incoming) {
   const auto& headers = incoming.batch->distinct_headers();
   incoming.headers.resize(headers.size());
-  std::vector<std::size_t> reply_headers;  // headers whose reply_to is amq.reply-to
+  std::map<std::size_t, std::string> replacements;
   for (std::size_t i = 0; i < headers.size(); ++i) {
     if (!parse_header(headers[i], parsed_header_)) {
       incoming.session.close(Code::kFrameError,
@@ -115,8 +127,14 @@ bool PublishPath::read_headers(Incoming& incoming) {
     header.too_large = headers[i].size() > kMaxHeaderBytes;
     header.exchange = parsed_header_.exchange();
     header.bad_property = bad_property(parsed_header_.properties()).has_value();
-    if (is_reply_queue(parsed_header_.properties().reply_to())) reply_headers.push_back(i);
-    header.route = catalog_.route(incoming.session.identity().vhost, header.exchange,
+    const std::string& vhost = incoming.session.identity().vhost;
+    header.route =
+        publish_refusal(catalog_.state(), incoming.session.user(), vhost, parsed_header_);
+    if (header.route != nullptr) continue;
+    if (rewrite_header(incoming.session, header)) {
+      replacements[i] = parsed_header_.SerializeAsString();
+    }
+    header.route = catalog_.route(vhost, header.exchange,
                                   {parsed_header_.routing_key(), parsed_header_.properties()});
     // The router may lack queues and bindings until it has received the leader's catalog. Until
     // then, accept only messages sent through the default exchange to a known queue.
@@ -127,34 +145,27 @@ bool PublishPath::read_headers(Incoming& incoming) {
       header.route = std::move(unknown);
       continue;
     }
-    const std::string& vhost = incoming.session.identity().vhost;
-    if (auto refusal =
-            publish_refusal(catalog_.state(), incoming.session.user(), vhost, parsed_header_)) {
-      header.route = std::move(refusal);
-      continue;
-    }
     if (usage_ == nullptr || header.route->targets.empty()) continue;
     auto full = usage_->refusal(vhost);
     if (full != nullptr) header.route = std::move(full);
   }
-  return reply_headers.empty() || rewrite_reply_to(incoming, reply_headers);
-}
-
-// Replaces amq.reply-to in `headers` with the name of the session's reply queue. On failure, closes
-// the session and returns false.
-bool PublishPath::rewrite_reply_to(Incoming& incoming, const std::vector<std::size_t>& headers) {
-  const std::string& name = incoming.session.reply_queue().name;
-  if (name.empty()) {
-    for (const std::size_t i : headers) incoming.headers[i].no_reply_queue = true;
-    return true;
-  }
-  auto rewritten = with_reply_to(*incoming.batch, headers, name);
+  if (replacements.empty()) return true;
+  auto rewritten = replace_headers(*incoming.batch, std::move(replacements));
   if (rewritten) {
     incoming.batch = *std::move(rewritten);
     return true;
   }
   incoming.session.close(rewritten.status().code(), rewritten.status().message());
   return false;
+}
+
+bool PublishPath::rewrite_header(Session& session, Header& header) {
+  const bool removed = remove_untrusted_deaths(catalog_.state().users(), session.user(),
+                                               session.identity().vhost, parsed_header_);
+  if (!is_reply_queue(parsed_header_.properties().reply_to())) return removed;
+  header.no_reply_queue = session.reply_queue().name.empty();
+  parsed_header_.mutable_properties()->set_reply_to(session.reply_queue().name);
+  return true;
 }
 
 bool PublishPath::is_uniform(const Incoming& incoming) const {
@@ -488,6 +499,9 @@ void PublishPath::flush(Session& session) {
   if (!ledger.has_results()) return;
   v1::RouterFrame frame;
   ledger.take_results(*frame.mutable_confirm());
+  for (v1::Rejected& rejected : *frame.mutable_confirm()->mutable_rejected()) {
+    hide_queue_names({catalog_.state(), session.user(), session.identity().vhost}, rejected);
+  }
   if (session.ended()) {
     session.send_before_close(frame);
   } else {

@@ -84,7 +84,8 @@ class PublishPath final : private InflightPublishes::Listener {
   void on_resumed(SessionId session, ShardId shard) override;
 
   bool read_headers(Incoming& incoming);
-  static bool rewrite_reply_to(Incoming& incoming, const std::vector<std::size_t>& headers);
+  /// Edits parsed_header_ for storage. Returns true if it changed.
+  bool rewrite_header(Session& session, Header& header);
   bool is_uniform(const Incoming& incoming) const;
   void publish_uniform(Incoming& incoming);
   void publish_mixed(Incoming& incoming);

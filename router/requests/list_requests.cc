@@ -15,26 +15,92 @@ constexpr std::size_t kMaxPage = 1000;
 constexpr std::size_t kMaxPageBytes = 4 << 20;
 constexpr std::size_t kMaxConcurrentPages = 4;
 
-std::size_t page_limit(std::uint32_t requested) {
-  return requested == 0 ? kMaxPage : std::min<std::size_t>(requested, kMaxPage);
+// The number of objects examined in one step. The extra one shows whether a full page is the last.
+constexpr std::size_t kSearchStep = kMaxPage + 1;
+constexpr int kSearchStepsPerTick = 16;
+
+/// Calls `add`, which returns the entry's size, for the objects that are `shown` until the page is
+/// full. Returns true if more objects may follow.
+template <typename Object, typename Shown, typename Add>
+bool fill_page(const std::vector<const Object*>& found, std::uint32_t limit, Shown shown, Add add) {
+  std::size_t room = limit == 0 ? kMaxPage : std::min<std::size_t>(limit, kMaxPage);
+  std::size_t bytes = 0;
+  for (const Object* object : found) {
+    if (!shown(*object)) continue;
+    if (room == 0 || bytes > kMaxPageBytes) return true;
+    bytes += add(*object);
+    --room;
+  }
+  return found.size() == kSearchStep;
+}
+
+/// Returns the next bindings that may match the request's filters.
+std::vector<const v1::BindingDefinition*> candidate_bindings(const CatalogState& state,
+                                                             const std::string& vhost,
+                                                             const v1::ListBindings& request) {
+  if (request.exchange().empty() && request.queue().empty() && request.to_exchange().empty()) {
+    return state.list_bindings(request.after_number(), kSearchStep);
+  }
+  const auto numbers = !request.queue().empty() ? state.bindings_to(vhost, request.queue())
+                       : !request.to_exchange().empty()
+                           ? state.bindings_to_exchange(vhost, request.to_exchange())
+                           : state.bindings_from(vhost, request.exchange());
+  std::vector<const v1::BindingDefinition*> found;
+  for (const std::uint64_t number : numbers) {
+    if (number > request.after_number()) found.push_back(state.find_binding(number));
+    if (found.size() == kSearchStep) break;
+  }
+  return found;
 }
 
 }  // namespace
 
+Visibility ListRequests::visibility(const RequestContext& context) const {
+  return {lookup_.catalog().state(), sessions_.find(context.session())->user(), context.vhost()};
+}
+
+bool ListRequests::shows_queue(const RequestContext& context, const std::string& name) const {
+  if (visibility(context).queue(name)) return true;
+  if (!name.starts_with(kGeneratedNamePrefix)) return false;
+  // A generated name is no secret to the session that owns the queue.
+  const auto queue = lookup_.usable(context, name);
+  return queue.is_ok() && queue.value()->exclusive();
+}
+
+void ListRequests::on_tick() {
+  std::erase_if(searches_, [&](const auto& search) { return !sessions_.contains(search.first); });
+  for (int step = 0; step < kSearchStepsPerTick && !searches_.empty(); ++step) {
+    auto next = searches_.upper_bound(last_searcher_);
+    if (next == searches_.end()) next = searches_.begin();
+    last_searcher_ = next->first;
+    searches_.extract(next).mapped()();
+  }
+}
+
 void ListRequests::queues(const RequestContext& context, const v1::ListQueues& request) {
-  const CatalogState& state = lookup_.catalog().state();
-  const std::size_t limit = page_limit(request.limit());
-  const auto found = state.list_queues(context.vhost(), request.after(), limit + 1);
+  // The point at which a step ends reveals how many hidden queues follow its start. A step never
+  // starts at a guessed generated name, or a client could find a reply queue's name by bisection.
+  const bool guessed =
+      request.after().starts_with(kGeneratedNamePrefix) &&
+      lookup_.catalog().state().find_queue(context.vhost(), request.after()) == nullptr;
+  search_queues(context, request, guessed ? std::string(kGeneratedNamePrefix) : request.after());
+}
+
+void ListRequests::search_queues(const RequestContext& context, const v1::ListQueues& request,
+                                 const std::string& position) {
+  const auto found = lookup_.catalog().state().list_queues(context.vhost(), position, kSearchStep);
   auto page = std::make_shared<PendingPage>(PendingPage{context, {}, 0});
-  std::size_t bytes = 0;
-  for (const v1::QueueDefinition* queue : found) {
-    if (static_cast<std::size_t>(page->list.queues_size()) == limit || bytes > kMaxPageBytes) {
-      page->list.set_more(true);
-      break;
-    }
-    v1::QueueDescription& description = *page->list.add_queues();
-    description = lookup_.describe(*queue);
-    bytes += description.ByteSizeLong();
+  const auto shown = [&](const v1::QueueDefinition& queue) {
+    return queue.name() > request.after() && shows_queue(context, queue.name());
+  };
+  page->list.set_more(fill_page(found, request.limit(), shown, [&](const auto& queue) {
+    return (*page->list.add_queues() = lookup_.describe(queue)).ByteSizeLong();
+  }));
+  if (page->list.more() && page->list.queues().empty()) {
+    searches_.emplace(context.session(), [this, context, request, last = found.back()->name()] {
+      search_queues(context, request, last);
+    });
+    return;
   }
   if (request.names_only() || page->list.queues().empty()) {
     v1::Reply reply;
@@ -90,43 +156,43 @@ void ListRequests::finish_one(const std::shared_ptr<PendingPage>& page) {
 
 void ListRequests::exchanges(const RequestContext& context, const v1::ListExchanges& request) {
   const CatalogState& state = lookup_.catalog().state();
-  const std::size_t limit = page_limit(request.limit());
+  const auto found = state.list_exchanges(context.vhost(), request.after(), kSearchStep);
+  const auto shown = [visible = visibility(context)](const auto& exchange) {
+    return visible.exchange(exchange.name());
+  };
   v1::Reply reply;
   v1::ListExchangesOk& list = *reply.mutable_list_exchanges_ok();
-  for (const auto* exchange : state.list_exchanges(context.vhost(), request.after(), limit + 1)) {
-    if (static_cast<std::size_t>(list.exchanges_size()) == limit) {
-      list.set_more(true);
-      break;
-    }
+  list.set_more(fill_page(found, request.limit(), shown, [&](const auto& exchange) {
     v1::ExchangeDescription& description = *list.add_exchanges();
-    description.set_name(exchange->name());
-    description.set_type(exchange->type());
-    description.set_durable(exchange->durable());
-    description.set_auto_delete(exchange->auto_delete());
-    description.set_internal(exchange->internal());
-    description.set_bindings(state.bindings_from(exchange->vhost(), exchange->name()).size());
-    *description.mutable_arguments() = exchange->arguments();
-  }
-  context.reply(std::move(reply));
+    description.set_name(exchange.name());
+    description.set_type(exchange.type());
+    description.set_durable(exchange.durable());
+    description.set_auto_delete(exchange.auto_delete());
+    description.set_internal(exchange.internal());
+    description.set_bindings(state.bindings_from(exchange.vhost(), exchange.name()).size());
+    *description.mutable_arguments() = exchange.arguments();
+    return description.ByteSizeLong();
+  }));
+  if (!list.more() || !list.exchanges().empty()) return context.reply(std::move(reply));
+  v1::ListExchanges rest = request;
+  rest.set_after(found.back()->name());
+  searches_.emplace(context.session(), [this, context, rest] { exchanges(context, rest); });
 }
 
 void ListRequests::bindings(const RequestContext& context, const v1::ListBindings& request) {
-  const CatalogState& state = lookup_.catalog().state();
-  const std::size_t limit = page_limit(request.limit());
+  const auto found = candidate_bindings(lookup_.catalog().state(), context.vhost(), request);
+  const Visibility visible = visibility(context);
+  const auto shown = [&](const v1::BindingDefinition& binding) {
+    return binding.vhost() == context.vhost() &&
+           (request.exchange().empty() || binding.exchange() == request.exchange()) &&
+           (request.to_exchange().empty() || binding.to_exchange() == request.to_exchange()) &&
+           visible.exchange(binding.exchange()) &&
+           (binding.queue().empty() ? visible.exchange(binding.to_exchange())
+                                    : shows_queue(context, binding.queue()));
+  };
   v1::Reply reply;
   v1::ListBindingsOk& list = *reply.mutable_list_bindings_ok();
-  std::size_t bytes = 0;
-  const auto add = [&](const v1::BindingDefinition& binding) {
-    if (binding.vhost() != context.vhost()) return true;
-    if (!request.exchange().empty() && binding.exchange() != request.exchange()) return true;
-    if (!request.queue().empty() && binding.queue() != request.queue()) return true;
-    if (!request.to_exchange().empty() && binding.to_exchange() != request.to_exchange()) {
-      return true;
-    }
-    if (static_cast<std::size_t>(list.bindings_size()) == limit || bytes > kMaxPageBytes) {
-      list.set_more(true);
-      return false;
-    }
+  list.set_more(fill_page(found, request.limit(), shown, [&](const auto& binding) {
     v1::BindingDescription& description = *list.add_bindings();
     description.set_exchange(binding.exchange());
     description.set_queue(binding.queue());
@@ -134,64 +200,48 @@ void ListRequests::bindings(const RequestContext& context, const v1::ListBinding
     description.set_routing_key(binding.routing_key());
     description.set_number(binding.number());
     *description.mutable_arguments() = binding.arguments();
-    bytes += description.ByteSizeLong();
-    return true;
-  };
-  if (!request.exchange().empty() || !request.queue().empty() || !request.to_exchange().empty()) {
-    const auto numbers = !request.queue().empty()
-                             ? state.bindings_to(context.vhost(), request.queue())
-                         : !request.to_exchange().empty()
-                             ? state.bindings_to_exchange(context.vhost(), request.to_exchange())
-                             : state.bindings_from(context.vhost(), request.exchange());
-    for (const std::uint64_t number : numbers) {
-      if (number > request.after_number() && !add(*state.find_binding(number))) break;
-    }
-    return context.reply(std::move(reply));
-  }
-  std::uint64_t after = request.after_number();
-  for (bool more = true; more;) {
-    const auto found = state.list_bindings(after, kMaxPage);
-    for (const v1::BindingDefinition* binding : found) {
-      after = binding->number();
-      if (!(more = add(*binding))) break;
-    }
-    more = more && found.size() == kMaxPage;
-  }
-  context.reply(std::move(reply));
+    return description.ByteSizeLong();
+  }));
+  if (!list.more() || !list.bindings().empty()) return context.reply(std::move(reply));
+  v1::ListBindings rest = request;
+  rest.set_after_number(found.back()->number());
+  searches_.emplace(context.session(), [this, context, rest] { bindings(context, rest); });
 }
 
 void ListRequests::policies(const RequestContext& context, const v1::ListPolicies& request) {
-  const std::size_t limit = page_limit(request.limit());
   v1::Reply reply;
   v1::ListPoliciesOk& list = *reply.mutable_list_policies_ok();
-  std::size_t bytes = 0;
-  for (const auto* policy :
-       lookup_.catalog().state().policies().list(context.vhost(), request.after(), limit + 1)) {
-    if (static_cast<std::size_t>(list.policies_size()) == limit || bytes > kMaxPageBytes) {
-      list.set_more(true);
-      break;
-    }
-    *list.add_policies() = *policy;
-    bytes += policy->ByteSizeLong();
-  }
+  if (!visibility(context).policies()) return context.reply(std::move(reply));
+  const auto found =
+      lookup_.catalog().state().policies().list(context.vhost(), request.after(), kSearchStep);
+  const auto all = [](const auto&) { return true; };
+  list.set_more(fill_page(found, request.limit(), all, [&](const auto& policy) {
+    return (*list.add_policies() = policy).ByteSizeLong();
+  }));
   context.reply(std::move(reply));
 }
 
 void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& request) {
   const CatalogState& state = lookup_.catalog().state();
-  const std::size_t limit = page_limit(request.limit());
+  const auto found = state.list_vhosts(request.after(), kSearchStep);
+  const auto shown = [visible = visibility(context)](const auto& vhost) {
+    return visible.vhost(vhost.name());
+  };
   auto list = std::make_shared<v1::ListVhostsOk>();
   std::vector<std::string> names;
-  for (const v1::VhostDefinition* vhost : state.list_vhosts(request.after(), limit + 1)) {
-    if (names.size() == limit) {
-      list->set_more(true);
-      break;
-    }
+  list->set_more(fill_page(found, request.limit(), shown, [&](const auto& vhost) {
     v1::VhostDescription& description = *list->add_vhosts();
-    *description.mutable_definition() = *vhost;
-    description.set_queues(state.queue_count(vhost->name()));
-    description.set_sessions(sessions_.size(vhost->name()));
-    names.push_back(vhost->name());
+    *description.mutable_definition() = vhost;
+    description.set_queues(state.queue_count(vhost.name()));
+    description.set_sessions(sessions_.size(vhost.name()));
+    names.push_back(vhost.name());
+    return description.ByteSizeLong();
+  }));
+  if (list->more() && names.empty()) {
+    v1::ListVhosts rest = request;
+    rest.set_after(found.back()->name());
+    searches_.emplace(context.session(), [this, context, rest] { vhosts(context, rest); });
+    return;
   }
   usage_.measure(names, [list, context](const std::vector<std::uint64_t>& bytes) {
     v1::Reply reply;
@@ -205,22 +255,18 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
 
 void ListRequests::users(const RequestContext& context, const v1::ListUsers& request) {
   const Users& users = lookup_.catalog().state().users();
-  const std::size_t limit = page_limit(request.limit());
+  const auto found = users.list(request.after(), kSearchStep);
+  const auto all = [](const auto&) { return true; };
   v1::Reply reply;
   v1::ListUsersOk& list = *reply.mutable_list_users_ok();
-  std::size_t bytes = 0;
-  for (const v1::UserDefinition* user : users.list(request.after(), limit + 1)) {
-    if (static_cast<std::size_t>(list.users_size()) == limit || bytes > kMaxPageBytes) {
-      list.set_more(true);
-      break;
-    }
+  list.set_more(fill_page(found, request.limit(), all, [&](const auto& user) {
     v1::UserDescription& description = *list.add_users();
-    *description.mutable_definition() = *user;
-    for (const v1::PermissionDefinition* permission : users.permissions_of(user->name())) {
+    *description.mutable_definition() = user;
+    for (const v1::PermissionDefinition* permission : users.permissions_of(user.name())) {
       *description.add_permissions() = *permission;
     }
-    bytes += description.ByteSizeLong();
-  }
+    return description.ByteSizeLong();
+  }));
   context.reply(std::move(reply));
 }
 

@@ -3,8 +3,11 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
+#include <string>
 
+#include "router/catalog/access.h"
 #include "router/catalog/queue_lookup.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/nodes/node_requests.h"
@@ -16,10 +19,14 @@ namespace segue::router {
 /// Serves paginated lists of queues, exchanges, bindings, policies, virtual hosts and users. The
 /// message counts for a page of queues are fetched from the nodes in parallel, for a limited number
 /// of pages at a time. Not thread-safe.
+///
+/// A list omits the objects that the user may not see. A page can therefore be short, but only the
+/// last can be empty, because clients continue after a page's last entry. The search for a visible
+/// object proceeds in bounded steps.
 class ListRequests {
  public:
   ListRequests(const QueueLookup& lookup, NodeRequests& nodes, VhostUsage& usage,
-               const SessionTable& sessions)
+               SessionTable& sessions)
       : lookup_(lookup), nodes_(nodes), usage_(usage), sessions_(sessions) {}
 
   void queues(const RequestContext& context, const v1::ListQueues& request);
@@ -28,6 +35,8 @@ class ListRequests {
   void policies(const RequestContext& context, const v1::ListPolicies& request);
   void vhosts(const RequestContext& context, const v1::ListVhosts& request);
   void users(const RequestContext& context, const v1::ListUsers& request);
+  /// Continues some of the unfinished searches, round-robin by session.
+  void on_tick();
 
  private:
   /// A page of queues that is waiting for message counts from the nodes.
@@ -37,13 +46,21 @@ class ListRequests {
     std::size_t pending = 0;
   };
 
+  /// Requires that the request's session still exists.
+  Visibility visibility(const RequestContext& context) const;
+  bool shows_queue(const RequestContext& context, const std::string& name) const;
+  /// Searches the queues after `position`, which can differ from the client's cursor.
+  void search_queues(const RequestContext& context, const v1::ListQueues& request,
+                     const std::string& position);
   void fetch_counts(const std::shared_ptr<PendingPage>& page);
   void finish_one(const std::shared_ptr<PendingPage>& page);
 
   const QueueLookup& lookup_;
   NodeRequests& nodes_;
   VhostUsage& usage_;
-  const SessionTable& sessions_;
+  SessionTable& sessions_;
+  std::multimap<SessionId, std::function<void()>> searches_;
+  SessionId last_searcher_;
   std::size_t running_ = 0;
   std::deque<std::shared_ptr<PendingPage>> waiting_;
 };

@@ -5,7 +5,6 @@
 #include "common/protocol/reply_queue.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
-#include "router/publish/reply_to.h"
 
 namespace segue::router {
 

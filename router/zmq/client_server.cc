@@ -376,8 +376,10 @@ void ClientServer::recheck_access() {
                            "has users; reconnect and log in");
     }
     if (session.provisional_login()) return session.set_user("", !catalog_.complete());
+    paths_.delivery.recheck_access(session);
     const Status status = check_vhost_access(users, session.user(), session.identity().vhost);
     if (status) return session.revocation().reset();
+    if (session.revocation()) return;
     // Let pending requests finish, so that users who delete themselves still get the reply.
     session.revocation() = Session::Revocation{status, time_.now + kRevocationGracePeriod};
     close_if_revoked(session);

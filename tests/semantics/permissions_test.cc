@@ -31,6 +31,20 @@ class Permissions : public ToolSemantics {
     options.password = password;
     return Connection::open(options);
   }
+  /// Creates a user with the permission and logs in.
+  Connection session_with(const std::string& name, const Permission& permission) {
+    user(name, {.password = name});
+    grant(name, permission);
+    return log_in(name, name).value();
+  }
+  /// Runs a shell script in which "$0" is the segue tool, logged in as the administrator.
+  CommandResult administer(const std::string& script) {
+    Process shell(
+        "/bin/sh", {"-c", script, SEGUE_BIN_DIR "/segue"},
+        {"SEGUE_ROUTER=" + cluster().endpoint("r1"), "SEGUE_USER=ann", "SEGUE_PASSWORD=a"});
+    const auto code = shell.wait(kLong);
+    return {code, shell.stdout_text(), shell.stderr_text()};
+  }
   /// Publishes `message`. Returns the rejection code, or nullopt if it was confirmed.
   static std::optional<ErrorCode> publish_error(Connection& connection, Message message) {
     const auto settled = connection.publisher().publish_confirmed(std::move(message)).get();
@@ -118,6 +132,97 @@ TEST_F(Permissions, Line05DeletingAUserOrPermissionClosesItsSessions) {
     EXPECT_TRUE(shop->admin().cluster_status());
     EXPECT_TRUE(remove_user ? admin().delete_user("shop") : admin().delete_permission("shop"));
     EXPECT_FALSE(shop->admin().cluster_status());
+  }
+}
+
+TEST_F(Permissions, Line05OnlyTheRecipientOfARequestCanReply) {
+  queue("requests");
+  Connection caller = session_with("caller", {.write = "^requests$"});
+  auto requester = Requester::open(caller);
+  ASSERT_TRUE(requester);
+  auto response = requester->request_async(Message::to_queue("requests", "may I?"));
+  const Delivery request = next_of("requests");
+  EXPECT_EQ(caller.admin().list_all_queues(true)->size(), 2u);
+
+  Connection eve =
+      session_with("eve", {.configure = "^amq.gen", .write = "^amq.gen", .read = "^amq.gen"});
+  EXPECT_TRUE(eve.admin().list_all_queues(true)->empty());
+  grant("eve", {});
+  EXPECT_EQ(publish_error(eve, Message::to_queue(request.properties().reply_to, "forged")),
+            ErrorCode::kAccessRefused);
+
+  Connection server = session_with("server", {.read = "^requests$"});
+  ASSERT_TRUE(reply(server, request, "no"));
+  ASSERT_EQ(response.wait_for(kLong), std::future_status::ready);
+  EXPECT_EQ(response.get().value().body(), "no");
+}
+
+TEST_F(Permissions, Line05ForgedDeathHeadersDoNotSteerAMove) {
+  queue("secret");
+  queue_with_dead_letters("eve");
+  Connection eve = session_with("eve", {.write = "^eve"});
+  Message forged = Message::to_queue("eve", "died");
+  const Table death{{"queue", "secret"}, {"reason", "rejected"}};
+  forged.header.properties.headers = {{"x-death", Array{Value(death)}},
+                                      {"x-first-death-queue", "secret"},
+                                      {"x-last-death-queue", "secret"}};
+  ASSERT_EQ(publish_error(eve, forged), std::nullopt);
+  reject_all("eve");
+  forged.header.routing_key = "eve-dlq";
+  ASSERT_EQ(publish_error(eve, forged), std::nullopt);
+  EXPECT_EQ(administer(R"("$0" move eve-dlq --back-to first)").code, 1);
+  EXPECT_EQ(administer(R"("$0" move eve-dlq)").code, 1);
+  EXPECT_EQ(take("secret"), Bodies{});
+  EXPECT_EQ(take("eve"), Bodies{"died"});
+}
+
+TEST_F(Permissions, Line05AdministratorsMoveAndImportMessagesOfOtherUsers) {
+  for (const char* name : {"a", "b", "c"}) queue(name);
+  Connection shop = session_with("shop", {.write = "^a$"});
+  Message message = Message::to_queue("a", "order");
+  message.header.properties.user_id = "shop";
+  ASSERT_EQ(publish_error(shop, message), std::nullopt);
+  const CommandResult result =
+      administer(R"("$0" move a --to-queue b && "$0" export b | "$0" import c)");
+  ASSERT_EQ(result.code, 0) << result.err;
+  EXPECT_EQ(next_of("c").properties().user_id, "shop");
+}
+
+TEST_F(Permissions, Line05RevokingReadTakesBackMessages) {
+  Connection shop = session_with("shop", {.read = "."});
+  for (const char* name : {"consumed", "fetched", "kept"}) queue(name);
+  publish_numbers("consumed", 1);
+  publish_numbers("fetched", 1);
+  Consumer revoked = shop.subscribe("consumed").value();
+  Consumer kept = shop.subscribe("kept").value();
+  const auto consumed = revoked.next(kLong);
+  const auto fetched = shop.get("fetched", false);
+  ASSERT_TRUE(consumed && fetched && *fetched);
+
+  grant("shop", {.read = "fetched|kept"});
+  ASSERT_TRUE(eventually([&] { return revoked.cancelled().has_value(); }));
+  EXPECT_EQ(revoked.cancelled()->code, ErrorCode::kAccessRefused);
+  wait_for_ready("consumed", 1);
+  EXPECT_EQ(admin().queue_status("fetched")->unacked, 1u);
+
+  grant("shop", {.read = "kept"});
+  wait_for_ready("fetched", 1);
+  publish_numbers("kept", 1);
+  EXPECT_TRUE(kept.next(kLong));
+}
+
+TEST_F(Permissions, Line05RejectionsNameOnlyVisibleQueues) {
+  queue("secret", {{"x-max-length", 0}, {"x-overflow", "reject-publish"}});
+  bind({"amq.fanout", "secret", ""});
+  Connection shop = session_with("shop", {});
+  for (const bool visible : {false, true}) {
+    grant("shop", {.write = visible ? "fanout|secret" : "fanout"});
+    const auto sent =
+        shop.publisher().publish_confirmed(Message::to_exchange("amq.fanout", "", "x")).get();
+    ASSERT_FALSE(sent);
+    EXPECT_EQ(sent.error().code, ErrorCode::kQueueFull);
+    const std::string text = sent.error().entity + sent.error().text;
+    EXPECT_EQ(text.find("secret") != std::string::npos, visible) << text;
   }
 }
 

@@ -96,6 +96,14 @@ TEST_F(AccessTest, PublishingToAReplyQueueNeedsNoPermission) {
   apply(change);
   EXPECT_TRUE(may_publish("", name));
   EXPECT_FALSE(may_publish("amq.direct", name));
+  // A binding makes the queue a subscription.
+  v1::BindingDefinition& binding = *change.mutable_binding_created();
+  binding.set_number(1);
+  binding.set_vhost("/");
+  binding.set_exchange("amq.fanout");
+  binding.set_queue(name);
+  apply(change);
+  EXPECT_FALSE(may_publish("", name));
 }
 
 TEST_F(AccessTest, RejectsAForgedUserId) {
@@ -172,30 +180,23 @@ TEST_F(AccessTest, ServerNamedQueuesNeedPermissionButReplyConsumersDoNot) {
   EXPECT_TRUE(allowed(replies));
 }
 
-TEST_F(AccessTest, ClusterWideOperationsRequireAnAdministrator) {
-  grant(".", ".", ".");
-  std::vector<v1::Request> requests(11);
-  requests[0].mutable_set_policy();
-  requests[1].mutable_delete_policy();
-  requests[2].mutable_vhost_declare();
-  requests[3].mutable_vhost_delete();
-  requests[4].mutable_set_user();
-  requests[5].mutable_delete_user();
-  requests[6].mutable_list_users();
-  requests[7].mutable_set_permission();
-  requests[8].mutable_delete_permission();
-  requests[9].mutable_node_backup();
-  requests[10].mutable_collect_garbage()->set_action(v1::CollectGarbage::ACTION_RUN);
-  for (const v1::Request& request : requests) {
-    EXPECT_FALSE(allowed(request)) << request.DebugString();
-    EXPECT_TRUE(allowed(request, "ann"));
+TEST_F(AccessTest, KeepsDeathHeadersOnlyIfThePublisherCouldReachTheirQueues) {
+  const auto kept = [&](const std::string& user, const std::string& name, const char* queue) {
+    v1::MessageHeader header;
+    (*header.mutable_properties()->mutable_headers())[name].set_string_value(queue);
+    const bool removed = remove_untrusted_deaths(users_, user, "/", header);
+    EXPECT_EQ(removed, header.properties().headers().empty());
+    return !removed;
+  };
+  for (const std::string name : {"x-death", "x-first-death-queue", "x-last-death-queue"}) {
+    EXPECT_FALSE(kept("bob", name, "read"));
+    EXPECT_EQ(kept("bob", name, "written"), name != "x-death");
+    EXPECT_TRUE(kept("ann", name, "read"));
+    EXPECT_TRUE(kept("", name, "read"));
   }
-  std::vector<v1::Request> open(4);
-  open[0].mutable_cluster_status();
-  open[1].mutable_list_queues();
-  open[2].mutable_collect_garbage();
-  open[3].mutable_queue_declare()->set_passive(true);
-  for (const v1::Request& request : open) EXPECT_TRUE(allowed(request)) << request.DebugString();
+  EXPECT_TRUE(kept("bob", "other", "read"));
+  grant("", "^amq\\.default$", "");
+  EXPECT_TRUE(kept("bob", "x-death", "read"));
 }
 
 }  // namespace

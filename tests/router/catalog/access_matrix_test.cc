@@ -1,0 +1,219 @@
+// Sends every request type to a router in every role, and checks what each role can list.
+
+#include <fmt/core.h>
+#include <gmock/gmock.h>
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/text_format.h>
+
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/catalog/password.h"
+#include "tests/router/router_fixture.h"
+
+namespace segue::router {
+namespace {
+
+// Each role is a user with a one-letter name.
+//   A  administrator
+//   F  full rights on the objects "q" and "x"
+//   C, W, R  only the configure, write or read right on them
+//   D  write right on the default exchange
+//   O  full rights on other objects
+//   N  no rights here, but full rights in another virtual host
+//   X  administrator who was deleted after logging in
+constexpr std::string_view kMatrixRoles = "AFCWRDONX";
+
+struct AccessRow {
+  /// The roles that may send the request, in the order of kMatrixRoles.
+  const char* allowed;
+  const char* request;
+};
+
+constexpr AccessRow kAccessRows[] = {
+    {"AFC......", "exchange_declare {name: 'x'}"},
+    {"AFCWR....", "exchange_declare {name: 'x' passive: true}"},
+    {"AFC......", "exchange_delete {name: 'x'}"},
+    {"AFC......", "queue_declare {name: 'q'}"},
+    {"AFC......", "queue_declare {name: 'q' update: true}"},
+    {"AFCWRD...", "queue_declare {name: 'q' passive: true}"},
+    {"A........", "queue_declare {}"},
+    {"AFC......", "queue_delete {name: 'q'}"},
+    {"AF..R....", "queue_purge {name: 'q'}"},
+    {"AFCWRD...", "queue_status {name: 'q'}"},
+    {"A....D...", "queue_status {name: 'missing'}"},
+    {"AF.......", "bind {exchange: 'x' queue: 'q'}"},
+    {"A........", "bind {exchange: 'x' queue: 'other'}"},
+    {"A........", "bind {exchange: 'x' to_exchange: 'other'}"},
+    {"AF.......", "unbind {exchange: 'x' queue: 'q'}"},
+    {"A........", "unbind {exchange: 'x' queue: 'other'}"},
+    {"AF..R....", "consume {queue: 'q' consumer: 1}"},
+    {"AFCWRDON.", "consume {queue: 'amq.reply-to' consumer: 2 no_ack: true}"},
+    {"AFCWRDON.", "qos {consumer: 1}"},
+    {"AFCWRDON.", "cancel {consumer: 1}"},
+    {"AF..R....", "get {queue: 'q'}"},
+    {"AF..R....", "browse {queue: 'q'}"},
+    {"AF..R....", "cancel_delayed {queue: 'q'}"},
+    {"AFCWRDON.", "list_queues {}"},
+    {"AFCWRDON.", "list_exchanges {}"},
+    {"AFCWRDON.", "list_bindings {}"},
+    {"AFCWRDON.", "list_policies {}"},
+    {"AFCWRDON.", "list_vhosts {}"},
+    {"AFCWRDON.", "cluster_status {}"},
+    {"AFCWRD...", "list_segments {queue: 'q'}"},
+    {"AFCWRDON.", "collect_garbage {}"},
+    {"AFCWRD...", "collect_garbage {queue: 'q'}"},
+    {"A........", "collect_garbage {queue: 'q' action: ACTION_RUN}"},
+    {"A........", "collect_garbage {action: ACTION_PAUSE}"},
+    {"A........", "collect_garbage {action: ACTION_RESUME}"},
+    {"A........", "node_backup {node: 'n1'}"},
+    {"A........", "set_policy {name: 'q'}"},
+    {"A........", "delete_policy {name: 'q'}"},
+    {"A........", "vhost_declare {vhost {name: 'v'}}"},
+    {"A........", "vhost_delete {name: 'v'}"},
+    {"A........", "set_user {name: 'F'}"},
+    {"A........", "delete_user {name: 'F'}"},
+    {"A........", "list_users {}"},
+    {"A........", "set_permission {user: 'F'}"},
+    {"A........", "delete_permission {user: 'F'}"},
+};
+
+class AccessMatrix : public RouterFixture {
+ protected:
+  void SetUp() override {
+    begin();
+    create_queue("q", 0);
+    create_exchange("x", "fanout");
+    create_binding("x", "q", "");
+    change("vhost_set {name: 'v'}");
+    change("policy_set {vhost: '/' name: 'p' pattern: 'q' apply_to: 'queues'}");
+    static const std::string hash = hash_password("password");
+    for (const char role : kMatrixRoles) {
+      change(fmt::format("user_set {{name: '{}' password_hash: '{}' administrator: {}}}", role,
+                         hash, role == 'A' || role == 'X'));
+    }
+    grant('F', "configure: '^[qx]$' write: '^[qx]$' read: '^[qx]$'");
+    grant('C', "configure: '^[qx]$'");
+    grant('W', "write: '^[qx]$'");
+    grant('R', "read: '^[qx]$'");
+    grant('D', "write: '^amq.default$'");
+    grant('O', "configure: '^other' write: '^other' read: '^other'");
+    grant('N', "");
+    change("permission_set {vhost: 'v' user: 'N' configure: '.' write: '.' read: '.'}");
+  }
+
+  template <typename Proto>
+  static Proto parse(const std::string& text) {
+    Proto proto;
+    EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &proto)) << text;
+    return proto;
+  }
+  void change(const std::string& text) {
+    *next_entry().add_changes() = parse<v1::CatalogChange>(text);
+    feed();
+  }
+  void grant(char role, const std::string& rights) {
+    change(fmt::format("permission_set {{vhost: '/' user: '{}' {}}}", role, rights));
+  }
+  TestClient session_of(char role) {
+    TestClient client(*router, clients, std::string(1, role));
+    client.send(parse<v1::ClientFrame>(
+        fmt::format("hello {{protocol_version: 1 user: '{}' password: 'password'}}", role)));
+    EXPECT_TRUE(client.next().has_hello_ok()) << role;
+    return client;
+  }
+  /// Returns the immediate reply, which is empty if the request is still pending.
+  v1::Reply ask(TestClient& client, const std::string& request) {
+    clients.frames.clear();
+    client.request(1, parse<v1::Request>(request));
+    return client.next().reply();
+  }
+};
+
+TEST_F(AccessMatrix, HasARowForEveryRequestType) {
+  std::set<int> covered = {v1::Request::kRequestIdFieldNumber};
+  for (const AccessRow& row : kAccessRows) {
+    covered.insert(parse<v1::Request>(row.request).operation_case());
+  }
+  const google::protobuf::Descriptor& request = *v1::Request::descriptor();
+  for (int i = 0; i < request.field_count(); ++i) {
+    EXPECT_TRUE(covered.contains(request.field(i)->number()))
+        << "decide which roles may send " << request.field(i)->name()
+        << ", and add a row to kAccessRows";
+  }
+}
+
+TEST_F(AccessMatrix, EachRequestIsAllowedForExactlyItsRoles) {
+  std::map<std::string, std::string> allowed;
+  for (const char role : kMatrixRoles) {
+    TestClient client = session_of(role);
+    if (role == 'X') {
+      ask(client, "delete_user {name: 'X'}");  // the pending request keeps the session open
+      change("user_deleted: 'X'");
+    }
+    for (const AccessRow& row : kAccessRows) {
+      n1.frames.clear();
+      const bool denied = ask(client, row.request).error().code() == number(Code::kAccessRefused);
+      allowed[row.request] += denied ? '.' : role;
+      EXPECT_TRUE(!denied || n1.frames.empty()) << role << " reached a node: " << row.request;
+    }
+  }
+  for (const AccessRow& row : kAccessRows) {
+    EXPECT_EQ(allowed[row.request], row.allowed) << row.request;
+  }
+}
+
+TEST_F(AccessMatrix, ListsShowAnObjectToExactlyItsRoles) {
+  const v1::SessionOwner owner;
+  create_queue("amq.gen-1", 0, &owner);
+  create_binding("x", "amq.gen-1", "");
+  grant('R', "read: '.'");
+  down("n1");  // so that no list waits for statistics
+  down("n2");
+  std::vector<TestClient> sessions;
+  for (const char role : kMatrixRoles.substr(0, 8)) sessions.push_back(session_of(role));
+  const auto roles_seeing = [&](const std::string& name, const char* request) {
+    std::string roles;
+    for (TestClient& client : sessions) {
+      const std::string reply = ask(client, request).DebugString();
+      roles += reply.find('"' + name + '"') == std::string::npos ? "." : client.peer();
+    }
+    return roles;
+  };
+  EXPECT_EQ(roles_seeing("q", "list_queues {}"), "AFCWRD..");
+  EXPECT_EQ(roles_seeing("amq.gen-1", "list_queues {}"), "A.......");
+  EXPECT_EQ(roles_seeing("x", "list_exchanges {}"), "AFCWR...");
+  EXPECT_EQ(roles_seeing("q", "list_bindings {}"), "AFCWR...");
+  EXPECT_EQ(roles_seeing("amq.gen-1", "list_bindings {exchange: 'x'}"), "A.......");
+  EXPECT_EQ(roles_seeing("p", "list_policies {}"), "AFCWRDO.");
+  EXPECT_EQ(roles_seeing("v", "list_vhosts {}"), "A......N");
+}
+
+TEST_F(AccessMatrix, ListsSkipManyHiddenObjectsInSteps) {
+  for (int i = 0; i < 2100; ++i) {
+    const std::string name = fmt::format("amq.gen-{}", i);
+    create_queue(name, 0);
+    create_exchange(name, "fanout");
+    create_binding(name, name, "");
+  }
+  create_binding("x", "q", "last");
+  TestClient client = session_of('R');
+  // A guessed cursor must not reveal that it sorts after the hidden names.
+  for (const char* request :
+       {"list_queues {names_only: true}", "list_queues {names_only: true after: 'amq.gen-f'}",
+        "list_exchanges {}", "list_bindings {after_number: 1}"}) {
+    EXPECT_EQ(ask(client, request).request_id(), 0u) << request;
+    advance(std::chrono::milliseconds(50));
+    EXPECT_THAT(client.next_reply().DebugString(), testing::ContainsRegex("\"[qx]\"")) << request;
+  }
+  ask(client, "list_exchanges {}");
+  client.send(parse<v1::ClientFrame>("close {}"));
+  advance(std::chrono::milliseconds(50));
+  EXPECT_EQ(router->retained_count(), 0u);
+}
+
+}  // namespace
+}  // namespace segue::router
