@@ -193,13 +193,20 @@ TEST(DamagedCatalog, FollowerRefetchesItAfterRepair) {
 TEST_F(DamagedData, ZeroedWalTailPreventsStartupUntilRepaired) {
   stop_node();
   start_node();
+  ASSERT_TRUE(connection_->admin().declare_queue("earlier"));
   const auto shard_marks = [&] {
     const std::string text = file_contents(data("log_ends"));
     return text.substr(0, text.find("shard 65535"));  // omits the catalog
   };
   const std::string before = shard_marks();
   ASSERT_TRUE(connection_->publisher().publish_confirmed(Message::to_queue("q", "the tail")).get());
-  ASSERT_TRUE(eventually([&] { return shard_marks() != before; }));
+  // This catalog entry is lost from the WAL too, but survives in catalog.db.
+  ASSERT_TRUE(connection_->admin().declare_queue("in-zeroed-part"));
+  ASSERT_TRUE(eventually([&] {
+    const std::string catalog =
+        file_contents(data("catalog.db")) + file_contents(data("catalog.db-wal"));
+    return shard_marks() != before && catalog.find("in-zeroed-part") != std::string::npos;
+  }));
   cluster_.process("n1").kill_now();
   for (const auto& entry : fs::directory_iterator(data("wal"))) {
     const std::string content = file_contents(entry.path());
@@ -215,6 +222,11 @@ TEST_F(DamagedData, ZeroedWalTailPreventsStartupUntilRepaired) {
   EXPECT_EQ(check({cluster_.data_dir("n1"), "--repair"}).code, 4);
   start_node();
   EXPECT_EQ(ready(), static_cast<std::uint64_t>(kStored));
+
+  ASSERT_TRUE(connection_->admin().declare_queue("later"));
+  cluster_.kill("n1");
+  ASSERT_NO_FATAL_FAILURE(start_node());
+  EXPECT_TRUE(connection_->admin().queue_status("later"));
 }
 
 TEST_F(DamagedData, EmptiedIndexIsRebuiltAndItsRedeliveriesAreReported) {
