@@ -73,6 +73,9 @@ class Process {
       std::perror("pipe2");
       std::abort();
     }
+    // A server stalls when its log pipe is full. The default of 64 KiB holds only about 20 seconds
+    // of rate-limited warnings.
+    fcntl(err[0], F_SETPIPE_SZ, 1 << 20);
     pid_ = fork();
     if (pid_ == 0) exec(program, arguments, environment, in[0], out[1], err[1]);
     close(in[0]);
@@ -148,7 +151,12 @@ class Process {
     return stdout_.text;
   }
   const std::string& stderr_text() {
-    read_some(Milliseconds(0));
+    // One read may leave part of the log in the pipe.
+    std::size_t before = 0;
+    do {
+      before = stderr_.text.size();
+      read_some(Milliseconds(0));
+    } while (stderr_.text.size() > before);
     return stderr_.text;
   }
 
