@@ -33,7 +33,7 @@ class SlowClients : public testing::Test {
     router_before_ = usage("r1");
   }
   void TearDown() override {
-    EXPECT_TRUE(traffic_->makes_progress()) << traffic_->failure();
+    EXPECT_TRUE(traffic_->makes_progress()) << traffic_->failure() << cluster_.logs();
     EXPECT_EQ(traffic_->reconnects(), 0u);
     EXPECT_TRUE(cluster_.check().empty()) << cluster_.logs();
   }
