@@ -22,9 +22,6 @@ target_link_libraries(segue_proto PUBLIC protobuf::libprotobuf)
 if(SEGUE_SANITIZE MATCHES "thread")
   # Keeps class layouts compatible with the uninstrumented libprotobuf.
   target_include_directories(segue_proto SYSTEM BEFORE PUBLIC $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/cmake/tsan>)
-elseif(SEGUE_SANITIZE MATCHES "undefined")
-  # These checks are slow to compile. Generated code keeps AddressSanitizer.
-  target_compile_options(segue_proto PRIVATE -fno-sanitize=undefined)
 endif()
 
 segue_library(segue_common
