@@ -150,7 +150,7 @@ TEST_F(CatalogFeedTest, ReportsLeaderStalenessToAllFollowers) {
   feed_.follow(PeerId(2), {0, CatalogIndex(99)});
   feed_.end_iteration();
   const auto feeds = take(peer_);
-  // The follower is told that the leader's catalog is up to date, even without new entries.
+  // The leader reports that its catalog is up to date, even if it has no new entries to send.
   ASSERT_EQ(feeds.size(), 1u);
   EXPECT_EQ(feeds[0].standing(), v1::CATALOG_STANDING_WHOLE);
   EXPECT_EQ(take(PeerId(2)).back().standing(), v1::CATALOG_STANDING_WHOLE);
