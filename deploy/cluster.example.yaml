@@ -52,6 +52,10 @@ routers:
     # Bind address; tcp://*:port binds all interfaces. Defaults to the endpoint.
     # Unit: endpoint. Default: see above.
     # listen: tcp://*:5680
+    # Second bind address, never encrypted, for clients that have no keys yet. Beyond loopback it
+    # requires security.insecure. By default there is none.
+    # Unit: endpoint. Default: see above.
+    # plain_listen: tcp://127.0.0.1:5681
 
 nodes:
   # Node id, passed to segue-node with --id.
@@ -192,6 +196,28 @@ timeouts:
   # Maximum reconnect backoff.
   # Unit: duration. From 1ms to 1h. Default: 2s.
   reconnect_max: 2s
+
+security:
+  # Secret key from `segue keygen` that authenticates and encrypts the links to nodes, relative to
+  # this file. To rotate it, list several files. The first is used and all are accepted. By default
+  # these links are unencrypted.
+  # Unit: path. Default: see above.
+  # cluster_key_file: cluster.key
+  # Secret key with which routers encrypt client connections, relative to this file. Clients need
+  # its public key. By default these connections are unencrypted.
+  # Unit: path. Default: see above.
+  # router_key_file: router.key
+  # Public keys of the only clients that may connect, relative to this file. Requires
+  # router_key_file. By default any client may try to log in.
+  # Unit: path. Default: see above.
+  # client_keys_file: clients.pub
+  # Whether clients must log in even while the catalog has no users.
+  # Unit: true or false. Default: false.
+  require_login: false
+  # Allows listening beyond loopback without keys or require_login. Anyone who can reach an
+  # unprotected port can then take over the cluster.
+  # Unit: true or false. Default: false.
+  insecure: false
 
 logging:
   # Minimum severity of logged events.

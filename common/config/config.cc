@@ -30,11 +30,17 @@ std::string join_path(const std::string& directory, const std::string& name) {
   return directory.ends_with('/') ? directory + name : fmt::format("{}/{}", directory, name);
 }
 
-/// Fills in defaults that depend on other keys. Also resolves the paths in `definitions` against
-/// the configuration file's directory.
+/// Fills in defaults that depend on other keys. Also resolves the paths of definitions and key
+/// files against the configuration file's directory.
 void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfig& config) {
   const std::filesystem::path directory = std::filesystem::path(file_name).parent_path();
-  for (std::string& path : config.definitions) path = (directory / path).string();
+  const auto resolve = [&](std::string& path) {
+    if (!path.empty()) path = (directory / path).string();
+  };
+  std::ranges::for_each(config.definitions, resolve);
+  std::ranges::for_each(config.security.cluster_key_files, resolve);
+  resolve(config.security.router_key_file);
+  resolve(config.security.client_keys_file);
   config.durability.sync = config.durability.interval.count() == 0;
   for (RouterConfig& router : config.routers) {
     if (router.listen.empty()) router.listen = router.endpoint;

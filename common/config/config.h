@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base/curve_keys.h"
 #include "common/base/status.h"
 
 namespace segue {
@@ -19,8 +20,9 @@ namespace segue {
 /// A process that clients connect to.
 struct RouterConfig {
   std::string id;
-  std::string endpoint;  // address for clients: tcp://host:port, ipc://path or ipc://@name
-  std::string listen;    // bind address; defaults to the endpoint
+  std::string endpoint;           // address for clients: tcp://host:port, ipc://path or ipc://@name
+  std::string listen;             // bind address; defaults to the endpoint
+  std::string plain_listen = {};  // optional second bind address, which is never encrypted
 };
 
 /// A node: a server process that stores queues and their messages.
@@ -88,6 +90,19 @@ struct TimeoutsConfig {
   std::chrono::milliseconds reconnect_max{std::chrono::seconds(2)};
 };
 
+/// Encryption and access control. See docs/security.md.
+struct SecurityConfig {
+  std::vector<std::string> cluster_key_files;
+  std::string router_key_file;
+  std::string client_keys_file;
+  bool require_login = false;
+  bool insecure = false;
+
+  // load_server_config() reads these from the files above.
+  CurveKeys cluster_keys;  // for both ends of a link to a node
+  CurveKeys router_keys;   // for a router's client listener
+};
+
 struct LoggingConfig {
   std::string level = "info";   // trace | debug | info | warn | error | off
   std::string format = "text";  // text | json
@@ -107,6 +122,7 @@ struct ClusterConfig {
   LimitsConfig limits;
   TimeoutsConfig timeouts;
   std::uint64_t memory_limit = 512ull << 20;
+  SecurityConfig security;
   LoggingConfig logging;
   std::vector<std::string> definitions;  // paths of definitions files to load at startup
 

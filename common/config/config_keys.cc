@@ -64,6 +64,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"routers[].listen", kListen, false, "", kNone, kNone, "",
      "Bind address; tcp://*:port binds all interfaces. Defaults to the endpoint.",
      SEGUE_ELEMENT_FIELD(routers, listen)},
+    {"routers[].plain_listen", kListen, false, "", kNone, kNone, "",
+     "Second bind address, never encrypted, for clients that have no keys yet. Beyond loopback it "
+     "requires security.insecure. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, plain_listen)},
 
     {"nodes[].id", kId, true, "", kNone, kNone, "", "Node id, passed to segue-node with --id.",
      SEGUE_ELEMENT_FIELD(nodes, id)},
@@ -181,6 +185,27 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_FIELD(timeouts.reconnect_min)},
     {"timeouts.reconnect_max", kDuration, false, "2s", 1, kHour, "", "Maximum reconnect backoff.",
      SEGUE_FIELD(timeouts.reconnect_max)},
+
+    {"security.cluster_key_file", kPaths, false, "", kNone, kNone, "",
+     "Secret key from `segue keygen` that authenticates and encrypts the links to nodes, relative "
+     "to this file. To rotate it, list several files. The first is used and all are accepted. By "
+     "default these links are unencrypted.",
+     SEGUE_FIELD(security.cluster_key_files)},
+    {"security.router_key_file", kPath, false, "", kNone, kNone, "",
+     "Secret key with which routers encrypt client connections, relative to this file. Clients "
+     "need its public key. By default these connections are unencrypted.",
+     SEGUE_FIELD(security.router_key_file)},
+    {"security.client_keys_file", kPath, false, "", kNone, kNone, "",
+     "Public keys of the only clients that may connect, relative to this file. Requires "
+     "router_key_file. By default any client may try to log in.",
+     SEGUE_FIELD(security.client_keys_file)},
+    {"security.require_login", kBoolean, false, "false", kNone, kNone, "",
+     "Whether clients must log in even while the catalog has no users.",
+     SEGUE_FIELD(security.require_login)},
+    {"security.insecure", kBoolean, false, "false", kNone, kNone, "",
+     "Allows listening beyond loopback without keys or require_login. Anyone who can reach an "
+     "unprotected port can then take over the cluster.",
+     SEGUE_FIELD(security.insecure)},
 
     {"logging.level", kChoice, false, "info", kNone, kNone, "trace|debug|info|warn|error|off",
      "Minimum severity of logged events.", SEGUE_FIELD(logging.level)},
