@@ -19,6 +19,7 @@
 #include "tests/fakes/environment.h"
 #include "tests/fakes/eventually.h"
 #include "tests/fakes/process.h"
+#include "tests/fakes/reserved_port.h"
 
 namespace segue {
 
@@ -84,6 +85,8 @@ class TestCluster {
     std::string log_level = "warn";
     /// Omits kSmallWal and kFastReconnect.
     bool production_defaults = false;
+    /// Uses free TCP ports on the loopback interface instead of IPC sockets.
+    bool tcp = false;
   };
 
   explicit TestCluster(const Options& options) : options_(options) {
@@ -125,7 +128,9 @@ class TestCluster {
   const std::string& config() const { return config_; }
   const std::string& directory() const { return dir_.path(); }
   std::string data_dir(const std::string& node) const { return dir_.path() + "/data/" + node; }
-  std::string endpoint(const std::string& id) const { return "ipc://" + dir_.path() + "/" + id; }
+  std::string endpoint(const std::string& id) const {
+    return options_.tcp ? ports_.at(id).endpoint() : "ipc://" + dir_.path() + "/" + id;
+  }
   std::vector<std::string> router_endpoints() const {
     std::vector<std::string> endpoints;
     for (const std::string& id : router_ids_) endpoints.push_back(endpoint(id));
@@ -211,12 +216,14 @@ class TestCluster {
   }
 
  private:
-  std::string entry(const std::string& id) const {
+  std::string entry(const std::string& id) {
+    if (options_.tcp) ports_.try_emplace(id);
     return "  - id: " + id + "\n    endpoint: " + endpoint(id) + "\n";
   }
 
   Options options_;
   TempDir dir_;
+  std::map<std::string, ReservedPort> ports_;
   std::string config_;
   std::vector<std::string> router_ids_;
   std::vector<std::string> node_ids_;
