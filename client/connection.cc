@@ -69,6 +69,10 @@ BlockedState Connection::blocked() const {
   return core_->blocked();
 }
 
+bool Connection::congested() const {
+  return core_->congested();
+}
+
 std::uint64_t Connection::reconnects() const {
   return core_->reconnects();
 }

@@ -135,7 +135,8 @@ void ConnectionCore::poll(TimePoint now) {
   // thread, and take_commands() clears that request.
   receive(now);
   for (const IoMailbox::Command& command : mailbox_->take_commands()) command();
-  requests_.expire(now);
+  congested_.store(session_.congested(now), std::memory_order_relaxed);
+  if (!congested_) requests_.expire(now);
   session_.poll(now);
   if (session_.failure()) lose_session(Error(*session_.failure()), now);
   if (session_.phase() != Session::Phase::kReady) try_router(now);
@@ -206,7 +207,7 @@ void ConnectionCore::lose_session(const Error& reason, TimePoint now) {
 
 void ConnectionCore::sleep(TimePoint now) {
   TimePoint until = session_.deadline(now);
-  if (const auto due = requests_.deadline()) until = std::min(until, *due);
+  if (const auto due = requests_.deadline(); due && !congested_) until = std::min(until, *due);
   if (session_.phase() != Session::Phase::kReady) {
     const TimePoint next = !attempt_ ? now
                            : session_.phase() == Session::Phase::kHello

@@ -57,6 +57,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   ConnectionState state() const;
   std::optional<ServerInfo> server() const;
   BlockedState blocked() const;
+  bool congested() const { return congested_; }
   std::uint64_t reconnects() const;
 
   std::chrono::milliseconds admin_timeout() const { return admin_timeout_.load(); }
@@ -98,6 +99,7 @@ class ConnectionCore final : public std::enable_shared_from_this<ConnectionCore>
   Admin admin_;
   std::atomic<std::chrono::milliseconds> admin_timeout_;
   std::atomic<std::uint64_t> last_consumer_{0};
+  std::atomic<bool> congested_{false};
 
   // I/O thread only.
   std::optional<ReconnectPolicy::Attempt> attempt_;  // the scheduled or running connection attempt

@@ -124,16 +124,12 @@ bool read_frame(const SharedBytes& header, IncomingFrame& frame) {
   frame.is_deliver = false;
   if (!split(header, link, deliver, frame.is_deliver)) return false;
   if (frame.is_deliver) {
-    v1::LinkHeader parsed;
-    if (!parsed.ParseFromArray(link.data(), static_cast<int>(link.size()))) return false;
-    frame.epoch = parsed.epoch();
-    frame.sequence = parsed.sequence();
+    if (!frame.link.ParseFromArray(link.data(), static_cast<int>(link.size()))) return false;
     frame.deliver = {};
     return read_deliver(deliver, frame.deliver);
   }
   if (!frame.frame.ParseFromArray(header.data(), static_cast<int>(header.size()))) return false;
-  frame.epoch = frame.frame.link().epoch();
-  frame.sequence = frame.frame.link().sequence();
+  frame.link = frame.frame.link();
   return true;
 }
 

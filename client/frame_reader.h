@@ -20,8 +20,7 @@ struct IncomingDeliver {
 
 /// A frame from a router. Its content is in `deliver` if `is_deliver` is set, otherwise in `frame`.
 struct IncomingFrame {
-  std::uint64_t epoch = 0;
-  std::uint64_t sequence = 0;
+  v1::LinkHeader link;
   bool is_deliver = false;
   IncomingDeliver deliver;
   v1::RouterFrame frame;

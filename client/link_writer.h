@@ -18,6 +18,7 @@ class LinkWriter {
 
   Link& link() { return link_; }
   const Link& link() const { return link_; }
+  RouterTransport& transport() { return transport_; }
   /// Sets the current time. Each send records it, to determine when the next heartbeat is due.
   void set_now(TimePoint now) { now_ = now; }
   /// Returns false once a send has failed.

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 #include "client/router_transport.h"
@@ -19,6 +20,7 @@ class RouterLink final : public RouterTransport {
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies) override;
   bool receive(WireMessage& message) override;
   std::string_view broken() override;
+  std::uint64_t received_bytes() override { return connection_.received_bytes(); }
   void wait(Duration timeout) override;
 
  private:

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,8 @@ class RouterTransport {
   /// Returns why the connection failed, or an empty string if it has not. Frames that arrived
   /// earlier can still be received.
   virtual std::string_view broken() = 0;
+  /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
+  virtual std::uint64_t received_bytes() { return 0; }
   /// Blocks until a frame arrives, the I/O thread's Wakeup is signalled, or `timeout` expires.
   virtual void wait(Duration timeout) = 0;
 };

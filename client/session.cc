@@ -54,8 +54,10 @@ void Session::on_message(const WireMessage& message, TimePoint now) {
 }
 
 bool Session::check_link(const IncomingFrame& frame, TimePoint now) {
-  switch (writer_->link().on_frame(frame.epoch, frame.sequence, now)) {
+  switch (writer_->link().on_frame(frame.link.epoch(), frame.link.sequence(), now)) {
     case Link::Verdict::kAccept:
+      writer_->link().on_acknowledged(frame.link.acknowledged(), now);
+      nodes_congested_ = frame.link.congested();
       return true;
     case Link::Verdict::kOtherEpoch:
       return false;
@@ -149,6 +151,7 @@ void Session::poll(TimePoint now) {
     parts_.consumers.poll(now, &*writer_);
     parts_.requests.send_waiting(*writer_);
     parts_.publishes.poll(now, *writer_);
+    writer_->link().watch_bytes(now, [&] { return writer_->transport().received_bytes(); });
     if (writer_->link().expired(now)) {
       fail(ErrorCode::kDisconnected, "the router was silent for two heartbeat intervals");
     }

@@ -55,6 +55,10 @@ class Session {
   void end(const Error& reason);
 
   Phase phase() const { return phase_; }
+  /// Returns true while frames are queued on the link to the router or on its link to a node.
+  bool congested(TimePoint now) const {
+    return phase_ == Phase::kReady && (nodes_congested_ || writer_->link().congested(now));
+  }
   /// Returns the error if the session has failed. The owner must then call end().
   const std::optional<Error>& failure() const { return failure_; }
   /// Returns true if the router explicitly rejected the handshake with a permanent error.
@@ -78,6 +82,7 @@ class Session {
   std::optional<LinkWriter> writer_;
   std::optional<Error> failure_;
   bool refused_ = false;
+  bool nodes_congested_ = false;  // as reported in the router's last frame
   std::uint64_t sessions_ = 0;
   IncomingFrame incoming_;  // reused to avoid allocations
 };

@@ -34,7 +34,7 @@ bool Reactor::run_iteration() {
     more = parts_.links.poll(now_, kFramesPerIteration);
     more |= parts_.catalog.poll(now_);
     more |= parts_.dead_letters.poll(now_);
-    if (now_ >= parts_.links.next_timer()) parts_.links.on_timers(now_);
+    if (now_ >= std::min(next_tick_, parts_.links.next_timer())) parts_.links.on_timers(now_);
   }
   more |= take_commits();
   if (now_ >= next_tick_) tick();

@@ -24,6 +24,7 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
   NodeLink& link() { return link_; }
 
   void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) override;
+  bool congested() const override { return link_.congested(clock_.now()); }
 
  private:
   void on_up(const v1::PeerHelloOk& hello) override;

@@ -248,7 +248,7 @@ void Router::on_tick() {
   components_->exclusive.on_tick();
   components_->usage.on_tick();
   components_->lists.on_tick();
-  components_->server.on_tick();
+  components_->server.on_tick(components_->nodes.any_congested());
 }
 
 void Router::end_iteration() {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>
@@ -32,6 +33,9 @@ class RouterProcess final : private ClientOutput {
  private:
   bool send(std::string_view peer, std::string header, const std::vector<SharedBytes>& bodies,
             bool with_bodies, ZmqSocket::Bound bound) override;
+  std::uint64_t received_bytes(const std::string& peer) override {
+    return clients_.received_bytes(peer);
+  }
   /// Runs one loop iteration. Returns true if more work may be pending.
   bool run_iteration();
   void sleep();

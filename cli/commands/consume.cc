@@ -166,7 +166,7 @@ class ConsumeCommand final : public SessionCommand {
       poll_queue_status(connection);
       if (until_empty_ && is_drained(connection, consumer, queue_))
         return finish_early(console, plan);
-      if (idle_given_ && steady_clock::now() - last_message >= idle_)
+      if (idle_given_ && steady_clock::now() - last_message >= idle_ && !connection.congested())
         return finish_early(console, plan);
     }
     return kExitOk;

@@ -83,7 +83,7 @@ bool PublishFeed::wait_for_confirms() {
     if (open == 0) return true;
     show_progress(-1);
     const auto now = steady_clock::now();
-    if (open != open_before) last_progress = now;
+    if (open != open_before || connection_.congested()) last_progress = now;
     open_before = open;
     if (console_.stop_requested() || now - last_progress > kNoProgress) return false;
   }

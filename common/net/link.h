@@ -19,7 +19,7 @@ class Link {
   };
 
   /// Requires a nonzero `epoch` (the connection's random id). The link expires after two
-  /// `heartbeat` intervals without a frame from the peer.
+  /// `heartbeat` intervals without a byte from the peer.
   Link(std::uint64_t epoch, Duration heartbeat, TimePoint now)
       : epoch_(epoch), heartbeat_(heartbeat), last_sent_(now), last_received_(now) {}
 
@@ -31,6 +31,10 @@ class Link {
   /// Records an outgoing frame and returns its sequence number.
   std::uint64_t stamp(TimePoint now) {
     last_sent_ = now;
+    if (acknowledged_ >= timed_frame_) {
+      timed_frame_ = sent_ + 1;
+      timed_since_ = now;
+    }
     return ++sent_;
   }
 
@@ -40,6 +44,33 @@ class Link {
     ++received_;
     last_received_ = now;
     return Verdict::kAccept;
+  }
+
+  /// Returns the sequence number of the last accepted frame.
+  std::uint64_t received() const { return received_; }
+  /// Records that the peer has received the frames up to `sequence`.
+  void on_acknowledged(std::uint64_t sequence, TimePoint now) {
+    // Two intervals are enough to send another frame and find out whether it is late too.
+    if (acknowledgement_late(now)) congested_until_ = now + 2 * heartbeat_;
+    acknowledged_ = sequence;
+  }
+  /// Returns true if a round trip takes longer than a heartbeat interval, which means that frames
+  /// are queued in one direction or both. A missing reply is then no reason to give up. Always
+  /// false if the peer is too old to acknowledge frames.
+  bool congested(TimePoint now) const {
+    return now < congested_until_ || acknowledgement_late(now);
+  }
+
+  /// Counts a partly received frame as a sign of life. Call it regularly, and before expired().
+  /// `received_bytes` returns the connection's total. It costs a system call, so it is called only
+  /// about four times per heartbeat interval.
+  template <typename ReceivedBytes>
+  void watch_bytes(TimePoint now, const ReceivedBytes& received_bytes) {
+    if (now < next_sample_ && !expired(now)) return;
+    next_sample_ = now + heartbeat_ / 4;
+    const std::uint64_t bytes = received_bytes();
+    if (bytes > sampled_bytes_) last_received_ = now;
+    sampled_bytes_ = bytes;
   }
 
   /// Returns true if nothing has been sent for half a heartbeat interval.
@@ -52,12 +83,23 @@ class Link {
   TimePoint expires_at() const { return last_received_ + 2 * heartbeat_; }
 
  private:
+  bool acknowledgement_late(TimePoint now) const {
+    return acknowledged_ > 0 && acknowledged_ < timed_frame_ && now - timed_since_ > heartbeat_;
+  }
+
   std::uint64_t epoch_;
   Duration heartbeat_;
   TimePoint last_sent_;
   TimePoint last_received_;
   std::uint64_t sent_ = 0;
   std::uint64_t received_ = 0;
+  std::uint64_t sampled_bytes_ = 0;
+  TimePoint next_sample_{};
+  std::uint64_t acknowledged_ = 0;
+  // The round trip is measured for one frame at a time: its sequence number and send time.
+  std::uint64_t timed_frame_ = 0;
+  TimePoint timed_since_{};
+  TimePoint congested_until_{};
 };
 
 }  // namespace segue

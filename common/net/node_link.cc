@@ -119,6 +119,7 @@ void NodeLink::on_message(WireMessage& message, TimePoint now) {
     case Link::Verdict::kAccept:
       break;
   }
+  link_->on_acknowledged(frame->link().acknowledged(), now);
   if (frame->has_hello_ok() != (state_ == State::kHello)) {
     reset(Status(Code::kFrameError,
                  fmt::format("node {} violated the handshake protocol", options_.node_id)),
@@ -151,6 +152,7 @@ void NodeLink::on_hello_ok(const v1::PeerHelloOk& hello, TimePoint now) {
 
 void NodeLink::on_timers(TimePoint now) {
   if (state_ != State::kHello && state_ != State::kUp) return;
+  link_->watch_bytes(now, [&] { return transport_.received_bytes(); });
   if (link_->expired(now)) {
     reset(Status(Code::kShardUnavailable,
                  fmt::format("node {} at {} does not answer", options_.node_id, options_.endpoint)),

@@ -35,6 +35,8 @@ class LinkTransport {
   /// Returns why the connection failed, such as "cannot be reached: ...", or "" if it has not.
   /// Messages that arrived before a failure can still be received.
   virtual std::string broken() = 0;
+  /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
+  virtual std::uint64_t received_bytes() { return 0; }
 };
 
 /// An outgoing link from a router or node to a node. Handles the handshake, frame numbering and
@@ -76,6 +78,8 @@ class NodeLink {
   NodeLink& operator=(const NodeLink&) = delete;
 
   bool is_up() const { return state_ == State::kUp; }
+  /// See Link::congested().
+  bool congested(TimePoint now) const { return is_up() && link_->congested(now); }
   const std::string& node_id() const { return options_.node_id; }
   /// Returns the reason why the link is down. OK while it is up and before the first failure.
   const Status& last_error() const { return last_error_; }
@@ -136,6 +140,7 @@ class ZmqLinkTransport final : public LinkTransport {
   bool send(std::string header, const std::vector<SharedBytes>& bodies) override;
   bool receive(WireMessage& message) override;
   std::string broken() override;
+  std::uint64_t received_bytes() override { return connection_.received_bytes(); }
 
  private:
   const std::string endpoint_;

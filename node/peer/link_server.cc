@@ -294,6 +294,8 @@ void LinkServer::release_held(Peer& peer) {
 void LinkServer::on_timers(TimePoint now) {
   now_ = now;
   for (const auto& [id, peer] : peers_) {
+    const std::string& route = peer->route;
+    peer->link.watch_bytes(now, [&] { return transport_.received_bytes(route); });
     if (peer->link.expired(now)) {
       fail(*peer, Status(Code::kTimeout, "the peer missed its heartbeats"), Notify::kPeer);
     } else if (peer->link.heartbeat_due(now)) {
@@ -355,6 +357,7 @@ void LinkServer::transmit(Peer& peer, v1::NodeFrame& frame,
   if (peer.failed) return;
   frame.mutable_link()->set_epoch(peer.link.epoch());
   frame.mutable_link()->set_sequence(peer.link.stamp(now_));
+  frame.mutable_link()->set_acknowledged(peer.link.received());
   if (!transport_.send(peer.route, frame.SerializeAsString(), bodies)) {
     fail(peer, Status(Code::kResourceError, "the peer disconnected or stopped reading"),
          Notify::kNobody);

@@ -31,6 +31,8 @@ class ServerTransport {
   /// Receives a message without blocking. Returns false if there is none. To reply, pass
   /// `message.peer` to send() as the route.
   virtual bool receive(WireMessage& message) = 0;
+  /// Returns the bytes received from a peer, including incomplete frames, or 0 if unknown.
+  virtual std::uint64_t received_bytes(const std::string& /*route*/) { return 0; }
 };
 
 /// Accepts links from routers and other nodes. Validates handshakes and frame sequence numbers,
@@ -66,7 +68,7 @@ class LinkServer final : public PeerOutput {
 
   /// Processes up to `max_frames` frames. Returns true if more may be waiting.
   bool poll(TimePoint now, std::size_t max_frames = 256);
-  /// Sends heartbeats and closes timed-out links. Call when next_timer() is reached.
+  /// Sends heartbeats and closes timed-out links. Call on every tick and at next_timer().
   void on_timers(TimePoint now);
   TimePoint next_timer() const;
   /// Call when this node's catalog advances to version `applied`. Dispatches the received frames
@@ -141,6 +143,9 @@ class ZmqServerTransport final : public ServerTransport {
     return socket_.send(route, std::move(header), bodies);
   }
   bool receive(WireMessage& message) override { return socket_.receive(message); }
+  std::uint64_t received_bytes(const std::string& route) override {
+    return socket_.received_bytes(route);
+  }
 
  private:
   ZmqSocket& socket_;

@@ -76,7 +76,8 @@ void CatalogRequests::on_tick() {
   std::vector<std::pair<Callback, v1::CatalogOutcome>> expired;
   for (auto at = pending_.begin(); at != pending_.end();) {
     Pending& pending = at->second;
-    if (pending.deadline > time_.now) {
+    if (pending.deadline > time_.now ||
+        (pending.sent_to != nullptr && pending.sent_to->channel->congested())) {
       ++at;
       continue;
     }

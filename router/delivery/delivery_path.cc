@@ -364,7 +364,8 @@ void DeliveryPath::on_catalog_replaced() {
 void DeliveryPath::on_tick() {
   std::vector<ConsumerId> expired;
   for (const auto& [id, consumer] : consumers_) {
-    if (consumer->on_subscribed && consumer->deadline <= time_.now) expired.push_back(id);
+    if (!consumer->on_subscribed || consumer->deadline > time_.now) continue;
+    if (!consumer->node->channel->congested()) expired.push_back(id);
   }
   for (const ConsumerId id : expired) {
     Consumer& consumer = *find(id);

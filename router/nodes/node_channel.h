@@ -14,6 +14,8 @@ class NodeChannel {
   /// Assigns `frame` a sequence number and sends it. `bodies` follow in one further ZeroMQ frame. A
   /// failed send drops the connection and may call Router::on_node_down() before returning.
   virtual void send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) = 0;
+  /// Returns true while frames are queued on a slow link. Requests do not time out meanwhile.
+  virtual bool congested() const { return false; }
 };
 
 }  // namespace segue::router

@@ -93,7 +93,8 @@ void NodeRequests::on_tick() {
   std::vector<Expired> expired;
   for (auto at = pending_.begin(); at != pending_.end();) {
     Pending& pending = at->second;
-    if (pending.deadline > time_.now || (pending.sent && pending.options.no_timeout)) {
+    if (pending.deadline > time_.now || (pending.sent && pending.options.no_timeout) ||
+        pending.node->channel->congested()) {
       ++at;
       continue;
     }

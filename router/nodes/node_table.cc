@@ -49,6 +49,11 @@ Node* NodeTable::catalog_leader() {
   return nullptr;
 }
 
+bool NodeTable::any_congested() const {
+  return std::any_of(nodes_.begin(), nodes_.end(),
+                     [](const auto& node) { return node.second->channel->congested(); });
+}
+
 void NodeTable::flush(std::uint64_t catalog_history) {
   for (const auto& [id, node] : nodes_) {
     if (node->up && !node->outbox.empty()) node->outbox.flush(*node->channel, catalog_history);

@@ -51,6 +51,8 @@ class NodeTable {
   Node* catalog_leader();
   /// Returns true if the catalog leader is connected but its catalog is stale.
   bool leader_is_stale() const;
+  /// Returns true if the link to any node is congested.
+  bool any_congested() const;
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }
   /// Sends the frames queued for every connected node.
   void flush(std::uint64_t catalog_history);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,8 @@ class ClientOutput {
   virtual bool send(std::string_view peer, std::string header,
                     const std::vector<SharedBytes>& bodies, bool with_bodies,
                     ZmqSocket::Bound bound) = 0;
+  /// Returns the bytes received from a client, including incomplete frames, or 0 if unknown.
+  virtual std::uint64_t received_bytes(const std::string& /*peer*/) { return 0; }
 };
 
 }  // namespace segue::router

@@ -16,6 +16,8 @@ void Session::transmit(Frame& frame, const std::vector<SharedBytes>& bodies, boo
                        ZmqSocket::Bound bound) {
   frame.mutable_link()->set_epoch(link_.epoch());
   frame.mutable_link()->set_sequence(link_.stamp(time_.now));
+  frame.mutable_link()->set_acknowledged(link_.received());
+  frame.mutable_link()->set_congested(nodes_congested_);
   std::string header;
   frame.SerializeToString(&header);
   if (!output_.send(identity_.peer, std::move(header), bodies, with_bodies, bound)) {

@@ -42,6 +42,8 @@ class Session {
   const Identity& identity() const { return identity_; }
   SessionId id() const { return identity_.id; }
   Link& link() { return link_; }
+  /// Sets whether frames tell the client that a slow link to a node may delay its replies.
+  void set_nodes_congested(bool congested) { nodes_congested_ = congested; }
   const std::shared_ptr<PublishLedger>& ledger() const { return ledger_; }
 
   /// Sets the producer identity. `session` is a counter that increases each time the producer
@@ -116,6 +118,7 @@ class Session {
   bool provisional_login_ = false;
   std::optional<Revocation> revocation_;
   Link link_;
+  bool nodes_congested_ = false;
   std::shared_ptr<PublishLedger> ledger_;
   ClientOutput& output_;
   const LoopTime& time_;

@@ -339,13 +339,16 @@ void ClientServer::log_opened(Session& session) {
                                {"sessions", sessions_.size()}});
 }
 
-void ClientServer::on_tick() {
+void ClientServer::on_tick(bool nodes_congested) {
   sessions_.for_each([&](Session& session) {
     // Skip sessions that are still in the handshake. They have their own timeout,
     // Options::catalog_wait.
     if (!session.open()) return;
     close_if_revoked(session);
     if (!session.logged() && session.open_for() >= kShortSession) log_opened(session);
+    session.set_nodes_congested(nodes_congested);
+    session.link().watch_bytes(time_.now,
+                               [&] { return output_.received_bytes(session.identity().peer); });
     if (session.link().expired(time_.now)) {
       session.close(Code::kConnectionForced, "the client sent nothing for two heartbeat intervals");
     } else if (session.link().heartbeat_due(time_.now)) {

@@ -44,7 +44,8 @@ class ClientServer {
 
   void on_message(WireMessage& message);
   /// Sends heartbeats and closes sessions that have timed out.
-  void on_tick();
+  /// `nodes_congested` is true while the link to any node is congested.
+  void on_tick(bool nodes_congested);
   /// Destroys the sessions that are marked as ended.
   void end_iteration();
 

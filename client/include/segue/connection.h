@@ -76,6 +76,9 @@ class Connection {
   std::optional<ServerInfo> server() const;
   /// Returns whether the broker is blocking publishes, and why.
   BlockedState blocked() const;
+  /// Returns true while data is queued on a slow link between this client and the nodes. Requests
+  /// do not time out meanwhile. Confirms and deliveries may be late too, so keep waiting for them.
+  bool congested() const;
   /// Returns the number of successful reconnects.
   std::uint64_t reconnects() const;
 

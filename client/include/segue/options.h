@@ -63,7 +63,7 @@ struct ConnectionOptions {
   /// The backoff after all routers have failed. Doubles from min to max, with random jitter.
   std::chrono::milliseconds reconnect_min{50};
   std::chrono::milliseconds reconnect_max{2'000};
-  /// The default timeout for admin calls, get() and subscribe().
+  /// The default timeout for admin calls, get() and subscribe(). See also Connection::congested().
   std::chrono::milliseconds request_timeout{30'000};
   /// How long close() and the destructor wait for outstanding confirms and settlements.
   std::chrono::milliseconds close_timeout{5'000};

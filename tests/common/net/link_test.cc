@@ -43,5 +43,37 @@ TEST(Link, SchedulesHeartbeatsAndExpiresOnSilence) {
   EXPECT_TRUE(link.expired(clock.now()));
 }
 
+TEST(Link, StaysAliveWhileBytesOfAFrameArrive) {
+  ManualClock clock;
+  Link link(7, seconds(10), clock.now());
+  for (std::uint64_t bytes = 1; bytes <= 5; ++bytes) {
+    clock.advance(seconds(15));
+    link.watch_bytes(clock.now(), [&] { return bytes; });
+    EXPECT_FALSE(link.expired(clock.now()));
+  }
+  clock.advance(seconds(20));
+  link.watch_bytes(clock.now(), [] { return 5u; });
+  EXPECT_TRUE(link.expired(clock.now()));
+}
+
+TEST(Link, IsCongestedWhileAcknowledgementsAreLate) {
+  ManualClock clock;
+  Link link(7, seconds(10), clock.now());
+  link.stamp(clock.now());
+  clock.advance(seconds(11));
+  EXPECT_FALSE(link.congested(clock.now())) << "an old peer acknowledges nothing";
+  link.on_acknowledged(1, clock.now());
+  link.stamp(clock.now());
+  clock.advance(seconds(9));
+  EXPECT_FALSE(link.congested(clock.now()));
+  link.stamp(clock.now());
+  clock.advance(seconds(2));
+  EXPECT_TRUE(link.congested(clock.now()));
+  link.on_acknowledged(3, clock.now());
+  EXPECT_TRUE(link.congested(clock.now())) << "the peer still needs time to reply";
+  clock.advance(seconds(20));
+  EXPECT_FALSE(link.congested(clock.now()));
+}
+
 }  // namespace
 }  // namespace segue
