@@ -17,6 +17,10 @@ constexpr Duration kResubscribeBackoff = std::chrono::milliseconds(200);
 // of queued replies as unresponsive.
 constexpr std::size_t kMaxSettlesInFlight = 1000;
 
+// The broker adds a generous transfer time to the ack deadline of a message fetched with Get. From
+// this size on, the client restarts the deadline on arrival, which removes that addition.
+constexpr std::size_t kLargeGetBytes = 16 << 10;
+
 bool is_transient(ErrorCode code) {
   return code == ErrorCode::kShardUnavailable || code == ErrorCode::kCatalogUnavailable ||
          code == ErrorCode::kShardBlocked || code == ErrorCode::kTimeout;
@@ -256,7 +260,9 @@ Result<std::optional<Delivery>> ConsumerSet::polled(const v1::GetOk& reply,
   const segue::Result<DeliveredFramePtr> frame =
       DeliveredFrame::make(std::move(core), session_, std::move(deliver), bodies);
   if (!frame.is_ok()) return from_status(frame.status());
-  return std::optional<Delivery>((*frame)->view(0, 1)[0]);
+  const Delivery delivery = (*frame)->view(0, 1)[0];
+  if (bodies.size() >= kLargeGetBytes) delivery.extend();
+  return std::optional<Delivery>(delivery);
 }
 
 void ConsumerSet::on_cancelled(const v1::ConsumerCancelled& cancelled) {

@@ -102,8 +102,8 @@ void Delivery::suspend(HostedQueue& hosted, Consumer& consumer) {
 
 void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run) {
   Queue& queue = lane.queue;
-  const std::uint64_t number = consumer.deliver(queue.id(), run, !consumer.no_ack());
-  frame_of(consumer).add(number, queue, run);
+  const std::uint64_t number = consumer.next_number();
+  add_to_frames(queue, consumer, run);
   queue.take(run);
   queue_messages_ += run.count;
   queue_bytes_ += run.body_bytes();
@@ -117,23 +117,44 @@ void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run
   }
 }
 
-DeliveryFrame& Delivery::frame_of(Consumer& consumer) {
+void Delivery::add_to_frames(const Queue& queue, Consumer& consumer, MessageRun run) {
+  Open& open = frame_of(consumer);
+  const std::uint64_t limit = consumer.frame_bytes(clock_.now);
+  const std::uint64_t header_bytes = run.batch->serialized().size() / run.batch->count();
+  while (true) {
+    const std::uint64_t room = limit - std::min(limit, open.bytes);
+    const std::uint32_t count =
+        std::max(messages_within(run, run.count, room, header_bytes), open.frame.empty() ? 1u : 0u);
+    if (count > 0) {
+      const MessageRun part = run.part(0, count);
+      open.frame.add(consumer.deliver(queue.id(), part, !consumer.no_ack()), queue, part);
+      open.bytes += part.body_bytes() + count * header_bytes;
+    }
+    if (count == run.count) return;
+    send_frame(open);
+    run = run.part(count, run.count - count);
+  }
+}
+
+Delivery::Open& Delivery::frame_of(Consumer& consumer) {
   for (std::size_t i = 0; i < open_count_; ++i) {
-    if (open_[i].consumer == &consumer) return open_[i].frame;
+    if (open_[i].consumer == &consumer) return open_[i];
   }
   if (open_count_ == kOpenFrames) send_frames();
   if (open_count_ == open_.size()) open_.emplace_back();
   Open& open = open_[open_count_++];
   open.consumer = &consumer;
-  return open.frame;
+  return open;
+}
+
+void Delivery::send_frame(Open& open) {
+  DeliveryFrame::Built built = open.frame.take(*open.consumer);
+  output_.deliver(open.consumer->peer(), std::move(built.delivery), std::move(built.bodies));
+  open.bytes = 0;
 }
 
 void Delivery::send_frames() {
-  for (std::size_t i = 0; i < open_count_; ++i) {
-    Open& open = open_[i];
-    DeliveryFrame::Built built = open.frame.take(*open.consumer);
-    output_.deliver(open.consumer->peer(), std::move(built.delivery), std::move(built.bodies));
-  }
+  for (std::size_t i = 0; i < open_count_; ++i) send_frame(open_[i]);
   open_count_ = 0;
 }
 

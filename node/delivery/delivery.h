@@ -4,6 +4,7 @@
 #include <memory>
 #include <vector>
 
+#include "common/base/loop_time.h"
 #include "node/delivery/delivery_frame.h"
 #include "node/delivery/group_reader.h"
 #include "node/delivery/queue_gets.h"
@@ -14,20 +15,21 @@
 
 namespace segue::node {
 
-/// Delivers ready messages to consumers that have credit. Each loop iteration sends one frame per
-/// consumer and does a limited amount of work. A queue with more to deliver is served again in a
-/// later iteration. Reactor thread only.
+/// Delivers ready messages to consumers that have credit. Each loop iteration batches the messages
+/// per consumer and does a limited amount of work. A queue with more to deliver is served again in
+/// a later iteration. Reactor thread only.
 class Delivery {
  public:
   /// The references must outlive this object.
   Delivery(QueueTable& queues, ShardTable& shards, Subscriptions& subscriptions, PeerOutput& output,
-           ReadAhead& read_ahead, QueueGets& gets)
+           ReadAhead& read_ahead, QueueGets& gets, const LoopTime& clock)
       : queues_(queues),
         shards_(shards),
         subscriptions_(subscriptions),
         output_(output),
         read_ahead_(read_ahead),
         gets_(gets),
+        clock_(clock),
         group_reader_(shards) {}
 
   void end_iteration();
@@ -36,6 +38,7 @@ class Delivery {
   struct Open {
     Consumer* consumer = nullptr;
     DeliveryFrame frame;
+    std::uint64_t bytes = 0;  // estimated size of the frame, including headers
   };
 
   /// Serves one queue. Returns true if more could be delivered immediately.
@@ -50,7 +53,10 @@ class Delivery {
   bool has_room() const;
   void suspend(HostedQueue& hosted, Consumer& consumer);
   void deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run);
-  DeliveryFrame& frame_of(Consumer& consumer);
+  /// Numbers the messages and adds them to the consumer's frame, sending it whenever it is full.
+  void add_to_frames(const Queue& queue, Consumer& consumer, MessageRun run);
+  Open& frame_of(Consumer& consumer);
+  void send_frame(Open& open);
   void send_frames();
 
   QueueTable& queues_;
@@ -59,6 +65,7 @@ class Delivery {
   PeerOutput& output_;
   ReadAhead& read_ahead_;
   QueueGets& gets_;
+  const LoopTime& clock_;
   GroupReader group_reader_;
   /// Frames under construction, one per consumer. Only the first `open_count_` are in use.
   std::vector<Open> open_;

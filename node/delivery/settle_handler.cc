@@ -83,6 +83,7 @@ bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
   if (consumer.queue_gone()) return numbers.last <= work.delivered || refuse("unknown tag");
   if (numbers.first > work.delivered) return refuse("unknown or already settled");
   const NumberRange known{numbers.first, std::min(numbers.last, work.delivered)};
+  subscriptions_.on_received(consumer, known.last);
   const bool extends = tags.outcome == v1::OUTCOME_EXTEND;
   if (extends) {
     if (!extend(consumer, known, work, budget)) return false;
@@ -90,7 +91,6 @@ bool SettleHandler::settle_next(Consumer& consumer, Work& work, std::size_t& bud
     take(consumer, known, work, budget);
     if (budget == 0) return false;
   }
-  consumer.received(known.last);
   const std::uint64_t settled = std::exchange(work.settled, 0);
   if (settled == numbers.count()) return true;
   return refuse(settled == 0

@@ -80,7 +80,7 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
                              command.set_prefetch().prefetch_bytes());
       return after_change(*consumer);
     case v1::ConsumerCommand::kReceived:
-      consumer->received(command.received());
+      on_received(*consumer, command.received());
       return after_change(*consumer);
     default:
       return;
@@ -176,7 +176,21 @@ void Subscriptions::forget(Consumer& consumer) {
 
 void Subscriptions::lease(Consumer& consumer, const Lane& lane, NumberRange numbers) {
   const Duration time = consumer.ack_timeout(lane.queue_settings().consumer_timeout);
-  if (time > Duration::zero()) consumer.set_ack_deadline(leases_, numbers, clock_.now + time);
+  if (time == Duration::zero()) return;
+  const Duration transit =
+      numbers.last > consumer.last_received() ? consumer.max_transit_time() : Duration::zero();
+  consumer.set_ack_deadline(leases_, numbers, clock_.now + transit + time);
+}
+
+void Subscriptions::on_received(Consumer& consumer, std::uint64_t number) {
+  const std::uint64_t first = consumer.last_received() + 1;
+  consumer.received(number);
+  // Get has no receipts, so settling one message says nothing about when the others arrived.
+  if (!consumer.uses_ack_deadlines() || consumer.for_gets() || consumer.last_received() < first)
+    return;
+  for (const Unacked::Numbered& part : consumer.unacked().find({first, consumer.last_received()})) {
+    if (const Lane* lane = queues_.find(part.queue)) lease(consumer, *lane, part.numbers);
+  }
 }
 
 // Applies a changed x-consumer-timeout by restarting the ack deadlines of the affected deliveries.
@@ -187,9 +201,8 @@ void Subscriptions::restart_deadlines(Consumer& consumer) {
   for (const Unacked::Numbered& part : consumer.unacked().find({1, consumer.next_number()})) {
     const Lane* lane = queues_.find(part.queue);
     if (lane == nullptr || !retimed_.contains(lane->parent->queue.id())) continue;
-    const Duration time = lane->queue_settings().consumer_timeout;
-    const bool ends = time > Duration::zero();
-    consumer.set_ack_deadline(leases_, part.numbers, ends ? clock_.now + time : TimePoint::max());
+    consumer.set_ack_deadline(leases_, part.numbers, TimePoint::max());
+    lease(consumer, *lane, part.numbers);
   }
 }
 
@@ -253,7 +266,7 @@ void Subscriptions::unsubscribe(Consumer& consumer, bool requeue_unsettled) {
   const std::shared_ptr<Consumer> kept = consumer.shared_from_this();
   leave_queue(consumer, false);
   consumer.stop();
-  if (requeue_unsettled) requeue_all(consumer);
+  if (requeue_unsettled) requeue_all(consumer, consumer.last_possibly_seen());
   if (requeue_unsettled || consumer.unacked().empty()) forget(consumer);
 }
 
@@ -267,7 +280,8 @@ void Subscriptions::on_peer_lost(PeerId peer) {
   for (const auto& [number, consumer] : ordered) {
     leave_queue(*consumer, true);
     leave_line(*consumer);
-    requeue_all(*consumer);
+    // A failure inside the broker must not use up a message's delivery limit.
+    requeue_all(*consumer, 0);
   }
   peers_.erase(at);
 }
@@ -325,7 +339,7 @@ std::uint64_t Subscriptions::take(Consumer& consumer, NumberRange numbers, std::
 }
 
 void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<NumberRange> numbers,
-                                             bool timed_out) {
+                                             bool timed_out, std::uint64_t last_counted) {
   struct Return {
     std::vector<NumberRange> numbers;
     std::size_t next = 0;
@@ -336,12 +350,16 @@ void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<Num
   // Pause the queue now, because the task below may start later. Otherwise the next single active
   // consumer could receive newer messages ahead of the requeued ones.
   if (!consumer.unacked().empty()) begin_requeue(consumer.unacked().first_queue(), all->queues);
-  add_task(consumer, [this, &consumer, all, timed_out](std::size_t& budget) {
+  add_task(consumer, [this, &consumer, all, timed_out, last_counted](std::size_t& budget) {
     for (; all->next < all->numbers.size(); ++all->next) {
       if (budget == 0) return false;
       std::vector<Unacked::Run> runs;
       all->messages += take(consumer, all->numbers[all->next], budget, runs);
-      requeue(runs, 0, all->queues);
+      if (all->numbers[all->next].first <= last_counted) {
+        requeue(runs, 0, all->queues);
+      } else {
+        release(runs, all->queues);
+      }
       if (budget == 0) return false;
     }
     if (timed_out && all->messages > 0 && !all->queues.empty())
@@ -351,9 +369,13 @@ void Subscriptions::requeue_unsettled_ranges(Consumer& consumer, std::vector<Num
   });
 }
 
-void Subscriptions::requeue_all(Consumer& consumer) {
+void Subscriptions::requeue_all(Consumer& consumer, std::uint64_t last_counted) {
   if (consumer.unacked().empty()) return;
-  requeue_unsettled_ranges(consumer, {{1, consumer.next_number()}}, false);
+  const std::uint64_t last = consumer.next_number() - 1;
+  std::vector<NumberRange> numbers;
+  if (last_counted > 0) numbers.push_back({1, std::min(last_counted, last)});
+  if (last_counted < last) numbers.push_back({last_counted + 1, last});
+  requeue_unsettled_ranges(consumer, std::move(numbers), false, last_counted);
 }
 
 Lane* Subscriptions::begin_requeue(QueueId queue, PausedQueues& queues) {

@@ -65,8 +65,11 @@ class Subscriptions {
   /// null if `number` belongs to a subscription.
   Consumer* find_for_gets(PeerId peer, std::uint64_t number);
   /// Starts or restarts the acknowledgement timeout of these deliveries, if the consumer or queue
-  /// has one.
+  /// has one. Deliveries that the client has not received yet get extra time for the transfer.
   void lease(Consumer& consumer, const Lane& lane, NumberRange numbers);
+  /// Records that the client has received the deliveries up to `number`, and starts their
+  /// acknowledgement timeout.
+  void on_received(Consumer& consumer, std::uint64_t number);
   /// Restarts the timeouts of the queue's unsettled deliveries after x-consumer-timeout has
   /// changed.
   void retime(const HostedQueue& hosted) { retimed_.insert(hosted.queue.id()); }
@@ -127,11 +130,13 @@ class Subscriptions {
   /// active.
   void leave_line(Consumer& consumer);
   /// Requeues the consumer's unsettled deliveries in `numbers` at their original positions. Logs a
-  /// warning if `timed_out` is set. May destroy `consumer`.
+  /// warning if `timed_out` is set. Ranges after `last_counted` keep their delivery counts. May
+  /// destroy `consumer`.
   void requeue_unsettled_ranges(Consumer& consumer, std::vector<NumberRange> numbers,
-                                bool timed_out);
-  /// Requeues all of the consumer's unsettled deliveries.
-  void requeue_all(Consumer& consumer);
+                                bool timed_out, std::uint64_t last_counted = UINT64_MAX);
+  /// Requeues all of the consumer's unsettled deliveries. Only the tags up to `last_counted` count
+  /// as failed deliveries.
+  void requeue_all(Consumer& consumer, std::uint64_t last_counted);
   /// Pauses deliveries from `queue` until end_requeue(), and records the pause in `queues`. Returns
   /// the sub-queue (Lane) to requeue into, or null if the queue was deleted.
   Lane* begin_requeue(QueueId queue, PausedQueues& queues);

@@ -63,7 +63,7 @@ struct DiskBackedParts {
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
                  disk, queues, shards, gets, browse, unused, tasks, output),
-        delivery(queues, shards, subscriptions, output, read_ahead, gets),
+        delivery(queues, shards, subscriptions, output, read_ahead, gets, clock),
         dead_letters({options.incarnation, options.dead_letter_batch_bytes}, disk, queues, shards,
                      memory, clock, log),
         expiry(disk, queues, shards, clock),

@@ -14,6 +14,10 @@ namespace {
 /// Added to each message's size for flow control, so that empty messages count too.
 constexpr std::uint64_t kMessageOverhead = 64;
 
+/// The bytes that a link of 128 kbit/s, half the slowest supported rate, carries in kTransitStep.
+constexpr std::uint64_t kBytesPerTransitStep = 1600;
+constexpr Duration kTransitStep = std::chrono::milliseconds(100);
+
 }  // namespace
 
 std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, std::uint64_t limit,
@@ -69,9 +73,17 @@ void Consumer::release(std::uint64_t bytes) {
 }
 
 void Consumer::received(std::uint64_t number) {
+  last_received_ = std::clamp(number, last_received_, next_number_ - 1);
   const std::uint64_t before = window_.bytes();
   window_.received(number);
   release(before - window_.bytes());
+}
+
+Duration Consumer::max_transit_time() const {
+  // A session's consumers share one link. Messages fetched with Get are not counted as in flight.
+  const std::uint64_t bytes =
+      budget_session_ != nullptr ? budget_session_->bytes : last_delivery_bytes_;
+  return kTransitStep * static_cast<Duration::rep>(bytes / kBytesPerTransitStep);
 }
 
 void Consumer::wait_for_room() {
@@ -131,6 +143,7 @@ std::uint64_t Consumer::deliver(QueueId queue, const MessageRun& run, bool needs
   const std::uint64_t first = next_number_;
   next_number_ += run.count;
   const std::uint64_t bytes = run.body_bytes();
+  last_delivery_bytes_ = bytes;
   if (window_bytes_ > 0) {
     const std::uint64_t cost = bytes + run.count * kMessageOverhead;
     window_.add(next_number_ - 1, cost);

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <list>
 #include <memory>
 
@@ -11,6 +10,7 @@
 #include "node/peer/link_budget.h"
 #include "node/peer/peer_output.h"
 #include "node/queue/ack_deadlines.h"
+#include "node/queue/delivery_window.h"
 #include "node/queue/unacked.h"
 #include "segue/v1/peer.pb.h"
 
@@ -22,37 +22,6 @@ struct HostedQueue;
 /// bytes. Each message counts as its body size plus `overhead`.
 std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, std::uint64_t limit,
                               std::uint64_t overhead = 0);
-
-/// Counts the bytes in flight: deliveries that were sent but have not reached the client yet.
-class DeliveryWindow {
- public:
-  /// Counts a batch of deliveries as in flight. `last_number` is the batch's last delivery tag.
-  void add(std::uint64_t last_number, std::uint64_t bytes) {
-    in_flight_.push_back({last_number, bytes});
-    bytes_ += bytes;
-  }
-  /// Records that the client has received the deliveries up to tag `number`. A partly received
-  /// batch still counts as in flight in full.
-  void received(std::uint64_t number) {
-    while (!in_flight_.empty() && in_flight_.front().last_number <= number) {
-      bytes_ -= in_flight_.front().bytes;
-      in_flight_.pop_front();
-    }
-  }
-  void clear() {
-    in_flight_.clear();
-    bytes_ = 0;
-  }
-  std::uint64_t bytes() const { return bytes_; }
-
- private:
-  struct Sent {
-    std::uint64_t last_number;
-    std::uint64_t bytes;
-  };
-  std::deque<Sent> in_flight_;
-  std::uint64_t bytes_ = 0;
-};
 
 /// Tracks the credit and the unacknowledged deliveries of one subscription. A Consumer without a
 /// subscription tracks the messages that one session fetched with get requests. Reactor thread
@@ -113,6 +82,16 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   /// Records that the client has received the deliveries up to tag `number`. Their bytes no longer
   /// count as in flight.
   void received(std::uint64_t number);
+  /// Returns the highest tag that the client has reported as received.
+  std::uint64_t last_received() const { return last_received_; }
+  /// Returns the highest tag that the application may have seen. Later ones are still in transit.
+  std::uint64_t last_possibly_seen() const { return window_.last_possibly_seen(); }
+  /// Returns how long the deliveries in flight may need to reach the client over a very slow link.
+  Duration max_transit_time() const;
+  /// Returns the size at which a delivery frame for this consumer is split.
+  std::uint64_t frame_bytes(TimePoint now) {
+    return window_bytes_ == 0 ? UINT64_MAX : window_.frame_bytes(now);
+  }
 
   /// Returns the consumer's own acknowledgement timeout, or else `queue_timeout`. 0 means none.
   Duration ack_timeout(Duration queue_timeout) const {
@@ -123,6 +102,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
     deadlines_ = &deadlines;
     deadlines.set(*this, numbers, until);
   }
+  /// Returns true if any delivery has ever had an ack deadline.
+  bool uses_ack_deadlines() const { return deadlines_ != nullptr; }
   /// Forgets the ack deadlines of all deliveries before the oldest unacknowledged one.
   void trim_ack_deadlines() {
     if (deadlines_ != nullptr) deadlines_->settled_below(*this, unacked_.lowest(next_number_));
@@ -155,6 +136,8 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
   std::uint64_t prefetch_bytes_ = 0;
   std::uint64_t window_bytes_ = 0;
   std::uint64_t next_number_ = 1;
+  std::uint64_t last_received_ = 0;
+  std::uint64_t last_delivery_bytes_ = 0;
   Unacked unacked_;
   std::list<IncrementalTaskQueue::Task> tasks_;
   DeliveryWindow window_;

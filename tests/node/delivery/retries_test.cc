@@ -118,7 +118,7 @@ TEST_F(Retries, BackoffAfterConsumerLossSurvivesRestart) {
   subscribe(1, 1);
   run_until_idle();
   EXPECT_EQ(take_bodies(1), (Bodies{"a", "b"}));
-  center->on_peer_lost(kRouter);
+  unsubscribe(1, true);
   run_until_idle();
   EXPECT_EQ(status(1).delayed(), 2u);
   EXPECT_EQ(status(1).ready(), 0u);
@@ -151,7 +151,7 @@ TEST_F(Retries, RecoveredBackoffEndsAheadOfOrBehindCursor) {
     ASSERT_EQ(taken.size(), 2u);
     requeue(1, taken[0].number, 1'000'000);
     requeue(1, taken[1].number, 5'000);
-    center->on_peer_lost(kRouter);
+    unsubscribe(1, true);
     reopen();
     EXPECT_EQ(status(queue).delayed(), 2u);
     EXPECT_EQ(status(queue).ready(), 2u);
@@ -169,7 +169,7 @@ TEST_F(Retries, RecoveredBackoffEndsAheadOfOrBehindCursor) {
     EXPECT_EQ(messages[0].delivery_count, 1u);
     settle(1, messages[0].number, messages.back().number);
     run_until_idle();
-    center->on_peer_lost(kRouter);
+    unsubscribe(1, true);
     reopen();
     EXPECT_EQ(status(queue).ready(), 0u);
     EXPECT_EQ(status(queue).delayed(), 1u);
@@ -197,7 +197,7 @@ TEST_F(Retries, DiskReadsSkipMessagesInBackoff) {
            message.number % 3 == 1 ? 100'000 : 1'000'000);
   }
   run_until_idle();
-  center->on_peer_lost(kRouter);
+  unsubscribe(1, true);
   reopen();
   EXPECT_EQ(status(1).ready(), 1000u);
   EXPECT_EQ(status(1).delayed(), 2000u);
@@ -236,7 +236,7 @@ TEST_F(Retries, PurgeRemovesMessagesInBackoff) {
     subscribe(1, 1);
     run_until_idle();
     EXPECT_EQ(take_bodies(1), (Bodies{"a", "b"}));
-    center->on_peer_lost(kRouter);
+    unsubscribe(1, true);
     run_until_idle();
     if (restarted) reopen();
     EXPECT_EQ(status(1).delayed(), 2u);
