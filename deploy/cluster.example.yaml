@@ -181,6 +181,9 @@ timeouts:
   # Heartbeat interval between routers and nodes.
   # Unit: duration. From 20ms to 1h. Default: 1s.
   link_heartbeat: 1s
+  # How long one unreachable router suspends the automatic deletion of queues.
+  # Unit: duration. From 0 to 365d. Default: 15m.
+  router_absence: 15m
   # How long publishes wait for an unavailable node before they are rejected.
   # Unit: duration. From 0 to 1d. Default: 30s.
   shard_unavailable_timeout: 30s

@@ -44,6 +44,7 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.peer_delivery_bytes = config.limits.router_delivery_bytes / config.nodes.size();
   options.peer_sessions = config.limits.max_sessions;
   options.routers = config.routers.size();
+  options.router_absence = config.timeouts.router_absence;
   // Keep dead-letter batches well below the max frame size, so that each also fits in one
   // write-ahead log file on the receiving node.
   options.dead_letter_batch_bytes =
@@ -171,7 +172,7 @@ Status Node::open_disk() {
        {"replayed_bytes", bytes},
        {"other_milliseconds", milliseconds(environment_.clock.now() - began - reading)}});
   opened_ = std::move(opened).value();
-  memory_.start(opened_.log_ends, environment_.clock.now(), environment_.clock.wall_ms());
+  memory_.start(opened_.log_ends, clock_.now(), clock_.wall_ms());
   return {};
 }
 
@@ -208,14 +209,13 @@ Status Node::load_catalog() {
     if (end.shard == kCatalogShard) log_end = end.up_to;
   }
   catalog_ = std::make_unique<NodeCatalog>(
-      catalog_options(),
-      NodeCatalog::Parts{*opened_.disk, memory_, links_, leader_transport_, environment_.clock,
-                         environment_.random, environment_.log});
+      catalog_options(), NodeCatalog::Parts{*opened_.disk, memory_, links_, leader_transport_,
+                                            clock_, environment_.random, environment_.log});
   SEGUE_RETURN_IF_ERROR(catalog_->load(std::move(db).value(), catalog_start_.logged, log_end));
   catalog_start_.logged = {};
   dispatch_ = std::make_unique<PeerDispatch>(
       PeerDispatch::Parts{memory_, catalog_->feed(), catalog_->leader(), catalog_->stale_detector(),
-                          environment_.clock, environment_.config.catalog_leader});
+                          clock_, environment_.config.catalog_leader});
   links_.set_handler(*dispatch_);
   connect_dead_letters();
   return {};
@@ -250,10 +250,9 @@ Status Node::listen() {
 }
 
 void Node::run() {
-  Reactor reactor(
-      Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, links_, poller_, wakeup_,
-                     environment_.signals, environment_.clock, environment_.log},
-      environment_.config.timeouts.shutdown);
+  Reactor reactor(Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, links_, poller_,
+                                 wakeup_, environment_.signals, clock_, environment_.log},
+                  environment_.config.timeouts.shutdown);
   reactor.run();
   socket_.set_linger(std::chrono::milliseconds(200));
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
+#include "common/base/running_clock.h"
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
@@ -64,6 +65,7 @@ class Node {
   v1::PeerHello hello() const;
 
   Environment environment_;
+  RunningClock clock_{environment_.clock};
   const NodeConfig& self_;
   const std::uint64_t incarnation_;
   Wakeup wakeup_;

@@ -7,6 +7,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
+#include "common/base/running_clock.h"
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
@@ -44,7 +45,8 @@ class RouterProcess final : private ClientOutput {
   const ClusterConfig& config_;
   const RouterConfig& self_;
   Logger& log_;
-  SystemClock clock_;
+  SystemClock system_clock_;
+  RunningClock clock_{system_clock_};
   SystemRandom random_;
   ZmqContext context_;
   Poller poller_;

@@ -83,6 +83,7 @@ struct LimitsConfig {
 struct TimeoutsConfig {
   std::chrono::milliseconds heartbeat{std::chrono::seconds(10)};
   std::chrono::milliseconds link_heartbeat{std::chrono::seconds(1)};
+  std::chrono::milliseconds router_absence{std::chrono::minutes(15)};
   std::chrono::milliseconds shard_unavailable_timeout{std::chrono::seconds(30)};
   std::chrono::milliseconds request{std::chrono::seconds(10)};
   std::chrono::milliseconds shutdown{std::chrono::seconds(10)};

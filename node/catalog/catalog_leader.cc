@@ -124,6 +124,18 @@ v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& ch
   return back;
 }
 
+/// Logs the exchanges that `changes` deletes, except for the one that a client asked to delete.
+void log_auto_deleted_exchanges(Logger& log, const std::vector<v1::CatalogChange>& changes,
+                                const std::string& requested) {
+  for (const v1::CatalogChange& change : changes) {
+    const v1::ExchangeKey& exchange = change.exchange_deleted();
+    if (!change.has_exchange_deleted() || exchange.name() == requested) continue;
+    log.audit("exchange_auto_deleted", {{"exchange", exchange.name()},
+                                        {"vhost", exchange.vhost()},
+                                        {"reason", "its last binding was removed"}});
+  }
+}
+
 bool only_deletes(const v1::CatalogEntry& entry) {
   for (const v1::CatalogChange& change : entry.changes()) {
     if (change.has_vhost_set() && change.vhost_set().closing()) continue;
@@ -224,6 +236,7 @@ Status CatalogLeader::submit(const v1::CatalogOperation& operation, Reply reply)
   waiter.outcome.set_created(decision.created);
   waiter.outcome.set_updated(decision.updated);
   if (decision.queue.id() != 0) *waiter.outcome.mutable_queue() = std::move(decision.queue);
+  log_auto_deleted_exchanges(logger_, decision.changes, operation.delete_exchange().name());
   change(decision.changes);
   if (batch_bytes_ >= kEntryBytes) end_iteration();
   return {};
@@ -404,13 +417,16 @@ void CatalogLeader::delete_queues_of(const std::string& router, std::uint64_t ex
     if (queue->owner().router_incarnation() != except_incarnation) queues.push_back(*queue);
   }
   if (queues.empty()) return;
-  logger_.info("exclusive_queues_deleted",
-               {{"router", router}, {"queues", queues.size()}, {"reason", reason}});
   // Write the pending changes first, so that the deletions get their own log entry. On a full disk,
   // an entry can use the reserved space if it contains nothing but deletions.
   end_iteration();
   for (const v1::QueueDefinition& queue : queues) {
     std::vector<v1::CatalogChange> changes = CatalogRules::deletion(proposed_state_, queue);
+    logger_.audit("queue_auto_deleted", {{"queue", queue.name()},
+                                         {"queue_id", queue.id()},
+                                         {"router", router},
+                                         {"reason", reason}});
+    log_auto_deleted_exchanges(logger_, changes, "");
     change(changes);
   }
   end_iteration();

@@ -53,6 +53,8 @@ class CatalogLeader final : public LogFollower {
   const CatalogState& proposed_state() const { return proposed_state_; }
   void router_up(const std::string& router, std::uint64_t incarnation);
   void router_down(const std::string& router, TimePoint now);
+  /// Postpones the deletion of the exclusive queues of disconnected routers.
+  void keep_waiting_for_routers(TimePoint now) { incarnations_.restart_grace(now); }
   /// Runs timeouts and retries. Call about every 100 ms.
   void on_tick(TimePoint now);
   /// Logs the queued changes as one entry. Call once per loop iteration.

@@ -133,7 +133,9 @@ void NodeCatalog::on_committed(LogIndex up_to) {
 }
 
 void NodeCatalog::on_tick(TimePoint now) {
-  if (leader_.has_value()) leader_->on_tick(now);
+  if (!leader_.has_value()) return;
+  if (parts_.memory.awaits_routers()) leader_->keep_waiting_for_routers(now);
+  leader_->on_tick(now);
 }
 
 void NodeCatalog::propose(TimePoint now) {

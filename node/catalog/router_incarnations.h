@@ -18,6 +18,10 @@ class RouterIncarnations {
 
   void up(const std::string& router) { down_since_.erase(router); }
   void down(const std::string& router, TimePoint now) { down_since_.emplace(router, now); }
+  /// Gives every disconnected router the full grace period again.
+  void restart_grace(TimePoint now) {
+    for (auto& [router, since] : down_since_) since = now;
+  }
 
   /// Returns the ids of the routers that have been disconnected long enough to count as dead. A
   /// router is returned only once per disconnection.

@@ -235,6 +235,7 @@ DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(Lane& lane, DeadLet
     return ForwardResult::kBlocked;
   }
   stream.unroutable = number + 1;
+  shards_.of(lane).settler.drops().add(lane, "unroutable_dead_letter", 1);
   ++lane.queue.stats().dead_dropped;
   stream.skip(number);
   settle(lane, sequence);

@@ -247,10 +247,8 @@ void Subscriptions::leave_queue(Consumer& consumer, bool peer_lost) {
   if (hosted->groups) hosted->groups->on_stopped(consumer);
   hosted->readers->remove(consumer);
   consumer.stop();
-  if (!hosted->has_consumers()) {
-    unused_.touch(*hosted);
-    if (hosted->auto_delete) auto_delete_.last_consumer_gone(*hosted, peer_lost);
-  }
+  if (!hosted->has_consumers()) unused_.touch(*hosted);
+  if (hosted->auto_delete) auto_delete_.consumer_gone(*hosted, peer_lost);
   hosted->drop_readers_if_unused();
 }
 

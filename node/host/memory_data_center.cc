@@ -19,6 +19,7 @@
 #include "node/delivery/subscriptions.h"
 #include "node/host/queue_browse.h"
 #include "node/host/queue_requests.h"
+#include "node/lifecycle/absence_clock.h"
 #include "node/lifecycle/auto_delete.h"
 #include "node/lifecycle/dedupe_memory.h"
 #include "node/lifecycle/delay_scheduler.h"
@@ -99,8 +100,9 @@ struct MemoryDataCenter::Parts {
         memory(given.memory_limit),
         gate(memory, given.free_disk_limit, given.checkpoint_after_bytes() * kMaxWalBacklogFactor),
         dedupe_memory(queues, memory, logger),
-        auto_delete(queues, clock, std::move(request_delete)),
-        unused(queues, auto_delete, clock) {}
+        absence(given.routers, given.router_absence),
+        auto_delete(queues, clock, absence, logger, std::move(request_delete)),
+        unused(queues, auto_delete, absence) {}
 
   const Options options;
   PeerOutput& output;
@@ -111,6 +113,7 @@ struct MemoryDataCenter::Parts {
   QueueTable queues;
   DedupeMemory dedupe_memory;
   storage::MissingMessages missing;
+  AbsenceClock absence;
   AutoDelete auto_delete;
   UnusedQueues unused;
   std::unique_ptr<DiskBackedParts> with_disk;
@@ -182,6 +185,7 @@ struct MemoryDataCenter::Parts {
     }
   }
   void set_time(TimePoint now, std::int64_t wall_ms) {
+    absence.advance_to(now);
     clock.now = now;
     clock.wall_ms = wall_ms;
   }
@@ -256,7 +260,7 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   if (hosted.settings.consumer_timeout != before.consumer_timeout && hosted.unacked() > 0) {
     parts.open().subscriptions.retime(hosted);
   }
-  if (first_time && hosted.had_consumer) parts.auto_delete.last_consumer_gone(hosted, true);
+  if (first_time && hosted.had_consumer) parts.auto_delete.consumer_gone(hosted, true);
 }
 
 void MemoryDataCenter::remove_queue(QueueId id) {
@@ -371,6 +375,7 @@ void MemoryDataCenter::on_consumer_command(PeerId peer, const v1::ConsumerComman
 }
 
 void MemoryDataCenter::on_consumers_resumed(PeerId peer) {
+  parts_->absence.on_router_resumed(peer);
   parts_->open().subscriptions.on_resumed(peer);
 }
 
@@ -384,8 +389,13 @@ void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& req
 }
 
 void MemoryDataCenter::on_peer_lost(PeerId peer) {
+  parts_->absence.on_peer_lost(peer);
   parts_->open().subscriptions.on_peer_lost(peer);
   std::erase_if(parts_->refusing, [&](const auto& route) { return route.first == peer; });
+}
+
+bool MemoryDataCenter::awaits_routers() const {
+  return parts_->absence.stopped();
 }
 
 // ---- Event loop
@@ -461,6 +471,7 @@ std::optional<Duration> MemoryDataCenter::next_timer_in() const {
 }
 
 void MemoryDataCenter::begin_shutdown(std::function<void()> done) {
+  for (const auto& [id, shard] : parts_->open().shards.all()) shard->settler.drops().flush();
   parts_->open().checkpointer.begin_shutdown(std::move(done));
 }
 

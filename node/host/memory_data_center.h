@@ -50,6 +50,8 @@ class MemoryDataCenter {
     /// The number of routers in the cluster. After a restart, the node briefly waits for all of
     /// them to resubscribe their consumers.
     std::size_t routers = 0;
+    /// How long one unreachable router suspends the automatic deletion of queues.
+    Duration router_absence = std::chrono::minutes(15);
     /// A random number that identifies this start of the node process.
     std::uint64_t incarnation = 0;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
@@ -108,6 +110,8 @@ class MemoryDataCenter {
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
   /// Cancels the peer's consumers and requeues their unsettled messages.
   void on_peer_lost(PeerId peer);
+  /// Returns true while time must not count as a client's absence. See AbsenceClock.
+  bool awaits_routers() const;
 
   // ---- Event loop
 

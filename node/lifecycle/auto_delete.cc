@@ -13,15 +13,21 @@ constexpr Duration kDeleteRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
-void AutoDelete::last_consumer_gone(HostedQueue& hosted, bool peer_lost) {
+void AutoDelete::consumer_gone(HostedQueue& hosted, bool peer_lost) {
   if (peer_lost) {
-    grace_[hosted.queue.id()] = clock_.now + kGrace;
+    grace_[hosted.queue.id()] = absence_.now() + kGrace;
     return;
   }
-  request_deletion(hosted);
+  const bool consumer_may_return = absence_.stopped() && grace_.contains(hosted.queue.id());
+  if (hosted.has_consumers() || consumer_may_return) return;
+  request_deletion(hosted, "its last consumer left");
 }
 
-void AutoDelete::request_deletion(HostedQueue& hosted) {
+void AutoDelete::request_deletion(HostedQueue& hosted, const char* reason) {
+  log_.audit("queue_auto_deleted", {{"queue", hosted.name},
+                                    {"queue_id", hosted.queue.id()},
+                                    {"messages", hosted.ready() + hosted.unacked()},
+                                    {"reason", reason}});
   grace_.erase(hosted.queue.id());
   hosted.deleting = true;
   retry_at_[hosted.queue.id()] = clock_.now + kDeleteRetryDelay;
@@ -31,12 +37,13 @@ void AutoDelete::request_deletion(HostedQueue& hosted) {
 void AutoDelete::on_tick() {
   std::vector<QueueId> expired;
   for (const auto& [queue, until] : grace_) {
-    if (clock_.now >= until) expired.push_back(queue);
+    if (absence_.now() >= until) expired.push_back(queue);
   }
   for (const QueueId queue : expired) {
     grace_.erase(queue);
     HostedQueue* hosted = queues_.find_queue(queue);
-    if (hosted != nullptr && !hosted->has_consumers()) last_consumer_gone(*hosted, false);
+    if (hosted == nullptr || hosted->has_consumers()) continue;
+    request_deletion(*hosted, "no consumer returned after a router or node failure");
   }
   for (auto at = retry_at_.begin(); at != retry_at_.end();) {
     if (queues_.find_queue(at->first) == nullptr) {

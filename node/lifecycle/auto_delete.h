@@ -5,6 +5,8 @@
 
 #include "common/base/ids.h"
 #include "common/base/loop_time.h"
+#include "common/process/logging.h"
+#include "node/lifecycle/absence_clock.h"
 #include "node/queue/queue_table.h"
 
 namespace segue::node {
@@ -17,21 +19,29 @@ class AutoDelete {
   using Request = std::function<void(QueueId)>;
 
   /// The references must outlive this object.
-  AutoDelete(QueueTable& queues, const LoopTime& clock, Request request)
-      : queues_(queues), clock_(clock), request_(std::move(request)) {}
+  AutoDelete(QueueTable& queues, const LoopTime& clock, const AbsenceClock& absence, Logger& log,
+             Request request)
+      : queues_(queues),
+        clock_(clock),
+        absence_(absence),
+        log_(log),
+        request_(std::move(request)) {}
 
-  void last_consumer_gone(HostedQueue& hosted, bool peer_lost);
+  /// Call after any consumer has left an auto-delete queue.
+  void consumer_gone(HostedQueue& hosted, bool peer_lost);
   /// Asks the catalog to delete the queue. The queue refuses new consumers from now on. Also works
   /// for queues that were not declared auto-delete.
-  void request_deletion(HostedQueue& hosted);
+  void request_deletion(HostedQueue& hosted, const char* reason);
   void on_tick();
 
  private:
   QueueTable& queues_;
   const LoopTime& clock_;
+  const AbsenceClock& absence_;
+  Logger& log_;
   Request request_;
-  // Queues that lost their last consumer when a router disconnected. Each is deleted at the given
-  // time unless it has a consumer again.
+  // Queues that lost a consumer when a router disconnected. Each is deleted at the given
+  // time of `absence_` unless it has a consumer again.
   std::map<QueueId, TimePoint> grace_;
   std::map<QueueId, TimePoint> retry_at_;  // when to ask the catalog again to delete each queue
 };

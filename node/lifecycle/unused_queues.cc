@@ -4,7 +4,7 @@ namespace segue::node {
 
 void UnusedQueues::touch(const HostedQueue& hosted) {
   if (hosted.settings.expires > Duration::zero()) {
-    set(hosted.queue.id(), clock_.now + hosted.settings.expires);
+    set(hosted.queue.id(), clock_.now() + hosted.settings.expires);
   } else if (!until_.empty()) {
     forget(hosted.queue.id());
   }
@@ -24,7 +24,7 @@ void UnusedQueues::forget(QueueId queue) {
 }
 
 void UnusedQueues::on_tick() {
-  while (!order_.empty() && order_.begin()->first <= clock_.now) {
+  while (!order_.empty() && order_.begin()->first <= clock_.now()) {
     const QueueId id = order_.begin()->second;
     forget(id);
     HostedQueue* hosted = queues_.find_queue(id);
@@ -32,7 +32,7 @@ void UnusedQueues::on_tick() {
     if (hosted->has_consumers()) {
       touch(*hosted);  // the queue is in use, so restart its expiry timer
     } else {
-      auto_delete_.request_deletion(*hosted);
+      auto_delete_.request_deletion(*hosted, "unused for longer than x-expires");
     }
   }
 }

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/clock.h"
-#include "common/base/loop_time.h"
+#include "node/lifecycle/absence_clock.h"
 #include "node/lifecycle/auto_delete.h"
 #include "node/queue/queue_table.h"
 
@@ -17,7 +17,7 @@ namespace segue::node {
 class UnusedQueues {
  public:
   /// The references must outlive this object.
-  UnusedQueues(QueueTable& queues, AutoDelete& auto_delete, const LoopTime& clock)
+  UnusedQueues(QueueTable& queues, AutoDelete& auto_delete, const AbsenceClock& clock)
       : queues_(queues), auto_delete_(auto_delete), clock_(clock) {}
 
   /// Restarts the queue's x-expires timer. Call when the queue is used or its settings change.
@@ -30,7 +30,7 @@ class UnusedQueues {
 
   QueueTable& queues_;
   AutoDelete& auto_delete_;
-  const LoopTime& clock_;
+  const AbsenceClock& clock_;
   std::unordered_map<QueueId, TimePoint> until_;
   std::set<std::pair<TimePoint, QueueId>> order_;
 };

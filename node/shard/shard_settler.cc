@@ -35,6 +35,20 @@ std::optional<v1::DeadReason> dead_reason_of(RemovalReason reason) {
   }
 }
 
+/// Returns the name to log if a queue's limits caused the removal, or null otherwise.
+const char* drop_name_of(RemovalReason reason) {
+  switch (reason) {
+    case RemovalReason::kExpired:
+      return "expired";
+    case RemovalReason::kMaxlen:
+      return "maxlen";
+    case RemovalReason::kDeliveryLimit:
+      return "delivery_limit";
+    default:
+      return nullptr;
+  }
+}
+
 }  // namespace
 
 bool ShardSettler::has_unflushed() const {
@@ -48,6 +62,7 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
   if (lane.queue_settings().dead_letters != nullptr) {
     if (const auto dead = dead_reason_of(reason)) return dead_letter(lane, sequences, *dead);
   }
+  if (const char* name = drop_name_of(reason)) drops_.add(lane, name, sequences.count());
   if (lane.queue.durable()) {
     removals_.add(lane.queue.id(), sequences);
     schedule_flush();
@@ -243,6 +258,7 @@ void ShardSettler::schedule_flush() {
 }
 
 void ShardSettler::on_tick() {
+  drops_.on_tick(context_.clock.now);
   if (has_unflushed() || !replies_.empty()) schedule_flush();
 }
 

@@ -4,6 +4,7 @@
 #include <span>
 #include <vector>
 
+#include "node/shard/drop_log.h"
 #include "node/shard/settlement_batch.h"
 #include "node/shard/shard_leader.h"
 
@@ -27,7 +28,7 @@ enum class RemovalReason : std::uint8_t {
 class ShardSettler {
  public:
   ShardSettler(ShardLeader& leader, const ShardContext& context)
-      : leader_(leader), context_(context) {}
+      : leader_(leader), context_(context), drops_(context.log) {}
 
   /// Permanently removes messages from the queue. Requires that the caller has already taken them
   /// out of the ready or unacknowledged state.
@@ -69,6 +70,7 @@ class ShardSettler {
   void flush();
   /// Schedules another flush() for changes that did not fit in the log.
   void on_tick();
+  DropLog& drops() { return drops_; }
 
  private:
   /// The messages dead-lettered for one reason since the last flush.
@@ -88,6 +90,7 @@ class ShardSettler {
 
   ShardLeader& leader_;
   const ShardContext& context_;
+  DropLog drops_;
   SettlementBatch removals_;
   SettlementBatch requeues_;
   std::vector<DeadBatch> dead_;

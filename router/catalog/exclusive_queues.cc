@@ -38,6 +38,12 @@ void ExclusiveQueues::on_catalog_replaced() {
 void ExclusiveQueues::request_deletion(QueueId id, PendingDeletion& deletion) {
   const v1::QueueDefinition* queue = lookup_.catalog().state().find_queue(id);
   if (queue == nullptr) return;
+  const bool first_attempt = deletion.retry_at == TimePoint{};
+  if (first_attempt) {
+    log_.audit("queue_auto_deleted", {{"queue", queue->name()},
+                                      {"queue_id", id},
+                                      {"reason", "the session that owned it ended"}});
+  }
   deletion.in_flight = true;
   v1::CatalogOperation operation;
   operation.mutable_delete_queue()->set_vhost(queue->vhost());

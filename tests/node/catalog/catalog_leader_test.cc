@@ -233,6 +233,17 @@ TEST_F(CatalogLeaderTest, RouterKeepsExclusiveQueuesDuringGracePeriod) {
   EXPECT_EQ(committed_.find_queue("/", "mine"), nullptr);
 }
 
+TEST_F(CatalogLeaderTest, KeepsExclusiveQueuesWhileWaitingForRouters) {
+  commit_all();
+  run(exclusive("mine", owner("r1", 1, 9)));
+  leader_->router_down("r1", clock_.now());
+  clock_.advance(seconds(600));
+  leader_->keep_waiting_for_routers(clock_.now());
+  leader_->on_tick(clock_.now());
+  commit_all();
+  EXPECT_NE(committed_.find_queue("/", "mine"), nullptr);
+}
+
 TEST_F(CatalogLeaderTest, RouterGracePeriodAppliesAfterLeaderRestart) {
   commit_all();
   run(exclusive("mine", owner("r1", 1, 9)));
