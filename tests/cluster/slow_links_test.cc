@@ -1,0 +1,130 @@
+// Slow links and paused processes must delay messages, but never lose them.
+
+#include <gtest/gtest.h>
+#include <signal.h>
+
+#include <chrono>
+#include <fstream>
+#include <string>
+#include <thread>
+
+#include "tests/fakes/slow_relay.h"
+#include "tests/fakes/test_cluster.h"
+
+namespace segue {
+namespace {
+
+/// A cluster in which every timeout is shorter than kDelay.
+class SlowLinks : public testing::Test {
+ protected:
+  static constexpr std::chrono::seconds kDelay{3};
+
+  client::Connection connect_to(const std::string& router) {
+    auto options = cluster_.connection_options();
+    options.routers = {router};
+    options.heartbeat = std::chrono::milliseconds(700);
+    options.request_timeout = std::chrono::milliseconds(2000);
+    return client::Connection::open(options).value();
+  }
+  static void declare(client::Connection& connection, const std::string& queue,
+                      const client::Table& arguments) {
+    client::QueueOptions options;
+    options.arguments = arguments;
+    ASSERT_TRUE(connection.admin().declare_queue(queue, options));
+  }
+
+  /// Sends a message that needs kDelay in each direction, with a request queued after it each time.
+  void expect_round_trip(const std::string& router) {
+    client::Connection setup = cluster_.connect();
+    declare(setup, "q", {{"x-delivery-limit", 0}, {"x-consumer-timeout", 2000}});
+    client::Connection connection = connect_to(router);
+    const std::string body(SlowRelay::kBytesPerSecond * kDelay.count(), 'x');
+    ASSERT_TRUE(connection.publisher().publish(client::PreparedHeader::to_queue("q"), body));
+    ASSERT_TRUE(eventually([&] { return connection.congested(); }));
+    auto consumer = connection.subscribe("q");
+    ASSERT_TRUE(consumer) << consumer.error().to_string();
+    ASSERT_TRUE(connection.publisher().wait_for_confirms(kLong));
+    const auto status = connection.admin().queue_status("q");
+    ASSERT_TRUE(status) << status.error().to_string();
+    EXPECT_TRUE(status->available);
+    const auto delivery = consumer->next(kLong);
+    ASSERT_TRUE(delivery) << cluster_.logs();
+    EXPECT_EQ(delivery->body(), body);
+    EXPECT_TRUE(delivery->ack_confirmed().get());
+    EXPECT_EQ(connection.reconnects(), 0u);
+  }
+
+  /// Pauses a process while a consumer holds a message from a queue with every kind of limit.
+  void expect_nothing_lost_in_pause_of(const std::string& id) {
+    cluster_.start_all();
+    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+    client::Connection connection = cluster_.connect();
+    declare(connection, "q",
+            {{"x-expires", 1400}, {"x-delivery-limit", 0}, {"x-consumer-timeout", 2800}});
+    auto consumer = connection.subscribe("q");
+    ASSERT_TRUE(consumer);
+    ASSERT_TRUE(connection.publisher().publish(client::PreparedHeader::to_queue("q"), "kept"));
+    ASSERT_TRUE(consumer->next(kLong));
+    cluster_.process(id).kill(SIGSTOP);
+    std::this_thread::sleep_for(kDelay + std::chrono::milliseconds(300));
+    cluster_.process(id).kill(SIGCONT);
+    const auto again = consumer->next(kLong);
+    ASSERT_TRUE(again) << again.error().to_string() << cluster_.logs();
+    EXPECT_EQ(again->body(), "kept");
+  }
+
+  TestCluster cluster_{
+      {.nodes = 1,
+       .shards = 1,
+       .yaml = "timeouts: {link_heartbeat: 700ms, request: 2s, reconnect_max: 50ms}\n",
+       .tcp = true}};
+};
+
+TEST_F(SlowLinks, AClientLinkCarriesAMessageThatOutlastsEveryTimeout) {
+  cluster_.start_all();
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  const SlowRelay relay(cluster_.endpoint("r1"));
+  expect_round_trip(relay.endpoint());
+}
+
+TEST_F(SlowLinks, ANodeLinkCarriesAMessageThatOutlastsEveryTimeout) {
+  const std::string node = cluster_.endpoint("n1");
+  const SlowRelay relay(node);
+  std::string config = file_contents(cluster_.config());
+  config.insert(config.find(node), relay.endpoint() + "\n    listen: ");
+  std::ofstream(cluster_.config()) << config;
+  cluster_.start_all();
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  const int connections = relay.connections();
+  expect_round_trip(cluster_.endpoint("r1"));
+  EXPECT_EQ(relay.connections(), connections) << cluster_.logs();
+}
+
+TEST_F(SlowLinks, APausedNodeDeletesNothing) {
+  expect_nothing_lost_in_pause_of("n1");
+}
+
+TEST_F(SlowLinks, APausedRouterCausesNoDeletion) {
+  expect_nothing_lost_in_pause_of("r1");
+}
+
+TEST_F(SlowLinks, AutomaticDeletionsAreLogged) {
+  cluster_.start_all();
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  client::Connection connection = cluster_.connect();
+  declare(connection, "unused", {{"x-expires", 1}});
+  client::QueueOptions exclusive;
+  exclusive.exclusive = true;
+  ASSERT_TRUE(connection.admin().declare_queue("mine", exclusive));
+  client::ExchangeOptions temporary;
+  temporary.auto_delete = true;
+  ASSERT_TRUE(connection.admin().declare_exchange("fan", temporary));
+  ASSERT_TRUE(connection.admin().bind({.exchange = "fan", .queue = "mine", .routing_key = ""}));
+  ASSERT_TRUE(connection.close());
+  EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("queue_auto_deleted queue=unused"));
+  EXPECT_TRUE(cluster_.process("r1").wait_for_stderr("queue_auto_deleted queue=mine"));
+  EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("exchange_auto_deleted exchange=fan"));
+}
+
+}  // namespace
+}  // namespace segue
