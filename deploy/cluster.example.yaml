@@ -167,6 +167,9 @@ limits:
   # Maximum number of client sessions per router.
   # Unit: count. From 1 to 1000000. Default: 10000.
   max_sessions: 10000
+  # Maximum number of sessions of one user per router. 0 means nine tenths of max_sessions.
+  # Unit: count. From 0 to 1000000. Default: 0.
+  max_sessions_per_user: 0
   # Maximum number of outstanding requests per session.
   # Unit: count. From 1 to 1000000. Default: 1024.
   max_requests_in_flight: 1024

@@ -16,6 +16,7 @@
 #include "common/process/program_error.h"
 #include "common/protocol/protobuf_setup.h"
 #include "node/base/exit_codes.h"
+#include "node/catalog/first_administrator.h"
 #include "node/node.h"
 #include "node/startup_signal_guard.h"
 #include "node/tools/backup_run.h"
@@ -198,7 +199,8 @@ std::optional<std::vector<DefinitionsDocument>> load_definitions(const ClusterCo
   }
   std::vector<std::string> paths = config.definitions;
   paths.insert(paths.end(), arguments.definitions.begin(), arguments.definitions.end());
-  auto documents = segue::node::load_definitions_documents(paths);
+  auto documents = segue::node::first_administrator(segue::process_environment());
+  if (documents) documents = segue::node::load_definitions_documents(paths, *documents);
   if (documents) return std::move(documents).value();
   print_error(documents.status().message());
   return std::nullopt;

@@ -2,6 +2,8 @@
 
 #include <unistd.h>
 
+#include <utility>
+
 #include "common/process/machine.h"
 #include "router/catalog/catalog_follower.h"
 #include "router/catalog/catalog_requests.h"
@@ -10,6 +12,7 @@
 #include "router/catalog/queue_lookup.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/delivery/delivery_path.h"
+#include "router/login/authenticator.h"
 #include "router/nodes/node_requests.h"
 #include "router/nodes/node_table.h"
 #include "router/publish/publish_path.h"
@@ -56,7 +59,8 @@ ClusterReport::Self self_of(const ClusterConfig& config, const std::string& rout
 /// The router's components, declared in dependency order.
 struct Router::Components final : CatalogView::Observer {
   Components(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
-             const LoopTime& start, Random& random, Logger& logger)
+             const LoopTime& start, Random& random, Logger& logger,
+             const RunInBackground& background)
       : time(start),
         log(logger),
         incarnation(random.next_u64()),
@@ -82,10 +86,13 @@ struct Router::Components final : CatalogView::Observer {
         report(self_of(config, router_id, start.now), catalog, nodes, publish.shards(), sessions,
                time),
         requests(config.limits.max_requests_in_flight, catalog, sessions, topology, queues, lists,
-                 garbage, backups, report),
+                 garbage, backups, report, log),
         exclusive(lookup, catalog_requests, sessions, time, log),
-        server(client_options(config, router_id), {publish, delivery, requests, exclusive}, catalog,
-               sessions, clients, time, log) {
+        authenticator(config.security.require_login, catalog, catalog_requests, background, time,
+                      log),
+        server(client_options(config, router_id),
+               {publish, delivery, requests, exclusive, authenticator}, catalog, sessions, clients,
+               time, log) {
     catalog.set_observer(this);
     publish.set_usage(usage);
   }
@@ -130,14 +137,21 @@ struct Router::Components final : CatalogView::Observer {
   ClusterReport report;
   RequestPath requests;
   ExclusiveQueues exclusive;
+  Authenticator authenticator;
   ClientServer server;
 };
 
 Router::Router(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
-               const Clock& clock, Random& random, Logger& log)
+               const Clock& clock, Random& random, Logger& log, const RunInBackground& background)
     : clock_(clock),
       components_(std::make_unique<Components>(
-          config, router_id, clients, LoopTime{clock.now(), clock.wall_ms()}, random, log)) {}
+          config, router_id, clients, LoopTime{clock.now(), clock.wall_ms()}, random, log,
+          [this, background](Task work, Task done) {
+            background(std::move(work), [this, done = std::move(done)] {
+              update_time();
+              done();
+            });
+          })) {}
 
 Router::~Router() = default;
 
@@ -248,6 +262,7 @@ void Router::on_tick() {
   components_->exclusive.on_tick();
   components_->usage.on_tick();
   components_->lists.on_tick();
+  components_->authenticator.on_tick();
   components_->server.on_tick(components_->nodes.any_congested());
 }
 

@@ -9,6 +9,7 @@
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
+#include "router/base/background.h"
 #include "router/nodes/node_channel.h"
 #include "router/session/client_output.h"
 #include "segue/v1/peer.pb.h"
@@ -22,7 +23,8 @@ class Router {
  public:
   /// Copies `config` and `router_id`. The other references must outlive the router.
   Router(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
-         const Clock& clock, Random& random, Logger& log);
+         const Clock& clock, Random& random, Logger& log,
+         const RunInBackground& background = run_inline);
   ~Router();
   Router(const Router&) = delete;
   Router& operator=(const Router&) = delete;

@@ -1,6 +1,7 @@
 #include "router/router_process.h"
 
 #include <algorithm>
+#include <functional>
 
 namespace segue::router {
 
@@ -64,7 +65,8 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
       self_(*config.find_router(router_id)),
       log_(log),
       clients_(context_, ZmqSocket::Kind::kRouter, client_socket(config.limits)),
-      router_(config, router_id, *this, clock_, random_, log) {
+      router_(config, router_id, *this, clock_, random_, log,
+              std::bind_front(&BackgroundWorker::start, &worker_)) {
   for (const NodeConfig& node : config.nodes) {
     nodes_.push_back(std::make_unique<NodeConnection>(
         link_options(config, node, router_id, router_.incarnation()), node_socket(), context_,
@@ -93,6 +95,7 @@ bool RouterProcess::send(std::string_view peer, std::string header,
 
 void RouterProcess::run(ShutdownSignals& signals) {
   poller_.add_fd(signals.fd());
+  poller_.add_fd(worker_.fd());
   while (true) {
     const TimePoint tick = next_tick_;
     const bool more = run_iteration();
@@ -118,6 +121,7 @@ bool RouterProcess::run_iteration() {
   for (const auto& node : nodes_) {
     if (node->link().poll(now, kMaxNodeFramesPerIteration)) more = true;
   }
+  worker_.poll();
   if (now >= next_tick_) {
     next_tick_ = now + kTick;
     router_.on_tick();

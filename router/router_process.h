@@ -12,13 +12,15 @@
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
 #include "common/process/memory_trim.h"
+#include "router/background_worker.h"
 #include "router/node_connection.h"
 #include "router/router.h"
 #include "router/session/client_output.h"
 
 namespace segue::router {
 
-/// Owns a Router, its sockets and its event loop. All work runs on the thread that calls run().
+/// Owns a Router, its sockets and its event loop. All work except password hashing runs on the
+/// thread that calls run().
 class RouterProcess final : private ClientOutput {
  public:
   /// Requires that `config` lists `router_id`. `config` and `log` must outlive this object.
@@ -51,6 +53,7 @@ class RouterProcess final : private ClientOutput {
   ZmqContext context_;
   Poller poller_;
   ZmqSocket clients_;
+  BackgroundWorker worker_;
   Router router_;
   std::vector<std::unique_ptr<NodeConnection>> nodes_;
   TimePoint next_tick_{};

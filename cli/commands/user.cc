@@ -206,7 +206,8 @@ class UserDelete final : public SessionCommand {
     print_outcome(console, json_, "user", name_, existed ? "deleted" : "absent");
     if (existed && users->size() == 1) {
       console.note(
-          "segue: the last user was deleted, so any client now has full access without logging in");
+          "segue: the last user was deleted, so any client now has full access without logging in, "
+          "unless security.require_login is set");
     }
     return kExitOk;
   }
@@ -386,7 +387,8 @@ CommandEntry user_list_command(std::string path) {
 CommandEntry user_delete_command() {
   return {"user delete", "delete a user and its permissions",
           "Closes the user's connections immediately. Deleting an unknown user succeeds and prints "
-          "\"absent\". Deleting the last user disables authentication.\n\n"
+          "\"absent\". Deleting the last user disables authentication, unless "
+          "security.require_login is set.\n\n"
           "Example:\n"
           "  segue user delete shop\n",
           [] { return std::make_unique<UserDelete>(); }};

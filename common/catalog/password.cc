@@ -13,22 +13,29 @@ namespace segue {
 
 namespace {
 
-constexpr std::size_t kSaltBytes = 16;
+// The Argon2id cost that OWASP recommends. Hashes with any other cost are rejected, so that the
+// duration of a login reveals nothing about the user.
+constexpr std::size_t kArgonPasses = 2;
+constexpr std::size_t kArgonBytes = 19 << 20;
+constexpr std::string_view kArgonPrefix = "$argon2id$v=19$m=19456,t=2,p=1$";
+constexpr std::size_t kSha512SaltBytes = 4;
 constexpr std::size_t kMaxSaltBytes = 64;
 constexpr std::size_t kDigestBytes = crypto_hash_sha256_BYTES;
 constexpr std::size_t kNewPasswordLetters = 24;  // 142 bits of entropy
 
-std::string digest(std::string_view salt, std::string_view password) {
-  const auto bytes = [](std::string_view text) {
-    return reinterpret_cast<const unsigned char*>(text.data());
-  };
-  crypto_hash_sha256_state state;
-  crypto_hash_sha256_init(&state);
-  crypto_hash_sha256_update(&state, bytes(salt), salt.size());
-  crypto_hash_sha256_update(&state, bytes(password), password.size());
-  std::array<unsigned char, kDigestBytes> out;
-  crypto_hash_sha256_final(&state, out.data());
-  return {reinterpret_cast<const char*>(out.data()), out.size()};
+/// Returns true if `stored` is a salt followed by the `size`-byte digest of salt and password.
+bool matches_salted_digest(std::string_view password, const std::string& stored, std::size_t size,
+                           decltype(&crypto_hash_sha256) function) {
+  const std::size_t salt_size = stored.size() - size;
+  const std::string input = stored.substr(0, salt_size).append(password);
+  std::array<unsigned char, crypto_hash_sha512_BYTES> out;
+  function(out.data(), reinterpret_cast<const unsigned char*>(input.data()), input.size());
+  return sodium_memcmp(out.data(), stored.data() + salt_size, size) == 0;
+}
+
+bool is_argon_hash(std::string_view hash) {
+  return hash.starts_with(kArgonPrefix) && hash.find('\0') == std::string_view::npos &&
+         crypto_pwhash_str_needs_rehash(std::string(hash).c_str(), kArgonPasses, kArgonBytes) == 0;
 }
 
 /// Returns the salt followed by the digest, or nullopt if `hash` is malformed.
@@ -39,7 +46,7 @@ std::optional<std::string> decoded(std::string_view hash) {
   return fits ? bytes : std::nullopt;
 }
 
-/// Initializes libsodium's random number generator. Idempotent.
+/// Initializes libsodium. Idempotent.
 void prepare() {
   SEGUE_CHECK(sodium_init() >= 0);
 }
@@ -56,24 +63,36 @@ Status check_password(std::string_view password) {
 
 std::string hash_password(std::string_view password) {
   prepare();
-  std::string salt(kSaltBytes, '\0');
-  randombytes_buf(salt.data(), salt.size());
-  return base64_encode(salt + digest(salt, password));
+  std::array<char, crypto_pwhash_STRBYTES> hash;
+  // This fails only if the process is out of memory.
+  SEGUE_CHECK(crypto_pwhash_str_alg(hash.data(), password.data(), password.size(), kArgonPasses,
+                                    kArgonBytes, crypto_pwhash_ALG_ARGON2ID13) == 0);
+  return hash.data();
 }
 
 bool verify_password(std::string_view password, std::string_view hash) {
+  prepare();
+  if (is_argon_hash(hash)) {
+    return crypto_pwhash_str_verify(std::string(hash).c_str(), password.data(), password.size()) ==
+           0;
+  }
   const std::optional<std::string> bytes = decoded(hash);
   if (!bytes) return false;
-  const std::string_view salt = std::string_view(*bytes).substr(0, bytes->size() - kDigestBytes);
-  return sodium_memcmp(digest(salt, password).data(), bytes->data() + salt.size(), kDigestBytes) ==
-         0;
+  return matches_salted_digest(password, *bytes, kDigestBytes, crypto_hash_sha256) ||
+         (bytes->size() == kSha512SaltBytes + crypto_hash_sha512_BYTES &&
+          matches_salted_digest(password, *bytes, crypto_hash_sha512_BYTES, crypto_hash_sha512));
 }
 
 Status check_password_hash(std::string_view hash) {
-  if (decoded(hash)) return {};
-  return Status(Code::kPreconditionFailed,
-                "invalid password hash: expected the base64 of a salt (1 to 64 bytes) and a "
-                "SHA-256 digest (32 bytes); generate one with `segue user hash`");
+  if (is_argon_hash(hash) || is_legacy_hash(hash)) return {};
+  return Status(
+      Code::kPreconditionFailed,
+      "invalid password hash: expected Argon2id with m=19456,t=2,p=1, or RabbitMQ's salted "
+      "SHA-256 or SHA-512; generate one with `segue user hash`");
+}
+
+bool is_legacy_hash(std::string_view hash) {
+  return decoded(hash).has_value();
 }
 
 std::string new_password() {

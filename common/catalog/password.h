@@ -10,8 +10,12 @@ namespace segue {
 
 // Password hashing with libsodium. All functions are thread-safe.
 //
-// A hash is base64(salt + SHA-256(salt + password)). RabbitMQ uses the same format with a 4-byte
-// salt, so its users can be imported: https://www.rabbitmq.com/docs/passwords
+// New hashes are Argon2id. A legacy hash is base64(salt + SHA-256(salt + password)), or the same
+// with SHA-512 and a 4-byte salt. Older versions of Segue wrote legacy hashes, and so does
+// RabbitMQ: https://www.rabbitmq.com/docs/passwords
+//
+// Computing or verifying an Argon2id hash takes 19 MiB and tens of milliseconds, so an event loop
+// must leave it to another thread.
 
 inline constexpr std::size_t kMaxPasswordBytes = 1024;
 /// Checks that `password` is 1 to 1,024 bytes of UTF-8. Otherwise returns PRECONDITION_FAILED with
@@ -23,6 +27,8 @@ std::string hash_password(std::string_view password);
 bool verify_password(std::string_view password, std::string_view hash);
 /// Returns PRECONDITION_FAILED if `hash` is malformed.
 Status check_password_hash(std::string_view hash);
+/// Returns true if `hash` is a well-formed legacy hash.
+bool is_legacy_hash(std::string_view hash);
 /// Generates a strong random alphanumeric password.
 std::string new_password();
 

@@ -131,6 +131,13 @@ void Logger::write(LogLevel level, std::string_view event, std::span<const LogFi
   if (decision.write) sink_->write({level, wall_ms, event, fields});
 }
 
+void Logger::audit(std::string_view event, Fields fields) {
+  if (level_ == LogLevel::kOff) return;
+  const std::lock_guard lock(mutex_);
+  sink_->write(
+      {LogLevel::kInfo, clock_.wall_ms(), event, std::span(fields.begin(), fields.size())});
+}
+
 void Logger::flush() {
   const std::lock_guard lock(mutex_);
   const std::int64_t wall_ms = clock_.wall_ms();

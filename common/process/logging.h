@@ -119,6 +119,10 @@ class Logger {
     if (enabled(level)) write(level, event, std::span(fields.begin(), fields.size()));
   }
 
+  /// Logs an event that must not be lost. It has level info, but is written at every level except
+  /// off, and has no rate limit.
+  void audit(std::string_view event, Fields fields);
+
   /// Returns true if `level` is logged. Use it to skip computing expensive fields.
   bool enabled(LogLevel level) const { return level >= level_; }
   /// Logs how many events the rate limit has dropped, and flushes the sink.

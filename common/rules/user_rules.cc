@@ -47,6 +47,13 @@ void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
                      CatalogDecision& decision) {
   decision.entity = wanted.name();
   const v1::UserDefinition* const current = state.users().find(wanted.name());
+  if (!wanted.expected_password_hash().empty() &&
+      (current == nullptr || current->password_hash() != wanted.expected_password_hash())) {
+    decision.status =
+        user_error(fmt::format("user {} was deleted or given another password in the meantime",
+                               quoted_name(wanted.name())));
+    return;
+  }
   v1::UserDefinition user;
   if (current != nullptr) user = *current;
   user.set_name(wanted.name());

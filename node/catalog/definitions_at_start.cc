@@ -50,22 +50,24 @@ class DefinitionsValidator {
 }  // namespace
 
 Result<std::vector<DefinitionsDocument>> load_definitions_documents(
-    const std::vector<std::string>& paths) {
-  std::vector<DefinitionsDocument> documents;
-  DefinitionsValidator validator;
+    const std::vector<std::string>& paths, std::vector<DefinitionsDocument> documents) {
   for (const std::string& path : paths) {
     Result<ReadDefinitions> read = load_definitions(path);
     if (!read) return read.status();
-    for (const DefinedObject& object : objects_of(read->definitions, std::string(kDefaultVhost))) {
+    documents.push_back({path, std::move(*read)});
+  }
+  DefinitionsValidator validator;
+  for (const DefinitionsDocument& document : documents) {
+    for (const DefinedObject& object :
+         objects_of(document.read.definitions, std::string(kDefaultVhost))) {
       const Status valid = validator.validate(object.operation);
       if (valid) continue;
       const bool default_vhost = object.vhost.empty() || object.vhost == kDefaultVhost;
       return Status(
           Code::kInvalidConfig,
-          path + ": " + valid.message() +
+          document.path + ": " + valid.message() +
               (default_vhost ? "" : " (in virtual host " + quoted_name(object.vhost) + ")"));
     }
-    documents.push_back({path, std::move(*read)});
   }
   return documents;
 }
@@ -74,6 +76,7 @@ DefinitionsAtStart::DefinitionsAtStart(std::vector<DefinitionsDocument> document
                                        CatalogLeader& leader, Logger& log)
     : counts_(documents.size()), leader_(leader), log_(log) {
   for (DefinitionsDocument& document : documents) {
+    if (document.only_without_users && leader_.proposed_state().users().count() > 0) continue;
     for (const DefinitionNote& note : document.read.notes) {
       log_.info(note.left_out ? "definition_skipped" : "definition_adapted",
                 {{"document", document.path}, {"object", note.object}, {"detail", note.text}});

@@ -17,12 +17,14 @@ namespace segue::node {
 struct DefinitionsDocument {
   std::string path;
   ReadDefinitions read;
+  bool only_without_users = false;  // skip the document if the catalog already has users
 };
 
 /// Reads the files and validates them as far as possible without a cluster, so that invalid objects
 /// are found before any is created. Returns INVALID_CONFIG with the file and object names.
+/// The files are appended to `documents`, which are validated too.
 Result<std::vector<DefinitionsDocument>> load_definitions_documents(
-    const std::vector<std::string>& paths);
+    const std::vector<std::string>& paths, std::vector<DefinitionsDocument> documents = {});
 
 /// Applies definitions files when the catalog leader starts. Creates missing objects and leaves
 /// existing ones unchanged, warning if they differ. Handles a bounded number per loop iteration and

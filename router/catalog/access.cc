@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "common/catalog/catalog_state.h"
-#include "common/catalog/password.h"
 #include "common/protocol/reply_queue.h"
 #include "common/routing/exchange_router.h"
 #include "common/rules/queue_arguments.h"
@@ -146,27 +145,6 @@ Status check_binding(PermissionCheck rights, const BindingRequest& binding) {
 }
 
 }  // namespace
-
-Result<std::string> log_in(const Users& users, const std::string& user,
-                           const std::string& password) {
-  if (users.count() == 0) return std::string();
-  if (user.empty()) {
-    return refused(
-        "authentication required: log in with a name and a password (--user and "
-        "--password-file, SEGUE_USER and SEGUE_PASSWORD, ConnectionOptions.user and password)");
-  }
-  if (password.empty()) {
-    return refused(
-        fmt::format("login failed for user {}: no password given (--password-file, SEGUE_PASSWORD, "
-                    "ConnectionOptions.password)",
-                    in_quotes(user)));
-  }
-  const v1::UserDefinition* const known = users.find(user);
-  if (known != nullptr && verify_password(password, known->password_hash())) return user;
-  return refused(
-      fmt::format("login failed for user {}: there is no such user, or the password is wrong",
-                  in_quotes(user)));
-}
 
 Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost) {
   if (user.empty() || users.may_enter(user, vhost)) return {};

@@ -10,13 +10,10 @@
 
 namespace segue::router {
 
-// Authentication and permission checks against the current catalog. An anonymous session (empty
+// Permission checks against the current catalog. An anonymous session (empty
 // user name, opened while the cluster had no users) may do everything. A failed check returns
 // ACCESS_REFUSED.
 
-/// Verifies the credentials and returns the user name, or "" if the cluster has no users.
-Result<std::string> log_in(const Users& users, const std::string& user,
-                           const std::string& password);
 /// Checks that the user may open a session in the virtual host.
 Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost);
 /// Checks that the user has the permissions that `request` needs.

@@ -11,7 +11,7 @@ namespace segue::router {
 void RequestPath::on_request(Session& session, v1::Request& request) {
   const auto pending = in_flight_.find(session.id());
   const bool too_many = pending != in_flight_.end() && pending->second >= max_in_flight_;
-  const RequestContext context = begin(session, request.request_id());
+  const RequestContext context = begin(session, request);
   if (too_many) {
     return context.fail(make_error(
         Code::kResourceError, "",
@@ -24,11 +24,18 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
   dispatch(context, session, request);
 }
 
-RequestContext RequestPath::begin(const Session& session, std::uint64_t request_id) {
+RequestContext RequestPath::begin(const Session& session, const v1::Request& request) {
   ++in_flight_[session.id()];
+  // Auditing starts with the creation of the first user.
+  const bool audited = catalog_.state().users().count() > 0 || request.has_set_user();
+  const auto audit = audited ? AuditRecord::of(session, request) : nullptr;
   return RequestContext(session.id(), session.identity().vhost, session.provisional_login(),
-                        [this, id = session.id(), request_id](
+                        [this, id = session.id(), audit, request_id = request.request_id()](
                             v1::Reply& reply, const SharedBytes& body, bool with_bodies) {
+                          if (audit)
+                            audit->write(log_, reply.has_error()
+                                                   ? static_cast<Code>(reply.error().code())
+                                                   : Code::kOk);
                           send_reply(id, request_id, reply, body, with_bodies);
                         });
 }

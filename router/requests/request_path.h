@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <unordered_map>
 
+#include "common/process/logging.h"
 #include "router/requests/backup_requests.h"
 #include "router/requests/cluster_report.h"
 #include "router/requests/garbage_requests.h"
@@ -20,7 +21,8 @@ class RequestPath {
  public:
   RequestPath(std::uint32_t max_in_flight, const CatalogView& catalog, SessionTable& sessions,
               TopologyRequests& topology, QueueRequestsPath& queues, ListRequests& lists,
-              GarbageRequests& garbage, BackupRequests& backups, const ClusterReport& cluster)
+              GarbageRequests& garbage, BackupRequests& backups, const ClusterReport& cluster,
+              Logger& log)
       : max_in_flight_(max_in_flight),
         catalog_(catalog),
         sessions_(sessions),
@@ -30,6 +32,7 @@ class RequestPath {
         garbage_(garbage),
         backups_(backups),
         cluster_(cluster),
+        log_(log),
         replies_(topology, queues, sessions) {}
 
   /// Handles a request. May move from `request`.
@@ -41,7 +44,7 @@ class RequestPath {
   std::size_t retained_count() const { return in_flight_.size(); }
 
  private:
-  RequestContext begin(const Session& session, std::uint64_t request_id);
+  RequestContext begin(const Session& session, const v1::Request& request);
   void send_reply(SessionId session, std::uint64_t request_id, v1::Reply& reply,
                   const SharedBytes& body, bool with_bodies);
   void dispatch(const RequestContext& context, Session& session, v1::Request& request);
@@ -55,6 +58,7 @@ class RequestPath {
   GarbageRequests& garbage_;
   BackupRequests& backups_;
   const ClusterReport& cluster_;
+  Logger& log_;
   ReplyQueues replies_;
   std::unordered_map<SessionId, std::uint32_t> in_flight_;
 };

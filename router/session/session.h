@@ -32,6 +32,7 @@ class Session {
     /// The id for deduplicating resent publishes, as sent in the client's Hello. After login it is
     /// prefixed with the user name, if any.
     std::string producer_id;
+    std::string address = {};  // the client's IP address, or "local"
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;

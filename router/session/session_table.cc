@@ -27,9 +27,15 @@ Session& SessionTable::add(std::unique_ptr<Session> session) {
   Session& added = *session;
   const Session::Identity& identity = added.identity();
   SEGUE_CHECK(by_peer_.emplace(identity.peer, &added).second);
-  ++count_of_vhost_[identity.vhost];
   by_id_.emplace(identity.id, std::move(session));
   return added;
+}
+
+void SessionTable::open(Session& session) {
+  session.set_open();
+  ++open_count_;
+  ++count_of_vhost_[session.identity().vhost];
+  ++count_of_user_[session.user()];
 }
 
 void SessionTable::register_producer(Session& session, const std::string& producer_id,
@@ -49,9 +55,17 @@ void SessionTable::remove(SessionId id) {
   if (producer != by_producer_.end() && producer->second == found->second.get()) {
     by_producer_.erase(producer);
   }
-  const auto count = count_of_vhost_.find(identity.vhost);
-  if (--count->second == 0) count_of_vhost_.erase(count);
+  if (const Session& session = *found->second; session.open()) {
+    --open_count_;
+    if (--count_of_vhost_[identity.vhost] == 0) count_of_vhost_.erase(identity.vhost);
+    if (--count_of_user_[session.user()] == 0) count_of_user_.erase(session.user());
+  }
   by_id_.erase(found);
+}
+
+std::size_t SessionTable::open_count_of(std::string_view user) const {
+  const auto found = count_of_user_.find(user);
+  return found == count_of_user_.end() ? 0 : found->second;
 }
 
 std::size_t SessionTable::size(std::string_view vhost) const {

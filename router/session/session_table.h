@@ -23,6 +23,9 @@ class SessionTable {
 
   /// Adds a session. Requires that no other session uses the same client socket.
   Session& add(std::unique_ptr<Session> session);
+  /// Marks a session as open. Only open sessions count towards limits, so that peers that have not
+  /// logged in cannot use them up.
+  void open(Session& session);
   /// Assigns `producer_id` to the session. Requires that no other session holds that id.
   void register_producer(Session& session, const std::string& producer_id, std::int64_t wall_ms);
   void remove(SessionId id);
@@ -33,7 +36,9 @@ class SessionTable {
 
   bool contains(SessionId id) const { return by_id_.contains(id); }
   std::size_t size() const { return by_id_.size(); }
-  /// Returns the number of sessions in the virtual host.
+  std::size_t open_count() const { return open_count_; }
+  std::size_t open_count_of(std::string_view user) const;
+  /// Returns the number of open sessions in the virtual host.
   std::size_t size(std::string_view vhost) const;
   void for_each(const std::function<void(Session&)>& visit) const;
 
@@ -49,6 +54,8 @@ class SessionTable {
   std::unordered_map<std::string, Session*> by_peer_;
   std::unordered_map<std::string, Session*> by_producer_;
   std::map<std::string, std::size_t, std::less<>> count_of_vhost_;
+  std::map<std::string, std::size_t, std::less<>> count_of_user_;
+  std::size_t open_count_ = 0;
 };
 
 }  // namespace segue::router

@@ -76,7 +76,7 @@ void ClientServer::on_message(WireMessage& message) {
   }
   const std::uint64_t epoch = frame_.link().epoch();
   if (frame_.has_hello() && (session == nullptr || session->link().epoch() != epoch)) {
-    return on_hello(message.peer, frame_.link(), *frame_.mutable_hello());
+    return on_hello(message, frame_.link(), *frame_.mutable_hello());
   }
   if (session == nullptr) {
     if (frame_.has_close()) return;
@@ -138,17 +138,6 @@ void ClientServer::refuse(const std::string& peer, std::uint64_t epoch, Code cod
 
 // ---- opening sessions
 
-/// Checks the credentials before a session is created, so that unauthenticated peers cannot occupy
-/// session slots. Skips this early check while the router's user list may be outdated.
-Status ClientServer::check_login(const v1::Hello& hello) const {
-  if (!catalog_.complete()) return Status::ok();
-  const Users& users = catalog_.state().users();
-  const Result<std::string> user = log_in(users, hello.user(), hello.password());
-  if (!user) return user.status();
-  return check_vhost_access(users, *user,
-                            hello.vhost().empty() ? std::string(kDefaultVhost) : hello.vhost());
-}
-
 Status ClientServer::check_hello(const v1::LinkHeader& link, const v1::Hello& hello) const {
   if (draining_) return Status(Code::kConnectionForced, "this router is stopping; use another");
   if (link.epoch() == 0 || link.sequence() != 1) {
@@ -174,18 +163,15 @@ Status ClientServer::check_hello(const v1::LinkHeader& link, const v1::Hello& he
         Code::kFrameError,
         fmt::format("the user name or password is longer than {} bytes", kMaxPasswordBytes));
   }
-  return check_login(hello);
+  return {};
 }
 
-void ClientServer::on_hello(const std::string& peer, const v1::LinkHeader& link, v1::Hello& hello) {
+void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& link,
+                            v1::Hello& hello) {
+  const std::string& peer = message.peer;
   const Status status = check_hello(link, hello);
   if (!status) return refuse(peer, link.epoch(), status.code(), status.message());
   replace_session(sessions_.find_peer(peer), true);
-  if (sessions_.size() >= options_.limits.max_sessions) {
-    return refuse(peer, link.epoch(), Code::kResourceError,
-                  fmt::format("this router has reached its limit of {}; use another router",
-                              counted(sessions_.size(), "session")));
-  }
   const Duration heartbeat =
       hello.heartbeat_ms() == 0
           ? options_.heartbeat
@@ -194,6 +180,7 @@ void ClientServer::on_hello(const std::string& peer, const v1::LinkHeader& link,
   Session::Identity identity;
   identity.id = sessions_.next_id();
   identity.peer = peer;
+  identity.address = message.address;
   identity.client_name = std::move(*hello.mutable_client_name());
   identity.vhost =
       hello.vhost().empty() ? std::string(kDefaultVhost) : std::move(*hello.mutable_vhost());
@@ -206,50 +193,86 @@ void ClientServer::on_hello(const std::string& peer, const v1::LinkHeader& link,
   // Open the session only when the router's catalog is as new as the version the client last saw.
   // Require at least version 1, the entry that creates the cluster.
   const CatalogIndex index(std::max<std::uint64_t>(hello.catalog_index(), 1));
-  const Duration wait =
-      catalog_.ready() ? options_.catalog_wait : std::min(options_.catalog_wait, kWaitForAnyNode);
-  catalog_.when_reached(index, time_.now + wait,
-                        [this, id = session.id(), user = std::move(*hello.mutable_user()),
-                         password = std::move(*hello.mutable_password())](bool reached) {
-                          open(id, reached, user, password);
-                        });
+  // If the list of users is current, verify the login first. A peer then needs credentials to make
+  // the router wait for an index of its choice.
+  await_catalog(
+      session, catalog_.complete() ? CatalogIndex(1) : index,
+      [this, index, credentials = Credentials{hello.user(), hello.password(), message.address}](
+          Session& waiting) { log_in(waiting.id(), credentials, index); });
 }
 
-void ClientServer::open(SessionId id, bool reached, const std::string& user,
-                        const std::string& password) {
-  Session* session = sessions_.find(id);
-  if (session == nullptr || session->ended()) return;
-  if (!reached) {
-    return session->close(Code::kCatalogUnavailable,
-                          catalog_.ready()
-                              ? fmt::format("this router's catalog (index {}) is older than the "
-                                            "session requires; retry or use another router",
-                                            catalog_.index().value)
-                              : "the router is up, but no node has sent it the catalog yet; check "
-                                "that the nodes are running");
+void ClientServer::await_catalog(Session& session, CatalogIndex index,
+                                 std::function<void(Session&)> next) {
+  const Duration wait =
+      catalog_.ready() ? options_.catalog_wait : std::min(options_.catalog_wait, kWaitForAnyNode);
+  if (!catalog_.complete() || catalog_.index() < index)
+    output_.extend_login(session.identity().peer, wait);
+  auto resume = [this, id = session.id(), next = std::move(next)](bool reached) {
+    Session* waiting = sessions_.find(id);
+    if (waiting == nullptr || waiting->ended()) return;
+    if (reached) return next(*waiting);
+    waiting->close(Code::kCatalogUnavailable,
+                   catalog_.ready()
+                       ? fmt::format("this router's catalog (index {}) is older than the "
+                                     "session requires; retry or use another router",
+                                     catalog_.index().value)
+                       : "the router is up, but no node has sent it the catalog yet; check "
+                         "that the nodes are running");
+  };
+  catalog_.when_reached(index, time_.now + wait, std::move(resume));
+}
+
+void ClientServer::log_in(SessionId id, const Credentials& credentials, CatalogIndex index) {
+  // The session exists during the callback, because destroy_session() cancels the attempt.
+  paths_.authenticator.log_in(
+      id, credentials, [this, id, credentials, index](const Result<std::string>& user) {
+        Session& session = *sessions_.find(id);
+        if (!user) return session.close(user.status().code(), user.status().message());
+        await_catalog(session, index, [this, credentials, index, name = *user](Session& ready) {
+          // The first user may have been created during the wait.
+          if (name.empty() && paths_.authenticator.login_required())
+            return log_in(ready.id(), credentials, index);
+          open(ready, name);
+        });
+      });
+}
+
+Status ClientServer::check_session_limits(const std::string& user) const {
+  const LimitsConfig& limits = options_.limits;
+  if (sessions_.open_count() >= limits.max_sessions) {
+    return Status(Code::kResourceError,
+                  fmt::format("this router has reached its limit of {}; use another router",
+                              counted(limits.max_sessions, "session")));
   }
-  const Users& users = catalog_.state().users();
-  Result<std::string> logged_in = log_in(users, user, password);
-  if (!logged_in) return session->close(logged_in.status().code(), logged_in.status().message());
-  const bool provisional = logged_in->empty() && !catalog_.complete();
-  session->set_user(*std::move(logged_in), provisional);
-  Status status = check_vhost_access(users, session->user(), session->identity().vhost);
-  if (status) status = check_vhost(*session);
-  if (!status) return session->close(status.code(), status.message());
-  register_producer(*session);
-  session->set_open();
+  const std::uint32_t per_user = limits.max_sessions_per_user != 0
+                                     ? limits.max_sessions_per_user
+                                     : limits.max_sessions - limits.max_sessions / 10;
+  if (user.empty() || sessions_.open_count_of(user) < per_user) return {};
+  return Status(Code::kResourceError, fmt::format("user {} already has {} at this router; close "
+                                                  "some, or raise limits.max_sessions_per_user",
+                                                  in_quotes(user), counted(per_user, "session")));
+}
+
+void ClientServer::open(Session& session, const std::string& user) {
+  session.set_user(user, user.empty() && !catalog_.complete());
+  Status status = check_vhost_access(catalog_.state().users(), user, session.identity().vhost);
+  if (status) status = check_session_limits(user);
+  if (status) status = check_vhost(session);
+  if (!status) return session.close(status.code(), status.message());
+  register_producer(session);
+  sessions_.open(session);
   v1::RouterFrame frame;
   v1::HelloOk& ok = *frame.mutable_hello_ok();
-  ok.set_session_id(id.value);
-  ok.set_heartbeat_ms(milliseconds(session->link().heartbeat()));
+  ok.set_session_id(session.id().value);
+  ok.set_heartbeat_ms(milliseconds(session.link().heartbeat()));
   ok.set_max_frame_bytes(options_.limits.max_frame_bytes);
   ok.set_max_message_bytes(options_.limits.max_message_bytes);
-  ok.set_publish_credit(session->ledger()->granted_bytes());
+  ok.set_publish_credit(session.ledger()->granted_bytes());
   ok.set_max_unconfirmed(options_.limits.max_unconfirmed);
   ok.set_cluster(options_.cluster);
   ok.set_router_id(options_.router_id);
   ok.set_server_version(SEGUE_VERSION);
-  session->send(frame);
+  session.send(frame);
 }
 
 /// Registers the producer id, prefixed with the user name so that one user's publishes are never
@@ -275,11 +298,10 @@ Status ClientServer::check_vhost(const Session& session) const {
                               "the deletion has finished (segue vhost list)",
                               in_quotes(name)));
   }
-  // Compare with <=, because sessions_ already includes the session being checked.
-  if (!vhost->has_max_sessions() || sessions_.size(name) <= vhost->max_sessions()) return {};
+  if (!vhost->has_max_sessions() || sessions_.size(name) < vhost->max_sessions()) return {};
   return Status(Code::kResourceError,
                 fmt::format("virtual host {} has {} at this router, and its max_sessions is {}",
-                            in_quotes(name), counted(sessions_.size(name) - 1, "session"),
+                            in_quotes(name), counted(sessions_.size(name), "session"),
                             vhost->max_sessions()));
 }
 
@@ -310,6 +332,7 @@ void ClientServer::end_iteration() {
 void ClientServer::destroy_session(SessionId id) {
   Session* session = sessions_.find(id);
   if (session == nullptr) return;
+  paths_.authenticator.cancel(id);
   paths_.publish.flush(*session);
   session->send_close();
   paths_.publish.end_session(*session);
@@ -327,6 +350,7 @@ void ClientServer::log_closed(const Session& session) {
            {{"session", session.id().value},
             {"client", session.identity().client_name},
             {"user", session.user()},
+            {"address", session.identity().address},
             {"code", reason.code()},
             {"reason", reason.message()}});
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -11,6 +12,7 @@
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/exclusive_queues.h"
 #include "router/delivery/delivery_path.h"
+#include "router/login/authenticator.h"
 #include "router/publish/publish_path.h"
 #include "router/requests/request_path.h"
 #include "router/session/client_output.h"
@@ -37,6 +39,7 @@ class ClientServer {
     DeliveryPath& delivery;
     RequestPath& request;
     ExclusiveQueues& exclusive;
+    Authenticator& authenticator;
   };
 
   ClientServer(Options options, const Paths& paths, CatalogView& catalog, SessionTable& sessions,
@@ -61,11 +64,14 @@ class ClientServer {
 
  private:
   void on_session_frame(Session& session, SharedBytes bodies);
-  void on_hello(const std::string& peer, const v1::LinkHeader& link, v1::Hello& hello);
+  void on_hello(const WireMessage& message, const v1::LinkHeader& link, v1::Hello& hello);
   Status check_hello(const v1::LinkHeader& link, const v1::Hello& hello) const;
-  Status check_login(const v1::Hello& hello) const;
+  /// Calls `next` once the catalog has reached `index`, or closes the session after a timeout.
+  void await_catalog(Session& session, CatalogIndex index, std::function<void(Session&)> next);
+  void log_in(SessionId id, const Credentials& credentials, CatalogIndex index);
   void register_producer(Session& session);
-  void open(SessionId id, bool reached, const std::string& user, const std::string& password);
+  void open(Session& session, const std::string& user);
+  Status check_session_limits(const std::string& user) const;
   Status check_vhost(const Session& session) const;
   void replace_session(Session* other, bool same_socket);
   void reject_frame(Session* session, const std::string& peer, const std::string& text);

@@ -26,6 +26,22 @@ TEST(Password, AcceptsRabbitMqHashes) {
   EXPECT_FALSE(verify_password("test13", hash));
 }
 
+TEST(Password, AcceptsRabbitMqSha512Hashes) {
+  const std::string hash =
+      "c2FsdPag9wkKIC5LCZbCc/EFFTlYm3n4cZgXJZNxqVzUrXGfZvnfclvoe/"
+      "oEeRUwp3tDktmGTHu7xqqYqziRkVmy3xo=";
+  EXPECT_TRUE(verify_password("test12", hash));
+  EXPECT_FALSE(verify_password("test13", hash));
+}
+
+TEST(Password, AcceptsArgon2idOnlyAtTheStandardCost) {
+  std::string hash = hash_password("secret");
+  ASSERT_TRUE(hash.starts_with("$argon2id$"));
+  EXPECT_FALSE(is_legacy_hash(hash));
+  EXPECT_FALSE(check_password_hash(hash.substr(0, 40)).is_ok());
+  EXPECT_FALSE(check_password_hash(hash.insert(hash.find(",t="), "00")).is_ok());
+}
+
 TEST(Password, MalformedHashMatchesNoPassword) {
   const std::string digest(32, 'x');
   for (const std::string& hash :

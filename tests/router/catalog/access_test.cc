@@ -2,8 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include "common/catalog/password.h"
-
 namespace segue::router {
 namespace {
 
@@ -13,11 +11,9 @@ class AccessTest : public testing::Test {
     v1::CatalogChange change;
     v1::UserDefinition& user = *change.mutable_user_set();
     user.set_name("ann");
-    user.set_password_hash(hash_password("a"));
     user.set_administrator(true);
     apply(change);
     user.set_name("bob");
-    user.set_password_hash(hash_password("b"));
     user.set_administrator(false);
     apply(change);
     grant("^made$", "^written$", "^read$");
@@ -56,13 +52,7 @@ class AccessTest : public testing::Test {
   const Users& users_ = state_.users();
 };
 
-TEST_F(AccessTest, ChecksCredentialsOnlyIfUsersExist) {
-  EXPECT_EQ(*log_in(Users(), "anybody", "anything"), "");
-  EXPECT_EQ(*log_in(users_, "bob", "b"), "bob");
-  for (const auto& [user, password] :
-       {std::pair("", ""), std::pair("bob", "a"), std::pair("bob", ""), std::pair("eve", "b")}) {
-    EXPECT_EQ(log_in(users_, user, password).status().code(), Code::kAccessRefused) << user;
-  }
+TEST_F(AccessTest, EnteringAVirtualHostNeedsAPermission) {
   EXPECT_TRUE(check_vhost_access(users_, "bob", "/").is_ok());
   EXPECT_FALSE(check_vhost_access(users_, "bob", "other").is_ok());
   EXPECT_TRUE(check_vhost_access(users_, "ann", "other").is_ok());

@@ -1,5 +1,6 @@
 // Tests which sessions the router admits or closes as users are created and deleted.
 #include "common/catalog/password.h"
+#include "common/rules/user_rules.h"
 #include "tests/router/router_fixture.h"
 
 namespace segue::router {
@@ -147,10 +148,79 @@ TEST_F(Logins, FailedLoginsTakeNoSessionSlotOrProducerId) {
   for (int i = 0; i < 3; ++i) {
     TestClient unauthenticated(*router, clients, "unauthenticated" + std::to_string(i));
     log_in(unauthenticated, "ann", "p", "wrong", 1'000'000);
+    advance(milliseconds(100));  // the pause after the previous failure
     EXPECT_EQ(unauthenticated.next_close(), number(Code::kAccessRefused));
   }
   EXPECT_TRUE(ann.quiet());
   EXPECT_EQ(router->session_count(), 1u);
+}
+
+TEST_F(Logins, WaitingLoginsTakeNoSessionSlot) {
+  start({.max_sessions = 1});
+  begin();
+  make_user("ann", true);
+  make_user("bob", true);
+  for (const char* peer : {"g1", "g2", "g3"}) {
+    TestClient guesser(*router, clients, peer);
+    log_in(guesser, "bob", "", "wrong");
+  }
+  TestClient ann(*router, clients, "c1");
+  log_in(ann, "ann");
+  advance(milliseconds(100));
+  EXPECT_TRUE(ann.next().has_hello_ok());
+}
+
+TEST_F(Logins, OneUserCannotTakeEverySession) {
+  start({.max_sessions = 10});
+  begin();
+  make_user("ann", true);
+  make_user("bob", true);
+  for (int i = 0; i < 10; ++i) {
+    TestClient bob(*router, clients, "bob" + std::to_string(i));
+    log_in(bob, "bob");
+    EXPECT_EQ(bob.next().has_hello_ok(), i < 9);
+  }
+  TestClient replacement(*router, clients, "bob0", 78);
+  log_in(replacement, "bob");
+  EXPECT_TRUE(replacement.next().has_hello_ok());
+  TestClient ann(*router, clients, "c1");
+  log_in(ann, "ann");
+  EXPECT_TRUE(ann.next().has_hello_ok());
+}
+
+TEST_F(Logins, AHelloThatWaitsWhileTheFirstUserIsCreatedMustLogIn) {
+  begin();
+  TestClient anonymous(*router, clients, "c1");
+  anonymous.hello("", catalog_index + 1);
+  TestClient ann(*router, clients, "c2");
+  log_in(ann, "ann", "", "", catalog_index + 1);
+  make_user("ann", true);
+  EXPECT_EQ(anonymous.next_close(), number(Code::kAccessRefused));
+  EXPECT_TRUE(ann.next().has_hello_ok());
+}
+
+TEST_F(Logins, AHashUpgradeCannotUndoAPasswordChangeOrDeletion) {
+  begin();
+  v1::UserDefinition& user = *next_entry().add_changes()->mutable_user_set();
+  user.set_name("ann");
+  user.set_password_hash("kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR");
+  user.set_administrator(true);
+  feed();
+  TestClient ann(*router, clients, "c1");
+  log_in(ann, "ann", "", "test12");
+  const v1::CatalogOperation upgrade = n1.catalog_requests().at(0).operation();
+  const auto applies_after_last_entry = [&] {
+    CatalogState state;
+    state.reset({entry}, CatalogIndex(entry.index()));
+    CatalogDecision decision;
+    decide_set_user(state, upgrade.set_user(), decision);
+    return !decision.changes.empty();
+  };
+  EXPECT_TRUE(applies_after_last_entry());
+  make_user("ann", true);
+  EXPECT_FALSE(applies_after_last_entry());
+  make_user("bob", true);
+  EXPECT_FALSE(applies_after_last_entry());
 }
 
 TEST_F(Logins, ProducerIdsAreScopedToTheUser) {

@@ -1,0 +1,36 @@
+#include "node/catalog/first_administrator.h"
+
+#include <string>
+
+#include "common/catalog/password.h"
+#include "common/process/regular_file.h"
+
+namespace segue::node {
+
+Result<std::vector<DefinitionsDocument>> first_administrator(const EnvironmentLookup& environment) {
+  std::vector<DefinitionsDocument> documents;
+  std::string source = "SEGUE_ADMIN_PASSWORD";
+  std::string password = environment(source).value_or("");
+  const std::string path = environment("SEGUE_ADMIN_PASSWORD_FILE").value_or("");
+  if (path.empty() && password.empty()) return documents;
+  if (!path.empty()) {
+    source = "SEGUE_ADMIN_PASSWORD_FILE=" + path;
+    const Result<std::string> text = read_regular_file(path, 2 * kMaxPasswordBytes);
+    if (!text) return Status(Code::kInvalidConfig, source + ": " + text.status().message());
+    password = text->substr(0, text->find_first_of("\r\n"));
+  }
+  if (const Status valid = check_password(password); !valid) {
+    return Status(Code::kInvalidConfig, source + ": the password " + valid.message());
+  }
+  DefinitionsDocument& document = documents.emplace_back();
+  document.path = "SEGUE_ADMIN_USER";
+  document.only_without_users = true;
+  const std::string name = environment("SEGUE_ADMIN_USER").value_or("admin");
+  v1::UserDefinition& user = document.read.definitions.users[name];
+  user.set_name(name);
+  user.set_password_hash(hash_password(password));
+  user.set_administrator(true);
+  return documents;
+}
+
+}  // namespace segue::node

@@ -1,0 +1,92 @@
+#include "router/requests/audit.h"
+
+#include <fmt/core.h>
+
+#include <cstddef>
+#include <optional>
+
+namespace segue::router {
+
+namespace {
+
+constexpr std::size_t kMaxAuditedObjectBytes = 1024;
+
+std::string audited_user(const v1::UserChange& user) {
+  std::string text = user.name();
+  if (!user.password_hash().empty()) text += ", new password";
+  if (user.has_administrator()) text += fmt::format(", administrator: {}", user.administrator());
+  return text;
+}
+
+/// Describes the object that `request` changes, or returns nullopt if the request is not audited.
+std::optional<std::string> audited_object(const v1::Request& request) {
+  switch (request.operation_case()) {
+    case v1::Request::kSetUser:
+      return audited_user(request.set_user());
+    case v1::Request::kDeleteUser:
+      return request.delete_user().name();
+    case v1::Request::kSetPermission: {
+      const v1::PermissionDefinition& granted = request.set_permission();
+      return fmt::format("{}, configure: '{}', write: '{}', read: '{}'", granted.user(),
+                         granted.configure(), granted.write(), granted.read());
+    }
+    case v1::Request::kDeletePermission:
+      return request.delete_permission().user();
+    case v1::Request::kSetPolicy:
+      return request.set_policy().name();
+    case v1::Request::kDeletePolicy:
+      return request.delete_policy().name();
+    case v1::Request::kVhostDeclare:
+      return request.vhost_declare().vhost().name();
+    case v1::Request::kVhostDelete:
+      return request.vhost_delete().name();
+    case v1::Request::kExchangeDelete:
+      return request.exchange_delete().name();
+    case v1::Request::kQueueDelete:
+      return request.queue_delete().name();
+    case v1::Request::kQueuePurge:
+      return request.queue_purge().name();
+    case v1::Request::kQueueDeclare:
+      if (!request.queue_declare().update()) return std::nullopt;
+      return request.queue_declare().name();
+    case v1::Request::kNodeBackup: {
+      const v1::NodeBackup& backup = request.node_backup();
+      if (backup.action() == v1::NodeBackup::ACTION_STATUS) return std::nullopt;
+      return fmt::format("{} {} {}", v1::NodeBackup::Action_Name(backup.action()), backup.node(),
+                         backup.target());
+    }
+    case v1::Request::kCollectGarbage:
+      if (request.collect_garbage().action() == v1::CollectGarbage::ACTION_STATUS)
+        return std::nullopt;
+      return v1::CollectGarbage::Action_Name(request.collect_garbage().action());
+    default:
+      return std::nullopt;
+  }
+}
+
+}  // namespace
+
+std::shared_ptr<const AuditRecord> AuditRecord::of(const Session& session,
+                                                   const v1::Request& request) {
+  const std::optional<std::string> changed = audited_object(request);
+  if (!changed) return nullptr;
+  // A permission may name a virtual host other than the session's.
+  const std::string& named = request.has_set_permission() ? request.set_permission().vhost()
+                                                          : request.delete_permission().vhost();
+  return std::make_shared<AuditRecord>(AuditRecord{
+      session.user(), session.identity().address,
+      named.empty() ? session.identity().vhost : named.substr(0, kMaxAuditedObjectBytes),
+      v1::Request::descriptor()->FindFieldByNumber(request.operation_case())->name(),
+      changed->substr(0, kMaxAuditedObjectBytes)});
+}
+
+void AuditRecord::write(Logger& log, Code result) const {
+  const Logger::Fields fields = {{"user", user},     {"address", address}, {"vhost", vhost},
+                                 {"action", action}, {"object", object},   {"result", result}};
+  // Rate-limit refusals, because they change nothing and need no permission.
+  if (result == Code::kAccessRefused || result == Code::kResourceError)
+    return log.warn("audit_change_refused", fields);
+  log.audit("audit_change", fields);
+}
+
+}  // namespace segue::router
