@@ -97,8 +97,10 @@ void DefinitionsImport::plan(const Definitions& wanted, const Definitions& curre
   catalog_ = catalog_of(current);
   for (const auto& [name, vhost] : current.vhosts) vhosts_.insert(name);
   for (DefinedObject& object : objects_of(wanted, sessions_.home())) {
-    Compared compared = compare(object.operation, catalog_);
-    if (compared.state == Compared::State::kEqual) {
+    Compared compared = compare(object, catalog_);
+    if (compared.password_unknown && options_.update) {
+      jobs_.push_back({std::move(object), "password_hash may differ"});
+    } else if (compared.state == Compared::State::kEqual) {
       ++equal_;
     } else {
       jobs_.push_back({std::move(object), std::move(compared.difference)});

@@ -84,10 +84,9 @@ class DefinitionsFileCommand : public SessionCommand {
   void declare_document(OptionTable& options) {
     options.positional(path_, {"FILE", "the definitions file (default: standard input)", false});
     options.text(from_vhost_, {"from-vhost", 0, "NAME",
-                               "for a RabbitMQ export: the virtual host to read (default: /)"});
-    options.flag(all_vhosts_,
-                 {"all-vhosts", 0, "",
-                  "for a RabbitMQ export: read all virtual hosts and keep their names"});
+                               "for a RabbitMQ export: read only this virtual host, and no users"});
+    options.flag(all_vhosts_, {"all-vhosts", 0, "",
+                               "for a RabbitMQ export: read everything, even if --vhost is set"});
     options.flag(json_, {"json", 0, "", "report as JSON"});
   }
   static Status check_document(const OptionTable& options) {
@@ -111,7 +110,11 @@ class DefinitionsFileCommand : public SessionCommand {
     ReadDefinitionsOptions options;
     options.vhost = home;
     options.name = path_.empty() || path_ == "-" ? "standard input" : path_;
-    if (!all_vhosts_) options.from_vhost = from_vhost_;
+    if (!from_vhost_.empty()) {
+      options.from_vhost = from_vhost_;
+    } else if (!all_vhosts_ && home != kDefaultVhost) {
+      options.from_vhost = kDefaultVhost;
+    }
     auto read = read_definitions(text, options);
     if (!read) {
       exit_code = fail(console, read.status().message(), kExitUsage);
@@ -153,7 +156,7 @@ class DefinitionsFileCommand : public SessionCommand {
 
  private:
   std::string path_;
-  std::string from_vhost_ = "/";
+  std::string from_vhost_;
   bool all_vhosts_ = false;
   bool json_ = false;
 };
@@ -206,7 +209,7 @@ class DefinitionsImportCommand final : public DefinitionsFileCommand {
     if (importing.exit_code()) return *importing.exit_code();
     if (importing.failure()) return report(console, "import the definitions", *importing.failure());
     if (console.stop_requested()) return kExitInterrupted;
-    return importing.refusals().empty() ? kExitOk : kExitRefused;
+    return importing.refusals().empty() && left_out == 0 ? kExitOk : kExitRefused;
   }
 
  private:
@@ -342,15 +345,16 @@ CommandEntry definitions_import_command() {
               "import reports it and continues. To import a file at every cluster start, use the "
               "`definitions` configuration key.\n\n"
               "RabbitMQ exports (`rabbitmqctl export_definitions` or the management UI) are also "
-              "accepted. The command lists the objects it adapts or skips. --all-vhosts also "
-              "imports users and their passwords.\n\n"
-              "Exits with 1 if an object was refused, and with 64 if the file is invalid.\n\n"
+              "accepted. The command lists the objects it adapts or skips. It imports all virtual "
+              "hosts and users, unless --from-vhost or --vhost selects one virtual host.\n\n"
+              "Exits with 1 if anything was refused or left out, and with 64 if the file is "
+              "invalid.\n\n"
               "Examples:\n"
               "  segue definitions import definitions.json\n"
               "  segue definitions import --dry-run < definitions.json\n"
               "  segue definitions import --wait 60s definitions.yaml\n"
-              "  segue definitions import rabbit.json --from-vhost shop\n"
-              "  segue definitions import rabbit.json --all-vhosts\n",
+              "  segue definitions import rabbit.json\n"
+              "  segue definitions import rabbit.json --from-vhost shop --vhost shop\n",
           [] { return std::make_unique<DefinitionsImportCommand>(); }};
 }
 

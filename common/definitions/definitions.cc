@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/base/utf8.h"
+#include "common/catalog/password.h"
 #include "common/protocol/field_json.h"
 #include "common/text/json_output.h"
 
@@ -116,6 +117,22 @@ Compared compared(const Definition& wanted, const Definition* current) {
   return {Compared::State::kDifferent, std::move(text)};
 }
 
+Compared compared_user(const v1::UserChange& wanted, const std::string& password,
+                       const CatalogState& current) {
+  const v1::UserDefinition* const existing = current.users().find(wanted.name());
+  if (existing == nullptr) return {};
+  const std::string& hash = existing->password_hash();
+  const bool upgraded = is_legacy_hash(wanted.password_hash()) && !is_legacy_hash(hash);
+  // Hashes are salted, so a plain password is verified instead.
+  const bool same = upgraded || (!password.empty() && verify_password(password, hash));
+  v1::UserDefinition user;
+  user.set_password_hash(same ? hash : wanted.password_hash());
+  user.set_administrator(wanted.administrator());
+  Compared result = compared(user, existing);
+  result.password_unknown = upgraded;
+  return result;
+}
+
 Compared compared_vhost(const v1::VhostDefinition& wanted, const CatalogState& current) {
   const v1::VhostDefinition* const existing = current.find_vhost(wanted.name());
   if (existing == nullptr || existing->closing()) return {};
@@ -177,6 +194,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
       if (user.administrator() != administrators) continue;
       DefinedObject& object = objects.emplace_back();
       object.text = "user " + in_quotes(name);
+      if (definitions.passwords.contains(name)) object.password = definitions.passwords.at(name);
       v1::UserChange& set = *object.operation.mutable_set_user();
       set.set_name(name);
       set.set_password_hash(user.password_hash());
@@ -190,7 +208,8 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
   return objects;
 }
 
-Compared compare(const v1::CatalogOperation& wanted, const CatalogState& current) {
+Compared compare(const DefinedObject& object, const CatalogState& current) {
+  const v1::CatalogOperation& wanted = object.operation;
   switch (wanted.kind_case()) {
     case v1::CatalogOperation::kDeclareVhost:
       return compared_vhost(wanted.declare_vhost().vhost(), current);
@@ -206,12 +225,8 @@ Compared compare(const v1::CatalogOperation& wanted, const CatalogState& current
       const v1::PolicyDefinition& policy = wanted.set_policy();
       return compared(policy, current.policies().find(policy.vhost(), policy.name()));
     }
-    case v1::CatalogOperation::kSetUser: {
-      v1::UserDefinition user;
-      user.set_password_hash(wanted.set_user().password_hash());
-      user.set_administrator(wanted.set_user().administrator());
-      return compared(user, current.users().find(wanted.set_user().name()));
-    }
+    case v1::CatalogOperation::kSetUser:
+      return compared_user(wanted.set_user(), object.password, current);
     case v1::CatalogOperation::kSetPermission: {
       const v1::PermissionDefinition& permission = wanted.set_permission();
       return compared(permission,
@@ -263,7 +278,7 @@ DefinitionDifferences compare_definitions(const Definitions& wanted, const Defin
   DefinitionDifferences out;
   const CatalogState existing = catalog_of(current);
   for (const DefinedObject& object : objects_of(wanted, home)) {
-    const Compared result = compare(object.operation, existing);
+    const Compared result = compare(object, existing);
     if (result.state == Compared::State::kMissing) out.missing.push_back(object.text);
     if (result.state == Compared::State::kDifferent) {
       out.different.push_back(fmt::format("{}: {}", object.text, result.difference));
@@ -278,7 +293,7 @@ DefinitionDifferences compare_definitions(const Definitions& wanted, const Defin
     const bool covered = of_users ? !wanted.users.empty()
                                   : !object.operation.has_declare_vhost() ||
                                         (!wanted.vhosts.empty() && object.vhost != kDefaultVhost);
-    if (covered && compare(object.operation, asked).state == Compared::State::kMissing) {
+    if (covered && compare(object, asked).state == Compared::State::kMissing) {
       out.surplus.push_back(object.text);
     }
   }

@@ -28,11 +28,13 @@ struct Definitions {
   /// Empty if the definitions file lists no users.
   std::map<std::string, v1::UserDefinition> users{};
   std::map<Key, v1::PermissionDefinition> permissions{};  // keyed by (vhost, user)
+  /// The passwords that the file gives in plain text, by user. Used only for comparison.
+  std::map<std::string, std::string> passwords{};
 };
 
 /// Describes an object that was adapted or skipped when importing from RabbitMQ.
 struct DefinitionNote {
-  bool left_out = false;  // true if the import skipped the object; false if it modified it
+  bool left_out = false;  // true if the object or one of its settings was skipped
   std::string object;     // label shown to the user, e.g. "queue 'a'"
   std::string text;
 };
@@ -77,6 +79,7 @@ struct DefinedObject {
   std::string text;   // label shown to the user, e.g. "queue 'a' of virtual host 'b'"
   /// The operation that creates the object.
   v1::CatalogOperation operation;
+  std::string password{};  // a user's password, if the document gives it in plain text
 };
 
 /// Returns all objects in an order in which they can be created, e.g. queues before their bindings.
@@ -89,12 +92,15 @@ struct Compared {
   State state = State::kMissing;
   /// For kDifferent, a description such as "durable is false, wanted true".
   std::string difference{};
+  /// True if a user's password is only assumed to be equal. The first login replaces an imported
+  /// RabbitMQ hash, after which the two cannot be compared.
+  bool password_unknown = false;
 };
-/// Compares the object that `wanted` would create with the existing one.
+/// Compares `object` with the existing one.
 ///
 /// The virtual host "/" is a special case, because it always exists. If it has no limits and
-/// `wanted` sets some, the result is kMissing. This makes an import apply those limits.
-Compared compare(const v1::CatalogOperation& wanted, const CatalogState& current);
+/// `object` sets some, the result is kMissing. This makes an import apply those limits.
+Compared compare(const DefinedObject& object, const CatalogState& current);
 
 /// Builds a catalog that contains exactly `definitions`, for use with compare().
 CatalogState catalog_of(const Definitions& definitions);

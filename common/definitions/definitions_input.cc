@@ -8,6 +8,9 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+#include <array>
+
 namespace segue {
 
 namespace {
@@ -163,12 +166,16 @@ Result<ReadDefinitions> read_document(const JsonValue& document,
     SEGUE_RETURN_IF_ERROR(NativeReader(document, options.vhost, read.definitions).read());
     return read;
   }
-  const bool rabbitmq = find_member(document, "rabbit_version") != nullptr ||
-                        find_member(document, "rabbitmq_version") != nullptr;
-  if (!rabbitmq) {
+  // Handwritten RabbitMQ files often have no version.
+  constexpr std::array kRabbitMembers = {
+      "rabbit_version", "rabbitmq_version", "vhosts", "exchanges",   "queues",
+      "bindings",       "policies",         "users",  "permissions", "parameters"};
+  if (std::ranges::none_of(kRabbitMembers, [&](const char* name) {
+        return find_member(document, name) != nullptr;
+      })) {
     return invalid_definitions(
         "not a definitions document: it has neither a member \"segue_definitions\" (written by "
-        "`segue definitions export`) nor \"rabbit_version\" (by RabbitMQ)");
+        "`segue definitions export`) nor one of RabbitMQ's lists, such as \"queues\"");
   }
   SEGUE_RETURN_IF_ERROR(read_rabbitmq_definitions(document, options, read));
   return read;
@@ -182,6 +189,7 @@ Result<ReadDefinitions> read_definitions(std::string_view text,
     return invalid_definitions((options.name.empty() ? "" : options.name + ": ") +
                                status.message());
   };
+  if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);  // a UTF-8 byte order mark
   const std::size_t begin = text.find_first_not_of(" \t\r\n");
   const bool yaml = begin != std::string_view::npos && text[begin] != '{' && text[begin] != '[';
   const Result<JsonValue> document = yaml ? parse_yaml(text, options.name) : parse_json(text);

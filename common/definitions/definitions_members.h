@@ -37,7 +37,7 @@ class Members {
   bool has(std::string_view name) const { return find_member(object_, name) != nullptr; }
   std::string text(const char* name, std::optional<std::string> fallback = std::nullopt) {
     const JsonValue* value = find_member(object_, name);
-    if (value == nullptr && fallback) return *fallback;
+    if ((value == nullptr || value->is_null()) && fallback) return *fallback;
     if (value == nullptr || as_string(*value) == nullptr) {
       fail(fmt::format("{}.{} is {}; it must be a string", path_, name, kind(value)));
       return {};
@@ -87,7 +87,7 @@ class Members {
   }
   FieldMap fields(const char* name) {
     const JsonValue* value = find_member(object_, name);
-    if (value == nullptr) return {};
+    if (value == nullptr || value->is_null()) return {};
     // Some exporters write an empty table as [].
     if (value->is_array() && value->empty()) return {};
     Result<FieldMap> read = fields_of(*value);
@@ -128,7 +128,7 @@ class Members {
 template <typename Visit>
 Status each_item(const JsonValue& document, const char* name, const Visit& visit) {
   const JsonValue* list = find_member(document, name);
-  if (list == nullptr) return {};
+  if (list == nullptr || list->is_null()) return {};
   if (!list->is_array()) {
     return invalid_definitions(
         fmt::format("{} is {}; it must be a list", name, describe_type(*list)));

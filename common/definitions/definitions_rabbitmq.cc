@@ -55,8 +55,15 @@ constexpr std::array kExchangeArguments = {std::string_view("alternate-exchange"
                                            std::string_view("hash-header"),
                                            std::string_view("hash-property")};
 
-/// RabbitMQ's default password hashing algorithm.
-constexpr std::string_view kHashing = "rabbit_password_hashing_sha256";
+/// The password hashing algorithms that Segue can verify. The first is RabbitMQ's default.
+constexpr std::array kHashings = {"rabbit_password_hashing_sha256",
+                                  "rabbit_password_hashing_sha512"};
+/// Global parameters that only describe the exporting cluster. Nearly every export has one.
+constexpr std::array kClusterLabels = {"cluster_name", "cluster_tags", "internal_cluster_id",
+                                       "imported_definition_hash_value"};
+/// Members of Segue's format that RabbitMQ's format lacks.
+constexpr std::array kNativeMembers = {"administrator", "apply_to", "max_queues", "max_sessions",
+                                       "max_bytes"};
 /// The name and password of RabbitMQ's default user.
 constexpr std::string_view kGuest = "guest";
 
@@ -89,6 +96,7 @@ class RabbitReader {
       SEGUE_RETURN_IF_ERROR(each("users", &RabbitReader::user));
       SEGUE_RETURN_IF_ERROR(each("permissions", &RabbitReader::permission));
     }
+    SEGUE_RETURN_IF_ERROR(each("global_parameters", &RabbitReader::global_parameter));
     note_merged_policies();
     other_sections();
     return other_vhosts();
@@ -99,6 +107,11 @@ class RabbitReader {
 
   Status each(const char* list, ReadItem read_item) {
     return each_item(document_, list, [&](const JsonValue& item, const std::string& path) {
+      for (const char* const member : kNativeMembers) {
+        if (find_member(item, member) == nullptr) continue;
+        note(true, path + "." + member,
+             "is not part of RabbitMQ's format; for Segue's format, add \"segue_definitions\": 1");
+      }
       return (this->*read_item)(item, path);
     });
   }
@@ -147,6 +160,14 @@ class RabbitReader {
     SEGUE_RETURN_IF_ERROR(members.status());
     return take_limits(vhost, *value, path + ".value");
   }
+  Status global_parameter(const JsonValue& item, const std::string& path) {
+    Members members(item, path);
+    const std::string name = members.text("name");
+    const bool label = contains(kClusterLabels, name);
+    note(!label, fmt::format("global parameter '{}'", printable(name)),
+         label ? "only describes the RabbitMQ cluster and is ignored" : "not supported by Segue");
+    return members.status();
+  }
   Status take_limits(const std::string& vhost, const JsonValue& limits, const std::string& path) {
     Members members(limits, path);
     SEGUE_RETURN_IF_ERROR(members.status());
@@ -163,7 +184,7 @@ class RabbitReader {
         note(false, fmt::format("virtual host '{}'", printable(vhost)),
              "its limit max-connections becomes max_sessions, which applies per router");
       } else {
-        note(false, fmt::format("virtual host '{}'", printable(vhost)),
+        note(true, fmt::format("virtual host '{}'", printable(vhost)),
              fmt::format("its limit '{}' is not supported and is ignored", printable(name)));
       }
     }
@@ -202,7 +223,7 @@ class RabbitReader {
       if (contains(kExchangeArguments, argument)) {
         (*exchange.mutable_arguments())[argument] = arguments.at(argument);
       } else {
-        note(false, label,
+        note(true, label,
              fmt::format("its argument '{}' is not supported and is ignored", printable(argument)));
       }
     }
@@ -229,21 +250,23 @@ class RabbitReader {
       return {};
     }
     const auto type = arguments.find("x-queue-type");
-    if (type != arguments.end() && type->second.string_value() == "stream") {
+    if ((type != arguments.end() ? type->second.string_value() : members.text("type", "")) ==
+        "stream") {
       note(true, label, "is a stream: Segue supports only queues");
       left_out_queues_.emplace(*vhost, name);
       return {};
     }
     for (const std::string& argument : members.field_names("arguments")) {
       std::string why(why_unsupported(argument));
-      if (why.empty() && find_queue_argument(argument) == nullptr) why = "is not supported";
+      const bool unknown = why.empty() && find_queue_argument(argument) == nullptr;
+      if (unknown) why = "is not supported";
       if (why.empty() && argument == kDeliveryLimit.name && is_no_limit(arguments.at(argument))) {
         why = "means no limit, which is the default";
       }
       if (why.empty()) {
         (*queue.mutable_arguments())[argument] = arguments.at(argument);
       } else {
-        note(false, label,
+        note(unknown || argument == kDeduplicationPlugin, label,
              fmt::format("its argument '{}' is ignored: it {}", printable(argument), why));
       }
     }
@@ -311,7 +334,8 @@ class RabbitReader {
       } else if (contains(kPolicyKeys, key)) {
         (*policy.mutable_definition())[key] = definition.at(key);
       } else {
-        note(false, label,
+        const bool storage_only = key.starts_with("ha-") || contains(kIgnoredArguments, "x-" + key);
+        note(!storage_only, label,
              fmt::format("its key '{}' is not supported and is ignored", printable(key)));
       }
     }
@@ -323,27 +347,35 @@ class RabbitReader {
     return {};
   }
 
-  /// Imports a user. Only RabbitMQ's default SHA-256 password hashes are compatible.
+  /// Imports a user who has a plain password or a compatible hash.
   Status user(const JsonValue& item, const std::string& path) {
     Members members(item, path);
     v1::UserDefinition user;
     user.set_name(members.text("name"));
     user.set_password_hash(members.text("password_hash", ""));
-    const std::string hashing = members.text("hashing_algorithm", std::string(kHashing));
+    const std::string hashing = members.text("hashing_algorithm", kHashings[0]);
+    const std::string password = members.text("password", "");
+    const FieldMap limits = members.fields("limits");
     if (!members.status()) return members.status();
     const std::string label = fmt::format("user '{}'", printable(user.name()));
     std::string why;
-    if (hashing != kHashing || !check_password_hash(user.password_hash())) {
+    const bool plain = user.password_hash().empty() && check_password(password).is_ok();
+    if (plain) user.set_password_hash(hash_password(password));
+    const bool compatible = plain || contains(kHashings, hashing);
+    if (!compatible || !check_password_hash(user.password_hash())) {
       why =
           fmt::format("its password cannot be imported ({}): recreate the user (segue user create)",
-                      hashing == kHashing ? "no password hash" : printable(hashing));
+                      compatible ? "no valid password or password_hash" : printable(hashing));
     } else if (user.name() == kGuest && verify_password(kGuest, user.password_hash())) {
       why = "has the well-known default password: create your own user (segue user create)";
     }
     if (!why.empty()) {
       note(true, label, std::move(why));
+      left_out_users_.insert(user.name());
       return {};
     }
+    if (plain) to_.definitions.passwords[user.name()] = password;
+    if (!limits.empty()) note(true, label, "its limits are not supported and are ignored");
     for (const std::string& tag : tags_of(item)) {
       if (tag == "administrator") {
         user.set_administrator(true);
@@ -367,6 +399,7 @@ class RabbitReader {
     } else if (as_string(*value) != nullptr) {
       std::istringstream words(*as_string(*value));
       for (std::string tag; std::getline(words, tag, ',');) {
+        std::erase(tag, ' ');
         if (!tag.empty()) tags.push_back(tag);
       }
     }
@@ -380,8 +413,8 @@ class RabbitReader {
     permission.set_configure(members.text("configure", ""));
     permission.set_write(members.text("write", ""));
     permission.set_read(members.text("read", ""));
-    // Silently drop the permissions of a user who was not imported.
-    if (!members.status() || !to_.definitions.users.contains(permission.user())) {
+    // A skipped user is already reported. A user who is not in the file may exist in the cluster.
+    if (!members.status() || left_out_users_.contains(permission.user())) {
       return members.status();
     }
     to_.definitions.permissions[{permission.vhost(), permission.user()}] = std::move(permission);
@@ -432,16 +465,16 @@ class RabbitReader {
   }
 
   void other_sections() {
-    constexpr std::array kRead = {std::string_view("exchanges"), std::string_view("queues"),
-                                  std::string_view("bindings"), std::string_view("vhosts"),
-                                  std::string_view("policies")};
+    constexpr std::array kRead = {
+        std::string_view("exchanges"), std::string_view("queues"),
+        std::string_view("bindings"),  std::string_view("vhosts"),
+        std::string_view("policies"),  std::string_view("global_parameters")};
     for (const auto& [name, value] : document_.items()) {
-      if (contains(kRead, name) || !value.is_array()) continue;
+      if (contains(kRead, name) || !(value.is_array() || name == "limits")) continue;
       std::size_t number = value.size();
-      if (name == "permissions") continue;  // permissions are imported with their users
-      if (name == "users") {
+      if (name == "users" || name == "permissions") {
         if (options_.from_vhost && number > 0) {
-          note(true, "users", "are cluster-wide: use --all-vhosts to import them");
+          note(true, name, "are cluster-wide: use --all-vhosts to import them");
         }
         continue;
       }
@@ -478,6 +511,7 @@ class RabbitReader {
   ReadDefinitions& to_;
   std::set<Definitions::Key> left_out_exchanges_;
   std::set<Definitions::Key> left_out_queues_;
+  std::set<std::string> left_out_users_;
   std::map<std::string, std::uint64_t> objects_of_;  // object count per virtual host
   std::size_t other_parameters_ = 0;
   Policies rabbitmq_policies_;

@@ -78,8 +78,9 @@ DefinitionsAtStart::DefinitionsAtStart(std::vector<DefinitionsDocument> document
   for (DefinitionsDocument& document : documents) {
     if (document.only_without_users && leader_.proposed_state().users().count() > 0) continue;
     for (const DefinitionNote& note : document.read.notes) {
-      log_.info(note.left_out ? "definition_skipped" : "definition_adapted",
-                {{"document", document.path}, {"object", note.object}, {"detail", note.text}});
+      log_.log(note.left_out ? LogLevel::kWarn : LogLevel::kInfo,
+               note.left_out ? "definition_skipped" : "definition_adapted",
+               {{"document", document.path}, {"object", note.object}, {"detail", note.text}});
     }
     for (DefinedObject& object :
          objects_of(std::exchange(document.read.definitions, {}), std::string(kDefaultVhost))) {
@@ -98,8 +99,11 @@ void DefinitionsAtStart::step(TimePoint now) {
     if (now < retry_at_) return;
     state_ = State::kSubmitting;
   }
-  for (std::size_t examined = 0; examined < kDefinitionsPerIteration && can_submit(); ++examined)
-    submit(next_++);
+  for (std::size_t examined = 0; examined < kDefinitionsPerIteration && can_submit(); ++examined) {
+    submit(next_);
+    // Comparing a password takes as long as a loop iteration should.
+    if (!objects_[next_++].wanted.password.empty()) break;
+  }
   if (in_flight_ > 0) return;
   if (failed_ < objects_.size()) return schedule_retry(now);
   if (next_ >= objects_.size()) finish();
@@ -115,7 +119,7 @@ void DefinitionsAtStart::submit(std::size_t number) {
   Object& object = objects_[number];
   if (object.outcome != Outcome::kPending) return;
   Counts& counts = counts_[object.document];
-  const Compared compared = compare(object.wanted.operation, leader_.proposed_state());
+  const Compared compared = compare(object.wanted, leader_.proposed_state());
   if (compared.state == Compared::State::kEqual) {
     ++counts.equal;
     object.outcome = Outcome::kFinished;

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <fstream>
 #include <sstream>
 #include <string>
 #include <tuple>
@@ -244,9 +245,9 @@ TEST_F(DefinitionsCommand, ImportsOneOrAllRabbitMqVirtualHosts) {
     "queues": [{"name": "here", "vhost": "/"}, {"name": "there", "vhost": "shop"}],
     "exchanges": [{"name": "later", "vhost": "shop", "type": "x-delayed-message",
                    "arguments": {"x-delayed-type": "topic"}}]})";
-  EXPECT_EQ(run({"import"}, document).code, 0);
+  EXPECT_EQ(run({"import", "--from-vhost", "/"}, document).code, 1);  // leaves out "shop"
   EXPECT_EQ(run({"import", "--all-vhosts", "--from-vhost", "/"}, document).code, 64);
-  const CommandResult imported = run({"import", "--all-vhosts"}, document);
+  const CommandResult imported = run({"import"}, document);
   EXPECT_EQ(imported.code, 0) << imported.error;
   EXPECT_NE(imported.out.find("adapted   exchange 'later' of virtual host 'shop': "),
             std::string::npos)
@@ -300,6 +301,28 @@ TEST_F(DefinitionsCommand, ConsumeReportsAcksThatMissedTheTimeout) {
   EXPECT_NE(consume.stderr_text().find("acknowledge"), std::string::npos) << consume.stderr_text();
   EXPECT_NE(consume.stderr_text().find("be redelivered"), std::string::npos)
       << consume.stderr_text();
+}
+
+TEST_F(DefinitionsCommand, ImportsPlainPasswordsRepeatably) {
+  const std::string document = R"({
+    "users":[{"name":"app","password":"made-up","tags":"administrator"}],"vhosts":[{"name":"/"}],
+    "queues":[{"name":"parcels","vhost":"/","durable":true,"auto_delete":false,"arguments":{}}]})";
+  const CommandResult imported = run({"import"}, document);
+  EXPECT_EQ(imported.code, 0) << imported.error;
+  EXPECT_EQ(imported.out, "2 created, 0 changed, 1 equal, 0 refused, 0 left out\n");
+  const std::string secret = cluster_.directory() + "/password";
+  std::ofstream(secret) << "made-up";
+  std::vector<std::string> as_app{"import", "--user", "app", "--password-file", secret};
+  EXPECT_EQ(run(as_app, document).out, "0 created, 0 changed, 3 equal, 0 refused, 0 left out\n");
+
+  EXPECT_EQ(run(as_app, R"({"users": [{"name": "bob", "password": "one"}]})").code, 0);
+  EXPECT_EQ(run(as_app, R"({"users": [{"name": "bob", "password": "two"}]})").code, 1);
+  // A RabbitMQ hash cannot be compared with an Argon2id hash, so only --update applies it.
+  const std::string hashed = R"({"users": [{"name": "bob",
+    "password_hash": "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR"}]})";
+  EXPECT_EQ(run(as_app, hashed).out, "0 created, 0 changed, 1 equal, 0 refused, 0 left out\n");
+  as_app.emplace_back("--update");
+  EXPECT_EQ(run(as_app, hashed).out, "0 created, 1 changed, 0 equal, 0 refused, 0 left out\n");
 }
 
 }  // namespace

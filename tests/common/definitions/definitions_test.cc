@@ -63,7 +63,7 @@ constexpr char kSome[] = R"({"segue_definitions": 1,
     {"exchange": "events \"1\"", "queue": "q", "routing_key": "a.*", "arguments": {"x": null}},
     {"exchange": "amq.fanout", "to_exchange": "events \"1\""}]})";
 
-/// Parses a definitions document with the default options of `segue definitions import`.
+/// Parses a definitions document like `segue definitions import --from-vhost`.
 Result<ReadDefinitions> read_one(std::string_view text, const std::string& from_vhost = "/") {
   return read_definitions(text, {"/", from_vhost});
 }
@@ -262,7 +262,7 @@ TEST(Definitions, ImportSupportedRabbitMqObjectsAndReportTheRest) {
       {"queue 'log'", true},
       {"queue 'amq.gen-xyz'", true},
       {"virtual host 'shop'", true},
-      {"exchange 'events'", false},
+      {"exchange 'events'", true},
       {"exchange 'later'", false},
       {"exchange 'odd'", true},
       {"users", true},
@@ -440,6 +440,55 @@ TEST(Definitions, ReaderSurvivesCorruptInput) {
     std::string odd = own;
     odd[at] = '\x7F';
     (void)read_one(odd);
+  }
+}
+
+TEST(Definitions, ImportHandwrittenRabbitMqFilesCompletely) {
+  const auto read = read_definitions(
+      "\xEF\xBB\xBF"
+      R"({
+    "users": [{"name": "app", "password": "made-up", "hashing_algorithm": null,
+               "tags": "management, administrator", "limits": {}}],
+    "permissions": [{"user": "existing", "vhost": "/", "read": ".*"}],
+    "global_parameters": [{"name": "cluster_name", "value": "c"}],
+    "queues": [{"name": "q", "type": "classic", "arguments": null}], "policies": null})",
+      {});
+  ASSERT_TRUE(read) << read.status().message();
+  for (const DefinitionNote& note : read->notes) EXPECT_FALSE(note.left_out) << note.object;
+  const Definitions& taken = read->definitions;
+  EXPECT_TRUE(taken.users.at("app").administrator());
+  EXPECT_TRUE(verify_password("made-up", taken.users.at("app").password_hash()));
+  EXPECT_TRUE(taken.permissions.contains({"/", "existing"}));
+  EXPECT_TRUE(taken.queues.contains({"/", "q"}));
+}
+
+TEST(Definitions, ImportRabbitMqSha512Hashes) {
+  const auto read = read_definitions(R"({"users": [{"name": "app", "password_hash":
+    "c2FsdMy6QPJWpEr6wZlW774w7ybIL9awRjDiKi6gOJtvNWKQ+N/S/auq1ao3bWmIJREoSb5mPzLzJTGxgQCo6IFqx7E=",
+    "hashing_algorithm": "rabbit_password_hashing_sha512"}]})",
+                                     {});
+  ASSERT_TRUE(read) << read.status().message();
+  EXPECT_TRUE(verify_password("made-up", read->definitions.users.at("app").password_hash()));
+  EXPECT_FALSE(verify_password("other", read->definitions.users.at("app").password_hash()));
+}
+
+TEST(Definitions, ReportEverySkippedRabbitMqSettingAsLeftOut) {
+  for (const char* const text : {
+           R"({"queues": [{"name": "q", "type": "stream"}]})",
+           R"({"queues": [{"name": "q", "arguments": {"x-of-a-plugin": 1}}]})",
+           R"({"queues": [], "limits": {"max-queues": 1}})",
+           R"({"queues": [], "global_parameters": [{"name": "mqtt_default_vhosts"}]})",
+           R"({"vhosts": [{"name": "v", "max_queues": 1}]})",
+           R"({"users": [{"name": "guest", "password": "guest"}]})",
+           R"({"users": [{"name": "u", "password": ""}]})",
+           R"({"users": [{"name": "u", "password": "p", "limits": {"max-channels": 1}}]})",
+           R"({"policies": [{"name": "p", "pattern": ".",
+               "definition": {"max-length": 1, "federation-upstream": "u"}}]})",
+       }) {
+    const auto read = read_definitions(text, {});
+    ASSERT_TRUE(read) << read.status().message();
+    ASSERT_EQ(read->notes.size(), 1u) << text;
+    EXPECT_TRUE(read->notes[0].left_out) << text;
   }
 }
 
