@@ -5,6 +5,7 @@
 #include "common/protocol/reply_queue.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
+#include "router/requests/audit.h"
 
 namespace segue::router {
 
