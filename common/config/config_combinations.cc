@@ -140,6 +140,13 @@ void check_nodes(const ConfigReader& reader, const ClusterConfig& config,
   }
 }
 
+void check_client_keys(const ConfigReader& reader, ConfigProblems& problems) {
+  constexpr std::string_view kClientKeys = "security.client_keys_file";
+  if (!reader.has(kClientKeys) || reader.has("security.router_key_file")) return;
+  problems.add(reader.position(kClientKeys), kClientKeys,
+               "requires security.router_key_file, because only encrypted connections have keys");
+}
+
 }  // namespace
 
 void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
@@ -148,6 +155,7 @@ void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
   check_sizes(reader, config, problems);
   check_durations(reader, config, problems);
   check_nodes(reader, config, problems);
+  check_client_keys(reader, problems);
 }
 
 }  // namespace segue

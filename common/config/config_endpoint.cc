@@ -1,5 +1,7 @@
+#include <arpa/inet.h>
 #include <fmt/core.h>
 #include <charconv>
+#include <string>
 
 #include "common/config/config_problems.h"
 #include "common/config/config_values.h"
@@ -87,6 +89,14 @@ Status check_endpoint(std::string_view text, EndpointUse use) {
   if (text.starts_with(kTcp)) return check_tcp(text, use);
   if (text.starts_with(kIpc)) return check_ipc(text);
   return refuse_endpoint("an endpoint: tcp://host:port, ipc://path or ipc://@name", text);
+}
+
+bool is_local_endpoint(std::string_view endpoint) {
+  if (!endpoint.starts_with(kTcp)) return endpoint.starts_with(kIpc);
+  const std::string host(endpoint.substr(kTcp.size(), endpoint.rfind(':') - kTcp.size()));
+  in_addr address{};
+  if (inet_pton(AF_INET, host.c_str(), &address) == 1) return host.starts_with("127.");
+  return host == "localhost" || host == "[::1]";
 }
 
 }  // namespace segue

@@ -35,6 +35,10 @@ enum class EndpointUse {
 /// IPC address is limited to 107 bytes.
 Status check_endpoint(std::string_view text, EndpointUse use);
 
+/// Returns true if a valid endpoint is an IPC socket or a loopback address. Host names other than
+/// `localhost` do not count, because their addresses can change.
+bool is_local_endpoint(std::string_view endpoint);
+
 /// Checks that a router, node or cluster id has 1 to 64 characters from a-z A-Z 0-9 _ -.
 Status check_id(std::string_view text);
 

@@ -2,6 +2,8 @@
 
 #include <fmt/core.h>
 
+#include "common/config/config_security.h"
+
 namespace segue {
 
 Status check_server_arguments(const ServerArguments& arguments) {
@@ -18,8 +20,14 @@ Status check_server_arguments(const ServerArguments& arguments) {
 
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments) {
   Result<ClusterConfig> config = load_cluster_config(arguments.config, process_environment());
+  if (!config) return config;
+  if (const Status closed = check_exposure(*config); !closed) {
+    return Status(closed.code(), fmt::format("{}: {}", arguments.config, closed.message()));
+  }
+  SEGUE_RETURN_IF_ERROR(load_cluster_keys(config->security));
+  if (role == ServerRole::kRouter) SEGUE_RETURN_IF_ERROR(load_router_keys(config->security));
   const std::string& id = arguments.id;
-  if (!config || id.empty()) return config;
+  if (id.empty()) return config;
   const bool is_node = role == ServerRole::kNode;
   if (is_node ? config->find_node(id) != nullptr : config->find_router(id) != nullptr) {
     return config;

@@ -22,7 +22,8 @@ struct ServerArguments {
 /// Returns a usage error if --id is missing or --log-level is invalid.
 Status check_server_arguments(const ServerArguments& arguments);
 
-/// Loads the configuration file. Fails if --id is given and names no server of this role.
+/// Loads the configuration file and the keys that this role needs. Fails if a listener is
+/// unprotected, or if --id is given and names no server of this role.
 Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments& arguments);
 
 /// Returns a logger that writes to standard error. `clock` must outlive it.

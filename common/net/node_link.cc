@@ -246,6 +246,9 @@ std::string ZmqLinkTransport::broken() {
   if (!connection_.lookup_failure().empty()) {
     return "cannot be reached: " + connection_.lookup_failure();
   }
+  if (failure == ZmqSocket::Failure::kHandshake) {
+    return "failed the handshake; check that both sides have the same security.cluster_key_file";
+  }
   return failure == ZmqSocket::Failure::kLost ? "is gone: the connection ended" : "";
 }
 

@@ -41,7 +41,7 @@ class StartupErrors : public testing::Test {
     return dir_.write(
         "cluster.yaml",
         "cluster: " + settings.cluster + "\nshards: " + std::to_string(settings.shards) +
-            "\nrouters:\n  - id: r1\n    endpoint: " +
+            "\nsecurity: {insecure: true}\nrouters:\n  - id: r1\n    endpoint: " +
             or_else(settings.router_endpoint, socket("r1")) + "\nnodes:\n  - id: " + settings.node +
             "\n    endpoint: " + or_else(settings.node_endpoint, socket("n1")) +
             "\n    data_dir: " + or_else(settings.data_dir, default_directory()) + "\n" +

@@ -1,0 +1,74 @@
+#include "common/config/config_security.h"
+
+#include <fmt/core.h>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "common/base/curve_keys.h"
+#include "common/config/config_values.h"
+#include "common/process/key_file.h"
+
+namespace segue {
+namespace {
+
+Status exposed_listener(std::string_view id, std::string_view listen, std::string_view remedy) {
+  return {Code::kInvalidConfig,
+          fmt::format(
+              "{} would listen on {}, beyond loopback, without protection; {} (see "
+              "docs/how-to/secure-a-cluster.md), or accept the risk with 'security.insecure: true'",
+              id, listen, remedy)};
+}
+
+}  // namespace
+
+Status check_exposure(const ClusterConfig& config) {
+  const SecurityConfig& security = config.security;
+  if (security.insecure) return {};
+  const auto check_listener = [&](const auto& server, bool has_key, const char* key) -> Status {
+    if (is_local_endpoint(server.listen) || (has_key && security.require_login)) return {};
+    std::string missing = has_key ? "" : key;
+    if (!security.require_login)
+      missing += fmt::format("{}security.require_login", has_key ? "" : " and ");
+    return exposed_listener(server.id, server.listen, "set " + missing);
+  };
+  for (const RouterConfig& router : config.routers) {
+    SEGUE_RETURN_IF_ERROR(
+        check_listener(router, !security.router_key_file.empty(), "security.router_key_file"));
+    if (!router.plain_listen.empty() && !is_local_endpoint(router.plain_listen)) {
+      return exposed_listener(router.id, router.plain_listen, "remove plain_listen");
+    }
+  }
+  for (const NodeConfig& node : config.nodes) {
+    SEGUE_RETURN_IF_ERROR(
+        check_listener(node, !security.cluster_key_files.empty(), "security.cluster_key_file"));
+  }
+  return {};
+}
+
+Status load_cluster_keys(SecurityConfig& security) {
+  CurveKeys& keys = security.cluster_keys;
+  for (const std::string& path : security.cluster_key_files) {
+    const Result<std::string> secret = read_secret_key(path);
+    if (!secret) return secret.status();
+    if (keys.secret_key.empty()) keys.secret_key = *secret;
+    keys.peer_keys.push_back(public_key_of(*secret));
+  }
+  return {};
+}
+
+Status load_router_keys(SecurityConfig& security) {
+  if (security.router_key_file.empty()) return {};
+  const Result<std::string> secret = read_secret_key(security.router_key_file);
+  if (!secret) return secret.status();
+  security.router_keys.secret_key = *secret;
+  if (security.client_keys_file.empty()) return {};
+  auto clients = read_public_keys(security.client_keys_file);
+  if (!clients) return clients.status();
+  // Admit the router's own key too, so that health checks on its machine need no other.
+  clients->push_back(public_key_of(*secret));
+  security.router_keys.peer_keys = *std::move(clients);
+  return {};
+}
+
+}  // namespace segue
