@@ -52,8 +52,9 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   return options;
 }
 
-ZmqSocket::Options socket_options() {
+ZmqSocket::Options socket_options(const ClusterConfig& config) {
   ZmqSocket::Options options;
+  options.curve = config.security.cluster_keys;
   options.max_frame_bytes = kMaxPeerFrameBytes;
   return options;
 }
@@ -82,10 +83,10 @@ Node::Node(Environment environment)
     : environment_(std::move(environment)),
       self_(*environment_.config.find_node(environment_.id)),
       incarnation_(environment_.random.next_u64()),
-      socket_(environment_.context, ZmqSocket::Kind::kRouter, socket_options()),
+      socket_(environment_.context, ZmqSocket::Kind::kRouter, socket_options(environment_.config)),
       transport_(socket_),
       leader_transport_(environment_.context, poller_, leader_of(environment_.config).endpoint,
-                        socket_options()),
+                        socket_options(environment_.config)),
       links_(link_options(), transport_, environment_.log),
       memory_(memory_options(environment_.config, self_, incarnation_), links_, environment_.log,
               [this](QueueId queue) {
@@ -230,7 +231,7 @@ void Node::connect_dead_letters() {
       std::move(options), catalog_->state(), memory_.dead_letter_listener(),
       [this](const std::string& endpoint) -> std::unique_ptr<LinkTransport> {
         return std::make_unique<ZmqLinkTransport>(environment_.context, poller_, endpoint,
-                                                  socket_options());
+                                                  socket_options(environment_.config));
       },
       environment_.random, environment_.log);
   memory_.forward_dead_letters(*dead_letters_);
@@ -238,7 +239,7 @@ void Node::connect_dead_letters() {
 
 Status Node::listen() {
   SEGUE_RETURN_IF_ERROR(make_socket_directory(self_.listen));
-  SEGUE_RETURN_IF_ERROR(socket_.bind(self_.listen));
+  SEGUE_RETURN_IF_ERROR(socket_.bind(self_.listen, environment_.config.security.cluster_keys));
   poller_.add(socket_);
   poller_.add_fd(wakeup_.fd());
   poller_.add_fd(environment_.signals.fd());

@@ -35,8 +35,9 @@ ZmqSocket::Options client_socket(const LimitsConfig& limits) {
   return options;
 }
 
-ZmqSocket::Options node_socket() {
+ZmqSocket::Options node_socket(const ClusterConfig& config) {
   ZmqSocket::Options options;
+  options.curve = config.security.cluster_keys;
   options.high_water_mark = kNodeHighWaterMark;
   return options;
 }
@@ -69,8 +70,8 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
               std::bind_front(&BackgroundWorker::start, &worker_)) {
   for (const NodeConfig& node : config.nodes) {
     nodes_.push_back(std::make_unique<NodeConnection>(
-        link_options(config, node, router_id, router_.incarnation()), node_socket(), context_,
-        poller_, router_, clock_, random_, log));
+        link_options(config, node, router_id, router_.incarnation()), node_socket(config_),
+        context_, poller_, router_, clock_, random_, log));
     router_.add_node(node.id, node.endpoint, *nodes_.back());
   }
 }
@@ -78,7 +79,8 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
 RouterProcess::~RouterProcess() = default;
 
 Status RouterProcess::start() {
-  SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen));
+  if (!self_.plain_listen.empty()) SEGUE_RETURN_IF_ERROR(clients_.bind(self_.plain_listen));
+  SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen, config_.security.router_keys));
   poller_.add(clients_);
   log_.info("router_started", {{"router", self_.id},
                                {"cluster", config_.cluster},
