@@ -2,15 +2,20 @@
 
 #include <utility>
 
+#include "client/client_keys.h"
 #include "client/connection_core.h"
 #include "client/router_link.h"
 
 namespace segue::client {
 
 Result<Connection> Connection::open(ConnectionOptions options) {
+  ClientKeys keys{options.router_key_file, options.client_key_file};
+  if (const auto loaded = keys.reload(); !loaded) {
+    return Error{ErrorCode::kInvalidArgument, {}, loaded.status().message()};
+  }
   const std::size_t max_frame_bytes = options.max_receive_frame_bytes;
-  return ConnectionCore::open(std::move(options), [max_frame_bytes](Wakeup& wakeup) {
-    return std::make_unique<RouterLink>(wakeup, max_frame_bytes);
+  return ConnectionCore::open(std::move(options), [&](Wakeup& wakeup) {
+    return std::make_unique<RouterLink>(wakeup, max_frame_bytes, keys);
   });
 }
 

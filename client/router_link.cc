@@ -1,5 +1,7 @@
 #include "client/router_link.h"
 
+#include <utility>
+
 namespace segue::client {
 
 namespace {
@@ -8,8 +10,9 @@ namespace {
 constexpr std::chrono::milliseconds kLinger{200};
 constexpr int kHighWaterMarkFrames = 1'000'000;
 
-ZmqSocket::Options socket_options(std::size_t max_frame_bytes) {
+ZmqSocket::Options socket_options(std::size_t max_frame_bytes, const CurveKeys& curve) {
   ZmqSocket::Options options;
+  options.curve = curve;
   options.max_frame_bytes = static_cast<std::int64_t>(max_frame_bytes);
   // Flow control already bounds the frames in flight. Set ZeroMQ's queue limit very high, so that a
   // briefly stalled router does not cause a disconnect.
@@ -19,8 +22,10 @@ ZmqSocket::Options socket_options(std::size_t max_frame_bytes) {
 
 }  // namespace
 
-RouterLink::RouterLink(Wakeup& wakeup, std::size_t max_frame_bytes)
-    : connection_(context_, poller_, socket_options(max_frame_bytes)) {
+RouterLink::RouterLink(Wakeup& wakeup, std::size_t max_frame_bytes, ClientKeys keys)
+    : max_frame_bytes_(max_frame_bytes),
+      keys_(std::move(keys)),
+      connection_(std::in_place, context_, poller_, socket_options(max_frame_bytes_, keys_.curve)) {
   poller_.add_fd(wakeup.fd());
 }
 
@@ -30,29 +35,35 @@ RouterLink::~RouterLink() {
 
 segue::Status RouterLink::connect(const std::string& endpoint) {
   disconnect();
-  return connection_.open(endpoint);
+  // A key file can be unreadable while it is being replaced. The previous keys then stay in use.
+  if (const auto changed = keys_.reload(); changed.is_ok() && *changed) {
+    connection_.emplace(context_, poller_, socket_options(max_frame_bytes_, keys_.curve));
+  }
+  return connection_->open(endpoint);
 }
 
 void RouterLink::disconnect() {
   // Discard unsent frames if the connection has failed. Otherwise ZeroMQ would keep connecting in
   // the background and could deliver the Hello of an abandoned session.
-  connection_.close(broken().empty() ? kLinger : std::chrono::milliseconds(0));
+  connection_->close(broken().empty() ? kLinger : std::chrono::milliseconds(0));
 }
 
 bool RouterLink::send(std::string header, const std::vector<SharedBytes>& bodies,
                       bool with_bodies) {
-  return connection_.send(std::move(header), bodies, with_bodies);
+  return connection_->send(std::move(header), bodies, with_bodies);
 }
 
 bool RouterLink::receive(WireMessage& message) {
-  return connection_.receive(message);
+  return connection_->receive(message);
 }
 
 std::string_view RouterLink::broken() {
-  switch (connection_.failure()) {
+  switch (connection_->failure()) {
     case ZmqSocket::Failure::kRefused:
-      broken_ = connection_.lookup_failure();
+      broken_ = connection_->lookup_failure();
       return broken_.empty() ? std::string_view("nothing is listening") : broken_;
+    case ZmqSocket::Failure::kHandshake:
+      return "the handshake failed (a key is wrong, or only one side encrypts)";
     case ZmqSocket::Failure::kLost:
       return "the connection ended";
     case ZmqSocket::Failure::kNone:

@@ -1,8 +1,10 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
+#include "client/client_keys.h"
 #include "client/router_transport.h"
 #include "common/net/outgoing_connection.h"
 
@@ -12,7 +14,7 @@ namespace segue::client {
 class RouterLink final : public RouterTransport {
  public:
   /// `wakeup` must outlive the link. Receiving a frame over `max_frame_bytes` drops the connection.
-  RouterLink(Wakeup& wakeup, std::size_t max_frame_bytes);
+  RouterLink(Wakeup& wakeup, std::size_t max_frame_bytes, ClientKeys keys = {});
   ~RouterLink() override;
 
   segue::Status connect(const std::string& endpoint) override;
@@ -20,13 +22,15 @@ class RouterLink final : public RouterTransport {
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies) override;
   bool receive(WireMessage& message) override;
   std::string_view broken() override;
-  std::uint64_t received_bytes() override { return connection_.received_bytes(); }
+  std::uint64_t received_bytes() override { return connection_->received_bytes(); }
   void wait(Duration timeout) override;
 
  private:
+  const std::size_t max_frame_bytes_;
+  ClientKeys keys_;
   ZmqContext context_;
   Poller poller_;
-  OutgoingConnection connection_;
+  std::optional<OutgoingConnection> connection_;  // always set; replaced when the keys change
   std::string broken_;
 };
 

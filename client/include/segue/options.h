@@ -49,9 +49,15 @@ struct ConnectionOptions {
   std::uint64_t first_seq = 1;
   /// The virtual host. Defaults to "/".
   std::string vhost;
-  /// The credentials, required if the cluster has users. The password is sent unencrypted.
+  /// The credentials, required if the cluster has users.
   std::string user;
   std::string password;
+  /// A file of one or more router public keys. If set, the client encrypts the connection and
+  /// accepts only routers that have one of these keys. Otherwise nothing is encrypted, not even the
+  /// password. Key files are read again for each reconnect, so a rotation needs no restart.
+  std::string router_key_file{};
+  /// A file with this client's secret key. Needed only if the routers restrict client keys.
+  std::string client_key_file{};
 
   /// The client reconnects after two silent heartbeat intervals. The router may override the value.
   std::chrono::milliseconds heartbeat{5'000};
