@@ -26,7 +26,8 @@ constexpr std::string_view kGlobalHelp =
     "\n"
     "Global options, accepted before or after any command that connects to a cluster:\n"
     "  -r, --router ENDPOINT   --vhost NAME   --user NAME   --password-file FILE   --timeout "
-    "TIME\n\n"
+    "TIME\n"
+    "  --router-key-file FILE   --client-key-file FILE\n\n"
     "Run `segue COMMAND --help` for options and examples. `create` and `declare` are synonyms.\n\n"
     "The router address comes from --router, SEGUE_ROUTER or the configuration file ($SEGUE_CONFIG "
     "or ~/.config/segue/config.json), in that order. The default is tcp://127.0.0.1:5680.\n\n"
@@ -59,8 +60,9 @@ std::string_view synonym(std::string_view word) {
 // Counts the arguments before the command name: the global options and their values. The list below
 // mirrors the options in SessionOptions.
 std::size_t count_global_arguments(std::span<const std::string> arguments) {
-  constexpr std::string_view kGlobalOptions[] = {"-r",     "--router",        "--vhost",
-                                                 "--user", "--password-file", "--timeout"};
+  constexpr std::string_view kGlobalOptions[] = {
+      "-r",        "--router",          "--vhost",          "--user", "--password-file",
+      "--timeout", "--router-key-file", "--client-key-file"};
   std::size_t count = 0;
   while (count < arguments.size()) {
     const std::string_view word = arguments[count];

@@ -34,6 +34,7 @@ CommandEntry user_delete_command();
 CommandEntry user_hash_command();
 CommandEntry permission_set_command();
 CommandEntry permission_delete_command();
+CommandEntry keygen_command();
 CommandEntry publish_command();
 CommandEntry consume_command();
 CommandEntry get_command();

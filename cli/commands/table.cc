@@ -33,6 +33,7 @@ const std::vector<CommandEntry>& command_table() {
       permission_set_command(),
       user_list_command("permission list"),
       permission_delete_command(),
+      keygen_command(),
       publish_command(),
       consume_command(),
       get_command(),

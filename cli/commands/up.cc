@@ -17,7 +17,10 @@
 #include "cli/local_cluster/local_cluster.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
+#include "common/config/config_security.h"
+#include "common/config/config_values.h"
 #include "common/definitions/definitions.h"
+#include "common/process/key_file.h"
 #include "segue/client.h"
 
 namespace segue::cli {
@@ -79,14 +82,15 @@ class UpCommand final : public Command {
     options.text(data_dir_,
                  {"data-dir", 'd', "DIR",
                   "directory for data and logs (default: $SEGUE_DATA_DIR or ./segue-data)"});
-    options.custom({"endpoint", 'e', "ENDPOINT",
-                    "the router's address: tcp://host:port, host:port or ipc://path (default: "
-                    "tcp://127.0.0.1:5680, or a free port if that is in use)"},
-                   [this](std::string_view value) {
-                     Result<std::string> full = full_endpoint(std::string(value));
-                     if (full) endpoint_ = *full;
-                     return full.status();
-                   });
+    options.custom(
+        {"endpoint", 'e', "ENDPOINT",
+         "the router's loopback address: tcp://host:port, host:port or ipc://path (default: "
+         "tcp://127.0.0.1:5680, or a free port if that is in use)"},
+        [this](std::string_view value) {
+          Result<std::string> full = full_endpoint(std::string(value));
+          if (full) endpoint_ = *full;
+          return full.status();
+        });
     options.text(definitions_, {"definitions", 0, "FILE",
                                 "create missing objects from this definitions file at startup"});
     options.flag(no_restart_, {"no-restart", 0, "", "do not restart processes that exit"});
@@ -100,6 +104,12 @@ class UpCommand final : public Command {
       if (config_ && options.given(name)) {
         return usage_error(fmt::format("--{} cannot be combined with --config", name));
       }
+    }
+    if (endpoint_ && !is_local_endpoint(*endpoint_)) {
+      return usage_error(
+          fmt::format("--endpoint {} is beyond loopback, which needs keys and logins; use --config "
+                      "(see docs/how-to/secure-a-cluster.md)",
+                      *endpoint_));
     }
     return Status::ok();
   }
@@ -193,6 +203,10 @@ class UpCommand final : public Command {
       // Validate the configuration before creating any files.
       const auto config = load_cluster_config(*config_, process_environment());
       if (!config) return config.status();
+      SEGUE_RETURN_IF_ERROR(check_exposure(*config));
+      // The readiness check connects as a client, so it needs the public key.
+      const std::string& key = config->security.router_key_file;
+      if (!key.empty()) SEGUE_RETURN_IF_ERROR(read_public_keys(key + ".pub").status());
       for (const RouterConfig& router : config->routers) endpoints.push_back(router.listen);
     }
     std::error_code error;
@@ -318,6 +332,9 @@ class UpCommand final : public Command {
     }
     out += "\n\nTry:\n";
     if (router != kDefaultRouter) out += fmt::format("  export SEGUE_ROUTER={}\n", router);
+    if (const std::string& key = config.security.router_key_file; !key.empty()) {
+      out += fmt::format("  export SEGUE_ROUTER_KEY_FILE={}.pub\n", key);
+    }
     const std::string segue = own_directory() + "/segue";
     out += fmt::format("  {} queue declare hello\n", segue);
     out += fmt::format("  {} publish --queue hello --body 'Hello, world'\n", segue);

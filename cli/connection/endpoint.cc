@@ -44,7 +44,9 @@ Status add_routers(Endpoint& endpoint, const std::string& text) {
 Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue& value) {
   for (const auto& [setting, target] :
        {std::pair("vhost", &endpoint.vhost), std::pair("user", &endpoint.user),
-        std::pair("password", &endpoint.password)}) {
+        std::pair("password", &endpoint.password),
+        std::pair("router_key_file", &endpoint.router_key_file),
+        std::pair("client_key_file", &endpoint.client_key_file)}) {
     if (name != setting) continue;
     const auto* text = as_string(value);
     if (text == nullptr)
@@ -53,9 +55,10 @@ Status read_member(Endpoint& endpoint, const std::string& name, const JsonValue&
     return Status::ok();
   }
   if (name != "routers") {
-    return invalid_setting(
-        endpoint.source,
-        fmt::format("unknown setting \"{}\"; expected routers, vhost, user or password", name));
+    return invalid_setting(endpoint.source,
+                           fmt::format("unknown setting \"{}\"; expected routers, vhost, user, "
+                                       "password, router_key_file or client_key_file",
+                                       name));
   }
   if (const auto* one = as_string(value)) return add_routers(endpoint, *one);
   if (!value.is_array())
@@ -141,6 +144,8 @@ Result<Endpoint> choose_endpoint(const std::vector<std::string>& flags,
   if (const auto vhost = lookup.environment("SEGUE_VHOST")) endpoint.vhost = *vhost;
   if (const auto user = lookup.environment("SEGUE_USER")) endpoint.user = *user;
   if (const auto password = lookup.environment("SEGUE_PASSWORD")) endpoint.password = *password;
+  if (const auto key = lookup.environment("SEGUE_ROUTER_KEY_FILE")) endpoint.router_key_file = *key;
+  if (const auto key = lookup.environment("SEGUE_CLIENT_KEY_FILE")) endpoint.client_key_file = *key;
   if (endpoint.routers.empty()) {
     endpoint.source = "the default";
     endpoint.routers = {kDefaultRouter};

@@ -15,6 +15,8 @@ struct Endpoint {
   std::string vhost;                 // empty selects the default virtual host "/"
   std::string user;                  // empty for an anonymous connection
   std::string password;
+  std::string router_key_file;  // empty for an unencrypted connection
+  std::string client_key_file;
   std::string source;  // where `routers` was configured, e.g. "--router"; shown in errors
 };
 
@@ -38,9 +40,10 @@ EndpointLookup system_lookup();
 /// $XDG_CONFIG_HOME/segue/config.json or ~/.config/segue/config.json:
 ///
 ///     {"routers": ["tcp://10.0.0.1:5680", "tcp://10.0.0.2:5680"], "vhost": "/",
-///      "user": "ann", "password": "..."}
+///      "user": "ann", "password": "...", "router_key_file": "...", "client_key_file": "..."}
 ///
-/// SEGUE_VHOST, SEGUE_USER and SEGUE_PASSWORD override the file.
+/// SEGUE_VHOST, SEGUE_USER, SEGUE_PASSWORD, SEGUE_ROUTER_KEY_FILE and SEGUE_CLIENT_KEY_FILE
+/// override the file.
 ///
 /// Returns INVALID_CONFIG, naming the source, if a setting is invalid.
 Result<Endpoint> choose_endpoint(const std::vector<std::string>& flags,

@@ -56,6 +56,7 @@ std::string_view hint_of(const client::Error& error) {
     case client::ErrorCode::kTimeout:
       return "the operation may or may not have completed; check `segue status`";
     case client::ErrorCode::kDisconnected:
+      if (names("handshake")) return "check --router-key-file and --client-key-file";
       return "is the router up? `segue up` starts a local cluster";
     case client::ErrorCode::kShardUnavailable:
     case client::ErrorCode::kCatalogUnavailable:
@@ -88,6 +89,12 @@ void SessionOptions::declare(OptionTable& options, const std::string& limits) {
   options.text(password_file, {"password-file", 0, "FILE",
                                "read the password from the first line of FILE (default: "
                                "SEGUE_PASSWORD or the configuration file)"});
+  options.text(router_key_file, {"router-key-file", 0, "FILE",
+                                 "encrypt, and accept only routers whose public key is in FILE "
+                                 "(default: SEGUE_ROUTER_KEY_FILE or the configuration file)"});
+  options.text(client_key_file, {"client-key-file", 0, "FILE",
+                                 "this client's secret key, if the routers restrict client keys "
+                                 "(default: SEGUE_CLIENT_KEY_FILE or the configuration file)"});
   options.duration(
       timeout,
       {"timeout", 0, "TIME",
@@ -175,6 +182,8 @@ std::optional<Endpoint> SessionOptions::address(Console& console, client::Connec
     return std::nullopt;
   }
   to.routers = endpoint->routers;
+  to.router_key_file = router_key_file.value_or(endpoint->router_key_file);
+  to.client_key_file = client_key_file.value_or(endpoint->client_key_file);
   to.vhost = vhost.value_or(endpoint->vhost);
   to.user = user.value_or(endpoint->user);
   // Do not send the configured password if --user selects a different user.

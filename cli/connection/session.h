@@ -18,6 +18,8 @@ struct SessionOptions {
   std::optional<std::string> vhost;
   std::optional<std::string> user;
   std::string password_file;
+  std::optional<std::string> router_key_file;
+  std::optional<std::string> client_key_file;
   std::chrono::milliseconds timeout{std::chrono::seconds(10)};
 
   /// Adds the global options to `options`. `limits` is the phrase that follows "how long to wait"

@@ -13,9 +13,14 @@ namespace segue::cli {
 
 namespace {
 
-client::Result<client::Connection> connect(const std::string& endpoint) {
+client::Result<client::Connection> connect(const std::string& endpoint,
+                                           const std::string& router_key_file) {
   client::ConnectionOptions options;
   options.routers = {endpoint};
+  if (!router_key_file.empty()) {
+    options.router_key_file = router_key_file + ".pub";
+    options.client_key_file = router_key_file;  // a router always admits its own key
+  }
   options.client_name = "segue up";
   options.connect_timeout = std::chrono::milliseconds(500);
   if (const auto own = choose_endpoint({}, system_lookup())) {
@@ -29,7 +34,8 @@ client::Result<client::Connection> connect(const std::string& endpoint) {
 
 }  // namespace
 
-ClusterReadiness::ClusterReadiness(const ClusterConfig& config) {
+ClusterReadiness::ClusterReadiness(const ClusterConfig& config)
+    : router_key_file_(config.security.router_key_file) {
   for (const RouterConfig& router : config.routers) {
     routers_.push_back({router.id, router.endpoint});
   }
@@ -50,7 +56,7 @@ bool ClusterReadiness::is_own(const client::ClusterDescription& cluster,
 bool ClusterReadiness::check_router(Router& router,
                                     const std::vector<LocalCluster::Member>& members) {
   if (!router.connection) {
-    auto connection = connect(router.endpoint);
+    auto connection = connect(router.endpoint, router_key_file_);
     if (!connection) {
       // A router that refuses the login has already loaded the cluster's metadata, which includes
       // the users, so count that router as ready.

@@ -39,6 +39,7 @@ class ClusterReadiness {
 
   bool check_router(Router& router, const std::vector<LocalCluster::Member>& members);
 
+  std::string router_key_file_;
   std::vector<Router> routers_;
   std::optional<client::ClusterDescription> cluster_;
   std::string foreign_;
