@@ -29,6 +29,8 @@ constexpr Benchmark kBenchmarks[] = {
      "One producer publishes for {1} s with up to 1,000 unconfirmed messages and identical "
      "headers.\nEvery confirm follows a sync. \"End to end\" adds a consumer that acknowledges "
      "each message."},
+    {"encryption", measure_encryption, 0,
+     "Throughput workloads of {1} s with CURVE on both hops, each paired with an unencrypted run."},
     {"latency", measure_latency, 0,
      "Confirm latency of 1 KiB messages at 1,000/s, for {1} s just after the node starts."},
     {"drain", measure_drain, 1'000'000,
@@ -60,7 +62,8 @@ constexpr Benchmark kBenchmarks[] = {
 };
 
 struct Settings {
-  std::vector<std::string> names = {"throughput", "latency", "drain", "garbage", "queues"};
+  std::vector<std::string> names = {"throughput", "encryption", "latency",
+                                    "drain",      "garbage",    "queues"};
   int rounds = 5;
   std::string title;
   std::string output;

@@ -30,6 +30,7 @@ struct BenchmarkOptions {
 // broker_matrix.cc describes the workloads.
 
 Status measure_throughput(const BenchmarkOptions& options, Results& results);
+Status measure_encryption(const BenchmarkOptions& options, Results& results);
 Status measure_latency(const BenchmarkOptions& options, Results& results);
 Status measure_drain(const BenchmarkOptions& options, Results& results);
 Status measure_garbage(const BenchmarkOptions& options, Results& results);

@@ -26,7 +26,7 @@ class ScratchDirectory {
 class TestBed {
  public:
   /// Starts the programs found in the directory `binaries`, without waiting until they are ready.
-  /// `storage` is YAML that is appended to the configuration's `storage` section.
+  /// `storage` is YAML that is appended to the configuration, which ends in that section.
   static Result<std::unique_ptr<TestBed>> start(const std::string& directory,
                                                 const std::string& binaries,
                                                 const std::string& storage = "");

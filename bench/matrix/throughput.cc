@@ -3,10 +3,12 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 #include <thread>
+#include <utility>
 
 #include "bench/matrix/benchmarks.h"
 #include "bench/matrix/test_bed.h"
 #include "cli/local_cluster/child_process.h"
+#include "common/process/key_file.h"
 
 namespace segue::bench {
 
@@ -44,15 +46,24 @@ Result<json> run_pipeline(const BenchmarkOptions& options, Arguments load) {
 
 /// Runs `segue bench` against a new cluster, taking all programs from `binaries`.
 Result<json> run_broker(const BenchmarkOptions& options, const std::string& binaries,
-                        Arguments load) {
-  const auto bed = TestBed::start(options.directory + "/broker", binaries);
+                        Arguments load, bool encrypted = false) {
+  const ScratchDirectory directory(options.directory + "/broker");
+  Arguments status = {"status", "--timeout", "1s"};
+  if (encrypted) {
+    SEGUE_RETURN_IF_ERROR(create_key_files(directory.path() + "/key"));
+    load.push_back(fmt::format("--router-key-file={}/key.pub", directory.path()));
+    status.push_back(load.back());
+  }
+  const auto bed =
+      TestBed::start(directory.path(), binaries,
+                     encrypted ? "security: {cluster_key_file: key, router_key_file: key}\n" : "");
   if (!bed) return bed.status();
   const std::string segue = binaries + "/segue";
   const std::string& router = (*bed)->router();
+  status.insert(status.end(), {"--router", router});
   const auto deadline = std::chrono::steady_clock::now() + kReadyTimeout;
   for (;;) {
-    const auto ready =
-        run_program(options, segue, {"status", "--timeout", "1s", "--router", router});
+    const auto ready = run_program(options, segue, status);
     if (ready) break;
     if (std::chrono::steady_clock::now() > deadline) return ready.status();
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
@@ -118,6 +129,29 @@ Status measure_throughput(const BenchmarkOptions& options, Results& results) {
   };
   for (const Workload& workload : workloads) {
     SEGUE_RETURN_IF_ERROR(measure_workload(options, workload, results));
+  }
+  return Status::ok();
+}
+
+Status measure_encryption(const BenchmarkOptions& options, Results& results) {
+  const std::pair<std::string, Arguments> workloads[] = {
+      {"publish 100 B", {"--size", "100"}},
+      {"publish 1 KiB", {"--size", "1024"}},
+      {"publish 16 KiB", {"--size", "16384"}},
+      {"end to end 1 KiB", {"--size", "1024", "--consumers", "1"}},
+  };
+  for (const auto& [name, load] : workloads) {
+    options.progress(name);
+    const auto plain = run_broker(options, options.binaries, load);
+    if (!plain) return plain.status();
+    const auto curve = run_broker(options, options.binaries, load, /*encrypted=*/true);
+    if (!curve) return curve.status();
+    const char* field = name.starts_with("publish") ? "publish_per_s" : "consume_per_s";
+    const double rate = curve->at(field);
+    results.record(name + ": messages/s", rate);
+    results.record(name + ": ratio to unencrypted", rate / plain->at(field).get<double>());
+    results.record(name + ": added CPU per message, us",
+                   cpu_per_message(*curve) - cpu_per_message(*plain));
   }
   return Status::ok();
 }
