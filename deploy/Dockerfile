@@ -29,7 +29,9 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 --home-dir /var/lib/segue --create-home segue
 COPY --from=build /out/ /usr/local/bin/
-COPY deploy/cluster.yaml /etc/segue/cluster.yaml
+COPY deploy/cluster.yaml deploy/make-secrets.sh /etc/segue/
+# A new volume takes the owner of the directory that it is mounted on.
+RUN install -d -o segue -g segue -m 700 /etc/segue/secrets
 USER segue
 VOLUME /var/lib/segue
 # Routers listen on 5680 and nodes on 7101.

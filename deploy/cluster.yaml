@@ -17,6 +17,11 @@ nodes:
     endpoint: tcp://n3:7101
     listen: tcp://0.0.0.0:7101
 
+security:
+  cluster_key_file: secrets/cluster.key
+  router_key_file: secrets/router.key
+  require_login: true
+
 storage:
   data_dir: /var/lib/segue
   free_disk_limit: ${SEGUE_FREE_DISK_LIMIT:-256MiB}

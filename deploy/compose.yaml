@@ -2,11 +2,20 @@
 #   docker compose -f deploy/compose.yaml up --build
 #   docker compose -f deploy/compose.yaml exec r1 segue status
 # Messages live in the named volumes n1-data, n2-data and n3-data, and survive `down` (not `down -v`).
+# The first start generates keys and a password in the volume `secrets`. To connect from outside the
+# containers, see docs/how-to/deploy-a-cluster.md.
 x-process: &process
   image: segue:latest
-  build:
+  build: &build
     context: ..
     dockerfile: deploy/Dockerfile
+  depends_on:
+    init: {condition: service_completed_successfully}
+  environment:
+    SEGUE_ROUTER: tcp://r1:5680
+    SEGUE_CONFIG: /etc/segue/secrets/cli.json
+    SEGUE_ADMIN_PASSWORD_FILE: /etc/segue/secrets/admin-password
+  networks: [cluster]
   restart: unless-stopped
   stop_grace_period: 30s
 # Each container checks only its own process, so one failed node does not mark the others unhealthy.
@@ -18,40 +27,49 @@ x-health: &health
   start_period: 10s
 
 services:
+  init:
+    image: segue:latest
+    build: *build
+    command: ["sh", "/etc/segue/make-secrets.sh"]
+    networks: [cluster]
+    volumes: ["secrets:/etc/segue/secrets"]
   r1:
     <<: *process
     command: ["segue-router", "--config", "/etc/segue/cluster.yaml", "--id", "r1"]
     ports: ["127.0.0.1:5680:5680"]
-    environment: {SEGUE_ROUTER: "tcp://127.0.0.1:5680"}
-    healthcheck:  # if the cluster has users, set SEGUE_USER and SEGUE_PASSWORD for each service
+    networks: [clients, cluster]
+    volumes: ["secrets:/etc/segue/secrets:ro"]
+    healthcheck:
       <<: *health
       test: ["CMD", "segue", "status", "--member", "r1"]
   n1:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/cluster.yaml", "--id", "n1"]
-    environment: {SEGUE_ROUTER: "tcp://r1:5680"}
-    volumes: ["n1-data:/var/lib/segue"]
+    volumes: ["n1-data:/var/lib/segue", "secrets:/etc/segue/secrets:ro"]
     healthcheck:
       <<: *health
       test: ["CMD", "segue", "status", "--member", "n1"]
   n2:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/cluster.yaml", "--id", "n2"]
-    environment: {SEGUE_ROUTER: "tcp://r1:5680"}
-    volumes: ["n2-data:/var/lib/segue"]
+    volumes: ["n2-data:/var/lib/segue", "secrets:/etc/segue/secrets:ro"]
     healthcheck:
       <<: *health
       test: ["CMD", "segue", "status", "--member", "n2"]
   n3:
     <<: *process
     command: ["segue-node", "--config", "/etc/segue/cluster.yaml", "--id", "n3"]
-    environment: {SEGUE_ROUTER: "tcp://r1:5680"}
-    volumes: ["n3-data:/var/lib/segue"]
+    volumes: ["n3-data:/var/lib/segue", "secrets:/etc/segue/secrets:ro"]
     healthcheck:
       <<: *health
       test: ["CMD", "segue", "status", "--member", "n3"]
 
+networks:
+  clients: {}  # attach applications here
+  cluster: {internal: true}
+
 volumes:
+  secrets:
   n1-data:
   n2-data:
   n3-data:

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds the image, starts deploy/compose.yaml, publishes and consumes from a client container, kills a
-# node's container under load, restarts it, and checks that nothing confirmed was lost.
+# node's container under load, restarts it, and checks that nothing confirmed was lost. Also checks
+# that clients need the generated secrets, and that the nodes are on an internal network.
 #
 # Runs on podman, as root, without a registry: the base image is made with debootstrap under the name
 # that the Dockerfile's FROM uses. Called by `./dev containers`.
@@ -10,7 +11,7 @@ cd "$(dirname "$0")/.."
 case ${1:-} in
   '') ;;
   -h | --help)
-    sed -n '2,7s/^# \{0,1\}//p' "$0"
+    sed -n '2,8s/^# \{0,1\}//p' "$0"
     exit 0
     ;;
   *)
@@ -21,6 +22,7 @@ esac
 
 readonly base_image=docker.io/library/debian:bookworm-slim
 readonly project=seguetest$$
+readonly secrets=/etc/segue/secrets
 readonly count=20000
 work=$(mktemp -d)
 
@@ -47,12 +49,13 @@ container() { podman ps -a --filter "name=${project}_$1" --format '{{.Names}}' |
 cleanup() {
   local code=$?
   if [ "$code" -ne 0 ]; then
-    for service in r1 n1 n2 n3; do
+    for service in init r1 n1 n2 n3; do
       printf -- '-- last lines of %s\n' "$service" >&2
       podman logs --tail 15 "$(container "$service")" >&2 2>&1 || true
     done
   fi
   compose down -v >"$work/down.log" 2>&1 || true
+  podman network rm "${project}_clients" "${project}_cluster" >/dev/null 2>&1 || true
   rm -rf "$work"
   exit "$code"
 }
@@ -99,7 +102,15 @@ say "starting one router and three nodes"
 # Remove the fixed host port, so that the test cannot conflict with a running cluster.
 sed -e '/ports:/d' deploy/compose.yaml >"$work/compose.yaml"
 compose up -d --no-build >"$work/up.log" 2>&1 || { cat "$work/up.log" >&2; fail "compose up"; }
-network=$(podman network ls --format '{{.Name}}' | grep "^${project}" | head -n 1)
+[ "$(podman wait "$(container init)")" = 0 ] || { cat "$work/up.log" >&2; fail "generating the secrets"; }
+
+# addresses SERVICE: prints one line "NETWORK ADDRESS" for each network of the service's container.
+addresses() {
+  # shellcheck disable=SC2016  # these are template variables
+  podman inspect "$(container "$1")" \
+    --format '{{range $name, $net := .NetworkSettings.Networks}}{{println $name $net.IPAddress}}{{end}}'
+}
+address_in() { addresses "$2" | awk -v network="${project}_$1" '$1 == network { print $2 }'; }
 
 # A restarted container gets a new address, and podman 4's DNS server may then stop responding for a
 # minute. Write the current addresses to /etc/hosts in every container instead.
@@ -107,8 +118,7 @@ update_hosts_files() {
   local service address
   echo '127.0.0.1 localhost' >"$work/hosts"
   for service in r1 n1 n2 n3; do
-    address=$(podman inspect "$(container "$service")" \
-      --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}')
+    address=$(address_in cluster "$service")
     [ -z "$address" ] || printf '%s %s\n' "$address" "$service" >>"$work/hosts"
   done
   for service in r1 n1 n2 n3; do
@@ -117,10 +127,24 @@ update_hosts_files() {
 }
 update_hosts_files
 
+# A client gets only the router's public key and a password.
+podman exec "$(container r1)" cat "$secrets/router.key.pub" >"$work/router.key.pub"
+chmod 644 "$work/router.key.pub"
+password=$(podman exec "$(container r1)" cat "$secrets/admin-password")
+router=$(address_in clients r1)
+
 client() {
-  local router
-  router=$(awk '$2 == "r1" { print $1 }' "$work/hosts")
-  podman run --rm -i --network "$network" --add-host "r1:$router" -e SEGUE_ROUTER=tcp://r1:5680 segue:latest "$@"
+  podman run --rm -i --network "${project}_clients" --add-host "r1:$router" -e SEGUE_ROUTER=tcp://r1:5680 \
+    -v "$work/router.key.pub:/router.key.pub:ro" -e SEGUE_ROUTER_KEY_FILE=/router.key.pub \
+    -e SEGUE_USER=admin -e "SEGUE_PASSWORD=$password" segue:latest "$@"
+}
+
+# expect_refusal TEXT COMMAND...: requires the command to fail and print TEXT.
+expect_refusal() {
+  if "${@:2}" </dev/null >"$work/refusal.txt" 2>&1 || ! grep -q "$1" "$work/refusal.txt"; then
+    cat "$work/refusal.txt" >&2
+    fail "expected '$1' from: ${*:2}"
+  fi
 }
 
 wait_until_up() {
@@ -133,6 +157,23 @@ wait_until_up() {
 
 wait_until_up
 cat "$work/status.txt"
+
+say "checking that outsiders are refused"
+expect_refusal ACCESS_REFUSED client env -u SEGUE_USER -u SEGUE_PASSWORD segue status
+expect_refusal handshake client env -u SEGUE_ROUTER_KEY_FILE segue status --timeout 2s
+expect_refusal handshake podman exec "$(container r1)" env -u SEGUE_CONFIG segue status -r n1:7101 --timeout 2s
+[ "$(podman network inspect "${project}_cluster" --format '{{.Internal}}')" = true ] ||
+  fail "the cluster network is not internal"
+for service in n1 n2 n3; do
+  [ "$(addresses "$service" | awk 'NF { print $1 }')" = "${project}_cluster" ] ||
+    fail "$service is attached to another network"
+done
+
+say "checking that a second start keeps the secrets"
+checksums() { podman exec "$(container r1)" sh -c "sha256sum $secrets/*"; }
+before=$(checksums)
+podman start --attach "$(container init)" </dev/null || fail "the second run of init"
+[ "$(checksums)" = "$before" ] || fail "the secrets changed"
 
 say "publishing $count lines with confirms from a client container, killing n2 in the middle"
 queues=(orders payments mails events)
