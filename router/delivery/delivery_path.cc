@@ -98,17 +98,19 @@ Status DeliveryPath::check_new(Session& session, std::uint64_t number) {
   if (number == 0) {
     return Status(Code::kNotAllowed, "consumer number 0 is reserved for Get requests");
   }
-  if (state.by_number.size() >= limits_.max_consumers_per_session ||
-      state.used_numbers.ranges().size() > limits_.max_consumers_per_session) {
+  if (state.by_number.size() >= limits_.max_consumers_per_session) {
     return Status(Code::kResourceError, fmt::format("the session has {}; the limit is {}",
                                                     counted(state.by_number.size(), "consumer"),
                                                     limits_.max_consumers_per_session));
   }
-  if (state.used_numbers.contains(number - 1)) {
+  if (state.used_numbers.contains(number - 1) || state.by_number.contains(number)) {
     return Status(Code::kNotAllowed,
                   fmt::format("consumer number {} was already used in this session", number));
   }
   state.used_numbers.add({number - 1, number - 1});
+  if (state.used_numbers.ranges().size() > limits_.max_consumers_per_session) {
+    state.used_numbers.remove(state.used_numbers.front());
+  }
   return Status::ok();
 }
 

@@ -74,7 +74,8 @@ class DeliveryPath {
   struct SessionConsumers {
     std::unordered_map<std::uint64_t, ConsumerId> by_number;
     /// The client-chosen consumer numbers already used in this session, which must not be reused.
-    /// Number N is stored as N - 1, because RangeSet cannot hold 2^64 - 1.
+    /// Number N is stored as N - 1, because RangeSet cannot hold 2^64 - 1. If the numbers have too
+    /// many gaps, the lowest are forgotten.
     RangeSet used_numbers;
     GetDeliveries gets;
     /// Lets the router recognize late acks from cancelled consumers. When a node disconnects, it

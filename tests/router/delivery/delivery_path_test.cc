@@ -57,6 +57,20 @@ TEST_F(DeliveryPathTest, DetectsReuseOfTheLargestConsumerNumbers) {
   }
 }
 
+TEST_F(DeliveryPathTest, ConsumerNumbersWithGapsDoNotRunOut) {
+  start({.max_consumers_per_session = 2});
+  SetUp();
+  start_consumer(1);
+  for (std::uint64_t consumer = 10; consumer < 100; consumer += 10) {
+    cancelled("n1", start_consumer(consumer), Code::kNotFound);
+    ASSERT_TRUE(client->next().has_consumer_cancelled());
+  }
+  for (const std::uint64_t used : {1u, 90u}) {
+    consume(used);
+    EXPECT_EQ(consume_error(), number(Code::kNotAllowed));
+  }
+}
+
 TEST_F(DeliveryPathTest, BoundsTheConsumersOfASession) {
   LimitsConfig limits;
   limits.max_consumers_per_session = 2;
