@@ -61,20 +61,23 @@ Result<DeclaredQueue> Admin::find_queue(const std::string& name) {
   return wait<DeclaredQueue>(core_, [&] { return find_queue_async(name); });
 }
 
-std::future<Result<std::uint64_t>> Admin::delete_queue_async(const std::string& name,
-                                                             const DeleteQueueOptions& options) {
+std::future<Result<std::optional<std::uint64_t>>> Admin::delete_queue_async(
+    const std::string& name, const DeleteQueueOptions& options) {
   v1::Request request;
   request.mutable_queue_delete()->set_name(name);
   request.mutable_queue_delete()->set_if_unused(options.if_unused);
   request.mutable_queue_delete()->set_if_empty(options.if_empty);
-  return send_request<std::uint64_t>(core_, std::move(request), false, [](const v1::Reply& reply) {
-    return reply.queue_delete_ok().messages();
-  });
+  return send_request<std::optional<std::uint64_t>>(
+      core_, std::move(request), false, [](const v1::Reply& reply) {
+        const v1::QueueDeleteOk& deleted = reply.queue_delete_ok();
+        return deleted.messages_unknown() ? std::nullopt : std::optional(deleted.messages());
+      });
 }
 
-Result<std::uint64_t> Admin::delete_queue(const std::string& name,
-                                          const DeleteQueueOptions& options) {
-  return wait<std::uint64_t>(core_, [&] { return delete_queue_async(name, options); });
+Result<std::optional<std::uint64_t>> Admin::delete_queue(const std::string& name,
+                                                         const DeleteQueueOptions& options) {
+  return wait<std::optional<std::uint64_t>>(core_,
+                                            [&] { return delete_queue_async(name, options); });
 }
 
 std::future<Result<std::uint64_t>> Admin::purge_queue_async(const std::string& name) {

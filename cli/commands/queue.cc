@@ -319,7 +319,7 @@ class QueueDelete final : public SessionCommand {
   int run_with(Console& console, client::Connection& connection) override {
     int code = kExitOk;
     for (const std::string& name : names_) {
-      const auto present = connection.admin().find_queue(name);
+      const auto present = connection.admin().queue_status(name);
       if (!present && present.error().code == client::ErrorCode::kNotFound) {
         console.write(fmt::format("queue {} does not exist\n", printable(name)));
         continue;
@@ -329,8 +329,10 @@ class QueueDelete final : public SessionCommand {
         code = report(console, fmt::format("delete queue '{}'", name), messages.error());
         continue;
       }
-      console.write(fmt::format("queue {} deleted with {}\n", printable(name),
-                                counted(*messages, "message")));
+      const std::optional<std::uint64_t> count = *messages;
+      console.write(fmt::format(
+          "queue {} deleted with {}\n", printable(name),
+          count ? counted(*count, "message") : "an unknown number of messages: its node is down"));
     }
     return code;
   }

@@ -88,7 +88,7 @@ class LoadRun {
   }
 
   void delete_queues() {
-    std::vector<std::future<client::Result<std::uint64_t>>> replies;
+    std::vector<std::future<client::Result<std::optional<std::uint64_t>>>> replies;
     for (const std::string& queue : queues_) {
       replies.push_back(control_.admin().delete_queue_async(queue));
     }

@@ -157,12 +157,13 @@ void TopologyRequests::queue_delete(const RequestContext& context, const v1::Que
                 if (node_reply.has_error() && (conditional || !node_down)) {
                   return context.fail(node_reply.error());
                 }
-                delete_queue(context, queue, node_reply.queue().ready());
+                delete_queue(context, queue,
+                             node_down ? std::nullopt : std::optional(node_reply.queue().ready()));
               });
 }
 
 void TopologyRequests::delete_queue(const RequestContext& context, const v1::QueueDefinition& queue,
-                                    std::uint64_t messages) {
+                                    std::optional<std::uint64_t> messages) {
   v1::CatalogOperation operation;
   operation.mutable_delete_queue()->set_vhost(queue.vhost());
   operation.mutable_delete_queue()->set_name(queue.name());
@@ -170,7 +171,8 @@ void TopologyRequests::delete_queue(const RequestContext& context, const v1::Que
   change(context, std::move(operation), [context, messages](const v1::CatalogOutcome& outcome) {
     v1::Reply reply;
     reply.set_catalog_index(outcome.index());
-    reply.mutable_queue_delete_ok()->set_messages(messages);
+    reply.mutable_queue_delete_ok()->set_messages(messages.value_or(0));
+    reply.mutable_queue_delete_ok()->set_messages_unknown(!messages);
     context.reply(std::move(reply));
   });
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "common/base/clock.h"
@@ -54,7 +55,7 @@ class TopologyRequests {
   void reply_declared(const RequestContext& context, const v1::QueueDefinition& queue,
                       v1::QueueDeclareOk known, std::uint64_t index);
   void delete_queue(const RequestContext& context, const v1::QueueDefinition& queue,
-                    std::uint64_t messages);
+                    std::optional<std::uint64_t> messages);
 
   CatalogView& catalog_;
   const QueueLookup& lookup_;

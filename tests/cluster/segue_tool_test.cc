@@ -494,6 +494,19 @@ TEST_F(SegueTool, PrintsClusterStatusAsTextAndJson) {
   EXPECT_NE(json.out.find("\"nodes\":[{\"id\":\"n1\""), std::string::npos) << json.out;
 }
 
+TEST_F(SegueTool, DeleteReportsAnUnknownCountWhileTheNodeIsDown) {
+  TestCluster cluster({.nodes = 2});
+  cluster.start_all();
+  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
+  auto connection = cluster.connect();
+  std::string queue = "q";
+  while (connection.admin().declare_queue(queue).value().node != "n2") queue += "q";
+  cluster.kill("n2");
+  const CommandResult deleted = run({"queue", "delete", queue, "--router", cluster.endpoint("r1")});
+  EXPECT_EQ(deleted.code, 0) << deleted.err;
+  EXPECT_NE(deleted.out.find("an unknown number of messages"), std::string::npos) << deleted.out;
+}
+
 TEST_F(SegueTool, StatusShowsAKilledNodeImmediately) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 8, .yaml = kSlowLinks});
   cluster.start_all();

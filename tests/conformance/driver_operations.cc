@@ -76,7 +76,7 @@ Outcome Driver::perform(const DeleteQueue& op) {
   const auto deleted =
       admin(op.session).delete_queue(names_.qualify(op.name), {op.if_unused, op.if_empty});
   if (!deleted) return failure(deleted);
-  return {{}, {{"messages", std::to_string(*deleted)}}, {}};
+  return {{}, {{"messages", deleted->has_value() ? std::to_string(**deleted) : "unknown"}}, {}};
 }
 
 Outcome Driver::perform(const Purge& op) {

@@ -95,12 +95,13 @@ class Admin {
     bool if_unused = false;
     bool if_empty = false;
   };
-  /// Deletes a queue. Returns the number of messages deleted with it.
-  Result<std::uint64_t> delete_queue(const std::string& name,
-                                     const DeleteQueueOptions& options = {false, false});
-  std::future<Result<std::uint64_t>> delete_queue_async(const std::string& name,
-                                                        const DeleteQueueOptions& options = {
-                                                            false, false});
+  /// Deletes a queue. Returns the number of messages deleted with it, or nullopt if the number is
+  /// unknown because the queue's node is down.
+  Result<std::optional<std::uint64_t>> delete_queue(const std::string& name,
+                                                    const DeleteQueueOptions& options = {false,
+                                                                                         false});
+  std::future<Result<std::optional<std::uint64_t>>> delete_queue_async(
+      const std::string& name, const DeleteQueueOptions& options = {false, false});
 
   /// Removes all ready messages from a queue. Returns the number removed.
   Result<std::uint64_t> purge_queue(const std::string& name);
