@@ -295,7 +295,8 @@ ClusterDescription from_wire(const v1::ClusterStatusOk& wire) {
   for (const auto& router : wire.routers()) {
     cluster.routers.push_back({router.id(), router.endpoint(), router.self(), router.sessions(),
                                router.unconfirmed(), std::chrono::milliseconds(router.uptime_ms()),
-                               router.pid(), router.machine()});
+                               router.pid(), router.machine(), router.down(), router.memory_bytes(),
+                               router.memory_limit()});
   }
   for (const auto& node : wire.nodes()) {
     cluster.nodes.push_back({node.id(), node.endpoint(), node.connected(), node.shards(),

@@ -56,6 +56,9 @@ routers:
     # requires security.insecure. By default there is none.
     # Unit: endpoint. Default: see above.
     # plain_listen: tcp://127.0.0.1:5681
+    # Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.
+    # Unit: bytes. From 64MiB to 16TiB. Default: see above.
+    # memory_limit: 1GiB
 
 nodes:
   # Node id, passed to segue-node with --id.

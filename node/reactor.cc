@@ -82,6 +82,7 @@ std::uint64_t Reactor::report_state() {
   state.set_uptime_ms(static_cast<std::uint64_t>(
       std::chrono::duration_cast<std::chrono::milliseconds>(now_ - started_).count()));
   reported_blocked_ = parts_.memory.blocked();
+  for (const std::string& router : parts_.links.connected_routers()) state.add_routers(router);
   parts_.links.set_state(state, now_);
   return state.memory_bytes();
 }

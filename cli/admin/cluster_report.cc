@@ -24,10 +24,19 @@ std::size_t unavailable_shards(const client::ClusterDescription& cluster) {
 }
 
 Table router_table(const client::ClusterDescription& cluster) {
-  Table table({{"ROUTER"}, {"ENDPOINT"}, {"SESSIONS", Table::Align::kRight}, {"UP"}});
+  Table table({{"ROUTER"},
+               {"STATE"},
+               {"ENDPOINT"},
+               {"SESSIONS", Table::Align::kRight},
+               {"MEMORY", Table::Align::kRight},
+               {"LIMIT", Table::Align::kRight},
+               {"UP"}});
   for (const client::RouterDescription& router : cluster.routers) {
-    // Sessions and uptime are known only for the router that answered the query (`self`).
-    table.add({router.id, router.endpoint, router.self ? grouped(router.sessions) : "-",
+    // The figures are known only for the router that answered the query (`self`).
+    table.add({router.id, router.down ? "DOWN" : "up", router.endpoint,
+               router.self ? grouped(router.sessions) : "-",
+               router.self ? human_bytes(router.memory_bytes) : "-",
+               router.self ? human_bytes(router.memory_limit) : "-",
                router.self ? human_duration(in_ms(router.uptime)) : "-"});
   }
   return table;
@@ -107,7 +116,8 @@ void write_routers(JsonWriter& json, const client::ClusterDescription& cluster) 
   for (const client::RouterDescription& router : cluster.routers) {
     json.begin_object().field("id", router.id).field("endpoint", router.endpoint);
     json.field("self", router.self).field("sessions", router.sessions);
-    json.field("unconfirmed", router.unconfirmed);
+    json.field("unconfirmed", router.unconfirmed).field("down", router.down);
+    json.field("memory_bytes", router.memory_bytes).field("memory_limit", router.memory_limit);
     json.field("uptime_ms", in_ms(router.uptime));
     json.field("pid", router.pid).end_object();
   }
@@ -143,6 +153,9 @@ void write_shards(JsonWriter& json, const client::ClusterDescription& cluster) {
 }  // namespace
 
 bool healthy(const client::ClusterDescription& cluster) {
+  for (const client::RouterDescription& router : cluster.routers) {
+    if (router.down) return false;
+  }
   for (const client::NodeDescription& node : cluster.nodes) {
     if (!node.connected) return false;
   }
@@ -154,6 +167,7 @@ MemberHealth member_health(const client::ClusterDescription& cluster, const std:
   for (const client::RouterDescription& router : cluster.routers) {
     all += (all.empty() ? "" : ", ") + printable(router.id);
     if (router.id != id) continue;
+    if (router.down) return {true, false, fmt::format("router {} is DOWN", printable(id))};
     if (!router.self)
       return {true, false,
               fmt::format("router {} is not the connected router; select it with --router",

@@ -11,7 +11,8 @@ namespace {
 
 constexpr const char* kStatusDescription =
     "Shows the cluster as seen by the connected router. Suitable as a health check: exits with 0 "
-    "if all nodes and shards are available, 1 if any is down, and 69 if no router is reachable.\n\n"
+    "if all routers, nodes and shards are available, 1 if any is down, and 69 if no router is "
+    "reachable.\n\n"
     "Counts come from each node's latest heartbeat (timeouts.link_heartbeat), and their age is "
     "shown if a heartbeat is overdue. Use `segue queue list` for current counts. A killed node is "
     "DOWN immediately; a machine or network failure is detected after two heartbeats.\n\n"

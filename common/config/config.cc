@@ -42,7 +42,13 @@ void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfi
   resolve(config.security.router_key_file);
   resolve(config.security.client_keys_file);
   config.durability.sync = config.durability.interval.count() == 0;
-  for (RouterConfig& router : config.routers) {
+  // Unlike a node, a router cannot move messages to disk, so it does not inherit a tiny limit.
+  constexpr std::uint64_t kMinInheritedLimit = 256 << 20;
+  for (std::size_t i = 0; i < config.routers.size(); ++i) {
+    RouterConfig& router = config.routers[i];
+    if (!reader.has(fmt::format("routers[{}].memory_limit", i))) {
+      router.memory_limit = std::max(config.memory_limit, kMinInheritedLimit);
+    }
     if (router.listen.empty()) router.listen = router.endpoint;
   }
   for (std::size_t i = 0; i < config.nodes.size(); ++i) {

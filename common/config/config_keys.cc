@@ -68,6 +68,9 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "Second bind address, never encrypted, for clients that have no keys yet. Beyond loopback it "
      "requires security.insecure. By default there is none.",
      SEGUE_ELEMENT_FIELD(routers, plain_listen)},
+    {"routers[].memory_limit", kSize, false, "", 64 * kMiB, 16 * kTiB, "",
+     "Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.",
+     SEGUE_ELEMENT_FIELD(routers, memory_limit)},
 
     {"nodes[].id", kId, true, "", kNone, kNone, "", "Node id, passed to segue-node with --id.",
      SEGUE_ELEMENT_FIELD(nodes, id)},

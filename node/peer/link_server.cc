@@ -315,7 +315,8 @@ TimePoint LinkServer::next_timer() const {
 }
 
 void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
-  const bool notify = state.blocked_reason() != state_.blocked_reason();
+  const bool notify = state.routers_size() != state_.routers_size() ||
+                      state.blocked_reason() != state_.blocked_reason();
   state_ = state;
   now_ = now;
   for (const auto& [id, peer] : peers_) {
@@ -328,6 +329,14 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
     transmit(*peer, frame, {});
   }
   reap();
+}
+
+std::vector<std::string> LinkServer::connected_routers() const {
+  std::vector<std::string> routers;
+  for (const auto& [id, peer] : peers_) {
+    if (peer->identity.kind == v1::PEER_KIND_ROUTER) routers.push_back(peer->identity.id);
+  }
+  return routers;
 }
 
 void LinkServer::flush(TimePoint now) {

@@ -77,6 +77,8 @@ class LinkServer final : public PeerOutput {
   /// Sets the node state reported in heartbeats. Sends it immediately if the reason for blocking
   /// publishes has changed.
   void set_state(const v1::NodeState& state, TimePoint now);
+  /// Returns the ids of the connected routers.
+  std::vector<std::string> connected_routers() const;
   /// Returns true if output is waiting for flush().
   bool has_output() const { return !dirty_.empty(); }
   /// Sends the buffered output, then removes failed links.

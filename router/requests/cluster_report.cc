@@ -25,12 +25,30 @@ std::uint64_t ClusterReport::milliseconds_since(TimePoint start) const {
   return static_cast<std::uint64_t>(std::max<std::int64_t>(0, since.count()));
 }
 
+// Routers do not connect to each other, so this relies on the nodes' lists of connected routers.
+// Nodes of older versions send no list.
+bool ClusterReport::is_down(const std::string& router) const {
+  bool missing = false;
+  for (const auto& [id, node] : nodes_.all()) {
+    const auto& connected = node->state.routers();
+    if (!node->up || connected.empty()) continue;
+    if (std::find(connected.begin(), connected.end(), router) != connected.end()) return false;
+    missing = true;
+  }
+  return missing;
+}
+
 void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
   for (const RouterConfig& router : self_.routers) {
     v1::RouterDescription& description = *status.add_routers();
     description.set_id(router.id);
     description.set_endpoint(router.endpoint);
-    if (router.id != self_.router_id) continue;
+    if (router.id != self_.router_id) {
+      description.set_down(is_down(router.id));
+      continue;
+    }
+    description.set_memory_bytes(resident_bytes_);
+    description.set_memory_limit(router.memory_limit);
     description.set_self(true);
     description.set_sessions(static_cast<std::uint32_t>(sessions_.size()));
     std::uint64_t unconfirmed = 0;

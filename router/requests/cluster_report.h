@@ -38,14 +38,17 @@ class ClusterReport {
         time_(time) {}
 
   v1::ClusterStatusOk report() const;
+  void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
 
  private:
+  bool is_down(const std::string& router) const;
   std::uint64_t milliseconds_since(TimePoint start) const;
   void add_routers(v1::ClusterStatusOk& status) const;
   void add_nodes(v1::ClusterStatusOk& status) const;
   void add_shards(v1::ClusterStatusOk& status) const;
 
   Self self_;
+  std::uint64_t resident_bytes_ = 0;
   const CatalogView& catalog_;
   NodeTable& nodes_;
   const InflightPublishes& shards_;

@@ -507,6 +507,19 @@ TEST_F(SegueTool, DeleteReportsAnUnknownCountWhileTheNodeIsDown) {
   EXPECT_NE(deleted.out.find("an unknown number of messages"), std::string::npos) << deleted.out;
 }
 
+TEST_F(SegueTool, StatusFailsWhileAnotherRouterIsDown) {
+  TestCluster cluster({.routers = 2, .nodes = 1});
+  cluster.start_all();
+  const Words status = {"status", "--router", cluster.endpoint("r1")};
+  ASSERT_TRUE(eventually([&] { return run(status).code == 0; })) << cluster.logs();
+  cluster.kill("r2");
+  CommandResult down;
+  ASSERT_TRUE(eventually([&] { return (down = run(status)).code == 1; }));
+  EXPECT_NE(down.out.find("r2      DOWN"), std::string::npos) << down.out;
+  cluster.start("r2");
+  EXPECT_TRUE(eventually([&] { return run(status).code == 0; }));
+}
+
 TEST_F(SegueTool, StatusShowsAKilledNodeImmediately) {
   TestCluster cluster({.routers = 1, .nodes = 2, .shards = 8, .yaml = kSlowLinks});
   cluster.start_all();

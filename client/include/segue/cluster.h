@@ -158,6 +158,11 @@ struct RouterDescription {
   std::uint32_t pid = 0;
   /// An opaque id of the machine that the router runs on.
   std::string machine{};
+  /// True if no reachable node is connected to this router.
+  bool down = false;
+  /// The resident memory of the router's process, and its limit.
+  std::uint64_t memory_bytes = 0;
+  std::uint64_t memory_limit = 0;
 };
 
 struct NodeDescription {
