@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "common/routing/exchange_router.h"
-#include "common/routing/match_cache.h"
 
 namespace segue {
 

@@ -13,9 +13,10 @@ namespace segue::router {
 
 namespace {
 
-// Limits of the route cache: the number of entries, and the key size in bytes.
+// Limits of the route cache: the number of entries, their total targets, and the key size in bytes.
+constexpr std::size_t kMaxCachedTargets = 512 << 10;
 constexpr std::size_t kMaxRoutes = 16 << 10;
-constexpr std::size_t kMaxRouteKey = 1024;
+constexpr std::size_t kMaxRouteKey = 512;
 
 }  // namespace
 
@@ -33,6 +34,7 @@ void CatalogView::apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntr
     if (entry.index() <= state_.index().value) continue;
     applying_ = CatalogIndex(entry.index());
     routes_.clear();
+    last_route_.reset();
     state_.apply(entry);
   }
   wake_waiters();
@@ -40,6 +42,7 @@ void CatalogView::apply(const google::protobuf::RepeatedPtrField<v1::CatalogEntr
 
 void CatalogView::replace(const std::vector<v1::CatalogEntry>& snapshot, CatalogIndex index) {
   routes_.clear();
+  last_route_.reset();
   compiled_.clear();
   created_at_.clear();
   snapshot_index_ = index;
@@ -131,9 +134,12 @@ std::shared_ptr<const Route> CatalogView::route(std::string_view vhost, std::str
   route_key_.append(vhost).append(exchange).append(message.routing_key);
   const auto known = routes_.find(route_key_);
   if (known != routes_.end()) return known->second;
+  const std::shared_ptr<const Route> previous = last_route_;
   std::shared_ptr<const Route> route = compute(vhost, exchange, message, cacheable);
   if (!cacheable) return route;
-  if (routes_.size() >= kMaxRoutes) routes_.clear();
+  if (routes_.size() >= kMaxRoutes || cached_targets_ > kMaxCachedTargets) routes_.clear();
+  if (routes_.empty()) cached_targets_ = 0;
+  if (route != previous) cached_targets_ += route->targets.size();
   return routes_[route_key_] = std::move(route);
 }
 
@@ -154,6 +160,9 @@ std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::s
   }
   std::vector<QueueId> queues;
   cacheable = compiled_.match(*definition, message, queues);
+  // Many routing keys may lead to the same queues, for example through a fanout exchange.
+  if (last_route_ != nullptr && queues == last_queues_) return last_route_;
+  route->targets.reserve(queues.size());
   for (const QueueId queue : queues) {
     const v1::QueueDefinition* found = state_.find_queue(queue);
     if (found == nullptr) continue;
@@ -164,6 +173,8 @@ std::shared_ptr<const Route> CatalogView::compute(std::string_view vhost, std::s
             [](const Route::Target& a, const Route::Target& b) {
               return a.shard != b.shard ? a.shard < b.shard : a.queue < b.queue;
             });
+  last_queues_ = std::move(queues);
+  last_route_ = route;
   return route;
 }
 

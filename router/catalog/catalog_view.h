@@ -126,6 +126,10 @@ class CatalogView final : private CatalogState::Listener {
   CompiledExchanges compiled_;
   std::unordered_map<std::string, std::shared_ptr<const Route>> routes_;
   std::string route_key_;
+  std::size_t cached_targets_ = 0;
+  // The most recently computed route and its queues.
+  std::shared_ptr<const Route> last_route_;
+  std::vector<QueueId> last_queues_;
   // The catalog version at which each queue was created or last updated. Omits queues that are
   // unchanged since the last full snapshot was loaded.
   std::unordered_map<QueueId, CatalogIndex> created_at_;

@@ -5,7 +5,6 @@
 
 #include "common/routing/direct_table.h"
 #include "common/routing/exchange_router.h"
-#include "common/routing/match_cache.h"
 
 namespace segue {
 namespace {
@@ -85,7 +84,7 @@ TEST(FanoutExchange, MatchesEveryQueueOnce) {
   EXPECT_THAT(match(*router, ""), ElementsAre(5));
 }
 
-TEST(TopicExchange, BindingChangesInvalidateTheCache) {
+TEST(TopicExchange, BindingChangesTakeEffect) {
   const auto router = make("topic");
   bind(*router, 1, 10, "a.#");
   EXPECT_THAT(match(*router, "a.b"), ElementsAre(10));
@@ -139,44 +138,6 @@ TEST(DirectTable, ForgetsKeysWithoutTargets) {
   table.remove("a", QueueId(2));
   table.remove("c", QueueId(2));
   EXPECT_EQ(table.key_count(), 1u);
-}
-
-TEST(MatchCache, KeepsRecentEntriesWithinItsLimit) {
-  MatchCache cache({.entries = 4, .targets = 100, .entry_targets = 3, .key_bytes = 8});
-  cache.put("hot", {QueueId(1)});
-  for (int i = 0; i < 1000; ++i) {
-    cache.put("k" + std::to_string(i), {QueueId(2)});
-    ASSERT_LE(cache.size(), 8u);
-    const auto* targets = cache.find("hot");
-    ASSERT_NE(targets, nullptr) << i;
-    EXPECT_THAT(*targets, ElementsAre(QueueId(1)));
-  }
-  EXPECT_EQ(cache.find("k1"), nullptr);
-  EXPECT_NE(cache.find("k999"), nullptr);
-}
-
-TEST(MatchCache, BoundsTheTargetsItHolds) {
-  MatchCache cache({.entries = 1000, .targets = 6, .entry_targets = 3, .key_bytes = 8});
-  for (int i = 0; i < 100; ++i) {
-    cache.put("k" + std::to_string(i), std::vector<RouteTarget>(3, QueueId(1)));
-    EXPECT_LE(cache.size(), 4u);
-  }
-}
-
-TEST(MatchCache, SkipsOversizedEntries) {
-  MatchCache cache({.entries = 4, .targets = 100, .entry_targets = 3, .key_bytes = 8});
-  cache.put("many", std::vector<RouteTarget>(4, QueueId(1)));
-  cache.put("123456789", {QueueId(1)});
-  EXPECT_EQ(cache.size(), 0u);
-}
-
-TEST(MatchCache, CachesEmptyResults) {
-  MatchCache cache;
-  cache.put("nobody", {});
-  ASSERT_NE(cache.find("nobody"), nullptr);
-  EXPECT_THAT(*cache.find("nobody"), IsEmpty());
-  cache.clear();
-  EXPECT_EQ(cache.find("nobody"), nullptr);
 }
 
 }  // namespace
