@@ -36,6 +36,9 @@ void PublishSender::begin_session(const v1::HelloOk& limits) {
   in_session_ = true;
   sent_before_ = sent_through_;
   granted_ = limits.publish_credit();
+  initial_credit_ = granted_;
+  max_in_flight_ = kUnlimited;
+  limit_in_flight(limits.publish_window());
   spent_ = 0;
   outstanding_ = 0;
   max_outstanding_ = limits.max_unconfirmed() == 0 ? kUnlimited : limits.max_unconfirmed();
@@ -127,6 +130,9 @@ bool PublishSender::send_batch(PublishBatch& batch, LinkWriter& writer) {
 bool PublishSender::fits(const PublishBatch& batch, Run run) const {
   const std::uint64_t bytes = batch.body_bytes(run);
   const std::uint64_t cost = bytes + run.count * kMessageCost;
+  // One message may cross the router's window, so that a message of any size can be sent.
+  const std::uint64_t in_flight = spent_ - std::min(spent_, granted_ - initial_credit_);
+  if (in_flight + (run.count == 1 ? 0 : cost) >= max_in_flight_) return false;
   return granted_ >= spent_ && cost <= granted_ - spent_ &&
          outstanding_ + run.count <= max_outstanding_ && bytes <= max_frame_bytes_ &&
          publish_frame_bound(batch, run.count) <= max_frame_bytes_;

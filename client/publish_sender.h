@@ -27,6 +27,10 @@ class PublishSender {
   /// Raises the publish credit to `total_bytes`, the total number of bytes that the router allows
   /// the client to send since the session began.
   void grant(std::uint64_t total_bytes);
+  /// Applies the router's limit on the credit in use (Credit.window_bytes). Ignores 0.
+  void limit_in_flight(std::uint64_t bytes) {
+    if (bytes != 0) max_in_flight_ = bytes;
+  }
 
   /// Sends as many messages as the credit and limits allow.
   void poll(TimePoint now, LinkWriter& writer);
@@ -68,6 +72,8 @@ class PublishSender {
   std::uint64_t sent_before_ = 0;   // highest sequence number sent before the last reconnect
   std::uint64_t granted_ = 0;       // total publish credit granted in this session, in bytes
   std::uint64_t spent_ = 0;
+  std::uint64_t initial_credit_ = 0;
+  std::uint64_t max_in_flight_ = 0;
   std::uint64_t outstanding_ = 0;  // messages sent in this session and still unconfirmed
   std::uint64_t max_outstanding_ = 0;
   std::uint64_t max_frame_bytes_ = 0;

@@ -24,6 +24,7 @@ void Session::begin(RouterTransport& transport, std::uint64_t epoch, TimePoint n
   hello->set_client_name(options_.client_name);
   hello->set_producer_id(producer_id_);
   hello->set_vhost(options_.vhost);
+  hello->set_accepts_window(true);
   hello->set_user(options_.user);
   hello->set_password(options_.password);
   hello->set_catalog_index(parts_.requests.catalog_index());
@@ -102,6 +103,7 @@ void Session::dispatch(IncomingFrame& frame, const WireMessage& message, TimePoi
       break;
     case v1::RouterFrame::kCredit:
       parts_.publishes.grant(body.credit().granted_bytes());
+      parts_.publishes.limit_in_flight(body.credit().window_bytes());
       break;
     case v1::RouterFrame::kBlocked:
       parts_.events.on_blocked(body.blocked());

@@ -7,6 +7,7 @@
 namespace segue::node {
 
 void PeerDispatch::on_peer_up(PeerId peer, const PeerIdentity& identity) {
+  if (identity.delivery_bytes > 0) parts_.memory.limit_deliveries(peer, identity.delivery_bytes);
   if (identity.kind == v1::PEER_KIND_NODE) nodes_[peer] = identity.id;
   if (parts_.leader != nullptr && identity.kind == v1::PEER_KIND_ROUTER) {
     parts_.leader->router_up(identity.id, identity.incarnation);

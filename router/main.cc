@@ -90,7 +90,7 @@ int run(const ClusterConfig& config, const ServerArguments& arguments) {
                                "raise the hard limit (ulimit -Hn, LimitNOFILE) or "
                                "lower limits.max_sessions"}});
   }
-  segue::configure_allocator(config.limits.router_delivery_bytes);
+  segue::configure_allocator(config.find_router(arguments.id)->memory_limit);
   segue::router::RouterProcess process(config, arguments.id, log);
   if (const Status started = process.start(); !started.is_ok()) {
     log.error("router_not_started", {{"router", arguments.id}, {"reason", started}});

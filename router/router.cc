@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "common/process/machine.h"
@@ -13,6 +14,8 @@
 #include "router/catalog/vhost_usage.h"
 #include "router/delivery/delivery_path.h"
 #include "router/login/authenticator.h"
+#include "router/memory/memory_governor.h"
+#include "router/memory/request_pool.h"
 #include "router/nodes/node_requests.h"
 #include "router/nodes/node_table.h"
 #include "router/publish/publish_path.h"
@@ -34,6 +37,10 @@ constexpr Duration kLeaderWait = std::chrono::seconds(3);
 ClientServer::Options client_options(const ClusterConfig& config, const std::string& router_id) {
   ClientServer::Options options;
   options.limits = config.limits;
+  const MemoryShares shares{config.find_router(router_id)->memory_limit};
+  options.limits.max_sessions = static_cast<std::uint32_t>(
+      std::min<std::uint64_t>(config.limits.max_sessions, shares.sessions()));
+  options.max_frame_fields = shares.frame_fields();
   options.heartbeat = config.timeouts.heartbeat;
   options.catalog_wait = config.timeouts.request;
   options.cluster = config.cluster;
@@ -63,6 +70,8 @@ struct Router::Components final : CatalogView::Observer {
              const RunInBackground& background)
       : time(start),
         log(logger),
+        shares{config.find_router(router_id)->memory_limit},
+        request_pool(shares.request_bytes()),
         incarnation(random.next_u64()),
         sessions(random.next_u64() << 24),
         // Wait for the catalog leader for only half the request timeout, so that the client gets a
@@ -74,10 +83,11 @@ struct Router::Components final : CatalogView::Observer {
                          time),
         lookup(router_id, incarnation, catalog, nodes),
         usage(catalog, nodes, node_requests, time),
-        publish(config.limits, config.timeouts.shard_unavailable_timeout, catalog, nodes, sessions,
-                time, log),
+        publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
+                catalog, nodes, sessions, time, log),
         delivery(config.limits, config.timeouts.request, catalog, nodes, sessions, node_requests,
                  time, log),
+        memory(shares, sessions, delivery, clients, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         queues(lookup, node_requests, delivery),
         lists(lookup, node_requests, usage, sessions),
@@ -85,8 +95,8 @@ struct Router::Components final : CatalogView::Observer {
         backups(nodes, node_requests),
         report(self_of(config, router_id, start.now), catalog, nodes, publish.shards(), sessions,
                time),
-        requests(config.limits.max_requests_in_flight, catalog, sessions, topology, queues, lists,
-                 garbage, backups, report, log),
+        requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions, topology,
+                 queues, lists, garbage, backups, report, log),
         exclusive(lookup, catalog_requests, sessions, time, log),
         authenticator(config.security.require_login, catalog, catalog_requests, background, time,
                       log),
@@ -118,6 +128,8 @@ struct Router::Components final : CatalogView::Observer {
   /// again so that they are sent.
   bool node_went_down = false;
   Logger& log;
+  const MemoryShares shares;
+  RequestPool request_pool;
   const std::uint64_t incarnation;
   NodeTable nodes;
   SessionTable sessions;
@@ -129,6 +141,7 @@ struct Router::Components final : CatalogView::Observer {
   VhostUsage usage;
   PublishPath publish;
   DeliveryPath delivery;
+  MemoryGovernor memory;
   TopologyRequests topology;
   QueueRequestsPath queues;
   ListRequests lists;
@@ -172,6 +185,7 @@ void Router::add_node(const std::string& id, const std::string& endpoint, NodeCh
 
 void Router::on_client_message(WireMessage& message) {
   update_time();
+  components_->memory.on_input(message.header.size() + message.bodies.size());
   components_->server.on_message(message);
 }
 
@@ -220,6 +234,7 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
   Node* node = components_->nodes.find(id);
   if (node == nullptr || !node->up) return Status::ok();
   node->last_frame_at = components_->time.now;
+  components_->memory.on_input(bodies.size());
   switch (frame.body_case()) {
     case v1::NodeFrame::kConfirms:
       components_->publish.on_confirms(*node, frame.confirms());
@@ -260,10 +275,17 @@ void Router::on_tick() {
   components_->publish.shards().on_tick();
   components_->delivery.on_tick();
   components_->exclusive.on_tick();
+  components_->memory.review();
+  components_->catalog_requests.set_short_of_memory(components_->memory.exhausted());
   components_->usage.on_tick();
   components_->lists.on_tick();
   components_->authenticator.on_tick();
   components_->server.on_tick(components_->nodes.any_congested());
+}
+
+void Router::on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident_bytes) {
+  components_->memory.on_measured(live_bytes);
+  components_->report.set_resident_bytes(resident_bytes);
 }
 
 void Router::end_iteration() {

@@ -44,6 +44,8 @@ class Router {
   Status on_node_frame(const std::string& node, v1::NodeFrame& frame, const SharedBytes& bodies);
   /// Runs timeouts, retries and heartbeats. Call it about every 50 ms.
   void on_tick();
+  /// Reports the memory of the whole process, without and with freed memory that is still resident.
+  void on_memory_measured(std::uint64_t live_bytes, std::uint64_t resident_bytes);
   /// Flushes all pending output and removes closed sessions. Call it at the end of every loop
   /// iteration.
   void end_iteration();

@@ -1,4 +1,5 @@
 #include "router/router_process.h"
+#include "router/base/memory_shares.h"
 
 #include <algorithm>
 #include <functional>
@@ -10,6 +11,8 @@ namespace {
 // Limits the client frames read per loop iteration. A higher limit produces larger batches for the
 // nodes, but adds latency.
 constexpr int kMaxClientFramesPerIteration = 64;
+// Also limits their time, so that expensive requests do not hold up confirms and deliveries.
+constexpr Duration kClientTimePerIteration = std::chrono::milliseconds(5);
 constexpr std::size_t kMaxNodeFramesPerIteration = 64;
 constexpr Duration kTick = std::chrono::milliseconds(50);
 // Approximate memory per client connection, mostly ZeroMQ buffers (measured: 28 KiB).
@@ -52,6 +55,8 @@ NodeLink::Options link_options(const ClusterConfig& config, const NodeConfig& no
   options.hello.set_shard_count(config.shards);
   options.hello.set_kind(v1::PEER_KIND_ROUTER);
   options.hello.set_id(router_id);
+  const MemoryShares shares{config.find_router(router_id)->memory_limit};
+  options.hello.set_delivery_bytes(shares.delivery_bytes() / config.nodes.size());
   options.hello.set_incarnation(incarnation);
   options.heartbeat = config.timeouts.link_heartbeat;
   options.reconnect_min = config.timeouts.reconnect_min;
@@ -114,9 +119,11 @@ void RouterProcess::run(ShutdownSignals& signals) {
 bool RouterProcess::run_iteration() {
   WireMessage message;
   int frames = 0;
+  const TimePoint until = clock_.now() + kClientTimePerIteration;
   while (frames < kMaxClientFramesPerIteration && clients_.receive(message)) {
     router_.on_client_message(message);
     ++frames;
+    if (clock_.now() >= until) break;
   }
   bool more = frames > 0;
   const TimePoint now = clock_.now();

@@ -23,8 +23,6 @@ struct RouterConfig {
   std::string endpoint;           // address for clients: tcp://host:port, ipc://path or ipc://@name
   std::string listen;             // bind address; defaults to the endpoint
   std::string plain_listen = {};  // optional second bind address, which is never encrypted
-  std::string endpoint;  // address for clients: tcp://host:port, ipc://path or ipc://@name
-  std::string listen;    // bind address; defaults to the endpoint
   std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
 };
 

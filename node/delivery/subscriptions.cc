@@ -148,6 +148,11 @@ void Subscriptions::after_change(Consumer& consumer) {
   }
 }
 
+void Subscriptions::limit_deliveries(PeerId peer, std::uint64_t bytes) {
+  peer_of(peer).budget = std::make_shared<LinkBudget>(std::min(bytes, limits_.peer_delivery_bytes),
+                                                      limits_.peer_sessions);
+}
+
 void Subscriptions::begin_deliveries() {
   for (auto& [id, peer] : peers_) {
     for (std::size_t visits = 0; visits < kVisitsPerIteration && peer.budget->has_to_visit();

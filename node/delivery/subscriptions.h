@@ -55,6 +55,8 @@ class Subscriptions {
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
   /// Records that the router has restored all its consumers.
   void on_resumed(PeerId peer);
+  /// Lowers the limit on delivery bytes in flight to a peer that has just connected.
+  void limit_deliveries(PeerId peer, std::uint64_t bytes);
   void on_peer_lost(PeerId peer);
   /// Cancels and notifies the consumers of a queue that is being deleted.
   void end_consumers_of(HostedQueue& hosted);

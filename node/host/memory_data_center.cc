@@ -374,6 +374,10 @@ void MemoryDataCenter::on_consumer_command(PeerId peer, const v1::ConsumerComman
   parts_->open().subscriptions.on_command(peer, command);
 }
 
+void MemoryDataCenter::limit_deliveries(PeerId peer, std::uint64_t bytes) {
+  parts_->open().subscriptions.limit_deliveries(peer, bytes);
+}
+
 void MemoryDataCenter::on_consumers_resumed(PeerId peer) {
   parts_->absence.on_router_resumed(peer);
   parts_->open().subscriptions.on_resumed(peer);

@@ -106,6 +106,8 @@ class MemoryDataCenter {
   void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
   /// Called when a router has reconnected and finished resubscribing its consumers.
   void on_consumers_resumed(PeerId peer);
+  /// Lowers the limit on delivery bytes in flight to a peer that has just connected.
+  void limit_deliveries(PeerId peer, std::uint64_t bytes);
   void on_settle(PeerId peer, const v1::PeerSettle& settle);
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
   /// Cancels the peer's consumers and requeues their unsettled messages.

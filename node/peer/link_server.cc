@@ -181,7 +181,7 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
         transmit(*peers_.at(id), out, bodies);
       });
   Peer& peer = *created;
-  peer.identity = {hello.kind(), hello.id(), hello.incarnation()};
+  peer.identity = {hello.kind(), hello.id(), hello.incarnation(), hello.delivery_bytes()};
   peer.state_sent_at = now_;
   peers_.emplace(id, std::move(created));
   by_route_[message.peer] = id;

@@ -15,6 +15,7 @@ struct PeerIdentity {
   v1::PeerKind kind = v1::PEER_KIND_UNSPECIFIED;
   std::string id;
   std::uint64_t incarnation = 0;
+  std::uint64_t delivery_bytes = 0;  // see PeerHello
 };
 
 /// Receives peer events from LinkServer. Called on the reactor thread, never from within a

@@ -46,6 +46,8 @@ class CatalogRequests {
   void on_node_down(Node& node);
   void on_tick();
   std::size_t pending() const { return pending_.size(); }
+  /// While set, the leader is asked to refuse operations that create objects.
+  void set_short_of_memory(bool is_short) { short_of_memory_ = is_short; }
 
  private:
   struct Pending {
@@ -68,6 +70,7 @@ class CatalogRequests {
   const Duration timeout_;
   const LoopTime& time_;
   std::uint64_t next_id_ = 1;
+  bool short_of_memory_ = false;
   std::map<std::uint64_t, Pending> pending_;
 };
 

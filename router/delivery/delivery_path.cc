@@ -91,6 +91,19 @@ Consumer* DeliveryPath::find(const Session& session, std::uint64_t number) {
   return found == state->by_number.end() ? nullptr : find(found->second);
 }
 
+std::uint64_t DeliveryPath::held_bytes(const Session& session) const {
+  constexpr std::uint64_t kConsumerBytes = 640;
+  constexpr std::uint64_t kMapEntryBytes = 80;
+  const auto found = sessions_consumers_.find(session.id());
+  if (found == sessions_consumers_.end()) return 0;
+  const SessionConsumers& state = found->second;
+  const std::uint64_t entries = state.settled_ranges + state.used_numbers.ranges().size() +
+                                state.stale_tags.size() + state.gets.unsettled() +
+                                state.gets.subscriptions().size() +
+                                3 * confirms_.pending_count(session.id());
+  return kConsumerBytes * state.by_number.size() + kMapEntryBytes * entries;
+}
+
 // ---- consumer lifecycle
 
 Status DeliveryPath::check_new(Session& session, std::uint64_t number) {
@@ -257,7 +270,10 @@ void DeliveryPath::remove(ConsumerId id) {
   same_queue->second.erase(id);
   if (same_queue->second.empty()) by_queue_.erase(same_queue);
   const auto session = sessions_consumers_.find(consumer.session);
-  if (session != sessions_consumers_.end()) session->second.by_number.erase(consumer.number);
+  if (session != sessions_consumers_.end()) {
+    session->second.by_number.erase(consumer.number);
+    session->second.settled_ranges -= consumer.settled.ranges().size();
+  }
   consumers_.erase(found);
 }
 
@@ -469,6 +485,7 @@ void DeliveryPath::on_node_down(Node& node) {
     } else if (consumer->state == Consumer::State::kCancelled) {
       done.push_back(id);
     }
+    sessions_consumers_.at(consumer->session).settled_ranges -= consumer->settled.ranges().size();
     consumer->end_subscription();
   }
   // Remove the cancelled consumers. They were kept only so that clients could ack their outstanding
@@ -522,10 +539,13 @@ void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
   if (translated.stale) join->error = stale_error();
   if (!translated.invalid.empty()) join->error = invalid_tags_error(translated.invalid);
   if (translated.settle.settled_size() > 0) {
+    std::size_t& ranges = consumers_of(session)->settled_ranges;
+    ranges -= consumer->settled.ranges().size();
     for (const v1::SettledTags& settled : translated.settle.settled()) {
       if (settled.outcome() == v1::OUTCOME_EXTEND) continue;
       consumer->settled.add({settled.tags().first(), settled.tags().last()});
     }
+    ranges += consumer->settled.ranges().size();
     if (join->confirm_id != 0) {
       translated.settle.set_confirm_id(confirms_.add(join, *consumer->node, consumer->id));
     }

@@ -63,6 +63,8 @@ class DeliveryPath {
   void on_tick();
 
   std::size_t consumer_count() const { return consumers_.size(); }
+  /// Returns the approximate memory used for the session's consumers and Get deliveries.
+  std::uint64_t held_bytes(const Session& session) const;
   /// Returns the number of consumers, per-session records and unconfirmed acks in memory. Used to
   /// detect leaks.
   std::size_t retained_count() const {
@@ -78,6 +80,7 @@ class DeliveryPath {
     /// many gaps, the lowest are forgotten.
     RangeSet used_numbers;
     GetDeliveries gets;
+    std::size_t settled_ranges = 0;  // in all of the session's consumers
     /// Lets the router recognize late acks from cancelled consumers. When a node disconnects, it
     /// requeues its deliveries, so their tags become invalid. Maps each consumer number to its
     /// highest invalid tag.

@@ -70,7 +70,8 @@ void NodeOutbox::settle(v1::PeerSettle settle) {
 }
 
 void NodeOutbox::queue_request(v1::QueueRequest request, CatalogIndex required_index) {
-  Frame& frame = frame_for(Kind::kQueueRequests, sizeof request, required_index);
+  Frame& frame =
+      frame_for(Kind::kQueueRequests, sizeof request + request.ByteSizeLong(), required_index);
   *frame.frame.mutable_queue_requests()->add_requests() = std::move(request);
 }
 

@@ -47,6 +47,8 @@ struct PendingPublish {
   /// The size of the message headers and other metadata. Counts against the session's metadata
   /// memory limit (max_batch_bytes) until the publish is confirmed or rejected.
   std::uint64_t held_bytes = 0;
+  /// All memory that the publish uses beyond its credit.
+  std::uint64_t overhead_bytes = 0;
   /// Collects the shards' replies when a message in the client's batch fans out to several shards.
   /// Null otherwise. `positions` maps each message of this publish to its index in the client's
   /// batch.

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/protocol/reply_queue.h"
+#include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
@@ -29,6 +30,9 @@ constexpr std::size_t kMaxListedTargets = 256 << 10;
 // Limits the memory for headers and other metadata of a session's unconfirmed batches. The limit is
 // this factor times limits.publish_credit_bytes.
 constexpr std::uint64_t kBatchBytesPerCredit = 4;
+// The approximate memory for the bookkeeping of one publish, and for one (message, queue) pair.
+constexpr std::uint64_t kPendingPublishBytes = 512;
+constexpr std::uint64_t kListedTargetBytes = 8;
 
 bool parse_header(std::string_view bytes, v1::MessageHeader& header) {
   google::protobuf::io::CodedInputStream input(reinterpret_cast<const std::uint8_t*>(bytes.data()),
@@ -57,16 +61,27 @@ void hide_queue_names(const Visibility& visible, v1::Rejected& rejected) {
   error.set_text("a queue that this user cannot list refused the message; ask an administrator");
 }
 
+// Adds a queue to those that refused a message. Returns false if the list is long enough.
+bool add_queue_name(std::vector<std::string>& queues, const std::string& name) {
+  constexpr std::size_t kMaxListBytes = 512;
+  std::size_t bytes = 0;
+  for (const std::string& queue : queues) bytes += sizeof(std::string) + queue.size();
+  if (bytes >= kMaxListBytes) return false;
+  queues.push_back(name);
+  return true;
+}
+
 std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
   return batch.body_size(message) + kMessageCost;
 }
 
 }  // namespace
 
-PublishPath::PublishPath(const LimitsConfig& limits, Duration shard_timeout, CatalogView& catalog,
-                         NodeTable& nodes, SessionTable& sessions, const LoopTime& time,
-                         Logger& log)
+PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes,
+                         Duration shard_timeout, CatalogView& catalog, NodeTable& nodes,
+                         SessionTable& sessions, const LoopTime& time, Logger& log)
     : limits_(limits),
+      max_fan_out_bytes_(max_fan_out_bytes),
       shard_timeout_ms_(static_cast<std::uint32_t>(
           std::chrono::duration_cast<std::chrono::milliseconds>(shard_timeout).count())),
       catalog_(catalog),
@@ -102,7 +117,16 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
 
   Incoming incoming{session, batch.value(), publish.first_seq(), publish.settled_below(), {}};
   if (!read_headers(incoming)) return;
-  if (is_uniform(incoming)) {
+  const bool uniform = incoming.route_bytes <= max_fan_out_bytes_ && is_uniform(incoming);
+  if (!fan_out_fits(incoming, uniform)) {
+    session.ledger()->reject(
+        incoming.first_seq, incoming.first_seq + count - 1, cost,
+        make_error(Code::kResourceError, "",
+                   fmt::format("routing this batch takes more than {} bytes; send smaller batches "
+                               "or raise the router's memory_limit",
+                               max_fan_out_bytes_)),
+        {});
+  } else if (uniform) {
     publish_uniform(incoming);
   } else {
     publish_mixed(incoming);
@@ -125,7 +149,8 @@ bool PublishPath::read_headers(Incoming& incoming) {
     Header& header = incoming.headers[i];
     header.mandatory = parsed_header_.mandatory();
     header.too_large = headers[i].size() > kMaxHeaderBytes;
-    header.exchange = parsed_header_.exchange();
+    // Rejections repeat the name for each message. A longer name matches no exchange either way.
+    header.exchange = parsed_header_.exchange().substr(0, kMaxNameBytes + 1);
     header.bad_property = bad_property(parsed_header_.properties()).has_value();
     const std::string& vhost = incoming.session.identity().vhost;
     header.route =
@@ -136,6 +161,10 @@ bool PublishPath::read_headers(Incoming& incoming) {
     }
     header.route = catalog_.route(vhost, header.exchange,
                                   {parsed_header_.routing_key(), parsed_header_.properties()});
+    if (i == 0 || header.route != incoming.headers[i - 1].route) {
+      incoming.route_bytes += header.route->targets.size() * sizeof(Route::Target);
+      if (incoming.route_bytes > max_fan_out_bytes_) return true;  // the batch will be rejected
+    }
     // The router may lack queues and bindings until it has received the leader's catalog. Until
     // then, accept only messages sent through the default exchange to a known queue.
     if (!catalog_.complete() && (!header.exchange.empty() || header.route->targets.empty())) {
@@ -173,7 +202,7 @@ bool PublishPath::is_uniform(const Incoming& incoming) const {
   if (!first.status.is_ok() || first.targets.empty()) return false;
   for (const Header& header : incoming.headers) {
     if (header.too_large || header.bad_property || header.no_reply_queue ||
-        header.route->targets != first.targets) {
+        (header.route.get() != &first && header.route->targets != first.targets)) {
       return false;
     }
   }
@@ -183,6 +212,37 @@ bool PublishPath::is_uniform(const Incoming& incoming) const {
     if (batch.body_size(i) > limits_.max_message_bytes) return false;
   }
   return true;
+}
+
+// Estimates the memory, and with it the time, needed to split the batch among its queues.
+bool PublishPath::fan_out_fits(const Incoming& incoming, bool uniform) const {
+  // A shard's headers are held in the pending publish, in the outbox and in the serialized frame.
+  constexpr std::uint64_t kCopies = 3;
+  std::uint64_t bytes = incoming.route_bytes;
+  if (bytes > max_fan_out_bytes_) return false;
+  const MessageBatch& batch = *incoming.batch;
+  if (uniform) {
+    bytes += kCopies * shard_count(*incoming.headers[0].route) * batch.serialized().size();
+    return bytes <= max_fan_out_bytes_;
+  }
+  std::vector<bool> seen(incoming.headers.size());
+  std::size_t listed = 0;
+  for (std::uint32_t i = 0; i < batch.count() && bytes <= max_fan_out_bytes_; ++i) {
+    const Header& header = incoming.header_of(i);
+    const std::size_t targets = header.route->targets.size();
+    const std::uint64_t header_bytes = batch.header(i).size();
+    // The header is parsed again for each message that is returned or has an invalid property.
+    if (header.bad_property || (header.mandatory && targets == 0)) bytes += kCopies * header_bytes;
+    const std::uint64_t new_bytes = seen[batch.header_number(i)] ? 0 : kCopies * header_bytes;
+    seen[batch.header_number(i)] = true;
+    bytes += targets * kListedTargetBytes +
+             shard_count(*header.route) * (batch.body_size(i) + new_bytes);
+    listed += targets;
+    if (listed < kMaxListedTargets) continue;
+    listed = 0;  // the next chunk copies its headers again
+    seen.assign(seen.size(), false);
+  }
+  return bytes <= max_fan_out_bytes_;
 }
 
 void PublishPath::publish_uniform(Incoming& incoming) {
@@ -338,6 +398,13 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
     publish->ledger = ledger;
     publish->cost = publish->bodies.size() + kMessageCost * publish->count;
     publish->held_bytes = wire.batch().size() + part.positions.size() * sizeof(part.positions[0]);
+    publish->overhead_bytes = kPendingPublishBytes + publish->held_bytes;
+    if (split != nullptr && !part.positions.empty()) publish->overhead_bytes += publish->cost;
+    for (const v1::QueueTarget& target : wire.targets()) {
+      publish->overhead_bytes +=
+          sizeof target + kListedTargetBytes * static_cast<std::size_t>(target.messages_size());
+    }
+    ledger->hold_overhead(publish->overhead_bytes);
     publish->split = split;
     publish->positions = std::move(part.positions);
     ledger->hold_batch_bytes(publish->held_bytes);
@@ -370,7 +437,7 @@ class PublishPath::Refusals {
       for (const std::uint32_t message : refusal.messages()) {
         Refusal& refused = some_[message];
         if (refused.error == nullptr) refused.error = &refusal.error();
-        refused.queues.push_back(name);
+        add_queue_name(refused.queues, name);
       }
     }
   }
@@ -394,6 +461,7 @@ class PublishPath::Refusals {
 void PublishPath::on_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm) {
   PublishLedger& ledger = *publish.ledger;
   ledger.release_batch_bytes(publish.held_bytes);
+  ledger.release_overhead(publish.overhead_bytes);
   if (ledger.closed()) return;
   const Refusals refusals(*this, publish, confirm);
   if (publish.split != nullptr) {
@@ -425,6 +493,7 @@ void PublishPath::complete_each(const PendingPublish& publish, const Refusals& r
 void PublishPath::on_refused(const PendingPublish& publish, const v1::Error& error) {
   PublishLedger& ledger = *publish.ledger;
   ledger.release_batch_bytes(publish.held_bytes);
+  ledger.release_overhead(publish.overhead_bytes);
   if (ledger.closed()) return;
   if (error.code() == static_cast<std::uint32_t>(Code::kStaleEpoch)) {
     if (Session* session = sessions_.find(ledger.options().session)) {
@@ -450,7 +519,7 @@ void PublishPath::complete_split(const PendingPublish& publish, const Refusals& 
     if (auto refused_here = refusals.of(i)) {
       SplitBatch::Refusal& refusal = split.refused[position];
       if (refusal.queues.empty()) refusal.error = *refused_here->error;
-      for (std::string& queue : refused_here->queues) refusal.queues.push_back(std::move(queue));
+      for (const std::string& queue : refused_here->queues) add_queue_name(refusal.queues, queue);
     }
     split.durability = std::max(split.durability, durability);
     if (--split.pending_shards[position] > 0) continue;
@@ -472,7 +541,7 @@ std::vector<std::string> PublishPath::queues_of(const PendingPublish& publish,
   for (const v1::QueueTarget& target : publish.wire.targets()) {
     const auto& messages = target.messages();
     if (messages.empty() || std::binary_search(messages.begin(), messages.end(), message)) {
-      queues.push_back(catalog_.queue_name(QueueId(target.queue_id())));
+      if (!add_queue_name(queues, catalog_.queue_name(QueueId(target.queue_id())))) break;
     }
   }
   return queues;

@@ -23,8 +23,9 @@ namespace segue::router {
 /// Confirm per session. Not thread-safe.
 class PublishPath final : private InflightPublishes::Listener {
  public:
-  PublishPath(const LimitsConfig& limits, Duration shard_timeout, CatalogView& catalog,
-              NodeTable& nodes, SessionTable& sessions, const LoopTime& time, Logger& log);
+  PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes, Duration shard_timeout,
+              CatalogView& catalog, NodeTable& nodes, SessionTable& sessions, const LoopTime& time,
+              Logger& log);
 
   /// Enables the size limits of virtual hosts. `usage` must outlive this object.
   void set_usage(const VhostUsage& usage) { usage_ = &usage; }
@@ -66,6 +67,7 @@ class PublishPath final : private InflightPublishes::Listener {
     std::uint64_t first_seq;
     std::uint64_t settled_below;
     std::vector<Header> headers;
+    std::uint64_t route_bytes = 0;
 
     const Header& header_of(std::uint32_t message) const {
       return headers[batch->header_number(message)];
@@ -87,6 +89,7 @@ class PublishPath final : private InflightPublishes::Listener {
   /// Edits parsed_header_ for storage. Returns true if it changed.
   bool rewrite_header(Session& session, Header& header);
   bool is_uniform(const Incoming& incoming) const;
+  bool fan_out_fits(const Incoming& incoming, bool uniform) const;
   void publish_uniform(Incoming& incoming);
   void publish_mixed(Incoming& incoming);
   std::uint32_t route_chunk(Incoming& incoming, std::uint32_t begin,
@@ -107,6 +110,7 @@ class PublishPath final : private InflightPublishes::Listener {
   void send_notices();
 
   const LimitsConfig limits_;
+  const std::uint64_t max_fan_out_bytes_;
   const std::uint32_t shard_timeout_ms_;
   CatalogView& catalog_;
   SessionTable& sessions_;

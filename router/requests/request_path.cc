@@ -12,12 +12,18 @@ namespace segue::router {
 void RequestPath::on_request(Session& session, v1::Request& request) {
   const auto pending = in_flight_.find(session.id());
   const bool too_many = pending != in_flight_.end() && pending->second >= max_in_flight_;
-  const RequestContext context = begin(session, request);
+  const RequestPool::Reservation memory = pool_.reserve(session.id(), request);
+  const RequestContext context = begin(session, memory, request);
   if (too_many) {
     return context.fail(make_error(
         Code::kResourceError, "",
         fmt::format("the session has reached its limit of {} pending requests; wait for replies",
                     max_in_flight_)));
+  }
+  if (memory == nullptr) {
+    return context.fail(make_error(Code::kResourceError, "",
+                                   "the router has no memory for more requests from this session; "
+                                   "wait for replies or send smaller requests"));
   }
   const Status allowed =
       check_request(catalog_.state().users(), session.user(), session.identity().vhost, request);
@@ -25,13 +31,14 @@ void RequestPath::on_request(Session& session, v1::Request& request) {
   dispatch(context, session, request);
 }
 
-RequestContext RequestPath::begin(const Session& session, const v1::Request& request) {
+RequestContext RequestPath::begin(const Session& session, const RequestPool::Reservation& memory,
+                                  const v1::Request& request) {
   ++in_flight_[session.id()];
   // Auditing starts with the creation of the first user.
   const bool audited = catalog_.state().users().count() > 0 || request.has_set_user();
   const auto audit = audited ? AuditRecord::of(session, request) : nullptr;
   return RequestContext(session.id(), session.identity().vhost, session.provisional_login(),
-                        [this, id = session.id(), audit, request_id = request.request_id()](
+                        [this, id = session.id(), memory, audit, request_id = request.request_id()](
                             v1::Reply& reply, const SharedBytes& body, bool with_bodies) {
                           if (audit)
                             audit->write(log_, reply.has_error()

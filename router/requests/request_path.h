@@ -4,6 +4,7 @@
 #include <unordered_map>
 
 #include "common/process/logging.h"
+#include "router/memory/request_pool.h"
 #include "router/requests/backup_requests.h"
 #include "router/requests/cluster_report.h"
 #include "router/requests/garbage_requests.h"
@@ -19,11 +20,12 @@ namespace segue::router {
 /// reply. Limits the number of pending requests per session. Not thread-safe.
 class RequestPath {
  public:
-  RequestPath(std::uint32_t max_in_flight, const CatalogView& catalog, SessionTable& sessions,
-              TopologyRequests& topology, QueueRequestsPath& queues, ListRequests& lists,
-              GarbageRequests& garbage, BackupRequests& backups, const ClusterReport& cluster,
-              Logger& log)
+  RequestPath(std::uint32_t max_in_flight, RequestPool& pool, const CatalogView& catalog,
+              SessionTable& sessions, TopologyRequests& topology, QueueRequestsPath& queues,
+              ListRequests& lists, GarbageRequests& garbage, BackupRequests& backups,
+              const ClusterReport& cluster, Logger& log)
       : max_in_flight_(max_in_flight),
+        pool_(pool),
         catalog_(catalog),
         sessions_(sessions),
         topology_(topology),
@@ -44,12 +46,14 @@ class RequestPath {
   std::size_t retained_count() const { return in_flight_.size(); }
 
  private:
-  RequestContext begin(const Session& session, const v1::Request& request);
+  RequestContext begin(const Session& session, const RequestPool::Reservation& memory,
+                       const v1::Request& request);
   void send_reply(SessionId session, std::uint64_t request_id, v1::Reply& reply,
                   const SharedBytes& body, bool with_bodies);
   void dispatch(const RequestContext& context, Session& session, v1::Request& request);
 
   const std::uint32_t max_in_flight_;
+  RequestPool& pool_;
   const CatalogView& catalog_;
   SessionTable& sessions_;
   TopologyRequests& topology_;

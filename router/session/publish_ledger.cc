@@ -39,6 +39,7 @@ Status PublishLedger::admit(std::uint64_t first_seq, std::uint32_t count, std::u
   next_seq_ = first_seq + count;
   unconfirmed_ += count;
   published_bytes_ += cost;
+  active = true;
   return Status::ok();
 }
 

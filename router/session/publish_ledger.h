@@ -27,6 +27,8 @@ class PublishLedger {
     std::uint32_t max_unconfirmed = 0;
     /// The memory limit for the metadata (headers and sizes) of unconfirmed batches.
     std::uint64_t max_batch_bytes = 0;
+    /// The publish window that the client was last told, or 0 if it does not observe one.
+    std::uint64_t window_bytes = 0;
   };
 
   explicit PublishLedger(Options options)
@@ -67,6 +69,18 @@ class PublishLedger {
 
   std::uint64_t unconfirmed() const { return unconfirmed_; }
   std::uint64_t granted_bytes() const { return granted_bytes_; }
+  void set_window(std::uint64_t bytes) { options_.window_bytes = bytes; }
+
+  /// Records memory that a publish uses beyond its credit: headers, targets and fan-out copies.
+  void hold_overhead(std::uint64_t bytes) { overhead_held_ += bytes; }
+  void release_overhead(std::uint64_t bytes) { overhead_released_ += bytes; }
+  /// Returns the memory used by the unconfirmed publishes.
+  std::uint64_t held_bytes() const {
+    return options_.credit_bytes + published_bytes_ - granted_bytes_ + overhead_held_ -
+           overhead_released_;
+  }
+  /// Returns the average memory that this session has used per byte of credit.
+  std::uint64_t amplification() const { return 1 + overhead_held_ / (published_bytes_ + 1); }
 
   /// Marks the session as closed, so that its results and unsent publishes can be dropped.
   void close() { closed_ = true; }
@@ -75,6 +89,8 @@ class PublishLedger {
   /// True while a Confirm frame is scheduled for this session. PublishPath checks it to avoid
   /// scheduling a second one.
   bool listed = false;
+  /// Set by admit(), and cleared by MemoryGovernor when it has reviewed the window.
+  bool active = false;
   /// The number of this session's batches that are unsent or awaiting a node's reply. A client
   /// batch counts once for each shard that it goes to.
   std::size_t pending = 0;
@@ -96,6 +112,8 @@ class PublishLedger {
   std::uint64_t published_bytes_ = 0;
   std::uint64_t granted_bytes_;
   std::uint64_t batch_bytes_ = 0;
+  std::uint64_t overhead_held_ = 0;  // since the session began
+  std::uint64_t overhead_released_ = 0;
   bool closed_ = false;
   std::vector<SeqRange> confirmed_;
   std::vector<SeqRange> unroutable_;

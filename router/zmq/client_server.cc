@@ -9,6 +9,7 @@
 #include "common/text/number_format.h"
 #include "router/base/errors.h"
 #include "router/catalog/access.h"
+#include "router/zmq/frame_fields.h"
 
 namespace segue::router {
 
@@ -20,6 +21,11 @@ constexpr std::size_t kMaxProducerId = 64;
 constexpr std::size_t kMaxClientName = 255;
 // Sessions shorter than this are logged at info level only if they end with an error.
 constexpr Duration kShortSession = std::chrono::seconds(1);
+// The first publish window is this size divided by the number of sessions, so that many producers
+// can resend at once after a failover. MemoryGovernor then adjusts it.
+constexpr std::uint64_t kInitialWindowBytes = 4 << 20;
+// The most output that may stay queued for a session that has ended.
+constexpr std::uint64_t kMaxAbandonedBytes = 1 << 20;
 constexpr Duration kMinHeartbeat = std::chrono::milliseconds(100);
 constexpr Duration kMaxHeartbeat = std::chrono::minutes(10);
 // How long a client's handshake waits while the router has no catalog yet. The wait is short, so
@@ -67,6 +73,12 @@ void ClientServer::on_message(WireMessage& message) {
         fmt::format("the frame has {} bytes; the limit is {} (HelloOk.max_frame_bytes)",
                     std::max(message.header.size(), message.bodies.size()),
                     options_.limits.max_frame_bytes));
+  }
+  if (!fields_within(message.header.view(), options_.max_frame_fields)) {
+    return reject_frame(session, message.peer,
+                        fmt::format("frame 1 is malformed or has more than {} fields; send smaller "
+                                    "batches or raise the router's memory_limit",
+                                    options_.max_frame_fields));
   }
   if (!frame_.ParseFromArray(message.header.data(), static_cast<int>(message.header.size()))) {
     return reject_frame(session, message.peer, "frame 1 is not a ClientFrame");
@@ -188,6 +200,7 @@ void ClientServer::on_hello(const WireMessage& message, const v1::LinkHeader& li
   Link session_link(link.epoch(), heartbeat, time_.now);
   session_link.on_frame(link.epoch(), 1, time_.now);
   PublishLedger::Options ledger = paths_.publish.ledger_options(identity);
+  if (hello.accepts_window()) ledger.window_bytes = kInitialWindowBytes / (sessions_.size() + 1);
   Session& session = sessions_.add(std::make_unique<Session>(
       std::move(identity), session_link, std::move(ledger), output_, time_, ended_));
   // Open the session only when the router's catalog is as new as the version the client last saw.
@@ -268,6 +281,7 @@ void ClientServer::open(Session& session, const std::string& user) {
   ok.set_max_frame_bytes(options_.limits.max_frame_bytes);
   ok.set_max_message_bytes(options_.limits.max_message_bytes);
   ok.set_publish_credit(session.ledger()->granted_bytes());
+  ok.set_publish_window(session.ledger()->options().window_bytes);
   ok.set_max_unconfirmed(options_.limits.max_unconfirmed);
   ok.set_cluster(options_.cluster);
   ok.set_router_id(options_.router_id);
@@ -335,6 +349,9 @@ void ClientServer::destroy_session(SessionId id) {
   paths_.authenticator.cancel(id);
   paths_.publish.flush(*session);
   session->send_close();
+  if (!draining_ && output_.unsent_bytes(session->identity().peer) > kMaxAbandonedBytes) {
+    output_.disconnect(session->identity().peer);
+  }
   paths_.publish.end_session(*session);
   paths_.delivery.end_session(*session);
   paths_.request.end_session(*session);

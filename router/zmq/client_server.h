@@ -27,6 +27,7 @@ class ClientServer {
  public:
   struct Options {
     LimitsConfig limits;
+    std::uint64_t max_frame_fields = 1 << 20;
     Duration heartbeat = std::chrono::seconds(10);
     /// How long a connecting client waits for this router to catch up to the newest catalog version
     /// that the client has seen.

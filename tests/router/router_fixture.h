@@ -41,7 +41,11 @@ class FakeClients final : public ClientOutput {
     return true;
   }
 
+  std::uint64_t unsent_bytes(std::string_view peer) override { return unsent[std::string(peer)]; }
+  void disconnect(std::string_view peer) override { disconnected.emplace(peer); }
+
   std::set<std::string> disconnected;
+  std::map<std::string, std::uint64_t> unsent;
   std::map<std::string, std::deque<Sent>> frames;
 };
 
@@ -159,10 +163,11 @@ class RouterFixture : public ::testing::Test {
     return result;
   }
 
-  void start(const LimitsConfig& limits) {
+  void start(const LimitsConfig& limits, std::uint64_t memory_limit = 512 << 20) {
     router.reset();
     config = make_config();
     config.limits = limits;
+    config.routers[0].memory_limit = memory_limit;
     clients = FakeClients();
     n1 = FakeNode();
     n2 = FakeNode();

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <cstdint>
+
+namespace segue::router {
+
+/// Divides a router's memory limit among the things that clients can grow. The shares overlap,
+/// because MemoryGovernor takes from the sessions whatever the rest of the process uses.
+struct MemoryShares {
+  std::uint64_t limit = 0;
+
+  /// The most and the least that all sessions together may hold in publishes, output and consumers.
+  std::uint64_t max_session_bytes() const { return limit / 2; }
+  std::uint64_t min_session_bytes() const { return limit / 8; }
+  /// The size below which the whole process is kept. The remainder absorbs bursts.
+  std::uint64_t process_bytes() const { return limit - limit / 8; }
+  /// The nodes' budget for deliveries in flight, of which they use about half.
+  std::uint64_t delivery_bytes() const { return limit / 2; }
+  /// The memory for all pending requests.
+  std::uint64_t request_bytes() const { return limit / 8; }
+  /// The memory for routing and splitting one batch.
+  std::uint64_t fan_out_bytes() const { return limit / 4; }
+  /// The Protobuf fields in one frame. A parsed field takes up to about 100 bytes.
+  std::uint64_t frame_fields() const { return limit / 512; }
+  /// The number of sessions. An idle connection takes about 28 KiB.
+  std::uint64_t sessions() const { return limit / (48 << 10); }
+};
+
+}  // namespace segue::router

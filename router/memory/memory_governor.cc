@@ -1,0 +1,75 @@
+#include "router/memory/memory_governor.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <bit>
+
+namespace segue::router {
+
+namespace {
+
+std::uint64_t left_after(std::uint64_t total, std::uint64_t used) {
+  return total - std::min(total, used);
+}
+
+// Tells the client how much credit it may use to fill `memory_bytes`. Windows are powers of two, so
+// that they rarely change.
+void send_window(Session& session, std::uint64_t memory_bytes) {
+  PublishLedger& ledger = *session.ledger();
+  const std::uint64_t current = ledger.options().window_bytes;
+  const std::uint64_t window = std::clamp<std::uint64_t>(
+      std::bit_floor(memory_bytes / ledger.amplification()), 1, ledger.options().credit_bytes);
+  if (current == 0 || current == window) return;
+  ledger.set_window(window);
+  v1::RouterFrame frame;
+  frame.mutable_credit()->set_window_bytes(window);
+  session.send(frame);
+}
+
+}  // namespace
+
+void MemoryGovernor::review() {
+  input_bytes_ = 0;
+  holders_.clear();
+  std::uint64_t held = 0;
+  std::vector<Session*> publishers;
+  sessions_.for_each([&](Session& session) {
+    if (!session.open() || session.ended()) return;
+    PublishLedger& ledger = *session.ledger();
+    if (std::exchange(ledger.active, false) || ledger.unconfirmed() > 0)
+      publishers.push_back(&session);
+    const std::uint64_t bytes = ledger.held_bytes() + deliveries_.held_bytes(session) +
+                                output_.unsent_bytes(session.identity().peer);
+    if (bytes > 0) holders_.emplace_back(bytes, &session);
+    held += bytes;
+  });
+  if (const auto measured = std::exchange(measured_, std::nullopt)) {
+    budget_ = std::clamp(left_after(shares_.process_bytes(), left_after(*measured, held)),
+                         shares_.min_session_bytes(), shares_.max_session_bytes());
+  }
+  if (held > budget_) shed(held - budget_);
+  // Windows close well before sessions are shed, and leave a share for the next publisher.
+  const std::uint64_t share = left_after(budget_ - budget_ / 4, held) / (publishers.size() + 1);
+  for (Session* session : publishers) send_window(*session, share);
+}
+
+void MemoryGovernor::shed(std::uint64_t excess) {
+  std::sort(holders_.begin(), holders_.end(),
+            [](const auto& a, const auto& b) { return a.first > b.first; });
+  for (const auto& [bytes, session] : holders_) {
+    log_.warn("session_shed", {{"client", session->identity().client_name},
+                               {"user", session->user()},
+                               {"bytes", bytes},
+                               {"memory_limit", shares_.limit}});
+    session->close(
+        Code::kResourceError,
+        fmt::format("the router is short of memory and this session holds the most ({} bytes); "
+                    "keep fewer messages in flight or raise the router's memory_limit",
+                    bytes));
+    if (bytes >= excess) return;
+    excess -= bytes;
+  }
+}
+
+}  // namespace segue::router

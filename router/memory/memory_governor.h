@@ -1,0 +1,53 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "common/process/logging.h"
+#include "router/base/memory_shares.h"
+#include "router/delivery/delivery_path.h"
+#include "router/session/client_output.h"
+#include "router/session/session_table.h"
+
+namespace segue::router {
+
+/// Keeps the memory that sessions hold within what the rest of the process leaves free.
+///
+/// Publishers are slowed down first, by shrinking their windows. If the budget is exceeded anyway,
+/// the sessions that hold the most are closed. Not thread-safe.
+class MemoryGovernor {
+ public:
+  MemoryGovernor(MemoryShares shares, SessionTable& sessions, const DeliveryPath& deliveries,
+                 ClientOutput& output, Logger& log)
+      : shares_(shares), sessions_(sessions), deliveries_(deliveries), output_(output), log_(log) {}
+
+  /// Records the measured memory use of the whole process.
+  void on_measured(std::uint64_t bytes) { measured_ = bytes; }
+  /// Counts bytes received from a client or node, and calls review() early under heavy traffic.
+  void on_input(std::uint64_t bytes) {
+    input_bytes_ += bytes;
+    if (input_bytes_ > shares_.limit / 16) review();
+  }
+  /// Adjusts the publish windows and enforces the budget. Call it on every tick.
+  void review();
+  /// Returns true if so little is left for sessions that the catalog must not grow.
+  bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
+
+ private:
+  /// Closes the largest sessions until they have released `excess` bytes.
+  void shed(std::uint64_t excess);
+
+  const MemoryShares shares_;
+  SessionTable& sessions_;
+  const DeliveryPath& deliveries_;
+  ClientOutput& output_;
+  Logger& log_;
+  std::uint64_t budget_ = shares_.max_session_bytes();
+  std::optional<std::uint64_t> measured_;
+  std::uint64_t input_bytes_ = 0;
+  std::vector<std::pair<std::uint64_t, Session*>> holders_;  // valid only during review()
+};
+
+}  // namespace segue::router

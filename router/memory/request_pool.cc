@@ -1,0 +1,27 @@
+#include "router/memory/request_pool.h"
+
+#include <algorithm>
+
+namespace segue::router {
+
+RequestPool::Reservation RequestPool::reserve(SessionId session, const v1::Request& request) {
+  constexpr std::uint64_t kBookkeepingBytes = 1 << 10;
+  constexpr std::uint64_t kSmallBytes = 16 << 10;
+  // Measuring uses reflection, so skip it for short requests.
+  std::uint64_t bytes =
+      kBookkeepingBytes + (request.ByteSizeLong() > 128 ? request.SpaceUsedLong() : 0);
+  const auto found = held_.find(session);
+  const std::uint64_t own = found == held_.end() ? 0 : found->second;
+  if ((own > 0 || bytes > kSmallBytes) && own + total_ + bytes > limit_) return nullptr;
+  // Browsing consumes nothing, so a client could ask for the same large reply any number of times.
+  if (request.has_browse())
+    bytes += std::clamp<std::uint64_t>(request.browse().max_bytes(), 1 << 20, 8 << 20);
+  held_[session] += bytes;
+  total_ += bytes;
+  return Reservation(this, [this, session, bytes](void*) {
+    total_ -= bytes;
+    if ((held_[session] -= bytes) == 0) held_.erase(session);
+  });
+}
+
+}  // namespace segue::router

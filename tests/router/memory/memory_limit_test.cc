@@ -1,0 +1,144 @@
+#include <gtest/gtest.h>
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "tests/router/router_fixture.h"
+
+namespace segue::router {
+namespace {
+
+/// A router with a tiny memory limit, and two clients.
+class RouterMemoryTest : public RouterFixture {
+ protected:
+  static constexpr std::uint64_t kLimit = 1 << 20;
+
+  void SetUp() override {
+    start({}, kLimit);
+    begin();
+    create_queue("a", 0);
+    greedy.emplace(*router, clients, "greedy").open();
+    modest.emplace(*router, clients, "modest").open();
+  }
+  void bind_many_queues() {
+    for (std::uint32_t i = 0; i < 100; ++i) {
+      create_queue(std::to_string(i), i % kShards);
+      create_binding("amq.fanout", std::to_string(i), "");
+    }
+  }
+  static v1::Request declare_with(std::size_t argument_bytes) {
+    v1::Request request;
+    (*request.mutable_queue_declare()->mutable_arguments())["x"].set_bytes_value(
+        std::string(argument_bytes, 'x'));
+    return request;
+  }
+
+  std::optional<TestClient> greedy;
+  std::optional<TestClient> modest;
+};
+
+TEST_F(RouterMemoryTest, ClosesOnlyTheSessionThatHoldsTheMost) {
+  greedy->publish_to("a", 1, 1, std::string(kLimit / 3, 'x'));
+  advance({});
+  EXPECT_TRUE(greedy->quiet());
+  modest->publish_to("a", 1, 1, std::string(kLimit / 4, 'x'));
+  advance({});
+  EXPECT_EQ(greedy->next_close(), number(Code::kResourceError));
+  EXPECT_TRUE(modest->quiet());
+}
+
+TEST_F(RouterMemoryTest, DisconnectsAClientToFreeItsUnreadOutput) {
+  clients.unsent["greedy"] = 2 * kLimit;
+  advance({});
+  EXPECT_TRUE(clients.disconnected.contains("greedy"));
+  EXPECT_EQ(router->session_count(), 1u);
+}
+
+TEST_F(RouterMemoryTest, CountsConsumers) {
+  v1::Request request;
+  request.mutable_consume()->set_queue("a");
+  for (std::uint64_t id = 1; id <= 1000; ++id) {
+    request.mutable_consume()->set_consumer(id);
+    greedy->request(id, request);
+    v1::NodeFrame frame;
+    v1::ConsumerEvent& event = *frame.mutable_consumer_events()->add_events();
+    event.set_consumer(id);
+    event.mutable_subscribed();
+    from_node("n1", frame);
+  }
+  advance({});
+  EXPECT_EQ(router->session_count(), 1u);
+}
+
+TEST_F(RouterMemoryTest, WindowShrinksAndRecovers) {
+  TestClient producer(*router, clients, "producer");
+  v1::ClientFrame hello;
+  hello.mutable_hello()->set_protocol_version(1);
+  hello.mutable_hello()->set_accepts_window(true);
+  producer.send(hello);
+  EXPECT_GT(producer.next().hello_ok().publish_window(), 0u);
+  greedy->publish_to("a", 1, 1, std::string(kLimit * 2 / 5, 'x'));
+  producer.publish_to("a", 1, 1, std::string(1000, 'x'));
+  advance({});
+  EXPECT_EQ(producer.next().credit().window_bytes(), 1u);
+  confirm("n1", n1.publishes().at(0).publish.batch_id());
+  advance({});
+  EXPECT_EQ(producer.next().credit().window_bytes(), kLimit / 8);
+}
+
+TEST_F(RouterMemoryTest, StopsCatalogGrowthWhileTheProcessIsFull) {
+  for (const std::uint64_t used : {kLimit, kLimit / 2}) {
+    router->on_memory_measured(used, used);
+    advance({});
+    modest->request(1, declare_with(1));
+    EXPECT_EQ(n1.catalog_requests().at(0).operation().memory_shortage().empty(), used < kLimit);
+  }
+}
+
+TEST_F(RouterMemoryTest, RefusesAFrameOfManyTinyFieldsButNotOneLargeField) {
+  v1::Request request;
+  v1::FieldValue& value = (*request.mutable_queue_declare()->mutable_arguments())["x"];
+  for (int i = 0; i < 5000; ++i) value.mutable_array_value()->add_values();
+  greedy->request(1, request);
+  EXPECT_EQ(greedy->next_close(), number(Code::kFrameError));
+  modest->request(1, declare_with(20'000));
+  EXPECT_TRUE(modest->quiet());
+}
+
+TEST_F(RouterMemoryTest, PendingRequestsLeaveRoomForOtherSessions) {
+  for (std::uint64_t id = 1; id <= 10; ++id) greedy->request(id, declare_with(10'000));
+  EXPECT_EQ(greedy->next_reply().error().code(), number(Code::kResourceError));
+  for (std::uint64_t id = 1; id <= 10; ++id) modest->request(id, declare_with(1));
+  EXPECT_TRUE(modest->quiet());
+}
+
+TEST_F(RouterMemoryTest, RejectsABatchWhoseFanOutDoesNotFit) {
+  bind_many_queues();
+  std::vector<TestClient::Message> messages;
+  messages.reserve(501);
+  for (int i = 0; i < 500; ++i) messages.push_back({"amq.fanout", std::to_string(i)});
+  modest->publish(1, messages);
+  EXPECT_TRUE(modest->quiet());
+  // With different targets, every message must be listed for every queue.
+  messages.push_back({"", "a"});
+  greedy->publish(1, messages);
+  const v1::Confirm result = greedy->next_confirm();
+  ASSERT_EQ(result.rejected_size(), 1);
+  EXPECT_EQ(result.rejected(0).seqs().last(), 501u);
+  EXPECT_EQ(result.rejected(0).error().code(), number(Code::kResourceError));
+}
+
+TEST_F(RouterMemoryTest, ARejectionNamesOnlyTheFirstQueues) {
+  bind_many_queues();
+  down("n2");
+  up("n2", "the disk is full", true);
+  modest->publish(1, {{"amq.fanout", ""}});
+  for (const auto& sent : n1.publishes()) confirm("n1", sent.publish.batch_id());
+  const v1::Confirm result = modest->next_confirm();
+  ASSERT_EQ(result.rejected_size(), 1);
+  EXPECT_LE(result.rejected(0).queues_size(), 16);
+}
+
+}  // namespace
+}  // namespace segue::router
