@@ -293,6 +293,7 @@ void Router::end_iteration() {
   // No event would wake the loop for that output, so repeat until no further node goes down.
   do {
     components_->node_went_down = false;
+    components_->lists.end_iteration();
     components_->publish.end_iteration();
     components_->server.end_iteration();
     components_->nodes.flush(components_->catalog.state().position().history);

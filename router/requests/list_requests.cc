@@ -67,13 +67,24 @@ bool ListRequests::shows_queue(const RequestContext& context, const std::string&
   return queue.is_ok() && queue.value()->exclusive();
 }
 
+void ListRequests::run_next(Backlog& backlog) {
+  auto next = backlog.steps.upper_bound(backlog.last_served);
+  if (next == backlog.steps.end()) next = backlog.steps.begin();
+  backlog.last_served = next->first;
+  const auto step = backlog.steps.extract(next);
+  if (sessions_.contains(step.key())) step.mapped()();
+}
+
 void ListRequests::on_tick() {
-  std::erase_if(searches_, [&](const auto& search) { return !sessions_.contains(search.first); });
-  for (int step = 0; step < kSearchStepsPerTick && !searches_.empty(); ++step) {
-    auto next = searches_.upper_bound(last_searcher_);
-    if (next == searches_.end()) next = searches_.begin();
-    last_searcher_ = next->first;
-    searches_.extract(next).mapped()();
+  const auto abandoned = [&](const auto& step) { return !sessions_.contains(step.first); };
+  std::erase_if(searches_.steps, abandoned);
+  std::erase_if(waiting_.steps, abandoned);
+  for (int i = 0; i < kSearchStepsPerTick && !searches_.steps.empty(); ++i) run_next(searches_);
+}
+
+void ListRequests::end_iteration() {
+  for (std::size_t i = running_; i < kMaxConcurrentPages && !waiting_.steps.empty(); ++i) {
+    run_next(waiting_);
   }
 }
 
@@ -88,6 +99,12 @@ void ListRequests::queues(const RequestContext& context, const v1::ListQueues& r
 
 void ListRequests::search_queues(const RequestContext& context, const v1::ListQueues& request,
                                  const std::string& position) {
+  if (!request.names_only() && running_ == kMaxConcurrentPages) {
+    waiting_.steps.emplace(context.session(), [this, context, request, position] {
+      search_queues(context, request, position);
+    });
+    return;
+  }
   const auto found = lookup_.catalog().state().list_queues(context.vhost(), position, kSearchStep);
   auto page = std::make_shared<PendingPage>(PendingPage{context, {}, 0});
   const auto shown = [&](const v1::QueueDefinition& queue) {
@@ -97,9 +114,10 @@ void ListRequests::search_queues(const RequestContext& context, const v1::ListQu
     return (*page->list.add_queues() = lookup_.describe(queue)).ByteSizeLong();
   }));
   if (page->list.more() && page->list.queues().empty()) {
-    searches_.emplace(context.session(), [this, context, request, last = found.back()->name()] {
-      search_queues(context, request, last);
-    });
+    searches_.steps.emplace(context.session(),
+                            [this, context, request, last = found.back()->name()] {
+                              search_queues(context, request, last);
+                            });
     return;
   }
   if (request.names_only() || page->list.queues().empty()) {
@@ -107,11 +125,7 @@ void ListRequests::search_queues(const RequestContext& context, const v1::ListQu
     *reply.mutable_list_queues_ok() = std::move(page->list);
     return context.reply(std::move(reply));
   }
-  if (running_ < kMaxConcurrentPages) {
-    fetch_counts(page);
-  } else {
-    waiting_.push_back(page);
-  }
+  fetch_counts(page);
 }
 
 void ListRequests::fetch_counts(const std::shared_ptr<PendingPage>& page) {
@@ -122,10 +136,6 @@ void ListRequests::fetch_counts(const std::shared_ptr<PendingPage>& page) {
   for (int i = 0; i < page->list.queues_size(); ++i) {
     const QueueId id(page->list.queues(i).id());
     const v1::QueueDefinition* queue = lookup_.catalog().state().find_queue(id);
-    if (queue == nullptr) {  // deleted while the list request was pending
-      finish_one(page);
-      continue;
-    }
     v1::QueueRequest query;
     query.set_queue_id(id.value);
     query.mutable_status();
@@ -147,11 +157,6 @@ void ListRequests::finish_one(const std::shared_ptr<PendingPage>& page) {
   v1::Reply reply;
   *reply.mutable_list_queues_ok() = std::move(page->list);
   page->context.reply(std::move(reply));
-  if (running_ < kMaxConcurrentPages && !waiting_.empty()) {
-    const std::shared_ptr<PendingPage> next = waiting_.front();
-    waiting_.pop_front();
-    fetch_counts(next);
-  }
 }
 
 void ListRequests::exchanges(const RequestContext& context, const v1::ListExchanges& request) {
@@ -176,7 +181,7 @@ void ListRequests::exchanges(const RequestContext& context, const v1::ListExchan
   if (!list.more() || !list.exchanges().empty()) return context.reply(std::move(reply));
   v1::ListExchanges rest = request;
   rest.set_after(found.back()->name());
-  searches_.emplace(context.session(), [this, context, rest] { exchanges(context, rest); });
+  searches_.steps.emplace(context.session(), [this, context, rest] { exchanges(context, rest); });
 }
 
 void ListRequests::bindings(const RequestContext& context, const v1::ListBindings& request) {
@@ -205,7 +210,7 @@ void ListRequests::bindings(const RequestContext& context, const v1::ListBinding
   if (!list.more() || !list.bindings().empty()) return context.reply(std::move(reply));
   v1::ListBindings rest = request;
   rest.set_after_number(found.back()->number());
-  searches_.emplace(context.session(), [this, context, rest] { bindings(context, rest); });
+  searches_.steps.emplace(context.session(), [this, context, rest] { bindings(context, rest); });
 }
 
 void ListRequests::policies(const RequestContext& context, const v1::ListPolicies& request) {
@@ -240,7 +245,7 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
   if (list->more() && names.empty()) {
     v1::ListVhosts rest = request;
     rest.set_after(found.back()->name());
-    searches_.emplace(context.session(), [this, context, rest] { vhosts(context, rest); });
+    searches_.steps.emplace(context.session(), [this, context, rest] { vhosts(context, rest); });
     return;
   }
   usage_.measure(names, [list, context](const std::vector<std::uint64_t>& bytes) {

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -37,6 +36,8 @@ class ListRequests {
   void users(const RequestContext& context, const v1::ListUsers& request);
   /// Continues some of the unfinished searches, round-robin by session.
   void on_tick();
+  /// Starts waiting queue listings in place of those that have finished, round-robin by session.
+  void end_iteration();
 
  private:
   /// A page of queues that is waiting for message counts from the nodes.
@@ -46,6 +47,15 @@ class ListRequests {
     std::size_t pending = 0;
   };
 
+  /// Postponed requests. They hold no results, so their RequestPool reservations cover their
+  /// memory.
+  struct Backlog {
+    std::multimap<SessionId, std::function<void()>> steps;
+    SessionId last_served;
+  };
+
+  /// Runs the oldest step of the next session. Requires that `backlog` is not empty.
+  void run_next(Backlog& backlog);
   /// Requires that the request's session still exists.
   Visibility visibility(const RequestContext& context) const;
   bool shows_queue(const RequestContext& context, const std::string& name) const;
@@ -59,10 +69,9 @@ class ListRequests {
   NodeRequests& nodes_;
   VhostUsage& usage_;
   SessionTable& sessions_;
-  std::multimap<SessionId, std::function<void()>> searches_;
-  SessionId last_searcher_;
+  Backlog searches_;
+  Backlog waiting_;  // for one of the running pages to finish
   std::size_t running_ = 0;
-  std::deque<std::shared_ptr<PendingPage>> waiting_;
 };
 
 }  // namespace segue::router

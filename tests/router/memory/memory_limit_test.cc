@@ -113,6 +113,24 @@ TEST_F(RouterMemoryTest, PendingRequestsLeaveRoomForOtherSessions) {
   EXPECT_TRUE(modest->quiet());
 }
 
+TEST_F(RouterMemoryTest, PostponedListRequestsCountUntilTheirSessionEnds) {
+  for (int i = 0; i < 1100; ++i) create_binding("amq.direct", "a", std::to_string(i));
+  v1::Request request;
+  request.mutable_list_bindings()->set_queue("a");
+  request.mutable_list_bindings()->set_exchange(std::string(kLimit / 12, 'x'));
+  greedy->request(1, request);
+  EXPECT_TRUE(greedy->quiet());
+  greedy->request(2, request);
+  EXPECT_EQ(greedy->next_reply().error().code(), number(Code::kResourceError));
+  v1::ClientFrame close;
+  close.mutable_close();
+  greedy->send(close);
+  advance({});
+  modest->request(1, request);
+  advance({});
+  EXPECT_TRUE(modest->next_reply().has_list_bindings_ok());
+}
+
 TEST_F(RouterMemoryTest, RejectsABatchWhoseFanOutDoesNotFit) {
   bind_many_queues();
   std::vector<TestClient::Message> messages;

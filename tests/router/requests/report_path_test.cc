@@ -68,6 +68,20 @@ TEST_F(RequestPathTest, LimitsConcurrentQueueListings) {
   EXPECT_EQ(router->retained_count(), 0u);
 }
 
+TEST_F(RequestPathTest, WaitingQueueListingsTakeTurnsBySession) {
+  down("n2");
+  v1::Request request;
+  request.mutable_list_queues();
+  for (std::uint64_t id = 1; id <= 100; ++id) client->request(id, request);
+  TestClient other(*router, clients, "other");
+  other.open();
+  other.request(1, request);
+  for (int round = 0; round < 2; ++round) {
+    for (const v1::QueueRequest& query : n1.requests()) counts("n1", query, 1, 0);
+  }
+  EXPECT_EQ(other.next_reply().list_queues_ok().queues_size(), 2);
+}
+
 TEST_F(RequestPathTest, ListsExchangesAndBindings) {
   create_exchange("e", "topic");
   create_binding("e", "a", "x");
