@@ -1,8 +1,9 @@
 #include "router/router_process.h"
-#include "router/base/memory_shares.h"
 
 #include <algorithm>
 #include <functional>
+
+#include "router/base/memory_shares.h"
 
 namespace segue::router {
 
@@ -133,6 +134,9 @@ bool RouterProcess::run_iteration() {
   worker_.poll();
   if (now >= next_tick_) {
     next_tick_ = now + kTick;
+    if (const auto live = gauge_.poll(now)) {
+      router_.on_memory_measured(*live, gauge_.resident_bytes());
+    }
     router_.on_tick();
     memory_.on_tick(now, kSessionBytes * router_.session_count());
   }

@@ -11,6 +11,7 @@
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
+#include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
 #include "router/background_worker.h"
 #include "router/node_connection.h"
@@ -58,6 +59,7 @@ class RouterProcess final : private ClientOutput {
   std::vector<std::unique_ptr<NodeConnection>> nodes_;
   TimePoint next_tick_{};
   MemoryTrim memory_;
+  MemoryGauge gauge_{self_.memory_limit, clock_};
 };
 
 }  // namespace segue::router
