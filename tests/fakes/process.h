@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <poll.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -56,8 +57,8 @@ class TempDir {
 /// A child process whose output is captured. Not thread-safe.
 ///
 /// The child gets SIGKILL when this object is destroyed or the creating thread exits. A sanitizer
-/// report on its stderr fails the test. Output is read only during calls on this object, so a child
-/// can block on a full pipe between calls.
+/// report on its stderr fails the test. Stderr goes to an in-memory file, so logging never blocks.
+/// Stdout is a pipe that is read only during calls on this object.
 class Process {
  public:
   using Milliseconds = std::chrono::milliseconds;
@@ -67,23 +68,19 @@ class Process {
   explicit Process(const std::string& program, const std::vector<std::string>& arguments = {},
                    const std::vector<std::string>& environment = {}) {
     int out[2];
-    int err[2];
     int in[2];
-    if (pipe2(out, O_CLOEXEC) != 0 || pipe2(err, O_CLOEXEC) != 0 || pipe2(in, O_CLOEXEC) != 0) {
-      std::perror("pipe2");
+    stderr_.fd = memfd_create("stderr", MFD_CLOEXEC);
+    if (pipe2(out, O_CLOEXEC) != 0 || fcntl(stderr_.fd, F_SETFL, O_APPEND) != 0 ||
+        pipe2(in, O_CLOEXEC) != 0) {
+      std::perror("cannot capture the output of a process");
       std::abort();
     }
-    // A server stalls when its log pipe is full. The default of 64 KiB holds only about 20 seconds
-    // of rate-limited warnings.
-    fcntl(err[0], F_SETPIPE_SZ, 1 << 20);
     pid_ = fork();
-    if (pid_ == 0) exec(program, arguments, environment, in[0], out[1], err[1]);
+    if (pid_ == 0) exec(program, arguments, environment, in[0], out[1], stderr_.fd);
     close(in[0]);
     close(out[1]);
-    close(err[1]);
     input_ = in[1];
     stdout_.fd = out[0];
-    stderr_.fd = err[0];
   }
   ~Process() {
     if (running()) {
@@ -93,7 +90,7 @@ class Process {
     expect_no_sanitizer_report();
     close_input();
     if (stdout_.fd >= 0) close(stdout_.fd);
-    if (stderr_.fd >= 0) close(stderr_.fd);
+    close(stderr_.fd);
   }
   Process(const Process&) = delete;
   Process& operator=(const Process&) = delete;
@@ -131,8 +128,8 @@ class Process {
         return exit_;
       }
       if (std::chrono::steady_clock::now() >= deadline) return std::nullopt;
-      // Closed pipes mean that the process is about to exit.
-      read_some(Milliseconds(stdout_.fd < 0 && stderr_.fd < 0 ? 1 : 10));
+      // A closed pipe means that the process is about to exit.
+      read_some(Milliseconds(stdout_.fd < 0 ? 1 : 10));
     }
   }
 
@@ -151,12 +148,7 @@ class Process {
     return stdout_.text;
   }
   const std::string& stderr_text() {
-    // One read may leave part of the log in the pipe.
-    std::size_t before = 0;
-    do {
-      before = stderr_.text.size();
-      read_some(Milliseconds(0));
-    } while (stderr_.text.size() > before);
+    read_some(Milliseconds(0));
     return stderr_.text;
   }
 
@@ -232,29 +224,26 @@ class Process {
         return true;
       }
       if (ended || std::chrono::steady_clock::now() >= deadline) return false;
-      if (!read_some(Milliseconds(50))) ended = wait(Milliseconds(0)).has_value();
+      if (!read_some(Milliseconds(5))) ended = wait(Milliseconds(0)).has_value();
     }
   }
 
-  /// Reads available output, waiting up to `timeout`. Returns true if it read any bytes.
+  /// Reads both streams, waiting up to `timeout` for stdout. Returns true if it read any bytes.
   bool read_some(Milliseconds timeout) {
-    pollfd fds[2] = {{stdout_.fd, POLLIN, 0}, {stderr_.fd, POLLIN, 0}};
-    if (poll(fds, 2, static_cast<int>(timeout.count())) <= 0) return false;
-    bool received = false;
-    for (int i = 0; i < 2; ++i) {
-      if (fds[i].revents == 0) continue;
-      Output& output = i == 0 ? stdout_ : stderr_;
-      char buffer[65536];
-      const ssize_t count = read(output.fd, buffer, sizeof buffer);
-      if (count > 0) {
-        output.text.append(buffer, static_cast<std::size_t>(count));
-        received = true;
-      } else if (count == 0) {
-        close(output.fd);
-        output.fd = -1;  // poll() ignores negative descriptors
-      }
+    const std::size_t before = stdout_.text.size() + stderr_.text.size();
+    char buffer[65536];
+    pollfd readable{stdout_.fd, POLLIN, 0};
+    if (poll(&readable, 1, static_cast<int>(timeout.count())) > 0) {
+      const ssize_t count = read(stdout_.fd, buffer, sizeof buffer);
+      if (count > 0) stdout_.text.append(buffer, static_cast<std::size_t>(count));
+      if (count == 0) close(std::exchange(stdout_.fd, -1));  // poll() ignores negative descriptors
     }
-    return received;
+    for (;;) {
+      const ssize_t count =
+          pread(stderr_.fd, buffer, sizeof buffer, static_cast<off_t>(stderr_.text.size()));
+      if (count <= 0) return stdout_.text.size() + stderr_.text.size() > before;
+      stderr_.text.append(buffer, static_cast<std::size_t>(count));
+    }
   }
 
   pid_t pid_ = -1;

@@ -315,7 +315,6 @@ TEST_F(DeadLetters, Line28ArriveExactlyOnceAcrossNodeCrashes) {
     }
     cluster().start(node);
     publish_some(target);
-    // check() also drains the router's log output. Otherwise the pipe would fill in a long run.
     ASSERT_TRUE(cluster().check().empty()) << cluster().logs();
     ASSERT_TRUE(connection().publisher().wait_for_confirms(kLong)) << cluster().logs();
   }
