@@ -1,14 +1,18 @@
 #include "common/process/logging.h"
 
 #include <spdlog/details/log_msg.h>
+#include <spdlog/details/null_mutex.h>
 #include <spdlog/pattern_formatter.h>
+#include <spdlog/sinks/base_sink.h>
 #include <spdlog/sinks/basic_file_sink.h>
-#include <spdlog/sinks/stdout_sinks.h>
+#include <unistd.h>
 
 #include <fmt/core.h>
 #include <array>
 #include <map>
 #include <utility>
+
+#include "common/process/log_output.h"
 
 namespace segue {
 namespace {
@@ -21,6 +25,29 @@ class NullLogSink final : public LogSink {
   void write(const LogEvent&) override {}
 };
 
+std::string format_log_line(const LogEvent& event, LogFormat format) {
+  return format == LogFormat::kJson ? format_json(event) : format_text(event);
+}
+
+/// Replaces spdlog's own sink for standard error, which blocks while a pipe is full.
+class StandardErrorSink final : public spdlog::sinks::base_sink<spdlog::details::null_mutex> {
+ public:
+  explicit StandardErrorSink(LogFormat format)
+      : output_(STDERR_FILENO, [format](std::uint64_t count) {
+          const std::array<LogField, 1> fields = {LogField{"lines", count}};
+          const LogEvent loss{LogLevel::kWarn, SystemClock().wall_ms(), "log_lines_lost", fields};
+          return format_log_line(loss, format) + '\n';
+        }) {}
+
+ private:
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    output_.write(std::string(message.payload.data(), message.payload.size()) + '\n');
+  }
+  void flush_() override {}
+
+  LogOutput output_;
+};
+
 /// Adapts a single-threaded spdlog sink. The Logger's mutex protects it.
 class SpdlogSink final : public LogSink {
  public:
@@ -30,7 +57,7 @@ class SpdlogSink final : public LogSink {
   }
 
   void write(const LogEvent& event) override {
-    const std::string line = format_ == LogFormat::kJson ? format_json(event) : format_text(event);
+    const std::string line = format_log_line(event, format_);
     try {
       sink_->log(spdlog::details::log_msg({}, spdlog::level::info, line));
       sink_->flush();
@@ -157,7 +184,7 @@ std::unique_ptr<LogSink> null_log_sink() {
 }
 
 std::unique_ptr<LogSink> stderr_log_sink(LogFormat format) {
-  return std::make_unique<SpdlogSink>(std::make_unique<spdlog::sinks::stderr_sink_st>(), format);
+  return std::make_unique<SpdlogSink>(std::make_unique<StandardErrorSink>(format), format);
 }
 
 Result<std::unique_ptr<LogSink>> file_log_sink(const std::string& path, LogFormat format) {

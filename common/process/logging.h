@@ -143,7 +143,7 @@ class Logger {
 
 /// Returns a sink that discards all events.
 std::unique_ptr<LogSink> null_log_sink();
-/// Returns an unbuffered sink that writes to standard error.
+/// Returns a sink that writes to standard error without waiting for its reader. See LogOutput.
 std::unique_ptr<LogSink> stderr_log_sink(LogFormat format);
 /// Returns a sink that appends to `path`, or IO_ERROR if the file cannot be opened.
 Result<std::unique_ptr<LogSink>> file_log_sink(const std::string& path, LogFormat format);
