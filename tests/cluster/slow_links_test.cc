@@ -126,5 +126,25 @@ TEST_F(SlowLinks, AutomaticDeletionsAreLogged) {
   EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("exchange_auto_deleted exchange=fan"));
 }
 
+TEST_F(SlowLinks, AnUnreadLogDoesNotStallAServer) {
+  cluster_.start("n1");
+  Process router("/bin/sh", {"-c", R"(exec "$0" --config "$1" --id r1 2>&1)",
+                             std::string(SEGUE_BIN_DIR) + "/segue-router", cluster_.config()});
+  ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+  client::Connection connection = cluster_.connect();
+  client::QueueOptions exclusive;
+  exclusive.exclusive = true;
+  // The lines that log the deletion of these queues exceed the 64 KiB of a pipe.
+  constexpr int kQueues = 250;
+  for (int i = 0; i < kQueues; ++i) {
+    ASSERT_TRUE(
+        connection.admin().declare_queue(std::string(240, 'q') + std::to_string(i), exclusive));
+  }
+  ASSERT_TRUE(connection.close());
+  client::Connection other = cluster_.connect();
+  declare(other, "q", {});
+  for (int i = 0; i < kQueues; ++i) ASSERT_TRUE(router.wait_for_stdout("queue_auto_deleted"));
+}
+
 }  // namespace
 }  // namespace segue

@@ -154,12 +154,10 @@ class TestCluster {
     EXPECT_EQ(process.wait(), 128 + SIGKILL) << id << " had ended: " << process.stderr_text();
   }
   Process& process(const std::string& id) { return *processes_.at(id); }
-  /// Returns the ids of processes that exited unexpectedly. Also reads pending output, so that no
-  /// process blocks on a full pipe.
+  /// Returns the ids of processes that exited unexpectedly.
   std::vector<std::string> check() {
     std::vector<std::string> dead;
     for (auto& [id, process] : processes_) {
-      process->stderr_text();
       if (process->running() && process->wait(std::chrono::milliseconds(0))) dead.push_back(id);
     }
     return dead;
