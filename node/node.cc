@@ -275,6 +275,7 @@ NodeCatalog::Options Node::catalog_options() {
   options.node_id = self_.id;
   options.definitions = std::move(environment_.definitions);
   options.durable_end = catalog_start_.durable_end;
+  options.leader.node_id = self_.id;
   options.leader.cluster = config.cluster;
   options.leader.shard_count = config.shards;
   for (const NodeConfig& node : config.nodes) options.leader.node_ids.push_back(node.id);

@@ -29,6 +29,12 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
         Code::kFrameError,
         fmt::format("{} unexpected body bytes in a frame without publishes", bodies.size()));
   }
+  if (frame.catalog_epoch() !=
+      parts_.feed.state().epochs().at(CatalogIndex(frame.catalog_index()))) {
+    return Status(Code::kStaleEpoch,
+                  "the catalogs of the peer and this node have diverged: the leader was restored "
+                  "from an old copy (docs/how-to/recover-the-catalog.md)");
+  }
   switch (frame.body_case()) {
     case v1::PeerFrame::kPublishes:
       return on_publishes(peer, frame.publishes(), bodies);
@@ -52,8 +58,7 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       }
       return {};
     case v1::PeerFrame::kCatalogFollow:
-      on_follow(peer, CatalogPosition{frame.catalog_follow().history(),
-                                      CatalogIndex(frame.catalog_follow().after_index())});
+      on_follow(peer, frame.catalog_follow());
       return {};
     case v1::PeerFrame::kCatalogApplied:
       parts_.feed.on_applied(peer, CatalogIndex(frame.catalog_applied().index()));
@@ -91,13 +96,18 @@ Status PeerDispatch::on_publishes(PeerId peer, const v1::ShardPublishes& publish
   return {};
 }
 
-void PeerDispatch::on_follow(PeerId peer, const CatalogPosition& after) {
+void PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
+  const CatalogPosition after{follow.history(), CatalogIndex(follow.after_index()), follow.epoch()};
   // The leader sends only durable catalog entries. If another node has a newer catalog, the leader
   // must therefore have lost data. Skip this check for routers, because a router may remember
   // entries that every node has lost.
   const auto node = nodes_.find(peer);
   if (parts_.stale_detector != nullptr && node != nodes_.end()) {
-    parts_.stale_detector->on_follow(node->second, after, parts_.feed.position());
+    parts_.stale_detector->on_follow(node->second, after, parts_.feed.state(),
+                                     QueueId(follow.highest_queue_id()));
+    if (!follow.fetch_only() && parts_.stale_detector->stale_reason().empty()) {
+      parts_.leader->node_joined(node->second);
+    }
   }
   parts_.feed.follow(peer, after);
 }

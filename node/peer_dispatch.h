@@ -37,7 +37,7 @@ class PeerDispatch final : public PeerHandler {
  private:
   Status on_publishes(PeerId peer, const v1::ShardPublishes& publishes, const SharedBytes& bodies);
   void on_catalog_request(PeerId peer, const v1::CatalogRequest& request);
-  void on_follow(PeerId peer, const CatalogPosition& after);
+  void on_follow(PeerId peer, const v1::CatalogFollow& follow);
 
   Parts parts_;
   std::map<PeerId, std::string> nodes_;  // ids of the connected nodes

@@ -296,7 +296,7 @@ void Router::end_iteration() {
     components_->lists.end_iteration();
     components_->publish.end_iteration();
     components_->server.end_iteration();
-    components_->nodes.flush(components_->catalog.state().position().history);
+    components_->nodes.flush(components_->catalog.state());
   } while (components_->node_went_down);
 }
 
@@ -312,7 +312,7 @@ void Router::close_sessions() {
   update_time();
   components_->server.close_all(Code::kConnectionForced,
                                 "the router is shutting down; use another router or retry later");
-  components_->nodes.flush(components_->catalog.state().position().history);
+  components_->nodes.flush(components_->catalog.state());
 }
 
 std::size_t Router::session_count() const {

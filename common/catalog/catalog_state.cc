@@ -127,7 +127,9 @@ void CatalogState::add_predeclared(const std::string& vhost) {
 void CatalogState::clear() {
   cluster_.clear();
   history_ = 0;
+  epochs_ = {};
   shard_nodes_.clear();
+  awaited_nodes_.clear();
   exchanges_.clear();
   queues_.clear();
   queues_by_id_.clear();
@@ -144,6 +146,10 @@ void CatalogState::clear() {
   next_queue_id_ = 1;
   next_binding_number_ = 1;
   remove_vhost(std::string(kDefaultVhost));
+}
+
+bool CatalogState::contains(const CatalogPosition& other) const {
+  return other.index <= index_ && other.fits(position()) && other.epoch == epochs_.at(other.index);
 }
 
 bool CatalogState::apply(const v1::CatalogEntry& entry) {
@@ -177,6 +183,16 @@ void CatalogState::apply_change(const v1::CatalogChange& change) {
       if (change.shard_assigned().shard() < shard_nodes_.size()) {
         shard_nodes_[change.shard_assigned().shard()] = change.shard_assigned().node();
       }
+      break;
+    case v1::CatalogChange::kEpochStarted:
+      epochs_.add(change.epoch_started());
+      next_queue_id_ = std::max(next_queue_id_, change.epoch_started().first_queue_id());
+      break;
+    case v1::CatalogChange::kNodeAwaited:
+      awaited_nodes_.insert(change.node_awaited());
+      break;
+    case v1::CatalogChange::kNodeJoined:
+      awaited_nodes_.erase(change.node_joined());
       break;
     case v1::CatalogChange::kExchangeCreated: {
       const v1::ExchangeDefinition& exchange = change.exchange_created();
@@ -328,6 +344,9 @@ std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) c
       *writer.add()->mutable_permission_set() = *permission;
     }
   }
+  for (const v1::CatalogEpoch& epoch : epochs_.all())
+    *writer.add()->mutable_epoch_started() = epoch;
+  for (const std::string& node : awaited_nodes_) writer.add()->set_node_awaited(node);
   v1::NumbersUsed* used = writer.add()->mutable_numbers_used();
   used->set_last_queue_id(next_queue_id_ - 1);
   used->set_last_binding_number(next_binding_number_ - 1);
@@ -337,6 +356,11 @@ std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) c
 const std::string& CatalogState::node_of(ShardId shard) const {
   static const std::string kUnknown;
   return shard.value < shard_nodes_.size() ? shard_nodes_[shard.value] : kUnknown;
+}
+
+bool CatalogState::expects_data_on(const std::string& node) const {
+  return !awaits(node) &&
+         std::find(shard_nodes_.begin(), shard_nodes_.end(), node) != shard_nodes_.end();
 }
 
 const v1::ExchangeDefinition* CatalogState::find_exchange(std::string_view vhost,

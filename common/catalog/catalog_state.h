@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
+#include "common/catalog/catalog_epochs.h"
 #include "common/catalog/policies.h"
 #include "common/catalog/users.h"
 #include "segue/v1/catalog.pb.h"
@@ -26,6 +28,8 @@ struct CatalogPosition {
   /// that its messages belong to.
   std::uint64_t history = 0;
   CatalogIndex index;
+  /// The run of the catalog leader that wrote entry `index`. See CatalogEpochs.
+  std::uint64_t epoch = 0;
 
   bool is_empty() const { return history == 0 && index.value == 0; }
   /// Returns true if both positions refer to the same catalog, or either is empty.
@@ -53,7 +57,10 @@ class CatalogState {
   void set_listener(Listener* listener) { listener_ = listener; }
 
   CatalogIndex index() const { return index_; }
-  CatalogPosition position() const { return {history_, index_}; }
+  CatalogPosition position() const { return {history_, index_, epochs_.at(index_)}; }
+  const CatalogEpochs& epochs() const { return epochs_; }
+  /// Returns true if `other` is the current or an earlier version of this catalog.
+  bool contains(const CatalogPosition& other) const;
   /// Applies `entry`, or returns false if its index is already applied. The caller must not skip
   /// entries.
   bool apply(const v1::CatalogEntry& entry);
@@ -68,6 +75,10 @@ class CatalogState {
   std::uint32_t shard_count() const { return static_cast<std::uint32_t>(shard_nodes_.size()); }
   /// Returns the id of the node that leads `shard`, or an empty string if unknown.
   const std::string& node_of(ShardId shard) const;
+  /// Returns true if `node` was part of the cluster at its creation, but has never run.
+  bool awaits(const std::string& node) const { return awaited_nodes_.contains(node); }
+  /// Returns true if `node` has shards and has run, so that its data directory cannot be empty.
+  bool expects_data_on(const std::string& node) const;
 
   /// The find functions return null for a missing object. Pointers are valid until the next change.
   /// The predeclared exchanges ("" and amq.*) exist in every virtual host.
@@ -117,6 +128,8 @@ class CatalogState {
   /// These functions return the ids that the next new queue and the next new binding will get.
   std::uint64_t next_queue_id() const { return next_queue_id_; }
   std::uint64_t next_binding_number() const { return next_binding_number_; }
+  /// Returns true if this catalog gave `id` to a queue, which may since have been deleted.
+  bool assigned(QueueId id) const { return id.value < next_queue_id_ && !epochs_.skipped(id); }
 
  private:
   using Key = std::pair<std::string, std::string>;  // vhost, name
@@ -137,7 +150,9 @@ class CatalogState {
   CatalogIndex index_;
   std::string cluster_;
   std::uint64_t history_ = 0;
+  CatalogEpochs epochs_;
   std::vector<std::string> shard_nodes_;
+  std::set<std::string> awaited_nodes_;
   std::map<std::string, v1::VhostDefinition, std::less<>> vhosts_;
   // The number of queues in each virtual host.
   std::map<std::string, std::size_t, std::less<>> queues_by_vhost_;

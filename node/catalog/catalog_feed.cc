@@ -15,7 +15,7 @@ void CatalogFeed::follow(PeerId peer, const CatalogPosition& after) {
   Follower follower;
   follower.sent = after.index;
   const bool is_ahead = options_.leads && after.index > state_.index();
-  follower.applied = is_ahead || !after.fits(state_.position()) ? kDiverged : after.index;
+  follower.applied = state_.contains(after) ? after.index : kDiverged;
   follower.snapshot_due = is_ahead;
   followers_[peer] = follower;
   changed_ = true;
@@ -90,7 +90,7 @@ void CatalogFeed::update(PeerId peer, Follower& follower, std::vector<v1::Catalo
   } else if (follower.sent < state_.index()) {
     send_tail(peer, follower.sent);
   } else if (follower.reply_due && follower.sent == state_.index()) {
-    send(peer, {});
+    send(peer, {}, standing_);
   } else {
     return;
   }
@@ -111,12 +111,10 @@ void CatalogFeed::send_tail(PeerId peer, CatalogIndex after) {
     if (bytes < options_.feed_bytes || std::next(entry) == tail_.end()) continue;
     // Send a partial batch. Mark it UNSURE, so that the follower does not consider its catalog up
     // to date before the last batch arrives.
-    feed.set_standing(v1::CATALOG_STANDING_UNSURE);
-    feed.set_history(state_.position().history);
-    output_.catalog_feed(peer, std::exchange(feed, {}));
+    send(peer, std::exchange(feed, {}), v1::CATALOG_STANDING_UNSURE);
     bytes = 0;
   }
-  send(peer, std::move(feed));
+  send(peer, std::move(feed), standing_);
 }
 
 void CatalogFeed::send_snapshot(PeerId peer, const std::vector<v1::CatalogEntry>& snapshot) {
@@ -125,12 +123,14 @@ void CatalogFeed::send_snapshot(PeerId peer, const std::vector<v1::CatalogEntry>
     *feed.add_entries() = snapshot[i];
     feed.set_snapshot(true);
     feed.set_snapshot_end(i + 1 == snapshot.size());
-    send(peer, std::move(feed));
+    send(peer, std::move(feed), standing_);
   }
 }
 
-void CatalogFeed::send(PeerId peer, v1::CatalogFeed feed) {
-  feed.set_standing(standing_);
+void CatalogFeed::send(PeerId peer, v1::CatalogFeed feed, v1::CatalogStanding standing) {
+  feed.set_standing(standing);
+  feed.set_index(state_.index().value);
+  state_.epochs().describe(followers_.at(peer).sent, feed);
   feed.set_history(state_.position().history);
   output_.catalog_feed(peer, std::move(feed));
 }

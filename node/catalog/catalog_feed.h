@@ -30,7 +30,7 @@ class CatalogFeed {
   CatalogFeed(const Options& options, const CatalogState& state, PeerOutput& output)
       : options_(options), state_(state), output_(output), tail_begin_(state.index()) {}
 
-  CatalogPosition position() const { return state_.position(); }
+  const CatalogState& state() const { return state_; }
   /// Subscribes `peer` to catalog changes. `after` is the catalog version that the peer already
   /// has. A peer that is up to date gets an empty update as confirmation.
   void follow(PeerId peer, const CatalogPosition& after);
@@ -72,7 +72,7 @@ class CatalogFeed {
   void update(PeerId peer, Follower& follower, std::vector<v1::CatalogEntry>& snapshot);
   void send_tail(PeerId peer, CatalogIndex after);
   void send_snapshot(PeerId peer, const std::vector<v1::CatalogEntry>& snapshot);
-  void send(PeerId peer, v1::CatalogFeed feed);
+  void send(PeerId peer, v1::CatalogFeed feed, v1::CatalogStanding standing);
 
   Options options_;
   const CatalogState& state_;

@@ -27,6 +27,8 @@ void CatalogFollower::on_up(const v1::PeerHelloOk& hello) {
   const CatalogPosition after = position();
   frame.mutable_catalog_follow()->set_after_index(after.index.value);
   frame.mutable_catalog_follow()->set_history(after.history);
+  frame.mutable_catalog_follow()->set_epoch(after.epoch);
+  frame.mutable_catalog_follow()->set_highest_queue_id(highest_queue_.value);
   link_->send(frame, {}, clock_.now());
 }
 
@@ -53,8 +55,12 @@ void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
     refuse("the leader created a new catalog, but this node has messages from a different one");
     return;
   }
+  if (replica_.state().epochs().diverge_from(feed, local.index)) {
+    refuse("the catalogs of the leader and this node have diverged");
+    return;
+  }
   if (feed.standing() == v1::CATALOG_STANDING_BEHIND) {
-    refuse("the leader reports that another node has a newer catalog");
+    refuse("the leader reports that a node has a newer catalog");
     return;
   }
   if (feed.snapshot()) {
@@ -101,8 +107,8 @@ void CatalogFollower::refuse(const std::string& detail) {
   // has, it has lost data. Adopting its catalog could delete every queue in the cluster.
   const Status reason(
       Code::kPreconditionFailed,
-      fmt::format("{}: the leader's data directory was lost or is an old copy; copy catalog.db to "
-                  "it from the node with the highest index (docs/how-to/recover-the-catalog.md)",
+      fmt::format("{}: the leader's data directory was lost or is an old copy; stop the leader "
+                  "and run it once with --recover-catalog (docs/how-to/recover-the-catalog.md)",
                   detail));
   log_.error("catalog_leader_is_behind", {{"reason", reason}});
   link_->reset(reason, clock_.now());

@@ -19,12 +19,13 @@ class CatalogFollower final : public NodeLink::Events {
   using CaughtUp = std::function<void()>;
 
   /// Every catalog has a random id, its "history". `messages_history` is the id of the catalog that
-  /// this node's stored messages belong to, or 0 if it has no messages. The references must outlive
-  /// this object.
-  CatalogFollower(CatalogReplica& replica, std::uint64_t messages_history, const Clock& clock,
-                  Logger& log, CaughtUp caught_up)
+  /// this node's stored messages belong to, or 0 if it has no messages. `highest_queue` is the
+  /// highest id of a stored queue. The references must outlive this object.
+  CatalogFollower(CatalogReplica& replica, std::uint64_t messages_history, QueueId highest_queue,
+                  const Clock& clock, Logger& log, CaughtUp caught_up)
       : replica_(replica),
         messages_history_(messages_history),
+        highest_queue_(highest_queue),
         clock_(clock),
         log_(log),
         caught_up_(std::move(caught_up)) {}
@@ -53,6 +54,7 @@ class CatalogFollower final : public NodeLink::Events {
 
   CatalogReplica& replica_;
   const std::uint64_t messages_history_;
+  const QueueId highest_queue_;
   const Clock& clock_;
   Logger& log_;
   CaughtUp caught_up_;

@@ -20,6 +20,8 @@ constexpr std::size_t kEntryBytes = 1 << 20;
 constexpr std::size_t kDeletesPerIteration = 500;
 // Delay before retrying a deletion that could not be logged.
 constexpr Duration kDeletionBackoff = std::chrono::seconds(1);
+// An epoch skips at most one in this many of the remaining queue ids, initially 2^28.
+constexpr std::uint64_t kSkippedIdsDivisor = 4096;
 
 /// Returns the catalog change that undoes `change`. Call before `change` is applied to `state`.
 v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& change) {
@@ -115,6 +117,11 @@ v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& ch
         *back.mutable_user_set() = *user;
       }
       break;
+    case v1::CatalogChange::kNodeJoined:
+      back.set_node_awaited(change.node_joined());
+      break;
+    case v1::CatalogChange::kNodeAwaited:
+    case v1::CatalogChange::kEpochStarted:
     case v1::CatalogChange::kClusterCreated:
     case v1::CatalogChange::kShardAssigned:
     case v1::CatalogChange::kNumbersUsed:
@@ -136,9 +143,10 @@ void log_auto_deleted_exchanges(Logger& log, const std::vector<v1::CatalogChange
   }
 }
 
-bool only_deletes(const v1::CatalogEntry& entry) {
+bool may_use_reserve(const v1::CatalogEntry& entry) {
   for (const v1::CatalogChange& change : entry.changes()) {
     if (change.has_vhost_set() && change.vhost_set().closing()) continue;
+    if (change.has_epoch_started() || change.has_node_joined()) continue;
     const auto kind = change.kind_case();
     if (kind != v1::CatalogChange::kQueueDeleted && kind != v1::CatalogChange::kBindingDeleted &&
         kind != v1::CatalogChange::kExchangeDeleted && kind != v1::CatalogChange::kPolicyDeleted &&
@@ -197,9 +205,28 @@ Status CatalogLeader::start(const CatalogState& committed, TimePoint now) {
         "vhost_deletion_resumed",
         {{"vhost", vhost->name()}, {"queues", proposed_state_.queue_count(vhost->name())}});
   }
-  if (proposed_state_.shard_count() > 0) return {};
+  if (proposed_state_.shard_count() > 0) {
+    begin_epoch();
+    return {};
+  }
   create_cluster();
   return propose();
+}
+
+void CatalogLeader::begin_epoch() {
+  // This catalog may be an old copy whose next queue ids are already in use on other nodes. The
+  // leader cannot know that, so it always continues at a random id.
+  const std::uint64_t next_id = proposed_state_.next_queue_id();
+  v1::CatalogEntry step;
+  step.set_index(proposed_state_.index().value + 1);
+  v1::CatalogEpoch& epoch = *step.add_changes()->mutable_epoch_started();
+  epoch.set_id(random_.next_u64() | 1);
+  epoch.set_first_index(step.index());
+  epoch.set_skipped_queue_id(next_id);
+  epoch.set_first_queue_id(next_id +
+                           random_.below((kQueueIdLimit - next_id) / kSkippedIdsDivisor + 1));
+  proposed_state_.apply(step);
+  unlogged_epoch_ = step.changes(0);
 }
 
 void CatalogLeader::create_cluster() {
@@ -214,6 +241,9 @@ void CatalogLeader::create_cluster() {
     v1::ShardAssigned* assigned = changes.emplace_back().mutable_shard_assigned();
     assigned->set_shard(shard);
     assigned->set_node(nodes[shard]);
+  }
+  for (const std::string& node : options_.node_ids) {
+    if (node != options_.node_id) changes.emplace_back().set_node_awaited(node);
   }
   change(changes);
   logger_.info("cluster_created",
@@ -342,12 +372,14 @@ void CatalogLeader::end_iteration() {
 Status CatalogLeader::propose() {
   const LogIndex index = log_.last_index().next();
   batch_.entry.set_index(index.value);
+  if (unlogged_epoch_) *batch_.entry.add_changes() = *unlogged_epoch_;
   Proposal proposal;
   proposal.command = batch_.entry.SerializeAsString();
-  proposal.uses_reserve = only_deletes(batch_.entry);
+  proposal.uses_reserve = may_use_reserve(batch_.entry);
   Result<LogIndex> proposed = log_.propose(std::move(proposal));
   if (!proposed.is_ok()) return proposed.status();
   SEGUE_CHECK(proposed.value() == index);
+  unlogged_epoch_.reset();
   pending_.push_back(std::exchange(batch_, {}));
   batch_bytes_ = 0;
   undo_.clear();
@@ -389,6 +421,13 @@ void CatalogLeader::on_committed(LogIndex index) {
       waiter.reply(outcome);
     }
   }
+}
+
+void CatalogLeader::node_joined(const std::string& node) {
+  if (!proposed_state_.awaits(node)) return;
+  std::vector<v1::CatalogChange> changes(1);
+  changes[0].set_node_joined(node);
+  change(changes);
 }
 
 void CatalogLeader::router_up(const std::string& router, std::uint64_t incarnation) {

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,7 @@ class CatalogLeader final : public LogFollower {
     std::string cluster;
     std::uint32_t shard_count = 32;
     std::vector<std::string> node_ids;  // a new cluster's shards are spread over these nodes
+    std::string node_id = {};           // the node that runs this leader
     std::uint32_t max_queues = 1'000'000;
     Duration router_grace = std::chrono::seconds(30);
   };
@@ -51,6 +53,8 @@ class CatalogLeader final : public LogFollower {
   /// Returns the catalog including uncommitted changes. Its index() advances per change rather than
   /// per log entry, so do not compare it with log indexes.
   const CatalogState& proposed_state() const { return proposed_state_; }
+  /// Records that `node` has created its data directory, unless that is already known.
+  void node_joined(const std::string& node);
   void router_up(const std::string& router, std::uint64_t incarnation);
   void router_down(const std::string& router, TimePoint now);
   /// Postpones the deletion of the exclusive queues of disconnected routers.
@@ -88,6 +92,7 @@ class CatalogLeader final : public LogFollower {
   bool delete_some_objects(const std::string& vhost);
   void defer_deletion(const Status& reason);
   void create_cluster();
+  void begin_epoch();
   void change(std::vector<v1::CatalogChange>& changes);
   Status propose();
   void fail_batch(const Status& reason);
@@ -104,6 +109,9 @@ class CatalogLeader final : public LogFollower {
   RouterIncarnations incarnations_;
   CatalogState proposed_state_;
   CatalogIndex committed_;
+  /// The start of this run's epoch, until it is logged together with the first change. Logging it
+  /// earlier would make a restored leader diverge from the other nodes merely by starting.
+  std::optional<v1::CatalogChange> unlogged_epoch_;
   std::deque<Pending> pending_;
   Pending batch_;
   std::size_t batch_bytes_ = 0;

@@ -31,7 +31,7 @@ Status replay_catalog(const CatalogState& state, const std::vector<v1::CatalogEn
     return Status(
         Code::kCorruption,
         fmt::format("catalog entries are missing: catalog.db ends at {}, but the log continues at "
-                    "{}. Restore catalog.db, or remove it together with this node's data",
+                    "{}. Restore catalog.db, or run the node once with --recover-catalog",
                     state.index().value, entry.index()));
   }
   return {};
@@ -44,18 +44,18 @@ Status check_reaches_durable_end(const CatalogState& state, LogIndex durable_end
       fmt::format(
           "catalog.db and the log in wal/ end at catalog index {}, but index {} was durable: "
           "catalog.db or log files were removed, truncated or replaced by older copies. Nothing "
-          "was changed. Restore them, or copy catalog.db from the node with the highest index. To "
+          "was changed. Restore them, or run the node once with --recover-catalog. To "
           "accept the loss, back up the directory and remove its log_ends file",
           state.index().value, durable_end.value));
 }
 
 Status check_knows_queues(const CatalogState& state, QueueId highest_queue) {
-  if (highest_queue.value < state.next_queue_id()) return {};
-  return Status(
-      Code::kCorruption,
-      fmt::format("catalog.db has allocated queue ids up to {}, but this node has messages for "
-                  "queue id {}: catalog.db is missing, empty or from an older copy. Restore it",
-                  state.next_queue_id() - 1, highest_queue.value));
+  if (state.assigned(highest_queue)) return {};
+  return Status(Code::kCorruption,
+                fmt::format("this node has messages for queue id {}, which its catalog never "
+                            "assigned: catalog.db is missing, empty or from an older copy. Restore "
+                            "it, or run the node once with --recover-catalog",
+                            highest_queue.value));
 }
 
 Status check_same_history(const CatalogState& state, std::uint64_t history, QueueId highest_queue) {
@@ -64,8 +64,8 @@ Status check_same_history(const CatalogState& state, std::uint64_t history, Queu
   return Status(
       Code::kCorruption,
       "catalog.db belongs to a different catalog than this node's messages, so its queue ids refer "
-      "to other queues. Nothing was changed. Restore the original catalog.db, or copy it from a "
-      "node with the same catalog (docs/how-to/recover-the-catalog.md)");
+      "to other queues. Nothing was changed. Restore the original catalog.db, or run the node "
+      "once with --recover-catalog (docs/how-to/recover-the-catalog.md)");
 }
 
 }  // namespace segue::node

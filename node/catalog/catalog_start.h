@@ -40,8 +40,8 @@ Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& s
 Status replay_catalog(const CatalogState& state, const std::vector<v1::CatalogEntry>& entries,
                       const std::function<bool(const v1::CatalogEntry&)>& apply);
 Status check_reaches_durable_end(const CatalogState& state, LogIndex durable_end);
-/// Detects a lost or outdated catalog. Fails if the node stores a queue whose id is higher than any
-/// id that the catalog has assigned.
+/// Detects a lost or outdated catalog. Fails if the node stores a queue whose id the catalog never
+/// assigned.
 Status check_knows_queues(const CatalogState& state, QueueId highest_queue);
 /// Fails if the stored messages belong to a different catalog, in which the same queue ids meant
 /// other queues. `history` is the catalog id that was saved with the messages.

@@ -53,6 +53,10 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
   // that are not in catalog.db yet. A follower needs none.
   const LogIndex stored_to(stored->index());
   parts_.disk.release_log(kCatalogShard, leads() ? std::min(stored_to, log_end) : log_end);
+  if (options_.recovered) {
+    parts_.memory.end_of_catalog_load();
+    return {};
+  }
   if (leads()) return start_leader(log_end);
   start_follower();
   return {};
@@ -94,17 +98,18 @@ void NodeCatalog::start_follower() {
   // out of date, so a queue that is missing from it may still exist.
   const bool has_messages = parts_.memory.highest_queue().value > 0;
   const std::uint64_t history = has_messages ? parts_.disk.catalog_history() : 0;
-  follower_.emplace(*replica_, history, parts_.clock, parts_.log, [this] {
-    if (loaded_) return;
-    if (const Status status = check_knows_queues(); !status) {
-      // This node stores queues that the catalog never created. Keep their files, but do not serve
-      // them.
-      parts_.log.error("queues_missing_from_catalog", {{"reason", status}});
-      return;
-    }
-    loaded_ = true;
-    parts_.memory.end_of_catalog_load();
-  });
+  follower_.emplace(*replica_, history, parts_.memory.highest_queue(), parts_.clock, parts_.log,
+                    [this] {
+                      if (loaded_) return;
+                      if (const Status status = check_knows_queues(); !status) {
+                        // This node stores queues that the catalog never created. Keep their files,
+                        // but do not serve them.
+                        parts_.log.error("queues_missing_from_catalog", {{"reason", status}});
+                        return;
+                      }
+                      loaded_ = true;
+                      parts_.memory.end_of_catalog_load();
+                    });
   link_.emplace(options_.link, parts_.leader_transport, *follower_, parts_.random, parts_.log);
   follower_->set_link(&*link_);
 }

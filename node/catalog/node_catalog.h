@@ -38,6 +38,9 @@ class NodeCatalog {
     LogIndex durable_end;
     /// How long the catalog leader waits at startup for the other nodes to connect.
     Duration follower_timeout{};
+    /// True if the operator has just replaced the catalog. load() then deletes the stored queues
+    /// that the catalog lacks, and neither leads nor follows.
+    bool recovered = false;
   };
   struct Parts {
     storage::DiskDataCenter& disk;

@@ -5,19 +5,26 @@
 namespace segue::node {
 
 void StaleLeaderDetector::on_follow(const std::string& node, const CatalogPosition& remote,
-                                    const CatalogPosition& local) {
+                                    const CatalogState& local, QueueId highest_queue) {
   awaited_.erase(node);
-  if (remote.index <= local.index && remote.fits(local)) return;
-  const std::string detail =
-      remote.fits(local)
-          ? fmt::format("is at index {}, but node {} is at {}", local.index.value, node,
-                        remote.index.value)
-          : fmt::format("created a new catalog, but node {} has messages from a different one",
-                        node);
+  if (local.contains(remote) && local.assigned(highest_queue)) return;
+  std::string detail;
+  if (!remote.fits(local.position())) {
+    detail =
+        fmt::format("created a new catalog, but node {} has messages from a different one", node);
+  } else if (remote.index > local.index()) {
+    detail = fmt::format("is at index {}, but node {} is at {}", local.index().value, node,
+                         remote.index.value);
+  } else if (!local.contains(remote)) {
+    detail = fmt::format("has diverged from node {}", node);
+  } else {
+    detail =
+        fmt::format("never created queue id {}, which node {} stores", highest_queue.value, node);
+  }
   stale_reason_ = fmt::format(
       "catalog leader {} {}: the leader's data directory was lost or is an old copy; stop the "
-      "leader and copy catalog.db to it from node {} (docs/how-to/recover-the-catalog.md)",
-      leader_, detail, node);
+      "leader and run it once with --recover-catalog (docs/how-to/recover-the-catalog.md)",
+      leader_, detail);
 }
 
 v1::CatalogStanding StaleLeaderDetector::at(TimePoint now) const {

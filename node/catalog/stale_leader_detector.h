@@ -28,10 +28,10 @@ class StaleLeaderDetector {
         new_catalog_(new_catalog) {}
 
   /// Call when `node` subscribes to catalog updates. Marks the leader as stale if the node has a
-  /// newer or different catalog. `remote` is the node's catalog version, and `local` is the
-  /// leader's.
-  void on_follow(const std::string& node, const CatalogPosition& remote,
-                 const CatalogPosition& local);
+  /// newer or different catalog. `remote` is the node's catalog version, and `highest_queue` is the
+  /// highest id of a queue that it stores. `local` is the leader's catalog.
+  void on_follow(const std::string& node, const CatalogPosition& remote, const CatalogState& local,
+                 QueueId highest_queue = {});
   v1::CatalogStanding at(TimePoint now) const;
   /// Returns true if the leader must not send its newly created catalog to followers yet. A node
   /// that has not connected may still have the original catalog. A follower that accepted the new

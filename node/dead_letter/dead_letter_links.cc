@@ -34,10 +34,11 @@ class DeadLetterLinks::Peer final : private NodeLink::Events {
     for (SharedBytes& body : bodies) frame.bodies.push_back(std::move(body));
   }
 
-  void flush(std::uint64_t catalog_history, TimePoint now) {
+  void flush(const CatalogState& catalog, TimePoint now) {
     // A failed send calls on_down(), which clears frames_ and reports every batch as lost.
     for (Frame& frame : std::exchange(frames_, {})) {
-      frame.frame.set_catalog_history(catalog_history);
+      frame.frame.set_catalog_history(catalog.position().history);
+      frame.frame.set_catalog_epoch(catalog.epochs().at(CatalogIndex(frame.frame.catalog_index())));
       if (!link_.send(frame.frame, frame.bodies, now)) return;
     }
   }
@@ -143,7 +144,7 @@ TimePoint DeadLetterLinks::next_timer() const {
 }
 
 void DeadLetterLinks::flush(TimePoint now) {
-  for (const auto& [id, peer] : peers_) peer->flush(catalog_.position().history, now);
+  for (const auto& [id, peer] : peers_) peer->flush(catalog_, now);
 }
 
 void DeadLetterLinks::close(TimePoint now) {

@@ -41,14 +41,15 @@ void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
 
 void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
                                  std::vector<v1::CatalogEntry>& parts) {
-  // `history` is a random id that changes when the catalog is recreated. Never mix entries of the
-  // old and new catalog, because the same queue id refers to a different queue in each.
-  const bool other_history =
-      view_.index().value > 0 && feed.history() != view_.state().position().history;
-  if (node.leads_catalog() && (other_history || feed.standing() == v1::CATALOG_STANDING_BEHIND)) {
+  // Never mix entries of two catalogs. They conflict if the leader recreated the catalog, which
+  // changes `history`, or if it made changes after being restored from an old copy.
+  const bool conflicts =
+      (view_.index().value > 0 && feed.history() != view_.state().position().history) ||
+      view_.state().epochs().diverge_from(feed, view_.index());
+  if (node.leads_catalog() && (conflicts || feed.standing() == v1::CATALOG_STANDING_BEHIND)) {
     return reject_stale_leader(node, feed);
   }
-  if (other_history) return;
+  if (conflicts) return;
   if (feed.snapshot()) {
     apply_snapshot(node, feed, parts);
     if (!feed.snapshot_end()) return;
@@ -88,9 +89,9 @@ void CatalogFollower::reject_stale_leader(Node& leader, const v1::CatalogFeed& f
              {{"node", leader.id},
               {"router_index", view_.index()},
               {"advice",
-               "the leader's data directory was lost or is an old copy: copy catalog.db to it from "
-               "the most up-to-date node (docs/how-to/recover-the-catalog.md); if the entire "
-               "cluster was recreated or restored from an older backup, restart the routers"}});
+               "the leader's data directory was lost or is an old copy: stop it and run it once "
+               "with --recover-catalog (docs/how-to/recover-the-catalog.md); if that is done, or "
+               "the entire cluster was recreated or restored, restart the routers"}});
   follow_all();
 }
 

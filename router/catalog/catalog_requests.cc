@@ -85,8 +85,8 @@ void CatalogRequests::on_tick() {
     std::string text = pending.sent_to != nullptr ? "the catalog leader did not reply in time"
                        : nodes_.leader_is_stale()
                            ? "the catalog leader lost its data or has an old copy: nothing can be "
-                             "declared, bound or deleted until you copy catalog.db to it from "
-                             "another node (docs/how-to/recover-the-catalog.md)"
+                             "declared, bound or deleted until you run it once with "
+                             "--recover-catalog (docs/how-to/recover-the-catalog.md)"
                            : "the catalog leader is not reachable: nothing can be declared, bound "
                              "or deleted until it is back";
     if (pending.sent_to != nullptr || pending.sent_before) {

@@ -84,6 +84,7 @@ void NodeOutbox::catalog_follow(const CatalogPosition& after) {
   Frame& frame = frames_.emplace_back();
   frame.frame.mutable_catalog_follow()->set_after_index(after.index.value);
   frame.frame.mutable_catalog_follow()->set_history(after.history);
+  frame.frame.mutable_catalog_follow()->set_epoch(after.epoch);
   frame.sealed = true;
 }
 
@@ -92,12 +93,15 @@ void NodeOutbox::catalog_applied(CatalogIndex index) {
   frame.frame.mutable_catalog_applied()->set_index(index.value);
 }
 
-void NodeOutbox::flush(NodeChannel& channel, std::uint64_t catalog_history) {
+void NodeOutbox::flush(NodeChannel& channel, const CatalogState& catalog) {
   // Move the frames out first, because a failed send calls clear() reentrantly.
   std::vector<Frame> frames = std::move(frames_);
   frames_.clear();
   for (Frame& frame : frames) {
-    if (frame.frame.catalog_index() > 0) frame.frame.set_catalog_history(catalog_history);
+    if (frame.frame.catalog_index() > 0) {
+      frame.frame.set_catalog_history(catalog.position().history);
+      frame.frame.set_catalog_epoch(catalog.epochs().at(CatalogIndex(frame.frame.catalog_index())));
+    }
     channel.send(std::move(frame.frame), frame.bodies);
   }
 }

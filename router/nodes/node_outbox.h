@@ -32,9 +32,9 @@ class NodeOutbox {
   bool empty() const { return frames_.empty(); }
   /// Discards all unsent frames.
   void clear() { frames_.clear(); }
-  /// Sends the queued frames. `catalog_history` is the unique id of the router's catalog. The node
-  /// rejects the frames if its own catalog has a different id.
-  void flush(NodeChannel& channel, std::uint64_t catalog_history);
+  /// Sends the queued frames. Each names the version of `catalog` that it depends on, so that a
+  /// node with a conflicting catalog can reject it.
+  void flush(NodeChannel& channel, const CatalogState& catalog);
 
  private:
   using Kind = v1::PeerFrame::BodyCase;

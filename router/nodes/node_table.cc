@@ -54,9 +54,9 @@ bool NodeTable::any_congested() const {
                      [](const auto& node) { return node.second->channel->congested(); });
 }
 
-void NodeTable::flush(std::uint64_t catalog_history) {
+void NodeTable::flush(const CatalogState& catalog) {
   for (const auto& [id, node] : nodes_) {
-    if (node->up && !node->outbox.empty()) node->outbox.flush(*node->channel, catalog_history);
+    if (node->up && !node->outbox.empty()) node->outbox.flush(*node->channel, catalog);
   }
 }
 

@@ -55,7 +55,7 @@ class NodeTable {
   bool any_congested() const;
   std::map<std::string, std::unique_ptr<Node>, std::less<>>& all() { return nodes_; }
   /// Sends the frames queued for every connected node.
-  void flush(std::uint64_t catalog_history);
+  void flush(const CatalogState& catalog);
 
  private:
   std::map<std::string, std::unique_ptr<Node>, std::less<>> nodes_;

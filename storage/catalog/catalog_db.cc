@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/catalog/catalog_epochs.h"
 #include "storage/catalog/catalog_image.h"
 #include "storage/catalog/catalog_schema.h"
 #include "storage/catalog/catalog_sqlite.h"
@@ -16,6 +17,7 @@ namespace {
 
 constexpr std::uint64_t kVersionOfPolicies = 3;
 constexpr std::uint64_t kVersionOfUsers = 4;
+constexpr std::uint64_t kVersionOfEpochs = 5;
 
 std::string arguments_bytes(const google::protobuf::Map<std::string, v1::FieldValue>& arguments) {
   if (arguments.empty()) return {};
@@ -66,6 +68,7 @@ class SqliteCatalogDb final : public CatalogDb {
   Status load_policies(v1::CatalogEntry& entry);
   Status load_vhosts(v1::CatalogEntry& entry);
   Status load_users(v1::CatalogEntry& entry);
+  Status load_epochs_and_nodes(v1::CatalogEntry& entry);
   Status load_head(Head& head);
   Status save_head();
   /// Runs `body` in a transaction. On failure, rolls back both the database and `head_`.
@@ -76,6 +79,8 @@ class SqliteCatalogDb final : public CatalogDb {
   Status insert(const v1::QueueDefinition& queue);
   Status insert(const v1::BindingDefinition& binding);
   Status insert(const v1::ShardAssigned& shard);
+  Status insert(const v1::CatalogEpoch& epoch);
+  Status insert_awaited(const std::string& node);
   Status insert(const v1::PolicyDefinition& policy);
   Status insert(const v1::VhostDefinition& vhost);
   Status insert(const v1::UserDefinition& user);
@@ -111,7 +116,10 @@ Status SqliteCatalogDb::upgrade(std::uint64_t from) {
   if (from < kVersionOfPolicies) {
     SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfPolicies, "creating the tables"));
   }
-  SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfUsers, "creating the tables"));
+  if (from < kVersionOfUsers) {
+    SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfUsers, "creating the tables"));
+  }
+  SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfEpochs, "creating the tables"));
   const std::string version = "PRAGMA user_version=" + std::to_string(kCatalogSchemaVersion);
   return database_->execute(version.c_str(), "setting the schema version");
 }
@@ -220,7 +228,8 @@ Status SqliteCatalogDb::replace_all(std::span<const v1::CatalogEntry> snapshot,
   return transaction([&]() -> Status {
     SEGUE_RETURN_IF_ERROR(database_->execute(
         "DELETE FROM shards; DELETE FROM exchanges; DELETE FROM queues; DELETE FROM bindings; "
-        "DELETE FROM policies; DELETE FROM vhosts; DELETE FROM users; DELETE FROM permissions",
+        "DELETE FROM policies; DELETE FROM vhosts; DELETE FROM users; DELETE FROM permissions; "
+        "DELETE FROM epochs; DELETE FROM awaited_nodes",
         "emptying the tables"));
     head_ = {};
     for (const v1::CatalogEntry& entry : snapshot) SEGUE_RETURN_IF_ERROR(apply_changes(entry));
@@ -245,6 +254,12 @@ Status SqliteCatalogDb::apply_change(const v1::CatalogChange& change) {
       return {};
     case v1::CatalogChange::kShardAssigned:
       return insert(change.shard_assigned());
+    case v1::CatalogChange::kEpochStarted:
+      return insert(change.epoch_started());
+    case v1::CatalogChange::kNodeAwaited:
+      return insert_awaited(change.node_awaited());
+    case v1::CatalogChange::kNodeJoined:
+      return erase("DELETE FROM awaited_nodes WHERE node = ?", change.node_joined());
     case v1::CatalogChange::kExchangeCreated:
       return insert(change.exchange_created());
     case v1::CatalogChange::kExchangeDeleted:
@@ -297,6 +312,31 @@ Status SqliteCatalogDb::insert(const v1::ShardAssigned& shard) {
   row << std::uint64_t{shard.shard()} << shard.node();
   row.end();
   return database_->run(*into, "writing table shards");
+}
+
+Status SqliteCatalogDb::insert(const v1::CatalogEpoch& epoch) {
+  auto into = database_->statement(
+      "INSERT OR REPLACE INTO epochs (first_index, id, skipped_queue_id, first_queue_id, checksum) "
+      "VALUES (?, ?, ?, ?, ?)");
+  if (!into.is_ok()) return into.status();
+  CatalogRowWriter row(*into);
+  row << epoch.first_index() << epoch.id() << epoch.skipped_queue_id() << epoch.first_queue_id();
+  row.end();
+  SEGUE_RETURN_IF_ERROR(database_->run(*into, "writing table epochs"));
+  return erase(
+      "DELETE FROM epochs WHERE first_index <= "
+      "(SELECT first_index FROM epochs ORDER BY first_index DESC LIMIT 1 OFFSET ?)",
+      CatalogEpochs::kMaxEpochs);
+}
+
+Status SqliteCatalogDb::insert_awaited(const std::string& node) {
+  auto into =
+      database_->statement("INSERT OR REPLACE INTO awaited_nodes (node, checksum) VALUES (?, ?)");
+  if (!into.is_ok()) return into.status();
+  CatalogRowWriter row(*into);
+  row << node;
+  row.end();
+  return database_->run(*into, "writing table awaited_nodes");
 }
 
 Status SqliteCatalogDb::insert(const v1::ExchangeDefinition& exchange) {
@@ -477,6 +517,25 @@ Status SqliteCatalogDb::load_users(v1::CatalogEntry& entry) {
       });
 }
 
+Status SqliteCatalogDb::load_epochs_and_nodes(v1::CatalogEntry& entry) {
+  SEGUE_RETURN_IF_ERROR(database_->each_row(
+      "SELECT first_index, id, skipped_queue_id, first_queue_id, checksum FROM epochs "
+      "ORDER BY first_index",
+      "epochs", [&](CatalogRowReader& row) {
+        v1::CatalogEpoch& epoch = *entry.add_changes()->mutable_epoch_started();
+        epoch.set_first_index(row.number());
+        epoch.set_id(row.number());
+        epoch.set_skipped_queue_id(row.number());
+        epoch.set_first_queue_id(row.number());
+        return true;
+      }));
+  return database_->each_row("SELECT node, checksum FROM awaited_nodes ORDER BY node",
+                             "awaited_nodes", [&](CatalogRowReader& row) {
+                               entry.add_changes()->set_node_awaited(row.text());
+                               return true;
+                             });
+}
+
 Result<v1::CatalogEntry> SqliteCatalogDb::load() {
   v1::CatalogEntry entry;
   SEGUE_RETURN_IF_ERROR(load_head(head_));
@@ -542,6 +601,7 @@ Result<v1::CatalogEntry> SqliteCatalogDb::load() {
       }));
   if (has_policies) SEGUE_RETURN_IF_ERROR(load_policies(entry));
   if (version_ >= kVersionOfUsers) SEGUE_RETURN_IF_ERROR(load_users(entry));
+  if (version_ >= kVersionOfEpochs) SEGUE_RETURN_IF_ERROR(load_epochs_and_nodes(entry));
   if (head_.last_queue_id > 0 || head_.last_binding_number > 0) {
     v1::NumbersUsed& used = *entry.add_changes()->mutable_numbers_used();
     used.set_last_queue_id(head_.last_queue_id);

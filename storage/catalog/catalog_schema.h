@@ -5,7 +5,8 @@ namespace segue::storage {
 /// The schema version of catalog.db, stored in `PRAGMA user_version`. Version 2 added
 /// exchange-to-exchange bindings. Version 3 added policies and virtual hosts. Version 4 added
 /// users, permissions and `history`, an id that tells separately created catalogs apart.
-inline constexpr int kCatalogSchemaVersion = 4;
+/// Version 5 added epochs and awaited nodes.
+inline constexpr int kCatalogSchemaVersion = 5;
 /// The oldest readable version. Opening a file for writing upgrades it to kCatalogSchemaVersion.
 inline constexpr int kOldestCatalogSchemaVersion = 2;
 /// Identifies a SQLite file as a Segue catalog ("SGCT"). Stored in `PRAGMA application_id`.
@@ -102,6 +103,21 @@ CREATE TABLE permissions (
   read TEXT NOT NULL,
   checksum INTEGER NOT NULL,
   PRIMARY KEY (vhost, user)
+) WITHOUT ROWID;
+)sql";
+
+/// Upgrades version 4 to version 5.
+inline constexpr char kCatalogSchemaOfEpochs[] = R"sql(
+CREATE TABLE epochs (
+  first_index INTEGER PRIMARY KEY,
+  id INTEGER NOT NULL,
+  skipped_queue_id INTEGER NOT NULL,
+  first_queue_id INTEGER NOT NULL,
+  checksum INTEGER NOT NULL
+);
+CREATE TABLE awaited_nodes (
+  node TEXT PRIMARY KEY,
+  checksum INTEGER NOT NULL
 ) WITHOUT ROWID;
 )sql";
 

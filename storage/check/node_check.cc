@@ -360,7 +360,7 @@ void NodeCheck::check_catalog() {
     if (used && leads_catalog()) {
       report_.problem(
           path,
-          "is missing, and this node is the catalog leader. Copy the catalog.db of another node");
+          "is missing, and this node is the catalog leader. Run it once with --recover-catalog");
     } else if (used) {
       report_.note(path, "is missing; the node will fetch it from the catalog leader");
     }

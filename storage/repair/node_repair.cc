@@ -41,7 +41,7 @@ std::string holes_text(const std::vector<WalHole>& holes) {
 }
 
 constexpr const char* kCopyCatalog =
-    "Copy the catalog.db of another node, choosing the highest catalog index (see "
+    "Fetch the catalog from another node with segue-node --recover-catalog (see "
     "docs/how-to/recover-the-catalog.md)";
 
 /// Returns the text of a startup error without its closing advice to run a repair.

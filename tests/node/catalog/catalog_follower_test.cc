@@ -71,7 +71,7 @@ class CatalogFollowerTest : public testing::Test {
               [](CatalogIndex) {}),
         feed_({}, state_, *leader_->links),
         replica_(state_, file_, feed_),
-        follower_(replica_, 0, clock_, log_.logger(), [this] { ++caught_up_; }),
+        follower_(replica_, 0, QueueId(), clock_, log_.logger(), [this] { ++caught_up_; }),
         transport_(network_),
         link_(options(), transport_, follower_, random_, log_.logger()) {
     follower_.set_link(&link_);

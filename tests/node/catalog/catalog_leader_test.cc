@@ -76,6 +76,22 @@ TEST_F(CatalogLeaderTest, TheFirstEntryCreatesTheClusterAndPlacesItsShards) {
   EXPECT_EQ(log_.proposals.size(), 1u);
 }
 
+TEST_F(CatalogLeaderTest, RestartBeginsAnEpochAndSkipsQueueIds) {
+  commit_all();
+  const QueueId first(run(declare_queue("a")).queue().id());
+  CatalogPosition before = committed_.position();
+  start();
+  const QueueId second(run(declare_queue("b")).queue().id());
+  EXPECT_EQ(run(declare_queue("c")).queue().id(), second.next().value);
+  EXPECT_EQ(committed_.epochs().all().size(), 1u);
+  EXPECT_TRUE(committed_.assigned(first) && committed_.assigned(second));
+  EXPECT_TRUE(committed_.contains(before));
+  // The previous run's next queue id and next entry are not part of this catalog.
+  EXPECT_FALSE(committed_.assigned(first.next()));
+  before.index = before.index.next();
+  EXPECT_FALSE(committed_.contains(before));
+}
+
 TEST_F(CatalogLeaderTest, RejectsDifferentClusterOrShardCountWithHint) {
   commit_all();
   const Status shards = check_catalog_matches(committed_, "c", 16);

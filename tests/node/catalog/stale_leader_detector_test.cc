@@ -12,12 +12,43 @@ CatalogPosition at(std::uint64_t index, std::uint64_t history = 1) {
   return {history, CatalogIndex(index)};
 }
 
+CatalogState catalog_at(std::uint64_t index) {
+  v1::CatalogEntry entry;
+  entry.set_index(index);
+  entry.add_changes()->mutable_cluster_created()->set_history(1);
+  CatalogState state;
+  state.apply(entry);
+  return state;
+}
+
+TEST(StaleLeaderDetector, LeaderIsStaleIfANodeHasEntriesOrQueuesFromAnotherBranch) {
+  CatalogState local = catalog_at(5);
+  v1::CatalogEntry entry;
+  entry.set_index(6);
+  v1::CatalogEpoch& epoch = *entry.add_changes()->mutable_epoch_started();
+  epoch.set_id(77);
+  epoch.set_first_index(6);
+  epoch.set_skipped_queue_id(3);
+  epoch.set_first_queue_id(100);
+  local.apply(entry);
+  const auto is_stale = [&](const CatalogPosition& remote, std::uint64_t queue) {
+    StaleLeaderDetector detector("n1", {"n2"}, kAwaitedUntil, false);
+    detector.on_follow("n2", remote, local, QueueId(queue));
+    return detector.at(kBefore) == v1::CATALOG_STANDING_BEHIND;
+  };
+  EXPECT_FALSE(is_stale(at(5), 2));
+  EXPECT_FALSE(is_stale(local.position(), 2));
+  EXPECT_TRUE(is_stale(at(6), 2));
+  EXPECT_TRUE(is_stale(at(5), 3));
+  EXPECT_TRUE(is_stale(at(5), 100));
+}
+
 TEST(StaleLeaderDetector, LeaderIsCurrentOnceAllNodesHaveConnected) {
   StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, false);
-  detector.on_follow("n2", at(7), at(7));
-  detector.on_follow("n2", at(7), at(7));
+  detector.on_follow("n2", at(7), catalog_at(7));
+  detector.on_follow("n2", at(7), catalog_at(7));
   EXPECT_EQ(detector.at(kBefore), v1::CATALOG_STANDING_UNSURE);
-  detector.on_follow("n3", at(0), at(7));
+  detector.on_follow("n3", at(0), catalog_at(7));
   EXPECT_EQ(detector.at(kBefore), v1::CATALOG_STANDING_WHOLE);
   EXPECT_EQ(StaleLeaderDetector("n1", {}, kAwaitedUntil, false).at(kBefore),
             v1::CATALOG_STANDING_WHOLE);
@@ -31,9 +62,9 @@ TEST(StaleLeaderDetector, DoesNotWaitForeverForANodeThatIsDown) {
 
 TEST(StaleLeaderDetector, LeaderStaysStaleIfAnyNodeIsAhead) {
   StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, false);
-  detector.on_follow("n2", at(8), at(7));
+  detector.on_follow("n2", at(8), catalog_at(7));
   EXPECT_EQ(detector.at(kBefore), v1::CATALOG_STANDING_BEHIND);
-  detector.on_follow("n3", at(7), at(7));
+  detector.on_follow("n3", at(7), catalog_at(7));
   EXPECT_EQ(detector.at(kAwaitedUntil), v1::CATALOG_STANDING_BEHIND);
   EXPECT_NE(detector.stale_reason().find("node n2 is at 8"), std::string::npos)
       << detector.stale_reason();
@@ -42,10 +73,11 @@ TEST(StaleLeaderDetector, LeaderStaysStaleIfAnyNodeIsAhead) {
 TEST(StaleLeaderDetector, LeaderIsStaleIfHistoriesDiffer) {
   StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, true);
   EXPECT_TRUE(detector.holds_back(kBefore));
-  detector.on_follow("n3", at(0, 0), at(5));
-  detector.on_follow("n3", at(5), at(5));  // n3 reconnects with a copy of this leader's catalog
+  detector.on_follow("n3", at(0, 0), catalog_at(5));
+  detector.on_follow("n3", at(5),
+                     catalog_at(5));  // n3 reconnects with a copy of this leader's catalog
   EXPECT_EQ(detector.at(kAwaitedUntil), v1::CATALOG_STANDING_WHOLE);
-  detector.on_follow("n2", at(2, 7), at(5));
+  detector.on_follow("n2", at(2, 7), catalog_at(5));
   EXPECT_EQ(detector.at(kBefore), v1::CATALOG_STANDING_BEHIND);
   EXPECT_FALSE(detector.holds_back(kBefore));
   EXPECT_NE(detector.stale_reason().find(

@@ -121,6 +121,25 @@ TEST_F(StaleLeaderTest, IgnoresALeaderWithADifferentHistory) {
   EXPECT_EQ(n2.publishes().size(), 1u);
 }
 
+TEST_F(StaleLeaderTest, IgnoresEntriesOfADivergedCatalog) {
+  begin();
+  create_queue("q", 2);
+  v1::NodeFrame frame;
+  v1::CatalogFeed& feed = *frame.mutable_catalog_feed();
+  feed.set_index(3);
+  feed.add_epochs()->set_id(7);
+  feed.mutable_epochs(0)->set_first_index(2);
+  feed.add_entries()->set_index(3);
+  feed.mutable_entries(0)->add_changes()->set_queue_deleted(1);
+  from_node("n1", frame);
+  from_node("n2", frame);
+  TestClient client(*router, clients, "c1");
+  client.open();
+  EXPECT_FALSE(catalog_available(client));
+  client.publish_to("q", 1);
+  EXPECT_EQ(n2.publishes().size(), 1u);
+}
+
 TEST_F(StaleLeaderTest, ALeaderOlderThanOtherNodesNeverCompletesTheView) {
   up("n2");
   feeding_node = "n2";

@@ -24,7 +24,7 @@ class NodeOutboxTest : public ::testing::Test {
   void catalog() { outbox.catalog_request({}); }
   Kinds flush() {
     node.frames.clear();
-    outbox.flush(node, 3);
+    outbox.flush(node, CatalogState());
     Kinds kinds;
     for (const auto& sent : node.frames) kinds.push_back(sent.frame.body_case());
     return kinds;

@@ -95,6 +95,12 @@ v1::CatalogEntry everything() {
   permission->set_vhost("shop");
   permission->set_user("o'hara");
   permission->set_write("^q';");
+  auto* epoch = entry.add_changes()->mutable_epoch_started();
+  epoch->set_id(~0ull);
+  epoch->set_first_index(4);
+  epoch->set_skipped_queue_id(8);
+  epoch->set_first_queue_id(90);
+  entry.add_changes()->set_node_awaited("n1");
   auto* used = entry.add_changes()->mutable_numbers_used();
   used->set_last_queue_id(1ull << 62);
   used->set_last_binding_number(40);
@@ -192,12 +198,15 @@ void make_older(const std::string& path, int version) {
   append_le(row, std::uint64_t{1});
   row += 'c';
   for (const std::uint64_t number : {2, 5, 7, 0}) append_le(row, number);
-  const std::string sql =
-      std::string(version < 3 ? "DROP TABLE policies; DROP TABLE vhosts; " : "") +
-      "DROP TABLE users; DROP TABLE permissions; "
-      "ALTER TABLE cluster DROP COLUMN history; UPDATE cluster SET checksum=" +
-      std::to_string(static_cast<std::int64_t>(xxh3_64(row))) +
-      "; PRAGMA user_version=" + std::to_string(version) + "; PRAGMA wal_checkpoint(TRUNCATE);";
+  std::string sql = "DROP TABLE epochs; DROP TABLE awaited_nodes";
+  if (version < 3) sql += "; DROP TABLE policies; DROP TABLE vhosts";
+  if (version < 4) {
+    sql +=
+        "; DROP TABLE users; DROP TABLE permissions; "
+        "ALTER TABLE cluster DROP COLUMN history; UPDATE cluster SET checksum=" +
+        std::to_string(static_cast<std::int64_t>(xxh3_64(row)));
+  }
+  sql += "; PRAGMA user_version=" + std::to_string(version) + "; PRAGMA wal_checkpoint(TRUNCATE);";
   sqlite3* database = nullptr;
   ASSERT_EQ(sqlite3_open(path.c_str(), &database), SQLITE_OK);
   ASSERT_EQ(sqlite3_exec(database, sql.c_str(), nullptr, nullptr, nullptr), SQLITE_OK)
@@ -230,7 +239,7 @@ TEST_P(OlderCatalogDbTest, IsReadAndUpgraded) {
   EXPECT_EQ(open()->load()->changes_size(), 4);
 }
 
-INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3));
+INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3, 4));
 
 TEST_F(CatalogDbTest, SkipsEntriesThatWereAlreadyApplied) {
   auto catalog = open();
