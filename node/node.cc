@@ -27,9 +27,12 @@ constexpr std::chrono::seconds kDirectoryLockTimeout{5};
 constexpr std::uint64_t kSpareCheckpoints = 2;
 
 MemoryDataCenter::Options memory_options(const ClusterConfig& config, const NodeConfig& self,
-                                         std::uint64_t incarnation) {
+                                         std::uint64_t incarnation, const Clock& clock) {
   MemoryDataCenter::Options options;
   options.incarnation = incarnation;
+  // Target queues discard a dead letter whose number they have seen, and the stored counters may
+  // come from an old backup. Start above all earlier numbers by allowing a million per millisecond.
+  options.first_dead_number = 1 + 1'000'000 * static_cast<std::uint64_t>(clock.wall_ms());
   options.memory_limit = self.memory_limit;
   options.free_disk_limit = config.storage.free_disk_limit;
   options.backup_bytes_per_second = config.gc.bytes_per_second;
@@ -88,8 +91,8 @@ Node::Node(Environment environment)
       leader_transport_(environment_.context, poller_, leader_of(environment_.config).endpoint,
                         socket_options(environment_.config)),
       links_(link_options(), transport_, environment_.log),
-      memory_(memory_options(environment_.config, self_, incarnation_), links_, environment_.log,
-              [this](QueueId queue) {
+      memory_(memory_options(environment_.config, self_, incarnation_, environment_.clock), links_,
+              environment_.log, [this](QueueId queue) {
                 if (catalog_ != nullptr) catalog_->request_delete(queue);
               }) {}
 
@@ -124,7 +127,8 @@ Status Node::open_disk() {
   options.wal_reserve_bytes = config.storage.wal_reserve_bytes;
   options.kept_read_bytes = std::min<std::size_t>(options.kept_read_bytes, self_.memory_limit / 32);
   options.wal_spare_bytes =
-      kSpareCheckpoints * memory_options(config, self_, incarnation_).checkpoint_after_bytes();
+      kSpareCheckpoints *
+      memory_options(config, self_, incarnation_, environment_.clock).checkpoint_after_bytes();
   storage::GcOptions gc;
   gc.thresholds.min_messages = config.gc.min_messages;
   gc.thresholds.min_bytes = config.gc.min_bytes;

@@ -45,7 +45,7 @@ std::string producer_of(const Queue& queue, std::uint64_t incarnation) {
                     sizeof("queue number ") - 1 >
                 ProducerDedupe::kMaxClientIdBytes);
   id += std::to_string(queue.id().value);
-  // A transient queue numbers its dead letters from 1 again after a restart. Use a new producer id
+  // A transient queue forgets its dead-letter numbers at a restart. Use a new producer id
   // for each start of the node, so that target queues do not discard them as duplicates.
   if (!queue.durable()) id += " in life " + std::to_string(incarnation);
   return id + " to number ";

@@ -50,7 +50,8 @@ struct DiskBackedParts {
                   QueueTable& queues, const LoopTime& clock, storage::MissingMessages& missing,
                   AutoDelete& auto_delete, UnusedQueues& unused)
       : disk(disk_center),
-        context{disk, queues, output, log, memory, gate, clock, missing, unflushed},
+        context{disk, queues, output,  log,       memory,
+                gate, clock,  missing, unflushed, options.first_dead_number},
         read_ahead(disk, queues, shards, memory, log),
         flusher(disk, queues, memory, gate, clock, log),
         spiller(queues, memory, flusher, read_ahead, clock),

@@ -54,6 +54,8 @@ class MemoryDataCenter {
     Duration router_absence = std::chrono::minutes(15);
     /// A random number that identifies this start of the node process.
     std::uint64_t incarnation = 0;
+    /// The lowest number that a new dead letter may get.
+    std::uint64_t first_dead_number = 1;
     std::uint64_t dead_letter_batch_bytes = 512 << 10;
 
     /// Returns how many bytes the WAL may grow before a checkpoint starts. Recovery replays those

@@ -150,7 +150,8 @@ void Queue::restore(const v1::QueueState& state) {
   window_.restore_end(Sequence{state.next_sequence()});
   history_.restore(state);
   proposed_.mark = history_.mark();
-  proposed_.next_dead_number = std::max<std::uint64_t>(state.next_dead_letter(), 1);
+  proposed_.next_dead_number =
+      std::max<std::uint64_t>(state.next_dead_letter(), proposed_.next_dead_number);
   for (const v1::DeadRange& saved : state.dead()) {
     apply_dead({{saved.first_sequence(), saved.last_sequence()},
                 saved.first_number(),

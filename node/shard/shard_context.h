@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <vector>
 
 #include "common/base/loop_time.h"
@@ -27,6 +28,8 @@ struct ShardContext {
   storage::MissingMessages& missing;
   /// The shards that have acks or requeues to write to the log in this loop iteration.
   std::vector<ShardSettler*>& unflushed;
+  /// The lowest number that a new dead letter may get.
+  std::uint64_t first_dead_number = 1;
 };
 
 }  // namespace segue::node

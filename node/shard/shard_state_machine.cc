@@ -150,6 +150,8 @@ std::string ShardStateMachine::snapshot() const {
 Lane& ShardStateMachine::add_lane(QueueId id) {
   Lane& lane = context_.queues.find_or_add(id, id_);
   lanes_.add(lane);
+  std::uint64_t& next_dead = lane.queue.proposed().next_dead_number;
+  next_dead = std::max(next_dead, context_.first_dead_number);
   return lane;
 }
 

@@ -31,8 +31,6 @@ std::string folder_name() {
   return std::string(text.data(), size);
 }
 
-constexpr std::uint64_t kDeadLetterNumberGap = 1'000'000;
-
 /// Builds the shard state for a rebuilt checkpoint. Which messages were delivered is no longer
 /// known, so all of them will be flagged as redelivered.
 std::string shard_state(const std::string* before,
@@ -44,12 +42,7 @@ std::string shard_state(const std::string* before,
   for (v1::QueueState& queue : *state.mutable_queues()) known[queue.queue_id()] = &queue;
   for (const storage::RepairedQueue& queue : queues) {
     v1::QueueState*& saved = known[queue.id.value];
-    if (saved == nullptr) {
-      saved = state.add_queues();
-      // The counter that numbers this queue's dead letters was lost. Restart it far ahead, because
-      // target queues would discard a dead letter with a reused number as a duplicate.
-      saved->set_next_dead_letter(kDeadLetterNumberGap + 2 * queue.last.value);
-    }
+    if (saved == nullptr) saved = state.add_queues();
     saved->set_queue_id(queue.id.value);
     saved->set_next_sequence(std::max(saved->next_sequence(), queue.last.next().value));
     saved->set_delivery_mark(std::max(saved->delivery_mark(), queue.last.value));
