@@ -53,20 +53,23 @@ constexpr const char* kFooter =
     "   4  --repair: the node can start, but messages may be lost or damaged\n"
     "  64  invalid arguments\n"
     "  66  --check-data, --back-up, --restore: the input does not exist\n"
-    "  69  cannot listen on its endpoint\n"
+    "  69  cannot listen on its endpoint, or reach a node to recover the catalog from\n"
     "  71  I/O error, full disk or corrupt data\n"
-    "  73  the data directory is in use, or belongs to another node or cluster\n"
+    "  73  the data directory is in use, lost, or belongs to another node or cluster\n"
     "  78  the configuration or a definitions file is invalid, or the data directory\n"
     "      cannot be created\n"
     "\n"
     "Example:\n"
     "  segue-node --config cluster.yaml --id n1\n"
+    "  segue-node --config cluster.yaml --id n1 --recover-catalog\n"
     "  segue-node --check-data /var/lib/segue/n1\n"
     "  segue-node --check-data /var/lib/segue/n1 --repair --dry-run\n"
     "  segue-node --back-up /var/lib/segue/n1 --to /backup/n1\n";
 
 struct Arguments : segue::ServerArguments {
   std::vector<std::string> definitions;
+  bool recover_catalog = false;
+  bool accept_data_loss = false;
   std::string check_data;
   bool repair = false;
   bool dry_run = false;
@@ -146,6 +149,16 @@ std::optional<int> parse(int argc, char** argv, Arguments& arguments) {
                  "Destination of --back-up or --restore; must be new or empty")
       ->type_name("DIR");
   app.add_flag("--json", arguments.json, "With --check-data, --back-up, --restore: print JSON");
+  app.add_flag("--recover-catalog", arguments.recover_catalog,
+               "Replace this stopped node's lost or outdated catalog with a running node's copy, "
+               "then exit")
+      ->needs("--id")
+      ->excludes("--check");
+  app.add_flag("--accept-data-loss", arguments.accept_data_loss,
+               "Like --recover-catalog, but also accept an empty data directory, and delete queues "
+               "that the copy lacks")
+      ->needs("--id")
+      ->excludes("--check");
   app.set_version_flag("--version", "segue-node " SEGUE_VERSION);
   try {
     app.parse(argc, argv);
@@ -184,7 +197,7 @@ int report_start_failure(const Status& reason, StartFailure failure, const std::
       return kExitDataDirectory;
     case StartFailure::kStorage:
       return kExitStorage;
-    case StartFailure::kListen:
+    case StartFailure::kNetwork:
       return kExitUnavailable;
   }
   return kExitStorage;
@@ -221,7 +234,9 @@ int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definition
 
   StartFailure failure{};
   std::optional<segue::node::StartupSignalGuard> signal_guard(std::in_place, signals, log);
-  const Status started = node.start(failure);
+  const bool recovers = arguments.recover_catalog || arguments.accept_data_loss;
+  const Status started =
+      recovers ? node.recover(arguments.accept_data_loss, failure) : node.start(failure);
   signal_guard.reset();
   if (!started.is_ok()) {
     return report_start_failure(started, failure, config.find_node(arguments.id)->data_dir,
@@ -230,6 +245,7 @@ int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definition
   node.run();
   log.info("node_stopped", {{"node", arguments.id}});
   log.flush();
+  if (recovers) std::printf("node %s can now be started normally\n", arguments.id.c_str());
   return kExitOk;
 }
 

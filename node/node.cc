@@ -10,6 +10,8 @@
 #include <utility>
 
 #include "common/process/machine.h"
+#include "node/catalog/catalog_recovery.h"
+#include "node/catalog/first_start.h"
 #include "node/reactor.h"
 
 namespace segue::node {
@@ -75,6 +77,12 @@ Status make_socket_directory(const std::string& endpoint) {
                                             parent.string(), endpoint, error.message()));
 }
 
+StartFailure failure_of(const Status& status) {
+  if (status.code() == Code::kCatalogUnavailable) return StartFailure::kNetwork;
+  return status.code() == Code::kInvalidConfig ? StartFailure::kDataDirectory
+                                               : StartFailure::kStorage;
+}
+
 const NodeConfig& leader_of(const ClusterConfig& config) {
   const NodeConfig* leader = config.find_node(config.catalog_leader);
   return leader != nullptr ? *leader : config.nodes.front();
@@ -102,16 +110,61 @@ Node::~Node() {
 }
 
 Status Node::start(StartFailure& failure) {
-  const Status opened = open_disk();
-  failure =
-      opened.code() == Code::kInvalidConfig ? StartFailure::kDataDirectory : StartFailure::kStorage;
+  const Status opened = open_data();
+  failure = failure_of(opened);
   SEGUE_RETURN_IF_ERROR(opened);
-  const Status loaded = load_catalog();
-  failure =
-      loaded.code() == Code::kInvalidConfig ? StartFailure::kDataDirectory : StartFailure::kStorage;
-  SEGUE_RETURN_IF_ERROR(loaded);
-  failure = StartFailure::kListen;
+  failure = StartFailure::kNetwork;
   return listen();
+}
+
+Status Node::recover(bool accept_loss, StartFailure& failure) {
+  recovering_ = true;
+  Status recovered = recover_data(accept_loss);
+  failure = failure_of(recovered);
+  return recovered;
+}
+
+Status Node::open_data() {
+  if (has_no_data(environment_.files, self_)) {
+    CatalogFetcher fetcher = catalog_fetcher();
+    const bool leads = leader_of(environment_.config).id == self_.id;
+    SEGUE_RETURN_IF_ERROR(check_first_start(environment_.files, self_, leads, fetcher));
+  }
+  SEGUE_RETURN_IF_ERROR(open_disk());
+  SEGUE_RETURN_IF_ERROR(load_catalog());
+  if (const Status marked = write_start_marker(environment_.files, self_); !marked) {
+    environment_.log.warn(
+        "start_marker_not_written",
+        {{"reason", marked},
+         {"effect", "only other nodes can detect the loss of the data directory"}});
+  }
+  return {};
+}
+
+Status Node::recover_data(bool accept_loss) {
+  const bool empty = has_no_data(environment_.files, self_);
+  if (empty && !accept_loss)
+    return lost_data_error(self_, "--recover-catalog cannot recover messages");
+  // The only node of a cluster has lost the only catalog, and creates a new one at its next start.
+  Result<FetchedCatalog> source = FetchedCatalog{"none"};
+  if (!empty || environment_.config.nodes.size() > 1) source = catalog_fetcher().fetch();
+  if (!source) return source.status();
+  const std::string from = source->node;
+  SEGUE_RETURN_IF_ERROR(open_disk());
+  catalog_start_.highest_queue = memory_.highest_queue();  // now includes the queues in the WAL
+  SEGUE_RETURN_IF_ERROR(install_catalog(environment_.files, self_, catalog_start_,
+                                        std::move(source).value(), accept_loss,
+                                        environment_.random));
+  environment_.log.warn(accept_loss ? "data_loss_accepted" : "catalog_recovered",
+                        {{"node", self_.id}, {"catalog_from", from}});
+  poller_.add_fd(wakeup_.fd());
+  return load_catalog();
+}
+
+CatalogFetcher Node::catalog_fetcher() const {
+  return CatalogFetcher({environment_.config, outgoing_link(), socket_options(environment_.config),
+                         environment_.context, environment_.clock, environment_.random,
+                         environment_.log});
 }
 
 Status Node::open_disk() {
@@ -200,6 +253,7 @@ Status Node::check_catalog(const storage::VerifiedLog& log) {
   catalog_start_.shard_count = config.shards;
   catalog_start_.highest_queue = memory_.highest_queue();
   catalog_start_.history = log.catalog_history;
+  if (recovering_) return {};  // catalog.db is about to be replaced
   const auto stored = storage::CatalogDb::peek(environment_.files, self_.data_dir + "/catalog.db");
   if (!stored.is_ok()) return stored.status();
   return check_catalog_start(*stored, catalog_start_);
@@ -258,6 +312,7 @@ void Node::run() {
   Reactor reactor(Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, links_, poller_,
                                  wakeup_, environment_.signals, clock_, environment_.log},
                   environment_.config.timeouts.shutdown);
+  if (recovering_) reactor.stop();
   reactor.run();
   socket_.set_linger(std::chrono::milliseconds(200));
 }
@@ -278,6 +333,7 @@ NodeCatalog::Options Node::catalog_options() {
   NodeCatalog::Options options;
   options.node_id = self_.id;
   options.definitions = std::move(environment_.definitions);
+  options.recovered = recovering_;
   options.durable_end = catalog_start_.durable_end;
   options.leader.node_id = self_.id;
   options.leader.cluster = config.cluster;

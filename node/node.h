@@ -10,6 +10,7 @@
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
+#include "node/catalog/catalog_fetcher.h"
 #include "node/catalog/catalog_start.h"
 #include "node/catalog/node_catalog.h"
 #include "node/dead_letter/dead_letter_links.h"
@@ -22,7 +23,7 @@
 namespace segue::node {
 
 /// The kind of startup failure, which determines the exit code.
-enum class StartFailure { kDataDirectory, kStorage, kListen };
+enum class StartFailure { kDataDirectory, kStorage, kNetwork };
 
 /// Assembles a node process: recovers its data, loads the catalog, listens for peers and runs the
 /// event loop. Must be created, run and destroyed on the reactor thread.
@@ -49,10 +50,16 @@ class Node {
   /// Recovers the data, loads the catalog and starts listening. On error, `failure` tells which
   /// part of startup failed.
   Status start(StartFailure& failure);
-  /// Runs the event loop until SIGTERM or SIGINT.
+  /// Replaces the catalog with another node's copy. Call instead of start(). Without `accept_loss`,
+  /// fails if the data directory is empty or anything would be discarded.
+  Status recover(bool accept_loss, StartFailure& failure);
+  /// Runs the event loop until SIGTERM or SIGINT. After recover(), only saves the result.
   void run();
 
  private:
+  Status open_data();
+  Status recover_data(bool accept_loss);
+  CatalogFetcher catalog_fetcher() const;
   Status open_disk();
   /// Validates the catalog before recovery modifies any file.
   Status check_catalog(const storage::VerifiedLog& log);
@@ -77,6 +84,7 @@ class Node {
   MemoryDataCenter memory_;
   storage::OpenedDisk opened_;
   CatalogStart catalog_start_;
+  bool recovering_ = false;
   std::unique_ptr<NodeCatalog> catalog_;
   std::unique_ptr<PeerDispatch> dispatch_;
   std::unique_ptr<DeadLetterLinks> dead_letters_;

@@ -107,6 +107,10 @@ void Reactor::on_signal() {
     return;
   }
   parts_.log.info("node_stopping", {{"signal", signal}});
+  stop();
+}
+
+void Reactor::stop() {
   draining_ = true;
   deadline_ = now_ + shutdown_timeout_;
   parts_.catalog.begin_shutdown(now_);

@@ -39,6 +39,8 @@ class Reactor {
   /// checkpoints, and returns within the shutdown timeout. A second signal skips the checkpoints.
   /// That loses nothing, because the next start replays the WAL.
   void run();
+  /// Begins a clean shutdown, as the first signal does. run() completes it.
+  void stop();
   /// Runs one loop iteration. Returns true if more work is pending, so the loop must not sleep.
   bool run_iteration();
 

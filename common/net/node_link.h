@@ -141,6 +141,8 @@ class ZmqLinkTransport final : public LinkTransport {
   bool receive(WireMessage& message) override;
   std::string broken() override;
   std::uint64_t received_bytes() override { return connection_.received_bytes(); }
+  /// Returns true if an attempt to connect has failed since open(). Further attempts follow.
+  bool refused() { return connection_.failure() == ZmqSocket::Failure::kRefused; }
 
  private:
   const std::string endpoint_;

@@ -89,8 +89,9 @@ TEST_F(DefinitionsAtStart, RequireOnlyTheLeaderAndFollowersCatchUp) {
   cluster_.start("n2");
   cluster_.start("n3");
   cluster_.start("r1");
-  // The followers start, but have no catalog until the leader is up.
-  ASSERT_TRUE(cluster_.process("n2").wait_for_stderr("event=node_ready")) << cluster_.logs();
+  // New followers wait until the leader is up.
+  ASSERT_TRUE(cluster_.process("n2").wait_for_stderr("event=waiting_for_catalog_leader"))
+      << cluster_.logs();
   cluster_.start("n1");
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   client::Connection connection = cluster_.connect();

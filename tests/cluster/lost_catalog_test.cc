@@ -33,6 +33,18 @@ std::string declare_on_n2(Connection& connection, const std::string& prefix) {
   return {};
 }
 
+/// Makes the stopped leader n1 create a new catalog, by hiding all evidence of its earlier run.
+void start_leader_as_new(TestCluster& cluster) {
+  fs::remove_all(cluster.data_dir("n1"));
+  fs::remove(cluster.data_dir("n1") + ".started");
+  const std::string socket = cluster.directory() + "/n2";
+  std::error_code ignored;
+  fs::rename(socket, socket + ".hidden", ignored);
+  cluster.start("n1");
+  EXPECT_TRUE(eventually([&] { return fs::exists(cluster.data_dir("n1")); })) << cluster.logs();
+  fs::rename(socket + ".hidden", socket, ignored);
+}
+
 TEST(LostCatalog, PreventsStartupAndDeletesNothing) {
   TestCluster::Options options{.routers = 1, .nodes = 1, .shards = 2};
   // Small WAL files are deleted sooner, which leaves catalog.db as the only copy of the catalog.
@@ -125,11 +137,8 @@ TEST(LostCatalog, RoutersDoNotFollowAStaleLeader) {
   const std::string on_n2 = declare_on_n2(connection, "q");
   ASSERT_FALSE(on_n2.empty()) << cluster.logs();
   ASSERT_EQ(cluster.process("n1").terminate(), 0) << cluster.logs();
-  const fs::path newest = cluster.directory() + "/newest.db";
-  fs::copy(cluster.data_dir("n1") + "/catalog.db", newest);
-  fs::remove_all(cluster.data_dir("n1"));
 
-  cluster.start("n1");
+  start_leader_as_new(cluster);
   ASSERT_TRUE(cluster.process("r1").wait_for_stderr("catalog_leader_is_behind")) << cluster.logs();
   const auto published =
       connection.publisher().publish_confirmed(Message::to_queue(on_n2, "kept")).get();
@@ -144,11 +153,9 @@ TEST(LostCatalog, RoutersDoNotFollowAStaleLeader) {
   EXPECT_NE(declared.error().text.find("old copy"), std::string::npos) << declared.error().text;
 
   ASSERT_EQ(cluster.process("n1").terminate(), 0) << cluster.logs();
-  for (const char* const file : {"/catalog.db", "/catalog.db-wal", "/catalog.db-shm"}) {
-    fs::remove(cluster.data_dir("n1") + file);
-  }
-  fs::remove_all(cluster.data_dir("n1") + "/wal");
-  fs::copy(newest, cluster.data_dir("n1") + "/catalog.db");
+  Process recovery("segue-node",
+                   {"--config", cluster.config(), "--id", "n1", "--accept-data-loss"});
+  ASSERT_EQ(recovery.wait(), 0) << recovery.stderr_text();
   cluster.start("n1");
   ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
   EXPECT_TRUE(connection.admin().declare_queue("other"));
@@ -175,9 +182,8 @@ TEST(LostCatalog, NewRouterDoesNotTrustAnEmptyLeader) {
   for (const char* const id : {"r1", "n1", "n2"}) {
     ASSERT_EQ(cluster.process(id).terminate(), 0) << cluster.logs();
   }
-  fs::remove_all(cluster.data_dir("n1"));
 
-  cluster.start("n1");
+  start_leader_as_new(cluster);
   cluster.start("r1");
   ASSERT_TRUE(cluster.process("r1").wait_for_stderr("catalog_followed")) << cluster.logs();
   cluster.start("n2");
@@ -222,10 +228,9 @@ TEST(LostCatalog, RecreatedCatalogIsNotMistakenForTheOriginal) {
   }
   ASSERT_FALSE(on_n2.empty());
   cluster.process("n1").kill_now();
-  fs::remove_all(cluster.data_dir("n1"));
   define("{name: a}, {name: b}, {name: c}, {name: g}, {name: h}");
 
-  cluster.start("n1");
+  start_leader_as_new(cluster);
   ASSERT_TRUE(cluster.process("n2").wait_for_stderr("catalog_leader_is_behind")) << cluster.logs();
   for (const bool new_router : {false, true}) {
     if (new_router) {
@@ -264,8 +269,7 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
   for (const char* const id : {"r1", "n1", "n2"}) {
     ASSERT_EQ(cluster.process(id).terminate(), 0) << cluster.logs();
   }
-  fs::remove_all(cluster.data_dir("n1"));
-  cluster.start("n1");
+  start_leader_as_new(cluster);
   cluster.start("r1");
   {
     Connection connection = cluster.connect();

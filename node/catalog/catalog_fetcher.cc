@@ -1,0 +1,117 @@
+#include "node/catalog/catalog_fetcher.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <thread>
+#include <vector>
+
+namespace segue::node {
+namespace {
+
+/// Follows a node's catalog feed from the beginning until it has the entire catalog.
+class CatalogDownload final : public NodeLink::Events {
+ public:
+  CatalogDownload(NodeLink::Options options, LinkTransport& transport,
+                  const CatalogFetcher::Parts& parts)
+      : clock_(parts.clock), link_(std::move(options), transport, *this, parts.random, parts.log) {}
+
+  NodeLink& link() { return link_; }
+  bool is_done() const { return done_; }
+  FetchedCatalog take() { return std::move(catalog_); }
+
+  void on_up(const v1::PeerHelloOk& hello) override {
+    catalog_ = {hello.node_id()};
+    v1::PeerFrame frame;
+    frame.mutable_catalog_follow()->set_fetch_only(true);
+    link_.send(frame, {}, clock_.now());
+  }
+  void on_down(const Status& /*reason*/) override { snapshot_.clear(); }
+  void on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) override {
+    if (done_ || !frame.has_catalog_feed()) return;
+    const v1::CatalogFeed& feed = frame.catalog_feed();
+    if (feed.snapshot()) {
+      snapshot_.insert(snapshot_.end(), feed.entries().begin(), feed.entries().end());
+      if (!feed.snapshot_end() || snapshot_.empty()) return;
+      catalog_.state.reset(snapshot_, CatalogIndex(snapshot_.back().index()));
+    } else {
+      for (const v1::CatalogEntry& entry : feed.entries()) catalog_.state.apply(entry);
+    }
+    catalog_.stale = feed.standing() == v1::CATALOG_STANDING_BEHIND;
+    done_ = catalog_.state.index().value >= feed.index();
+  }
+
+ private:
+  const Clock& clock_;
+  NodeLink link_;
+  FetchedCatalog catalog_;
+  std::vector<v1::CatalogEntry> snapshot_;
+  bool done_ = false;
+};
+
+}  // namespace
+
+Result<FetchedCatalog> CatalogFetcher::fetch_from(const NodeConfig& node) {
+  NodeLink::Options options = parts_.link;
+  options.node_id = node.id;
+  options.endpoint = node.endpoint;
+  const TimePoint connect_deadline = parts_.clock.now() + 2 * options.heartbeat;
+  Poller poller;
+  ZmqLinkTransport transport(parts_.context, poller, node.endpoint, parts_.socket);
+  CatalogDownload download(std::move(options), transport, parts_);
+  NodeLink& link = download.link();
+  for (;;) {
+    const TimePoint now = parts_.clock.now();
+    const bool more = link.poll(now);
+    if (download.is_done()) break;
+    if (!link.is_up() && (transport.refused() || now >= connect_deadline)) {
+      if (!link.last_error()) return link.last_error();
+      return Status(Code::kCatalogUnavailable,
+                    fmt::format("node {} at {} is not reachable", node.id, node.endpoint));
+    }
+    if (!more && link.next_timer() > now) poller.wait(link.next_timer() - now);
+  }
+  link.close(parts_.clock.now());
+  return download.take();
+}
+
+Result<FetchedCatalog> CatalogFetcher::fetch() {
+  const std::string& self = parts_.link.hello.id();
+  const std::string& leader = parts_.config.catalog_leader;
+  FetchedCatalog newest;
+  std::string problems = "cannot get the catalog from another node";
+  for (const NodeConfig& node : parts_.config.nodes) {
+    if (node.id == self || (self != leader && node.id != leader)) continue;
+    Result<FetchedCatalog> fetched = fetch_from(node);
+    if (!fetched) {
+      problems += "; " + fetched.status().message();
+    } else if (fetched->state.index() > newest.state.index()) {
+      newest = std::move(fetched).value();
+    }
+  }
+  if (newest.node.empty()) return Status(Code::kCatalogUnavailable, problems);
+  return newest;
+}
+
+FetchedCatalog CatalogFetcher::wait() {
+  std::string logged;
+  for (Duration backoff = parts_.link.reconnect_min;;
+       backoff = std::min(2 * backoff, parts_.link.reconnect_max)) {
+    Result<FetchedCatalog> fetched = fetch();
+    if (fetched && !fetched->stale) return std::move(fetched).value();
+    const std::string reason =
+        fetched ? "the leader's catalog is outdated" : fetched.status().message();
+    // A short wait is normal when all nodes start together.
+    if (backoff == parts_.link.reconnect_max && std::exchange(logged, reason) != reason) {
+      parts_.log.warn("waiting_for_catalog_leader",
+                      {{"reason", reason},
+                       {"detail",
+                        "the data directory is empty, and the leader must confirm that this is the "
+                        "node's first start"}});
+      parts_.log.flush();
+    }
+    std::this_thread::sleep_for(backoff);
+  }
+}
+
+}  // namespace segue::node

@@ -1,0 +1,28 @@
+#pragma once
+
+// Distinguishes a node's first start from a start on a lost or unmounted data directory. The
+// evidence of an earlier run is kept outside the directory: in the other nodes' catalogs, and in
+// the marker file `<data directory>.started`.
+
+#include <string>
+
+#include "common/base/status.h"
+#include "common/config/config.h"
+#include "node/catalog/catalog_fetcher.h"
+#include "storage/io/file_system.h"
+
+namespace segue::node {
+
+/// Returns true if `node`'s data directory is missing, or has neither messages nor a catalog.
+bool has_no_data(storage::FileSystem& files, const NodeConfig& node);
+/// Returns the INVALID_CONFIG error for an empty data directory. `evidence` completes the sentence
+/// "the directory is empty, but ...".
+Status lost_data_error(const NodeConfig& node, const std::string& evidence);
+/// Returns lost_data_error() if `node` has run before. Writes nothing. Unless the node `leads` the
+/// catalog, blocks until the leader answers.
+Status check_first_start(storage::FileSystem& files, const NodeConfig& node, bool leads,
+                         CatalogFetcher& fetcher);
+/// Durably creates the marker file, unless it exists.
+Status write_start_marker(storage::FileSystem& files, const NodeConfig& node);
+
+}  // namespace segue::node
