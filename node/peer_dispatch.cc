@@ -120,14 +120,19 @@ void PeerDispatch::on_catalog_request(PeerId peer, const v1::CatalogRequest& req
     *reply.mutable_outcome() = outcome;
     feed.reply_when_applied(peer, std::move(reply));
   };
-  if (parts_.leader != nullptr && parts_.stale_detector->stale_reason().empty()) {
-    (void)parts_.leader->submit(request.operation(), send_reply);
-    return;
-  }
-  const std::string reason =
+  std::string reason =
       parts_.leader != nullptr
           ? parts_.stale_detector->stale_reason()
           : fmt::format("this node is not the catalog leader; node {} is", parts_.leader_id);
+  if (reason.empty() && parts_.feed.has_diverged(peer)) {
+    reason =
+        "the catalog leader lacks changes that the sender has seen: the leader's data directory "
+        "was lost or is an old copy (docs/how-to/recover-the-catalog.md)";
+  }
+  if (reason.empty()) {
+    (void)parts_.leader->submit(request.operation(), send_reply);
+    return;
+  }
   v1::CatalogOutcome outcome;
   *outcome.mutable_error() = status_error(Status(Code::kCatalogUnavailable, reason));
   send_reply(outcome);

@@ -21,6 +21,11 @@ void CatalogFeed::follow(PeerId peer, const CatalogPosition& after) {
   changed_ = true;
 }
 
+bool CatalogFeed::has_diverged(PeerId peer) const {
+  const auto follower = followers_.find(peer);
+  return follower != followers_.end() && follower->second.applied == kDiverged;
+}
+
 void CatalogFeed::on_peer_lost(PeerId peer) {
   if (followers_.erase(peer) > 0) release_replies();
 }

@@ -34,6 +34,8 @@ class CatalogFeed {
   /// Subscribes `peer` to catalog changes. `after` is the catalog version that the peer already
   /// has. A peer that is up to date gets an empty update as confirmation.
   void follow(PeerId peer, const CatalogPosition& after);
+  /// Returns true if `peer` subscribed with a catalog version that this node did not have.
+  bool has_diverged(PeerId peer) const;
   void on_peer_lost(PeerId peer);
   /// Records that the follower has applied the catalog through `index`.
   void on_applied(PeerId peer, CatalogIndex index);

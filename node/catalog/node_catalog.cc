@@ -70,9 +70,8 @@ Status NodeCatalog::start_leader(LogIndex log_end) {
   log_.emplace(parts_.disk, kCatalogShard, end);
   leader_.emplace(options_.leader, *log_, parts_.random, parts_.log,
                   [this](const v1::CatalogEntry& entry) { SEGUE_CHECK(replica_->apply(entry)); });
-  const bool new_catalog = state_.shard_count() == 0;
   SEGUE_RETURN_IF_ERROR(leader_->start(state_, parts_.clock.now()));
-  await_nodes(new_catalog);
+  await_nodes();
   SEGUE_RETURN_IF_ERROR(check_knows_queues());
   if (!options_.definitions.empty()) {
     definitions_.emplace(std::exchange(options_.definitions, {}), *leader_, parts_.log);
@@ -82,9 +81,16 @@ Status NodeCatalog::start_leader(LogIndex log_end) {
   return {};
 }
 
-void NodeCatalog::await_nodes(bool new_catalog) {
+void NodeCatalog::await_nodes() {
   std::set<std::string> others(options_.leader.node_ids.begin(), options_.leader.node_ids.end());
   others.erase(options_.node_id);
+  const bool new_catalog = std::all_of(others.begin(), others.end(), [this](const std::string& id) {
+    return leader_->proposed_state().awaits(id);
+  });
+  if (new_catalog && !others.empty()) {
+    parts_.log.info("waiting_for_second_node",
+                    {{"reason", "another node must confirm that the cluster is new"}});
+  }
   stale_detector_.emplace(options_.node_id, std::move(others),
                           parts_.clock.now() + options_.follower_timeout, new_catalog);
 }

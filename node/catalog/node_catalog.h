@@ -106,7 +106,7 @@ class NodeCatalog {
 
  private:
   Status start_leader(LogIndex log_end);
-  void await_nodes(bool new_catalog);
+  void await_nodes();
   Status check_knows_queues() const;
   void start_follower();
 

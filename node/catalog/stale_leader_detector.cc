@@ -7,6 +7,7 @@ namespace segue::node {
 void StaleLeaderDetector::on_follow(const std::string& node, const CatalogPosition& remote,
                                     const CatalogState& local, QueueId highest_queue) {
   awaited_.erase(node);
+  any_connected_ = true;
   if (local.contains(remote) && local.assigned(highest_queue)) return;
   std::string detail;
   if (!remote.fits(local.position())) {
@@ -29,8 +30,9 @@ void StaleLeaderDetector::on_follow(const std::string& node, const CatalogPositi
 
 v1::CatalogStanding StaleLeaderDetector::at(TimePoint now) const {
   if (!stale_reason_.empty()) return v1::CATALOG_STANDING_BEHIND;
-  return awaited_.empty() || now >= awaited_until_ ? v1::CATALOG_STANDING_WHOLE
-                                                   : v1::CATALOG_STANDING_UNSURE;
+  const bool waited_enough = now >= awaited_until_ && (any_connected_ || !new_catalog_);
+  return awaited_.empty() || waited_enough ? v1::CATALOG_STANDING_WHOLE
+                                           : v1::CATALOG_STANDING_UNSURE;
 }
 
 }  // namespace segue::node

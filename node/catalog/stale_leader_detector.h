@@ -14,12 +14,12 @@ namespace segue::node {
 ///
 /// The leader is stale if any node connects with a newer or different catalog. Otherwise it counts
 /// as current once all nodes have connected or a deadline has passed. Until then, at() returns
-/// UNSURE. Reactor thread only.
+/// UNSURE. A new catalog also needs at least one other node, because only that node can tell a
+/// first start from a lost disk. Reactor thread only.
 class StaleLeaderDetector {
  public:
   /// `others` lists all nodes except the leader. The detector waits for them to connect until the
-  /// deadline `until`. `new_catalog` is true if the leader found no catalog at startup and created
-  /// one.
+  /// deadline `until`. `new_catalog` is true if no other node has ever followed this catalog.
   StaleLeaderDetector(std::string leader, std::set<std::string> others, TimePoint until,
                       bool new_catalog)
       : leader_(std::move(leader)),
@@ -48,6 +48,7 @@ class StaleLeaderDetector {
   std::set<std::string> awaited_;
   const TimePoint awaited_until_;
   const bool new_catalog_;
+  bool any_connected_ = false;
   std::string stale_reason_;
 };
 

@@ -256,9 +256,8 @@ TEST(LostCatalog, RecreatedCatalogIsNotMistakenForTheOriginal) {
 // The catalog is recreated while a node is down, so queue ids are reused. Messages of the old and
 // new queues must not mix.
 TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
-  TestCluster cluster({.routers = 1, .nodes = 2, .shards = 4});
-  cluster.start_all();
-  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
+  TestCluster cluster({.routers = 1, .nodes = 3, .shards = 6});
+  for (const char* const id : {"n1", "n2", "r1"}) cluster.start(id);
   std::string kept;
   {
     Connection connection = cluster.connect();
@@ -270,11 +269,13 @@ TEST(LostCatalog, NodeRejoiningARecreatedCatalogKeepsItsMessages) {
     ASSERT_EQ(cluster.process(id).terminate(), 0) << cluster.logs();
   }
   start_leader_as_new(cluster);
+  cluster.start("n3");  // has never run, and therefore accepts the new catalog
   cluster.start("r1");
   {
     Connection connection = cluster.connect();
     const std::string new_queue = declare_on_n2(connection, "new");
     ASSERT_FALSE(new_queue.empty()) << cluster.logs();
+    cluster.kill("n3");
     // After a restart, the leader no longer knows that it recreated the catalog. The mismatch with
     // n2's catalog must still be detected.
     ASSERT_EQ(cluster.process("n1").terminate(), 0) << cluster.logs();

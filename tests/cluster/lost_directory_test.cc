@@ -108,6 +108,30 @@ TEST_F(LostDirectory, EmptyFollowerWaitsForTheLeader) {
   EXPECT_EQ(cluster_.process("n2").wait(), 73) << cluster_.logs();
 }
 
+TEST_F(LostDirectory, EmptyLeaderThatStartsAloneServesNothing) {
+  const std::string kept = filled(queue_on("n2"));
+  stop({"n1", "n2"});
+  lose_volume("n1");
+  cluster_.start("n1");
+  const auto declared = cluster_.connect().admin().declare_queue("new");
+  ASSERT_FALSE(declared);
+  EXPECT_THAT(declared.error().text, testing::HasSubstr("was lost"));
+  stop({"r1", "n1"});
+  cluster_.start("n1");
+  cluster_.start("r1");
+  Process declare("segue", {"queue", "declare", "new", "--timeout", "3s"},
+                  {"SEGUE_ROUTER=" + cluster_.endpoint("r1")});
+  EXPECT_EQ(declare.wait(), 69) << declare.stderr_text();
+
+  cluster_.start("n2");
+  ASSERT_TRUE(cluster_.process("n2").wait_for_stderr("catalog_leader_is_behind"));
+  stop({"n1"});
+  run_once("n1", "--recover-catalog", 73);
+  run_once("n1", "--accept-data-loss");
+  start_healthy({"n1"});
+  EXPECT_EQ(ready(kept), 1);
+}
+
 TEST_F(LostDirectory, OneCommandRecoversAnOutdatedOrDamagedCatalog) {
   const std::string old = filled(queue_on("n1"));
   back_up("n1");

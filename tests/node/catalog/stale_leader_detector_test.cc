@@ -60,6 +60,14 @@ TEST(StaleLeaderDetector, DoesNotWaitForeverForANodeThatIsDown) {
   EXPECT_EQ(detector.at(kAwaitedUntil), v1::CATALOG_STANDING_WHOLE);
 }
 
+TEST(StaleLeaderDetector, NewCatalogWaitsForASecondNodeBeyondTheDeadline) {
+  StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, true);
+  EXPECT_TRUE(detector.holds_back(kAwaitedUntil));
+  detector.on_follow("n2", at(0, 0), catalog_at(1));
+  EXPECT_FALSE(detector.holds_back(kAwaitedUntil));
+  EXPECT_FALSE(StaleLeaderDetector("n1", {}, kAwaitedUntil, true).holds_back(kBefore));
+}
+
 TEST(StaleLeaderDetector, LeaderStaysStaleIfAnyNodeIsAhead) {
   StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, false);
   detector.on_follow("n2", at(8), catalog_at(7));
@@ -74,8 +82,8 @@ TEST(StaleLeaderDetector, LeaderIsStaleIfHistoriesDiffer) {
   StaleLeaderDetector detector("n1", {"n2", "n3"}, kAwaitedUntil, true);
   EXPECT_TRUE(detector.holds_back(kBefore));
   detector.on_follow("n3", at(0, 0), catalog_at(5));
-  detector.on_follow("n3", at(5),
-                     catalog_at(5));  // n3 reconnects with a copy of this leader's catalog
+  // n3 reconnects with a copy of this leader's catalog.
+  detector.on_follow("n3", at(5), catalog_at(5));
   EXPECT_EQ(detector.at(kAwaitedUntil), v1::CATALOG_STANDING_WHOLE);
   detector.on_follow("n2", at(2, 7), catalog_at(5));
   EXPECT_EQ(detector.at(kBefore), v1::CATALOG_STANDING_BEHIND);
