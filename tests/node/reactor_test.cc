@@ -28,6 +28,19 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
   sigset_t signal_mask_{};
 };
 
+TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
+  CatalogState state;
+  state.reset({}, CatalogIndex(1));
+  CatalogFeed feed({}, state, *output);
+  PeerDispatch dispatch({*center, feed, nullptr, nullptr, clock, "n1"});
+  v1::PeerFrame frame;
+  frame.set_catalog_index(1);
+  frame.mutable_publishes();
+  EXPECT_TRUE(dispatch.on_peer_frame(PeerId(1), frame, {}));
+  frame.set_catalog_epoch(7);
+  EXPECT_EQ(dispatch.on_peer_frame(PeerId(1), frame, {}).code(), Code::kStaleEpoch);
+}
+
 TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   Logger& log = logger.logger();
   SeededRandom random(1);

@@ -241,6 +241,19 @@ TEST_P(OlderCatalogDbTest, IsReadAndUpgraded) {
 
 INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3, 4));
 
+TEST_F(CatalogDbTest, ForgetsTheSameEpochsAsTheCatalogInMemory) {
+  v1::CatalogEntry entry;
+  entry.set_index(CatalogEpochs::kMaxEpochs + 1);
+  for (std::uint64_t index = 1; index <= entry.index(); ++index) {
+    entry.add_changes()->mutable_epoch_started()->set_first_index(index);
+  }
+  CatalogState state;
+  state.apply(entry);
+  EXPECT_EQ(state.epochs().all().front().first_index(), 2u);
+  ASSERT_TRUE(open()->replace_all({&entry, 1}, state.index()));
+  EXPECT_EQ(open()->load()->changes(0).epoch_started().first_index(), 2u);
+}
+
 TEST_F(CatalogDbTest, SkipsEntriesThatWereAlreadyApplied) {
   auto catalog = open();
   const v1::CatalogEntry entry = everything();
