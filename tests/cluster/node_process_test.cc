@@ -304,6 +304,7 @@ TEST_F(NodeProcess, PersistsManyPipelinedDeclares) {
   }
   n1->kill_now();
   n1 = start("n1");
+  auto n2 = start("n2");  // a new catalog is served only after a second node has connected
   ASSERT_TRUE(router.wait([&] { return router.incarnations.size() == 2; }));
   v1::PeerFrame follow;
   follow.mutable_catalog_follow();
