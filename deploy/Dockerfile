@@ -36,4 +36,6 @@ USER segue
 VOLUME /var/lib/segue
 # Routers listen on 5680 and nodes on 7101.
 EXPOSE 5680 7101
+# Makes `auto` the default memory_limit.
+ENV SEGUE_CONTAINER=1
 CMD ["segue", "--help"]

@@ -21,8 +21,8 @@ cluster: example
 # Unit: count. From 1 to 4096. Default: 32.
 shards: 32
 
-# Memory limit per node. Publishing to a node blocks when messages use 70 % of it (MEMORY in `segue
-# status`).
+# Memory limit of each node process (MEMORY in `segue status`). 'auto' uses 80 % of the cgroup's
+# limit, and is the default in the container image.
 # Unit: bytes. From 64MiB to 16TiB. Default: 512MiB.
 memory_limit: 512MiB
 

@@ -26,7 +26,7 @@ storage:
   data_dir: /var/lib/segue
   free_disk_limit: ${SEGUE_FREE_DISK_LIMIT:-256MiB}
 
-memory_limit: ${SEGUE_MEMORY_LIMIT:-512MiB}
+memory_limit: ${SEGUE_MEMORY_LIMIT:-auto}
 
 # To create exchanges and queues at startup, mount a definitions file next to this file in n1's
 # container and add the line `definitions: definitions.yaml`.

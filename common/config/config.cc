@@ -102,6 +102,9 @@ Result<ClusterConfig> parse_cluster_config(std::string_view text, std::string_vi
   if (!tree) return problems.to_status();
   ConfigReader reader(environment, problems);
   reader.read(*tree);
+  if (!reader.has("memory_limit") && environment("SEGUE_CONTAINER")) {
+    reader.config().memory_limit = kAutoMemoryLimit;
+  }
   check_combinations(reader, reader.config(), problems);
   if (!problems.empty()) return problems.to_status();
   derive(reader, file_name, reader.config());

@@ -17,6 +17,9 @@ namespace segue {
 // in config_keys.cc defines each key's meaning, range and default. The defaults here must match it.
 // See also deploy/cluster.example.yaml.
 
+/// The value of `memory_limit: auto` until load_server_config() replaces it with a size.
+inline constexpr std::uint64_t kAutoMemoryLimit = UINT64_MAX;
+
 /// A process that clients connect to.
 struct RouterConfig {
   std::string id;

@@ -39,8 +39,8 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "be changed once the cluster has data.",
      SEGUE_FIELD(shards)},
     {"memory_limit", kSize, false, "512MiB", 64 * kMiB, 16 * kTiB, "",
-     "Memory limit per node. Publishing to a node blocks when messages use 70 % of it (MEMORY in "
-     "`segue status`).",
+     "Memory limit of each node process (MEMORY in `segue status`). 'auto' uses 80 % of the "
+     "cgroup's limit, and is the default in the container image.",
      SEGUE_FIELD(memory_limit)},
     {"durability", kChoice, false, "sync", kNone, kNone, "sync",
      "When a publish to a durable queue is confirmed. 'sync' confirms after fsync. {interval_ms: "
@@ -251,6 +251,10 @@ Result<std::uint64_t> parse_number(const ConfigKey& key, std::string_view text) 
 }
 
 Status set_number(const ConfigKey& key, std::string_view text, const ConfigField& field) {
+  if (text == "auto" && key.path.ends_with("memory_limit")) {
+    *std::get<std::uint64_t*>(field) = kAutoMemoryLimit;
+    return Status::ok();
+  }
   const Result<std::uint64_t> number = parse_number(key, text);
   if (!number) return number.status();
   if (*number < key.min || *number > key.max) return refuse(range_of(key), text);

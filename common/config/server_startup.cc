@@ -2,9 +2,26 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+#include <cstdint>
+#include <vector>
+
 #include "common/config/config_security.h"
+#include "common/process/cgroup.h"
 
 namespace segue {
+
+/// Replaces each `memory_limit: auto` with a size. A fifth of the cgroup's limit is left for the
+/// kernel, which charges socket buffers and cached files to the cgroup.
+template <typename Server>
+static void resolve_auto_memory(std::vector<Server>& servers) {
+  for (Server& server : servers) {
+    if (server.memory_limit != kAutoMemoryLimit) continue;
+    const auto cgroup = cgroup_memory_limit();
+    server.memory_limit =
+        cgroup ? std::max<std::uint64_t>(*cgroup / 5 * 4, 64 << 20) : Server().memory_limit;
+  }
+}
 
 Status check_server_arguments(const ServerArguments& arguments) {
   if (arguments.id.empty() && !arguments.check) {
@@ -28,6 +45,8 @@ Result<ClusterConfig> load_server_config(ServerRole role, const ServerArguments&
   if (role == ServerRole::kRouter) SEGUE_RETURN_IF_ERROR(load_router_keys(config->security));
   const std::string& id = arguments.id;
   if (id.empty()) return config;
+  resolve_auto_memory(config->nodes);
+  resolve_auto_memory(config->routers);
   const bool is_node = role == ServerRole::kNode;
   if (is_node ? config->find_node(id) != nullptr : config->find_router(id) != nullptr) {
     return config;

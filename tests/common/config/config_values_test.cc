@@ -148,5 +148,14 @@ TEST(Suggestion, SuggestsOnlyCloseMatches) {
   EXPECT_EQ(closest_match(std::string(100'000, 's'), kWords), std::nullopt);
 }
 
+TEST(AutoMemoryLimit, IsTheDefaultOnlyInContainers) {
+  const std::string text(kSmallest);
+  const std::map<std::string, std::string> container{{"SEGUE_CONTAINER", "1"}};
+  EXPECT_EQ(parse_config(text)->nodes[0].memory_limit, 512u << 20);
+  EXPECT_EQ(parse_config(text + "memory_limit: auto")->nodes[0].memory_limit, kAutoMemoryLimit);
+  EXPECT_EQ(parse_config(text, container)->nodes[0].memory_limit, kAutoMemoryLimit);
+  EXPECT_EQ(parse_config(text + "memory_limit: 1GiB", container)->nodes[0].memory_limit, 1u << 30);
+}
+
 }  // namespace
 }  // namespace segue
