@@ -36,15 +36,8 @@ constexpr std::uint64_t kSession = 1;
 
 /// Returns the prefix of the producer id that `queue` uses to publish dead letters. The caller
 /// appends the target queue's id, so that each target detects duplicates separately.
-///
-/// The prefix is deliberately longer than any client's producer id, so the two cannot collide. Do
-/// not change its text, because producer ids are stored on disk.
 std::string producer_of(const Queue& queue, std::uint64_t incarnation) {
-  std::string id = "dead letters of a queue, published by the node that has it; queue number ";
-  static_assert(sizeof("dead letters of a queue, published by the node that has it; ") - 1 +
-                    sizeof("queue number ") - 1 >
-                ProducerDedupe::kMaxClientIdBytes);
-  id += std::to_string(queue.id().value);
+  std::string id = kDeadLetterProducerPrefix + std::to_string(queue.id().value);
   // A transient queue forgets its dead-letter numbers at a restart. Use a new producer id
   // for each start of the node, so that target queues do not discard them as duplicates.
   if (!queue.durable()) id += " in life " + std::to_string(incarnation);

@@ -14,6 +14,21 @@
 
 namespace segue::node {
 
+/// Starts the producer id with which a node forwards dead letters. Do not change the text, because
+/// producer ids are stored on disk.
+inline constexpr char kDeadLetterProducerPrefix[] =
+    "dead letters of a queue, published by the node that has it; queue number ";
+
+enum class ProducerKind { kClient, kDeadLetters };
+
+/// Returns the namespace that a producer id belongs to. Routers accept no client id that could hold
+/// the reserved prefix. A user name could, but routers put a NUL byte after the user name.
+inline ProducerKind producer_kind(std::string_view id) {
+  const bool reserved =
+      id.starts_with(kDeadLetterProducerPrefix) && id.find('\0') == std::string_view::npos;
+  return reserved ? ProducerKind::kDeadLetters : ProducerKind::kClient;
+}
+
 /// Detects resent publishes, so that a producer's retries are idempotent. Tracks the producer
 /// sequence numbers (`seqs`) that one shard has enqueued. Checkpoints save only the committed ones,
 /// because a crash may lose the others.
@@ -23,8 +38,6 @@ namespace segue::node {
 /// 30 days, because it retries even after a long outage. Reactor thread only.
 class ProducerDedupe {
  public:
-  static constexpr std::size_t kMaxClientIdBytes = 64;
-
   explicit ProducerDedupe(std::size_t max_producers = 100'000) : max_producers_(max_producers) {}
 
   /// Returns STALE_EPOCH if the shard has seen a newer session of this producer.
@@ -68,7 +81,7 @@ class ProducerDedupe {
   const Entry* find(std::string_view producer) const;
   Entry& touch(std::string_view producer);
   Entries& entries_of(std::string_view producer) {
-    return producer.size() > kMaxClientIdBytes ? nodes_ : clients_;
+    return producer_kind(producer) == ProducerKind::kDeadLetters ? nodes_ : clients_;
   }
   void forget_old(Entries& entries, std::int64_t time_ms);
 

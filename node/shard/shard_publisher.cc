@@ -66,7 +66,7 @@ void ShardPublisher::refuse(PeerId peer, std::uint64_t batch_id, const Status& s
 void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, SharedBytes bodies) {
   auto checked = check_publish(publish, std::move(bodies), context_.memory);
   if (!checked) return refuse(peer, publish.batch_id(), checked.status());
-  const bool from_client = publish.producer_id().size() <= ProducerDedupe::kMaxClientIdBytes;
+  const bool from_client = producer_kind(publish.producer_id()) == ProducerKind::kClient;
   Work work{*checked, EnqueuePlan(state_, context_, checked->batch, from_client)};
   if (const Status status = plan_targets(publish, work); !status) {
     work.plan.abandon();

@@ -1,4 +1,5 @@
 // Tests deduplication by x-deduplication-id through the MemoryDataCenter interface.
+#include "node/dedupe/producer_dedupe.h"
 #include "tests/node/dedupe/deduplication_fixture.h"
 
 namespace segue::node {
@@ -214,13 +215,26 @@ TEST_F(Deduplication, DeadLettersBypassWindow) {
   center->add_queue(define_window(1, 60'000));
   publish_confirmed({"1:a"}, {1});
   v1::ShardPublish letter = publish_with_ids({"1:letter"}, {1});
-  // A producer id this long identifies a node that forwards dead letters, rather than a client.
-  letter.set_producer_id(std::string(80, 'n'));
+  // Existing data directories contain producer ids with exactly this text.
+  letter.set_producer_id(
+      "dead letters of a queue, published by the node that has it; queue number 2 to number 1");
   letter.set_producer_session(1);
   letter.set_first_seq(1);
   center->on_publish(kRouter, letter, joined({"1:letter"}));
   run_until_idle();
   EXPECT_EQ(drain(), (Bodies{"1:a", "1:letter"}));
+}
+
+TEST_F(Deduplication, NoUserNameBypassesWindow) {
+  center->add_queue(define_window(1, 60'000));
+  publish_confirmed({"1:a"}, {1});
+  for (const std::string& user : Bodies{std::string(80, 'u'), kDeadLetterProducerPrefix}) {
+    v1::ShardPublish again = publish_with_ids({"1:b"}, {1});
+    again.set_producer_id(user + '\0' + "p");
+    center->on_publish(kRouter, again, joined({"1:b"}));
+  }
+  run_until_idle();
+  EXPECT_EQ(drain(), (Bodies{"1:a"}));
 }
 
 }  // namespace

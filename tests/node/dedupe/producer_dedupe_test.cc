@@ -82,7 +82,7 @@ TEST(ProducerDedupe, EvictsIdleAndLeastRecentlyUsedProducers) {
 
 TEST(ProducerDedupe, NodesThatPublishDeadLettersAreRememberedForAMonth) {
   constexpr std::int64_t kHour = 3'600'000;
-  const std::string node(ProducerDedupe::kMaxClientIdBytes + 1, 'n');
+  const std::string node = kDeadLetterProducerPrefix;
   ProducerDedupe dedupe;
   dedupe.apply(node, 1, 5, {{7, 8}}, 1000);
   dedupe.apply("client", 1, 5, {{7, 8}}, 1000);
@@ -94,7 +94,7 @@ TEST(ProducerDedupe, NodesThatPublishDeadLettersAreRememberedForAMonth) {
   ProducerDedupe restored;
   restored.restore(state);
   EXPECT_EQ(fresh(restored, 0, {4, 6, 7, 9}, node), (Positions{1, 3}));
-  const std::string another(ProducerDedupe::kMaxClientIdBytes + 1, 'm');
+  const std::string another = node + "2";
   dedupe.apply(another, 1, 0, {{1, 1}}, 24 * 31 * kHour);
   EXPECT_EQ(fresh(dedupe, 0, {7}, node), (Positions{0}));
 }

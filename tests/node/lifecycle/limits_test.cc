@@ -277,8 +277,7 @@ TEST_F(Limits, PublishRefusedByFullLogIsNotDeadLettered) {
 
 TEST_F(Limits, RefusedDeadLetterIsNotDeadLetteredAgain) {
   declare_limited(1, {.messages = 0, .dead_letters = true});
-  const auto batch =
-      publish_as(std::string(ProducerDedupe::kMaxClientIdBytes + 1, 'n'), 1, {"a"}, 1);
+  const auto batch = publish_as(kDeadLetterProducerPrefix, 1, {"a"}, 1);
   run_until_idle();
   EXPECT_EQ(refused(*confirm_of(batch), 1), (std::vector<std::uint32_t>{0}));
   EXPECT_EQ(status(1).dead_lettering(), 0u);
