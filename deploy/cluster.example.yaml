@@ -199,6 +199,9 @@ timeouts:
   # Time allowed for draining during a graceful shutdown.
   # Unit: duration. From 0 to 1h. Default: 10s.
   shutdown: 10s
+  # How long nodes remember an idle producer. A message resent later may be stored twice.
+  # Unit: duration. From 1s to 30d. Default: 1h.
+  producer_deduplication: 1h
   # Initial reconnect backoff for a lost link. Doubles after each failed attempt.
   # Unit: duration. From 1ms to 1h. Default: 50ms.
   reconnect_min: 50ms

@@ -44,6 +44,7 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   }
   options.checkpoint_wal_bytes = config.storage.checkpoint_wal_bytes;
   options.checkpoint_interval = config.storage.checkpoint_interval;
+  options.producer_window = config.timeouts.producer_deduplication;
   options.durability_sync = config.durability.sync;
   options.durability_interval_ms = static_cast<std::uint32_t>(config.durability.interval.count());
   options.peer_delivery_bytes = config.limits.router_delivery_bytes / config.nodes.size();

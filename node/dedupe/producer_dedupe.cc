@@ -7,13 +7,6 @@
 
 namespace segue::node {
 
-namespace {
-
-constexpr std::int64_t kForgetAfterMs = 3'600'000;
-constexpr std::int64_t kForgetNodesAfterMs = 30LL * 24 * 3'600'000;
-
-}  // namespace
-
 const ProducerDedupe::Entry* ProducerDedupe::find(std::string_view producer) const {
   const auto at = by_producer_.find(producer);
   return at == by_producer_.end() ? nullptr : &*at->second;
@@ -58,7 +51,7 @@ void ProducerDedupe::find_fresh(std::string_view producer, std::uint64_t settled
 
 ProducerDedupe::Entry& ProducerDedupe::touch(std::string_view producer) {
   const auto at = by_producer_.find(producer);
-  Entries& entries = entries_of(producer);
+  Entries& entries = table_of(producer_kind(producer)).entries;
   if (at != by_producer_.end()) {
     entries.splice(entries.end(), entries, at->second);
     return entries.back();
@@ -83,7 +76,7 @@ void ProducerDedupe::apply(std::string_view producer, std::uint64_t session,
   Entry& entry = touch(producer);
   entry.session = std::max(entry.session, session);
   entry.settled_below = std::max(entry.settled_below, settled_below);
-  entry.last_time_ms = std::max(entry.last_time_ms, time_ms);
+  entry.last_time_ms = time_ms;
   for (const NumberRange& range : seqs) {
     if (!entry.in_flight.empty()) entry.in_flight.remove(range);
     if (range.last >= entry.settled_below) {
@@ -91,22 +84,50 @@ void ProducerDedupe::apply(std::string_view producer, std::uint64_t session,
     }
   }
   entry.enqueued.remove_below(entry.settled_below);
-  forget_old(clients_, time_ms);
-  forget_old(nodes_, time_ms);
+  entry.refusals.erase(entry.refusals.begin(), entry.refusals.lower_bound(entry.settled_below));
+  recount(entry);
+  last_applied_ms_ = time_ms;
 }
 
-void ProducerDedupe::forget_old(Entries& entries, std::int64_t time_ms) {
-  const std::int64_t after = &entries == &nodes_ ? kForgetNodesAfterMs : kForgetAfterMs;
-  // Never evict the most recently used producer, or one with uncommitted messages.
-  while (entries.size() > 1 && entries.front().in_flight.empty() &&
-         (entries.size() > max_producers_ || entries.front().last_time_ms + after < time_ms)) {
-    by_producer_.erase(entries.front().producer);
-    entries.pop_front();
+void ProducerDedupe::add_refusal(std::string_view producer, std::uint64_t seq, QueueId queue) {
+  by_producer_.at(producer)->refusals.emplace(seq, queue);
+}
+
+std::vector<QueueId> ProducerDedupe::refusals(std::string_view producer, std::uint64_t seq) const {
+  std::vector<QueueId> queues;
+  if (const Entry* entry = find(producer)) {
+    for (auto [at, end] = entry->refusals.equal_range(seq); at != end; ++at)
+      queues.push_back(at->second);
+  }
+  return queues;
+}
+
+void ProducerDedupe::recount(Entry& entry) {
+  // The heap memory of one container element. Two more cover the entry's list and index nodes.
+  constexpr std::uint64_t kElementBytes = 64;
+  const std::uint64_t elements = 2 + entry.enqueued.ranges().size() + entry.refusals.size();
+  Table& table = table_of(producer_kind(entry.producer));
+  table.bytes -= entry.bytes;
+  entry.bytes = sizeof(Entry) + entry.producer.size() + elements * kElementBytes;
+  table.bytes += entry.bytes;
+}
+
+void ProducerDedupe::forget_idle(ProducerKind kind, std::int64_t now_ms, std::int64_t idle_ms,
+                                 std::size_t& budget) {
+  for (Table& table = table_of(kind); budget > 0 && !table.entries.empty(); --budget) {
+    const Entry& oldest = table.entries.front();
+    // If the clock was set back, a timestamp in the future must not keep the table full.
+    const bool recent =
+        oldest.last_time_ms > now_ms - idle_ms && oldest.last_time_ms < now_ms + idle_ms;
+    if (recent || !oldest.in_flight.empty()) return;
+    table.bytes -= oldest.bytes;
+    by_producer_.erase(oldest.producer);
+    table.entries.pop_front();
   }
 }
 
 void ProducerDedupe::save(v1::ShardState& state) const {
-  for (const Entries* entries : {&clients_, &nodes_}) save(*entries, state);
+  for (const Table& table : tables_) save(table.entries, state);
 }
 
 void ProducerDedupe::save(const Entries& entries, v1::ShardState& state) {
@@ -134,6 +155,7 @@ void ProducerDedupe::restore(const v1::ShardState& state) {
     for (const v1::Range& range : producer.enqueued()) {
       entry.enqueued.add({range.first(), range.last()});
     }
+    recount(entry);
   }
 }
 

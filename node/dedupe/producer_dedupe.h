@@ -1,13 +1,16 @@
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <list>
+#include <map>
 #include <string>
 #include <string_view>
 #include <unordered_map>
 #include <vector>
 
+#include "common/base/ids.h"
 #include "common/base/range_set.h"
 #include "common/base/status.h"
 #include "segue/v1/shard_state.pb.h"
@@ -33,13 +36,9 @@ inline ProducerKind producer_kind(std::string_view id) {
 /// sequence numbers (`seqs`) that one shard has enqueued. Checkpoints save only the committed ones,
 /// because a crash may lose the others.
 ///
-/// A client is forgotten after an hour of inactivity, or in LRU order if the table is full. A node
-/// that forwards dead letters is also a producer, recognized by its longer id. It is remembered for
-/// 30 days, because it retries even after a long outage. Reactor thread only.
+/// ProducerMemory decides when to forget a producer. Reactor thread only.
 class ProducerDedupe {
  public:
-  explicit ProducerDedupe(std::size_t max_producers = 100'000) : max_producers_(max_producers) {}
-
   /// Returns STALE_EPOCH if the shard has seen a newer session of this producer.
   Status check_session(std::string_view producer, std::uint64_t session) const;
 
@@ -60,7 +59,23 @@ class ProducerDedupe {
   void apply(std::string_view producer, std::uint64_t session, std::uint64_t settled_below,
              const std::vector<NumberRange>& seqs, std::int64_t time_ms);
 
-  std::size_t size() const { return clients_.size() + nodes_.size(); }
+  /// Records that a full queue rejected a message that other queues accepted, so that a resend gets
+  /// the same result. Requires a previous propose(). Refusals do not survive a restart.
+  void add_refusal(std::string_view producer, std::uint64_t seq, QueueId queue);
+  /// Returns the queues that rejected the message.
+  std::vector<QueueId> refusals(std::string_view producer, std::uint64_t seq) const;
+
+  /// Forgets producers that have not published for `idle_ms`, least recently used first. Forgets at
+  /// most `budget` producers and subtracts their count from `budget`.
+  void forget_idle(ProducerKind kind, std::int64_t now_ms, std::int64_t idle_ms,
+                   std::size_t& budget);
+  /// Returns the estimated memory use of the producers of one kind.
+  std::uint64_t bytes(ProducerKind kind) const {
+    return tables_[static_cast<std::size_t>(kind)].bytes;
+  }
+  /// Returns the timestamp of the last apply(), or 0.
+  std::int64_t last_applied_ms() const { return last_applied_ms_; }
+  std::size_t size() const { return by_producer_.size(); }
 
   void save(v1::ShardState& state) const;
   /// Loads the saved producers. Requires an empty table.
@@ -74,22 +89,23 @@ class ProducerDedupe {
     std::int64_t last_time_ms = 0;
     RangeSet enqueued;   // committed sequence numbers that the producer may still resend
     RangeSet in_flight;  // sequence numbers submitted to the log but not yet committed
+    std::multimap<std::uint64_t, QueueId> refusals;  // by sequence number
+    std::uint64_t bytes = 0;                         // this entry's part of Table::bytes
   };
   using Entries = std::list<Entry>;
+  struct Table {
+    Entries entries;  // least recently used first
+    std::uint64_t bytes = 0;
+  };
 
   static void save(const Entries& entries, v1::ShardState& state);
   const Entry* find(std::string_view producer) const;
   Entry& touch(std::string_view producer);
-  Entries& entries_of(std::string_view producer) {
-    return producer_kind(producer) == ProducerKind::kDeadLetters ? nodes_ : clients_;
-  }
-  void forget_old(Entries& entries, std::int64_t time_ms);
+  Table& table_of(ProducerKind kind) { return tables_[static_cast<std::size_t>(kind)]; }
+  void recount(Entry& entry);
 
-  const std::size_t max_producers_;
-  // The known producers, least recently used first. `nodes_` holds the nodes that forward dead
-  // letters to this shard, and `clients_` holds all other producers.
-  Entries clients_;
-  Entries nodes_;
+  std::array<Table, 2> tables_;  // by ProducerKind
+  std::int64_t last_applied_ms_ = 0;
   // Finds an entry by producer id. Each key is a view of the id stored in its entry.
   std::unordered_map<std::string_view, Entries::iterator> by_producer_;
 };

@@ -25,6 +25,7 @@
 #include "node/lifecycle/delay_scheduler.h"
 #include "node/lifecycle/expiry_sweep.h"
 #include "node/lifecycle/max_length_enforcer.h"
+#include "node/lifecycle/producer_memory.h"
 #include "node/log/local_log.h"
 #include "node/paging/checkpointer.h"
 #include "node/paging/queue_flusher.h"
@@ -68,6 +69,7 @@ struct DiskBackedParts {
         delivery(queues, shards, subscriptions, output, read_ahead, gets, clock),
         dead_letters({options.incarnation, options.dead_letter_batch_bytes}, disk, queues, shards,
                      memory, clock, log),
+        producers(options.producer_window, shards, memory, log),
         expiry(disk, queues, shards, clock),
         delays({options.dead_letter_batch_bytes}, disk, queues, shards, memory, gate, clock, log),
         length(disk, queues, shards) {}
@@ -88,6 +90,7 @@ struct DiskBackedParts {
   QueueRequests requests;
   Delivery delivery;
   DeadLetterForwarder dead_letters;
+  ProducerMemory producers;
   ExpirySweep expiry;
   DelayScheduler delays;
   MaxLengthEnforcer length;
@@ -224,7 +227,9 @@ Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
 }
 
 Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
-  return parts_->shard(record.shard).state.replay(record);
+  SEGUE_RETURN_IF_ERROR(parts_->shard(record.shard).state.replay(record));
+  parts_->open().producers.on_replayed();
+  return {};
 }
 
 void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, TimePoint now,
@@ -422,6 +427,7 @@ void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {
   open.subscriptions.on_tick();
   open.read_ahead.on_tick();
   open.spiller.on_tick();
+  open.producers.on_tick(wall_ms);
   if (parts.catalog_loaded) open.expiry.on_tick();
   open.checkpointer.on_tick();
   open.dead_letters.on_tick();

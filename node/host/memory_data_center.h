@@ -39,6 +39,7 @@ class MemoryDataCenter {
     std::string backup_directory{};
     std::uint64_t checkpoint_wal_bytes = 256ull << 20;
     Duration checkpoint_interval = std::chrono::minutes(5);
+    std::chrono::milliseconds producer_window = std::chrono::hours(1);
     /// Whether publishes are synced to disk before they are confirmed. A queue can override this
     /// default with its x-durability argument.
     bool durability_sync = true;

@@ -9,12 +9,6 @@
 
 namespace segue::node {
 
-namespace {
-
-constexpr std::size_t kMaxRefusedProducers = 1000;
-
-}  // namespace
-
 bool refuse_overflow(const HostedQueue& hosted, const MessageBatch& batch,
                      std::vector<std::uint32_t>& positions, std::vector<std::uint32_t>& refused) {
   const QueueLimits& limits = hosted.settings.limits;
@@ -73,29 +67,6 @@ v1::Error overflow_error(const HostedQueue& hosted) {
     text += fmt::format(" {} of bodies", counted(limits.body_bytes, "byte"));
   }
   return status_error(Code::kQueueFull, hosted.name, std::move(text));
-}
-
-void PartialRefusals::add(const std::string& producer, std::uint64_t seq, QueueId queue) {
-  // The node is not notified when a producer exits, so the table needs a size limit.
-  if (producers_.size() >= kMaxRefusedProducers && !producers_.contains(producer)) {
-    producers_.erase(producers_.begin());
-  }
-  producers_[producer][seq].push_back(queue);
-}
-
-const std::vector<QueueId>* PartialRefusals::find(const std::string& producer,
-                                                  std::uint64_t seq) const {
-  const auto known = producers_.find(producer);
-  if (known == producers_.end()) return nullptr;
-  const auto found = known->second.find(seq);
-  return found == known->second.end() ? nullptr : &found->second;
-}
-
-void PartialRefusals::forget_below(const std::string& producer, std::uint64_t seq) {
-  const auto known = producers_.find(producer);
-  if (known == producers_.end()) return;
-  known->second.erase(known->second.begin(), known->second.lower_bound(seq));
-  if (known->second.empty()) producers_.erase(known);
 }
 
 }  // namespace segue::node

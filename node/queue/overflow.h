@@ -1,8 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
-#include <string>
 #include <vector>
 
 #include "common/protocol/message_batch.h"
@@ -29,24 +27,5 @@ void release_proposed(Lane& lane, const EnqueueTarget& target, const MessageBatc
 
 /// Returns the QUEUE_FULL error that the producer receives.
 v1::Error overflow_error(const HostedQueue& hosted);
-
-/// Remembers which full queues rejected a message that was routed to several queues and accepted by
-/// some. If the producer resends the message, the node reports the same rejections.
-///
-/// Refusals are kept only in memory. They are lost if the node crashes after the commit but before
-/// the confirm. Reactor thread only.
-class PartialRefusals {
- public:
-  void add(const std::string& producer, std::uint64_t seq, QueueId queue);
-  /// Returns the queues that refused the message, or null.
-  const std::vector<QueueId>* find(const std::string& producer, std::uint64_t seq) const;
-  /// Forgets the rejections of the producer's messages with sequence numbers below `seq`. Call once
-  /// the producer has received their confirms.
-  void forget_below(const std::string& producer, std::uint64_t seq);
-  bool empty() const { return producers_.empty(); }
-
- private:
-  std::map<std::string, std::map<std::uint64_t, std::vector<QueueId>>> producers_;
-};
 
 }  // namespace segue::node

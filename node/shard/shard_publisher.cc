@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "node/base/status_error.h"
+#include "node/queue/overflow.h"
 #include "node/shard/enqueue_plan.h"
 #include "node/shard/validated_publish.h"
 
@@ -75,7 +76,7 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
   // The confirm waits for a log commit if a queue is durable. It also waits if a message is a
   // duplicate, because the original may not have committed yet.
   const bool waits = work.plan.has_durable() || work.any_known || work.plan.has_duplicates();
-  if (!partial_refusals_.empty()) repeat_refusals(publish, work);
+  if (work.any_known) repeat_refusals(publish, work);
   if (const Status status = enqueue(publish, work); !status) {
     return refuse(peer, publish.batch_id(), status);
   }
@@ -90,7 +91,6 @@ Status ShardPublisher::plan_targets(const v1::ShardPublish& publish, Work& work)
   const std::string& producer = publish.producer_id();
   if (!producer.empty()) {
     SEGUE_RETURN_IF_ERROR(state_.producers().check_session(producer, publish.producer_session()));
-    partial_refusals_.forget_below(producer, publish.settled_below());
     if (!state_.producers().all_fresh(producer, publish.settled_below(), checked.seqs)) {
       state_.producers().find_fresh(producer, publish.settled_below(), all_seqs(checked),
                                     work.fresh);
@@ -128,14 +128,9 @@ Status ShardPublisher::add_target(const v1::QueueTarget& target, Work& work) {
 }
 
 void ShardPublisher::repeat_refusals(const v1::ShardPublish& publish, Work& work) const {
-  if (work.any_fresh && !work.any_known) return;
   const auto seqs = all_seqs(work.checked);
   for (std::uint32_t position = 0; position < seqs.size(); ++position) {
-    const auto* const queues = partial_refusals_.find(publish.producer_id(), seqs[position]);
-    if (queues == nullptr || std::binary_search(work.fresh.begin(), work.fresh.end(), position)) {
-      continue;
-    }
-    for (const QueueId queue : *queues) {
+    for (const QueueId queue : state_.producers().refusals(publish.producer_id(), seqs[position])) {
       const HostedQueue* const hosted = context_.queues.find_queue(queue);
       if (hosted == nullptr) continue;  // the queue has been deleted
       v1::QueueRefusal& refusal = work.plan.refusals().emplace_back();
@@ -153,7 +148,8 @@ void ShardPublisher::record_partial_refusals(const v1::ShardPublish& publish, Wo
   for (const v1::QueueRefusal& refusal : work.plan.refusals()) {
     for (const std::uint32_t position : refusal.messages()) {
       if (!std::binary_search(accepted.begin(), accepted.end(), position)) continue;
-      partial_refusals_.add(publish.producer_id(), seqs[position], QueueId{refusal.queue_id()});
+      state_.producers().add_refusal(publish.producer_id(), seqs[position],
+                                     QueueId{refusal.queue_id()});
     }
   }
 }

@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <vector>
 
-#include "node/queue/overflow.h"
 #include "node/shard/shard_leader.h"
 #include "node/shard/shard_state_machine.h"
 #include "segue/v1/peer.pb.h"
@@ -45,7 +44,6 @@ class ShardPublisher {
   ShardStateMachine& state_;
   ShardLeader& leader_;
   const ShardContext& context_;
-  PartialRefusals partial_refusals_;
 };
 
 }  // namespace segue::node

@@ -67,36 +67,25 @@ TEST(ProducerDedupe, SavesOnlyAppliedSeqs) {
   EXPECT_EQ(restored.check_session("p", 2).code(), Code::kStaleEpoch);
 }
 
-TEST(ProducerDedupe, EvictsIdleAndLeastRecentlyUsedProducers) {
-  ProducerDedupe dedupe(3);
-  dedupe.apply("a", 1, 0, {{1, 1}}, 1000);
-  dedupe.apply("b", 1, 0, {{1, 1}}, 2000);
-  dedupe.apply("a", 1, 0, {{2, 2}}, 3000);
-  dedupe.apply("c", 1, 0, {{1, 1}}, 4000);
-  dedupe.apply("d", 1, 0, {{1, 1}}, 5000);
+TEST(ProducerDedupe, ForgetsLeastRecentlyUsedProducersOfOneKind) {
+  ProducerDedupe saved;
+  saved.apply(kDeadLetterProducerPrefix, 1, 5, {{7, 8}}, 1000);
+  saved.apply("a", 1, 0, {{1, 1}}, 1000);
+  saved.apply("b", 1, 0, {{1, 1}}, 2000);
+  saved.apply("a", 1, 0, {{2, 2}}, 3000);
+  v1::ShardState state;
+  saved.save(state);
+  ProducerDedupe dedupe;
+  dedupe.restore(state);
+  EXPECT_EQ(dedupe.bytes(ProducerKind::kClient), saved.bytes(ProducerKind::kClient));
+  std::size_t budget = 1;
+  dedupe.forget_idle(ProducerKind::kClient, 9000, 1000, budget);
   EXPECT_TRUE(dedupe.all_fresh("b", 0, {1, 1}));
   EXPECT_FALSE(dedupe.all_fresh("a", 0, {1, 1}));
-  dedupe.apply("e", 1, 0, {{1, 1}}, 3'700'000);
-  EXPECT_EQ(dedupe.size(), 1u);
-}
-
-TEST(ProducerDedupe, NodesThatPublishDeadLettersAreRememberedForAMonth) {
-  constexpr std::int64_t kHour = 3'600'000;
-  const std::string node = kDeadLetterProducerPrefix;
-  ProducerDedupe dedupe;
-  dedupe.apply(node, 1, 5, {{7, 8}}, 1000);
-  dedupe.apply("client", 1, 5, {{7, 8}}, 1000);
-  for (std::int64_t hour = 1; hour < 24 * 29; ++hour) dedupe.apply("other", 1, 0, {}, hour * kHour);
-  EXPECT_EQ(dedupe.size(), 2u);
-  EXPECT_EQ(fresh(dedupe, 0, {4, 6, 7, 9}, node), (Positions{1, 3}));
-  v1::ShardState state;
-  dedupe.save(state);
-  ProducerDedupe restored;
-  restored.restore(state);
-  EXPECT_EQ(fresh(restored, 0, {4, 6, 7, 9}, node), (Positions{1, 3}));
-  const std::string another = node + "2";
-  dedupe.apply(another, 1, 0, {{1, 1}}, 24 * 31 * kHour);
-  EXPECT_EQ(fresh(dedupe, 0, {7}, node), (Positions{0}));
+  budget = 10;
+  dedupe.forget_idle(ProducerKind::kClient, 9000, 1000, budget);
+  EXPECT_EQ(dedupe.bytes(ProducerKind::kClient), 0u);
+  EXPECT_EQ(fresh(dedupe, 0, {4, 6, 7, 9}, kDeadLetterProducerPrefix), (Positions{1, 3}));
 }
 
 }  // namespace
