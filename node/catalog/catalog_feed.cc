@@ -5,6 +5,8 @@
 #include <limits>
 #include <utility>
 
+#include "common/base/check.h"
+
 namespace segue::node {
 
 namespace {
@@ -64,11 +66,11 @@ void CatalogFeed::release_replies() {
 
 void CatalogFeed::on_entry(const v1::CatalogEntry& entry) {
   changed_ = true;
-  tail_.push_back(entry);
-  tail_bytes_ += entry.ByteSizeLong();
+  tail_.push_back(entry.SerializeAsString());
+  tail_bytes_ += sizeof(std::string) + tail_.back().size();
   while (tail_bytes_ > options_.tail_bytes) {
-    tail_bytes_ -= tail_.front().ByteSizeLong();
-    tail_begin_ = CatalogIndex(tail_.front().index());
+    tail_bytes_ -= sizeof(std::string) + tail_.front().size();
+    tail_begin_ = CatalogIndex(entry.index() + 1 - tail_.size());
     tail_.pop_front();
   }
 }
@@ -111,8 +113,8 @@ void CatalogFeed::send_tail(PeerId peer, CatalogIndex after) {
   const std::size_t missing = state_.index().value - after.value;
   for (auto entry = tail_.end() - static_cast<std::ptrdiff_t>(missing); entry != tail_.end();
        ++entry) {
-    *feed.add_entries() = *entry;
-    bytes += entry->ByteSizeLong();
+    SEGUE_CHECK(feed.add_entries()->ParseFromString(*entry));
+    bytes += entry->size();
     if (bytes < options_.feed_bytes || std::next(entry) == tail_.end()) continue;
     // Send a partial batch. Mark it UNSURE, so that the follower does not consider its catalog up
     // to date before the last batch arrives.

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <string>
 #include <vector>
 
 #include "common/catalog/catalog_state.h"
@@ -81,7 +82,7 @@ class CatalogFeed {
   PeerOutput& output_;
   std::map<PeerId, Follower> followers_;
   std::deque<PendingReply> pending_replies_;  // in catalog index order
-  std::deque<v1::CatalogEntry> tail_;
+  std::deque<std::string> tail_;  // serialized, because a parsed entry is ten times as large
   std::size_t tail_bytes_ = 0;
   CatalogIndex tail_begin_;  // tail_ holds every entry after this index
   v1::CatalogStanding standing_ = v1::CATALOG_STANDING_WHOLE;
