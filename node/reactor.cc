@@ -29,6 +29,7 @@ void Reactor::run() {
 
 bool Reactor::run_iteration() {
   now_ = parts_.clock.now();
+  if (const auto bytes = memory_gauge_.poll(now_)) parts_.memory.on_memory_measured(*bytes);
   bool more = false;
   if (!draining_) {
     more = parts_.links.poll(now_, kFramesPerIteration);
@@ -83,8 +84,10 @@ std::uint64_t Reactor::report_state() {
       std::chrono::duration_cast<std::chrono::milliseconds>(now_ - started_).count()));
   reported_blocked_ = parts_.memory.blocked();
   for (const std::string& router : parts_.links.connected_routers()) state.add_routers(router);
+  const std::uint64_t message_bytes = state.memory_bytes();
+  state.set_memory_bytes(std::max(message_bytes, memory_gauge_.resident_bytes()));
   parts_.links.set_state(state, now_);
-  return state.memory_bytes();
+  return message_bytes;
 }
 
 void Reactor::sleep() {

@@ -5,6 +5,7 @@
 #include "common/base/clock.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
+#include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
 #include "node/catalog/node_catalog.h"
 #include "node/dead_letter/dead_letter_links.h"
@@ -56,6 +57,7 @@ class Reactor {
   Parts parts_;
   Duration shutdown_timeout_;
   MemoryTrim memory_trim_;
+  MemoryGauge memory_gauge_{parts_.memory.state().memory_limit(), parts_.clock};
   TimePoint now_;
   TimePoint started_;
   TimePoint next_tick_{};

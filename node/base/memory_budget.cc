@@ -46,6 +46,10 @@ MessageBatchPtr MemoryBudget::track(MessageBatchPtr batch) {
   return MessageBatchPtr(std::move(holder), raw);
 }
 
+void MemoryBudget::set_process_bytes(std::uint64_t bytes) {
+  metadata_ = bytes - std::min(bytes, kFixedBytes + used());
+}
+
 storage::LoadedMessages MemoryBudget::tracked(const storage::LoadedMessages& loaded) {
   storage::LoadedMessages counted = loaded;
   MessageBatchPtr raw;

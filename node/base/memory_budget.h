@@ -14,6 +14,9 @@ namespace segue::node {
 /// Tracks the memory used by messages. Decides when to spill them to disk and when to block
 /// publishers. A shared buffer is counted once, until the last reference to it is released.
 ///
+/// All other memory that clients can grow is called metadata: the catalog, queues, consumers,
+/// producers and indexes. Metadata is measured, and reduces the memory available for messages.
+///
 /// Reactor thread only, but buffers may be released on any thread.
 class MemoryBudget {
  public:
@@ -32,6 +35,13 @@ class MemoryBudget {
   void add(std::uint64_t bytes) { used_->fetch_add(bytes, std::memory_order_relaxed); }
   void remove(std::uint64_t bytes) { used_->fetch_sub(bytes, std::memory_order_relaxed); }
 
+  /// Derives the size of the metadata from the memory in use by the whole process.
+  void set_process_bytes(std::uint64_t bytes);
+  /// Returns true if clients must not create more queues, exchanges, bindings or consumers.
+  bool metadata_high() const { return metadata_ > capacity() / 8 * 5; }
+  /// Returns true if clients must not publish either, because stored messages need metadata too.
+  bool metadata_full() const { return metadata_ > max_metadata(); }
+
   /// Returns the memory limit of the process, in bytes.
   std::uint64_t limit() const { return limit_; }
   std::uint64_t used() const { return used_->load(std::memory_order_relaxed); }
@@ -42,7 +52,8 @@ class MemoryBudget {
     return used() > target ? used() - target : 0;
   }
   bool above_block_mark() const { return used() > for_messages() / 100 * 70; }
-  /// Returns the max bytes for all deduplication windows on the node.
+  /// Returns the max bytes for all deduplication windows on the node. Producer state has a separate
+  /// allowance of the same size.
   std::uint64_t ids_limit() const { return for_messages() / 4; }
   bool below_unblock_mark() const { return used() < for_messages() / 100 * 66; }
 
@@ -55,7 +66,10 @@ class MemoryBudget {
 
   /// Memory set aside for the program itself and for its WAL, segment and socket buffers.
   static constexpr std::uint64_t kFixedBytes = 40 << 20;
-  std::uint64_t for_messages() const {
+  /// Messages always keep a share, so that queues can be drained.
+  std::uint64_t for_messages() const { return capacity() - std::min(metadata_, max_metadata()); }
+  std::uint64_t max_metadata() const { return capacity() / 4 * 3; }
+  std::uint64_t capacity() const {
     // Even under a very small limit, messages get 24 MiB or half the limit, whichever is less.
     const std::uint64_t minimum = std::min<std::uint64_t>(limit_ / 2, 24 << 20);
     return std::max(minimum, limit_ - std::min(limit_, kFixedBytes));
@@ -63,6 +77,7 @@ class MemoryBudget {
 
   const std::uint64_t limit_;
   Counter used_;
+  std::uint64_t metadata_ = 0;
 };
 
 }  // namespace segue::node

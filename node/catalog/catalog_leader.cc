@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "common/protocol/sharding.h"
@@ -143,6 +144,11 @@ void log_auto_deleted_exchanges(Logger& log, const std::vector<v1::CatalogChange
   }
 }
 
+bool grows_topology(const v1::CatalogChange& change) {
+  return change.has_queue_created() || change.has_exchange_created() ||
+         change.has_binding_created();
+}
+
 bool may_use_reserve(const v1::CatalogEntry& entry) {
   for (const v1::CatalogChange& change : entry.changes()) {
     if (change.has_vhost_set() && change.vhost_set().closing()) continue;
@@ -256,6 +262,10 @@ Status CatalogLeader::submit(const v1::CatalogOperation& operation, Reply reply)
       proposed_state_.find_vhost(operation.delete_vhost()) != nullptr) {
     delete_vhost(operation.delete_vhost(), decision.changes, std::move(reply));
     return {};
+  }
+  if (!operation.memory_shortage().empty() &&
+      std::any_of(decision.changes.begin(), decision.changes.end(), grows_topology)) {
+    decision.status = Status(Code::kResourceError, operation.memory_shortage());
   }
   PendingReply& waiter = batch_.replies.emplace_back();
   waiter.reply = std::move(reply);

@@ -95,6 +95,18 @@ void Subscriptions::refuse(PeerId peer, std::uint64_t number, Code code, std::st
   output_.consumer_event(peer, std::move(event));
 }
 
+// Consumers free memory, so a shortage must not exclude them all. A number of consumers that fits
+// in about 3 % of the limit is always allowed, and a queue's first consumer is the last to be
+// refused.
+bool Subscriptions::has_memory_for_consumer(const HostedQueue& hosted) const {
+  if (!(hosted.has_consumers() ? memory_.metadata_high() : memory_.metadata_full())) return true;
+  std::uint64_t consumers = 0;
+  for (const auto& [id, peer] : peers_) {
+    consumers += peer.consumers.size() - std::min(peer.consumers.size(), peer.gone.size());
+  }
+  return consumers < memory_.limit() / (64 << 10);
+}
+
 void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms) {
   if (number == 0) {
     return refuse(peer, number, Code::kNotAllowed, "",
@@ -113,6 +125,12 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
   }
   if (std::string refusal = refusal_of(*hosted, terms); !refusal.empty()) {
     return refuse(peer, number, Code::kAccessRefused, hosted->display_name(), std::move(refusal));
+  }
+  if (terms.subscribed_ms() == 0 && !has_memory_for_consumer(*hosted)) {
+    return refuse(peer, number, Code::kResourceError, hosted->display_name(),
+                  fmt::format("the node of queue {} has no memory for more consumers; cancel some "
+                              "or raise its memory_limit",
+                              hosted->display_name()));
   }
   auto owned = std::make_shared<Consumer>(peer, number);
   Consumer& consumer = *owned;
@@ -300,7 +318,8 @@ void Subscriptions::end_consumers_of(HostedQueue& hosted) {
     refuse(key.first, key.second, Code::kNotFound, hosted.display_name(),
            "queue " + hosted.display_name() + " was deleted");
     peer.gone.push_back(key.second);
-    if (peer.gone.size() > kMaxOrphanedConsumers) {
+    // Under a small memory limit, these leftovers must not cause a shortage of their own.
+    if (peer.gone.size() > std::min(kMaxOrphanedConsumers, memory_.limit() / (32 << 10))) {
       const auto oldest = peer.consumers.find(peer.gone.front());
       if (oldest != peer.consumers.end() && oldest->second->queue_gone()) {
         peer.consumers.erase(oldest);

@@ -11,6 +11,7 @@
 #include "common/base/loop_time.h"
 #include "common/process/logging.h"
 #include "node/base/incremental_task_queue.h"
+#include "node/base/memory_budget.h"
 #include "node/delivery/held_subscriptions.h"
 #include "node/lifecycle/auto_delete.h"
 #include "node/lifecycle/unused_queues.h"
@@ -37,7 +38,7 @@ class Subscriptions {
   /// The references must outlive this object.
   Subscriptions(const Limits& limits, QueueTable& queues, ShardTable& shards, PeerOutput& output,
                 AutoDelete& auto_delete, UnusedQueues& unused, IncrementalTaskQueue& tasks,
-                const LoopTime& clock, Logger& log)
+                const MemoryBudget& memory, const LoopTime& clock, Logger& log)
       : limits_(limits),
         queues_(queues),
         shards_(shards),
@@ -45,6 +46,7 @@ class Subscriptions {
         auto_delete_(auto_delete),
         unused_(unused),
         tasks_(tasks),
+        memory_(memory),
         clock_(clock),
         log_(log),
         held_(limits.routers) {}
@@ -123,6 +125,7 @@ class Subscriptions {
 
   Peer& peer_of(PeerId peer) { return peers_.try_emplace(peer, limits_).first->second; }
   bool must_wait(PeerId peer, const v1::ConsumerCommand& command);
+  bool has_memory_for_consumer(const HostedQueue& hosted) const;
   void take_held();
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
@@ -156,6 +159,7 @@ class Subscriptions {
   AutoDelete& auto_delete_;
   UnusedQueues& unused_;
   IncrementalTaskQueue& tasks_;
+  const MemoryBudget& memory_;
   const LoopTime& clock_;
   Logger& log_;
   AckDeadlines leases_;        // acknowledgement deadlines of all consumers

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/rules/queue_arguments.h"
+#include "common/text/number_format.h"
 #include "node/base/incremental_task_queue.h"
 #include "node/base/status_error.h"
 #include "node/dead_letter/dead_letter_forwarder.h"
@@ -59,7 +60,7 @@ struct DiskBackedParts {
         checkpointer({options.checkpoint_after_bytes(), options.checkpoint_interval}, disk, queues,
                      shards, flusher, gate, clock, log),
         subscriptions({options.peer_delivery_bytes, options.peer_sessions, options.routers}, queues,
-                      shards, output, auto_delete, unused, tasks, clock, log),
+                      shards, output, auto_delete, unused, tasks, memory, clock, log),
         settles(queues, shards, subscriptions, output),
         gets(shards, subscriptions, read_ahead, unused, output),
         browse(disk, queues, output, clock),
@@ -354,10 +355,13 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   for (const v1::QueueTarget& target : publish.targets()) {
     parts.catch_up(QueueId{target.queue_id()});
   }
-  if (shard != nullptr && !parts.gate.closed() && !refused_before) {
+  const bool admitted =
+      !parts.gate.closed() || (parts.gate.admits_transfers() &&
+                               producer_kind(publish.producer_id()) == ProducerKind::kDeadLetters);
+  if (shard != nullptr && admitted && !refused_before) {
     shard->publisher.publish(peer, publish, std::move(bodies));
     // If the log had no space for this publish, refuse the peer's later ones to this shard too.
-    if (parts.gate.closed()) parts.refusing.insert(route);
+    if (!parts.gate.admits_transfers()) parts.refusing.insert(route);
     return;
   }
   if (shard != nullptr) parts.refusing.insert(route);
@@ -486,6 +490,18 @@ void MemoryDataCenter::begin_shutdown(std::function<void()> done) {
   parts_->open().checkpointer.begin_shutdown(std::move(done));
 }
 
+void MemoryDataCenter::on_memory_measured(std::uint64_t bytes) {
+  parts_->memory.set_process_bytes(bytes);
+}
+
+std::string MemoryDataCenter::memory_shortage() const {
+  if (!parts_->memory.metadata_high()) return {};
+  return fmt::format(
+      "memory_limit ({}) has no room for more queues, exchanges or bindings; delete some or raise "
+      "the limit",
+      human_bytes(parts_->memory.limit()));
+}
+
 bool MemoryDataCenter::blocked() const {
   return parts_->gate.closed();
 }
@@ -497,6 +513,7 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_blocked_reason(parts.gate.reason());
   state.set_refuses_publishes(parts.gate.out_of_space());
   state.set_memory_bytes(parts.memory.used());
+  state.set_memory_shortage(memory_shortage());
   state.set_memory_limit(parts.memory.limit());
   state.set_disk_free_bytes(disk.free_bytes);
   state.set_wal_bytes(disk.wal_bytes);

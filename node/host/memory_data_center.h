@@ -139,6 +139,10 @@ class MemoryDataCenter {
   /// intact.
   void begin_shutdown(std::function<void()> done);
 
+  /// Reports the memory in use by the whole process.
+  void on_memory_measured(std::uint64_t bytes);
+  /// Returns why the catalog must not grow, or an empty string if there is enough memory.
+  std::string memory_shortage() const;
   /// Returns true while publishes are refused.
   bool blocked() const;
   /// Returns the node's message counts and resource usage. If publishing is blocked, includes the

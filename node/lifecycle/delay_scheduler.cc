@@ -110,7 +110,7 @@ void DelayScheduler::fire(Lane& lane, LaneState& state) {
   if (lane.queue.pending_removal_ranges() >= kMaxUncommittedDue) return;
   const Due* const first = lane.schedule->first();
   if (first == nullptr || first->due_ms > clock_.wall_ms) return;
-  if (gate_.closed()) {
+  if (!gate_.admits_transfers()) {
     state.paused_ms = clock_.wall_ms + kRetryMs;
     return;
   }

@@ -9,6 +9,8 @@ namespace segue::node {
 namespace {
 
 constexpr std::uint64_t kStoreBytes = 4 << 20;
+/// The memory of a pending write without its messages, which matters with many short queues.
+constexpr std::uint64_t kStoreJobBytes = 1024;
 constexpr std::uint64_t kMaxFlushBytesInFlight = 64 << 20;
 constexpr Duration kFlushRetryDelay = std::chrono::seconds(1);
 
@@ -22,7 +24,8 @@ void QueueFlusher::request_flush(Lane& lane, Sequence through) {
 
 void QueueFlusher::step() {
   if (paused()) return;
-  const std::uint64_t limit = std::min(kMaxFlushBytesInFlight, memory_.limit() / 8);
+  const std::uint64_t limit =
+      std::min(kMaxFlushBytesInFlight, memory_.limit() / (memory_.metadata_high() ? 32 : 8));
   while (!waiting_.empty() && bytes_in_flight_ < limit) {
     const QueueId id = waiting_.front();
     waiting_.pop_front();
@@ -43,7 +46,7 @@ void QueueFlusher::start(Lane& lane) {
     wanted_.erase(queue.id());
     return;
   }
-  std::uint64_t bytes = 0;
+  std::uint64_t bytes = kStoreJobBytes + runs.capacity() * sizeof(MessageRun);
   for (const MessageRun& run : runs) bytes += run.body_bytes();
   bytes_in_flight_ += bytes;
   disk_.store(

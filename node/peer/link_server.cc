@@ -316,11 +316,12 @@ TimePoint LinkServer::next_timer() const {
 
 void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   const bool notify = state.routers_size() != state_.routers_size() ||
-                      state.blocked_reason() != state_.blocked_reason();
+                      state.blocked_reason() != state_.blocked_reason() ||
+                      state.memory_shortage() != state_.memory_shortage();
   state_ = state;
   now_ = now;
   for (const auto& [id, peer] : peers_) {
-    // Send the node's state once per heartbeat interval, or at once if `blocked_reason` changed.
+    // Send the node's state once per heartbeat interval, or at once if backpressure changed.
     // The state needs its own frame, because a busy link sends no heartbeats that could carry it.
     if (!notify && now - peer->state_sent_at < options_.heartbeat) continue;
     peer->state_sent_at = now;

@@ -20,10 +20,18 @@ constexpr Duration kGcStallTimeout = std::chrono::seconds(10);
 }  // namespace
 
 void AdmissionControl::check_memory() {
+  if (!memory_.metadata_full()) {
+    metadata_reason_.clear();
+  } else if (metadata_reason_.empty()) {
+    metadata_reason_ = fmt::format(
+        "memory: queues, consumers, producers and indexes fill memory_limit ({}); consume "
+        "messages, delete queues or raise the limit",
+        human_bytes(memory_.limit()));
+  }
   if (memory_reason_.empty()) {
     if (memory_.above_block_mark()) {
       memory_reason_ = fmt::format(
-          "memory: messages use more than 70 % of memory_limit ({}); consume messages or wait "
+          "memory: messages fill their share of memory_limit ({}); consume messages or wait "
           "until they are written to disk",
           human_bytes(memory_.limit()));
     }

@@ -19,9 +19,13 @@ class AdmissionControl {
 
   /// Returns why publishes are blocked, or an empty string if they are accepted.
   const std::string& reason() const {
-    return memory_reason_.empty() ? disk_reason_ : memory_reason_;
+    if (!memory_reason_.empty()) return memory_reason_;
+    return disk_reason_.empty() ? metadata_reason_ : disk_reason_;
   }
   bool closed() const { return !reason().empty(); }
+  /// Returns true if dead letters and due delayed messages may be enqueued. Metadata does not block
+  /// them, because their own metadata is freed only when they move on.
+  bool admits_transfers() const { return memory_reason_.empty() && disk_reason_.empty(); }
   /// Returns true if the disk is full. That can last indefinitely, so publishes should fail rather
   /// than wait. Returns false while garbage collection is expected to free space.
   bool out_of_space() const { return out_of_space_; }
@@ -45,6 +49,7 @@ class AdmissionControl {
   const std::uint64_t free_disk_limit_;
   const std::uint64_t wal_limit_;
   std::string memory_reason_;
+  std::string metadata_reason_;
   std::string disk_reason_;
   bool out_of_space_ = false;
   TimePoint no_space_until_{};

@@ -87,7 +87,9 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
 Status ShardStateMachine::replay(const storage::ReplayedRecord& record) {
   SEGUE_CHECK(replaying_);
   if (record.index <= applied_) return {};
-  auto command = decode_command(record.command, context_.memory.track(record.bodies, 512));
+  // A parsed command is several times as large as its record.
+  const std::size_t overhead = record.command.size() * 6 + 512;
+  auto command = decode_command(record.command, context_.memory.track(record.bodies, overhead));
   if (!command) {
     return Status(command.status().code(),
                   fmt::format("record {} of shard {}: {}", record.index.value, id_.value,

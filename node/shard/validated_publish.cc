@@ -36,6 +36,20 @@ Status check_targets(const v1::ShardPublish& publish, std::uint32_t count) {
   return {};
 }
 
+/// Returns the memory that the target queues need to refer to the batch: one block for each run of
+/// consecutive messages. With many queues, this exceeds the size of the messages.
+std::size_t reference_bytes(const v1::ShardPublish& publish) {
+  constexpr std::size_t kBytesPerRun = 72;
+  std::size_t runs = 0;
+  for (const v1::QueueTarget& target : publish.targets()) {
+    ++runs;
+    for (int i = 1; i < target.messages_size(); ++i) {
+      if (target.messages(i) != target.messages(i - 1) + 1) ++runs;
+    }
+  }
+  return runs * kBytesPerRun;
+}
+
 Status check_seqs(const v1::ShardPublish& publish, std::uint32_t count, ValidatedPublish& checked) {
   if (publish.seqs().empty()) {
     if (publish.first_seq() > kHighestSeq - count) {
@@ -76,7 +90,7 @@ Result<ValidatedPublish> check_publish(const v1::ShardPublish& publish, SharedBy
   }
   // Estimate the memory that the batch needs once parsed. A message's metadata takes one or two
   // bytes on the wire, but several times that in memory.
-  const std::size_t overhead = publish.batch().size() * 6 + 512;
+  const std::size_t overhead = publish.batch().size() * 6 + 512 + reference_bytes(publish);
   auto batch = MessageBatch::parse(SharedBytes::from(publish.batch()),
                                    memory.track(std::move(bodies), overhead));
   if (!batch) return batch.status();

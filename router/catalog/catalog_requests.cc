@@ -18,6 +18,11 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
         "segue status) is down, or its data directory was lost or is an old copy");
     return callback(refused);
   }
+  // Every node holds the whole catalog, so the node with the least memory limits its size.
+  for (const auto& [name, node] : nodes_.all()) {
+    if (!node->up || node->state.memory_shortage().empty()) continue;
+    operation.set_memory_shortage("node " + name + ": " + node->state.memory_shortage());
+  }
   const std::uint64_t id = next_id_++;
   Pending& pending = pending_
                          .emplace(id, Pending{v1::CatalogRequest(), std::move(callback), nullptr,

@@ -321,5 +321,14 @@ TEST_F(Delays, CorruptMessageDoesNotBlockOthers) {
   EXPECT_EQ(status(1).delayed(), 0u);
 }
 
+TEST_F(Delays, MessagesBecomeDueWhileMetadataBlocksPublishes) {
+  declare(1);
+  publish_timed({{"late", 1000}});
+  center->on_memory_measured(options.memory_limit);
+  pass(seconds(2));
+  EXPECT_TRUE(center->blocked());
+  EXPECT_EQ(drain(), (Bodies{"late"}));
+}
+
 }  // namespace
 }  // namespace segue::node

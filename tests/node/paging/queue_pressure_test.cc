@@ -1,6 +1,7 @@
 // Tests spilling, read-ahead and checkpoints under memory and disk pressure.
 #include <algorithm>
 
+#include "node/dedupe/producer_dedupe.h"
 #include "segue/v1/shard_state.pb.h"
 #include "tests/node/host/memory_data_center_fixture.h"
 
@@ -325,6 +326,27 @@ TEST_F(Pressure, ManyQueuesShareTheMemory) {
     unsubscribe(1, true);
     run_until_idle();
   }
+}
+
+TEST_F(Pressure, MetadataBlocksClientsButNotConsumersOrDeadLetters) {
+  fill(4'000);
+  center->on_memory_measured(1 << 30);
+  for (int i = 0; i < 10; ++i) tick();
+  EXPECT_LT(center->state().memory_bytes(), options.memory_limit / 16) << "messages make room";
+  publish_as(kDeadLetterProducerPrefix, 1, {"m4001"}, 1);
+  EXPECT_FALSE(fill(1));
+  EXPECT_EQ(drain(), up_to(4'001));
+  for (std::uint64_t consumer = 2; consumer < 200; ++consumer) subscribe(consumer, 1);
+  EXPECT_EQ(output->events.back().second.cancelled().code(),
+            static_cast<std::uint32_t>(Code::kResourceError));
+  center->on_memory_measured(0);
+  EXPECT_TRUE(fill(1));
+}
+
+TEST_F(Pressure, FanoutCountsTheReferenceOfEveryQueue) {
+  for (std::uint64_t queue = 2; queue <= 200; ++queue) declare(queue);
+  publish({"x"}, up_to(200));
+  EXPECT_GT(center->state().memory_bytes(), 200u * 64);
 }
 
 // ---- Checkpoints
