@@ -192,13 +192,17 @@ std::string CatalogView::queue_name(QueueId queue) const {
 }
 
 void CatalogView::when_reached(CatalogIndex index, TimePoint deadline,
-                               std::function<void(bool)> callback) {
+                               std::function<void(bool)> callback, SessionId owner) {
   if (!leader_deadline_) leader_deadline_ = time_.now + leader_timeout_;
   if (index <= state_.index() && leader_wait_over()) {
     callback(true);
     return;
   }
-  waiters_.emplace(index, Waiter{deadline, std::move(callback)});
+  waiters_.emplace(index, Waiter{deadline, std::move(callback), owner});
+}
+
+void CatalogView::cancel_waits(SessionId owner) {
+  std::erase_if(waiters_, [&](const auto& waiter) { return waiter.second.owner == owner; });
 }
 
 bool CatalogView::leader_wait_over() const {

@@ -16,6 +16,7 @@
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
 #include "common/routing/compiled_exchanges.h"
+#include "router/base/ids.h"
 
 namespace segue::router {
 
@@ -99,13 +100,17 @@ class CatalogView final : private CatalogState::Listener {
   /// `callback(false)` if `deadline` passes first. The callback runs exactly once, possibly inline.
   ///
   /// At startup, also waits up to `leader_timeout` for the leader to send its catalog.
-  void when_reached(CatalogIndex index, TimePoint deadline, std::function<void(bool)> callback);
+  void when_reached(CatalogIndex index, TimePoint deadline, std::function<void(bool)> callback,
+                    SessionId owner = {});
+  /// Drops the waiting callbacks of `owner` without calling them.
+  void cancel_waits(SessionId owner);
   void on_tick();
 
  private:
   struct Waiter {
     TimePoint deadline;
     std::function<void(bool)> callback;
+    SessionId owner;
   };
 
   void on_change(const v1::CatalogChange& change) override;

@@ -45,7 +45,7 @@ Authenticator::Authenticator(bool require_login, const CatalogView& catalog,
       log_(log) {}
 
 void Authenticator::log_in(SessionId id, Credentials credentials, Callback callback) {
-  if (!login_required()) return callback(std::string());
+  if (!require_login_ && catalog_.state().users().count() == 0) return callback(std::string());
   if (const Status possible = check_possible(credentials); !possible) return callback(possible);
   const bool trusted = cache_.matches_trusted(credentials, hash_of(credentials.user));
   const bool paused = !throttle_.rank(credentials, time_.now);

@@ -29,7 +29,6 @@ class Authenticator {
   Authenticator(bool require_login, const CatalogView& catalog, CatalogRequests& leader,
                 RunInBackground background, const LoopTime& time, Logger& log);
 
-  bool login_required() const { return require_login_ || catalog_.state().users().count() > 0; }
   /// Calls `callback` once, possibly inline. The caller bounds the number of waiting attempts, by
   /// allowing one per connection.
   void log_in(SessionId id, Credentials credentials, Callback callback);

@@ -50,7 +50,7 @@ void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
     description.set_memory_bytes(resident_bytes_);
     description.set_memory_limit(router.memory_limit);
     description.set_self(true);
-    description.set_sessions(static_cast<std::uint32_t>(sessions_.size()));
+    description.set_sessions(static_cast<std::uint32_t>(sessions_.open_count()));
     std::uint64_t unconfirmed = 0;
     sessions_.for_each(
         [&](const Session& session) { unconfirmed += session.ledger()->unconfirmed(); });

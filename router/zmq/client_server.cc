@@ -232,7 +232,7 @@ void ClientServer::await_catalog(Session& session, CatalogIndex index,
                        : "the router is up, but no node has sent it the catalog yet; check "
                          "that the nodes are running");
   };
-  catalog_.when_reached(index, time_.now + wait, std::move(resume));
+  catalog_.when_reached(index, time_.now + wait, std::move(resume), session.id());
 }
 
 void ClientServer::log_in(SessionId id, const Credentials& credentials, CatalogIndex index) {
@@ -241,11 +241,11 @@ void ClientServer::log_in(SessionId id, const Credentials& credentials, CatalogI
       id, credentials, [this, id, credentials, index](const Result<std::string>& user) {
         Session& session = *sessions_.find(id);
         if (!user) return session.close(user.status().code(), user.status().message());
-        await_catalog(session, index, [this, credentials, index, name = *user](Session& ready) {
-          // The first user may have been created during the wait.
-          if (name.empty() && paths_.authenticator.login_required())
-            return log_in(ready.id(), credentials, index);
-          open(ready, name);
+        if (session.ended()) return;
+        if (catalog_.index() >= index) return open(session, *user);
+        // Log in again after the wait, because the users may have changed.
+        await_catalog(session, index, [this, credentials, index](Session& ready) {
+          log_in(ready.id(), credentials, index);
         });
       });
 }
@@ -347,6 +347,7 @@ void ClientServer::destroy_session(SessionId id) {
   Session* session = sessions_.find(id);
   if (session == nullptr) return;
   paths_.authenticator.cancel(id);
+  if (!session->open()) catalog_.cancel_waits(id);
   paths_.publish.flush(*session);
   session->send_close();
   if (!draining_ && output_.unsent_bytes(session->identity().peer) > kMaxAbandonedBytes) {
@@ -377,7 +378,7 @@ void ClientServer::log_opened(Session& session) {
   log_.info("session_opened", {{"session", session.id().value},
                                {"client", session.identity().client_name},
                                {"user", session.user()},
-                               {"sessions", sessions_.size()}});
+                               {"sessions", sessions_.open_count()}});
 }
 
 void ClientServer::on_tick(bool nodes_congested) {

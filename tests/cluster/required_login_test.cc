@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <chrono>
 #include <fstream>
 #include <string>
 #include <vector>
@@ -66,18 +67,28 @@ TEST_F(RequiredLogin, UpgradesARabbitMqHashAtTheFirstLogin) {
   EXPECT_TRUE(log_in("rabbit", "test12"));
 }
 
+TEST_F(RequiredLogin, PausesAfterEachWrongPassword) {
+  start({"SEGUE_ADMIN_PASSWORD=first"});
+  ASSERT_TRUE(log_in("admin", "first"));
+  const auto began = std::chrono::steady_clock::now();
+  for (int i = 0; i < 8; ++i) EXPECT_FALSE(log_in("admin", "guess"));
+  EXPECT_TRUE(log_in("admin", "first"));
+  EXPECT_GE(std::chrono::steady_clock::now() - began, std::chrono::milliseconds(800));
+}
+
 TEST_F(RequiredLogin, AuditsEveryLoginAndChangeWithoutSecrets) {
   start({"SEGUE_ADMIN_PASSWORD=hidden-1"});
   client::Connection root = log_in("admin", "hidden-1").value();
   EXPECT_FALSE(log_in("eve", "hidden-2"));
+  EXPECT_FALSE(log_in("eve\nforged line", "hidden-2"));
   ASSERT_TRUE(root.admin().set_user("shop", {.password = "hidden-3"}));
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(root.admin().delete_user("u" + std::to_string(i)));
   EXPECT_TRUE(logged("audit_login user=admin address=local"));
   EXPECT_TRUE(logged("audit_login_failed user=eve address=local"));
   EXPECT_TRUE(logged("audit_change user=admin address=local vhost=/ action=set_user"));
   EXPECT_TRUE(logged("action=delete_user object=u29 result=OK")) << cluster_.logs();
-  for (const char* secret : {"hidden-", "argon2"}) {
-    EXPECT_EQ(cluster_.process("r1").stderr_text().find(secret), std::string::npos);
+  for (const char* text : {"hidden-", "argon2", "\nforged"}) {
+    EXPECT_EQ(cluster_.process("r1").stderr_text().find(text), std::string::npos);
   }
 }
 

@@ -199,6 +199,19 @@ TEST_F(Logins, AHelloThatWaitsWhileTheFirstUserIsCreatedMustLogIn) {
   EXPECT_TRUE(ann.next().has_hello_ok());
 }
 
+TEST_F(Logins, AHelloThatWaitsWhileThePasswordChangesIsRefused) {
+  begin();
+  make_user("ann", true);
+  TestClient ann(*router, clients, "c1");
+  log_in(ann, "ann", "", "", catalog_index + 1);
+  v1::UserDefinition& user = *next_entry().add_changes()->mutable_user_set();
+  user.set_name("ann");
+  user.set_password_hash(hash_password("new"));
+  user.set_administrator(true);
+  feed();
+  EXPECT_EQ(ann.next_close(), number(Code::kAccessRefused));
+}
+
 TEST_F(Logins, AHashUpgradeCannotUndoAPasswordChangeOrDeletion) {
   begin();
   v1::UserDefinition& user = *next_entry().add_changes()->mutable_user_set();
