@@ -8,7 +8,7 @@ namespace segue {
 /// is missing, and under sanitizers, whose own memory must not count against a limit.
 ///
 /// The first successful call keeps a descriptor open, so that later calls work when the process has
-/// none left. Servers therefore call this once at startup. Thread-safe.
+/// none left. Thread-safe.
 std::uint64_t resident_memory_bytes();
 
 }  // namespace segue

@@ -44,6 +44,8 @@ class MemoryBudget {
 
   /// Returns the memory limit of the process, in bytes.
   std::uint64_t limit() const { return limit_; }
+  /// Returns the part of the limit that metadata leaves. Buffers for messages are sized from it.
+  std::uint64_t available() const { return limit_ - std::min(metadata_, max_metadata()); }
   std::uint64_t used() const { return used_->load(std::memory_order_relaxed); }
   bool should_spill() const { return used() > for_messages() / 100 * 40; }
   /// Returns the number of bytes to free to get comfortably below the spill threshold.

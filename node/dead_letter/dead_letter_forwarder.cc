@@ -114,7 +114,7 @@ void DeadLetterForwarder::end_iteration() {
 // ---- Sending
 
 std::uint64_t DeadLetterForwarder::max_in_flight_bytes() const {
-  return std::clamp(memory_.limit() / 16, kMinDeadLetterBytes, kMaxDeadLetterBytes);
+  return std::clamp(memory_.available() / 16, kMinDeadLetterBytes, kMaxDeadLetterBytes);
 }
 
 bool DeadLetterForwarder::has_room(const DeadLetterStream& stream) const {
@@ -381,7 +381,7 @@ void DeadLetterForwarder::load(const Queue& queue, DeadLetterStream& stream,
   const NumberRange plan = DeadLetterStream::plan_load(queue, range);
   stream.begin_load(plan);
   // Read a smaller chunk if a recent send failed, or if memory use is high.
-  const bool small_read = stream.is_probing() || memory_.used() > memory_.limit() / 8;
+  const bool small_read = stream.is_probing() || memory_.used() > memory_.available() / 8;
   disk_.load(queue.id(), Sequence{plan.first}, Sequence{plan.last},
              small_read ? kSmallLoadBytes : kLoadBytes,
              [this, id = queue.id()](const Result<storage::LoadedMessages>& result) {
