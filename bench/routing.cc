@@ -3,8 +3,7 @@
 //
 //     routing [SECONDS]     duration of each measurement (default 1)
 //
-// Runs on one thread and cycles through 4,096 keys. "cold" keys are unique, so they always miss the
-// match cache. They also match fewer queues, so the warm and cold rows are not comparable.
+// Runs on one thread and cycles through 4,096 keys. The router's route cache is not involved.
 
 #include <chrono>
 #include <cstdio>
@@ -42,18 +41,13 @@ std::string pattern(std::uint64_t i) {
 std::string topic(std::uint64_t i, std::uint64_t count) {
   return "eu.c" + text(i * 7919 % (count / 2 + 1)) + ".created";
 }
-std::string cold_topic(std::uint64_t i, std::uint64_t count) {
-  static std::uint64_t unique_suffix = 0;
-  return topic(i, count) + "." + text(++unique_suffix);
-}
 
 const Load kLoads[] = {
     {"direct", "", [](std::uint64_t i) { return "key " + text(i); },
      [](std::uint64_t i, std::uint64_t count) { return "key " + text(i * 7919 % count); }},
     {"fanout", "to all", [](std::uint64_t) { return std::string(); },
      [](std::uint64_t, std::uint64_t) { return std::string("k"); }},
-    {"topic", "warm", pattern, topic},
-    {"topic", "cold", pattern, cold_topic},
+    {"topic", "", pattern, topic},
     {"headers", "two conditions", [](std::uint64_t i) { return text(i); },
      [](std::uint64_t i, std::uint64_t count) { return text(i * 7919 % count); }, true},
     {"x-consistent-hash", "", [](std::uint64_t) { return std::string("1"); },
@@ -88,20 +82,16 @@ void measure(const Load& load, std::uint64_t count, double seconds) {
   router->match({"k", properties}, targets);
   const double compiled = seconds_since(begin);
 
-  const bool cold = std::string_view(load.variant) == "cold";
   std::vector<std::string> keys;
   std::vector<v1::Properties> headers(load.headers ? kMessages : 1);
+  for (std::uint64_t i = 0; i < kMessages; ++i) {
+    keys.push_back(load.message_key(i, count));
+    if (load.headers) *headers[i].mutable_headers() = conditions(keys.back());
+  }
   std::uint64_t matches = 0;
   std::uint64_t queues = 0;
   double elapsed = 0;
   while (elapsed < seconds) {
-    if (keys.empty() || cold) {
-      keys.clear();
-      for (std::uint64_t i = 0; i < kMessages; ++i) {
-        keys.push_back(load.message_key(i, count));
-        if (load.headers) *headers[i].mutable_headers() = conditions(keys.back());
-      }
-    }
     const auto start = std::chrono::steady_clock::now();
     for (std::size_t i = 0; i < kMessages; ++i) {
       router->match({keys[i], headers[load.headers ? i : 0]}, targets);
