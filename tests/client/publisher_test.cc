@@ -212,6 +212,21 @@ TEST_F(Publishing, StaysWithinTheCreditThatWasGranted) {
   EXPECT_EQ(connection.publisher().unconfirmed(), 8u);
 }
 
+TEST_F(Publishing, LetsOneMessageCrossTheRoutersWindow) {
+  hold_confirms(one_);
+  one_.edit([](auto& behaviour) { behaviour.hello_ok.set_publish_window(1); });
+  Connection connection = open();
+  const PreparedHeader header = PreparedHeader::to_queue("q");
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_TRUE(connection.publisher().publish(header, std::string(10, 'x')));
+  }
+  ASSERT_TRUE(one_.wait_until([&] { return one_.published().size() == 1; }));
+  v1::RouterFrame credit;
+  credit.mutable_credit()->set_window_bytes(3 * (64 + 10) + 1);
+  one_.send(credit);
+  EXPECT_TRUE(one_.wait_until([&] { return one_.published().size() == 4; }));
+}
+
 TEST_F(Publishing, RespectsTheRoutersUnconfirmedLimit) {
   hold_confirms(one_);
   one_.edit([](auto& behaviour) { behaviour.hello_ok.set_max_unconfirmed(4); });

@@ -233,5 +233,20 @@ TEST(Quoted, EscapesControlCharactersAndTruncates) {
   EXPECT_EQ(in_quotes(std::string(200, 'x')), "'" + std::string(80, 'x') + "...'");
 }
 
+TEST_F(CatalogViewTest, BoundsTheTargetsInTheRouteCache) {
+  create_cluster();
+  for (std::uint64_t id = 1; id <= 100; ++id) {
+    queue(id, std::to_string(id), 0);
+    bind(id, "amq.topic", std::to_string(id), id == 1 ? "odd.#" : "#");
+  }
+  const auto look_up = [&](const std::string& key) {
+    return view.route("/", "amq.topic", {key, v1::Properties::default_instance()});
+  };
+  const std::weak_ptr<const Route> first = look_up("first");
+  EXPECT_EQ(look_up("second"), first.lock());
+  for (int i = 0; i < 6000; ++i) look_up((i % 2 == 1 ? "odd." : "even.") + std::to_string(i));
+  EXPECT_TRUE(first.expired());
+}
+
 }  // namespace
 }  // namespace segue::router
