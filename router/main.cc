@@ -13,6 +13,7 @@
 #include "common/process/memory_trim.h"
 #include "common/process/program_error.h"
 #include "common/protocol/protobuf_setup.h"
+#include "router/base/memory_shares.h"
 #include "router/router_process.h"
 
 namespace {
@@ -90,7 +91,12 @@ int run(const ClusterConfig& config, const ServerArguments& arguments) {
                                "raise the hard limit (ulimit -Hn, LimitNOFILE) or "
                                "lower limits.max_sessions"}});
   }
-  segue::configure_allocator(config.find_router(arguments.id)->memory_limit);
+  const segue::router::MemoryShares memory{config.find_router(arguments.id)->memory_limit};
+  if (memory.sessions() < config.limits.max_sessions) {
+    log.info("sessions_limited_by_memory",
+             {{"max_sessions", memory.sessions()}, {"memory_limit", memory.limit}});
+  }
+  segue::configure_allocator(memory.limit);
   segue::router::RouterProcess process(config, arguments.id, log);
   if (const Status started = process.start(); !started.is_ok()) {
     log.error("router_not_started", {{"router", arguments.id}, {"reason", started}});
