@@ -29,7 +29,10 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
                                               time_.now + leader_wait_, false})
                          .first->second;
   pending.request.set_request_id(id);
-  if (short_of_memory_) operation.set_memory_shortage("the router is short of memory");
+  if (short_of_memory_)
+    operation.set_memory_shortage(
+        "the router is short of memory; delete unused queues or bindings, or raise its "
+        "memory_limit");
   *pending.request.mutable_operation() = std::move(operation);
   if (Node* leader = nodes_.catalog_leader()) send_to(*leader, pending);
 }
