@@ -3,6 +3,8 @@
 #include <fmt/core.h>
 #include <utility>
 
+#include "common/process/descriptor_limit.h"
+
 namespace segue {
 
 namespace {
@@ -12,11 +14,8 @@ namespace {
 constexpr std::size_t kMaxPendingFrames = 16;
 // Maximum concurrent resolver threads per name.
 constexpr std::size_t kMaxLookups = 4;
-
-ZmqSocket::Options watched(ZmqSocket::Options options) {
-  options.watch = true;
-  return options;
-}
+// A socket, its two monitor sockets, the connection itself and a Wakeup.
+constexpr int kDescriptorsPerConnection = 5;
 
 }  // namespace
 
@@ -24,9 +23,8 @@ OutgoingConnection::OutgoingConnection(ZmqContext& context, Poller& poller,
                                        ZmqSocket::Options options, NameLookup::Resolver resolver)
     : context_(context),
       poller_(poller),
-      options_(watched(options)),
-      resolver_(std::move(resolver)),
-      looked_up_(std::make_shared<Wakeup>()) {}
+      options_(std::move(options)),
+      resolver_(std::move(resolver)) {}
 
 OutgoingConnection::~OutgoingConnection() {
   close(std::chrono::milliseconds(0));
@@ -35,8 +33,10 @@ OutgoingConnection::~OutgoingConnection() {
 Status OutgoingConnection::open(const std::string& endpoint) {
   close(std::chrono::milliseconds(0));
   endpoint_ = endpoint;
-  socket_.emplace(context_, ZmqSocket::Kind::kDealer, options_);
-  poller_.add(*socket_);
+  if (const Status created = create_socket(); !created.is_ok()) {
+    fail(created.message());
+    return Status::ok();
+  }
   name_ = name_in_endpoint(endpoint);
   if (name_.empty()) return connect(endpoint);
   poller_.add_fd(looked_up_->fd());
@@ -53,13 +53,29 @@ Status OutgoingConnection::open(const std::string& endpoint) {
   return Status::ok();
 }
 
+Status OutgoingConnection::create_socket() {
+  SEGUE_RETURN_IF_ERROR(check_free_descriptors(kDescriptorsPerConnection));
+  if (looked_up_ == nullptr) looked_up_ = Wakeup::create();
+  if (looked_up_ == nullptr) return out_of_descriptors();
+  ZmqSocket::Options options = options_;
+  options.watch = true;
+  if (const std::vector<std::string>& keys = options_.curve.peer_keys; !keys.empty()) {
+    options.curve.peer_keys = {keys[failed_handshakes_[endpoint_] % keys.size()]};
+  }
+  Result<ZmqSocket> socket = ZmqSocket::create(context_, ZmqSocket::Kind::kDealer, options);
+  if (!socket.is_ok()) return socket.status();
+  socket_ = std::move(socket).value();
+  poller_.add(*socket_);
+  return Status::ok();
+}
+
 void OutgoingConnection::use(const std::vector<std::string>& addresses) {
   const std::string name = std::exchange(name_, {});
   poller_.remove_fd(looked_up_->fd());
   const std::string& address = addresses[attempts_++ % addresses.size()];
   if (const Status connected = socket_->connect(endpoint_at(endpoint_, address));
       !connected.is_ok()) {
-    fail(name, connected);
+    fail_lookup(name, connected);
     return;
   }
   for (PendingFrame& frame : std::exchange(pending_, {})) {
@@ -67,12 +83,16 @@ void OutgoingConnection::use(const std::vector<std::string>& addresses) {
   }
 }
 
-void OutgoingConnection::fail(const std::string& name, const Status& why) {
-  lookup_failure_ = fmt::format("the name '{}' was not found: {}", name, why.message());
+void OutgoingConnection::fail_lookup(const std::string& name, const Status& why) {
+  fail(fmt::format("the name '{}' was not found: {}", name, why.message()));
+}
+
+void OutgoingConnection::fail(std::string reason) {
+  lookup_failure_ = std::move(reason);
+  failure_ = ZmqSocket::Failure::kRefused;
   // Wake the event loop, so that it notices the error. It may already have checked failure() in
   // this iteration and be about to sleep.
-  poller_.add_fd(looked_up_->fd());
-  looked_up_->signal();
+  poller_.wake_within(Duration::zero());
 }
 
 Status OutgoingConnection::connect(const std::string& endpoint) {
@@ -82,13 +102,15 @@ Status OutgoingConnection::connect(const std::string& endpoint) {
 }
 
 void OutgoingConnection::close(std::chrono::milliseconds linger) {
+  lookup_failure_.clear();
+  failure_ = ZmqSocket::Failure::kNone;
   if (!socket_.has_value()) return;
   poller_.remove(*socket_);
   poller_.remove_fd(looked_up_->fd());
   socket_->set_linger(linger);
   socket_.reset();
   name_.clear();
-  lookup_failure_.clear();
+  connected_.reset();
   pending_.clear();
 }
 
@@ -105,7 +127,7 @@ void OutgoingConnection::progress() {
     return;
   }
   poller_.remove_fd(looked_up_->fd());
-  fail(std::exchange(name_, {}), found.status());
+  fail_lookup(std::exchange(name_, {}), found.status());
 }
 
 const NameLookup* OutgoingConnection::answered() const {
@@ -135,11 +157,31 @@ bool OutgoingConnection::receive(WireMessage& message) {
 }
 
 ZmqSocket::Failure OutgoingConnection::failure() {
-  if (!socket_.has_value()) return ZmqSocket::Failure::kNone;
+  if (!socket_.has_value()) return failure_;
   progress();
-  if (lookup_failure_.empty()) return socket_->failure();
-  poller_.remove_fd(looked_up_->fd());
-  return ZmqSocket::Failure::kRefused;
+  while (const auto event = socket_->next_event()) on_event(*event);
+  return failure_;
+}
+
+void OutgoingConnection::on_event(const ZmqSocket::Event& event) {
+  using Failure = ZmqSocket::Failure;
+  // ZeroMQ keeps reconnecting after a failure. Later events must not hide the original cause.
+  if (failure_ == Failure::kHandshake || failure_ == Failure::kLost) return;
+  switch (event.type) {
+    case ZmqSocket::Event::Type::kConnected:
+      connected_.emplace(event.descriptor);
+      break;
+    case ZmqSocket::Event::Type::kConnectFailed:
+      failure_ = Failure::kRefused;
+      break;
+    case ZmqSocket::Event::Type::kHandshakeFailed:
+      failure_ = Failure::kHandshake;
+      ++failed_handshakes_[endpoint_];
+      break;
+    case ZmqSocket::Event::Type::kDisconnected:
+      failure_ = Failure::kLost;
+      break;
+  }
 }
 
 }  // namespace segue

@@ -10,6 +10,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/status.h"
+#include "common/net/borrowed_socket.h"
 #include "common/net/name_lookup.h"
 #include "common/net/zmq_socket.h"
 
@@ -18,8 +19,9 @@ namespace segue {
 /// A DEALER connection with asynchronous name resolution. ZeroMQ resolves names on its I/O thread,
 /// where slow DNS would stall all other sockets, so this class passes it only numeric addresses.
 /// Each attempt resolves the name again and rotates through its addresses. While DNS is
-/// unresponsive, the last known addresses are used. Not thread-safe. The context and poller must
-/// outlive it.
+/// unresponsive, the last known addresses are used. After a failed handshake, the next attempt
+/// expects the next server key in ZmqSocket::Options::curve. Not thread-safe. The context and
+/// poller must outlive it.
 class OutgoingConnection {
  public:
   OutgoingConnection(ZmqContext& context, Poller& poller, ZmqSocket::Options options,
@@ -38,11 +40,15 @@ class OutgoingConnection {
   bool send(std::string header, const std::vector<SharedBytes>& bodies, bool with_bodies);
   /// Receives one message without blocking. Must be called after every poller wake-up.
   bool receive(WireMessage& message);
-  /// Returns ZmqSocket::failure(), or kRefused if name resolution failed. Must be called after
-  /// every poller wake-up.
+  /// Returns how the connection has failed since open(). Messages that arrived before the failure
+  /// can still be received. Must be called after every poller wake-up.
   ZmqSocket::Failure failure();
-  /// Returns the name resolution error, or an empty string.
+  /// Returns the reason why no connection could be attempted, such as a DNS error or a lack of file
+  /// descriptors. Returns an empty string otherwise.
   const std::string& lookup_failure() const { return lookup_failure_; }
+  /// Returns the bytes received since open(), including unfinished messages. Makes system calls.
+  /// Returns 0 on a Unix socket.
+  std::uint64_t received_bytes() const { return connected_ ? connected_->received_bytes() : 0; }
 
  private:
   struct PendingFrame {
@@ -61,14 +67,19 @@ class OutgoingConnection {
   /// Connects to one of `addresses`, chosen round-robin, and sends the frames buffered during the
   /// DNS lookup. Clears `name_` to mark the lookup as finished.
   void use(const std::vector<std::string>& addresses);
-  void fail(const std::string& name, const Status& why);
+  Status create_socket();
+  void on_event(const ZmqSocket::Event& event);
+  void fail_lookup(const std::string& name, const Status& why);
+  void fail(std::string reason);
 
   ZmqContext& context_;
   Poller& poller_;
   const ZmqSocket::Options options_;
   const NameLookup::Resolver resolver_;
-  const std::shared_ptr<Wakeup> looked_up_;
+  std::shared_ptr<Wakeup> looked_up_;
   std::optional<ZmqSocket> socket_;
+  std::optional<BorrowedSocket> connected_;
+  ZmqSocket::Failure failure_ = ZmqSocket::Failure::kNone;
   std::string endpoint_;
   std::string name_;  // the host name being resolved, if any
   std::string lookup_failure_;
@@ -79,6 +90,8 @@ class OutgoingConnection {
   // The last resolved addresses of each host name. They are a fallback when DNS does not answer.
   std::map<std::string, std::vector<std::string>> known_;
   std::size_t attempts_ = 0;
+  // The number of failed handshakes with each endpoint, which selects the server key to expect.
+  std::map<std::string, std::size_t> failed_handshakes_;
 };
 
 }  // namespace segue

@@ -9,8 +9,9 @@
 #include <fmt/core.h>
 #include <algorithm>
 #include <atomic>
+#include <cstdlib>
 #include <cstring>
-#include <unordered_map>
+#include <utility>
 #include <zmq.hpp>
 
 #include "common/base/check.h"
@@ -29,48 +30,25 @@ constexpr std::size_t kCopyBelow = 4096;
 constexpr std::uint64_t kLagging = 256 << 10;
 constexpr std::size_t kCopyOfLaggingBelow = 256 << 10;
 
-}  // namespace
-
-/// Counts the bytes waiting to be sent to one peer. Each flow-control mode (ZmqSocket::Bound) has
-/// its own counter. ZeroMQ's I/O thread decrements a counter when it frees a frame.
-struct UnreadBytes {
-  std::atomic<std::uint64_t> by_bound[2] = {0, 0};
-
-  std::atomic<std::uint64_t>& of(ZmqSocket::Bound bound) {
-    return by_bound[bound == ZmqSocket::Bound::kReading ? 1 : 0];
-  }
-  bool none() const { return by_bound[0] == 0 && by_bound[1] == 0; }
-};
-
-/// Selects the UnreadBytes counter that an outgoing frame counts toward. If `unread` is null, the
-/// frame is not counted.
-struct CountedFrame {
-  std::shared_ptr<UnreadBytes> unread;
-  ZmqSocket::Bound bound = ZmqSocket::Bound::kWindow;
-
-  bool exceeds(std::uint64_t bytes) const {
-    return unread != nullptr && unread->of(bound).load(std::memory_order_relaxed) > bytes;
-  }
-};
-
-namespace {
+// The approximate memory that a queued frame needs in addition to its content.
+constexpr std::size_t kQueuedFrameOverhead = 256;
 
 /// Keeps an outgoing frame's buffer alive until ZeroMQ frees the frame. Until then, the frame
 /// counts toward the peer's queued bytes.
 struct FrameOwner {
-  FrameOwner(std::shared_ptr<const void> kept, std::size_t size, CountedFrame where)
-      : owner(std::move(kept)), bytes(size), counted(std::move(where)) {
-    if (counted.unread != nullptr) counted.unread->of(counted.bound) += bytes;
+  FrameOwner(std::shared_ptr<const void> kept, std::size_t size, ZmqSocket::ByteCounter where)
+      : owner(std::move(kept)), bytes(size + kQueuedFrameOverhead), counted(std::move(where)) {
+    if (counted != nullptr) *counted += bytes;
   }
   ~FrameOwner() {
-    if (counted.unread != nullptr) counted.unread->of(counted.bound) -= bytes;
+    if (counted != nullptr) *counted -= bytes;
   }
   FrameOwner(const FrameOwner&) = delete;
   FrameOwner& operator=(const FrameOwner&) = delete;
 
   const std::shared_ptr<const void> owner;
   const std::size_t bytes;
-  const CountedFrame counted;
+  const ZmqSocket::ByteCounter counted;
 };
 
 void release_owner(void* /*data*/, void* owner) {
@@ -78,30 +56,31 @@ void release_owner(void* /*data*/, void* owner) {
 }
 
 zmq::message_t shared_frame(const char* data, std::size_t size, std::shared_ptr<const void> owner,
-                            const CountedFrame& counted) {
+                            const ZmqSocket::ByteCounter& counted) {
   // The const_cast is safe, because ZeroMQ does not write into a frame that it sends.
   return zmq::message_t(const_cast<char*>(data), size, release_owner,
                         new FrameOwner(std::move(owner), size, counted));
 }
 
-zmq::message_t frame_of(std::string text, const CountedFrame& counted) {
-  if (text.size() < kCopyBelow) return zmq::message_t(text.data(), text.size());
+zmq::message_t frame_of(std::string text, const ZmqSocket::ByteCounter& counted) {
+  if (counted == nullptr && text.size() < kCopyBelow)
+    return zmq::message_t(text.data(), text.size());
   auto kept = std::make_shared<const std::string>(std::move(text));
   const char* data = kept->data();
   const std::size_t size = kept->size();
   return shared_frame(data, size, std::move(kept), counted);
 }
 
-zmq::message_t frame_of(const std::vector<SharedBytes>& chunks, const CountedFrame& counted) {
+zmq::message_t frame_of(const std::vector<SharedBytes>& chunks,
+                        const ZmqSocket::ByteCounter& counted) {
   const std::size_t copy_below =
-      counted.bound == ZmqSocket::Bound::kWindow && counted.exceeds(kLagging) ? kCopyOfLaggingBelow
-                                                                              : kCopyBelow;
+      counted != nullptr && *counted > kLagging ? kCopyOfLaggingBelow : kCopyBelow;
   if (chunks.size() == 1 && chunks[0].size() >= copy_below) {
     return shared_frame(chunks[0].data(), chunks[0].size(), chunks[0].owner(), counted);
   }
   std::size_t size = 0;
   for (const SharedBytes& chunk : chunks) size += chunk.size();
-  if (counted.unread != nullptr) {
+  if (counted != nullptr) {
     std::string text;
     text.reserve(size);
     for (const SharedBytes& chunk : chunks) text += chunk.view();
@@ -117,35 +96,24 @@ zmq::message_t frame_of(const std::vector<SharedBytes>& chunks, const CountedFra
   return frame;
 }
 
-}  // namespace
+std::vector<std::string> read_frames(zmq::socket_t& socket) {
+  std::vector<std::string> frames;
+  zmq::message_t frame;
+  do {
+    while (zmq_msg_recv(frame.handle(), socket.handle(), ZMQ_DONTWAIT) < 0) {
+      if (zmq_errno() == EAGAIN) return frames;
+      SEGUE_CHECK(zmq_errno() == EINTR);
+    }
+    frames.push_back(frame.to_string());
+  } while (frame.more());
+  return frames;
+}
 
-/// Queued-byte counters for each peer of a ROUTER socket.
-class PeerUnreadBytes {
- public:
-  const std::shared_ptr<UnreadBytes>& of(std::string_view peer) {
-    key_.assign(peer);
-    const auto found = peers_.find(key_);
-    if (found != peers_.end()) return found->second;
-    if (peers_.size() >= sweep_at_) sweep();
-    return peers_.emplace(key_, std::make_shared<UnreadBytes>()).first->second;
-  }
-
- private:
-  static constexpr std::size_t kMinSweepSize = 1024;
-
-  // Removes the entries of peers with no queued bytes. A ROUTER socket does not report which peer
-  // disconnected, so the map would otherwise grow forever.
-  void sweep() {
-    std::erase_if(peers_, [](const auto& entry) { return entry.second->none(); });
-    sweep_at_ = std::max(kMinSweepSize, 2 * peers_.size());
-  }
-
-  std::unordered_map<std::string, std::shared_ptr<UnreadBytes>> peers_;
-  std::string key_;
-  std::size_t sweep_at_ = kMinSweepSize;
-};
-
-namespace {
+ZmqSocket::Origin origin_of(const zmq::message_t& frame) {
+  const char* user_id = zmq_msg_gets(frame.handle(), "User-Id");
+  if (user_id == nullptr) return {};
+  return {zmq_msg_get(frame.handle(), ZMQ_SRCFD), std::strtoull(user_id, nullptr, 10)};
+}
 
 SharedBytes bytes_of(zmq::message_t frame) {
   auto owner = std::make_shared<zmq::message_t>(std::move(frame));
@@ -168,10 +136,9 @@ ZmqContext::ZmqContext(int io_threads) : holder_(std::make_unique<Holder>()) {
 ZmqContext::~ZmqContext() = default;
 
 struct ZmqSocket::Holder {
-  Holder(zmq::context_t& context, Kind of, std::uint64_t unread_limit)
+  Holder(zmq::context_t& context, Kind of)
       : socket(context, of == Kind::kDealer ? zmq::socket_type::dealer : zmq::socket_type::router),
-        kind(of),
-        max_unread_bytes(unread_limit) {}
+        kind(of) {}
   ~Holder() {
     // Stop the monitor first, or ZeroMQ's I/O thread could block forever on sending an event.
     if (events) zmq_socket_monitor(socket.handle(), nullptr, 0);
@@ -180,14 +147,19 @@ struct ZmqSocket::Holder {
 
   zmq::socket_t socket;
   Kind kind;
-  const std::uint64_t max_unread_bytes;
-  PeerUnreadBytes unread;
   zmq::socket_t events;  // receives monitor events if Options::watch is set
-  Failure failure = Failure::kNone;
 };
 
+Result<ZmqSocket> ZmqSocket::create(ZmqContext& context, Kind kind, const Options& options) {
+  try {
+    return ZmqSocket(context, kind, options);
+  } catch (const zmq::error_t& error) {
+    return Status(Code::kResourceError, fmt::format("cannot create a socket: {}", error.what()));
+  }
+}
+
 ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
-    : holder_(std::make_unique<Holder>(context.holder_->context, kind, options.max_unread_bytes)) {
+    : holder_(std::make_unique<Holder>(context.holder_->context, kind)) {
   zmq::socket_t& socket = holder_->socket;
   socket.set(zmq::sockopt::sndhwm, options.high_water_mark);
   socket.set(zmq::sockopt::rcvhwm, options.high_water_mark);
@@ -197,14 +169,25 @@ ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
   socket.set(zmq::sockopt::backlog, 4096);
   socket.set(zmq::sockopt::ipv6, true);
   if (options.max_frame_bytes > 0) socket.set(zmq::sockopt::maxmsgsize, options.max_frame_bytes);
-  if (kind == Kind::kRouter) socket.set(zmq::sockopt::router_mandatory, true);
+  if (kind == Kind::kRouter) {
+    socket.set(zmq::sockopt::router_mandatory, true);
+    // Without handover, ZeroMQ never reads or frees the messages of a peer with a duplicate id.
+    socket.set(zmq::sockopt::router_handover, true);
+  } else if (!options.curve.secret_key.empty()) {
+    socket.set(zmq::sockopt::curve_serverkey, options.curve.peer_keys.at(0));
+    socket.set(zmq::sockopt::curve_publickey, public_key_of(options.curve.secret_key));
+    socket.set(zmq::sockopt::curve_secretkey, options.curve.secret_key);
+  }
   if (!options.watch) return;
   static std::atomic<std::uint64_t> monitors{0};
   const std::string name = fmt::format("inproc://monitor-{}", ++monitors);
   // CONNECT_RETRIED covers failures that produce no CLOSED event, such as a missing socket file.
-  const int events = ZMQ_EVENT_CONNECT_RETRIED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_DISCONNECTED;
-  SEGUE_CHECK(zmq_socket_monitor(socket.handle(), name.c_str(), events) == 0);
+  const int events = ZMQ_EVENT_CONNECT_RETRIED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_DISCONNECTED |
+                     ZMQ_EVENT_CONNECTED | ZMQ_EVENT_ACCEPTED |
+                     ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL |
+                     ZMQ_EVENT_HANDSHAKE_FAILED_AUTH;
   holder_->events = zmq::socket_t(context.holder_->context, zmq::socket_type::pair);
+  if (zmq_socket_monitor(socket.handle(), name.c_str(), events) != 0) throw zmq::error_t();
   holder_->events.set(zmq::sockopt::linger, 0);
   // Leave the event queue unbounded, because a full queue would block ZeroMQ's I/O thread.
   holder_->events.set(zmq::sockopt::rcvhwm, 0);
@@ -214,6 +197,13 @@ ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
 ZmqSocket::~ZmqSocket() = default;
 ZmqSocket::ZmqSocket(ZmqSocket&&) noexcept = default;
 ZmqSocket& ZmqSocket::operator=(ZmqSocket&&) noexcept = default;
+
+void ZmqSocket::set_server_security(const std::string& zap_domain, const std::string& secret_key) {
+  zmq::socket_t& socket = holder_->socket;
+  socket.set(zmq::sockopt::zap_domain, zap_domain);
+  socket.set(zmq::sockopt::curve_server, !secret_key.empty());
+  if (!secret_key.empty()) socket.set(zmq::sockopt::curve_secretkey, secret_key);
+}
 
 Status ZmqSocket::bind(const std::string& endpoint) {
   const std::string name = name_in_endpoint(endpoint);
@@ -276,14 +266,10 @@ std::string ZmqSocket::bound_endpoint() const {
 }
 
 bool ZmqSocket::send(std::string_view peer, std::string header,
-                     const std::vector<SharedBytes>& bodies, bool with_bodies, Bound bound) {
+                     const std::vector<SharedBytes>& bodies, bool with_bodies,
+                     const ByteCounter& unsent) {
   zmq::socket_t& socket = holder_->socket;
   const bool more = with_bodies || !bodies.empty();
-  CountedFrame counted;
-  if (holder_->max_unread_bytes > 0) {
-    counted = {holder_->unread.of(peer), bound};
-    if (bound == Bound::kReading && counted.exceeds(holder_->max_unread_bytes)) return false;
-  }
   try {
     const auto first = zmq::send_flags::dontwait | zmq::send_flags::sndmore;
     if (holder_->kind == Kind::kRouter) {
@@ -291,10 +277,9 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
       // is full. Once ZeroMQ accepts this frame, it accepts the rest of the message.
       if (!socket.send(zmq::const_buffer(peer.data(), peer.size()), first)) return false;
     }
-    if (!socket.send(frame_of(std::move(header), counted),
-                     more ? first : zmq::send_flags::dontwait))
+    if (!socket.send(frame_of(std::move(header), unsent), more ? first : zmq::send_flags::dontwait))
       return false;
-    if (more && !socket.send(frame_of(bodies, counted), zmq::send_flags::dontwait)) return false;
+    if (more && !socket.send(frame_of(bodies, unsent), zmq::send_flags::dontwait)) return false;
     return true;
   } catch (const zmq::error_t& error) {
     // EHOSTUNREACH: the peer has gone. Anything else means the socket itself is unusable.
@@ -303,11 +288,20 @@ bool ZmqSocket::send(std::string_view peer, std::string header,
   }
 }
 
+void ZmqSocket::send_frames(const std::vector<std::string>& frames) {
+  for (const std::string& frame : frames) {
+    const int flags = ZMQ_DONTWAIT | (&frame == &frames.back() ? 0 : ZMQ_SNDMORE);
+    while (zmq_send(holder_->socket.handle(), frame.data(), frame.size(), flags) < 0) {
+      if (zmq_errno() != EINTR) return;
+    }
+  }
+}
+
 void ZmqSocket::set_linger(std::chrono::milliseconds linger) {
   holder_->socket.set(zmq::sockopt::linger, static_cast<int>(linger.count()));
 }
 
-bool ZmqSocket::receive(WireMessage& message) {
+bool ZmqSocket::receive(WireMessage& message, Origin* origin) {
   zmq::socket_t& socket = holder_->socket;
   zmq::message_t frame;
   try {
@@ -316,6 +310,7 @@ bool ZmqSocket::receive(WireMessage& message) {
     message.header = {};
     message.bodies = {};
     message.malformed = false;
+    message.disconnected = false;
     bool more = frame.more();
     if (holder_->kind == Kind::kRouter) {
       message.peer.assign(frame.data<char>(), frame.size());
@@ -326,6 +321,7 @@ bool ZmqSocket::receive(WireMessage& message) {
       (void)socket.recv(frame, zmq::recv_flags::dontwait);
       more = frame.more();
     }
+    if (origin != nullptr) *origin = origin_of(frame);
     message.header = bytes_of(std::move(frame));
     if (!more) return true;
     zmq::message_t bodies;
@@ -345,26 +341,35 @@ bool ZmqSocket::receive(WireMessage& message) {
   }
 }
 
-ZmqSocket::Failure ZmqSocket::failure() {
-  if (!holder_->events) return Failure::kNone;
-  try {
-    // Each event has two frames: the event type and the endpoint.
-    zmq::message_t event;
-    while (holder_->events.recv(event, zmq::recv_flags::dontwait)) {
-      const bool more = event.more();
-      std::uint16_t what = 0;
-      if (event.size() >= sizeof what) std::memcpy(&what, event.data(), sizeof what);
-      if (more) (void)holder_->events.recv(event, zmq::recv_flags::dontwait);
-      if (what == ZMQ_EVENT_DISCONNECTED) {
-        holder_->failure = Failure::kLost;
-      } else if (holder_->failure == Failure::kNone) {
-        holder_->failure = Failure::kRefused;
-      }
-    }
-  } catch (const zmq::error_t& error) {
-    SEGUE_CHECK(error.num() == EINTR || error.num() == EAGAIN);
+std::vector<std::string> ZmqSocket::receive_frames() {
+  return read_frames(holder_->socket);
+}
+
+std::optional<ZmqSocket::Event> ZmqSocket::next_event() {
+  const std::vector<std::string> frames = read_frames(holder_->events);
+  if (frames.empty()) return std::nullopt;
+  std::uint16_t type = 0;
+  std::int32_t value = 0;
+  SEGUE_CHECK(frames[0].size() == sizeof type + sizeof value);
+  std::memcpy(&type, frames[0].data(), sizeof type);
+  std::memcpy(&value, frames[0].data() + sizeof type, sizeof value);
+  switch (type) {
+    case ZMQ_EVENT_CONNECTED:
+    case ZMQ_EVENT_ACCEPTED:
+      return Event{Event::Type::kConnected, value};
+    case ZMQ_EVENT_DISCONNECTED:
+      return Event{Event::Type::kDisconnected, value};
+    case ZMQ_EVENT_CONNECT_RETRIED:
+    case ZMQ_EVENT_CLOSED:
+      return Event{Event::Type::kConnectFailed, -1};
+    default:
+      return Event{Event::Type::kHandshakeFailed, -1};
   }
-  return holder_->failure;
+}
+
+std::shared_ptr<Wakeup> Wakeup::create() {
+  const int descriptor = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+  return std::shared_ptr<Wakeup>(descriptor < 0 ? nullptr : new Wakeup(descriptor));
 }
 
 Wakeup::Wakeup() : fd_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {
@@ -388,6 +393,7 @@ void Wakeup::clear() {
 
 struct Poller::Holder {
   std::vector<zmq::pollitem_t> items;
+  Duration max_timeout = Duration::max();  // applies to the next wait
 };
 
 Poller::Poller() : holder_(std::make_unique<Holder>()) {}
@@ -417,7 +423,12 @@ void Poller::remove_fd(int fd) {
   });
 }
 
+void Poller::wake_within(Duration timeout) {
+  holder_->max_timeout = std::min(holder_->max_timeout, timeout);
+}
+
 void Poller::wait(Duration timeout) {
+  timeout = std::min(timeout, std::exchange(holder_->max_timeout, Duration::max()));
   auto wait_ms = std::chrono::ceil<std::chrono::milliseconds>(timeout);
   wait_ms = std::max(wait_ms, std::chrono::milliseconds(0));
   try {

@@ -1,14 +1,17 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "common/base/bytes.h"
 #include "common/base/clock.h"
+#include "common/base/curve_keys.h"
 #include "common/base/status.h"
 
 namespace segue {
@@ -29,12 +32,16 @@ class ZmqContext {
 
 /// One ZeroMQ message: a protobuf frame, optionally followed by a frame of message bodies.
 struct WireMessage {
-  /// The peer's ZeroMQ routing id. Set only on ROUTER sockets.
+  /// Identifies the sender: a connection id from a Listener, or a routing id from a ROUTER socket.
   std::string peer;
   SharedBytes header;
   SharedBytes bodies;
   /// True if the message had no frames or more than two. Extra frames are discarded.
   bool malformed = false;
+  /// The sender's IP address, or "local" on a Unix socket. Set only by a Listener.
+  std::string address = {};
+  /// True if this is not a message, but a Listener's report that the peer's connection has ended.
+  bool disconnected = false;
 };
 
 /// A DEALER or ROUTER socket, owned by the thread that created it.
@@ -49,29 +56,47 @@ class ZmqSocket {
   struct Options {
     /// Maximum queued messages per peer. Beyond it send() fails; nothing is silently dropped.
     int high_water_mark = 10'000;
-    /// Limits the bytes queued for one peer. Above the limit, send() fails. Applies only to frames
-    /// sent with Bound::kReading. Frames under 4 KiB are not counted. 0 means no limit.
-    std::uint64_t max_unread_bytes = 0;
     /// Receiving a larger frame closes the connection. 0 means no limit.
     std::int64_t max_frame_bytes = 0;
     std::chrono::milliseconds linger{0};
     std::chrono::milliseconds reconnect_min{20};
     std::chrono::milliseconds reconnect_max{500};
-    /// Makes failure() report refused and lost connections. Costs an extra ZeroMQ monitor socket.
+    /// Enables next_event(). Costs two more file descriptors.
     bool watch = false;
+    /// Encrypts outgoing connections. The server must have the first of the peer keys.
+    CurveKeys curve = {};
   };
-  /// The most severe failure seen on an outgoing connection. ZeroMQ keeps reconnecting regardless.
+  /// The way in which an outgoing connection failed.
   enum class Failure {
     kNone,
-    kRefused,  // a connection attempt failed
-    kLost,     // an established connection ended, so frames may have been lost
+    kRefused,    // a connection attempt failed
+    kHandshake,  // the handshake failed, for example because of a wrong key
+    kLost,       // an established connection ended, so frames may have been lost
   };
+  /// A change in one of the socket's connections.
+  struct Event {
+    enum class Type { kConnected, kDisconnected, kConnectFailed, kHandshakeFailed };
+    Type type;
+    int descriptor;  // valid only for kConnected and kDisconnected
+  };
+  /// Describes the connection on which a message arrived.
+  struct Origin {
+    int descriptor = -1;
+    std::uint64_t user_id = 0;  // assigned by the ZapHandler
+  };
+  /// Counts the memory of queued frames. ZeroMQ's I/O thread decrements it when it frees a frame.
+  using ByteCounter = std::shared_ptr<std::atomic<std::uint64_t>>;
 
+  /// Creates a socket. Returns RESOURCE_ERROR if the process is out of file descriptors.
+  static Result<ZmqSocket> create(ZmqContext& context, Kind kind, const Options& options);
+  /// Like create(), but requires that file descriptors are available.
   ZmqSocket(ZmqContext& context, Kind kind, const Options& options);
   ~ZmqSocket();
   ZmqSocket(ZmqSocket&&) noexcept;
   ZmqSocket& operator=(ZmqSocket&&) noexcept;
 
+  /// Sets the ZAP domain and the CURVE key for later calls of bind(). An empty key disables CURVE.
+  void set_server_security(const std::string& zap_domain, const std::string& secret_key);
   /// Binds `endpoint`. For a host name, blocks to resolve it and binds all its local addresses.
   /// Returns INVALID_CONFIG with the system's reason on failure.
   Status bind(const std::string& endpoint);
@@ -81,17 +106,21 @@ class ZmqSocket {
 
   /// Sends without blocking. Returns false if the peer is disconnected or its queue is full. A
   /// DEALER ignores `peer`. `bodies` are concatenated into one frame; a single large body is not
-  /// copied. `with_bodies` sends that frame even if it is empty.
+  /// copied. `with_bodies` sends that frame even if it is empty. If `unsent` is set, the message
+  /// counts toward it while it is queued.
   bool send(std::string_view peer, std::string header, const std::vector<SharedBytes>& bodies = {},
-            bool with_bodies = false, Bound bound = Bound::kWindow);
+            bool with_bodies = false, const ByteCounter& unsent = nullptr);
+  /// Sends a message with any number of frames. Discards it if the peer is disconnected.
+  void send_frames(const std::vector<std::string>& frames);
   /// Sets the time allowed for sending queued messages after the socket is closed.
   void set_linger(std::chrono::milliseconds linger);
   /// Receives one message without blocking. Returns false if there is none.
-  bool receive(WireMessage& message);
-  /// Returns the most severe connection failure so far. Always returns kNone unless Options::watch
-  /// is set. A new failure keeps waking Poller::wait() until this function is called. Messages that
-  /// arrived before the failure can still be received.
-  Failure failure();
+  bool receive(WireMessage& message, Origin* origin = nullptr);
+  /// Receives all frames of one message without blocking. Returns no frames if there is no message.
+  std::vector<std::string> receive_frames();
+  /// Returns the next connection event, if any. Requires Options::watch. An unread event keeps
+  /// waking Poller::wait().
+  std::optional<Event> next_event();
 
  private:
   friend class Poller;
@@ -105,6 +134,9 @@ class ZmqSocket {
 /// Lets other threads wake an event loop from Poller::wait(). A signal stays pending until clear().
 class Wakeup {
  public:
+  /// Returns a new instance, or null if the process is out of file descriptors.
+  static std::shared_ptr<Wakeup> create();
+  /// Requires that a file descriptor is available.
   Wakeup();
   ~Wakeup();
   Wakeup(const Wakeup&) = delete;
@@ -118,6 +150,8 @@ class Wakeup {
   int fd() const { return fd_; }
 
  private:
+  explicit Wakeup(int descriptor) : fd_(descriptor) {}
+
   int fd_;
 };
 
@@ -135,6 +169,8 @@ class Poller {
   /// Blocks until any item is readable, a signal interrupts, or `timeout` (rounded up to
   /// milliseconds) elapses. Does not report which item is ready; the caller tries them all.
   void wait(Duration timeout);
+  /// Makes the next wait() block for at most `timeout`.
+  void wake_within(Duration timeout);
 
  private:
   struct Holder;

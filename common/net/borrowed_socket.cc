@@ -1,0 +1,74 @@
+#include "common/net/borrowed_socket.h"
+
+#include <fcntl.h>
+#include <linux/tcp.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+
+namespace segue {
+namespace {
+
+/// Returns 0 if `descriptor` is not an open socket.
+std::uint64_t socket_inode(int descriptor) {
+  struct stat status {};
+  return fstat(descriptor, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
+}
+
+}  // namespace
+
+std::string unmapped_address(std::string_view address) {
+  constexpr std::string_view kPrefix = "::ffff:";
+  if (address.starts_with(kPrefix)) address.remove_prefix(kPrefix.size());
+  return std::string(address);
+}
+
+BorrowedSocket::BorrowedSocket(int descriptor)
+    : descriptor_(descriptor), inode_(socket_inode(descriptor)) {}
+
+bool BorrowedSocket::is_open() const {
+  return inode_ != 0 && socket_inode(descriptor_) == inode_;
+}
+
+std::string BorrowedSocket::peer_address() const {
+  sockaddr_storage storage{};
+  auto* address = reinterpret_cast<sockaddr*>(&storage);
+  socklen_t size = sizeof storage;
+  if (getpeername(descriptor_, address, &size) != 0) return {};
+  if (storage.ss_family == AF_UNIX) return std::string(kLocalAddress);
+  char host[NI_MAXHOST];
+  if (getnameinfo(address, size, host, sizeof host, nullptr, 0, NI_NUMERICHOST) != 0) return {};
+  return unmapped_address(host);
+}
+
+std::uint64_t BorrowedSocket::received_bytes() const {
+  tcp_info info{};
+  socklen_t size = sizeof info;
+  if (getsockopt(descriptor_, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return 0;
+  return is_open() ? info.tcpi_bytes_received : 0;
+}
+
+SocketCloser::SocketCloser()
+    : placeholder_(eventfd(0, EFD_CLOEXEC)), duplicate_(eventfd(0, EFD_CLOEXEC)) {
+  SEGUE_CHECK(placeholder_ >= 0 && duplicate_ >= 0);
+}
+
+SocketCloser::~SocketCloser() {
+  close(duplicate_);
+  close(placeholder_);
+}
+
+void SocketCloser::shut_down(const BorrowedSocket& socket) {
+  // Use a duplicate, because ZeroMQ could reuse the original between the check and the shutdown.
+  // Check the original too: closing a duplicate of a database file would release its locks.
+  if (!socket.is_open() || dup3(socket.descriptor_, duplicate_, O_CLOEXEC) < 0) return;
+  if (socket_inode(duplicate_) == socket.inode_) shutdown(duplicate_, SHUT_RDWR);
+  dup3(placeholder_, duplicate_, O_CLOEXEC);
+}
+
+}  // namespace segue

@@ -1,0 +1,53 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace segue {
+
+/// The address reported for every peer on a Unix socket.
+inline constexpr std::string_view kLocalAddress = "local";
+
+/// Converts an IPv4-mapped address such as "::ffff:10.0.0.1" to "10.0.0.1". Returns any other
+/// address unchanged.
+std::string unmapped_address(std::string_view address);
+
+/// A kernel socket that belongs to ZeroMQ's I/O thread. That thread may close the descriptor at any
+/// time, and its number may then be reused. This class detects reuse by comparing inode numbers.
+class BorrowedSocket {
+ public:
+  explicit BorrowedSocket(int descriptor);
+
+  /// Returns false once ZeroMQ has closed the socket.
+  bool is_open() const;
+  /// Returns the peer's IP address, kLocalAddress, or an empty string if the peer has disconnected.
+  std::string peer_address() const;
+  /// Returns the number of bytes received so far, or 0 for a Unix socket or a closed socket.
+  std::uint64_t received_bytes() const;
+
+ private:
+  friend class SocketCloser;
+
+  int descriptor_;
+  std::uint64_t inode_;
+};
+
+/// Ends the connections of borrowed sockets. Reserves two descriptors, so that it also works when
+/// the process has none left. Not thread-safe.
+class SocketCloser {
+ public:
+  SocketCloser();
+  ~SocketCloser();
+  SocketCloser(const SocketCloser&) = delete;
+  SocketCloser& operator=(const SocketCloser&) = delete;
+
+  /// Shuts the connection down, which makes ZeroMQ close it. Does nothing if it is already closed.
+  void shut_down(const BorrowedSocket& socket);
+
+ private:
+  const int placeholder_;
+  const int duplicate_;
+};
+
+}  // namespace segue

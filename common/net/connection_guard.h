@@ -1,0 +1,108 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "common/base/clock.h"
+
+namespace segue {
+
+/// Decides which incoming connections to close. ZeroMQ accepts any number of connections and
+/// buffers an unfinished message without limit, so closing a connection is the only way to bound
+/// its cost. Does no I/O. Not thread-safe.
+class ConnectionGuard {
+ public:
+  using Id = std::uint64_t;
+
+  /// The limits before login. A login needs one message and about 1 KiB.
+  static constexpr std::size_t kMaxPendingConnections = 1024;
+  static constexpr std::uint64_t kMaxPendingMessages = 64;
+  static constexpr std::uint64_t kMaxPendingBytes = 64 << 10;
+  static constexpr std::uint64_t kMaxTotalPendingBytes = 1 << 20;
+  static constexpr Duration kCheckInterval = std::chrono::milliseconds(10);
+
+  struct Limits {
+    /// How long a connection may stay open without being logged in.
+    Duration login_timeout = std::chrono::seconds(5);
+    /// The number of file descriptors that connections may use.
+    std::size_t max_connections = std::numeric_limits<std::size_t>::max();
+    /// The memory limit of the process, in bytes. 0 means that peers are trusted after login.
+    std::uint64_t memory_limit = 0;
+    /// The most unread input that one logged-in peer may have. Ignored if `memory_limit` is 0.
+    std::uint64_t max_input_bytes = 0;
+  };
+
+  /// The guard's access to the operating system.
+  class Host {
+   public:
+    virtual ~Host() = default;
+    /// Returns the bytes that have arrived on the connection, including unfinished messages.
+    virtual std::uint64_t arrived_bytes(Id id) = 0;
+    /// Returns the resident memory of the process.
+    virtual std::uint64_t resident_bytes() = 0;
+    /// Closes a connection. The guard has already removed it.
+    virtual void evict(Id id, std::string_view reason) = 0;
+  };
+
+  /// `host` must outlive the guard.
+  ConnectionGuard(const Limits& limits, Host& host) : limits_(limits), host_(host) {}
+
+  /// Registers a new connection. All other methods ignore ids that are not registered.
+  void add(Id id, std::string address, TimePoint now);
+  void remove(Id id);
+  /// Records that a message with `bytes` of content was read. May evict the connection.
+  void on_message(Id id, std::uint64_t bytes);
+  /// Lifts the limits that apply before login. Returns true for the connection's first login.
+  bool log_in(Id id);
+  /// Restarts the login timeout of a logged-in connection whose session has ended.
+  void log_out(Id id, TimePoint now);
+  /// Postpones the login deadline. Only the first call for a connection has an effect.
+  void extend_login(Id id, Duration extra);
+
+  /// Evicts the connections that exceed a limit. Cheap enough to call in every loop iteration.
+  void check(TimePoint now);
+  /// Returns true if check() must run every kCheckInterval, even while the event loop is idle.
+  bool needs_timer() const { return !pending_.empty() || memory_is_tight_; }
+
+ private:
+  struct Connection {
+    std::string address;
+    bool has_logged_in = false;  // stays true after log_out()
+    bool extended = false;
+    std::uint64_t messages = 0;
+    std::uint64_t read_bytes = 0;  // includes an estimate of the framing
+  };
+  /// The state of a connection that is not logged in.
+  struct Pending {
+    TimePoint since;
+    TimePoint deadline;
+  };
+  struct Usage {
+    std::uint64_t bytes;
+    Id id;
+    auto operator<=>(const Usage&) const = default;
+  };
+
+  void limit_connections(TimePoint now);
+  void check_pending(TimePoint now);
+  void check_input(TimePoint now);
+  /// Evicts connections, largest first, until their usage adds up to `bytes`.
+  void evict_largest(std::vector<Usage> usage, std::uint64_t bytes, std::string_view reason);
+  void evict(Id id, std::string_view reason);
+
+  const Limits limits_;
+  Host& host_;
+  std::unordered_map<Id, Connection> connections_;
+  std::unordered_map<Id, Pending> pending_;
+  TimePoint next_check_{};
+  TimePoint next_input_scan_{};
+  std::uint64_t lowest_resident_ = 0;  // since the last input scan
+  bool memory_is_tight_ = false;
+};
+
+}  // namespace segue
