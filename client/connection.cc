@@ -5,10 +5,16 @@
 #include "client/client_keys.h"
 #include "client/connection_core.h"
 #include "client/router_link.h"
+#include "common/process/descriptor_limit.h"
 
 namespace segue::client {
 
 Result<Connection> Connection::open(ConnectionOptions options) {
+  // ZeroMQ aborts if it cannot create the descriptors for its threads.
+  constexpr int kDescriptorsNeeded = 12;
+  if (const auto available = check_free_descriptors(kDescriptorsNeeded); !available) {
+    return Error{ErrorCode::kResourceError, {}, available.message()};
+  }
   ClientKeys keys{options.router_key_file, options.client_key_file};
   if (const auto loaded = keys.reload(); !loaded) {
     return Error{ErrorCode::kInvalidArgument, {}, loaded.status().message()};

@@ -60,7 +60,7 @@ bool RouterLink::receive(WireMessage& message) {
 std::string_view RouterLink::broken() {
   switch (connection_->failure()) {
     case ZmqSocket::Failure::kRefused:
-      broken_ = connection_->lookup_failure();
+      broken_ = connection_->local_error();
       return broken_.empty() ? std::string_view("nothing is listening") : broken_;
     case ZmqSocket::Failure::kHandshake:
       return "the handshake failed (a key is wrong, or only one side encrypts)";

@@ -184,6 +184,9 @@ timeouts:
   # Client heartbeat interval. A session that is silent for two intervals is closed.
   # Unit: duration. From 100ms to 1h. Default: 10s.
   heartbeat: 10s
+  # How long a connection to a router or node may stay open without logging in.
+  # Unit: duration. From 100ms to 1h. Default: 5s.
+  login: 5s
   # Heartbeat interval between routers and nodes.
   # Unit: duration. From 20ms to 1h. Default: 1s.
   link_heartbeat: 1s

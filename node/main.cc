@@ -222,7 +222,12 @@ std::optional<std::vector<DefinitionsDocument>> load_definitions(const ClusterCo
 int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definitions,
         const Arguments& arguments) {
   segue::configure_allocator(config.find_node(arguments.id)->memory_limit);
-  segue::raise_descriptor_limit();
+  // With fewer descriptors, the node could not even create its sockets and open its log.
+  constexpr std::uint64_t kMinDescriptors = 64;
+  if (segue::raise_descriptor_limit() < kMinDescriptors) {
+    print_error(segue::out_of_descriptors().message());
+    return kExitConfig;
+  }
   segue::ShutdownSignals signals;
   const segue::SystemClock clock;
   segue::SystemRandom random;

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "common/process/descriptor_limit.h"
 #include "common/process/machine.h"
 #include "node/catalog/catalog_recovery.h"
 #include "node/catalog/first_start.h"
@@ -19,6 +20,10 @@ namespace {
 
 // Large enough for a frame with several publishes, or for a catalog snapshot.
 constexpr std::int64_t kMaxPeerFrameBytes = 256ll << 20;
+
+// File descriptors that incoming connections must leave for data files and for outgoing links.
+constexpr std::uint64_t kStorageDescriptors = 512;
+constexpr std::uint64_t kDescriptorsPerLink = 8;
 
 // How long startup waits for the lock on the data directory. A killed node with a large heap can
 // take seconds to exit and release it.
@@ -65,6 +70,15 @@ ZmqSocket::Options socket_options(const ClusterConfig& config) {
   return options;
 }
 
+Listener::Options listener_options(const ClusterConfig& config) {
+  Listener::Options options;
+  options.socket.max_frame_bytes = kMaxPeerFrameBytes;
+  options.limits.login_timeout = config.timeouts.login;
+  options.limits.max_connections =
+      descriptors_for_connections(kStorageDescriptors + kDescriptorsPerLink * config.nodes.size());
+  return options;
+}
+
 /// Creates the parent directory of an ipc endpoint, so that a new machine needs no setup.
 Status make_socket_directory(const std::string& endpoint) {
   constexpr std::string_view kIpc = "ipc://";
@@ -95,8 +109,9 @@ Node::Node(Environment environment)
     : environment_(std::move(environment)),
       self_(*environment_.config.find_node(environment_.id)),
       incarnation_(environment_.random.next_u64()),
-      socket_(environment_.context, ZmqSocket::Kind::kRouter, socket_options(environment_.config)),
-      transport_(socket_),
+      listener_(environment_.context, poller_, listener_options(environment_.config), clock_,
+                environment_.log),
+      transport_(listener_),
       leader_transport_(environment_.context, poller_, leader_of(environment_.config).endpoint,
                         socket_options(environment_.config)),
       links_(link_options(), transport_, environment_.log),
@@ -298,12 +313,11 @@ void Node::connect_dead_letters() {
 
 Status Node::listen() {
   SEGUE_RETURN_IF_ERROR(make_socket_directory(self_.listen));
-  SEGUE_RETURN_IF_ERROR(socket_.bind(self_.listen, environment_.config.security.cluster_keys));
-  poller_.add(socket_);
+  SEGUE_RETURN_IF_ERROR(listener_.bind(self_.listen, environment_.config.security.cluster_keys));
   poller_.add_fd(wakeup_.fd());
   poller_.add_fd(environment_.signals.fd());
   environment_.log.info("node_ready", {{"node", self_.id},
-                                       {"listen", socket_.bound_endpoint()},
+                                       {"listen", listener_.bound_endpoint()},
                                        {"data_dir", self_.data_dir},
                                        {"catalog_leader", catalog_->leads()}});
   return {};
@@ -315,7 +329,7 @@ void Node::run() {
                   environment_.config.timeouts.shutdown);
   if (recovering_) reactor.stop();
   reactor.run();
-  socket_.set_linger(std::chrono::milliseconds(200));
+  listener_.set_linger(std::chrono::milliseconds(200));
 }
 
 v1::PeerHello Node::hello() const {

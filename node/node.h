@@ -8,7 +8,7 @@
 #include "common/base/random.h"
 #include "common/base/running_clock.h"
 #include "common/config/config.h"
-#include "common/net/zmq_socket.h"
+#include "common/net/listener.h"
 #include "common/process/logging.h"
 #include "node/catalog/catalog_fetcher.h"
 #include "node/catalog/catalog_start.h"
@@ -77,7 +77,7 @@ class Node {
   const std::uint64_t incarnation_;
   Wakeup wakeup_;
   Poller poller_;
-  ZmqSocket socket_;
+  Listener listener_;
   ZmqServerTransport transport_;
   ZmqLinkTransport leader_transport_;
   LinkServer links_;

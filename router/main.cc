@@ -29,9 +29,6 @@ constexpr int kUsage = 64;
 constexpr int kUnavailable = 69;
 constexpr int kConfig = 78;
 
-// File descriptors reserved for everything other than client connections.
-constexpr std::uint64_t kReservedDescriptors = 128;
-
 constexpr const char* kFooter =
     "The configuration file describes the cluster, and --id selects this router's entry.\n"
     "A router stores nothing on disk. On SIGTERM or SIGINT it waits for in-flight publishes\n"
@@ -84,7 +81,12 @@ int run(const ClusterConfig& config, const ServerArguments& arguments) {
   const segue::SystemClock clock;
   Logger log = segue::make_server_logger(config, arguments, clock);
   const std::uint64_t descriptors = segue::raise_descriptor_limit();
-  if (descriptors < config.limits.max_sessions + kReservedDescriptors) {
+  const std::uint64_t reserved = segue::router::reserved_descriptors(config);
+  if (descriptors < reserved) {
+    print_error(segue::out_of_descriptors().message());
+    return kConfig;
+  }
+  if (descriptors < config.limits.max_sessions + reserved) {
     log.warn("fd_limit_low", {{"limit", descriptors},
                               {"max_sessions", config.limits.max_sessions},
                               {"advice",

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "common/process/descriptor_limit.h"
 #include "router/base/memory_shares.h"
 
 namespace segue::router {
@@ -28,14 +29,19 @@ constexpr std::uint64_t kUnreadFrames = 2;
 // Segue's own flow control already limits that traffic.
 constexpr int kNodeHighWaterMark = 100'000;
 
-ZmqSocket::Options client_socket(const LimitsConfig& limits) {
-  ZmqSocket::Options options;
-  options.high_water_mark = kClientHighWaterMark;
+Listener::Options client_listener(const ClusterConfig& config, const RouterConfig& self) {
+  const LimitsConfig& limits = config.limits;
+  Listener::Options options;
+  options.limits.login_timeout = config.timeouts.login;
+  options.limits.max_connections = descriptors_for_connections(reserved_descriptors(config));
+  options.limits.memory_limit = self.memory_limit;
+  options.limits.max_input_bytes = limits.publish_credit_bytes + 2 * limits.max_frame_bytes;
+  options.socket.high_water_mark = kClientHighWaterMark;
   options.max_unread_bytes = kUnreadFrames * limits.max_frame_bytes;
   // Let ZeroMQ accept frames of up to twice the configured limit, so that the router can answer an
   // oversized frame with an error. Above that size, ZeroMQ silently drops the connection.
-  options.max_frame_bytes = static_cast<std::int64_t>(2 * limits.max_frame_bytes);
-  options.linger = kLinger;
+  options.socket.max_frame_bytes = static_cast<std::int64_t>(2 * limits.max_frame_bytes);
+  options.socket.linger = kLinger;
   return options;
 }
 
@@ -67,11 +73,15 @@ NodeLink::Options link_options(const ClusterConfig& config, const NodeConfig& no
 
 }  // namespace
 
+std::uint64_t reserved_descriptors(const ClusterConfig& config) {
+  return 48 + 8 * config.nodes.size();
+}
+
 RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& router_id, Logger& log)
     : config_(config),
       self_(*config.find_router(router_id)),
       log_(log),
-      clients_(context_, ZmqSocket::Kind::kRouter, client_socket(config.limits)),
+      clients_(context_, poller_, client_listener(config, self_), clock_, log),
       router_(config, router_id, *this, clock_, random_, log,
               std::bind_front(&BackgroundWorker::start, &worker_)) {
   for (const NodeConfig& node : config.nodes) {
@@ -87,7 +97,6 @@ RouterProcess::~RouterProcess() = default;
 Status RouterProcess::start() {
   if (!self_.plain_listen.empty()) SEGUE_RETURN_IF_ERROR(clients_.bind(self_.plain_listen));
   SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen, config_.security.router_keys));
-  poller_.add(clients_);
   log_.info("router_started", {{"router", self_.id},
                                {"cluster", config_.cluster},
                                {"listen", clients_.bound_endpoint()},

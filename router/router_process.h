@@ -9,7 +9,7 @@
 #include "common/base/random.h"
 #include "common/base/running_clock.h"
 #include "common/config/config.h"
-#include "common/net/zmq_socket.h"
+#include "common/net/listener.h"
 #include "common/process/logging.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
@@ -19,6 +19,9 @@
 #include "router/session/client_output.h"
 
 namespace segue::router {
+
+/// Returns the number of file descriptors that a router needs in addition to client connections.
+std::uint64_t reserved_descriptors(const ClusterConfig& config);
 
 /// Owns a Router, its sockets and its event loop. All work except password hashing runs on the
 /// thread that calls run().
@@ -40,6 +43,14 @@ class RouterProcess final : private ClientOutput {
   std::uint64_t received_bytes(const std::string& peer) override {
     return clients_.received_bytes(peer);
   }
+  std::uint64_t unsent_bytes(std::string_view peer) override { return clients_.unsent_bytes(peer); }
+  void disconnect(std::string_view peer) override { clients_.close(peer); }
+  void set_logged_in(std::string_view peer, bool logged_in) override {
+    clients_.set_logged_in(peer, logged_in);
+  }
+  void extend_login(std::string_view peer, Duration extra) override {
+    clients_.extend_login(peer, extra);
+  }
   /// Runs one loop iteration. Returns true if more work may be pending.
   bool run_iteration();
   void sleep();
@@ -53,7 +64,7 @@ class RouterProcess final : private ClientOutput {
   SystemRandom random_;
   ZmqContext context_;
   Poller poller_;
-  ZmqSocket clients_;
+  Listener clients_;
   BackgroundWorker worker_;
   Router router_;
   std::vector<std::unique_ptr<NodeConnection>> nodes_;

@@ -87,6 +87,7 @@ struct LimitsConfig {
 
 struct TimeoutsConfig {
   std::chrono::milliseconds heartbeat{std::chrono::seconds(10)};
+  std::chrono::milliseconds login{std::chrono::seconds(5)};
   std::chrono::milliseconds link_heartbeat{std::chrono::seconds(1)};
   std::chrono::milliseconds router_absence{std::chrono::minutes(15)};
   std::chrono::milliseconds shard_unavailable_timeout{std::chrono::seconds(30)};

@@ -243,8 +243,8 @@ bool ZmqLinkTransport::receive(WireMessage& message) {
 
 std::string ZmqLinkTransport::broken() {
   const ZmqSocket::Failure failure = connection_.failure();
-  if (!connection_.lookup_failure().empty()) {
-    return "cannot be reached: " + connection_.lookup_failure();
+  if (!connection_.local_error().empty()) {
+    return "cannot be reached: " + connection_.local_error();
   }
   if (failure == ZmqSocket::Failure::kHandshake) {
     return "failed the handshake; check that both sides have the same security.cluster_key_file";

@@ -88,7 +88,7 @@ void OutgoingConnection::fail_lookup(const std::string& name, const Status& why)
 }
 
 void OutgoingConnection::fail(std::string reason) {
-  lookup_failure_ = std::move(reason);
+  local_error_ = std::move(reason);
   failure_ = ZmqSocket::Failure::kRefused;
   // Wake the event loop, so that it notices the error. It may already have checked failure() in
   // this iteration and be about to sleep.
@@ -102,7 +102,7 @@ Status OutgoingConnection::connect(const std::string& endpoint) {
 }
 
 void OutgoingConnection::close(std::chrono::milliseconds linger) {
-  lookup_failure_.clear();
+  local_error_.clear();
   failure_ = ZmqSocket::Failure::kNone;
   if (!socket_.has_value()) return;
   poller_.remove(*socket_);
@@ -142,7 +142,7 @@ const NameLookup* OutgoingConnection::answered() const {
 
 bool OutgoingConnection::send(std::string header, const std::vector<SharedBytes>& bodies,
                               bool with_bodies) {
-  if (!socket_.has_value() || !lookup_failure_.empty()) return false;
+  if (!socket_.has_value() || !local_error_.empty()) return false;
   progress();
   if (name_.empty()) return socket_->send({}, std::move(header), bodies, with_bodies);
   if (pending_.size() >= kMaxPendingFrames) return false;

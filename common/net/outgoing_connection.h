@@ -45,7 +45,7 @@ class OutgoingConnection {
   ZmqSocket::Failure failure();
   /// Returns the reason why no connection could be attempted, such as a DNS error or a lack of file
   /// descriptors. Returns an empty string otherwise.
-  const std::string& lookup_failure() const { return lookup_failure_; }
+  const std::string& local_error() const { return local_error_; }
   /// Returns the bytes received since open(), including unfinished messages. Makes system calls.
   /// Returns 0 on a Unix socket.
   std::uint64_t received_bytes() const { return connected_ ? connected_->received_bytes() : 0; }
@@ -82,7 +82,7 @@ class OutgoingConnection {
   ZmqSocket::Failure failure_ = ZmqSocket::Failure::kNone;
   std::string endpoint_;
   std::string name_;  // the host name being resolved, if any
-  std::string lookup_failure_;
+  std::string local_error_;
   std::vector<PendingFrame> pending_;
   /// Outstanding DNS lookups by host name, oldest first. A lost DNS query stalls its lookup for 5
   /// seconds, so a reconnect starts another one. The first to succeed is used.

@@ -95,6 +95,10 @@ v1::PeerFrame* LinkServer::parse(const WireMessage& message) {
 void LinkServer::on_message(WireMessage& message) {
   const auto found = by_route_.find(message.peer);
   Peer* peer = found == by_route_.end() ? nullptr : peers_.at(found->second).get();
+  if (message.disconnected) {
+    if (peer == nullptr) return;
+    return fail(*peer, Status(Code::kConnectionForced, "the connection ended"), Notify::kNobody);
+  }
   v1::PeerFrame* frame = parse(message);
   if (frame == nullptr) {
     const Status reason(Code::kFrameError,
@@ -185,6 +189,7 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
   peer.state_sent_at = now_;
   peers_.emplace(id, std::move(created));
   by_route_[message.peer] = id;
+  transport_.set_logged_in(message.peer, true);
 
   v1::NodeFrame reply;
   v1::PeerHelloOk* ok = reply.mutable_hello_ok();
@@ -401,6 +406,7 @@ void LinkServer::reap() {
       const std::unique_ptr<Peer> peer = std::move(found->second);
       peers_.erase(found);
       by_route_.erase(peer->route);
+      transport_.set_logged_in(peer->route, false);
       handler_->on_peer_lost(id, peer->identity);
     }
   }

@@ -13,7 +13,7 @@
 #include "common/base/clock.h"
 #include "common/catalog/catalog_state.h"
 #include "common/net/link.h"
-#include "common/net/zmq_socket.h"
+#include "common/net/listener.h"
 #include "common/process/logging.h"
 #include "node/peer/peer_handler.h"
 #include "node/peer/peer_outbox.h"
@@ -21,7 +21,7 @@
 
 namespace segue::node {
 
-/// The socket used by LinkServer: a ZeroMQ ROUTER, or a fake in tests.
+/// The socket used by LinkServer: a Listener, or a fake in tests.
 class ServerTransport {
  public:
   virtual ~ServerTransport() = default;
@@ -33,6 +33,8 @@ class ServerTransport {
   virtual bool receive(WireMessage& message) = 0;
   /// Returns the bytes received from a peer, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes(const std::string& /*route*/) { return 0; }
+  /// Records whether a connection has a link. Without one, it is closed after timeouts.login.
+  virtual void set_logged_in(const std::string& /*route*/, bool /*logged_in*/) {}
 };
 
 /// Accepts links from routers and other nodes. Validates handshakes and frame sequence numbers,
@@ -139,18 +141,21 @@ class LinkServer final : public PeerOutput {
 /// A ServerTransport over a bound ROUTER socket, which must outlive it.
 class ZmqServerTransport final : public ServerTransport {
  public:
-  explicit ZmqServerTransport(ZmqSocket& socket) : socket_(socket) {}
+  explicit ZmqServerTransport(Listener& listener) : listener_(listener) {}
   bool send(const std::string& route, std::string header,
             const std::vector<SharedBytes>& bodies) override {
-    return socket_.send(route, std::move(header), bodies);
+    return listener_.send(route, std::move(header), bodies);
   }
-  bool receive(WireMessage& message) override { return socket_.receive(message); }
+  bool receive(WireMessage& message) override { return listener_.receive(message); }
   std::uint64_t received_bytes(const std::string& route) override {
-    return socket_.received_bytes(route);
+    return listener_.received_bytes(route);
+  }
+  void set_logged_in(const std::string& route, bool logged_in) override {
+    listener_.set_logged_in(route, logged_in);
   }
 
  private:
-  ZmqSocket& socket_;
+  Listener& listener_;
 };
 
 }  // namespace segue::node

@@ -10,12 +10,12 @@
 
 namespace segue::router {
 
-/// The destination of frames for clients: the ZeroMQ ROUTER socket, or a fake in tests. Used only
+/// The connections to clients: a Listener, or a fake in tests. Used only
 /// on the event loop thread.
 class ClientOutput {
  public:
   virtual ~ClientOutput() = default;
-  /// Sends `header`, a serialized RouterFrame, to the client with routing id `peer`. Never blocks.
+  /// Sends `header`, a serialized RouterFrame, to the client on connection `peer`. Never blocks.
   /// Returns false and sends nothing if the client has disconnected or stopped reading.
   ///
   /// `bodies` are concatenated in a second ZeroMQ frame. Set `with_bodies` to send that frame even
@@ -27,6 +27,15 @@ class ClientOutput {
                     ZmqSocket::Bound bound) = 0;
   /// Returns the bytes received from a client, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes(const std::string& /*peer*/) { return 0; }
+  /// Returns the memory used by frames that are queued for a client.
+  virtual std::uint64_t unsent_bytes(std::string_view /*peer*/) { return 0; }
+  /// Closes a client's connection and discards its queued frames.
+  virtual void disconnect(std::string_view /*peer*/) {}
+  /// Records whether a connection has an open session. Without one, it is closed after
+  /// timeouts.login.
+  virtual void set_logged_in(std::string_view /*peer*/, bool /*logged_in*/) {}
+  /// Postpones a connection's login deadline, at most once.
+  virtual void extend_login(std::string_view /*peer*/, Duration /*extra*/) {}
 };
 
 }  // namespace segue::router

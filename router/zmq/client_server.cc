@@ -64,6 +64,10 @@ void ClientServer::on_message(WireMessage& message) {
     end_iteration();
     session = nullptr;
   }
+  if (message.disconnected) {
+    if (session == nullptr) return;
+    return session->drop(Status(Code::kConnectionForced, "the connection ended"));
+  }
   if (message.malformed) {
     return reject_frame(session, message.peer, "a message must have one or two frames");
   }
@@ -274,6 +278,7 @@ void ClientServer::open(Session& session, const std::string& user) {
   if (!status) return session.close(status.code(), status.message());
   register_producer(session);
   sessions_.open(session);
+  output_.set_logged_in(session.identity().peer, true);
   v1::RouterFrame frame;
   v1::HelloOk& ok = *frame.mutable_hello_ok();
   ok.set_session_id(session.id().value);
@@ -350,6 +355,7 @@ void ClientServer::destroy_session(SessionId id) {
   if (!session->open()) catalog_.cancel_waits(id);
   paths_.publish.flush(*session);
   session->send_close();
+  output_.set_logged_in(session->identity().peer, false);
   if (!draining_ && output_.unsent_bytes(session->identity().peer) > kMaxAbandonedBytes) {
     output_.disconnect(session->identity().peer);
   }

@@ -163,7 +163,7 @@ TEST_F(OutgoingConnections, UsesTheLastKnownAddressWhileDnsHangs) {
     EXPECT_TRUE(connection.open(endpoint("once.example")).is_ok());
     return connection.failure() == ZmqSocket::Failure::kRefused;
   }));
-  EXPECT_EQ(connection.lookup_failure(), "the name 'once.example' was not found: gone");
+  EXPECT_EQ(connection.local_error(), "the name 'once.example' was not found: gone");
 }
 
 TEST_F(OutgoingConnections, EachAttemptResolvesAgainAndRotatesAddresses) {
@@ -174,7 +174,7 @@ TEST_F(OutgoingConnections, EachAttemptResolvesAgainAndRotatesAddresses) {
   });
   ASSERT_TRUE(connection.open(endpoint("both.example")).is_ok());
   ASSERT_TRUE(wait([&] { return connection.failure() == ZmqSocket::Failure::kRefused; }));
-  EXPECT_EQ(connection.lookup_failure(), "");
+  EXPECT_EQ(connection.local_error(), "");
   ASSERT_TRUE(connection.open(endpoint("both.example")).is_ok());
   ASSERT_TRUE(connection.send("hello", {}, false));
   WireMessage message;
@@ -191,10 +191,10 @@ TEST_F(OutgoingConnections, ReportsLookupFailures) {
   });
   ASSERT_TRUE(connection.open(endpoint("gone.example")).is_ok());
   ASSERT_TRUE(wait([&] { return connection.failure() == ZmqSocket::Failure::kRefused; }));
-  EXPECT_EQ(connection.lookup_failure(), "the name 'gone.example' was not found: nobody knows it");
+  EXPECT_EQ(connection.local_error(), "the name 'gone.example' was not found: nobody knows it");
   EXPECT_FALSE(connection.send("hello", {}, false));
   connection.close(milliseconds(0));
-  EXPECT_EQ(connection.lookup_failure(), "");
+  EXPECT_EQ(connection.local_error(), "");
 }
 
 TEST_F(OutgoingConnections, LookupFailureFoundByReceiveStillWakesThePoller) {
@@ -204,7 +204,7 @@ TEST_F(OutgoingConnections, LookupFailureFoundByReceiveStillWakesThePoller) {
   ASSERT_TRUE(connection.open(endpoint("gone.example")).is_ok());
   WireMessage message;
   ASSERT_TRUE(eventually(
-      [&] { return !connection.receive(message) && !connection.lookup_failure().empty(); }));
+      [&] { return !connection.receive(message) && !connection.local_error().empty(); }));
   const auto time_asleep = [&](Duration timeout) {
     const auto start = std::chrono::steady_clock::now();
     poller_.wait(timeout);

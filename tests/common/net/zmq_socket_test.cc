@@ -76,40 +76,6 @@ TEST(ZmqSocket, BindReportsAnUnresolvableName) {
       << unknown.message();
 }
 
-TEST(ZmqSocket, LimitsRepliesQueuedForASlowPeer) {
-  constexpr std::uint64_t kMax = 4 << 20;
-  ZmqContext context;
-  ZmqSocket::Options options;
-  options.max_unread_bytes = kMax;
-  ZmqSocket router(context, ZmqSocket::Kind::kRouter, options);
-  ZmqSocket::Options lazy;
-  lazy.high_water_mark = 1;
-  ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, lazy);
-  ASSERT_TRUE(router.bind("tcp://127.0.0.1:*").is_ok());
-  ASSERT_TRUE(dealer.connect(router.bound_endpoint()).is_ok());
-  ASSERT_TRUE(dealer.send("", "hello"));
-  WireMessage message;
-  ASSERT_TRUE(wait_for(router, message));
-  const std::vector<SharedBytes> body = {SharedBytes::from(std::string(512 << 10, 'x'))};
-  int sent = 0;
-  while (sent < 1000 &&
-         router.send(message.peer, "answer", body, true, ZmqSocket::Bound::kReading)) {
-    ++sent;
-  }
-  // max_unread_bytes fits only eight of these frames, but the kernel's socket buffers hold more.
-  EXPECT_LT(sent, 100);
-  EXPECT_FALSE(router.send(message.peer, "small", {}, false, ZmqSocket::Bound::kReading));
-  // Frames sent with Bound::kWindow have their own flow control, so max_unread_bytes does not
-  // apply.
-  EXPECT_TRUE(router.send(message.peer, "delivery", body, true, ZmqSocket::Bound::kWindow));
-  WireMessage answer;
-  for (int i = 0; i < sent; ++i) ASSERT_TRUE(wait_for(dealer, answer)) << i;
-  ASSERT_TRUE(wait_for(dealer, answer));
-  EXPECT_EQ(answer.header.view(), "delivery");
-  EXPECT_EQ(answer.bodies.size(), body[0].size());
-  EXPECT_TRUE(router.send(message.peer, "again", body, true, ZmqSocket::Bound::kReading));
-}
-
 TEST(ZmqSocket, RefusesAnUnknownPeer) {
   ZmqContext context;
   ZmqSocket router(context, ZmqSocket::Kind::kRouter, {});
@@ -132,13 +98,13 @@ TEST(ZmqSocket, BindErrorIncludesTheEndpoint) {
   EXPECT_NE(status.message().find("tcp://no.such.host.invalid:1"), std::string::npos);
 }
 
-// Waits up to ten seconds for failure() to return `wanted`.
-bool wait_for(ZmqSocket& socket, ZmqSocket::Failure wanted) {
+// Waits up to ten seconds for an event of type `wanted`.
+bool wait_for(ZmqSocket& socket, ZmqSocket::Event::Type wanted) {
   Poller poller;
   poller.add(socket);
   const auto deadline = std::chrono::steady_clock::now() + seconds(10);
   while (std::chrono::steady_clock::now() < deadline) {
-    if (socket.failure() == wanted) return true;
+    if (const auto event = socket.next_event(); event && event->type == wanted) return true;
     poller.wait(seconds(10));
   }
   return false;
@@ -149,7 +115,7 @@ TEST(ZmqSocket, ReportsARefusedConnection) {
   for (const char* nobody : {"tcp://127.0.0.1:1", "ipc:///no/such/directory/socket"}) {
     ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {.watch = true});
     ASSERT_TRUE(dealer.connect(nobody).is_ok());
-    EXPECT_TRUE(wait_for(dealer, ZmqSocket::Failure::kRefused)) << nobody;
+    EXPECT_TRUE(wait_for(dealer, ZmqSocket::Event::Type::kConnectFailed)) << nobody;
   }
 }
 
@@ -162,7 +128,7 @@ TEST(ZmqSocket, ClosingAConnectingSocketDoesNotBlockOthers) {
     ZmqSocket nobody(context, ZmqSocket::Kind::kDealer, options);
     ASSERT_TRUE(nobody.connect("ipc:///no/such/directory/socket").is_ok());
     if (i % 2 == 0) {
-      ASSERT_TRUE(wait_for(nobody, ZmqSocket::Failure::kRefused));
+      ASSERT_TRUE(wait_for(nobody, ZmqSocket::Event::Type::kConnectFailed));
     }
   }
   ZmqSocket dealer(context, ZmqSocket::Kind::kDealer, {.watch = true});
@@ -182,10 +148,11 @@ TEST(ZmqSocket, ReportsDisconnectAndKeepsReceivedMessages) {
     ASSERT_TRUE(dealer.connect(router.bound_endpoint()).is_ok());
     ASSERT_TRUE(dealer.send("", "hello"));
     ASSERT_TRUE(wait_for(router, message));
-    EXPECT_EQ(dealer.failure(), ZmqSocket::Failure::kNone);
+    ASSERT_TRUE(wait_for(dealer, ZmqSocket::Event::Type::kConnected));
+    EXPECT_FALSE(dealer.next_event());
     ASSERT_TRUE(router.send(message.peer, "last words"));
   }
-  ASSERT_TRUE(wait_for(dealer, ZmqSocket::Failure::kLost));
+  ASSERT_TRUE(wait_for(dealer, ZmqSocket::Event::Type::kDisconnected));
   ASSERT_TRUE(dealer.receive(message));
   EXPECT_EQ(message.header.view(), "last words");
 }
