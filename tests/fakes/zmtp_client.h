@@ -1,6 +1,7 @@
 #pragma once
 
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -19,7 +20,7 @@
 
 namespace segue {
 
-/// A raw ZeroMQ client (ZMTP 3.0, NULL mechanism) on a Unix socket.
+/// A raw ZeroMQ client (ZMTP 3.0, NULL mechanism).
 ///
 /// Tests use it to send truncated or malformed frames, or to stop reading. It reads only during
 /// blocking calls, all of which have a deadline. Not thread-safe.
@@ -28,20 +29,16 @@ class ZmtpClient {
   using Milliseconds = std::chrono::milliseconds;
   static constexpr Milliseconds kDefaultTimeout{20'000};
 
-  /// Connects to `endpoint` ("ipc://<path>") without sending anything; check connected()
+  /// Connects to `endpoint` (IPC, or TCP on 127.0.0.1) without sending anything; check connected()
   /// afterwards. `receive_buffer` sets SO_RCVBUF unless it is 0.
   explicit ZmtpClient(const std::string& endpoint, std::uint64_t epoch = 77, int receive_buffer = 0)
       : epoch_(epoch) {
-    const std::string path = endpoint.substr(std::string_view("ipc://").size());
-    sockaddr_un address{};
-    address.sun_family = AF_UNIX;
-    if (path.size() >= sizeof address.sun_path) return;
-    std::memcpy(address.sun_path, path.data(), path.size());
-    fd_ = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    const bool tcp = endpoint.starts_with("tcp://");
+    fd_ = ::socket(tcp ? AF_INET : AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (receive_buffer > 0) {
       setsockopt(fd_, SOL_SOCKET, SO_RCVBUF, &receive_buffer, sizeof receive_buffer);
     }
-    if (::connect(fd_, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) disconnect();
+    if (!(tcp ? connect_tcp(endpoint) : connect_ipc(endpoint))) disconnect();
   }
   ~ZmtpClient() { disconnect(); }
   ZmtpClient(const ZmtpClient&) = delete;
@@ -72,16 +69,18 @@ class ZmtpClient {
     }
     return true;
   }
-  /// Exchanges the ZMTP greeting and READY command with the peer.
-  bool greet() {
+  /// Exchanges the ZMTP greeting and READY command with the peer. Sends READY last, which is
+  /// how an attacker keeps a `routing_id` of its own choice.
+  bool greet(const std::string& routing_id = {}) {
     std::string greeting("\xff\0\0\0\0\0\0\0\0\x7f\x03\0NULL", 16);
     greeting.resize(64, '\0');
     std::string ready("\x05READY\x0bSocket-Type", 18);
     ready += std::string("\0\0\0\x06", 4) + "DEALER";
-    if (!send_bytes(greeting) || !send_bytes(std::string("\x04", 1) + size_byte(ready) + ready)) {
-      return false;
+    if (!routing_id.empty()) {
+      ready += std::string("\x08Identity\0\0\0", 12) + size_byte(routing_id) + routing_id;
     }
-    return read_exactly(64, deadline()).has_value() && read_frame(deadline()).has_value();
+    return send_bytes(greeting) && read_exactly(64, deadline()) && read_frame(deadline()) &&
+           send_bytes("\x04" + size_byte(ready) + ready);
   }
   /// Encodes a ZMTP frame. `more` means that the message has another frame.
   static std::string frame(std::string_view body, bool more) {
@@ -196,6 +195,22 @@ class ZmtpClient {
   }
   static TimePoint deadline() { return std::chrono::steady_clock::now() + kDefaultTimeout; }
 
+  bool connect_tcp(const std::string& endpoint) {
+    sockaddr_in address{};
+    address.sin_family = AF_INET;
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    const int port = std::stoi(endpoint.substr(endpoint.rfind(':') + 1));
+    address.sin_port = htons(static_cast<std::uint16_t>(port));
+    return ::connect(fd_, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0;
+  }
+  bool connect_ipc(const std::string& endpoint) {
+    const std::string path = endpoint.substr(std::string_view("ipc://").size());
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    if (path.size() >= sizeof address.sun_path) return false;
+    std::memcpy(address.sun_path, path.data(), path.size());
+    return ::connect(fd_, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0;
+  }
   bool wait_for(short events, TimePoint until) {
     const auto left = std::chrono::ceil<Milliseconds>(until - std::chrono::steady_clock::now());
     pollfd one{fd_, events, 0};
