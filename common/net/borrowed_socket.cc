@@ -67,7 +67,12 @@ void SocketCloser::shut_down(const BorrowedSocket& socket) {
   // Use a duplicate, because ZeroMQ could reuse the original between the check and the shutdown.
   // Check the original too: closing a duplicate of a database file would release its locks.
   if (!socket.is_open() || dup3(socket.descriptor_, duplicate_, O_CLOEXEC) < 0) return;
-  if (socket_inode(duplicate_) == socket.inode_) shutdown(duplicate_, SHUT_RDWR);
+  if (socket_inode(duplicate_) == socket.inode_) {
+    // Reset the connection on close, so that the kernel frees its buffers and the peer notices.
+    const linger reset{1, 0};
+    setsockopt(duplicate_, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    shutdown(duplicate_, SHUT_RDWR);
+  }
   dup3(placeholder_, duplicate_, O_CLOEXEC);
 }
 

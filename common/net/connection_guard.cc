@@ -14,10 +14,6 @@ constexpr std::uint64_t kFramingBytes = 2 * (9 + 33);
 // When there are too many connections, those younger than this may finish their login. Otherwise a
 // burst of reconnecting clients would keep evicting each other.
 constexpr Duration kLoginGracePeriod = std::chrono::seconds(1);
-// Measuring unread input needs system calls for every connection. It is therefore done only at this
-// interval, or when the process has grown by this much.
-constexpr Duration kInputScanInterval = std::chrono::seconds(5);
-constexpr std::uint64_t kInputScanGrowth = 4 << 20;
 // A logged-in connection with less unread input is never evicted.
 constexpr std::uint64_t kNegligibleInputBytes = 2 << 10;
 
@@ -68,8 +64,19 @@ void ConnectionGuard::check(TimePoint now) {
   if (due || connections_.size() > limits_.max_connections) limit_connections(now);
   if (!due) return;
   next_check_ = now + kCheckInterval;
-  check_pending(now);
-  if (limits_.memory_limit > 0) check_input(now);
+  const std::uint64_t resident = host_.resident_bytes();
+  if (pending_scan_.take(now, resident)) check_pending(now);
+  if (limits_.memory_limit == 0) return;
+  memory_is_tight_ = resident > limits_.memory_limit / 2;
+  if (const auto growth = input_scan_.take(now, resident)) check_input(resident, *growth);
+}
+
+std::optional<std::uint64_t> ConnectionGuard::ScanSchedule::take(TimePoint now,
+                                                                 std::uint64_t resident) {
+  lowest_resident = std::min(lowest_resident, resident);
+  if (resident - lowest_resident < growth_bytes && now < next) return std::nullopt;
+  next = now + interval;
+  return resident - std::exchange(lowest_resident, resident);
 }
 
 // Evicts from the address with the most pending connections, so that a flood from one address does
@@ -129,16 +136,8 @@ void ConnectionGuard::check_pending(TimePoint now) {
   evict_largest(std::move(usage), total - kMaxTotalPendingBytes, kTooMuchBeforeLogin);
 }
 
-void ConnectionGuard::check_input(TimePoint now) {
-  const std::uint64_t resident = host_.resident_bytes();
+void ConnectionGuard::check_input(std::uint64_t resident, std::uint64_t growth) {
   const std::uint64_t budget = limits_.memory_limit / 2;
-  memory_is_tight_ = resident > budget;
-  lowest_resident_ = std::min(lowest_resident_, resident);
-  const std::uint64_t growth = resident - lowest_resident_;
-  if (growth < kInputScanGrowth && now < next_input_scan_) return;
-  lowest_resident_ = resident;
-  next_input_scan_ = now + kInputScanInterval;
-
   std::vector<Usage> usage;
   std::uint64_t total = 0;
   for (auto next = connections_.begin(); next != connections_.end();) {

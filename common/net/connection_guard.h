@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <limits>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -82,6 +83,17 @@ class ConnectionGuard {
     TimePoint since;
     TimePoint deadline;
   };
+  /// Decides when to measure the input of connections. That needs system calls for each of them, so
+  /// it happens only after `interval`, or once the process has grown by `growth_bytes`.
+  struct ScanSchedule {
+    /// If a scan is due, starts the next period and returns the growth since the previous scan.
+    std::optional<std::uint64_t> take(TimePoint now, std::uint64_t resident);
+
+    Duration interval;
+    std::uint64_t growth_bytes;
+    TimePoint next = {};
+    std::uint64_t lowest_resident = 0;  // since the previous scan
+  };
   struct Usage {
     std::uint64_t bytes;
     Id id;
@@ -90,7 +102,7 @@ class ConnectionGuard {
 
   void limit_connections(TimePoint now);
   void check_pending(TimePoint now);
-  void check_input(TimePoint now);
+  void check_input(std::uint64_t resident, std::uint64_t growth);
   /// Evicts connections, largest first, until their usage adds up to `bytes`.
   void evict_largest(std::vector<Usage> usage, std::uint64_t bytes, std::string_view reason);
   void evict(Id id, std::string_view reason);
@@ -100,8 +112,8 @@ class ConnectionGuard {
   std::unordered_map<Id, Connection> connections_;
   std::unordered_map<Id, Pending> pending_;
   TimePoint next_check_{};
-  TimePoint next_input_scan_{};
-  std::uint64_t lowest_resident_ = 0;  // since the last input scan
+  ScanSchedule pending_scan_{std::chrono::milliseconds(100), 256 << 10};
+  ScanSchedule input_scan_{std::chrono::seconds(5), 4 << 20};
   bool memory_is_tight_ = false;
 };
 
