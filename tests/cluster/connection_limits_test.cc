@@ -6,7 +6,8 @@
 
 #include <deque>
 
-#include "tests/fakes/process_usage.h"
+#include "common/base/status.h"
+#include "tests/fakes/sanitized.h"
 #include "tests/fakes/steady_traffic.h"
 #include "tests/fakes/zmtp_client.h"
 
@@ -48,11 +49,11 @@ TEST_F(ConnectionLimits, SessionEndsWithItsConnection) {
   ZmtpClient owner(cluster_.endpoint("r1"));
   ASSERT_TRUE(owner.greet("known") && owner.send_hello(600'000) && owner.next().has_hello_ok());
   v1::Request declare;
-  declare.mutable_declare_queue()->set_name("private");
-  declare.mutable_declare_queue()->set_exclusive(true);
-  ASSERT_TRUE(owner.request(1, declare) && owner.next().reply().has_declare_queue_ok());
+  declare.mutable_queue_declare()->set_name("private");
+  declare.mutable_queue_declare()->set_exclusive(true);
+  ASSERT_TRUE(owner.request(1, declare) && owner.next().reply().has_queue_declare_ok());
   client::Connection observer = cluster_.connect();
-  ASSERT_EQ(observer.admin().list_queues()->size(), 1u);
+  ASSERT_EQ(observer.admin().list_queues({})->queues.size(), 1u);
   owner.disconnect();
 
   // The attacker knows the routing id, the epoch and the next sequence number.
@@ -62,7 +63,7 @@ TEST_F(ConnectionLimits, SessionEndsWithItsConnection) {
   *frame.mutable_request() = declare;
   ASSERT_TRUE(attacker.send_message({owner.stamped(frame).SerializeAsString()}));
   EXPECT_EQ(attacker.next_close(), static_cast<std::uint32_t>(Code::kStaleEpoch));
-  EXPECT_TRUE(eventually([&] { return observer.admin().list_queues()->empty(); }));
+  EXPECT_TRUE(eventually([&] { return observer.admin().list_queues({})->queues.empty(); }));
 }
 
 TEST_F(ConnectionLimits, AutomaticRoutingIdsAreNotPredictable) {
