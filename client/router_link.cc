@@ -63,7 +63,7 @@ std::string_view RouterLink::broken() {
       broken_ = connection_->local_error();
       return broken_.empty() ? std::string_view("nothing is listening") : broken_;
     case ZmqSocket::Failure::kHandshake:
-      return "the handshake failed (a key is wrong, or only one side encrypts)";
+      return "the handshake failed; a key may be wrong, or only one side encrypts";
     case ZmqSocket::Failure::kLost:
       return "the connection ended";
     case ZmqSocket::Failure::kNone:
