@@ -171,8 +171,6 @@ ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
   if (options.max_frame_bytes > 0) socket.set(zmq::sockopt::maxmsgsize, options.max_frame_bytes);
   if (kind == Kind::kRouter) {
     socket.set(zmq::sockopt::router_mandatory, true);
-    // Without handover, ZeroMQ never reads or frees the messages of a peer with a duplicate id.
-    socket.set(zmq::sockopt::router_handover, true);
   } else if (!options.curve.secret_key.empty()) {
     socket.set(zmq::sockopt::curve_serverkey, options.curve.peer_keys.at(0));
     socket.set(zmq::sockopt::curve_publickey, public_key_of(options.curve.secret_key));

@@ -55,6 +55,7 @@ TEST_F(ConnectionLimits, SessionEndsWithItsConnection) {
   client::Connection observer = cluster_.connect();
   ASSERT_EQ(observer.admin().list_queues({})->queues.size(), 1u);
   owner.disconnect();
+  EXPECT_TRUE(eventually([&] { return observer.admin().list_queues({})->queues.empty(); }));
 
   // The attacker knows the routing id, the epoch and the next sequence number.
   ZmtpClient attacker(cluster_.endpoint("r1"));
@@ -63,7 +64,6 @@ TEST_F(ConnectionLimits, SessionEndsWithItsConnection) {
   *frame.mutable_request() = declare;
   ASSERT_TRUE(attacker.send_message({owner.stamped(frame).SerializeAsString()}));
   EXPECT_EQ(attacker.next_close(), static_cast<std::uint32_t>(Code::kStaleEpoch));
-  EXPECT_TRUE(eventually([&] { return observer.admin().list_queues({})->queues.empty(); }));
 }
 
 TEST_F(ConnectionLimits, AutomaticRoutingIdsAreNotPredictable) {

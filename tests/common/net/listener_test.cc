@@ -29,7 +29,6 @@ class ListenerTest : public testing::Test {
       return client.greet(routing_id) && client.send_message({"hello"});
     });
     WireMessage message = next();
-    while (message.disconnected) message = next();
     EXPECT_TRUE(sent.get());
     EXPECT_EQ(message.address, "127.0.0.1");
     listener_.set_logged_in(message.peer, true);
@@ -72,6 +71,10 @@ TEST_F(ListenerTest, ReusedRoutingIdGetsNothingMeantForItsPreviousOwner) {
   ZmtpClient victim(endpoint);
   const std::string victim_peer = log_in(victim, "same");
   victim.disconnect();
+  ASSERT_TRUE(next().disconnected);
+  // ZeroMQ frees the routing id asynchronously. It has done so by the end of another handshake.
+  ZmtpClient other(endpoint);
+  log_in(other);
   ZmtpClient attacker(endpoint);
   const std::string attacker_peer = log_in(attacker, "same");
   ASSERT_NE(attacker_peer, victim_peer);
