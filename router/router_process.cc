@@ -17,8 +17,8 @@ constexpr int kMaxClientFramesPerIteration = 64;
 constexpr Duration kClientTimePerIteration = std::chrono::milliseconds(5);
 constexpr std::size_t kMaxNodeFramesPerIteration = 64;
 constexpr Duration kTick = std::chrono::milliseconds(50);
-// Approximate memory per client connection, mostly ZeroMQ buffers (measured: 28 KiB).
-constexpr std::uint64_t kSessionBytes = 32u << 10;
+// Approximate memory per client connection, mostly ZeroMQ buffers.
+constexpr std::uint64_t kSessionBytes = 64u << 10;
 // How long shutdown waits for the final Close frames to be sent.
 constexpr std::chrono::milliseconds kLinger{500};
 // A client is disconnected when it has this many unread frames.

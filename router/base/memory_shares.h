@@ -22,8 +22,9 @@ struct MemoryShares {
   std::uint64_t fan_out_bytes() const { return limit / 4; }
   /// The Protobuf fields in one frame. A parsed field takes up to about 100 bytes.
   std::uint64_t frame_fields() const { return limit / 512; }
-  /// The number of sessions. An idle connection takes about 28 KiB.
-  std::uint64_t sessions() const { return limit / (48 << 10); }
+  /// The number of sessions. A connection takes 40 KiB at first, and about 85 KiB once it has been
+  /// busy.
+  std::uint64_t sessions() const { return limit / (128 << 10); }
 };
 
 }  // namespace segue::router

@@ -258,7 +258,8 @@ Status ClientServer::check_session_limits(const std::string& user) const {
   const LimitsConfig& limits = options_.limits;
   if (sessions_.open_count() >= limits.max_sessions) {
     return Status(Code::kResourceError,
-                  fmt::format("this router has reached its limit of {}; use another router",
+                  fmt::format("this router has reached its limit of {}; use another router, or "
+                              "raise limits.max_sessions and the router's memory_limit",
                               counted(limits.max_sessions, "session")));
   }
   const std::uint32_t per_user = limits.max_sessions_per_user != 0

@@ -55,6 +55,13 @@ TEST_F(RouterMemoryTest, DisconnectsAClientToFreeItsUnreadOutput) {
   EXPECT_EQ(router->session_count(), 1u);
 }
 
+TEST_F(RouterMemoryTest, AdmitsOnlyTheSessionsThatFit) {
+  v1::ClientFrame hello;
+  hello.mutable_hello()->set_protocol_version(1);
+  for (int i = 0; i < 20; ++i) TestClient(*router, clients, std::to_string(i)).send(hello);
+  EXPECT_EQ(router->session_count(), 8u);
+}
+
 TEST_F(RouterMemoryTest, CountsConsumers) {
   v1::Request request;
   request.mutable_consume()->set_queue("a");
