@@ -113,6 +113,7 @@ TEST_F(SlowLinks, AutomaticDeletionsAreLogged) {
   ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
   client::Connection connection = cluster_.connect();
   declare(connection, "unused", {{"x-expires", 1}});
+  EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("queue_auto_deleted queue=unused"));
   client::QueueOptions exclusive;
   exclusive.exclusive = true;
   ASSERT_TRUE(connection.admin().declare_queue("mine", exclusive));
@@ -121,7 +122,6 @@ TEST_F(SlowLinks, AutomaticDeletionsAreLogged) {
   ASSERT_TRUE(connection.admin().declare_exchange("fan", temporary));
   ASSERT_TRUE(connection.admin().bind({.exchange = "fan", .queue = "mine", .routing_key = ""}));
   ASSERT_TRUE(connection.close());
-  EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("queue_auto_deleted queue=unused"));
   EXPECT_TRUE(cluster_.process("r1").wait_for_stderr("queue_auto_deleted queue=mine"));
   EXPECT_TRUE(cluster_.process("n1").wait_for_stderr("exchange_auto_deleted exchange=fan"));
 }
