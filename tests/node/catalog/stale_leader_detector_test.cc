@@ -65,7 +65,6 @@ TEST(StaleLeaderDetector, NewCatalogWaitsForASecondNodeBeyondTheDeadline) {
   EXPECT_TRUE(detector.holds_back(kAwaitedUntil));
   detector.on_follow("n2", at(0, 0), catalog_at(1));
   EXPECT_FALSE(detector.holds_back(kAwaitedUntil));
-  EXPECT_FALSE(StaleLeaderDetector("n1", {}, kAwaitedUntil, true).holds_back(kBefore));
 }
 
 TEST(StaleLeaderDetector, LeaderStaysStaleIfAnyNodeIsAhead) {
@@ -96,7 +95,7 @@ TEST(StaleLeaderDetector, LeaderIsStaleIfHistoriesDiffer) {
 
 TEST(StaleLeaderDetector, WithholdsOnlyNewlyCreatedCatalog) {
   EXPECT_FALSE(StaleLeaderDetector("n1", {"n2"}, kAwaitedUntil, false).holds_back(kBefore));
-  EXPECT_FALSE(StaleLeaderDetector("n1", {"n2"}, kAwaitedUntil, true).holds_back(kAwaitedUntil));
+  EXPECT_TRUE(StaleLeaderDetector("n1", {"n2"}, kAwaitedUntil, true).holds_back(kBefore));
   EXPECT_FALSE(StaleLeaderDetector("n1", {}, kAwaitedUntil, true).holds_back(kBefore));
 }
 
