@@ -119,6 +119,14 @@ void Checkpointer::begin_shutdown(std::function<void()> done) {
   shutdown_done_ = std::move(done);
   todo_.clear();
   add_changed_shards();
+  // A queue is removed before its deletion commits, so a shard with pending commands may differ
+  // from its checkpoint too.
+  for (const auto& [id, shard] : shards_.all()) {
+    if (!shard->leader.has_pending() || shard->state.applied() > shard->state.checkpointed())
+      continue;
+    forced_.insert(id);
+    todo_.push_back(id);
+  }
 }
 
 }  // namespace segue::node
