@@ -29,8 +29,8 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
         Code::kFrameError,
         fmt::format("{} unexpected body bytes in a frame without publishes", bodies.size()));
   }
-  if (frame.catalog_epoch() !=
-      parts_.feed.state().epochs().at(CatalogIndex(frame.catalog_index()))) {
+  if (!parts_.feed.state().contains(
+          {frame.catalog_history(), CatalogIndex(frame.catalog_index()), frame.catalog_epoch()})) {
     return Status(Code::kStaleEpoch,
                   "the catalogs of the peer and this node have diverged: the leader was restored "
                   "from an old copy (docs/how-to/recover-the-catalog.md)");

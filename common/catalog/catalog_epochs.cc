@@ -41,10 +41,13 @@ void CatalogEpochs::describe(CatalogIndex from, v1::CatalogFeed& feed) const {
 
 bool CatalogEpochs::diverge_from(const v1::CatalogFeed& feed, CatalogIndex end) const {
   const CatalogIndex common = std::min(end, CatalogIndex(feed.index()));
-  if (common.value == 0) return false;
+  const std::uint64_t own = at(common);
+  if (own == 0) return false;
   const auto next = first_epoch_after(feed.epochs(), common);
   // The feed's epochs start after `common` only if the receiver has rejected an earlier feed.
-  return next == feed.epochs().begin() || std::prev(next)->id() != at(common);
+  if (next == feed.epochs().begin()) return true;
+  const std::uint64_t other = std::prev(next)->id();
+  return other != 0 && other != own;
 }
 
 }  // namespace segue

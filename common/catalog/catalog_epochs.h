@@ -18,13 +18,14 @@ class CatalogFeed;
 /// at an index are therefore equal up to that index. Not thread-safe.
 class CatalogEpochs {
  public:
-  /// Older epochs are forgotten, and their entries then count as epoch 0.
+  /// Older epochs are forgotten, and their entries then have an unknown epoch.
   static constexpr std::size_t kMaxEpochs = 4096;
 
   /// Requires that `epoch` starts after all earlier ones.
   void add(const v1::CatalogEpoch& epoch);
   const std::vector<v1::CatalogEpoch>& all() const { return epochs_; }
-  /// Returns the id of the epoch that contains entry `index`.
+  /// Returns the id of the epoch that contains entry `index`. Returns 0 if it is unknown, because
+  /// an older version of Segue wrote or copied the entry. An unknown epoch matches every other.
   std::uint64_t at(CatalogIndex index) const;
   /// Returns true if the start of an epoch skipped this queue id.
   bool skipped(QueueId queue) const;

@@ -149,7 +149,9 @@ void CatalogState::clear() {
 }
 
 bool CatalogState::contains(const CatalogPosition& other) const {
-  return other.index <= index_ && other.fits(position()) && other.epoch == epochs_.at(other.index);
+  const std::uint64_t epoch = epochs_.at(other.index);
+  return other.index <= index_ && other.fits({history_, index_}) &&
+         (epoch == other.epoch || epoch == 0 || other.epoch == 0);
 }
 
 bool CatalogState::apply(const v1::CatalogEntry& entry) {

@@ -248,6 +248,9 @@ void CatalogLeader::create_cluster() {
     assigned->set_shard(shard);
     assigned->set_node(nodes[shard]);
   }
+  v1::CatalogEpoch* epoch = changes.emplace_back().mutable_epoch_started();
+  epoch->set_id(changes[0].cluster_created().history());
+  epoch->set_first_index(1);
   for (const std::string& node : options_.node_ids) {
     if (node != options_.node_id) changes.emplace_back().set_node_awaited(node);
   }

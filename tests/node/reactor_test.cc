@@ -30,7 +30,9 @@ class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
 
 TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
   CatalogState state;
-  state.reset({}, CatalogIndex(1));
+  v1::CatalogEntry entry;
+  entry.add_changes()->mutable_epoch_started()->set_id(5);
+  state.reset({entry}, CatalogIndex(1));
   CatalogFeed feed({}, state, *output);
   PeerDispatch dispatch({*center, feed, nullptr, nullptr, clock, "n1"});
   v1::PeerFrame frame;

@@ -83,7 +83,7 @@ TEST_F(CatalogLeaderTest, RestartBeginsAnEpochAndSkipsQueueIds) {
   start();
   const QueueId second(run(declare_queue("b")).queue().id());
   EXPECT_EQ(run(declare_queue("c")).queue().id(), second.next().value);
-  EXPECT_EQ(committed_.epochs().all().size(), 1u);
+  EXPECT_EQ(committed_.epochs().all().size(), 2u);
   EXPECT_TRUE(committed_.assigned(first) && committed_.assigned(second));
   EXPECT_TRUE(committed_.contains(before));
   // The previous run's next queue id and next entry are not part of this catalog.

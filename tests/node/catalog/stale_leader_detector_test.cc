@@ -38,7 +38,8 @@ TEST(StaleLeaderDetector, LeaderIsStaleIfANodeHasEntriesOrQueuesFromAnotherBranc
   };
   EXPECT_FALSE(is_stale(at(5), 2));
   EXPECT_FALSE(is_stale(local.position(), 2));
-  EXPECT_TRUE(is_stale(at(6), 2));
+  EXPECT_TRUE(is_stale({1, CatalogIndex(6), 78}, 2));
+  EXPECT_FALSE(is_stale(at(6), 2));  // an older version copied entry 6 without its epoch
   EXPECT_TRUE(is_stale(at(5), 3));
   EXPECT_TRUE(is_stale(at(5), 100));
 }

@@ -126,10 +126,13 @@ TEST_F(StaleLeaderTest, IgnoresEntriesOfADivergedCatalog) {
   create_queue("q", 2);
   v1::NodeFrame frame;
   v1::CatalogFeed& feed = *frame.mutable_catalog_feed();
-  feed.set_index(3);
-  feed.add_epochs()->set_id(7);
-  feed.mutable_epochs(0)->set_first_index(2);
   feed.add_entries()->set_index(3);
+  feed.mutable_entries(0)->add_changes()->mutable_epoch_started()->set_id(5);
+  from_node("n1", frame);
+  feed.Clear();
+  feed.set_index(4);
+  feed.add_epochs()->set_id(7);
+  feed.add_entries()->set_index(4);
   feed.mutable_entries(0)->add_changes()->set_queue_deleted(1);
   from_node("n1", frame);
   from_node("n2", frame);
