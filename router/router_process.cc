@@ -21,9 +21,7 @@ constexpr Duration kTick = std::chrono::milliseconds(50);
 constexpr std::uint64_t kSessionBytes = 64u << 10;
 // How long shutdown waits for the final Close frames to be sent.
 constexpr std::chrono::milliseconds kLinger{500};
-// A client is disconnected when it has this many unread frames.
-constexpr int kClientHighWaterMark = 10'000;
-// A client is also disconnected when its unread replies exceed this multiple of max_frame_bytes.
+// A client is disconnected when its unread replies exceed this multiple of max_frame_bytes.
 constexpr std::uint64_t kUnreadFrames = 2;
 // ZeroMQ's queue limit for connections to nodes, in frames. It is deliberately high, because
 // Segue's own flow control already limits that traffic.
@@ -36,7 +34,6 @@ Listener::Options client_listener(const ClusterConfig& config, const RouterConfi
   options.limits.max_connections = descriptors_for_connections(reserved_descriptors(config));
   options.limits.memory_limit = self.memory_limit;
   options.limits.max_input_bytes = limits.publish_credit_bytes + 2 * limits.max_frame_bytes;
-  options.socket.high_water_mark = kClientHighWaterMark;
   options.max_unread_bytes = kUnreadFrames * limits.max_frame_bytes;
   // Let ZeroMQ accept frames of up to twice the configured limit, so that the router can answer an
   // oversized frame with an error. Above that size, ZeroMQ silently drops the connection.

@@ -30,6 +30,10 @@ constexpr std::size_t kCopyBelow = 4096;
 constexpr std::uint64_t kLagging = 256 << 10;
 constexpr std::size_t kCopyOfLaggingBelow = 256 << 10;
 
+// Servers limit their output in bytes. A slow link can queue very many small messages within those
+// limits, so this count is only a last resort.
+constexpr int kMaxUnsentMessages = 1'000'000;
+
 // The approximate memory that a queued frame needs in addition to its content.
 constexpr std::size_t kQueuedFrameOverhead = 256;
 
@@ -161,7 +165,8 @@ Result<ZmqSocket> ZmqSocket::create(ZmqContext& context, Kind kind, const Option
 ZmqSocket::ZmqSocket(ZmqContext& context, Kind kind, const Options& options)
     : holder_(std::make_unique<Holder>(context.holder_->context, kind)) {
   zmq::socket_t& socket = holder_->socket;
-  socket.set(zmq::sockopt::sndhwm, options.high_water_mark);
+  socket.set(zmq::sockopt::sndhwm,
+             kind == Kind::kRouter ? kMaxUnsentMessages : options.high_water_mark);
   socket.set(zmq::sockopt::rcvhwm, options.high_water_mark);
   socket.set(zmq::sockopt::linger, static_cast<int>(options.linger.count()));
   socket.set(zmq::sockopt::reconnect_ivl, static_cast<int>(options.reconnect_min.count()));

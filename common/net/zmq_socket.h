@@ -55,6 +55,7 @@ class ZmqSocket {
   };
   struct Options {
     /// Maximum queued messages per peer. Beyond it send() fails; nothing is silently dropped.
+    /// On a ROUTER, it limits only input.
     int high_water_mark = 10'000;
     /// Receiving a larger frame closes the connection. 0 means no limit.
     std::int64_t max_frame_bytes = 0;

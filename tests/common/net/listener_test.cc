@@ -111,6 +111,13 @@ TEST_F(ListenerTest, LimitsRepliesQueuedForASlowPeer) {
   EXPECT_TRUE(listener_.send(peer, header, {}, false, Bound::kReading));
 }
 
+TEST_F(ListenerTest, QueuesManySmallDeliveriesForASlowPeer) {
+  ZmtpClient client(listen(), 1, 64 << 10);
+  const std::string peer = log_in(client);
+  ASSERT_TRUE(listener_.send(peer, std::string(32 << 20, 'x')));  // fills the kernel's buffers
+  for (int i = 0; i < 20'000; ++i) ASSERT_TRUE(listener_.send(peer, "small"));
+}
+
 TEST_F(ListenerTest, CloseEndsTheConnectionAndDiscardsItsInput) {
   ZmtpClient client(listen());
   const std::string peer = log_in(client);
