@@ -8,7 +8,7 @@ namespace segue {
 namespace {
 
 using testing::HasSubstr;
-using std::string_literals::operator""s;
+using namespace std::string_literals;
 
 /// Appends extra lines to the minimal configuration, starting at line 8.
 std::string with(std::string_view lines) {

@@ -12,7 +12,7 @@
 namespace segue {
 namespace {
 
-using std::string_literals::operator""s;
+using namespace std::string_literals;
 
 TEST(Logging, WritesOneLineOfKeysAndValues) {
   CaptureLogger log;

@@ -11,7 +11,7 @@
 namespace segue {
 namespace {
 
-using std::string_literals::operator""s;
+using namespace std::string_literals;
 
 struct PinnedShard {
   std::string vhost;

@@ -157,7 +157,7 @@ TEST_F(CatalogRulesTest, UnknownTypeErrorListsValidTypes) {
 }
 
 TEST_F(CatalogRulesTest, NamesMayBeAnyUtf8UpTo255Bytes) {
-  using std::string_literals::operator""s;
+  using namespace std::string_literals;
   for (const std::string& name :
        {"a/b"s, ".."s, "nul\0nul"s, std::string(255, 'x'), "\xF0\x9F\x90\xB0"s, " "s}) {
     EXPECT_EQ(code(declare_queue(name)), Code::kOk) << name;
