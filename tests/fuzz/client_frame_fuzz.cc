@@ -113,6 +113,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   segue::ClusterConfig config;
   config.cluster = "fuzz";
   config.shards = 2;
+  config.routers.emplace_back().id = "r1";
   Clients clients;
   Node node;
   FakeClock clock;
