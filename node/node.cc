@@ -19,7 +19,7 @@ namespace segue::node {
 namespace {
 
 // Large enough for a frame with several publishes, or for a catalog snapshot.
-constexpr std::int64_t kMaxPeerFrameBytes = 256ll << 20;
+constexpr std::int64_t kMinPeerFrameLimit = 256ll << 20;
 
 // File descriptors that incoming connections must leave for data files and for outgoing links.
 constexpr std::uint64_t kStorageDescriptors = 512;
@@ -66,13 +66,14 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
 ZmqSocket::Options socket_options(const ClusterConfig& config) {
   ZmqSocket::Options options;
   options.curve = config.security.cluster_keys;
-  options.max_frame_bytes = kMaxPeerFrameBytes;
+  options.max_frame_bytes =
+      std::max(kMinPeerFrameLimit, static_cast<std::int64_t>(2 * config.limits.max_frame_bytes));
   return options;
 }
 
 Listener::Options listener_options(const ClusterConfig& config) {
   Listener::Options options;
-  options.socket.max_frame_bytes = kMaxPeerFrameBytes;
+  options.socket = socket_options(config);
   options.limits.login_timeout = config.timeouts.login;
   options.limits.max_connections =
       descriptors_for_connections(kStorageDescriptors + kDescriptorsPerLink * config.nodes.size());
