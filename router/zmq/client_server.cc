@@ -24,8 +24,9 @@ constexpr Duration kShortSession = std::chrono::seconds(1);
 // The first publish window is this size divided by the number of sessions, so that many producers
 // can resend at once after a failover. MemoryGovernor then adjusts it.
 constexpr std::uint64_t kInitialWindowBytes = 4 << 20;
-// The most output that may stay queued for a session that has ended.
-constexpr std::uint64_t kMaxAbandonedBytes = 1 << 20;
+// The most output that may stay queued for a session that has ended. It is small because no
+// budget covers it.
+constexpr std::uint64_t kMaxAbandonedBytes = 64 << 10;
 constexpr Duration kMinHeartbeat = std::chrono::milliseconds(100);
 constexpr Duration kMaxHeartbeat = std::chrono::minutes(10);
 // How long a client's handshake waits while the router has no catalog yet. The wait is short, so
