@@ -21,6 +21,9 @@ std::string range_text(std::uint64_t first, std::uint64_t last) {
 /// further ranges are settled later in small steps, so that a large request cannot stall the
 /// reactor.
 constexpr std::size_t kImmediateSettleRanges = 64;
+/// Above this many unfinished ranges, a consumer may queue only two per unsettled delivery: one to
+/// extend it and one to settle it. Repeating requests could otherwise fill the memory.
+constexpr std::size_t kMaxSettleBacklog = 64 << 10;
 
 }  // namespace
 
@@ -41,15 +44,32 @@ void SettleHandler::on_settle(PeerId peer, const v1::PeerSettle& settle) {
         settle.consumer());
     return reply(work);
   }
+  if (backlog_ > kMaxSettleBacklog) {
+    const auto found = waiting_.find(consumer);
+    const std::size_t waiting = found == waiting_.end() ? 0 : found->second;
+    if (waiting + work.tags.size() > 2 * consumer->unacked().count() + kImmediateSettleRanges) {
+      work.error =
+          "settle: too many repeated requests are waiting; wait for a confirmation and retry";
+      return reply(work);
+    }
+  }
   work.delivered = consumer->next_number() - 1;
   std::size_t initial_budget = kImmediateSettleRanges;
   if (consumer->tasks().empty() && advance(*consumer, work, initial_budget)) {
     return subscriptions_.after_change(*consumer);
   }
+  const std::size_t ranges = std::max<std::size_t>(work.tags.size(), 1);
+  backlog_ += ranges;
+  waiting_[consumer] += ranges;
   const auto remainder = std::make_shared<Work>(std::move(work));
-  subscriptions_.add_task(*consumer, [this, consumer, remainder](std::size_t& budget) {
-    return advance(*consumer, *remainder, budget);
-  });
+  subscriptions_.add_task(
+      *consumer, [this, consumer, remainder, ranges, begun = false](std::size_t& budget) mutable {
+        if (!std::exchange(begun, true) && (waiting_[consumer] -= ranges) == 0)
+          waiting_.erase(consumer);
+        if (!advance(*consumer, *remainder, budget)) return false;
+        backlog_ -= ranges;
+        return true;
+      });
 }
 
 bool SettleHandler::advance(Consumer& consumer, Work& work, std::size_t& budget) {

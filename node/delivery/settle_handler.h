@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "node/delivery/subscriptions.h"
@@ -69,6 +70,10 @@ class SettleHandler {
   ShardTable& shards_;
   Subscriptions& subscriptions_;
   PeerOutput& output_;
+  /// The tag ranges in all unfinished requests, and in each consumer's requests that have not
+  /// begun.
+  std::size_t backlog_ = 0;
+  std::unordered_map<const Consumer*, std::size_t> waiting_;
 };
 
 }  // namespace segue::node

@@ -228,6 +228,19 @@ TEST_F(FragmentedQueue, PendingSettleBeatsAckTimeout) {
   EXPECT_EQ(drain(), std::vector<std::string>{odd_ones().back()});
 }
 
+TEST_F(FragmentedQueue, BoundsTheBacklogOfRepeatedSettles) {
+  declare(1);
+  fill(1);
+  const std::uint64_t last = 100'000 / kHalf;
+  for (std::uint64_t id = 1; id <= last; ++id) settle_odd(kHalf, v1::OUTCOME_EXTEND, id);
+  ASSERT_NE(settle_ok(last), nullptr);
+  EXPECT_NE(settle_ok(last)->error().text().find("too many"), std::string::npos);
+  run_until_idle();
+  settle_odd(kHalf, v1::OUTCOME_ACK, 0);
+  run_until_idle();
+  EXPECT_EQ(status(1).unacked(), 0u);
+}
+
 TEST_F(FragmentedQueue, ExtendsDeadlinesIncrementally) {
   v1::QueueDefinition queue = define(1);
   (*queue.mutable_arguments())["x-consumer-timeout"].set_int_value(1000);
