@@ -18,6 +18,12 @@ static_assert(kMaxShards <= (1 << kShardBits));
 constexpr Duration kMinBackoff = std::chrono::milliseconds(50);
 constexpr Duration kMaxBackoff = std::chrono::seconds(1);
 
+// Returns the part of the node's window that a publish occupies. Credit ignores headers, but large
+// ones must not pile up in the socket to a slow node, where closing their session cannot free them.
+std::uint64_t window_cost(const PendingPublish& publish) {
+  return std::max<std::uint64_t>(publish.cost, publish.wire.batch().size());
+}
+
 // Returns true if the node may accept the same publish later.
 bool is_temporary(const v1::Error& error) {
   return error.code() == static_cast<std::uint32_t>(Code::kShardBlocked) ||
@@ -140,7 +146,7 @@ void InflightPublishes::pump(Peer& peer) {
       continue;
     }
     PendingPublish& next = *backlog.pending.find(backlog.next_unsent)->second;
-    if (!has_room(peer, next.cost)) return;
+    if (!has_room(peer, window_cost(next))) return;
     peer.runnable.pop_front();
     send(backlog, next);
     if (backlog.unsent > 0) {
@@ -155,7 +161,7 @@ void InflightPublishes::send(Backlog& backlog, PendingPublish& publish) {
   publish.sent = true;
   ++backlog.in_flight;
   ++in_flight_;
-  backlog.peer->in_flight_bytes += publish.cost;
+  backlog.peer->in_flight_bytes += window_cost(publish);
   --backlog.unsent;
   const auto next = std::next(backlog.pending.find(publish.wire.batch_id()));
   backlog.next_unsent = next == backlog.pending.end() ? 0 : next->first;
@@ -204,7 +210,7 @@ void InflightPublishes::complete(Backlog& backlog, Pending::iterator found) {
   PendingPublish& publish = *found->second;
   --backlog.in_flight;
   --in_flight_;
-  backlog.peer->in_flight_bytes -= publish.cost;
+  backlog.peer->in_flight_bytes -= window_cost(publish);
   --publish.ledger->pending;
   backlog.last_reply_at = time_.now;
   backlog.pending.erase(found);
@@ -225,7 +231,7 @@ void InflightPublishes::pause(Backlog& backlog, const v1::Error& error) {
 void InflightPublishes::keep_refused(Backlog& backlog, PendingPublish& publish) {
   --backlog.in_flight;
   --in_flight_;
-  backlog.peer->in_flight_bytes -= publish.cost;
+  backlog.peer->in_flight_bytes -= window_cost(publish);
   publish.sent_before = true;
   mark_unsent(backlog, publish);
   begin_waiting(backlog, publish, backlog.pause_reason);

@@ -62,6 +62,18 @@ TEST_F(RouterMemoryTest, AdmitsOnlyTheSessionsThatFit) {
   EXPECT_EQ(router->session_count(), 8u);
 }
 
+TEST_F(RouterMemoryTest, HeadersCountAgainstTheWindowOfANode) {
+  create_binding("amq.fanout", "a", "");
+  down("n1");
+  v1::PeerHelloOk hello;
+  hello.set_publish_window_bytes(1000);
+  router->on_node_up("n1", hello);
+  for (std::uint64_t seq = 1; seq <= 10; ++seq) {
+    greedy->publish(seq, {{"amq.fanout", std::string(250, 'k')}});
+  }
+  EXPECT_EQ(n1.publishes().size(), 3u);
+}
+
 TEST_F(RouterMemoryTest, CountsConsumers) {
   v1::Request request;
   request.mutable_consume()->set_queue("a");
