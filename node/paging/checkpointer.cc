@@ -22,7 +22,9 @@ void Checkpointer::on_tick() {
     todo_.push_back(shard);
   }
   const bool idle = !current_ && todo_.empty();
-  if (idle && (stats.wal_bytes_since_checkpoint >= options_.wal_bytes || stats.wal_space_low)) {
+  if (idle && (stats.wal_bytes_since_checkpoint >= options_.wal_bytes || stats.wal_space_low ||
+               flusher_.needs_checkpoint())) {
+    flusher_.reset_written_runs();
     add_changed_shards();
   }
   if (clock_.now < next_age_check_) return;

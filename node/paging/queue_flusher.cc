@@ -48,6 +48,7 @@ void QueueFlusher::start(Lane& lane) {
   std::uint64_t bytes = kStoreJobBytes + runs.capacity() * sizeof(MessageRun);
   for (const MessageRun& run : runs) bytes += run.body_bytes();
   bytes_in_flight_ += bytes;
+  written_runs_ += runs.size();
   disk_.store(
       queue.shard(), queue.id(), std::move(runs),
       [this, id = queue.id(), bytes](const Status& status) { finished(id, bytes, status); });

@@ -31,6 +31,13 @@ class QueueFlusher {
   std::uint64_t bytes_in_flight() const { return bytes_in_flight_; }
   /// Returns true during the backoff after a failed write.
   bool paused() const { return clock_.now < paused_until_; }
+  /// Returns true if the runs written since reset_written_runs() would take a large share of
+  /// memory. After a crash, replay loads every run that no checkpoint covers. With a wide fan-out,
+  /// these runs are many times as large as their WAL records.
+  bool needs_checkpoint() const {
+    return written_runs_ * sizeof(MessageRun) > memory_.available() / 16;
+  }
+  void reset_written_runs() { written_runs_ = 0; }
 
  private:
   void start(Lane& lane);
@@ -44,6 +51,7 @@ class QueueFlusher {
   Logger& log_;
   std::map<QueueId, Sequence> wanted_;
   std::deque<QueueId> waiting_;  // queues that need flushing and are waiting to start a write
+  std::uint64_t written_runs_ = 0;
   std::uint64_t bytes_in_flight_ = 0;
   TimePoint paused_until_{};
 };

@@ -349,6 +349,17 @@ TEST_F(Pressure, FanoutCountsTheReferenceOfEveryQueue) {
   EXPECT_GT(center->state().memory_bytes(), 200u * 64);
 }
 
+TEST_F(Pressure, SpilledFanoutIsCheckpointedAlthoughTheLogIsSmall) {
+  for (std::uint64_t queue = 2; queue <= 200; ++queue) declare(queue);
+  for (int i = 0; disk.checkpointed(ShardId{kShard}) == LogIndex{0}; ++i) {
+    ASSERT_LT(i, 400);
+    ASSERT_LT(disk.stats().wal_bytes, options.checkpoint_after_bytes() / 2);
+    publish({"x"}, up_to(200));
+    run_until_idle();
+    tick(std::chrono::milliseconds(10));
+  }
+}
+
 // ---- Checkpoints
 
 class Checkpoints : public MemoryDataCenterTest {
