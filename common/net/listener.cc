@@ -144,6 +144,7 @@ bool Listener::take_disconnect(WireMessage& message) {
     message.peer = peer_of(id);
     message.address = connection.address;
     message.disconnected = true;
+    message.evicted = connection.state == State::kClosed;
     guard_.remove(id);
     connections_.erase(id);
     ended_.pop_front();

@@ -42,6 +42,8 @@ struct WireMessage {
   std::string address = {};
   /// True if this is not a message, but a Listener's report that the peer's connection has ended.
   bool disconnected = false;
+  /// With `disconnected`, true if the Listener closed the connection and false if the peer did.
+  bool evicted = false;
 };
 
 /// A DEALER or ROUTER socket, owned by the thread that created it.

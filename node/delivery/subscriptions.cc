@@ -74,7 +74,7 @@ void Subscriptions::handle_command(PeerId peer, const v1::ConsumerCommand& comma
   if (consumer == nullptr) return;
   switch (command.kind_case()) {
     case v1::ConsumerCommand::kUnsubscribe:
-      return unsubscribe(*consumer, command.unsubscribe().requeue());
+      return unsubscribe(*consumer, command.unsubscribe());
     case v1::ConsumerCommand::kSetPrefetch:
       consumer->set_prefetch(command.set_prefetch().prefetch_count(),
                              command.set_prefetch().prefetch_bytes());
@@ -263,7 +263,7 @@ std::string Subscriptions::refusal_of(const HostedQueue& hosted, const v1::Subsc
                      counted(hosted.readers->consumers.size(), "consumer"));
 }
 
-void Subscriptions::leave_queue(Consumer& consumer, bool peer_lost) {
+void Subscriptions::leave_queue(Consumer& consumer, bool interrupted) {
   HostedQueue* hosted = consumer.queue();
   if (hosted == nullptr) return;
   hosted->readers->ring.withdraw(consumer);
@@ -271,7 +271,7 @@ void Subscriptions::leave_queue(Consumer& consumer, bool peer_lost) {
   hosted->readers->remove(consumer);
   consumer.stop();
   if (!hosted->has_consumers()) unused_.touch(*hosted);
-  if (hosted->auto_delete) auto_delete_.consumer_gone(*hosted, peer_lost);
+  if (hosted->auto_delete) auto_delete_.consumer_gone(*hosted, interrupted);
   hosted->drop_readers_if_unused();
 }
 
@@ -283,12 +283,13 @@ void Subscriptions::leave_line(Consumer& consumer) {
   hosted->drop_readers_if_unused();
 }
 
-void Subscriptions::unsubscribe(Consumer& consumer, bool requeue_unsettled) {
+void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms) {
   const std::shared_ptr<Consumer> kept = consumer.shared_from_this();
-  leave_queue(consumer, false);
+  leave_queue(consumer, terms.interrupted());
   consumer.stop();
-  if (requeue_unsettled) requeue_all(consumer, consumer.last_possibly_seen());
-  if (requeue_unsettled || consumer.unacked().empty()) forget(consumer);
+  if (terms.requeue())
+    requeue_all(consumer, terms.interrupted() ? 0 : consumer.last_possibly_seen());
+  if (terms.requeue() || consumer.unacked().empty()) forget(consumer);
 }
 
 void Subscriptions::on_peer_lost(PeerId peer) {

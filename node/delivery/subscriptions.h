@@ -129,8 +129,8 @@ class Subscriptions {
   void take_held();
   void handle_command(PeerId peer, const v1::ConsumerCommand& command);
   void subscribe(PeerId peer, std::uint64_t number, const v1::Subscribe& terms);
-  void unsubscribe(Consumer& consumer, bool requeue_unsettled);
-  void leave_queue(Consumer& consumer, bool peer_lost);
+  void unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms);
+  void leave_queue(Consumer& consumer, bool interrupted);
   /// Removes the consumer from the single-active-consumer list, promoting the next one if it was
   /// active.
   void leave_line(Consumer& consumer);

@@ -13,8 +13,8 @@ constexpr Duration kDeleteRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
-void AutoDelete::consumer_gone(HostedQueue& hosted, bool peer_lost) {
-  if (peer_lost) {
+void AutoDelete::consumer_gone(HostedQueue& hosted, bool interrupted) {
+  if (interrupted) {
     grace_[hosted.queue.id()] = absence_.now() + kGrace;
     return;
   }

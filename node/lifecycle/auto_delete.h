@@ -28,7 +28,7 @@ class AutoDelete {
         request_(std::move(request)) {}
 
   /// Call after any consumer has left an auto-delete queue.
-  void consumer_gone(HostedQueue& hosted, bool peer_lost);
+  void consumer_gone(HostedQueue& hosted, bool interrupted);
   /// Asks the catalog to delete the queue. The queue refuses new consumers from now on. Also works
   /// for queues that were not declared auto-delete.
   void request_deletion(HostedQueue& hosted, const char* reason);

@@ -193,11 +193,12 @@ void DeliveryPath::subscribe(Consumer& consumer) {
   consumer.state = Consumer::State::kSubscribed;
 }
 
-void DeliveryPath::unsubscribe(Node& node, ConsumerId consumer, bool requeue) {
+void DeliveryPath::unsubscribe(Node& node, ConsumerId consumer, bool requeue, bool interrupted) {
   if (!node.up) return;
   v1::ConsumerCommand command;
   command.set_consumer(consumer.value);
   command.mutable_unsubscribe()->set_requeue(requeue);
+  command.mutable_unsubscribe()->set_interrupted(interrupted);
   node.outbox.consumer_command(std::move(command));
 }
 
@@ -326,14 +327,15 @@ void DeliveryPath::end_session(Session& session) {
   for (const auto& [number, id] : state->by_number) ids.push_back(id);
   for (const ConsumerId id : ids) {
     Consumer& consumer = *find(id);
-    if (consumer.state != Consumer::State::kWaiting) unsubscribe(*consumer.node, id, true);
+    if (consumer.state != Consumer::State::kWaiting)
+      unsubscribe(*consumer.node, id, true, session.interrupted());
     remove(id);
   }
   // Abandon the session's pending Get requests. The node will not reply to them after the
   // unsubscribe below.
   for (const std::uint64_t request : state->gets.pending_requests) requests_.forget(request);
   for (const auto& [queue, subscription] : state->gets.subscriptions()) {
-    unsubscribe(*subscription.node, subscription.id, true);
+    unsubscribe(*subscription.node, subscription.id, true, session.interrupted());
   }
   sessions_consumers_.erase(session.id());
 }

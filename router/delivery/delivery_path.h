@@ -93,7 +93,7 @@ class DeliveryPath {
   Status check_new(Session& session, std::uint64_t number);
   std::uint64_t next_window_bytes(const Session& session);
   void subscribe(Consumer& consumer);
-  void unsubscribe(Node& node, ConsumerId consumer, bool requeue);
+  void unsubscribe(Node& node, ConsumerId consumer, bool requeue, bool interrupted = false);
   /// Completes the Consume request when the node first confirms the subscription.
   void subscribed(Consumer& consumer);
   void deliver(Consumer& consumer, v1::NodeDelivery& delivery, const SharedBytes& bodies);

@@ -55,13 +55,19 @@ void MemoryGovernor::review() {
 }
 
 void MemoryGovernor::shed(std::uint64_t excess) {
+  // Among sessions of similar size, close the newest. Clients that reconnect then cannot displace
+  // the transfers that are about to finish.
+  const auto rank = [](const auto& holder) {
+    return std::pair(std::bit_width(holder.first), holder.second->id());
+  };
   std::sort(holders_.begin(), holders_.end(),
-            [](const auto& a, const auto& b) { return a.first > b.first; });
+            [&](const auto& a, const auto& b) { return rank(a) > rank(b); });
   for (const auto& [bytes, session] : holders_) {
     log_.warn("session_shed", {{"client", session->identity().client_name},
                                {"user", session->user()},
                                {"bytes", bytes},
                                {"memory_limit", shares_.limit}});
+    session->set_interrupted();
     session->close(
         Code::kResourceError,
         fmt::format("the router is short of memory and this session holds the most ({} bytes); "

@@ -26,7 +26,7 @@ class Session {
  public:
   struct Identity {
     SessionId id;
-    std::string peer;  // routing id of the client's socket
+    std::string peer;  // id of the client's connection
     std::string client_name;
     std::string vhost;
     /// The id for deduplicating resent publishes, as sent in the client's Hello. After login it is
@@ -100,6 +100,10 @@ class Session {
   /// Marks the session as ended without notifying the client, which has disconnected or opened a
   /// new session.
   void drop(Status reason);
+  /// Records that the broker caused the end of the session, for example by a restart. The end then
+  /// counts neither as a failed delivery nor as a consumer leaving an auto-delete queue.
+  void set_interrupted() { interrupted_ = true; }
+  bool interrupted() const { return interrupted_; }
   bool ended() const { return ended_; }
   const Status& end_reason() const { return end_reason_; }
   /// Sends a frame, such as the final confirms, although the session has ended. Does nothing after
@@ -129,6 +133,7 @@ class Session {
   TimePoint opened_at_{};
   bool logged_ = false;
   bool ended_ = false;
+  bool interrupted_ = false;
   bool notify_client_ = false;
   Status end_reason_;
 };

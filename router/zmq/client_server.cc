@@ -67,6 +67,7 @@ void ClientServer::on_message(WireMessage& message) {
   }
   if (message.disconnected) {
     if (session == nullptr) return;
+    if (message.evicted) session->set_interrupted();
     return session->drop(Status(Code::kConnectionForced, "the connection ended"));
   }
   if (message.malformed) {
@@ -362,6 +363,8 @@ void ClientServer::destroy_session(SessionId id) {
     output_.disconnect(session->identity().peer);
   }
   paths_.publish.end_session(*session);
+  // A client disconnects when it misses heartbeats because the router is paused.
+  if (draining_ || pauses_.was_paused_for(session->link().heartbeat())) session->set_interrupted();
   paths_.delivery.end_session(*session);
   paths_.request.end_session(*session);
   log_closed(*session);
@@ -390,6 +393,7 @@ void ClientServer::log_opened(Session& session) {
 }
 
 void ClientServer::on_tick(bool nodes_congested) {
+  pauses_.update();
   sessions_.for_each([&](Session& session) {
     // Skip sessions that are still in the handshake. They have their own timeout,
     // Options::catalog_wait.

@@ -16,6 +16,7 @@
 #include "router/publish/publish_path.h"
 #include "router/requests/request_path.h"
 #include "router/session/client_output.h"
+#include "router/session/pause_detector.h"
 #include "router/session/session_table.h"
 
 namespace segue::router {
@@ -91,6 +92,7 @@ class ClientServer {
   ClientOutput& output_;
   const LoopTime& time_;
   Logger& log_;
+  PauseDetector pauses_{time_};
   bool draining_ = false;
   bool users_changed_ = false;
   Session::EndedList ended_;

@@ -5,6 +5,7 @@
 
 #include <chrono>
 #include <fstream>
+#include <functional>
 #include <string>
 #include <thread>
 
@@ -73,6 +74,26 @@ class SlowLinks : public testing::Test {
     EXPECT_EQ(again->body(), "kept");
   }
 
+  /// Runs `interrupt`, which ends the session of a consumer that holds a message. The message would
+  /// be lost if that counted as a failed delivery or as the consumer leaving.
+  void expect_redelivery_after(const std::function<void()>& interrupt) {
+    cluster_.start_all();
+    ASSERT_TRUE(cluster_.wait_ready()) << cluster_.logs();
+    client::Connection connection = connect_to(cluster_.endpoint("r1"));
+    client::QueueOptions options;
+    options.auto_delete = true;
+    options.arguments = {{"x-delivery-limit", 0}};
+    ASSERT_TRUE(connection.admin().declare_queue("q", options));
+    auto consumer = connection.subscribe("q");
+    ASSERT_TRUE(consumer);
+    ASSERT_TRUE(connection.publisher().publish(client::PreparedHeader::to_queue("q"), "kept"));
+    ASSERT_TRUE(consumer->next(kLong));
+    interrupt();
+    const auto again = consumer->next(kLong);
+    ASSERT_TRUE(again) << again.error().to_string() << cluster_.logs();
+    EXPECT_EQ(again->body(), "kept");
+  }
+
   TestCluster cluster_{
       {.nodes = 1,
        .shards = 1,
@@ -106,6 +127,21 @@ TEST_F(SlowLinks, APausedNodeDeletesNothing) {
 
 TEST_F(SlowLinks, APausedRouterCausesNoDeletion) {
   expect_nothing_lost_in_pause_of("r1");
+}
+
+TEST_F(SlowLinks, APauseOfTheWholeClusterDeletesNothing) {
+  expect_redelivery_after([&] {
+    for (const char* id : {"r1", "n1"}) cluster_.process(id).kill(SIGSTOP);
+    std::this_thread::sleep_for(kDelay);
+    for (const char* id : {"n1", "r1"}) cluster_.process(id).kill(SIGCONT);
+  });
+}
+
+TEST_F(SlowLinks, ARouterRestartDeletesNothing) {
+  expect_redelivery_after([&] {
+    EXPECT_EQ(cluster_.process("r1").terminate(), 0);
+    cluster_.start("r1");
+  });
 }
 
 TEST_F(SlowLinks, AutomaticDeletionsAreLogged) {

@@ -55,6 +55,17 @@ TEST_F(RouterMemoryTest, DisconnectsAClientToFreeItsUnreadOutput) {
   EXPECT_EQ(router->session_count(), 1u);
 }
 
+TEST_F(RouterMemoryTest, ClosingASessionDoesNotCountAsAFailedDelivery) {
+  v1::Request request;
+  request.mutable_consume()->set_queue("a");
+  request.mutable_consume()->set_consumer(1);
+  greedy->request(1, request);
+  ASSERT_EQ(n1.commands().size(), 1u);
+  clients.unsent["greedy"] = 2 * kLimit;
+  advance({});
+  EXPECT_TRUE(n1.commands().at(0).unsubscribe().interrupted());
+}
+
 TEST_F(RouterMemoryTest, AdmitsOnlyTheSessionsThatFit) {
   v1::ClientFrame hello;
   hello.mutable_hello()->set_protocol_version(1);
