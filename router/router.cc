@@ -116,6 +116,7 @@ struct Router::Components final : CatalogView::Observer {
   }
   void on_vhost_closed() override { server.on_vhost_closed(); }
   void on_users_changed() override { server.on_users_changed(); }
+  void on_user_deleted(const std::string& name) override { server.on_user_deleted(name); }
   void on_catalog_replaced() override {
     server.on_vhost_closed();
     server.on_users_changed();

@@ -48,6 +48,15 @@ void CatalogView::replace(const std::vector<v1::CatalogEntry>& snapshot, Catalog
   snapshot_index_ = index;
   policies_at_ = index;
   applying_ = index;
+  for (const v1::CatalogEntry& entry : snapshot) {
+    for (const v1::CatalogChange& change : entry.changes()) {
+      if (!change.has_user_set() || observer_ == nullptr) continue;
+      const v1::UserDefinition* known = state_.users().find(change.user_set().name());
+      if (known != nullptr && known->password_hash() != change.user_set().password_hash()) {
+        observer_->on_user_deleted(known->name());
+      }
+    }
+  }
   state_.reset(snapshot, index);
   wake_waiters();
 }
@@ -78,8 +87,10 @@ void CatalogView::on_change(const v1::CatalogChange& change) {
     case v1::CatalogChange::kVhostDeleted:
       if (observer_ != nullptr) observer_->on_vhost_closed();
       break;
-    case v1::CatalogChange::kUserSet:
     case v1::CatalogChange::kUserDeleted:
+      if (observer_ != nullptr) observer_->on_user_deleted(change.user_deleted());
+      [[fallthrough]];
+    case v1::CatalogChange::kUserSet:
     case v1::CatalogChange::kPermissionSet:
     case v1::CatalogChange::kPermissionDeleted:
       if (observer_ != nullptr) observer_->on_users_changed();

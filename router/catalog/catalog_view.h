@@ -54,6 +54,8 @@ class CatalogView final : private CatalogState::Listener {
     /// Called when a user or permission is created, changed or deleted. Also called when
     /// complete() becomes true.
     virtual void on_users_changed() = 0;
+    /// Called when a user is deleted, or when a snapshot may hide that the user was recreated.
+    virtual void on_user_deleted(const std::string& name) = 0;
     /// Called after a snapshot has replaced the entire catalog.
     virtual void on_catalog_replaced() = 0;
   };

@@ -63,6 +63,9 @@ class Session {
     provisional_login_ = provisional;
   }
   bool provisional_login() const { return provisional_login_; }
+  /// Returns true if the user was deleted after the login.
+  bool user_deleted() const { return user_deleted_; }
+  void set_user_deleted() { user_deleted_ = true; }
   /// Set when the user loses access. The session closes once its pending requests complete, or at
   /// `deadline` at the latest.
   struct Revocation {
@@ -121,6 +124,7 @@ class Session {
   Identity identity_;
   std::string user_;
   bool provisional_login_ = false;
+  bool user_deleted_ = false;
   std::optional<Revocation> revocation_;
   Link link_;
   bool nodes_congested_ = false;

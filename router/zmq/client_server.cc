@@ -423,6 +423,13 @@ void ClientServer::on_vhost_closed() {
   });
 }
 
+void ClientServer::on_user_deleted(const std::string& name) {
+  if (sessions_.open_count_of(name) == 0) return;
+  sessions_.for_each([&](Session& session) {
+    if (session.user() == name) session.set_user_deleted();
+  });
+}
+
 void ClientServer::recheck_access() {
   const Users& users = catalog_.state().users();
   sessions_.for_each([&](Session& session) {
@@ -433,6 +440,11 @@ void ClientServer::recheck_access() {
                            "has users; reconnect and log in");
     }
     if (session.provisional_login()) return session.set_user("", !catalog_.complete());
+    if (session.user_deleted() && users.find(session.user()) != nullptr) {
+      return session.close(
+          Code::kConnectionForced,
+          fmt::format("user {} was replaced; log in again", in_quotes(session.user())));
+    }
     paths_.delivery.recheck_access(session);
     const Status status = check_vhost_access(users, session.user(), session.identity().vhost);
     if (status) return session.revocation().reset();

@@ -61,6 +61,8 @@ class ClientServer {
   /// Call when the cluster's users change. The next end_iteration() closes the sessions that no
   /// longer have access. Once the cluster has users, that includes sessions that never logged in.
   void on_users_changed() { users_changed_ = true; }
+  /// Ensures that the sessions of a deleted user end even if the name is used again.
+  void on_user_deleted(const std::string& name);
   /// Closes every session and notifies its client.
   void close_all(Code code, const std::string& text);
 

@@ -136,6 +136,27 @@ TEST_F(Logins, APendingRequestDoesNotKeepADeletedUserConnected) {
   EXPECT_EQ(bob.next_close(), number(Code::kAccessRefused));
 }
 
+TEST_F(Logins, RecreatingAUserEndsItsSessions) {
+  begin();
+  make_user("bob", true);
+  for (const bool snapshot : {false, true}) {
+    TestClient bob(*router, clients, snapshot ? "c1" : "c2");
+    log_in(bob, "bob");
+    ASSERT_TRUE(bob.next().has_hello_ok());
+    v1::NodeFrame frame;
+    frame.mutable_catalog_feed()->set_snapshot(snapshot);
+    frame.mutable_catalog_feed()->set_snapshot_end(snapshot);
+    v1::CatalogEntry& changes = *frame.mutable_catalog_feed()->add_entries() = next_entry();
+    if (!snapshot) changes.add_changes()->set_user_deleted("bob");
+    v1::UserDefinition& user = *changes.add_changes()->mutable_user_set();
+    user.set_name("bob");
+    user.set_password_hash(hash_password("bob"));
+    user.set_administrator(true);
+    from_node("n1", frame);
+    EXPECT_EQ(bob.next().close().text(), "user 'bob' was replaced; log in again") << snapshot;
+  }
+}
+
 TEST_F(Logins, FailedLoginsTakeNoSessionSlotOrProducerId) {
   LimitsConfig limits;
   limits.max_sessions = 2;
