@@ -247,7 +247,8 @@ std::string ZmqLinkTransport::broken() {
     return "cannot be reached: " + connection_.local_error();
   }
   if (failure == ZmqSocket::Failure::kHandshake) {
-    return "failed the handshake; check that both sides have the same security.cluster_key_file";
+    return "failed the handshake; if this persists, compare security.cluster_key_file on both "
+           "sides";
   }
   return failure == ZmqSocket::Failure::kLost ? "is gone: the connection ended" : "";
 }

@@ -24,10 +24,11 @@ void AutoDelete::consumer_gone(HostedQueue& hosted, bool interrupted) {
 }
 
 void AutoDelete::request_deletion(HostedQueue& hosted, const char* reason) {
-  log_.audit("queue_auto_deleted", {{"queue", hosted.name},
-                                    {"queue_id", hosted.queue.id()},
-                                    {"messages", hosted.ready() + hosted.unacked()},
-                                    {"reason", reason}});
+  log_.audit("queue_auto_deleted",
+             {{"queue", hosted.name},
+              {"queue_id", hosted.queue.id()},
+              {"messages", hosted.ready() + hosted.unacked() + hosted.delayed()},
+              {"reason", reason}});
   grace_.erase(hosted.queue.id());
   hosted.deleting = true;
   retry_at_[hosted.queue.id()] = clock_.now + kDeleteRetryDelay;
