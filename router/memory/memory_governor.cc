@@ -55,10 +55,11 @@ void MemoryGovernor::review() {
 }
 
 void MemoryGovernor::shed(std::uint64_t excess) {
-  // Among sessions of similar size, close the newest. Clients that reconnect then cannot displace
-  // the transfers that are about to finish.
+  // Among sessions whose sizes are within about 3 %, close the newest. Clients that reconnect then
+  // cannot displace the transfers that are about to finish.
   const auto rank = [](const auto& holder) {
-    return std::pair(std::bit_width(holder.first), holder.second->id());
+    const std::uint64_t step = std::max<std::uint64_t>(1, std::bit_floor(holder.first) / 32);
+    return std::pair(holder.first - holder.first % step, holder.second->id());
   };
   std::sort(holders_.begin(), holders_.end(),
             [&](const auto& a, const auto& b) { return rank(a) > rank(b); });
