@@ -512,6 +512,7 @@ TEST(WalWriter, AppendsWritesAndPreparesFilesConcurrently) {
         wal.wal->append(WalHarness::record(shard, ++last[shard], body, random.below(3) > 0)));
     if (random.below(4) == 0) wal.wal->flush();
     for (const Committed& committed : wal.wal->poll()) {
+      wal.committed[committed.shard] = committed.up_to;  // each commit is reported only once
       if (committed.up_to.value > 100) {
         wal.applied[committed.shard] = LogIndex(committed.up_to.value - 100);
         wal.wal->release(committed.shard, wal.applied[committed.shard]);
