@@ -82,8 +82,8 @@ nodes:
     endpoint: tcp://127.0.0.1:7413
 
 catalog:
-  # Node that validates and orders changes to exchanges, queues and bindings. Defaults to the first
-  # node.
+  # Node that leads the catalog of a new cluster, and is preferred when a leader is drained.
+  # Defaults to the first node.
   # Unit: 1 to 64 of a-z A-Z 0-9 _ -. Default: see above.
   leader: n1
 
@@ -141,6 +141,11 @@ gc:
   # Base copy rate of garbage collection per node. The rate rises as garbage accumulates.
   # Unit: bytes. From 64KiB to 1TiB. Default: 64MiB.
   bytes_per_second: 64MiB
+
+moves:
+  # Copy rate of a shard move, unless the command specifies --rate. 0 means no limit.
+  # Unit: bytes. From 0 to 1TiB. Default: 32MiB.
+  bytes_per_second: 32MiB
 
 limits:
   # Maximum message size. Must not exceed max_frame_bytes.

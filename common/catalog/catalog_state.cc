@@ -128,7 +128,9 @@ void CatalogState::clear() {
   cluster_.clear();
   history_ = 0;
   epochs_ = {};
-  shard_nodes_.clear();
+  placements_.clear();
+  members_.clear();
+  routers_.Clear();
   awaited_nodes_.clear();
   exchanges_.clear();
   queues_.clear();
@@ -178,17 +180,26 @@ void CatalogState::apply_change(const v1::CatalogChange& change) {
     case v1::CatalogChange::kClusterCreated:
       cluster_ = change.cluster_created().cluster();
       history_ = change.cluster_created().history();
-      shard_nodes_.assign(
-          std::min<std::uint32_t>(change.cluster_created().shard_count(), kMaxShards), "");
+      placements_.assign(
+          std::min<std::uint32_t>(change.cluster_created().shard_count(), kMaxShards), {});
       break;
     case v1::CatalogChange::kShardAssigned:
-      if (change.shard_assigned().shard() < shard_nodes_.size()) {
-        shard_nodes_[change.shard_assigned().shard()] = change.shard_assigned().node();
+      if (change.shard_assigned().shard() < placements_.size()) {
+        placements_[change.shard_assigned().shard()] = change.shard_assigned();
       }
+      break;
+    case v1::CatalogChange::kNodeSet:
+      members_[change.node_set().id()] = change.node_set();
+      break;
+    case v1::CatalogChange::kNodeForgotten:
+      members_.erase(change.node_forgotten());
       break;
     case v1::CatalogChange::kEpochStarted:
       epochs_.add(change.epoch_started());
       next_queue_id_ = std::max(next_queue_id_, change.epoch_started().first_queue_id());
+      break;
+    case v1::CatalogChange::kRoutersSet:
+      routers_ = change.routers_set();
       break;
     case v1::CatalogChange::kNodeAwaited:
       awaited_nodes_.insert(change.node_awaited());
@@ -313,18 +324,16 @@ void CatalogState::remove_binding(std::uint64_t number) {
 
 std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) const {
   SnapshotWriter writer(index_, changes_each);
-  if (!shard_nodes_.empty()) {
+  if (!placements_.empty()) {
     v1::ClusterCreated* created = writer.add()->mutable_cluster_created();
     created->set_cluster(cluster_);
     created->set_shard_count(shard_count());
     created->set_history(history_);
   }
-  for (std::uint32_t shard = 0; shard < shard_count(); ++shard) {
-    if (shard_nodes_[shard].empty()) continue;
-    v1::ShardAssigned* assigned = writer.add()->mutable_shard_assigned();
-    assigned->set_shard(shard);
-    assigned->set_node(shard_nodes_[shard]);
+  for (const v1::ShardPlacement& record : placements_) {
+    if (!record.node().empty()) *writer.add()->mutable_shard_assigned() = record;
   }
+  for (const auto& [id, member] : members_) *writer.add()->mutable_node_set() = member;
   for (const auto& [name, vhost] : vhosts_) {
     const bool is_default = name == kDefaultVhost && !vhost.has_max_queues() &&
                             !vhost.has_max_sessions() && !vhost.has_max_bytes();
@@ -348,6 +357,7 @@ std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) c
   }
   for (const v1::CatalogEpoch& epoch : epochs_.all())
     *writer.add()->mutable_epoch_started() = epoch;
+  if (!routers_.endpoints().empty()) *writer.add()->mutable_routers_set() = routers_;
   for (const std::string& node : awaited_nodes_) writer.add()->set_node_awaited(node);
   v1::NumbersUsed* used = writer.add()->mutable_numbers_used();
   used->set_last_queue_id(next_queue_id_ - 1);
@@ -355,14 +365,28 @@ std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) c
   return writer.take();
 }
 
-const std::string& CatalogState::node_of(ShardId shard) const {
-  static const std::string kUnknown;
-  return shard.value < shard_nodes_.size() ? shard_nodes_[shard.value] : kUnknown;
+const v1::ShardPlacement& CatalogState::placement(ShardId shard) const {
+  return shard.value < placements_.size() ? placements_[shard.value]
+                                          : v1::ShardPlacement::default_instance();
+}
+
+const v1::NodeMember* CatalogState::find_member(const std::string& node) const {
+  const auto found = members_.find(node);
+  return found == members_.end() ? nullptr : &found->second;
+}
+
+const v1::NodeMember& CatalogState::leader() const {
+  const v1::NodeMember* found = &v1::NodeMember::default_instance();
+  for (const auto& [id, member] : members_) {
+    if (member.catalog_term() > found->catalog_term()) found = &member;
+  }
+  return *found;
 }
 
 bool CatalogState::expects_data_on(const std::string& node) const {
   return !awaits(node) &&
-         std::find(shard_nodes_.begin(), shard_nodes_.end(), node) != shard_nodes_.end();
+         std::any_of(placements_.begin(), placements_.end(),
+                     [&](const v1::ShardPlacement& record) { return record.node() == node; });
 }
 
 const v1::ExchangeDefinition* CatalogState::find_exchange(std::string_view vhost,
@@ -446,7 +470,7 @@ std::vector<const v1::BindingDefinition*> CatalogState::list_bindings(std::uint6
 std::vector<const v1::QueueDefinition*> CatalogState::queues_on(std::string_view node) const {
   std::vector<const v1::QueueDefinition*> queues;
   for (const auto& [key, queue] : queues_) {
-    if (queue->shard() < shard_nodes_.size() && shard_nodes_[queue->shard()] == node) {
+    if (queue->shard() < placements_.size() && placements_[queue->shard()].node() == node) {
       queues.push_back(queue.get());
     }
   }

@@ -72,9 +72,20 @@ class CatalogState {
 
   /// Returns the cluster's name, which is empty until the cluster is created.
   const std::string& cluster() const { return cluster_; }
-  std::uint32_t shard_count() const { return static_cast<std::uint32_t>(shard_nodes_.size()); }
+  std::uint32_t shard_count() const { return static_cast<std::uint32_t>(placements_.size()); }
   /// Returns the id of the node that leads `shard`, or an empty string if unknown.
-  const std::string& node_of(ShardId shard) const;
+  const std::string& node_of(ShardId shard) const { return placement(shard).node(); }
+  /// Returns the record of `shard`, or an empty record if unknown. Valid until the next change.
+  const v1::ShardPlacement& placement(ShardId shard) const;
+  /// Returns all placement records, indexed by shard.
+  const std::vector<v1::ShardPlacement>& placements() const { return placements_; }
+  /// Returns the nodes by id, including removed ones. Empty if an older version leads the catalog.
+  const std::map<std::string, v1::NodeMember>& members() const { return members_; }
+  /// Returns the node, even if it was removed, or null. Valid until the next change.
+  const v1::NodeMember* find_member(const std::string& node) const;
+  /// Returns the member that leads the catalog, or an empty record if there are no members.
+  const v1::NodeMember& leader() const;
+  const v1::RouterMembers& routers() const { return routers_; }
   /// Returns true if `node` was part of the cluster at its creation, but has never run.
   bool awaits(const std::string& node) const { return awaited_nodes_.contains(node); }
   /// Returns true if `node` has shards and has run, so that its data directory cannot be empty.
@@ -110,6 +121,11 @@ class CatalogState {
                                                           std::size_t limit) const;
   /// Returns the queues on shards led by `node`, in name order.
   std::vector<const v1::QueueDefinition*> queues_on(std::string_view node) const;
+  /// Calls `visit` with the definition of each queue, in name order.
+  template <typename Visit>
+  void each_queue(const Visit& visit) const {
+    for (const auto& [key, queue] : queues_) visit(*queue);
+  }
   std::size_t queue_count() const { return queues_by_id_.size(); }
   std::size_t queue_count(std::string_view vhost) const;
   /// Returns the exclusive queues owned by a router's client sessions, including sessions from
@@ -151,7 +167,9 @@ class CatalogState {
   std::string cluster_;
   std::uint64_t history_ = 0;
   CatalogEpochs epochs_;
-  std::vector<std::string> shard_nodes_;
+  std::vector<v1::ShardPlacement> placements_;
+  std::map<std::string, v1::NodeMember> members_;
+  v1::RouterMembers routers_;
   std::set<std::string> awaited_nodes_;
   std::map<std::string, v1::VhostDefinition, std::less<>> vhosts_;
   // The number of queues in each virtual host.

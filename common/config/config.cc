@@ -70,6 +70,12 @@ Status too_large(std::string_view file_name) {
 
 }  // namespace
 
+std::string NodeConfig::marker_path(std::string_view name) const {
+  std::filesystem::path directory = std::filesystem::absolute(data_dir).lexically_normal();
+  if (!directory.has_filename()) directory = directory.parent_path();
+  return fmt::format("{}.{}", directory.string(), name);
+}
+
 const RouterConfig* ClusterConfig::find_router(std::string_view id) const {
   return find_by_id(routers, id);
 }

@@ -36,6 +36,10 @@ struct NodeConfig {
   std::string listen;                         // bind address; defaults to the endpoint
   std::string data_dir;                       // defaults to <storage.data_dir>/<id>
   std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
+
+  /// Returns the absolute path `<data_dir>.<name>`. A marker file there outlives the directory.
+  /// "started" records that the node has run, and "removed" that it has left the cluster.
+  std::string marker_path(std::string_view name) const;
 };
 
 /// Settings of the storage engine.
@@ -61,6 +65,12 @@ struct GcConfig {
   std::uint32_t valid_percent = 50;
   std::uint32_t merge_percent = 75;
   std::uint64_t bytes_per_second = 64ull << 20;
+};
+
+/// Settings for moving shards between nodes.
+struct MovesConfig {
+  // The rate limit of a move whose request specifies none. 0 means no limit.
+  std::uint64_t bytes_per_second = 32ull << 20;
 };
 
 /// Selects when publishes to durable queues are confirmed, unless a queue overrides it.
@@ -122,10 +132,11 @@ struct ClusterConfig {
   std::uint32_t shards = 32;
   std::vector<RouterConfig> routers;
   std::vector<NodeConfig> nodes;
-  // Id of the node that orders metadata changes such as declares. Defaults to the first node.
+  // Id of the node that leads the catalog of a new cluster. Defaults to the first node.
   std::string catalog_leader;
   StorageConfig storage;
   GcConfig gc;
+  MovesConfig moves;
   DurabilityConfig durability;
   LimitsConfig limits;
   TimeoutsConfig timeouts;

@@ -86,8 +86,8 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      SEGUE_ELEMENT_FIELD(nodes, memory_limit)},
 
     {"catalog.leader", kId, false, "", kNone, kNone, "",
-     "Node that validates and orders changes to exchanges, queues and bindings. Defaults to the "
-     "first node.",
+     "Node that leads the catalog of a new cluster, and is preferred when a leader is drained. "
+     "Defaults to the first node.",
      SEGUE_FIELD(catalog_leader)},
 
     {"storage.data_dir", kPath, false, "data", kNone, kNone, "",
@@ -141,6 +141,10 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"gc.bytes_per_second", kSize, false, "64MiB", 64 * kKiB, kTiB, "",
      "Base copy rate of garbage collection per node. The rate rises as garbage accumulates.",
      SEGUE_FIELD(gc.bytes_per_second)},
+
+    {"moves.bytes_per_second", kSize, false, "32MiB", 0, kTiB, "",
+     "Copy rate of a shard move, unless the command specifies --rate. 0 means no limit.",
+     SEGUE_FIELD(moves.bytes_per_second)},
 
     {"limits.max_message_bytes", kSize, false, "16MiB", kKiB, kGiB, "",
      "Maximum message size. Must not exceed max_frame_bytes.",

@@ -53,6 +53,8 @@ class ConnectionGuard {
   /// `host` must outlive the guard.
   ConnectionGuard(const Limits& limits, Host& host) : limits_(limits), host_(host) {}
 
+  void set_max_connections(std::size_t connections) { limits_.max_connections = connections; }
+
   /// Registers a new connection. All other methods ignore ids that are not registered.
   void add(Id id, std::string address, TimePoint now);
   void remove(Id id);
@@ -107,7 +109,7 @@ class ConnectionGuard {
   void evict_largest(std::vector<Usage> usage, std::uint64_t bytes, std::string_view reason);
   void evict(Id id, std::string_view reason);
 
-  const Limits limits_;
+  Limits limits_;
   Host& host_;
   std::unordered_map<Id, Connection> connections_;
   std::unordered_map<Id, Pending> pending_;

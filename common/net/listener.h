@@ -46,6 +46,8 @@ class Listener final : private ConnectionGuard::Host {
   std::string bound_endpoint() const { return socket_.bound_endpoint(); }
   /// Sets the time allowed for sending queued messages after the listener is destroyed.
   void set_linger(std::chrono::milliseconds linger) { socket_.set_linger(linger); }
+  /// Changes ConnectionGuard::Limits::max_connections.
+  void set_max_connections(std::size_t connections) { guard_.set_max_connections(connections); }
 
   /// Receives one message or disconnect without blocking. Returns false if there is none. Also
   /// answers handshakes and enforces the limits, so it must be called in every loop iteration.

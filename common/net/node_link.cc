@@ -185,6 +185,7 @@ bool NodeLink::transmit(v1::PeerFrame& frame, const std::vector<SharedBytes>& bo
 void NodeLink::reset(const Status& reason, TimePoint now) {
   if (state_ != State::kHello && state_ != State::kUp) return;
   const bool was_up = state_ == State::kUp;
+  handshake_failed_ = transport_.handshake_failed();
   transport_.close(false);
   state_ = State::kWaiting;
   // Reset the backoff only if the link stayed up for at least the last backoff, so that a flapping

@@ -3,6 +3,7 @@
 #include <google/protobuf/arena.h>
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -35,9 +36,14 @@ class LinkTransport {
   /// Returns why the connection failed, such as "cannot be reached: ...", or "" if it has not.
   /// Messages that arrived before a failure can still be received.
   virtual std::string broken() = 0;
+  /// Returns true if the connection broke during the handshake, which suggests a wrong key.
+  virtual bool handshake_failed() { return false; }
   /// Returns the bytes received on this connection, including incomplete frames, or 0 if unknown.
   virtual std::uint64_t received_bytes() { return 0; }
 };
+
+/// Creates an unopened transport to `endpoint`.
+using LinkConnector = std::function<std::unique_ptr<LinkTransport>(const std::string& endpoint)>;
 
 /// An outgoing link from a router or node to a node. Handles the handshake, frame numbering and
 /// heartbeats. After a failure it calls on_down() and reconnects with exponential backoff. Requests
@@ -81,8 +87,11 @@ class NodeLink {
   /// See Link::congested().
   bool congested(TimePoint now) const { return is_up() && link_->congested(now); }
   const std::string& node_id() const { return options_.node_id; }
+  const std::string& endpoint() const { return options_.endpoint; }
   /// Returns the reason why the link is down. OK while it is up and before the first failure.
   const Status& last_error() const { return last_error_; }
+  /// Returns true if the last failure was in the handshake, which suggests a wrong key.
+  bool handshake_failed() const { return handshake_failed_; }
 
   /// Processes up to `max_frames` frames and any due timers. Returns true if more frames may be
   /// waiting, in which case the caller must not sleep.
@@ -123,6 +132,7 @@ class NodeLink {
   Duration last_backoff_{};
   TimePoint up_since_{};
   Status last_error_;
+  bool handshake_failed_ = false;
   std::optional<Link> link_;
   // Backing memory for the arena, reused for each parsed frame.
   std::vector<char> arena_block_;
@@ -140,6 +150,9 @@ class ZmqLinkTransport final : public LinkTransport {
   bool send(std::string header, const std::vector<SharedBytes>& bodies) override;
   bool receive(WireMessage& message) override;
   std::string broken() override;
+  bool handshake_failed() override {
+    return connection_.failure() == ZmqSocket::Failure::kHandshake;
+  }
   std::uint64_t received_bytes() override { return connection_.received_bytes(); }
   /// Returns true if an attempt to connect has failed since open(). Further attempts follow.
   bool refused() { return connection_.failure() == ZmqSocket::Failure::kRefused; }

@@ -7,6 +7,7 @@
 
 #include "common/protocol/sharding.h"
 #include "common/rules/catalog_checks.h"
+#include "common/rules/placement_rules.h"
 #include "common/rules/policy_rules.h"
 #include "common/rules/user_rules.h"
 #include "common/rules/vhost_rules.h"
@@ -320,6 +321,12 @@ CatalogDecision CatalogRules::decide(const CatalogState& state,
       break;
     case v1::CatalogOperation::kDeletePermission:
       decide_delete_permission(state, operation.delete_permission(), decision);
+      break;
+    case v1::CatalogOperation::kSwapPlacement:
+      decision.status = decide_swap_placement(state, operation.swap_placement(), decision);
+      break;
+    case v1::CatalogOperation::kChangeCluster:
+      decision.status = decide_change_cluster(state, operation.change_cluster(), decision);
       break;
     case v1::CatalogOperation::KIND_NOT_SET:
       decision.status =

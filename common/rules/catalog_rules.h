@@ -23,6 +23,8 @@ struct CatalogDecision {
   bool updated = false;
   /// For a queue declare, the resulting definition.
   v1::QueueDefinition queue;
+  /// For a cluster change, the moves that it needs.
+  v1::ClusterChangeOk plan;
 };
 
 /// Validates operations against the catalog and computes their changes, without applying them. Not

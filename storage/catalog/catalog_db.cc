@@ -18,6 +18,7 @@ namespace {
 constexpr std::uint64_t kVersionOfPolicies = 3;
 constexpr std::uint64_t kVersionOfUsers = 4;
 constexpr std::uint64_t kVersionOfEpochs = 5;
+constexpr std::uint64_t kVersionOfLayout = 6;
 
 std::string arguments_bytes(const google::protobuf::Map<std::string, v1::FieldValue>& arguments) {
   if (arguments.empty()) return {};
@@ -65,6 +66,7 @@ class SqliteCatalogDb final : public CatalogDb {
   Status check_file();
   /// Applies the schema changes of all versions after `from`.
   Status upgrade(std::uint64_t from);
+  Status load_layout(v1::CatalogEntry& entry);
   Status load_policies(v1::CatalogEntry& entry);
   Status load_vhosts(v1::CatalogEntry& entry);
   Status load_users(v1::CatalogEntry& entry);
@@ -78,7 +80,7 @@ class SqliteCatalogDb final : public CatalogDb {
   Status insert(const v1::ExchangeDefinition& exchange);
   Status insert(const v1::QueueDefinition& queue);
   Status insert(const v1::BindingDefinition& binding);
-  Status insert(const v1::ShardAssigned& shard);
+  Status insert_layout(const std::string& name, const v1::CatalogChange& change);
   Status insert(const v1::CatalogEpoch& epoch);
   Status insert_awaited(const std::string& node);
   Status insert(const v1::PolicyDefinition& policy);
@@ -119,7 +121,10 @@ Status SqliteCatalogDb::upgrade(std::uint64_t from) {
   if (from < kVersionOfUsers) {
     SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfUsers, "creating the tables"));
   }
-  SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfEpochs, "creating the tables"));
+  if (from < kVersionOfEpochs) {
+    SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfEpochs, "creating the tables"));
+  }
+  SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfLayout, "creating the tables"));
   const std::string version = "PRAGMA user_version=" + std::to_string(kCatalogSchemaVersion);
   return database_->execute(version.c_str(), "setting the schema version");
 }
@@ -229,7 +234,7 @@ Status SqliteCatalogDb::replace_all(std::span<const v1::CatalogEntry> snapshot,
     SEGUE_RETURN_IF_ERROR(database_->execute(
         "DELETE FROM shards; DELETE FROM exchanges; DELETE FROM queues; DELETE FROM bindings; "
         "DELETE FROM policies; DELETE FROM vhosts; DELETE FROM users; DELETE FROM permissions; "
-        "DELETE FROM epochs; DELETE FROM awaited_nodes",
+        "DELETE FROM epochs; DELETE FROM awaited_nodes; DELETE FROM layout",
         "emptying the tables"));
     head_ = {};
     for (const v1::CatalogEntry& entry : snapshot) SEGUE_RETURN_IF_ERROR(apply_changes(entry));
@@ -253,7 +258,13 @@ Status SqliteCatalogDb::apply_change(const v1::CatalogChange& change) {
       head_.history = change.cluster_created().history();
       return {};
     case v1::CatalogChange::kShardAssigned:
-      return insert(change.shard_assigned());
+      SEGUE_RETURN_IF_ERROR(
+          erase("DELETE FROM shards WHERE shard = ?", change.shard_assigned().shard()));
+      return insert_layout(fmt::format("shard {:04}", change.shard_assigned().shard()), change);
+    case v1::CatalogChange::kNodeSet:
+      return insert_layout("node " + change.node_set().id(), change);
+    case v1::CatalogChange::kRoutersSet:
+      return insert_layout("routers", change);
     case v1::CatalogChange::kEpochStarted:
       return insert(change.epoch_started());
     case v1::CatalogChange::kNodeAwaited:
@@ -298,20 +309,21 @@ Status SqliteCatalogDb::apply_change(const v1::CatalogChange& change) {
       return insert(change.permission_set());
     case v1::CatalogChange::kPermissionDeleted:
       return erase(change.permission_deleted());
+    case v1::CatalogChange::kNodeForgotten:
     case v1::CatalogChange::KIND_NOT_SET:
       return {};
   }
   return {};
 }
 
-Status SqliteCatalogDb::insert(const v1::ShardAssigned& shard) {
+Status SqliteCatalogDb::insert_layout(const std::string& name, const v1::CatalogChange& change) {
   auto into = database_->statement(
-      "INSERT OR REPLACE INTO shards (shard, node, checksum) VALUES (?, ?, ?)");
+      "INSERT OR REPLACE INTO layout (name, record, checksum) VALUES (?, ?, ?)");
   if (!into.is_ok()) return into.status();
   CatalogRowWriter row(*into);
-  row << std::uint64_t{shard.shard()} << shard.node();
-  row.end();
-  return database_->run(*into, "writing table shards");
+  row << name;
+  row.blob(change.SerializeAsString()).end();
+  return database_->run(*into, "writing table layout");
 }
 
 Status SqliteCatalogDb::insert(const v1::CatalogEpoch& epoch) {
@@ -467,6 +479,13 @@ Status SqliteCatalogDb::erase(const char* sql, const std::string& text) {
 
 // ---- load
 
+Status SqliteCatalogDb::load_layout(v1::CatalogEntry& entry) {
+  return database_->each_row("SELECT name, record, checksum FROM layout ORDER BY name", "layout",
+                             [&](CatalogRowReader& row) {
+                               return !row.text().empty() && row.parse(*entry.add_changes());
+                             });
+}
+
 Status SqliteCatalogDb::load_policies(v1::CatalogEntry& entry) {
   return database_->each_row(
       "SELECT vhost, name, pattern, apply_to, priority, definition, checksum FROM policies "
@@ -549,11 +568,12 @@ Result<v1::CatalogEntry> SqliteCatalogDb::load() {
   SEGUE_RETURN_IF_ERROR(database_->each_row(
       "SELECT shard, node, checksum FROM shards ORDER BY shard", "shards",
       [&](CatalogRowReader& row) {
-        v1::ShardAssigned& shard = *entry.add_changes()->mutable_shard_assigned();
+        v1::ShardPlacement& shard = *entry.add_changes()->mutable_shard_assigned();
         shard.set_shard(static_cast<std::uint32_t>(row.number()));
         shard.set_node(row.text());
         return true;
       }));
+  if (version_ >= kVersionOfLayout) SEGUE_RETURN_IF_ERROR(load_layout(entry));
   const bool has_policies = version_ >= kVersionOfPolicies;
   if (has_policies) SEGUE_RETURN_IF_ERROR(load_vhosts(entry));
   SEGUE_RETURN_IF_ERROR(database_->each_row(

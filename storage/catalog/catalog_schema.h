@@ -5,8 +5,8 @@ namespace segue::storage {
 /// The schema version of catalog.db, stored in `PRAGMA user_version`. Version 2 added
 /// exchange-to-exchange bindings. Version 3 added policies and virtual hosts. Version 4 added
 /// users, permissions and `history`, an id that tells separately created catalogs apart.
-/// Version 5 added epochs and awaited nodes.
-inline constexpr int kCatalogSchemaVersion = 5;
+/// Version 5 added epochs and awaited nodes. Version 6 added placement records and members.
+inline constexpr int kCatalogSchemaVersion = 6;
 /// The oldest readable version. Opening a file for writing upgrades it to kCatalogSchemaVersion.
 inline constexpr int kOldestCatalogSchemaVersion = 2;
 /// Identifies a SQLite file as a Segue catalog ("SGCT"). Stored in `PRAGMA application_id`.
@@ -117,6 +117,16 @@ CREATE TABLE epochs (
 );
 CREATE TABLE awaited_nodes (
   node TEXT PRIMARY KEY,
+  checksum INTEGER NOT NULL
+) WITHOUT ROWID;
+)sql";
+
+/// Upgrades version 5 to version 6. Each row holds the latest CatalogChange for one shard, one node
+/// or the list of routers. A shard stays in the older table `shards` until its record changes.
+inline constexpr char kCatalogSchemaOfLayout[] = R"sql(
+CREATE TABLE layout (
+  name TEXT PRIMARY KEY,
+  record BLOB NOT NULL,
   checksum INTEGER NOT NULL
 ) WITHOUT ROWID;
 )sql";

@@ -38,7 +38,7 @@ v1::CatalogEntry cluster_entry(std::uint64_t index, std::uint32_t shards) {
   created->set_cluster("c");
   created->set_shard_count(shards);
   for (std::uint32_t shard = 0; shard < shards; ++shard) {
-    v1::ShardAssigned* assigned = result.add_changes()->mutable_shard_assigned();
+    v1::ShardPlacement* assigned = result.add_changes()->mutable_shard_assigned();
     assigned->set_shard(shard);
     assigned->set_node(shard % 2 == 0 ? "n1" : "n2");
   }

@@ -53,9 +53,15 @@ v1::CatalogEntry everything() {
   created->set_cluster("prod");
   created->set_shard_count(2);
   created->set_history(~0ull);
+  auto* member = entry.add_changes()->mutable_node_set();
+  member->set_id("n0");
+  member->set_state(v1::NodeMember::STATE_DRAINING);
+  (*entry.add_changes()->mutable_routers_set()->mutable_endpoints())["r1"] = "ipc://r1";
   for (std::uint32_t shard = 0; shard < 2; ++shard) {
     auto* assigned = entry.add_changes()->mutable_shard_assigned();
     assigned->set_shard(shard);
+    assigned->set_version(3);
+    assigned->mutable_move()->set_copy(~0ull);
     assigned->set_node("n" + std::to_string(shard));
   }
   auto* vhost = entry.add_changes()->mutable_vhost_set();
@@ -192,13 +198,17 @@ TEST_F(CatalogDbTest, UsersAndPermissionsAreReplacedAndDeleted) {
 }
 
 /// Downgrades the schema to `version`. Requires a catalog of cluster "c" with 2 shards, whose
-/// catalog index is 5 and whose last queue id is 7.
+/// catalog index is 5 and whose last queue id is 7. Places shard 0 on node "a".
 void make_older(const std::string& path, int version) {
   std::string row;
   append_le(row, std::uint64_t{1});
   row += 'c';
   for (const std::uint64_t number : {2, 5, 7, 0}) append_le(row, number);
-  std::string sql = "DROP TABLE epochs; DROP TABLE awaited_nodes";
+  std::string shard;
+  for (const std::uint64_t number : {0, 1}) append_le(shard, number);
+  std::string sql = "DROP TABLE layout; INSERT INTO shards VALUES (0, 'a', " +
+                    std::to_string(static_cast<std::int64_t>(xxh3_64(shard + 'a'))) + ")";
+  if (version < 5) sql += "; DROP TABLE epochs; DROP TABLE awaited_nodes";
   if (version < 3) sql += "; DROP TABLE policies; DROP TABLE vhosts";
   if (version < 4) {
     sql +=
@@ -227,19 +237,22 @@ TEST_P(OlderCatalogDbTest, IsReadAndUpgraded) {
   PosixFileSystem files;
   const auto peeked = CatalogDb::peek(files, path());
   ASSERT_TRUE(peeked.is_ok()) << peeked.status().to_string();
-  EXPECT_EQ(peeked->changes(1).queue_created().name(), "q");
+  EXPECT_EQ(peeked->changes(2).queue_created().name(), "q");
   auto catalog = open();
   EXPECT_EQ(catalog->applied(), CatalogIndex{5});
-  EXPECT_EQ(catalog->load()->changes(1).queue_created().name(), "q");
+  EXPECT_EQ(catalog->load()->changes(2).queue_created().name(), "q");
+  EXPECT_EQ(catalog->load()->changes(1).shard_assigned().node(), "a");
   v1::CatalogEntry next = entry_of(6);
+  next.add_changes()->mutable_shard_assigned()->set_node("b");
   next.add_changes()->mutable_policy_set()->set_name("p");
   ASSERT_TRUE(catalog->apply(std::span(&next, 1)).is_ok());
   catalog.reset();
-  // There is one change each for the cluster, the queue, the policy and the id counters.
-  EXPECT_EQ(open()->load()->changes_size(), 4);
+  // There is one change each for the cluster, the shard, the queue, the policy and the id counters.
+  EXPECT_EQ(open()->load()->changes_size(), 5);
+  EXPECT_EQ(open()->load()->changes(1).shard_assigned().node(), "b");
 }
 
-INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3, 4));
+INSTANTIATE_TEST_SUITE_P(Versions, OlderCatalogDbTest, ::testing::Values(2, 3, 4, 5));
 
 TEST_F(CatalogDbTest, ForgetsTheSameEpochsAsTheCatalogInMemory) {
   v1::CatalogEntry entry;

@@ -1,0 +1,109 @@
+#include "common/rules/member_rules.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cstddef>
+
+#include "common/config/config_values.h"
+#include "common/rules/catalog_checks.h"
+#include "common/text/number_format.h"
+
+namespace segue {
+namespace {
+
+// Includes removed nodes, whose records stay in the catalog.
+constexpr std::size_t kMaxMemberRecords = 4096;
+
+Status add_member(MemberMap& members, const v1::NodeMember& node) {
+  SEGUE_RETURN_IF_ERROR(check_node_address(node));
+  for (const auto& [id, member] : members) {
+    if (member.state() == v1::NodeMember::STATE_REMOVED) continue;
+    if (id == node.id() && member.endpoint() == node.endpoint()) return {};
+    if (id != node.id() && member.endpoint() != node.endpoint()) continue;
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format("node {} is already a member, at {}; a new node needs its own id and endpoint",
+                    id, member.endpoint()));
+  }
+  v1::NodeMember& added = members[node.id()];
+  added.set_id(node.id());
+  added.set_endpoint(node.endpoint());
+  added.set_state(v1::NodeMember::STATE_ACTIVE);
+  if (members.size() <= kMaxMemberRecords) return {};
+  return Status(
+      Code::kResourceError,
+      fmt::format(
+          "the cluster has used {} node ids, which is the maximum; reuse the id of a removed node",
+          kMaxMemberRecords));
+}
+
+/// Describes the work that keeps `node` in the cluster, or returns an empty string.
+std::string remaining_duty(const CatalogState& state, const std::string& node) {
+  const auto owned = std::ranges::count(state.placements(), node, &v1::ShardPlacement::node);
+  if (owned > 0) return "owns " + counted(static_cast<std::uint64_t>(owned), "shard");
+  for (const v1::ShardPlacement& record : state.placements()) {
+    if (record.move().target() == node || record.previous_node() == node) {
+      return fmt::format("takes part in the move of shard {}", record.shard());
+    }
+  }
+  return state.leader().id() == node ? "leads the catalog" : "";
+}
+
+Status remove_member(const CatalogState& state, MemberMap& members, const std::string& node) {
+  if (!members.contains(node)) return check_is_member(members, node);
+  if (const std::string duty = remaining_duty(state, node); !duty.empty()) {
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format("node {0} still {1}; run `segue node drain {0} --wait` first", node, duty));
+  }
+  members[node].set_state(v1::NodeMember::STATE_REMOVED);
+  return {};
+}
+
+}  // namespace
+
+Status check_node_address(const v1::NodeMember& node) {
+  Status valid = check_id(node.id());
+  if (valid) valid = check_endpoint(node.endpoint(), EndpointUse::kConnect);
+  if (valid) return {};
+  return Status(Code::kPreconditionFailed,
+                fmt::format("node {}: {}", quoted_name(node.id()), valid.message()));
+}
+
+Status check_is_member(const MemberMap& members, const std::string& node) {
+  const auto found = members.find(node);
+  if (found != members.end() && found->second.state() != v1::NodeMember::STATE_REMOVED) return {};
+  return Status(Code::kNotFound,
+                fmt::format("node {} is not a member of the cluster; see `segue node list`",
+                            quoted_name(node)));
+}
+
+Result<MemberMap> members_after(const CatalogState& state, const v1::ClusterChange& change) {
+  MemberMap members = state.members();
+  if (members.empty()) {
+    return Status(
+        Code::kPreconditionFailed,
+        "the cluster has not finished its upgrade; upgrade and start every node and router first");
+  }
+  for (const std::string& node : change.remove()) {
+    SEGUE_RETURN_IF_ERROR(remove_member(state, members, node));
+  }
+  for (const v1::NodeMember& node : change.add()) SEGUE_RETURN_IF_ERROR(add_member(members, node));
+  for (const std::string& node : change.cancel_drain()) {
+    SEGUE_RETURN_IF_ERROR(check_is_member(members, node));
+    members[node].set_state(v1::NodeMember::STATE_ACTIVE);
+  }
+  for (const std::string& node : change.drain()) {
+    SEGUE_RETURN_IF_ERROR(check_is_member(members, node));
+    members[node].set_state(v1::NodeMember::STATE_DRAINING);
+  }
+  for (const auto& [id, member] : members) {
+    if (member.state() == v1::NodeMember::STATE_ACTIVE) return members;
+  }
+  return Status(
+      Code::kPreconditionFailed,
+      "the last active node cannot be drained or removed; add another with `segue node add` first");
+}
+
+}  // namespace segue

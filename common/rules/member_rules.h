@@ -1,0 +1,23 @@
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "common/base/status.h"
+#include "common/catalog/catalog_state.h"
+#include "segue/v1/placement.pb.h"
+
+namespace segue {
+
+using MemberMap = std::map<std::string, v1::NodeMember>;
+
+/// Returns the members as they would be after `change`, or the reason why it is refused.
+Result<MemberMap> members_after(const CatalogState& state, const v1::ClusterChange& change);
+
+/// Returns PRECONDITION_FAILED if the id or endpoint of `node` is malformed.
+Status check_node_address(const v1::NodeMember& node);
+
+/// Returns NOT_FOUND if `node` is unknown or was removed.
+Status check_is_member(const MemberMap& members, const std::string& node);
+
+}  // namespace segue

@@ -1,0 +1,69 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace segue {
+
+/// Chooses a destination node for each shard, so that little data has to move. The result depends
+/// only on the input. Not thread-safe.
+class MovePlanner {
+ public:
+  struct Shard {
+    /// The node that stores the shard now.
+    std::string source;
+    /// The node that will store it. Equal to `source` if the shard stays.
+    std::string destination;
+    std::uint64_t bytes = 0;
+  };
+
+  /// `shards` is indexed by shard number. `available_bytes` lists the nodes that may receive
+  /// shards, with their free space.
+  MovePlanner(std::vector<Shard> shards,
+              const std::map<std::string, std::uint64_t>& available_bytes);
+
+  const std::vector<Shard>& shards() const { return shards_; }
+  /// Returns the space that remains on `node` after the planned moves to it. Outgoing moves free no
+  /// space, because they may run last.
+  std::uint64_t room_on(const std::string& node) const;
+  /// Returns true if `node` has space for `shard`, or needs no more for it.
+  bool fits(std::uint32_t shard, const std::string& node) const;
+  /// Sets the destination of `shard`, without checking for space.
+  void assign(std::uint32_t shard, const std::string& node);
+  /// Assigns `shard` to the least loaded node that has space. Returns false if there is none.
+  bool assign_anywhere(std::uint32_t shard);
+  /// Evens out the shard counts to within one, as far as space allows. Then relieves the nodes that
+  /// store far more bytes than the average.
+  void balance();
+
+ private:
+  struct Load {
+    std::uint64_t available_bytes = 0;
+    std::uint64_t incoming_bytes = 0;
+    std::uint64_t bytes = 0;
+    /// The sizes and numbers of the shards destined for the node, smallest first.
+    std::set<std::pair<std::uint64_t, std::uint32_t>> shards = {};
+
+    auto rank() const { return std::pair(shards.size(), bytes); }
+  };
+  using Entry = std::pair<const std::string, Load>;
+
+  void add_load(std::uint32_t shard);
+  void remove_load(std::uint32_t shard);
+  /// Returns the node with the fewest shards among those with space for `shard`, or null.
+  const Entry* emptiest_for(std::uint32_t shard) const;
+  void balance_counts();
+  void balance_bytes();
+  /// Exchanges a shard of `heavy` for the smallest shard of `light`, to shed `excess` bytes.
+  /// Returns false if no exchange is worth its cost.
+  bool exchange(const Entry& heavy, const Entry& light, std::uint64_t excess);
+
+  std::vector<Shard> shards_;
+  std::map<std::string, Load> loads_;
+};
+
+}  // namespace segue

@@ -1,0 +1,271 @@
+#include "common/rules/placement_rules.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/rules/member_rules.h"
+#include "common/rules/move_planner.h"
+#include "common/text/number_format.h"
+
+namespace segue {
+namespace {
+
+Status check_shard_exists(const CatalogState& state, std::uint32_t shard) {
+  if (shard < state.shard_count()) return {};
+  return Status(Code::kNotFound,
+                fmt::format("there is no shard {}; the cluster has {}, numbered from 0", shard,
+                            counted(state.shard_count(), "shard")));
+}
+
+Status check_accepts_shards(const MemberMap& members, const std::string& node) {
+  SEGUE_RETURN_IF_ERROR(check_is_member(members, node));
+  if (members.at(node).state() == v1::NodeMember::STATE_ACTIVE) return {};
+  return Status(Code::kPreconditionFailed,
+                fmt::format("node {0} is draining and accepts no shards; choose another node, or "
+                            "run `segue node drain {0} --cancel`",
+                            node));
+}
+
+/// Returns true if `wanted` keeps the leader, or promotes the copy that the running move has made.
+bool is_valid_succession(const v1::ShardPlacement& current, const v1::ShardPlacement& wanted) {
+  if (wanted.node() == current.node()) return wanted.epoch() >= current.epoch();
+  return wanted.node() == current.move().target() && wanted.copy() == current.move().copy() &&
+         wanted.copy() != 0 && wanted.epoch() == current.epoch() + 1;
+}
+
+std::vector<MovePlanner::Shard> shards_to_plan(const CatalogState& state,
+                                               const v1::ChangeClusterOp& operation) {
+  std::vector<MovePlanner::Shard> shards;
+  for (const v1::ShardPlacement& record : state.placements()) {
+    shards.push_back({record.node(), record.has_move() ? record.move().target() : record.node()});
+  }
+  // Both nodes may report a shard that has just moved.
+  for (const auto& [node, reports] : operation.reports()) {
+    for (const v1::ShardReport& report : reports.shards()) {
+      if (report.shard() >= shards.size()) continue;
+      shards[report.shard()].bytes = std::max(shards[report.shard()].bytes, report.bytes());
+    }
+  }
+  return shards;
+}
+
+/// Returns the free space of each node that can receive shards now.
+std::map<std::string, std::uint64_t> receiving_nodes(const MemberMap& members,
+                                                     const v1::ChangeClusterOp& operation) {
+  std::map<std::string, std::uint64_t> nodes;
+  // A new node cannot report yet. It checks its own space when a move starts.
+  for (const v1::NodeMember& node : operation.change().add()) nodes[node.id()] = UINT64_MAX;
+  for (const auto& [node, reports] : operation.reports()) nodes[node] = reports.available_bytes();
+  std::erase_if(nodes,
+                [&](const auto& node) { return !check_accepts_shards(members, node.first); });
+  return nodes;
+}
+
+/// Turns one ClusterChange into placement records.
+class PlacementChange {
+ public:
+  /// `members` already reflects the change. All arguments must outlive this object.
+  PlacementChange(const CatalogState& state, const MemberMap& members,
+                  const v1::ChangeClusterOp& operation)
+      : state_(state),
+        members_(members),
+        operation_(operation),
+        change_(operation.change()),
+        receivers_(receiving_nodes(members, operation)),
+        planner_(shards_to_plan(state, operation), receivers_) {}
+
+  Status plan() {
+    SEGUE_RETURN_IF_ERROR(cancel_moves());
+    for (const v1::PlannedMove& move : change_.move()) {
+      SEGUE_RETURN_IF_ERROR(move_shard(move.shard(), move.target()));
+    }
+    if (change_.rebalance() || !change_.drain().empty()) SEGUE_RETURN_IF_ERROR(drain());
+    return change_.rebalance() ? rebalance() : Status();
+  }
+
+  /// Adds the changed records and the plan to `decision`.
+  void write(CatalogDecision& decision) const {
+    for (const v1::ShardPlacement& current : state_.placements()) {
+      const std::uint32_t shard = current.shard();
+      const auto& [source, destination, bytes] = planner_.shards()[shard];
+      if (source == destination) {
+        if (current.has_move()) replace(current, decision).clear_move();
+        continue;
+      }
+      const bool is_new = destination != current.move().target();
+      if (!is_new && !change_.rebalance() && !requested_.contains(shard)) continue;
+      v1::PlannedMove& planned = *decision.plan.add_moves();
+      planned.set_shard(shard);
+      planned.set_source(source);
+      planned.set_target(destination);
+      planned.set_bytes(bytes);
+      planned.set_bytes_per_second(rate_for(current));
+      if (is_new || planned.bytes_per_second() != current.move().bytes_per_second()) {
+        queue_move(planned, replace(current, decision));
+      }
+    }
+  }
+
+ private:
+  static v1::ShardPlacement& replace(const v1::ShardPlacement& current, CatalogDecision& decision) {
+    v1::ShardPlacement& record = *decision.changes.emplace_back().mutable_shard_assigned();
+    record = current;
+    record.set_version(current.version() + 1);
+    return record;
+  }
+
+  static void queue_move(const v1::PlannedMove& planned, v1::ShardPlacement& record) {
+    // A newer record lifts the source's seal, so it must also end any running attempt.
+    record.clear_move();
+    record.clear_move_failure();
+    record.mutable_move()->set_target(planned.target());
+    record.mutable_move()->set_bytes_per_second(planned.bytes_per_second());
+  }
+
+  std::uint64_t rate_for(const v1::ShardPlacement& current) const {
+    if (change_.has_bytes_per_second()) return change_.bytes_per_second();
+    return current.has_move() ? current.move().bytes_per_second()
+                              : operation_.default_bytes_per_second();
+  }
+
+  static bool drains(const MemberMap& members, const std::string& node) {
+    const auto found = members.find(node);
+    return found != members.end() && found->second.state() == v1::NodeMember::STATE_DRAINING;
+  }
+
+  Status check_is_up(const std::string& node) const {
+    if (receivers_.contains(node) || operation_.reports().contains(node)) return {};
+    return Status(
+        Code::kShardUnavailable,
+        fmt::format("node {} is down, so shards cannot move to or from it; start it and try again",
+                    node));
+  }
+
+  Status cancel_moves() {
+    for (const std::uint32_t shard : change_.cancel_move()) {
+      SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
+      planner_.assign(shard, state_.placements()[shard].node());
+    }
+    for (const v1::ShardPlacement& record : state_.placements()) {
+      if (drains(state_.members(), record.node()) && !drains(members_, record.node())) {
+        planner_.assign(record.shard(), record.node());
+      }
+    }
+    return {};
+  }
+
+  Status move_shard(std::uint32_t shard, const std::string& target) {
+    SEGUE_RETURN_IF_ERROR(check_shard_exists(state_, shard));
+    SEGUE_RETURN_IF_ERROR(check_accepts_shards(members_, target));
+    const auto& [source, destination, bytes] = planner_.shards()[shard];
+    if (target != source && target != destination) {
+      SEGUE_RETURN_IF_ERROR(check_is_up(source));
+      SEGUE_RETURN_IF_ERROR(check_is_up(target));
+    }
+    if (!planner_.fits(shard, target)) {
+      return Status(
+          Code::kResourceError,
+          fmt::format("node {} has no space for shard {}: it needs {}, and {} is available; free "
+                      "disk space or choose another node",
+                      target, shard, human_bytes(bytes), human_bytes(planner_.room_on(target))));
+    }
+    planner_.assign(shard, target);
+    requested_.insert(shard);
+    return {};
+  }
+
+  Status drain() {
+    if (receivers_.empty()) {
+      return Status(Code::kShardUnavailable,
+                    "all nodes that could receive shards are down; start one");
+    }
+    // Placing the largest shards first spreads the bytes most evenly.
+    std::multimap<std::uint64_t, std::uint32_t, std::greater<>> leaving;
+    for (std::uint32_t shard = 0; shard < state_.shard_count(); ++shard) {
+      const auto& [source, destination, bytes] = planner_.shards()[shard];
+      if (std::ranges::count(change_.drain(), source) > 0) requested_.insert(shard);
+      if (!drains(members_, destination)) continue;
+      planner_.assign(shard, source);
+      if (!drains(members_, source)) continue;
+      const Status up = check_is_up(source);
+      if (!up && requested_.contains(shard)) return up;
+      if (up) leaving.emplace(bytes, shard);
+    }
+    for (const auto& [bytes, shard] : leaving) {
+      if (planner_.assign_anywhere(shard)) continue;
+      return Status(
+          Code::kResourceError,
+          fmt::format("no running node has space for shard {} ({}); free disk space or add a node",
+                      shard, human_bytes(bytes)));
+    }
+    return {};
+  }
+
+  Status rebalance() {
+    for (const auto& [id, member] : members_) {
+      if (member.state() == v1::NodeMember::STATE_ACTIVE) SEGUE_RETURN_IF_ERROR(check_is_up(id));
+    }
+    planner_.balance();
+    return {};
+  }
+
+  const CatalogState& state_;
+  const MemberMap& members_;
+  const v1::ChangeClusterOp& operation_;
+  const v1::ClusterChange& change_;
+  const std::map<std::string, std::uint64_t> receivers_;
+  MovePlanner planner_;
+  // The shards whose moves belong to this change even if they were queued earlier.
+  std::set<std::uint32_t> requested_;
+};
+
+}  // namespace
+
+Status decide_swap_placement(const CatalogState& state, const v1::ShardPlacement& wanted,
+                             CatalogDecision& decision) {
+  SEGUE_RETURN_IF_ERROR(check_shard_exists(state, wanted.shard()));
+  const v1::ShardPlacement& current = state.placements()[wanted.shard()];
+  if (wanted.SerializeAsString() == current.SerializeAsString()) return {};
+  if (wanted.version() != current.version() + 1) {
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format("the placement of shard {} has version {}, which version {} cannot replace",
+                    wanted.shard(), current.version(), wanted.version()));
+  }
+  if (!is_valid_succession(current, wanted)) {
+    return Status(
+        Code::kPreconditionFailed,
+        fmt::format("only the target of a running move can take over shard {}, in epoch {}",
+                    wanted.shard(), current.epoch() + 1));
+  }
+  if (wanted.has_move())
+    SEGUE_RETURN_IF_ERROR(check_accepts_shards(state.members(), wanted.move().target()));
+  *decision.changes.emplace_back().mutable_shard_assigned() = wanted;
+  return {};
+}
+
+Status decide_change_cluster(const CatalogState& state, const v1::ChangeClusterOp& operation,
+                             CatalogDecision& decision) {
+  const Result<MemberMap> members = members_after(state, operation.change());
+  if (!members) return members.status();
+  PlacementChange placement(state, *members, operation);
+  SEGUE_RETURN_IF_ERROR(placement.plan());
+  for (const auto& [id, member] : *members) {
+    const v1::NodeMember* current = state.find_member(id);
+    if (current != nullptr && current->SerializeAsString() == member.SerializeAsString()) continue;
+    *decision.changes.emplace_back().mutable_node_set() = member;
+  }
+  placement.write(decision);
+  if (operation.change().dry_run()) decision.changes.clear();
+  return {};
+}
+
+}  // namespace segue
