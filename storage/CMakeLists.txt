@@ -1,6 +1,6 @@
 # Subfolders, lowest layer first. scripts/check_layers.sh enforces the order.
 set(layers io api directory wal catalog segment store checkpoint gc recovery backup
-           engine check repair embedded)
+           copy engine check repair embedded)
 
 segue_library(segue_storage LIBRARIES segue_common SQLite::SQLite3 COLD directory catalog backup check repair)
 target_include_directories(segue_storage PUBLIC

@@ -18,6 +18,7 @@
 #include "storage/api/log_record.h"
 #include "storage/api/message_store.h"
 #include "storage/api/scrub_options.h"
+#include "storage/api/shard_copies.h"
 
 namespace segue {
 class Logger;
@@ -51,6 +52,7 @@ struct RecoveredShard {
 /// instead.
 class DiskDataCenter : public DiskLog, public MessageStore, public DiskMaintenance {
  public:
+  virtual ShardCopies& copies() = 0;
   /// Waits for all pending work and closes the files. Must be the last call.
   virtual void stop() = 0;
 };
@@ -110,6 +112,8 @@ struct DiskOptions {
   /// Generates the checksum salts of WAL files. Null selects the system generator. Must outlive the
   /// DiskDataCenter.
   Random* random = nullptr;
+  /// Runs the WAL without a thread. See WalOptions::may_write.
+  std::function<bool()> wal_may_write = {};
 };
 
 class FileSystem;

@@ -86,7 +86,7 @@ class DiskMaintenance {
   /// checkpoint() or release_log(). Returns an empty list if that file is still being written.
   virtual std::vector<ShardId> pinning_log() const = 0;
 
-  /// Returns and clears the set of shards whose garbage collection is waiting for a checkpoint.
+  /// Returns and clears the set of shards whose garbage collection or export needs a checkpoint.
   virtual std::vector<ShardId> take_wanted_checkpoints() = 0;
 
   // ---- garbage collection

@@ -32,6 +32,10 @@ struct WalOptions {
   /// Called on any thread after an old WAL file that was kept for reuse is deleted because of bad
   /// sectors. The status names the file and offset.
   std::function<void(const Status&)> spare_dropped;
+  /// If set, the writer has no thread, which makes it deterministic. flush() and poll() write the
+  /// waiting records whenever this returns true. They cannot wait for space, so a log that
+  /// overflows its reserve on a full disk calls `fatal`.
+  std::function<bool()> may_write = {};
   const Clock* clock = nullptr;  // defaults to the system clock; must outlive the writer
   /// Generates each file's checksum salt. Used by one thread at a time. Defaults to the system's
   /// generator.

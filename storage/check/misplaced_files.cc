@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "storage/checkpoint/checkpoint_file.h"
+#include "storage/checkpoint/copy_file.h"
 #include "storage/directory/data_directory.h"
 #include "storage/directory/node_directories.h"
 #include "storage/segment/segment_format.h"
@@ -115,6 +116,7 @@ class PlacementCheck {
     if (checkpoint != nullptr && checkpoint->shard != shard) {
       return report_checkpoint(directory, *checkpoint);
     }
+    if (has_tombstone(files_, directory)) return;
     if (!shard || (identity_.is_ok() && shard->value >= identity_->shard_count)) {
       if (list(queues).empty()) return;
       return expect_path(directory, shards_ + "/<shard number>", "the queues of an unknown shard");

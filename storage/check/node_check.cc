@@ -19,6 +19,8 @@
 #include "storage/check/segment_salvage.h"
 #include "storage/check/wal_check.h"
 #include "storage/checkpoint/checkpoint_file.h"
+#include "storage/checkpoint/copy_file.h"
+#include "storage/copy/snapshot_reader.h"
 #include "storage/directory/interrupted_repair.h"
 #include "storage/directory/node_directories.h"
 #include "storage/gc/gc_reserve.h"
@@ -67,10 +69,11 @@ Status NodeCheck::report_bad_blocks(const BadBlocks& bad) {
 }
 
 void NodeCheck::check_names() {
-  const std::set<std::string> known{"identity",       "node.lock",         "wal",
-                                    "shards",         "catalog.db",        "catalog.db-wal",
-                                    "catalog.db-shm", "log_ends",          "lost+found",
-                                    "quarantine",     kBackupManifestName, kGcReserveName};
+  const std::set<std::string> known{"identity",         "node.lock",         "wal",
+                                    "shards",           "catalog.db",        "catalog.db-wal",
+                                    "catalog.db-shm",   "log_ends",          "lost+found",
+                                    "quarantine",       kBackupManifestName, kGcReserveName,
+                                    kRestoredMarkerName};
   const std::set<std::string> unfinished{"identity.new", "log_ends.new", "catalog.db-journal",
                                          "wal.repaired"};
   const auto names = files_.list(directory_);
@@ -86,9 +89,10 @@ void NodeCheck::check_names() {
       report_.problem(path_of(name),
                       "was left by an interrupted repair; the node will not start until you run "
                       "`segue check --repair` again");
-    } else if (name == kBackupLinksName) {
-      report_.note(path_of(name),
-                   "holds hard links from an interrupted backup; the next startup removes them");
+    } else if (name == kBackupLinksName || name == kExportLinksName) {
+      report_.note(
+          path_of(name),
+          "holds hard links from an interrupted backup or move; the next startup removes them");
     } else if (unfinished.contains(name)) {
       report_.note(path_of(name), "is a harmless temporary file from an interrupted write");
     } else {
@@ -198,11 +202,15 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
     if (name == "checkpoint.new") {
       report_.note(fmt::format("{}/{}", directory, name),
                    "is an unfinished checkpoint; the next startup removes it");
-    } else if (name != "checkpoint" && name != "queues") {
+    } else if (name == "copy.new") {
+      report_.note(fmt::format("{}/{}", directory, name),
+                   "is a harmless temporary file from an interrupted write");
+    } else if (name != "copy" && name != "checkpoint" && name != "queues") {
       report_.problem(fmt::format("{}/{}", directory, name), "is not a Segue file and is ignored");
     }
   }
-  const std::string path = directory + "/checkpoint";
+  const std::string path =
+      directory + (read_copy_file(files_, directory) ? "/checkpoint" : "/copy");
   auto checkpoint = read_checkpoint(files_, directory);
   if (!checkpoint.is_ok()) {
     report_.file();
@@ -224,7 +232,7 @@ void NodeCheck::check_shard(ShardId shard, const std::string& directory) {
   for (const CheckpointQueue& queue : read.queues) {
     check_queue(context_, report_, directory + "/queues", queue, missing_, unlisted_, damaged_);
   }
-  check_queue_names(directory + "/queues", read);
+  if (!has_tombstone(files_, directory)) check_queue_names(directory + "/queues", read);
 }
 
 void NodeCheck::check_queue_names(const std::string& queues, const Checkpoint& checkpoint) {

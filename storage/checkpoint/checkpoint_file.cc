@@ -7,6 +7,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/checksum.h"
+#include "storage/checkpoint/copy_file.h"
 #include "storage/segment/segment_format.h"
 
 namespace segue::storage {
@@ -183,30 +184,9 @@ Result<Checkpoint> Checkpoint::decode(std::string_view file) {
 Status write_checkpoint(FileSystem& files, const std::string& directory,
                         const Checkpoint& checkpoint,
                         const std::function<void(const Status&)>& fatal) {
-  const std::string path = directory + "/checkpoint";
-  const std::string next = directory + "/checkpoint.new";
-  // Opening does not truncate, so remove any checkpoint.new left by an earlier attempt.
-  SEGUE_RETURN_IF_ERROR(files.remove(next));
-  auto file = files.open(next, OpenMode::kReadWrite);
-  if (!file.is_ok()) return file.status();
   const std::string head = checkpoint.encode_head();
   const std::string_view parts[] = {head, checkpoint.state};
-  if (Status written = (*file)->write(0, parts); !written.is_ok()) {
-    file->reset();
-    // Delete the partial file to free its space. If that fails too, the next checkpoint deletes it.
-    (void)files.remove(next);
-    return written;
-  }
-  if (Status synced = (*file)->sync(); !synced.is_ok()) {
-    fatal(synced);
-    return synced;
-  }
-  SEGUE_RETURN_IF_ERROR(files.rename(next, path));
-  if (Status synced = files.sync_directory(directory); !synced.is_ok()) {
-    fatal(synced);
-    return synced;
-  }
-  return {};
+  return replace_file(files, directory + "/checkpoint", parts, fatal);
 }
 
 Status wrong_shard_error(const std::string& path, ShardId shard) {
@@ -217,9 +197,7 @@ Status wrong_shard_error(const std::string& path, ShardId shard) {
                   path, shard.value, shard.value));
 }
 
-Result<std::optional<Checkpoint>> read_checkpoint(FileSystem& files, const std::string& directory) {
-  const std::string path = directory + "/checkpoint";
-  if (!files.exists(path)) return std::optional<Checkpoint>();
+Result<Checkpoint> read_checkpoint_file(FileSystem& files, const std::string& path) {
   auto file = files.open(path, OpenMode::kRead);
   if (!file.is_ok()) return file.status();
   auto size = (*file)->size();
@@ -232,7 +210,25 @@ Result<std::optional<Checkpoint>> read_checkpoint(FileSystem& files, const std::
   if (!checkpoint.is_ok()) {
     return Status(checkpoint.status().code(), path + ": " + checkpoint.status().message());
   }
-  return std::optional<Checkpoint>(std::move(*checkpoint));
+  return checkpoint;
+}
+
+Result<std::optional<Checkpoint>> read_checkpoint(FileSystem& files, const std::string& directory) {
+  const auto copy_file = read_copy_file(files, directory);
+  if (!copy_file.is_ok()) return copy_file.status();
+  const CopyFile file = copy_file->value_or(CopyFile());
+  if (file.copy.dropped) return std::optional(Checkpoint{file.shard, file.log_start, {}, {}});
+  const std::string path = directory + "/checkpoint";
+  std::optional<Checkpoint> checkpoint;
+  if (files.exists(path)) {
+    auto read = read_checkpoint_file(files, path);
+    if (!read.is_ok()) return read.status();
+    checkpoint = std::move(*read);
+  }
+  if ((checkpoint ? checkpoint->applied : LogIndex{0}) >= file.log_start) return checkpoint;
+  return Status(Code::kCorruption, path +
+                                       ": is missing, or predates the shard's move to this node. "
+                                       "Restore it from a backup, or run segue check --repair");
 }
 
 }  // namespace segue::storage

@@ -63,8 +63,11 @@ Status write_checkpoint(FileSystem& files, const std::string& directory,
 /// but is in another shard's directory.
 Status wrong_shard_error(const std::string& path, ShardId shard);
 
+/// Reads and decodes the checkpoint file at `path`.
+Result<Checkpoint> read_checkpoint_file(FileSystem& files, const std::string& path);
+
 /// Returns the checkpoint in `directory`, or nullopt if there is none. A CORRUPTION error names the
-/// file and offset.
+/// file and offset. A tombstone reads as an empty checkpoint that covers the dropped copy's log.
 Result<std::optional<Checkpoint>> read_checkpoint(FileSystem& files, const std::string& directory);
 
 }  // namespace segue::storage

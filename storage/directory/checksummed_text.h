@@ -1,12 +1,13 @@
 #pragma once
 
+#include <charconv>
 #include <optional>
 #include <string>
 #include <string_view>
 
 namespace segue::storage {
 
-// Helpers for small text files that end with a checksum: identity, log_ends and backup manifests.
+// Helpers for small text files that end with a checksum, such as identity and log_ends.
 
 /// Appends the line `checksum: <16 hex digits>` to `lines`, which must end with a newline.
 std::string with_checksum(std::string lines);
@@ -17,5 +18,15 @@ std::optional<std::string_view> checked_lines(std::string_view text);
 
 /// Consumes a leading line "<label><value>" and returns the value, or nothing if it is absent.
 std::optional<std::string_view> take_line(std::string_view& lines, std::string_view label);
+
+/// Like take_line(), but also returns nothing if the value is not a decimal `Number`.
+template <typename Number>
+std::optional<Number> take_number_line(std::string_view& lines, std::string_view label) {
+  const std::string_view text = take_line(lines, label).value_or("");
+  Number value = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return value;
+}
 
 }  // namespace segue::storage

@@ -3,7 +3,6 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <string_view>
 #include <thread>
@@ -34,15 +33,6 @@ std::string format_identity(const Identity& identity) {
       identity.cluster, identity.node_id, identity.shard_count, identity.catalog_history));
 }
 
-template <typename Number = std::uint32_t>
-std::optional<Number> number(std::optional<std::string_view> text) {
-  Number value = 0;
-  if (!text || text->empty()) return std::nullopt;
-  const auto [end, error] = std::from_chars(text->data(), text->data() + text->size(), value);
-  if (error != std::errc() || end != text->data() + text->size()) return std::nullopt;
-  return value;
-}
-
 Result<Identity> parse_identity(const std::string& path, std::string_view text) {
   const Status corrupt(Code::kCorruption,
                        path +
@@ -51,7 +41,8 @@ Result<Identity> parse_identity(const std::string& path, std::string_view text) 
   const auto lines = checked_lines(text);
   if (!lines) return corrupt;
   std::string_view rest = *lines;
-  const std::optional<std::uint32_t> version = number(take_line(rest, "segue-identity "));
+  const std::optional<std::uint32_t> version =
+      take_number_line<std::uint32_t>(rest, "segue-identity ");
   if (!version) return corrupt;
   if (*version > kIdentityVersion) {
     return refuse(
@@ -61,9 +52,9 @@ Result<Identity> parse_identity(const std::string& path, std::string_view text) 
   }
   const auto cluster = take_line(rest, "cluster: ");
   const auto node = take_line(rest, "node: ");
-  const auto shards = number(take_line(rest, "shards: "));
+  const auto shards = take_number_line<std::uint32_t>(rest, "shards: ");
   const auto history = *version == 1 ? std::optional<std::uint64_t>(0)
-                                     : number<std::uint64_t>(take_line(rest, "catalog: "));
+                                     : take_number_line<std::uint64_t>(rest, "catalog: ");
   if (!cluster || !node || !shards || !history || !rest.empty()) return corrupt;
   return Identity{std::string(*cluster), std::string(*node), *shards, *history};
 }

@@ -10,6 +10,11 @@
 
 namespace segue::storage {
 
+/// An empty file that a restore leaves in the data directory. Shards may have moved since the
+/// backup, so the node serves none until the catalog leader confirms the placement. The node then
+/// deletes the file.
+inline constexpr const char* kRestoredMarkerName = "restored";
+
 /// The owner of a data directory, as stored in its `identity` file.
 struct Identity {
   std::string cluster;

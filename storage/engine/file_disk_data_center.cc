@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/check.h"
 #include "storage/io/failed_sync.h"
 
 namespace segue::storage {
@@ -67,6 +68,9 @@ FileDiskDataCenter::FileDiskDataCenter(FileSystem& files, DiskOptions options,
                options_.kept_read_bytes},
       executor_(std::move(executor)),
       segments_(context_, *executor_, options_.queue_name),
+      copy_table_(options_.shard_count),
+      copies_(CopyContext{context_, files_, *executor_, segments_, copy_table_, wal_,
+                          [this](QueueId queue) { drop_queue(queue); }}),
       log_ends_(tolerant_files_, directory_->path()) {
   backup_ = std::make_unique<OnlineBackup>(OnlineBackup::Parts{
       files_, tolerant_files_, *executor_, context_.log,
@@ -152,7 +156,12 @@ void FileDiskDataCenter::end_log_ends(const LogEndsWritten& written) {
 // ---- the log
 
 Status FileDiskDataCenter::append(LogRecord record) {
-  return wal_->append(std::move(record));
+  const ShardId shard = record.shard;
+  SEGUE_CHECK(!copy_table_.file(shard).copy.dropped);
+  const LogIndex index = record.index = copy_table_.stored_index(shard, record.index);
+  SEGUE_RETURN_IF_ERROR(wal_->append(std::move(record)));
+  copy_table_.note_end(shard, index);
+  return {};
 }
 
 void FileDiskDataCenter::flush() {
@@ -163,6 +172,8 @@ std::vector<Committed> FileDiskDataCenter::poll() {
   executor_->poll();
   if (wal_ == nullptr) return {};  // the WAL writer is created only after log replay
   auto committed = wal_->poll();
+  copy_table_.translate(committed);
+  if (ExportTask* const task = copies_.running_export()) task->limit_held_wal();
   if (collector_) collector_->poll(now());
   // If compaction ran out of disk space, free some by deleting an old WAL file that is kept only
   // for reuse.
@@ -264,6 +275,11 @@ StoredQueue FileDiskDataCenter::stored(QueueId queue) const {
 void FileDiskDataCenter::checkpoint(ShardId shard, LogIndex applied, std::string state,
                                     std::function<void(Status)> done) {
   CheckpointCall call{applied, std::move(state), std::move(done)};
+  if (copy_table_.file(shard).copy.dropped) {
+    return executor_->post_done([report = std::move(call.done)] {
+      report(Status(Code::kNotFound, "the shard was dropped"));
+    });
+  }
   if (checkpoints_held_) {
     held_checkpoints_.emplace_back(shard, std::move(call));
     return;
@@ -278,11 +294,14 @@ void FileDiskDataCenter::checkpoint(ShardId shard, LogIndex applied, std::string
 
 void FileDiskDataCenter::begin_checkpoint(ShardId shard, CheckpointCall call) {
   checkpoints_[shard];
+  const LogIndex applied = call.applied;
+  call.applied = copy_table_.stored_index(shard, applied);
   auto job = std::make_shared<CheckpointJob>(
       context_, segments_.worker(), segments_.snapshot(shard), call.applied, std::move(call.state));
   auto shared_call = std::make_shared<CheckpointCall>(std::move(call));
   executor_->post({[job] { return job->step(); },
                    [this, shard, job, shared_call] { end_checkpoint(shard, *job, *shared_call); }});
+  if (ExportTask* const task = copies_.running_export()) task->on_checkpoint(job, applied);
 }
 
 void FileDiskDataCenter::end_checkpoint(ShardId shard, const CheckpointJob& job,
@@ -305,7 +324,7 @@ void FileDiskDataCenter::end_checkpoint(ShardId shard, const CheckpointJob& job,
 }
 
 void FileDiskDataCenter::release_log(ShardId shard, LogIndex applied) {
-  if (wal_ != nullptr) wal_->release(shard, applied);
+  if (wal_ != nullptr) wal_->release(shard, copy_table_.stored_index(shard, applied));
 }
 
 std::vector<ShardId> FileDiskDataCenter::pinning_log() const {
@@ -313,7 +332,9 @@ std::vector<ShardId> FileDiskDataCenter::pinning_log() const {
 }
 
 std::vector<ShardId> FileDiskDataCenter::take_wanted_checkpoints() {
-  return collector_ ? collector_->take_wanted_checkpoints() : std::vector<ShardId>();
+  auto shards = collector_ ? collector_->take_wanted_checkpoints() : std::vector<ShardId>();
+  if (ExportTask* const task = copies_.running_export()) task->take_wanted_checkpoint(shards);
+  return shards;
 }
 
 namespace {
@@ -374,6 +395,7 @@ Status FileDiskDataCenter::begin_backup(BackupOptions options) {
 void FileDiskDataCenter::hold_for_backup(bool holds) {
   checkpoints_held_ = holds;
   wal_->hold(holds);
+  copies_.changes().hold(holds);
   if (holds) return;
   for (auto& [shard, call] : std::exchange(held_checkpoints_, {})) {
     checkpoint(shard, call.applied, std::move(call.state), std::move(call.done));

@@ -10,6 +10,7 @@
 #include "storage/api/disk_data_center.h"
 #include "storage/backup/online_backup.h"
 #include "storage/checkpoint/checkpoint_job.h"
+#include "storage/copy/file_shard_copies.h"
 #include "storage/directory/data_directory.h"
 #include "storage/engine/segment_scrubber.h"
 #include "storage/gc/compactor.h"
@@ -71,6 +72,7 @@ class FileDiskDataCenter final : public DiskDataCenter {
     return directory_->set_catalog_history(files_, history);
   }
   DiskStats stats() const override;
+  ShardCopies& copies() override { return copies_; }
   void stop() override;
 
   const SegmentStore& segment_store() const { return segments_; }
@@ -137,6 +139,8 @@ class FileDiskDataCenter final : public DiskDataCenter {
   std::optional<Compactor> collector_;
   std::optional<SegmentScrubber> scrubber_;
   std::unique_ptr<WalWriter> wal_;
+  CopyTable copy_table_;
+  FileShardCopies copies_;
   WalHighWaterMarks log_ends_;
   std::uint64_t last_marked_file_ = 0;
   // The number of the WAL file that the next startup expects to find, as saved in `log_ends`. 0 if

@@ -38,12 +38,15 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   readings.verifying = now() - verifying;
   for (const WalFileUse& file : log->files) readings.bytes += file.used_bytes;
   SEGUE_RETURN_IF_ERROR(log_ends_.check(options_.shard_count, *shards, *log));
-  SEGUE_RETURN_IF_ERROR(shards_ready(*this, *shards));
+  auto live = copy_table_.load(files_, directory_->path(), *shards);
+  if (!live.is_ok()) return live.status();
+  SEGUE_RETURN_IF_ERROR(shards_ready(*this, *live));
   verified.catalog_history = directory_->catalog_history();
   if (options_.log_verified) SEGUE_RETURN_IF_ERROR(options_.log_verified(verified));
 
   // All checks passed. Files are modified from here on.
   SEGUE_RETURN_IF_ERROR(remove_tree(files_, directory_->path_of(kBackupLinksName)));
+  SEGUE_RETURN_IF_ERROR(remove_tree(files_, directory_->path_of(kExportLinksName)));
   SEGUE_RETURN_IF_ERROR(segment_recovery.apply());
   const TimePoint replaying = now();
   SEGUE_RETURN_IF_ERROR(replay_log(*shards, *log, replay));
@@ -72,12 +75,16 @@ Result<OpenedDisk> FileDiskDataCenter::recover(std::unique_ptr<FileDiskDataCente
   for (const Committed& end : log->ends) ends[end.shard] = std::max(ends[end.shard], end.up_to);
   OpenedDisk opened;
   opened.log = readings;
-  for (const auto& [shard, index] : ends) opened.log_ends.push_back({shard, index});
+  for (const auto& [shard, index] : ends) {
+    copy_table_.note_end(shard, index);
+    opened.log_ends.push_back({shard, index});
+  }
+  copy_table_.translate(opened.log_ends);
   for (const RecoveredShard& shard : *shards) wal_->release(shard.shard, shard.applied);
   last_marked_file_ = wal_->current_file();
   if (log_ends_.note({last_marked_file_, wal_->durable_ends()})) write_log_ends();
   opened.disk = std::move(self);
-  opened.shards = std::move(*shards);
+  opened.shards = std::move(*live);
   return opened;
 }
 
@@ -100,6 +107,7 @@ WalOptions FileDiskDataCenter::wal_options() const {
                                             {"effect", "none: the file held no live data"},
                                             {"advice", "the disk has bad sectors: replace it"}});
   };
+  wal.may_write = options_.wal_may_write;
   wal.clock = options_.clock;
   wal.random = options_.random;
   return wal;
@@ -144,8 +152,9 @@ Status FileDiskDataCenter::replay_log(const std::vector<RecoveredShard>& shards,
                                       const RecoveredWal& verified, const Replay& replay) {
   WalRecoveryOptions options = log_options(shards);
   options.reading = WalReading::kAgain;
-  const auto log = recover_wal(files_, options, [&](const ReplayedRecord& record) -> Status {
+  const auto log = recover_wal(files_, options, [&](ReplayedRecord record) -> Status {
     if (options_.log_verified && record.shard.value >= options_.shard_count) return {};
+    record.index = copy_table_.log_index(record.shard, record.index);
     return replay(record);
   });
   if (!log.is_ok()) return log.status();

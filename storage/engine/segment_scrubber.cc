@@ -158,7 +158,10 @@ SegmentScrubber::SegmentScrubber(SegmentContext& context, BackgroundExecutor& ex
 SegmentScrubber::~SegmentScrubber() = default;
 
 void SegmentScrubber::poll(TimePoint now) {
-  if (stopped_ || running_ || !policy_.may_read(now)) return;
+  if (stopped_ || running_) return;
+  // A later copy of the shard may reuse the file names of a queue that is gone.
+  if (scan_ != nullptr && store_.table(scan_->segment().queue->id) == nullptr) scan_.reset();
+  if (!policy_.may_read(now)) return;
   if (scan_ == nullptr && !select_segment(now)) return;
   begin_slice();
 }

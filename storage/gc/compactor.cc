@@ -86,6 +86,8 @@ void Compactor::poll(TimePoint now) {
   now_ = now;
   measure(now);
   for (const QueueId queue : store_.take_touched()) enqueue(queue);
+  // Abandon the work on dropped queues, whose file names a later copy of the shard may reuse.
+  if (copy_ != nullptr && !slice_running_ && copy_->copier.plan().queue->dropped) copy_.reset();
   if (!removals_.empty() && now >= next_removal_) {
     for (auto& removal : std::exchange(removals_, {})) remove_sources(std::move(removal));
   }
@@ -425,6 +427,7 @@ void Compactor::release_reserve() {
 // segments' index files. The order matters, because an ack that arrived during the compaction may
 // be stored only in an old index file.
 void Compactor::remove_sources(std::shared_ptr<Removal> removal) {
+  if (removal->queue->dropped) return;
   ++removing_;
   executor_.post({[this, removal] {
                     SegmentFiles& files = store_.worker().files;

@@ -173,7 +173,7 @@ void InlineExecutor::abandon() {
 void InlineExecutor::stop() {
   do {
     poll();
-  } while (!done_.empty() || !bulk_.empty() || !urgent_.empty() || !idle_jobs_.empty());
+  } while (has_callbacks() || has_jobs());
 }
 
 }  // namespace segue::storage

@@ -106,6 +106,8 @@ class InlineExecutor final : public BackgroundExecutor {
   void abandon() override;
   /// Runs one step of the next job. Returns false if there is no job.
   bool step();
+  bool has_jobs() const { return !bulk_.empty() || !urgent_.empty() || !idle_jobs_.empty(); }
+  bool has_callbacks() const { return !done_.empty(); }
 
  private:
   std::function<int()> steps_;

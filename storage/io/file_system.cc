@@ -1,5 +1,7 @@
 #include "storage/io/file_system.h"
 
+#include <fmt/core.h>
+
 namespace segue::storage {
 
 std::string parent_of(const std::string& path) {
@@ -20,6 +22,48 @@ Result<std::string> read_bytes(File& file, std::uint64_t offset, std::size_t siz
   if (!read.is_ok()) return read.status();
   bytes.resize(*read);
   return bytes;
+}
+
+Status remove_tree(FileSystem& files, const std::string& path) {
+  if (!files.exists(path)) return {};
+  const auto names = files.list(path);
+  if (!names.is_ok()) return files.remove(path);
+  for (const std::string& name : *names) {
+    SEGUE_RETURN_IF_ERROR(remove_tree(files, fmt::format("{}/{}", path, name)));
+  }
+  return files.remove_directory(path);
+}
+
+Result<std::uint64_t> size_of(FileSystem& files, const std::string& path) {
+  auto file = files.open(path, OpenMode::kRead);
+  if (!file.is_ok()) return file.status();
+  return (*file)->size();
+}
+
+Status replace_file(FileSystem& files, const std::string& path,
+                    std::span<const std::string_view> parts,
+                    const std::function<void(const Status&)>& fatal) {
+  const std::string next = path + ".new";
+  // Opening does not truncate, so remove any file left by an earlier attempt.
+  SEGUE_RETURN_IF_ERROR(files.remove(next));
+  auto file = files.open(next, OpenMode::kReadWrite);
+  if (!file.is_ok()) return file.status();
+  if (Status written = (*file)->write(0, parts); !written.is_ok()) {
+    file->reset();
+    // Delete the partial file to free its space. If that fails too, the next attempt deletes it.
+    (void)files.remove(next);
+    return written;
+  }
+  if (Status synced = (*file)->sync(); !synced.is_ok()) {
+    fatal(synced);
+    return synced;
+  }
+  SEGUE_RETURN_IF_ERROR(files.rename(next, path));
+  if (Status synced = files.sync_directory(parent_of(path)); !synced.is_ok()) {
+    fatal(synced);
+    return synced;
+  }
+  return {};
 }
 
 }  // namespace segue::storage

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -90,5 +91,14 @@ std::string parent_of(const std::string& path);
 Result<std::vector<std::string>> list_if_exists(FileSystem& files, const std::string& path);
 /// Returns `size` bytes at `offset`, or fewer at the end of the file.
 Result<std::string> read_bytes(File& file, std::uint64_t offset, std::size_t size);
+/// Returns the size of a file in bytes.
+Result<std::uint64_t> size_of(FileSystem& files, const std::string& path);
+/// Removes a file or directory recursively. Succeeds if `path` does not exist.
+Status remove_tree(FileSystem& files, const std::string& path);
+/// Replaces a file atomically and durably with the concatenated `parts`. A failed sync is also
+/// reported to `fatal`. After any other error, the old file remains.
+Status replace_file(FileSystem& files, const std::string& path,
+                    std::span<const std::string_view> parts,
+                    const std::function<void(const Status&)>& fatal);
 
 }  // namespace segue::storage

@@ -42,15 +42,18 @@ class SegmentRecovery {
   /// under the same name. Call only after a successful WAL replay.
   void finish();
 
+  using Queue = std::shared_ptr<QueueFiles>;
+  /// Adds one segment to `table`, and plans its changes for apply(). `newest` marks the last
+  /// segment of the queue. Neither this call nor those changes use the store.
+  Status recover_segment(const Queue& queue, const CheckpointSegment& listed, bool newest,
+                         SegmentTable& table);
+
  private:
   Status recover_shard(ShardId shard, const std::string& directory,
                        std::vector<RecoveredShard>& shards);
   Status recover_queue(const std::string& parent, const CheckpointQueue& listed,
                        RecoveredShard& recovered);
-  using Queue = std::shared_ptr<QueueFiles>;
   void finish_copies(const Queue& queue, const SegmentChoice& choice);
-  Status recover_segment(const Queue& queue, const CheckpointSegment& listed, bool newest,
-                         SegmentTable& table);
   Status recover_index(const Queue& queue, const CheckpointSegment& listed, Segment& segment);
   void report_short_data(QueueFiles& queue, const CheckpointSegment& listed, std::uint64_t bytes);
   Status rebuild(const Queue& queue, const CheckpointSegment& listed, File* index,

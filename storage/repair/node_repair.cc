@@ -9,6 +9,7 @@
 #include "common/text/number_format.h"
 #include "storage/catalog/catalog_db.h"
 #include "storage/catalog/catalog_image.h"
+#include "storage/checkpoint/copy_file.h"
 #include "storage/directory/interrupted_repair.h"
 #include "storage/segment/segment_format.h"
 #include "storage/wal/wal_format.h"
@@ -153,9 +154,12 @@ Status NodeRepair::read_checkpoints() {
   for (std::uint32_t number = 0; number < identity_.shard_count; ++number) {
     const ShardId shard{static_cast<std::uint16_t>(number)};
     const std::string directory = context_.path_of("shards/" + std::to_string(number));
+    const auto copy = read_copy_file(context_.files(), directory);
+    if (!copy.is_ok()) return copy.status();
+    const LogIndex start = log_starts_[shard] = copy->value_or(CopyFile()).log_start;
     auto read = read_checkpoint(context_.files(), directory);
     if (!read.is_ok() && read.status().code() != Code::kCorruption) return read.status();
-    applied_[shard] = read.is_ok() && read->has_value() ? (*read)->applied : LogIndex{0};
+    applied_[shard] = read.is_ok() && read->has_value() ? (*read)->applied : start;
     checkpoints_.emplace(shard, std::move(read));
   }
   return {};
@@ -184,6 +188,7 @@ NodeRepair::LogCoverage NodeRepair::log_coverage(ShardId shard,
     coverage.applied = LogIndex{checkpoint != nullptr && first <= base + 1 ? base : first - 1};
     end = std::max(end, in_log->second.highest());
   }
+  coverage.applied = std::max(coverage.applied, log_starts_.at(shard));
   const std::uint64_t begin = checkpoint == nullptr ? coverage.applied.value : base;
   if (end <= begin) return coverage;
   coverage.missing.add({begin + 1, end});
@@ -216,6 +221,10 @@ Status NodeRepair::repair_shard(ShardId shard) {
   const std::string directory = context_.path_of("shards/" + std::to_string(shard.value));
   auto& read = checkpoints_.at(shard);
   const Checkpoint* const checkpoint = read.is_ok() && read->has_value() ? &**read : nullptr;
+  if (has_tombstone(context_.files(), directory)) {
+    shards_.push_back({shard, applied_.at(shard), {}, {}, {}});
+    return {};
+  }
   LogCoverage coverage = log_coverage(shard, checkpoint);
   std::uint64_t unlogged = 0;
   ShardRepair repair(context_, shard, directory, survey_.content, queues_ ? &*queues_ : nullptr);

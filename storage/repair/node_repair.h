@@ -76,6 +76,7 @@ class NodeRepair {
   std::vector<RecoveredShard> shards_;  // shards that have a checkpoint after the repair
   std::map<ShardId, LogIndex> applied_;
   RecoveredWal log_;
+  std::map<ShardId, LogIndex> log_starts_;  // see CopyFile::log_start
 };
 
 }  // namespace segue::storage

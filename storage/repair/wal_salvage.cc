@@ -227,10 +227,7 @@ Status WalSalvage::each_record(const std::function<Status(const ReplayedRecord&)
                                     "Segue that wrote it",
                                     file.path, header.type));
         }
-        const SharedBytes payload = SharedBytes::from(std::string(record.payload));
-        SEGUE_RETURN_IF_ERROR(take({ShardId(header.shard), Epoch(header.epoch),
-                                    LogIndex(header.index), payload.slice(0, header.command_bytes),
-                                    payload.slice(header.command_bytes, header.body_bytes)}));
+        SEGUE_RETURN_IF_ERROR(take(record.copy()));
       }
     }
   }

@@ -19,6 +19,7 @@ struct SegmentSnapshot {
   std::uint64_t body_bytes = 0;
   std::uint32_t messages = 0;
   std::uint32_t valid = 0;
+  bool timed = false;  // true if the index entries carry arrival times
   bool sealed = false;
   bool seal = false;     // true if this checkpoint must seal the segment (write its footer)
   bool changed = false;  // true if the segment changed since the last checkpoint and needs a sync

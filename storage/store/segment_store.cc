@@ -100,6 +100,11 @@ const SegmentTable* SegmentStore::table(QueueId id) const {
   return found == queues_.end() ? nullptr : &found->second->table;
 }
 
+std::set<QueueId> SegmentStore::queues_of(ShardId shard) const {
+  const auto found = by_shard_.find(shard);
+  return found == by_shard_.end() ? std::set<QueueId>() : found->second;
+}
+
 // ---- store
 
 void SegmentStore::store(ShardId shard, QueueId id, std::vector<MessageRun> runs,
@@ -443,6 +448,7 @@ SegmentSnapshot SegmentStore::snapshot(Segment& segment) {
   copy.messages = segment.messages();
   copy.valid = segment.validity.valid();
   copy.body_bytes = segment.body_bytes;
+  copy.timed = segment.timed;
   copy.seal = segment.state == SegmentState::kFull;
   copy.sealed = segment.state != SegmentState::kActive;
   copy.data_bytes = segment.data_bytes + (copy.seal ? SegmentFooter::kSize : 0);
@@ -456,8 +462,7 @@ SegmentSnapshot SegmentStore::snapshot(Segment& segment) {
 ShardSnapshot SegmentStore::snapshot(ShardId shard) {
   ShardSnapshot copy;
   copy.shard = shard;
-  const std::set<QueueId> ids = by_shard_[shard];  // copied, because the loop may erase queues
-  for (const QueueId id : ids) {
+  for (const QueueId id : queues_of(shard)) {
     Queue& queue = *queues_.at(id);
     remove_segments(queue, queue.table.drop_empty());
     if (queue.table.empty()) {

@@ -69,6 +69,8 @@ class SegmentStore {
   StoredQueue stored(QueueId queue) const;
   /// Returns the queue's table, or null if nothing is stored. Valid until the next non-const call.
   const SegmentTable* table(QueueId queue) const;
+  /// Returns the shard's queues that have a table.
+  std::set<QueueId> queues_of(ShardId shard) const;
 
   /// Captures the state of the shard's segments for a checkpoint, and marks their changes as saved.
   /// Call checkpointed() or put_back() before taking another snapshot of the shard.

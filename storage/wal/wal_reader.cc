@@ -17,6 +17,12 @@ constexpr std::uint64_t kLargestWindow = 4 * kWalGroupBytes;
 
 }  // namespace
 
+ReplayedRecord WalGroupView::Record::copy() const {
+  return {ShardId(header.shard), Epoch(header.epoch), LogIndex(header.index),
+          SharedBytes::from(std::string(payload.substr(0, header.command_bytes))),
+          SharedBytes::from(std::string(payload.substr(header.command_bytes)))};
+}
+
 Result<std::unique_ptr<WalReader>> WalReader::open(FileSystem& files, const std::string& path,
                                                    std::uint64_t number, std::uint64_t node_hash,
                                                    WalReading reading) {

@@ -23,6 +23,9 @@ struct WalGroupView {
   struct Record {
     WalRecordHeader header;
     std::string_view payload;
+
+    /// Returns a record that owns its bytes.
+    ReplayedRecord copy() const;
   };
   WalGroupHeader header;
   std::vector<Record> records;

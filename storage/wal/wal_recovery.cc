@@ -145,11 +145,7 @@ Status Recovery::take_group(const WalGroupView& group, WalFileUse& use) {
     use.highest[shard] = index;
     ++result_.records;
     if (index <= applied(shard) || header.shard < options_.first_shard) continue;
-    const auto copy = [&](std::size_t from, std::size_t size) {
-      return SharedBytes::from(std::string(record.payload.substr(from, size)));
-    };
-    SEGUE_RETURN_IF_ERROR(replay_({shard, Epoch(header.epoch), index, copy(0, header.command_bytes),
-                                   copy(header.command_bytes, header.body_bytes)}));
+    SEGUE_RETURN_IF_ERROR(replay_(record.copy()));
   }
   return Status::ok();
 }

@@ -91,7 +91,11 @@ Status WalWriter::start(const RecoveredWal& recovered) {
     used_.back().file_bytes = options_.file_bytes;
     used_.back().used_bytes = appender_.position();
   }
-  thread_ = std::thread([this] { run(); });
+  if (options_.may_write) {
+    stopping_.store(true);  // never wait for disk space
+  } else {
+    thread_ = std::thread([this] { run(); });
+  }
   return Status::ok();
 }
 
@@ -141,6 +145,7 @@ void WalWriter::flush() {
 
 bool WalWriter::write_inline() {
   if (queued_bytes_ > options_.inline_bytes || has_only_acks(queued_)) return false;
+  if (options_.may_write && !options_.may_write()) return false;
   drain_reports();
   if (in_flight_ > 0 || failed_.load(std::memory_order_relaxed) || !try_own()) return false;
   if (!appender_.fits(queued_bytes_)) {
@@ -183,7 +188,17 @@ void WalWriter::hand_over() {
   signal_.notify();
 }
 
+void WalWriter::write_without_thread() {
+  std::vector<Handover> taken;
+  if (in_flight_ > 0 && (stopped_ || options_.may_write()) && take_handovers(taken)) {
+    write_handovers(taken);
+    if (!stop_status_) fail(stop_status_);
+  }
+  static_cast<void>(sync_if_due());
+}
+
 std::vector<Committed> WalWriter::poll() {
+  if (options_.may_write) write_without_thread();
   drain_reports();
   if (flush_wanted_) hand_over();
   std::vector<Committed> all = std::exchange(committed_, {});
@@ -237,7 +252,8 @@ void WalWriter::release(ShardId shard, LogIndex applied) {
 
 void WalWriter::release_files() {
   const std::size_t kept = writing_ ? 1 : 0;
-  while (!held_ && used_.size() > kept && is_released(used_.front().highest)) {
+  while (!held_ && used_.size() > kept && is_released(used_.front().highest) &&
+         !is_held(used_.front())) {
     files_.release(used_.front().number, used_.front().file_bytes);
     used_.pop_front();
   }
@@ -246,6 +262,32 @@ void WalWriter::release_files() {
 void WalWriter::hold(bool holds) {
   held_ = holds;
   release_files();
+}
+
+void WalWriter::hold_after(std::optional<Committed> position) {
+  held_after_ = position;
+  release_files();
+}
+
+bool WalWriter::is_held(const WalFileUse& file) const {
+  if (!held_after_) return false;
+  const auto highest = file.highest.find(held_after_->shard);
+  return highest != file.highest.end() && highest->second > held_after_->up_to;
+}
+
+std::optional<WalFileUse> WalWriter::first_held_file() const {
+  for (const WalFileUse& file : used_) {
+    if (is_held(file)) return file;
+  }
+  return std::nullopt;
+}
+
+std::uint64_t WalWriter::held_bytes() const {
+  std::uint64_t bytes = 0;
+  for (std::size_t i = 0; i + 1 < used_.size() && is_released(used_[i].highest); ++i) {
+    if (bytes > 0 || is_held(used_[i])) bytes += used_[i].file_bytes;
+  }
+  return bytes;
 }
 
 void WalWriter::note_written(std::uint64_t bytes, const std::vector<Committed>& highest) {
@@ -323,6 +365,7 @@ Status WalWriter::stop() {
   files_.wake();
   signal_.notify();
   if (thread_.joinable()) thread_.join();
+  if (options_.may_write) write_without_thread();
   drain_reports();
   if (failed_.load()) {
     stop_status_ = Status(Code::kIoError, "the write-ahead log failed before it was closed");

@@ -79,6 +79,14 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   void release(ShardId shard, LogIndex applied);
   /// Suspends the recycling of WAL files while `holds` is true, so that a backup can copy them.
   void hold(bool holds);
+  /// Keeps one shard's records after `position` for a reader, even once they are released. Each
+  /// call replaces the previous one, and nullopt ends the hold.
+  void hold_after(std::optional<Committed> position);
+  /// Returns the oldest file with a committed record that hold_after() keeps.
+  std::optional<WalFileUse> first_held_file() const;
+  /// Returns the size of the files that only hold_after() keeps from being recycled.
+  std::uint64_t held_bytes() const;
+  const WalOptions& options() const { return options_; }
   /// Returns the WAL files that are still needed, oldest first. In each file, the committed records
   /// end at offset `used_bytes`.
   std::vector<WalFileUse> extent() const { return {used_.begin(), used_.end()}; }
@@ -144,6 +152,8 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   std::uint64_t room() const;
   bool write_inline();
   void hand_over();
+  /// Does the work of the WAL thread, for a writer that has none.
+  void write_without_thread();
   void drain_reports();
   void begin_file(std::uint64_t number);
   void take_report(Report& report);
@@ -152,6 +162,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
     std::map<ShardId, LogIndex> highest;
   };
   void release_files();
+  bool is_held(const WalFileUse& file) const;
   bool is_released(const std::map<ShardId, LogIndex>& highest) const;
   void note_written(std::uint64_t bytes, const std::vector<Committed>& highest);
   LogIndex released(ShardId shard) const;
@@ -201,6 +212,7 @@ class WalWriter {  // NOLINT(*.Padding): the padding prevents false sharing
   std::uint64_t written_bytes_ = 0;  // total size of `spans_`
   std::map<ShardId, LogIndex> released_;
   std::map<ShardId, ShardEnd> ends_;
+  std::optional<Committed> held_after_;
   bool held_ = false;
   bool stopped_ = false;
 

@@ -5,6 +5,8 @@
 #include <functional>
 #include <limits>
 #include <map>
+#include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -18,7 +20,7 @@ namespace segue::storage {
 /// An in-memory DiskDataCenter for tests. By default flush() commits and poll() completes all work.
 /// Tests can delay or fail work, inspect the log, and simulate a crash with restart(). Not
 /// thread-safe.
-class FakeDiskDataCenter final : public DiskDataCenter {
+class FakeDiskDataCenter final : public DiskDataCenter, public ShardCopies {
  public:
   // ---- test controls
 
@@ -122,6 +124,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     const auto saved = checkpoints_.find(shard);
     return saved == checkpoints_.end() ? LogIndex{0} : saved->second.applied;
   }
+  const std::string& checkpoint_state(ShardId shard) const { return checkpoints_.at(shard).state; }
   std::uint64_t flushes() const { return flushes_; }
   std::uint64_t loads() const { return loads_; }
   bool stopped() const { return stopped_; }
@@ -392,6 +395,47 @@ class FakeDiskDataCenter final : public DiskDataCenter {
     stopped_ = true;
   }
 
+  // ---- ShardCopies
+
+  ShardCopies& copies() override { return *this; }
+  std::optional<ShardCopy> copy(ShardId shard) const override {
+    if (copies_.contains(shard)) return copies_.at(shard);
+    return last_index_.contains(shard) ? std::optional(ShardCopy()) : std::nullopt;
+  }
+  std::uint64_t bytes(ShardId shard) const override {
+    std::uint64_t total = 0;
+    for (const auto& [id, queue] : queues_) {
+      if (queue.shard == shard) total += stored(id).disk_bytes;
+    }
+    return total;
+  }
+  void set_copy(ShardId shard, std::uint64_t id, std::uint64_t version,
+                std::function<void(Status)> done) override {
+    start([=, this] {
+      copies_[shard] = {id, version, false};
+      done({});
+    });
+  }
+  void drop(ShardId shard, std::uint64_t version, std::function<void(Status)> done) override {
+    start([=, this] {
+      const auto in_shard = [&](const auto& item) { return item.shard == shard; };
+      std::erase_if(queued_, in_shard);
+      std::erase_if(written_, in_shard);
+      std::erase_if(log_, in_shard);
+      std::erase_if(queues_, [&](const auto& entry) { return in_shard(entry.second); });
+      committed_.erase(shard);
+      last_index_.erase(shard);
+      checkpoints_.erase(shard);
+      copies_[shard] = {0, version, true};
+      done({});
+    });
+  }
+  /// Transfers are not faked. Test them with the real engine on a FaultyFileSystem.
+  std::unique_ptr<ShardExport> export_shard(ShardId, std::uint64_t) override { return nullptr; }
+  std::unique_ptr<ShardImport> import_shard(ShardId, std::uint64_t, std::uint64_t) override {
+    return nullptr;
+  }
+
  private:
   struct StoredMessage {
     MessageBatchPtr batch;
@@ -494,6 +538,7 @@ class FakeDiskDataCenter final : public DiskDataCenter {
   std::map<ShardId, LogIndex> last_index_;
   std::map<ShardId, LogIndex> released_;
   std::map<ShardId, Checkpoint> checkpoints_;
+  std::map<ShardId, ShardCopy> copies_;
   std::map<QueueId, Queue> queues_;
   std::deque<std::function<void()>> started_;
   std::deque<std::function<void()>> finished_;

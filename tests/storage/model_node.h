@@ -206,6 +206,22 @@ class ModelNode {
     return all;
   }
 
+  /// Starts using a shard that was installed at run time.
+  void open(const RecoveredShard& shard) {
+    restore(shard);
+    index_[shard.shard] = shard.applied;
+  }
+  /// Forgets a shard without changing its files.
+  void close(ShardId shard) {
+    const auto in_shard = [&](const auto& entry) { return shard_of(entry.first) == shard; };
+    std::erase_if(next_, in_shard);
+    std::erase_if(recovered_, in_shard);
+    std::erase_if(memory_, in_shard);
+    std::erase_if(storing_, in_shard);
+    index_.erase(shard);
+  }
+  LogIndex index(ShardId shard) { return index_[shard]; }
+
   void poll() { own_->poll(); }
   void stop() { own_->stop(); }
 

@@ -1,0 +1,70 @@
+#include "storage/checkpoint/copy_file.h"
+
+#include <fmt/core.h>
+
+#include <cstddef>
+#include <string_view>
+
+#include "storage/directory/checksummed_text.h"
+
+namespace segue::storage {
+
+namespace {
+
+constexpr std::uint32_t kCopyFileVersion = 1;
+constexpr std::size_t kMaxCopyFileBytes = 4096;
+
+Result<CopyFile> parse_copy_file(const std::string& path, std::string_view text) {
+  std::string_view lines = checked_lines(text).value_or("");
+  const auto format = take_number_line<std::uint32_t>(lines, "segue-copy ");
+  if (format > kCopyFileVersion) {
+    return Status(
+        Code::kInvalidConfig,
+        fmt::format("{}: has format version {}; use the newer Segue that wrote it", path, *format));
+  }
+  const auto shard = take_number_line<std::uint16_t>(lines, "shard: ");
+  const auto id = take_number_line<std::uint64_t>(lines, "copy: ");
+  const auto version = take_number_line<std::uint64_t>(lines, "placement version: ");
+  const auto dropped = take_number_line<std::uint32_t>(lines, "dropped: ");
+  const auto log_start = take_number_line<std::uint64_t>(lines, "log start: ");
+  const auto shift = take_number_line<std::uint64_t>(lines, "index shift: ");
+  if (!format || !shard || !id || !version || !dropped || !log_start || !shift) {
+    return Status(Code::kCorruption,
+                  path +
+                      ": is damaged. Restore it from a backup taken after the shard last moved, or "
+                      "see docs/reference/storage-format.md#copy");
+  }
+  return CopyFile{ShardId{*shard}, {*id, *version, *dropped != 0}, LogIndex{*log_start}, *shift};
+}
+
+}  // namespace
+
+std::string CopyFile::encode() const {
+  return with_checksum(fmt::format(
+      "segue-copy {}\nshard: {}\ncopy: {}\nplacement version: {}\ndropped: {:d}\nlog start: {}\n"
+      "index shift: {}\n",
+      kCopyFileVersion, shard.value, copy.id, copy.version, copy.dropped, log_start.value, shift));
+}
+
+std::string shard_directory(const std::string& root, ShardId shard) {
+  return fmt::format("{}/shards/{}", root, shard.value);
+}
+
+Result<std::optional<CopyFile>> read_copy_file(FileSystem& files, const std::string& directory) {
+  const std::string path = directory + "/copy";
+  if (!files.exists(path)) return std::optional<CopyFile>();
+  auto file = files.open(path, OpenMode::kRead);
+  if (!file) return file.status();
+  const auto text = read_bytes(**file, 0, kMaxCopyFileBytes);
+  if (!text) return text.status();
+  const auto parsed = parse_copy_file(path, *text);
+  if (!parsed) return parsed.status();
+  return std::optional(*parsed);
+}
+
+bool has_tombstone(FileSystem& files, const std::string& directory) {
+  const auto file = read_copy_file(files, directory);
+  return file && file->has_value() && (*file)->copy.dropped;
+}
+
+}  // namespace segue::storage

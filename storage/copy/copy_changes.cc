@@ -1,0 +1,153 @@
+#include "storage/copy/copy_changes.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "storage/copy/snapshot_format.h"
+
+namespace segue::storage {
+
+namespace {
+
+Status write_copy_file(SegmentContext& context, const CopyFile& file, const StagedShard* staged) {
+  const std::string directory = shard_directory(context.root, file.shard);
+  SEGUE_RETURN_IF_ERROR(context.files.make_directories(directory));
+  SEGUE_RETURN_IF_ERROR(context.files.sync_directory(parent_of(directory)));
+  SEGUE_RETURN_IF_ERROR(context.files.sync_directory(context.root));
+  if (staged != nullptr) {
+    Checkpoint checkpoint = staged->checkpoint;
+    checkpoint.applied = file.log_start;
+    SEGUE_RETURN_IF_ERROR(write_checkpoint(context.files, directory, checkpoint, context.fatal));
+  }
+  const std::string text = file.encode();
+  const std::string_view parts[] = {text};
+  return replace_file(context.files, directory + "/copy", parts, context.fatal);
+}
+
+Status clear_shard_directory(FileSystem& files, const std::string& directory) {
+  for (const char* const name : {"checkpoint", kStagedCheckpoint, "queues"}) {
+    SEGUE_RETURN_IF_ERROR(remove_tree(files, directory + "/" + name));
+  }
+  return files.sync_directory(directory);
+}
+
+Status copy_exists_error(ShardId shard) {
+  return Status(Code::kPreconditionFailed,
+                fmt::format("this node still has a copy of shard {}", shard.value));
+}
+
+}  // namespace
+
+void CopyChanges::set_copy(ShardId shard, ShardCopy copy, Done done) {
+  const auto start = [this, shard, copy] {
+    CopyFile file = context_.table.file(shard);
+    if (file.copy.dropped) {
+      auto empty = std::make_shared<StagedShard>();
+      empty->checkpoint.shard = shard;
+      return start_install(empty, copy);
+    }
+    file.copy = copy;
+    commit(file, nullptr, [this] { finish({}); });
+  };
+  enqueue(start, std::move(done));
+}
+
+void CopyChanges::drop(ShardId shard, std::uint64_t version, Done done) {
+  enqueue([this, shard, version] { start_drop(shard, version); }, std::move(done));
+}
+
+void CopyChanges::prepare_import(ShardId shard, std::uint64_t version, Done done) {
+  const auto start = [this, shard, version] {
+    const auto existing = context_.table.copy(shard);
+    if (existing && !existing->dropped) return finish(copy_exists_error(shard));
+    start_drop(shard, version);
+  };
+  enqueue(start, std::move(done));
+}
+
+void CopyChanges::install(std::shared_ptr<StagedShard> staged, ShardCopy copy, Done done) {
+  enqueue([this, shard = std::move(staged), copy] { start_install(shard, copy); }, std::move(done));
+}
+
+void CopyChanges::hold(bool holds) {
+  held_ = holds;
+  start_next();
+}
+
+void CopyChanges::enqueue(std::function<void()> start, Done done) {
+  changes_.push_back({std::move(start), std::move(done)});
+  // A change can fail at once, and its callback must not run inside the caller.
+  context_.executor.post_done([this] { start_next(); });
+}
+
+void CopyChanges::start_next() {
+  if (running_ || held_ || changes_.empty()) return;
+  running_ = true;
+  std::exchange(changes_.front().start, nullptr)();
+}
+
+void CopyChanges::finish(const Status& status) {
+  const Done done = std::move(changes_.front().done);
+  changes_.pop_front();
+  running_ = false;
+  if (done) done(status);
+  start_next();
+}
+
+void CopyChanges::start_drop(ShardId shard, std::uint64_t version) {
+  const ShardCopy current = context_.table.file(shard).copy;
+  // Avoid a needless write, because an abandoned import may have filled the disk.
+  if (current.dropped && current.version >= version) return delete_files(shard);
+  commit({shard, {0, version, true}, context_.table.end(shard)}, nullptr,
+         [this, shard] { delete_files(shard); });
+}
+
+void CopyChanges::start_install(const std::shared_ptr<StagedShard>& staged, ShardCopy copy) {
+  const ShardId shard = staged->checkpoint.shard;
+  if (!context_.table.file(shard).copy.dropped) return finish(copy_exists_error(shard));
+  for (const StagedShard::Queue& queue : staged->queues) {
+    if (context_.store.table(queue.files->id) == nullptr) continue;
+    return finish(
+        invalid_snapshot(fmt::format("queue {} is in another shard", queue.files->id.value)));
+  }
+  const LogIndex applied = staged->checkpoint.applied;
+  const LogIndex start = std::max(applied, context_.table.end(shard).next());
+  commit({shard, copy, start, start.value - applied.value}, staged, [this, staged] {
+    for (StagedShard::Queue& queue : staged->queues) {
+      context_.store.add_recovered(queue.files, std::move(queue.table));
+    }
+    finish({});
+  });
+}
+
+void CopyChanges::commit(const CopyFile& file, const std::shared_ptr<StagedShard>& staged,
+                         std::function<void()> then) {
+  context_.executor.post(job_of(
+      [this, file, staged] { return write_copy_file(context_.segments, file, staged.get()); },
+      [this, file, next = std::move(then)](const Status& status) {
+        if (!status) return finish(status);
+        context_.table.set(file);
+        context_.wal->release(file.shard, file.log_start);
+        next();
+      }));
+}
+
+void CopyChanges::delete_files(ShardId shard) {
+  for (const QueueId queue : context_.store.queues_of(shard)) context_.drop_queue(queue);
+  const BackgroundJob clear = job_of(
+      [this, shard] {
+        return clear_shard_directory(context_.segments.files,
+                                     shard_directory(context_.segments.root, shard));
+      },
+      [this](const Status& status) { finish(status); });
+  // Wait for compaction and scrubbing, which run as idle jobs. They must not touch the files of a
+  // later copy, which may have the same names.
+  context_.executor.post_idle(
+      {[] { return true; }, [this, clear] { context_.executor.post(clear); }});
+}
+
+}  // namespace segue::storage

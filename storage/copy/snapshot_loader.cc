@@ -1,0 +1,74 @@
+#include "storage/copy/snapshot_loader.h"
+
+#include <fmt/core.h>
+
+#include <set>
+#include <utility>
+
+#include "storage/checkpoint/copy_file.h"
+#include "storage/copy/snapshot_format.h"
+
+namespace segue::storage {
+
+SnapshotLoader::SnapshotLoader(SegmentContext& context, SegmentStore& store, ShardId shard)
+    : files_(context.files),
+      recovery_(context, store),
+      shard_(shard),
+      directory_(shard_directory(context.root, shard)) {}
+
+Result<bool> SnapshotLoader::step(LogIndex applied) {
+  if (staged_ == nullptr) SEGUE_RETURN_IF_ERROR(begin(applied));
+  if (queue_ == staged_->queues.size()) return true;
+  const auto& segments = staged_->checkpoint.queues[queue_].segments;
+  const bool newest = segment_ + 1 == segments.size();
+  SEGUE_RETURN_IF_ERROR(load_segment(segments[segment_++], newest));
+  if (!newest) return false;
+  segment_ = 0;
+  SEGUE_RETURN_IF_ERROR(files_.sync_directory(staged_->queues[queue_++].files->directory));
+  return false;
+}
+
+Status SnapshotLoader::begin(LogIndex applied) {
+  auto checkpoint = read_checkpoint_file(files_, directory_ + "/" + kStagedCheckpoint);
+  if (!checkpoint) return checkpoint.status();
+  if (checkpoint->shard != shard_) return invalid_snapshot("it belongs to another shard");
+  staged_ = std::make_shared<StagedShard>();
+  staged_->checkpoint = std::move(*checkpoint);
+  staged_->checkpoint.applied = applied;
+  std::set<QueueId> ids;
+  for (const CheckpointQueue& queue : staged_->checkpoint.queues) {
+    if (queue.segments.empty() || !ids.insert(queue.id).second) {
+      return invalid_snapshot("a queue is listed twice, or without segments");
+    }
+    auto files =
+        std::make_shared<QueueFiles>(queue.id, shard_, directory_ + "/queues/" + queue.directory);
+    files->created = true;
+    staged_->queues.push_back({std::move(files), {}});
+  }
+  return remove_unlisted_queues();
+}
+
+/// Removes the directories of queues that were emptied or deleted between two rounds.
+Status SnapshotLoader::remove_unlisted_queues() {
+  const std::string queues = directory_ + "/queues";
+  const auto names = list_if_exists(files_, queues);
+  if (!names || names->empty()) return names.status();
+  std::set<std::string> unlisted(names->begin(), names->end());
+  for (const CheckpointQueue& queue : staged_->checkpoint.queues) unlisted.erase(queue.directory);
+  for (const std::string& name : unlisted) {
+    SEGUE_RETURN_IF_ERROR(remove_tree(files_, fmt::format("{}/{}", queues, name)));
+  }
+  return files_.sync_directory(queues);
+}
+
+Status SnapshotLoader::load_segment(const CheckpointSegment& listed, bool newest) {
+  StagedShard::Queue& queue = staged_->queues[queue_];
+  const std::string path = queue.files->data_path(listed.name());
+  const auto size = size_of(files_, path);
+  if (!size && size.status().code() != Code::kNotFound) return size.status();
+  if (!size || *size != listed.data_bytes) return invalid_snapshot(path + " is incomplete");
+  SEGUE_RETURN_IF_ERROR(recovery_.recover_segment(queue.files, listed, newest, queue.table));
+  return recovery_.apply();
+}
+
+}  // namespace segue::storage

@@ -1,0 +1,48 @@
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "storage/checkpoint/checkpoint_file.h"
+#include "storage/recovery/recovery_segments.h"
+#include "storage/store/segment_store.h"
+
+namespace segue::storage {
+
+/// A shard whose segment files are durable, and which is ready to be installed.
+struct StagedShard {
+  struct Queue {
+    std::shared_ptr<QueueFiles> files;
+    SegmentTable table;
+  };
+  Checkpoint checkpoint;  // `applied` is a log index, not a stored index
+  std::vector<Queue> queues;
+};
+
+/// Checks a received snapshot against its checkpoint, reads its indexes and syncs its directories.
+/// Background thread only. Does not use the store, apart from passing it to SegmentRecovery.
+class SnapshotLoader {
+ public:
+  SnapshotLoader(SegmentContext& context, SegmentStore& store, ShardId shard);
+
+  /// Handles about one segment of the snapshot that covers `applied`. Returns true when finished.
+  Result<bool> step(LogIndex applied);
+  const std::shared_ptr<StagedShard>& result() const { return staged_; }
+
+ private:
+  Status begin(LogIndex applied);
+  Status remove_unlisted_queues();
+  Status load_segment(const CheckpointSegment& listed, bool newest);
+
+  FileSystem& files_;
+  SegmentRecovery recovery_;
+  const ShardId shard_;
+  const std::string directory_;
+  std::shared_ptr<StagedShard> staged_;
+  std::size_t queue_ = 0;
+  std::size_t segment_ = 0;
+};
+
+}  // namespace segue::storage
