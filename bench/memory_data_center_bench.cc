@@ -2,12 +2,14 @@
 // commits immediately.
 #include <benchmark/benchmark.h>
 
+#include <cstdlib>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "node/host/memory_data_center.h"
+#include "node/host/shard_host.h"
 #include "segue/v1/types.pb.h"
 
 namespace segue::node {
@@ -21,6 +23,7 @@ class NoDisk final : public storage::DiskDataCenter {
     committed_ = {{record.shard, record.index}};
     return {};
   }
+  storage::ShardCopies& copies() override { std::abort(); }
   void flush() override {}
   std::vector<storage::Committed> poll() override { return std::exchange(committed_, {}); }
   void store(ShardId, QueueId, std::vector<MessageRun>, std::function<void(Status)> done) override {
@@ -101,7 +104,8 @@ class CountingOutput final : public PeerOutput {
 struct Bench {
   Bench(std::uint32_t messages, std::uint32_t size, bool consume) {
     SEGUE_CHECK(host.restore(disk, {}).is_ok());
-    host.start({}, {}, 1);
+    host.start({{ShardId{0}, LogIndex{0}}}, {}, 1);
+    SEGUE_CHECK(host.shards().lead(ShardId{0}, 0, nullptr).is_ok());
     v1::QueueDefinition queue;
     queue.set_id(1);
     queue.set_name("q");

@@ -14,6 +14,7 @@
 #include "bench/arguments.h"
 #include "common/process/memory_trim.h"
 #include "node/host/memory_data_center.h"
+#include "node/host/shard_host.h"
 #include "segue/v1/types.pb.h"
 #include "storage/io/posix_file_system.h"
 
@@ -72,6 +73,8 @@ class Backlog {
     }
     disk_ = std::move(opened.value());
     host_->start(disk_.log_ends, clock_.now(), clock_.wall_ms());
+    if (!host_->shards().status(ShardId{0})) SEGUE_CHECK(host_->shards().open({}).is_ok());
+    SEGUE_CHECK(host_->shards().lead(ShardId{0}, 0, nullptr).is_ok());
     v1::QueueDefinition queue;
     queue.set_id(1);
     queue.set_name("backlog");

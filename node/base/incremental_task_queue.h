@@ -29,6 +29,10 @@ class IncrementalTaskQueue {
       add(std::move(task));
     }
   }
+  /// Runs all tasks to completion now.
+  void finish_all() {
+    while (has_pending_work()) end_iteration();
+  }
   /// Returns true if any task is incomplete.
   bool has_pending_work() const { return !pending_.empty(); }
 

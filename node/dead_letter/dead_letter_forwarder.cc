@@ -36,11 +36,9 @@ constexpr std::uint64_t kSession = 1;
 
 /// Returns the prefix of the producer id that `queue` uses to publish dead letters. The caller
 /// appends the target queue's id, so that each target detects duplicates separately.
-std::string producer_of(const Queue& queue, std::uint64_t incarnation) {
+std::string producer_of(const Queue& queue, std::uint64_t transient_id) {
   std::string id = kDeadLetterProducerPrefix + std::to_string(queue.id().value);
-  // A transient queue forgets its dead-letter numbers at a restart. Use a new producer id
-  // for each start of the node, so that target queues do not discard them as duplicates.
-  if (!queue.durable()) id += " in life " + std::to_string(incarnation);
+  if (!queue.durable()) id += " in life " + std::to_string(transient_id);
   return id + " to number ";
 }
 
@@ -63,14 +61,17 @@ DeadLetterForwarder::~DeadLetterForwarder() = default;
 
 DeadLetterStream& DeadLetterForwarder::stream_of(const Lane& lane) {
   auto& stream = streams_[lane.queue.id()];
-  if (!stream)
-    stream = std::make_unique<DeadLetterStream>(producer_of(lane.queue, options_.incarnation));
+  if (!stream) stream = std::make_unique<DeadLetterStream>();
   return *stream;
 }
 
 void DeadLetterForwarder::wake(QueueId queue, DeadLetterStream& stream) {
   if (std::exchange(stream.queued, true)) return;
   queued_.push_back(queue);
+}
+
+void DeadLetterForwarder::restart(QueueId id) {
+  if (const auto stream = streams_.find(id); stream != streams_.end()) stream->second->restart();
 }
 
 void DeadLetterForwarder::wake_all() {
@@ -279,7 +280,8 @@ void DeadLetterForwarder::send_part(Lane& lane, DeadLetterStream& stream, QueueI
   v1::ShardPublish publish;
   publish.set_batch_id(++last_batch_);
   publish.set_shard(part.shard.value);
-  publish.set_producer_id(stream.producer() + std::to_string(target.value));
+  publish.set_producer_id(producer_of(queue, shards_.of(lane).transient_id) +
+                          std::to_string(target.value));
   publish.set_producer_session(kSession);
   publish.set_settled_below(settled_below);
   publish.set_first_seq(part.numbers.front());

@@ -29,9 +29,6 @@ namespace segue::node {
 class DeadLetterForwarder final : public DeadLetterListener {
  public:
   struct Options {
-    /// An id that changes each time the node starts. Transient queues include it in their producer
-    /// id, so that dead letters sent after a restart are not mistaken for duplicates.
-    std::uint64_t incarnation = 0;
     /// The maximum batch size. A larger message is sent alone. A batch must fit in one WAL file on
     /// the target node.
     std::uint64_t batch_bytes = 512 << 10;
@@ -45,6 +42,9 @@ class DeadLetterForwarder final : public DeadLetterListener {
   /// Starts forwarding. Call once the catalog is loaded.
   void start(DeadLetterTransport& transport) { transport_ = &transport; }
 
+  /// Forgets the progress of the sub-queue `id`, whose shard stops serving. Its next leader resends
+  /// the dead letters that are not settled.
+  void restart(QueueId id);
   void on_tick();
   /// Sends pending dead letters. Call once per loop iteration, before ShardSettler::flush() writes
   /// message removals to the WAL.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/catalog/membership.h"
+
 namespace segue::node {
 
 namespace {
@@ -21,13 +23,17 @@ class DeadLetterLinks::Peer final : private NodeLink::Events {
         link_(std::move(options), *transport_, *this, links.random_, links.log_) {}
 
   NodeLink& link() { return link_; }
+  bool awaits_confirm(ShardId shard) const {
+    return std::any_of(open_.begin(), open_.end(),
+                       [&](const auto& batch) { return batch.second == shard.value; });
+  }
 
   void add(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
            CatalogIndex min_catalog_index) {
     const std::size_t bytes = publish.batch().size() + publish.body_bytes();
     if (frames_.empty() || frames_.back().bytes + bytes > kFrameBytes) frames_.emplace_back();
     Frame& frame = frames_.back();
-    open_.insert(publish.batch_id());
+    open_.emplace(publish.batch_id(), publish.shard());
     frame.bytes += bytes;
     frame.frame.set_catalog_index(std::max(frame.frame.catalog_index(), min_catalog_index.value));
     *frame.frame.mutable_publishes()->add_publishes() = std::move(publish);
@@ -54,7 +60,7 @@ class DeadLetterLinks::Peer final : private NodeLink::Events {
 
   void on_down(const Status&) override {
     frames_.clear();
-    for (const std::uint64_t batch_id : std::exchange(open_, {})) listener_.on_lost(batch_id);
+    for (const auto& [batch_id, shard] : std::exchange(open_, {})) listener_.on_lost(batch_id);
   }
 
   void on_frame(v1::NodeFrame& frame, SharedBytes) override {
@@ -74,12 +80,12 @@ class DeadLetterLinks::Peer final : private NodeLink::Events {
   const std::unique_ptr<LinkTransport> transport_;
   NodeLink link_;
   std::vector<Frame> frames_;
-  std::set<std::uint64_t> open_;  // ids of unconfirmed batches
+  std::map<std::uint64_t, std::uint32_t> open_;  // the shards of unconfirmed batches, by id
 };
 
 DeadLetterLinks::DeadLetterLinks(Options options, const CatalogState& catalog,
-                                 DeadLetterListener& listener, Connect connect, Random& random,
-                                 Logger& log)
+                                 DeadLetterListener& listener, LinkConnector connect,
+                                 Random& random, Logger& log)
     : options_(std::move(options)),
       catalog_(catalog),
       listener_(listener),
@@ -111,18 +117,25 @@ DeadLetterLinks::Peer* DeadLetterLinks::peer_of(ShardId shard) {
   const std::string& node = catalog_.node_of(shard);
   const auto known = peers_.find(node);
   if (known != peers_.end()) return known->second.get();
-  const auto endpoint = options_.nodes.find(node);
-  if (closed_ || endpoint == options_.nodes.end()) return nullptr;
+  const std::string endpoint = node_endpoint(catalog_, options_.nodes, node);
+  if (closed_ || endpoint.empty()) return nullptr;
   NodeLink::Options link = options_.link;
   link.node_id = node;
-  link.endpoint = endpoint->second;
-  auto peer = std::make_unique<Peer>(*this, std::move(link), connect_(endpoint->second));
+  link.endpoint = endpoint;
+  auto peer = std::make_unique<Peer>(*this, std::move(link), connect_(endpoint));
   return (peers_[node] = std::move(peer)).get();
 }
 
 bool DeadLetterLinks::reachable(ShardId shard) {
   Peer* peer = peer_of(shard);
-  return peer != nullptr && peer->link().is_up();
+  if (peer == nullptr || !peer->link().is_up()) return false;
+  std::string& last_node = last_nodes_[shard];
+  if (last_node == catalog_.node_of(shard)) return true;
+  // The shard has moved. New batches must not overtake those that its old node is about to refuse.
+  const auto previous = peers_.find(last_node);
+  if (previous != peers_.end() && previous->second->awaits_confirm(shard)) return false;
+  last_node = catalog_.node_of(shard);
+  return true;
 }
 
 void DeadLetterLinks::publish(v1::ShardPublish publish, std::vector<SharedBytes> bodies,
@@ -131,7 +144,18 @@ void DeadLetterLinks::publish(v1::ShardPublish publish, std::vector<SharedBytes>
   peer_of(shard)->add(std::move(publish), std::move(bodies), min_catalog_index);
 }
 
+void DeadLetterLinks::drop_outdated_peers(TimePoint now) {
+  std::erase_if(peers_, [&](const auto& peer) {
+    NodeLink& link = peer.second->link();
+    if (link.endpoint() == node_endpoint(catalog_, options_.nodes, peer.first)) return false;
+    link.reset(Status(Code::kShardUnavailable, "the node has left this endpoint"), now);
+    return true;
+  });
+}
+
 bool DeadLetterLinks::poll(TimePoint now) {
+  if (std::exchange(peers_checked_at_, catalog_.index()) != catalog_.index())
+    drop_outdated_peers(now);
   bool more = false;
   for (const auto& [id, peer] : peers_) more |= peer->link().poll(now);
   return more;

@@ -1,10 +1,8 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -23,16 +21,15 @@ namespace segue::node {
 class DeadLetterLinks final : public DeadLetterTransport {
  public:
   struct Options {
-    /// Endpoints by node id.
+    /// The configured endpoints by node id. The catalog supplies the others.
     std::map<std::string, std::string> nodes;
     /// Template for every link; the node id and endpoint are filled in.
     NodeLink::Options link;
   };
-  using Connect = std::function<std::unique_ptr<LinkTransport>(const std::string& endpoint)>;
 
   /// The references must outlive this object.
   DeadLetterLinks(Options options, const CatalogState& catalog, DeadLetterListener& listener,
-                  Connect connect, Random& random, Logger& log);
+                  LinkConnector connect, Random& random, Logger& log);
   ~DeadLetterLinks() override;
 
   CatalogIndex route(std::string_view vhost, const v1::MessageHeader& header,
@@ -55,11 +52,13 @@ class DeadLetterLinks final : public DeadLetterTransport {
   class Peer;
 
   Peer* peer_of(ShardId shard);
+  /// Closes the links to nodes that were removed or have another endpoint.
+  void drop_outdated_peers(TimePoint now);
 
   const Options options_;
   const CatalogState& catalog_;
   DeadLetterListener& listener_;
-  const Connect connect_;
+  const LinkConnector connect_;
   Random& random_;
   Logger& log_;
   CompiledExchanges exchanges_;
@@ -68,6 +67,8 @@ class DeadLetterLinks final : public DeadLetterTransport {
   CatalogIndex compiled_at_;
   std::vector<QueueId> queues_;
   std::map<std::string, std::unique_ptr<Peer>> peers_;  // by node id
+  std::map<ShardId, std::string> last_nodes_;           // where each shard's latest batches went
+  CatalogIndex peers_checked_at_;
   bool closed_ = false;
 };
 

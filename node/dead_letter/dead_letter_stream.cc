@@ -66,6 +66,12 @@ void DeadLetterStream::rewind() {
   forget_loaded();
 }
 
+void DeadLetterStream::restart() {
+  rewind();
+  next_ = 0;
+  done_ = {};
+}
+
 void DeadLetterStream::batch_sent(std::uint64_t bytes) {
   ++batches_;
   bytes_ += bytes;

@@ -29,11 +29,6 @@ class DeadLetterStream {
     std::uint32_t parts = 0;  // number of target queues that have not confirmed this message yet
   };
 
-  explicit DeadLetterStream(std::string producer) : producer_(std::move(producer)) {}
-
-  /// Returns the prefix of the producer ids under which this queue's dead letters are published.
-  /// The ids let the receiving shard detect resent messages.
-  const std::string& producer() const { return producer_; }
   /// Returns a counter that rewind() increments. It is used to ignore replies to batches sent
   /// before the last rewind().
   std::uint64_t generation() const { return generation_; }
@@ -57,6 +52,8 @@ class DeadLetterStream {
   /// Schedules all unconfirmed dead letters for resending, and allows only one in flight. Frees the
   /// messages read from disk, since the retry may be far off.
   void rewind();
+  /// Like rewind(), but also forgets which dead letters were forwarded.
+  void restart();
   /// Returns true while sending is throttled after a failure. During that time, fewer than
   /// kInitialSendWindow dead letters may be in flight.
   bool is_probing() const { return window_ < kInitialSendWindow; }
@@ -105,7 +102,6 @@ class DeadLetterStream {
   TimePoint unroutable_since{};
 
  private:
-  const std::string producer_;
   std::uint64_t generation_ = 0;
   std::uint64_t next_ = 0;
   std::uint64_t window_ = kInitialSendWindow;

@@ -75,6 +75,7 @@ void ProducerDedupe::apply(std::string_view producer, std::uint64_t session,
                            std::int64_t time_ms) {
   Entry& entry = touch(producer);
   entry.session = std::max(entry.session, session);
+  entry.applied_session = std::max(entry.applied_session, session);
   entry.settled_below = std::max(entry.settled_below, settled_below);
   entry.last_time_ms = time_ms;
   for (const NumberRange& range : seqs) {
@@ -84,19 +85,21 @@ void ProducerDedupe::apply(std::string_view producer, std::uint64_t session,
     }
   }
   entry.enqueued.remove_below(entry.settled_below);
-  entry.refusals.erase(entry.refusals.begin(), entry.refusals.lower_bound(entry.settled_below));
+  entry.refusals.erase(entry.refusals.begin(),
+                       entry.refusals.lower_bound({entry.settled_below, QueueId{0}}));
   recount(entry);
   last_applied_ms_ = time_ms;
 }
 
 void ProducerDedupe::add_refusal(std::string_view producer, std::uint64_t seq, QueueId queue) {
-  by_producer_.at(producer)->refusals.emplace(seq, queue);
+  touch(producer).refusals.emplace(seq, queue);
 }
 
 std::vector<QueueId> ProducerDedupe::refusals(std::string_view producer, std::uint64_t seq) const {
   std::vector<QueueId> queues;
   if (const Entry* entry = find(producer)) {
-    for (auto [at, end] = entry->refusals.equal_range(seq); at != end; ++at)
+    for (auto at = entry->refusals.lower_bound({seq, QueueId{0}});
+         at != entry->refusals.end() && at->first == seq; ++at)
       queues.push_back(at->second);
   }
   return queues;
@@ -135,7 +138,7 @@ void ProducerDedupe::save(const Entries& entries, v1::ShardState& state) {
     if (entry.last_time_ms == 0) continue;  // no publish by this producer has committed
     v1::ProducerState& producer = *state.add_producers();
     producer.set_producer_id(entry.producer);
-    producer.set_session(entry.session);
+    producer.set_session(entry.applied_session);
     producer.set_settled_below(entry.settled_below);
     producer.set_last_time_ms(entry.last_time_ms);
     for (const auto& [first, last] : entry.enqueued.ranges()) {
@@ -143,17 +146,26 @@ void ProducerDedupe::save(const Entries& entries, v1::ShardState& state) {
       range.set_first(first);
       range.set_last(last);
     }
+    for (const auto& [seq, queue] : entry.refusals) {
+      if (!entry.enqueued.contains(seq)) continue;  // the publish has not committed
+      v1::PartialRefusal& refusal = *producer.add_refusals();
+      refusal.set_seq(seq);
+      refusal.set_queue_id(queue.value);
+    }
   }
 }
 
 void ProducerDedupe::restore(const v1::ShardState& state) {
   for (const v1::ProducerState& producer : state.producers()) {
     Entry& entry = touch(producer.producer_id());
-    entry.session = producer.session();
+    entry.session = entry.applied_session = producer.session();
     entry.settled_below = producer.settled_below();
     entry.last_time_ms = producer.last_time_ms();
     for (const v1::Range& range : producer.enqueued()) {
       entry.enqueued.add({range.first(), range.last()});
+    }
+    for (const v1::PartialRefusal& refusal : producer.refusals()) {
+      entry.refusals.emplace(refusal.seq(), QueueId{refusal.queue_id()});
     }
     recount(entry);
   }

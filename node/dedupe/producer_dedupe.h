@@ -4,10 +4,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <list>
-#include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "common/base/ids.h"
@@ -60,7 +61,7 @@ class ProducerDedupe {
              const std::vector<NumberRange>& seqs, std::int64_t time_ms);
 
   /// Records that a full queue rejected a message that other queues accepted, so that a resend gets
-  /// the same result. Requires a previous propose(). Refusals do not survive a restart.
+  /// the same result. Repeating the call has no effect.
   void add_refusal(std::string_view producer, std::uint64_t seq, QueueId queue);
   /// Returns the queues that rejected the message.
   std::vector<QueueId> refusals(std::string_view producer, std::uint64_t seq) const;
@@ -85,12 +86,13 @@ class ProducerDedupe {
   struct Entry {
     std::string producer;
     std::uint64_t session = 0;
+    std::uint64_t applied_session = 0;  // excludes publishes that are waiting to commit
     std::uint64_t settled_below = 0;
     std::int64_t last_time_ms = 0;
     RangeSet enqueued;   // committed sequence numbers that the producer may still resend
     RangeSet in_flight;  // sequence numbers submitted to the log but not yet committed
-    std::multimap<std::uint64_t, QueueId> refusals;  // by sequence number
-    std::uint64_t bytes = 0;                         // this entry's part of Table::bytes
+    std::set<std::pair<std::uint64_t, QueueId>> refusals;  // by sequence number
+    std::uint64_t bytes = 0;                               // this entry's part of Table::bytes
   };
   using Entries = std::list<Entry>;
   struct Table {

@@ -38,6 +38,19 @@ void HeldSubscriptions::on_peer_lost(PeerId peer) {
   });
 }
 
+HeldSubscriptions::Commands HeldSubscriptions::extract(ShardId shard) {
+  Commands all;
+  for (Commands& commands : held_) {
+    if (commands.empty()) continue;
+    const auto& [peer, subscribe] = commands.front();
+    if (!subscribe.has_shard() || subscribe.shard() != shard.value) continue;
+    positions_.erase({peer, subscribe.consumer()});
+    std::move(commands.begin(), commands.end(), std::back_inserter(all));
+    commands.clear();
+  }
+  return all;
+}
+
 HeldSubscriptions::Commands HeldSubscriptions::take_if_over(TimePoint now) {
   Commands all;
   if (!holds() || (resumed_.size() < routers_ && now < until_)) return all;

@@ -27,6 +27,10 @@ class HeldSubscriptions {
   /// `routers` is the number of routers in the cluster.
   explicit HeldSubscriptions(std::size_t routers) : routers_(routers) {}
 
+  /// Changes the number of routers to wait for, unless the wait is over. Requires at least one.
+  void expect_routers(std::size_t routers) {
+    if (holds()) routers_ = routers;
+  }
   /// Starts the period during which subscriptions wait for the routers to reconnect.
   void start(TimePoint now) { until_ = now + kMaxHoldTime; }
   /// Returns true while subscriptions must wait for the routers to reconnect.
@@ -43,6 +47,8 @@ class HeldSubscriptions {
   /// Ends the wait if all routers have restored their consumers, or if kMaxHoldTime has passed.
   /// Returns the postponed commands, or an empty list if the wait continues.
   Commands take_if_over(TimePoint now);
+  /// Removes and returns the postponed commands for one shard.
+  Commands extract(ShardId shard);
 
  private:
   std::size_t routers_;  // number of routers to wait for; 0 once the wait is over

@@ -11,12 +11,13 @@ namespace segue::node {
 
 void QueueGets::on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hosted,
                        const v1::QueueGet& get) {
-  if (subscriptions_.find_for_gets(peer, get.consumer()) == nullptr) {
+  if (subscriptions_.find_for_gets(peer, get.consumer(), hosted) == nullptr) {
     v1::QueueReply reply;
     reply.set_request_id(request_id);
     *reply.mutable_error() = status_error(
         Code::kNotAllowed, "",
-        fmt::format("get: consumer number {} is already used by a subscription", get.consumer()));
+        fmt::format("get: consumer number {} is already used by a subscription or on another shard",
+                    get.consumer()));
     return output_.queue_reply(peer, std::move(reply), {});
   }
   unused_.touch(hosted);

@@ -76,7 +76,7 @@ bool SettleHandler::advance(Consumer& consumer, Work& work, std::size_t& budget)
   for (; work.next < work.tags.size(); ++work.next) {
     if (budget > 0 && settle_next(consumer, work, budget)) continue;
     if (work.confirm_id == 0 || !work.sync) return false;
-    for (Shard* shard : work.shards) shard->settler.sync_removals();
+    work.shard->settler.sync_removals();
     return false;
   }
   subscriptions_.end_requeue(work.paused);
@@ -162,28 +162,24 @@ void SettleHandler::settle_runs(const std::vector<Unacked::Run>& runs, Work& wor
           tags.outcome == v1::OUTCOME_ACK ? RemovalReason::kAcked : RemovalReason::kRejected);
     }
     if (!lane->queue.durable()) continue;
-    if (std::find(work.shards.begin(), work.shards.end(), &shard) == work.shards.end()) {
-      work.shards.push_back(&shard);
-    }
+    work.shard = &shard;
     work.sync = work.sync || lane->queue.durability() == QueueDurability::kSync;
   }
 }
 
 void SettleHandler::reply(const Work& work) {
   if (work.confirm_id == 0 && work.error.empty()) return;
-  auto answer = std::make_shared<DeferredEvent>();
-  answer->peer = work.peer;
-  answer->event.set_consumer(work.consumer);
-  v1::SettleOk& ok = *answer->event.mutable_settle_ok();
+  DeferredEvent answer{work.peer, {}};
+  answer.event.set_consumer(work.consumer);
+  v1::SettleOk& ok = *answer.event.mutable_settle_ok();
   ok.set_confirm_id(work.confirm_id);
   if (!work.error.empty()) {
     *ok.mutable_error() = status_error(Code::kPreconditionFailed, "", work.error);
   }
-  if (work.shards.empty() || work.confirm_id == 0) {
-    return output_.consumer_event(work.peer, std::move(answer->event));
+  if (work.shard == nullptr || work.confirm_id == 0) {
+    return output_.consumer_event(work.peer, std::move(answer.event));
   }
-  answer->pending_shards = static_cast<std::uint32_t>(work.shards.size());
-  for (Shard* shard : work.shards) shard->settler.reply_after_removals(answer, work.sync);
+  work.shard->settler.reply_after_removals(std::move(answer), work.sync);
 }
 
 }  // namespace segue::node

@@ -47,9 +47,8 @@ class SettleHandler {
     /// iterations, extend() continues after this tag.
     std::uint64_t extended = 0;
     Subscriptions::PausedQueues paused{};
-    /// The shards whose durable queues this request changed. The reply waits until each of them has
-    /// committed. There are several only if the client fetched the messages with Get requests.
-    std::vector<Shard*> shards{};
+    /// Set if this request changed a durable queue. The reply then waits for the shard to commit.
+    Shard* shard = nullptr;
     bool sync = false;
     std::string error{};  // error text for the first range of tags that could not be settled
   };

@@ -32,10 +32,13 @@ Consumer* Subscriptions::find(PeerId peer, std::uint64_t number) {
   return consumer == at->second.consumers.end() ? nullptr : consumer->second.get();
 }
 
-Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number) {
+Consumer* Subscriptions::find_for_gets(PeerId peer, std::uint64_t number,
+                                       const HostedQueue& hosted) {
   auto& consumer = peer_of(peer).consumers[number];
-  if (!consumer) consumer = std::make_shared<Consumer>(peer, number);
-  return consumer->for_gets() ? consumer.get() : nullptr;
+  if (!consumer)
+    consumer = std::make_shared<Consumer>(peer, number, hosted.queue.id(), hosted.queue.shard());
+  return consumer->for_gets() && consumer->shard() == hosted.queue.shard() ? consumer.get()
+                                                                           : nullptr;
 }
 
 void Subscriptions::on_command(PeerId peer, const v1::ConsumerCommand& command) {
@@ -132,14 +135,8 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
                               "or raise its memory_limit",
                               hosted->display_name()));
   }
-  auto owned = std::make_shared<Consumer>(peer, number);
-  Consumer& consumer = *owned;
-  Peer& of = peer_of(peer);
-  of.consumers[number] = std::move(owned);
-  consumer.subscribe(*hosted, terms);
-  consumer.attach_budget(of.budget, terms.session());
-  QueueReaders& readers = hosted->make_readers();
-  readers.add(consumer, hosted->settings.single_active_consumer);
+  Consumer& consumer = add(peer, number, *hosted, terms);
+  QueueReaders& readers = *hosted->readers;
   if (hosted->auto_delete) shards_.of(*hosted).leader.note_consumer(*hosted);
   if (readers.serves(consumer)) readers.ring.offer(consumer);
   v1::ConsumerEvent event;
@@ -147,6 +144,17 @@ void Subscriptions::subscribe(PeerId peer, std::uint64_t number, const v1::Subsc
   event.mutable_subscribed();
   output_.consumer_event(peer, std::move(event));
   queues_.wake(*hosted);
+}
+
+Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, HostedQueue& hosted,
+                             const v1::Subscribe& terms) {
+  Peer& of = peer_of(peer);
+  auto& consumer = of.consumers[number];
+  consumer = std::make_shared<Consumer>(peer, number, hosted.queue.id(), hosted.queue.shard());
+  consumer->subscribe(hosted, terms);
+  consumer->attach_budget(of.budget, terms.session());
+  hosted.make_readers().add(*consumer, hosted.settings.single_active_consumer);
+  return *consumer;
 }
 
 void Subscriptions::after_change(Consumer& consumer) {
@@ -167,8 +175,7 @@ void Subscriptions::after_change(Consumer& consumer) {
 }
 
 void Subscriptions::limit_deliveries(PeerId peer, std::uint64_t bytes) {
-  peer_of(peer).budget = std::make_shared<LinkBudget>(std::min(bytes, limits_.peer_delivery_bytes),
-                                                      limits_.peer_sessions);
+  peer_of(peer).budget->resize(std::min(bytes, limits_.peer_delivery_bytes), limits_.peer_sessions);
 }
 
 void Subscriptions::begin_deliveries() {
@@ -294,18 +301,49 @@ void Subscriptions::unsubscribe(Consumer& consumer, const v1::Unsubscribe& terms
 
 void Subscriptions::on_peer_lost(PeerId peer) {
   held_.on_peer_lost(peer);
-  const auto at = peers_.find(peer);
-  if (at == peers_.end()) return;
-  // Sort by consumer number, so that the log contents do not depend on hash table order.
-  const std::map<std::uint64_t, std::shared_ptr<Consumer>> ordered(at->second.consumers.begin(),
-                                                                   at->second.consumers.end());
-  for (const auto& [number, consumer] : ordered) {
+  interrupt(peer, std::nullopt);
+  peers_.erase(peer);
+}
+
+std::map<std::uint64_t, std::shared_ptr<Consumer>> Subscriptions::consumers_of(
+    PeerId peer, std::optional<ShardId> shard) {
+  std::map<std::uint64_t, std::shared_ptr<Consumer>> found;
+  for (const auto& entry : peer_of(peer).consumers) {
+    if (!shard || entry.second->shard() == *shard) found.insert(entry);
+  }
+  return found;
+}
+
+void Subscriptions::interrupt(PeerId peer, std::optional<ShardId> shard) {
+  for (const auto& [number, consumer] : consumers_of(peer, shard)) {
     leave_queue(*consumer, true);
     leave_line(*consumer);
     // A failure inside the broker must not use up a message's delivery limit.
     requeue_all(*consumer, 0);
+    forget(*consumer);
   }
-  peers_.erase(at);
+}
+
+void Subscriptions::resume(PeerId peer, ShardId shard) {
+  for (const auto& [number, consumer] : consumers_of(peer, shard)) {
+    consumer->resume();
+    if (!consumer->stopped()) after_change(*consumer);
+  }
+}
+
+std::vector<std::shared_ptr<Consumer>> Subscriptions::extract(ShardId shard) {
+  std::vector<std::shared_ptr<Consumer>> all;
+  for (auto& [id, peer] : peers_) {
+    for (const auto& [number, consumer] : consumers_of(id, shard)) {
+      if (consumer->queue_gone()) continue;
+      all.push_back(consumer);
+      peer.consumers.erase(number);
+    }
+  }
+  std::stable_sort(all.begin(), all.end(), [](const auto& a, const auto& b) {
+    return a->line_position() < b->line_position();
+  });
+  return all;
 }
 
 void Subscriptions::end_consumers_of(HostedQueue& hosted) {

@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <unordered_map>
 #include <vector>
@@ -57,17 +58,29 @@ class Subscriptions {
   void on_command(PeerId peer, const v1::ConsumerCommand& command);
   /// Records that the router has restored all its consumers.
   void on_resumed(PeerId peer);
-  /// Lowers the limit on delivery bytes in flight to a peer that has just connected.
+  /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
   void limit_deliveries(PeerId peer, std::uint64_t bytes);
+  void expect_routers(std::size_t routers) { held_.expect_routers(routers); }
   void on_peer_lost(PeerId peer);
   /// Cancels and notifies the consumers of a queue that is being deleted.
   void end_consumers_of(HostedQueue& hosted);
 
+  /// Ends the peer's consumers of one shard, or of all, because of a failure inside the broker.
+  void interrupt(PeerId peer, std::optional<ShardId> shard);
+  /// Restarts deliveries to the peer's consumers that came with `shard`.
+  void resume(PeerId peer, ShardId shard);
+  /// Gives up the shard's consumers, in their order of precedence as single active consumers. The
+  /// caller must remove them from their queues.
+  std::vector<std::shared_ptr<Consumer>> extract(ShardId shard);
+  HeldSubscriptions::Commands extract_held(ShardId shard) { return held_.extract(shard); }
+  /// Subscribes a consumer without any checks, reply or delivery. Requires an unused `number`.
+  Consumer& add(PeerId peer, std::uint64_t number, HostedQueue& hosted, const v1::Subscribe& terms);
+
   /// Returns null if the peer has no such consumer.
   Consumer* find(PeerId peer, std::uint64_t number);
   /// Returns the pseudo-consumer that tracks a session's gets, creating it on first use. Returns
-  /// null if `number` belongs to a subscription.
-  Consumer* find_for_gets(PeerId peer, std::uint64_t number);
+  /// null if `number` belongs to a subscription or to another shard.
+  Consumer* find_for_gets(PeerId peer, std::uint64_t number, const HostedQueue& hosted);
   /// Starts or restarts the acknowledgement timeout of these deliveries, if the consumer or queue
   /// has one. Deliveries that the client has not received yet get extra time for the transfer.
   void lease(Consumer& consumer, const Lane& lane, NumberRange numbers);
@@ -124,6 +137,9 @@ class Subscriptions {
   };
 
   Peer& peer_of(PeerId peer) { return peers_.try_emplace(peer, limits_).first->second; }
+  /// Returns the peer's consumers by number, so that the log does not depend on hash table order.
+  std::map<std::uint64_t, std::shared_ptr<Consumer>> consumers_of(PeerId peer,
+                                                                  std::optional<ShardId> shard);
   bool must_wait(PeerId peer, const v1::ConsumerCommand& command);
   bool has_memory_for_consumer(const HostedQueue& hosted) const;
   void take_held();

@@ -20,6 +20,7 @@
 #include "node/delivery/subscriptions.h"
 #include "node/host/queue_browse.h"
 #include "node/host/queue_requests.h"
+#include "node/host/shard_roles.h"
 #include "node/lifecycle/absence_clock.h"
 #include "node/lifecycle/auto_delete.h"
 #include "node/lifecycle/dedupe_memory.h"
@@ -27,13 +28,11 @@
 #include "node/lifecycle/expiry_sweep.h"
 #include "node/lifecycle/max_length_enforcer.h"
 #include "node/lifecycle/producer_memory.h"
-#include "node/log/local_log.h"
 #include "node/paging/checkpointer.h"
 #include "node/paging/queue_flusher.h"
 #include "node/paging/read_ahead.h"
 #include "node/paging/spiller.h"
 #include "node/shard/shard_table.h"
-#include "storage/recovery/missing_messages.h"
 
 namespace segue::node {
 
@@ -49,11 +48,11 @@ constexpr std::uint64_t kMaxWalBacklogFactor = 3;
 struct DiskBackedParts {
   DiskBackedParts(const MemoryDataCenter::Options& options, storage::DiskDataCenter& disk_center,
                   PeerOutput& output, Logger& log, MemoryBudget& memory, AdmissionControl& gate,
-                  QueueTable& queues, const LoopTime& clock, storage::MissingMessages& missing,
-                  AutoDelete& auto_delete, UnusedQueues& unused)
+                  QueueTable& queues, const LoopTime& clock, AutoDelete& auto_delete,
+                  UnusedQueues& unused)
       : disk(disk_center),
-        context{disk, queues, output,  log,       memory,
-                gate, clock,  missing, unflushed, options.first_dead_number},
+        context{
+            disk, queues, output, log, memory, gate, clock, unflushed, options.first_dead_number},
         read_ahead(disk, queues, shards, memory, log),
         flusher(disk, queues, memory, gate, clock, log),
         spiller(queues, memory, flusher, read_ahead, clock),
@@ -68,12 +67,14 @@ struct DiskBackedParts {
                   options.backup_directory},
                  disk, queues, shards, gets, browse, unused, tasks, output),
         delivery(queues, shards, subscriptions, output, read_ahead, gets, clock),
-        dead_letters({options.incarnation, options.dead_letter_batch_bytes}, disk, queues, shards,
-                     memory, clock, log),
+        dead_letters({options.dead_letter_batch_bytes}, disk, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
         expiry(disk, queues, shards, clock),
         delays({options.dead_letter_batch_bytes}, disk, queues, shards, memory, gate, clock, log),
-        length(disk, queues, shards) {}
+        length(disk, queues, shards),
+        traffic(queues, shards, subscriptions, output),
+        roles({context, shards, tasks, checkpointer, auto_delete, delays, dead_letters, traffic},
+              options.incarnation) {}
 
   storage::DiskDataCenter& disk;
   std::vector<ShardSettler*> unflushed;
@@ -95,6 +96,8 @@ struct DiskBackedParts {
   ExpirySweep expiry;
   DelayScheduler delays;
   MaxLengthEnforcer length;
+  ShardGate traffic;
+  ShardRoles roles;
 };
 
 struct MemoryDataCenter::Parts {
@@ -117,7 +120,6 @@ struct MemoryDataCenter::Parts {
   AdmissionControl gate;
   QueueTable queues;
   DedupeMemory dedupe_memory;
-  storage::MissingMessages missing;
   AbsenceClock absence;
   AutoDelete auto_delete;
   UnusedQueues unused;
@@ -128,7 +130,6 @@ struct MemoryDataCenter::Parts {
   std::set<std::pair<PeerId, std::uint32_t>> refusing;
   DeadLetterTransport* dead_letter_transport = nullptr;
   PolicySource* policies = nullptr;
-  bool started = false;
   bool catalog_loaded = false;
   bool gate_was_closed = false;
   bool retry_task_queued = false;
@@ -137,18 +138,9 @@ struct MemoryDataCenter::Parts {
     SEGUE_CHECK(with_disk != nullptr);
     return *with_disk;
   }
-  Shard& shard(ShardId id) {
-    Shard* found = open().shards.find(id);
-    if (found != nullptr) return *found;
-    Shard& created = open().shards.find_or_add(id, open().context);
-    if (started) start_shard(created, LogIndex{0});
-    return created;
-  }
-  void start_shard(Shard& recovered, LogIndex end) {
-    ShardStateMachine& machine = recovered.state;
-    machine.finish_replay(end);
-    recovered.leader.start(
-        std::make_unique<LocalLog>(open().disk, machine.id(), machine.applied()));
+  // Recovery also opens the shards that have log records but no checkpoint.
+  ShardStateMachine& recovering(ShardId id) {
+    return open().shards.find_or_add(id, open().context).state;
   }
   // Applies any pending policy change to `queue`, so that the next request sees current settings.
   void catch_up(QueueId queue) {
@@ -217,18 +209,18 @@ MemoryDataCenter::~MemoryDataCenter() = default;
 Status MemoryDataCenter::restore(storage::DiskDataCenter& disk,
                                  const std::vector<storage::RecoveredShard>& shards) {
   Parts& parts = *parts_;
-  parts.with_disk = std::make_unique<DiskBackedParts>(
-      parts.options, disk, parts.output, parts.log, parts.memory, parts.gate, parts.queues,
-      parts.clock, parts.missing, parts.auto_delete, parts.unused);
+  parts.with_disk = std::make_unique<DiskBackedParts>(parts.options, disk, parts.output, parts.log,
+                                                      parts.memory, parts.gate, parts.queues,
+                                                      parts.clock, parts.auto_delete, parts.unused);
   for (const storage::RecoveredShard& shard : shards) {
     if (shard.shard == kCatalogShard) continue;
-    SEGUE_RETURN_IF_ERROR(parts.shard(shard.shard).state.restore(shard));
+    SEGUE_RETURN_IF_ERROR(parts.open().roles.open(shard));
   }
   return {};
 }
 
 Status MemoryDataCenter::replay(const storage::ReplayedRecord& record) {
-  SEGUE_RETURN_IF_ERROR(parts_->shard(record.shard).state.replay(record));
+  SEGUE_RETURN_IF_ERROR(parts_->recovering(record.shard).replay(record));
   parts_->open().producers.on_replayed();
   return {};
 }
@@ -237,16 +229,15 @@ void MemoryDataCenter::start(const std::vector<storage::Committed>& log_ends, Ti
                              std::int64_t wall_ms) {
   Parts& parts = *parts_;
   parts.set_time(now, wall_ms);
-  std::map<ShardId, LogIndex> ends;
   for (const storage::Committed& end : log_ends) {
-    if (end.shard == kCatalogShard) continue;
-    ends[end.shard] = end.up_to;
-    parts.shard(end.shard);
+    if (end.shard != kCatalogShard) parts.recovering(end.shard).finish_replay(end.up_to);
   }
-  for (const auto& [id, shard] : parts.open().shards.all()) parts.start_shard(*shard, ends[id]);
-  parts.started = true;
   parts.gate.check_disk(parts.open().disk.stats(), now);
   parts.open().subscriptions.start();
+}
+
+ShardHost& MemoryDataCenter::shards() {
+  return parts_->open().roles;
 }
 
 // ---- Catalog changes
@@ -257,7 +248,8 @@ void MemoryDataCenter::add_queue(const v1::QueueDefinition& definition) {
   const QueueId id{definition.id()};
   // Ids from kQueueIdLimit up are reserved for priority and delay sub-queues.
   if (id.value >= kQueueIdLimit) return;
-  ShardStateMachine& machine = parts.shard(shard).state;
+  ShardStateMachine& machine = parts.open().shards.at(shard).state;
+  SEGUE_CHECK(machine.serving());
   HostedQueue& hosted = *machine.add_lane(id).as_queue();
   const bool first_time = !hosted.defined;
   const QueueSettings before = std::exchange(hosted.settings, settings_of(definition));
@@ -284,6 +276,7 @@ void MemoryDataCenter::remove_queue(QueueId id) {
 void MemoryDataCenter::follow_policies(PolicySource& policies) {
   parts_->policies = &policies;
   parts_->open().requests.follow_policies(policies);
+  parts_->open().roles.follow_policies(policies);
 }
 
 QueueId MemoryDataCenter::highest_queue() const {
@@ -293,38 +286,8 @@ QueueId MemoryDataCenter::highest_queue() const {
   return highest;
 }
 
-void MemoryDataCenter::report_lost_messages() {
-  storage::MissingMessages missing = std::exchange(parts_->missing, {});
-  for (const storage::MissingMessages::Loss& loss : missing.losses()) {
-    const Lane* lane = parts_->queues.find(loss.queue);
-    // Missing files are expected for transient and deleted queues.
-    if (lane == nullptr || !lane->defined || !lane->queue.durable()) continue;
-    parts_->log.error(
-        "messages_lost",
-        {{"queue", lane->queue_name()},
-         {"queue_id", loss.queue},
-         {"messages", loss.messages},
-         {"files", loss.files},
-         {"path", loss.path},
-         {"reason",
-          "segment files listed in the checkpoint are missing, and the log does not show their "
-          "messages as settled; after a power loss, the log may just lack the latest settles"},
-         {"advice",
-          "the queue continues without these messages; to recover them, restore the entire data "
-          "directory from a backup"}});
-  }
-}
-
 void MemoryDataCenter::end_of_catalog_load() {
-  report_lost_messages();
-  std::vector<QueueId> orphans;
-  for (const Lane* lane : parts_->queues.all_lanes()) {
-    if (!lane->defined) orphans.push_back(lane->queue.id());
-  }
-  for (const QueueId id : orphans) {
-    parts_->log.info("queue_dropped", {{"queue_id", id}, {"reason", "not in the catalog"}});
-    remove_queue(id);
-  }
+  parts_->open().roles.on_catalog_loaded();
   parts_->catalog_loaded = true;
   parts_->start_dead_letters();
 }
@@ -346,7 +309,7 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   parts.gate.check_memory();
   Shard* shard =
       publish.shard() < kMaxShards
-          ? parts.open().shards.find(ShardId{static_cast<std::uint16_t>(publish.shard())})
+          ? parts.open().shards.find_serving(ShardId{static_cast<std::uint16_t>(publish.shard())})
           : nullptr;
   // Later publishes must not overtake a refused one.
   const std::pair<PeerId, std::uint32_t> route{peer, publish.shard()};
@@ -358,30 +321,37 @@ void MemoryDataCenter::on_publish(PeerId peer, const v1::ShardPublish& publish,
   const bool admitted =
       !parts.gate.closed() || (parts.gate.admits_transfers() &&
                                producer_kind(publish.producer_id()) == ProducerKind::kDeadLetters);
-  if (shard != nullptr && admitted && !refused_before) {
+  if (shard != nullptr && admitted && !refused_before && !shard->throttled) {
     shard->publisher.publish(peer, publish, std::move(bodies));
     // If the log had no space for this publish, refuse the peer's later ones to this shard too.
     if (!parts.gate.admits_transfers()) parts.refusing.insert(route);
     return;
   }
-  if (shard != nullptr) parts.refusing.insert(route);
+  if (publish.shard() < kMaxShards) parts.refusing.insert(route);
   v1::ShardConfirm confirm;
   confirm.set_batch_id(publish.batch_id());
   *confirm.mutable_error() =
       shard == nullptr
-          ? status_error(Code::kShardUnavailable, "",
-                         fmt::format("shard {} is not on this node", publish.shard()))
+          ? not_leader_error(publish.shard())
           : status_error(Code::kShardBlocked, "",
                          fmt::format("shard {} is not accepting publishes: {}", publish.shard(),
                                      parts.gate.closed() ? parts.gate.reason()
+                                     : shard->throttled  ? "a move is catching up"
                                                          : "an earlier publish was refused"));
+  confirm.set_not_leader(shard == nullptr);
   confirm.set_refused(shard != nullptr && parts.gate.out_of_space());
   parts.output.confirm(peer, std::move(confirm));
 }
 
 void MemoryDataCenter::on_consumer_command(PeerId peer, const v1::ConsumerCommand& command) {
+  if (!parts_->open().traffic.admits(peer, command)) return;
   if (command.has_subscribe()) parts_->catch_up(QueueId{command.subscribe().queue_id()});
   parts_->open().subscriptions.on_command(peer, command);
+}
+
+void MemoryDataCenter::expect_routers(std::size_t routers) {
+  parts_->open().subscriptions.expect_routers(routers);
+  parts_->absence.expect_routers(routers);
 }
 
 void MemoryDataCenter::limit_deliveries(PeerId peer, std::uint64_t bytes) {
@@ -394,16 +364,22 @@ void MemoryDataCenter::on_consumers_resumed(PeerId peer) {
 }
 
 void MemoryDataCenter::on_settle(PeerId peer, const v1::PeerSettle& settle) {
-  parts_->open().settles.on_settle(peer, settle);
+  if (parts_->open().traffic.admits(peer, settle)) parts_->open().settles.on_settle(peer, settle);
 }
 
 void MemoryDataCenter::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
+  if (!parts_->open().traffic.admits(peer, request)) return;
   parts_->catch_up(QueueId{request.queue_id()});
   parts_->open().requests.on_request(peer, request);
 }
 
+void MemoryDataCenter::on_peer_up(PeerId peer, const PeerIdentity& identity) {
+  parts_->open().traffic.on_peer_up(peer, identity);
+}
+
 void MemoryDataCenter::on_peer_lost(PeerId peer) {
   parts_->absence.on_peer_lost(peer);
+  parts_->open().traffic.on_peer_lost(peer);
   parts_->open().subscriptions.on_peer_lost(peer);
   std::erase_if(parts_->refusing, [&](const auto& route) { return route.first == peer; });
 }
@@ -415,7 +391,7 @@ bool MemoryDataCenter::awaits_routers() const {
 // ---- Event loop
 
 void MemoryDataCenter::on_committed(ShardId shard, LogIndex up_to) {
-  if (Shard* found = parts_->open().shards.find(shard)) found->leader.on_committed(up_to);
+  parts_->open().roles.on_committed(shard, up_to);
 }
 
 void MemoryDataCenter::on_tick(TimePoint now, std::int64_t wall_ms) {

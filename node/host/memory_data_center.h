@@ -12,6 +12,7 @@
 #include "common/config/config.h"
 #include "common/process/logging.h"
 #include "node/dead_letter/dead_letter_transport.h"
+#include "node/peer/peer_handler.h"
 #include "node/peer/peer_output.h"
 #include "node/queue/policy_source.h"
 #include "segue/v1/catalog.pb.h"
@@ -19,6 +20,8 @@
 #include "storage/api/disk_data_center.h"
 
 namespace segue::node {
+
+class ShardHost;
 
 /// Owns a node's in-memory state: its shards, queues, consumers and cached messages.
 ///
@@ -80,12 +83,15 @@ class MemoryDataCenter {
   Status restore(storage::DiskDataCenter& disk, const std::vector<storage::RecoveredShard>& shards);
   /// Replays one shard log record written after the checkpoint. Does not accept catalog records.
   Status replay(const storage::ReplayedRecord& record);
-  /// Ends replay and starts accepting commands.
+  /// Ends replay. The recovered shards are followers until ShardHost::lead() is called.
   void start(const std::vector<storage::Committed>& log_ends, TimePoint now, std::int64_t wall_ms);
+
+  /// Returns the interface that opens, closes and leads shards. Call only after start().
+  ShardHost& shards();
 
   // ---- Catalog changes
 
-  /// Adds a queue on one of this node's shards, or updates its definition.
+  /// Adds a queue or updates its definition. Requires that the queue's shard is serving.
   void add_queue(const v1::QueueDefinition& definition);
   void remove_queue(QueueId queue);
   /// Sets the object that applies pending policy changes to a queue before the queue is used.
@@ -109,10 +115,14 @@ class MemoryDataCenter {
   void on_consumer_command(PeerId peer, const v1::ConsumerCommand& command);
   /// Called when a router has reconnected and finished resubscribing its consumers.
   void on_consumers_resumed(PeerId peer);
-  /// Lowers the limit on delivery bytes in flight to a peer that has just connected.
+  /// Sets the limit on delivery bytes in flight to a peer, up to `peer_delivery_bytes`.
   void limit_deliveries(PeerId peer, std::uint64_t bytes);
+  /// Changes Options::routers. Requires at least one.
+  void expect_routers(std::size_t routers);
   void on_settle(PeerId peer, const v1::PeerSettle& settle);
   void on_queue_request(PeerId peer, const v1::QueueRequest& request);
+  /// Records who the peer is, so that its consumers can move between nodes.
+  void on_peer_up(PeerId peer, const PeerIdentity& identity);
   /// Cancels the peer's consumers and requeues their unsettled messages.
   void on_peer_lost(PeerId peer);
   /// Returns true while time must not count as a client's absence. See AbsenceClock.
@@ -150,7 +160,6 @@ class MemoryDataCenter {
   v1::NodeState state() const;
 
  private:
-  void report_lost_messages();
   struct Parts;
   std::unique_ptr<Parts> parts_;
 };

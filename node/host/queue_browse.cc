@@ -80,7 +80,7 @@ void QueueBrowse::read(const Page& page, const Queue& queue) {
 
 void QueueBrowse::loaded(Page page, Sequence wanted,
                          const Result<storage::LoadedMessages>& result) {
-  const Lane* const lane = queues_.find(page.queue);
+  const Lane* const lane = queues_.find_any(page.queue);
   if (lane == nullptr) return fail(page, Status(Code::kNotFound, "the queue was deleted"));
   if (!result.is_ok()) return fail(page, result.status());
   const Sequence through = std::min(result->scanned_through, wanted);
@@ -160,6 +160,8 @@ void QueueBrowse::send(const Page& page, const std::vector<MessageRun>& runs, st
 
 void QueueBrowse::fail(const Page& page, const Status& status) {
   v1::QueueReply reply;
+  // A queue that vanished during the read may only have moved, so the router must ask again.
+  reply.set_not_leader(status.code() == Code::kNotFound && queues_.find(page.queue) == nullptr);
   reply.set_request_id(page.request_id);
   *reply.mutable_error() = status_error(status, std::to_string(page.queue.value));
   output_.queue_reply(page.peer, std::move(reply), {});

@@ -130,6 +130,8 @@ void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
     case v1::QueueRequest::kCollectGarbage:
       collect_garbage(request.collect_garbage(), hosted->queue.id(), hosted->display_name(), reply);
       break;
+    case v1::QueueRequest::kAttach:
+    case v1::QueueRequest::kReportShards:
     case v1::QueueRequest::kBackup:
     case v1::QueueRequest::kVhostBytes:
     case v1::QueueRequest::KIND_NOT_SET:

@@ -27,6 +27,7 @@ class AbsenceClock {
     return connected_.size() < routers_ && (connected_.empty() || loop_now_ < give_up_at_);
   }
 
+  void expect_routers(std::size_t routers) { routers_ = routers; }
   /// Follows the event loop's time.
   void advance_to(TimePoint loop_now) {
     if (!stopped()) now_ += loop_now - loop_now_;
@@ -48,7 +49,7 @@ class AbsenceClock {
   // A router that was paused or restarted is back before its clients are.
   static constexpr Duration kClientReconnectTime = std::chrono::seconds(5);
 
-  const std::size_t routers_;
+  std::size_t routers_;
   const Duration router_absence_;
   std::set<PeerId> connected_;
   bool lost_any_ = false;

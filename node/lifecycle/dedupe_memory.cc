@@ -22,7 +22,7 @@ void DedupeMemory::on_tick(TimePoint now, std::int64_t wall_ms) {
   std::uint64_t total = 0;
   for (std::size_t i = 0; i < queues_.dedupes().size(); ++i) {
     DedupeWindow& window = *queues_.dedupes()[i].dedupe;
-    window.forget_old(wall_ms, kMaxExpiredIdsPerTick);
+    if (!queues_.dedupes()[i].hidden) window.forget_old(wall_ms, kMaxExpiredIdsPerTick);
     total += window.bytes();
   }
   if (total > memory_.ids_limit()) shrink(now, total);

@@ -264,6 +264,7 @@ void DelayScheduler::discard_corrupt(Lane& lane, const storage::LoadedMessages& 
 
 void DelayScheduler::begin_scan(Lane& lane, LaneState& state) {
   lane.schedule->begin_scan();
+  state.scan = ++scans_;
   // Schedule the messages that are not yet written to segment files. scan_disk() handles the rest.
   state.scan_end = lane.queue.window().written_through();
   state.scanned_through = Sequence{0};
@@ -284,13 +285,15 @@ void DelayScheduler::scan_disk(QueueId id, LaneState& state) {
   scan.below = schedule.below();
   scan.first = state.scanned_through.next();
   scan.max_messages = DelaySchedule::kDefaultCapacity;
-  disk_.find_due(id, scan, [this, id](const storage::FoundDue& found) { scanned(id, found); });
+  disk_.find_due(id, scan, [this, id, number = state.scan](const storage::FoundDue& found) {
+    scanned(id, number, found);
+  });
 }
 
-void DelayScheduler::scanned(QueueId id, const storage::FoundDue& found) {
+void DelayScheduler::scanned(QueueId id, std::uint64_t scan, const storage::FoundDue& found) {
   Lane* const lane = queues_.find(id);
   const auto known = lanes_.find(id);
-  if (lane == nullptr || known == lanes_.end() || !lane->schedule->scanning()) return;
+  if (lane == nullptr || known == lanes_.end() || known->second.scan != scan) return;
   LaneState& state = known->second;
   for (const Due& due : found.messages) {
     if (due.sequence <= state.scan_end) lane->schedule->offer(due);

@@ -48,6 +48,8 @@ class DelayScheduler {
   bool has_pending_work() const { return more_ || !queues_.delays().empty(); }
   /// Returns the milliseconds until the next timer, or nullopt if none is set.
   std::optional<std::int64_t> next_in_ms() const;
+  /// Discards the timer, the scan and the prefetched messages of the sub-queue `id`, if any.
+  void forget(QueueId id);
 
  private:
   using Due = storage::DueMessage;
@@ -58,6 +60,7 @@ class DelayScheduler {
     Due prefetched_through;  // prefetching resumes after this delayed message
     Sequence scanned_through;
     Sequence scan_end;
+    std::uint64_t scan = 0;      // identifies the current scan
     std::int64_t wake_ms = 0;    // wall-clock time at which the queue's timer fires; 0 if unset
     std::int64_t paused_ms = 0;  // wall-clock time to retry a failed read or enqueue; 0 if none
   };
@@ -71,7 +74,6 @@ class DelayScheduler {
   /// Returns the wall-clock time at which to process `lane` again. Returns 0 if no timer is needed,
   /// for example because a pending disk read will wake the scheduler.
   std::int64_t next_step(const Lane& lane, const LaneState& state) const;
-  void forget(QueueId id);
 
   void fire(Lane& lane, LaneState& state);
   std::optional<Gathered> gather(Lane& lane, LaneState& state);
@@ -86,7 +88,7 @@ class DelayScheduler {
 
   void begin_scan(Lane& lane, LaneState& state);
   void scan_disk(QueueId id, LaneState& state);
-  void scanned(QueueId id, const storage::FoundDue& found);
+  void scanned(QueueId id, std::uint64_t scan, const storage::FoundDue& found);
 
   const Options options_;
   storage::MessageStore& disk_;
@@ -99,6 +101,7 @@ class DelayScheduler {
   std::unordered_map<QueueId, LaneState> lanes_;
   std::set<std::pair<std::int64_t, QueueId>> timers_;
   std::size_t loads_ = 0;
+  std::uint64_t scans_ = 0;
   bool more_ = false;
 };
 

@@ -39,8 +39,10 @@ void ProducerMemory::forget(ProducerKind kind, std::int64_t now_ms) {
     std::uint64_t bytes = 0;
     for (const auto& [id, shard] : shards_.all()) {
       ProducerDedupe& producers = shard->state.producers();
-      if (now_ms - running_since_ms_ >= idle_ms)
-        producers.forget_idle(kind, now_ms, idle_ms, budget);
+      // A follower's clock may differ from the leader's, so it uses the logged time.
+      const std::int64_t time_ms = shard->state.serving() ? now_ms : producers.last_applied_ms();
+      if (time_ms - std::max(running_since_ms_, shard->serving_since_ms) >= idle_ms)
+        producers.forget_idle(kind, time_ms, idle_ms, budget);
       bytes += producers.bytes(kind);
     }
     return bytes <= memory_.ids_limit();

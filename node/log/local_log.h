@@ -10,16 +10,17 @@ namespace segue::node {
 class LocalLog final : public ReplicatedLog {
  public:
   /// `end` is the index of the shard's last record. `disk` must outlive the log.
-  LocalLog(storage::DiskLog& disk, ShardId shard, LogIndex end)
-      : disk_(disk), shard_(shard), last_(end) {}
+  LocalLog(storage::DiskLog& disk, ShardId shard, LogIndex end, Epoch epoch = Epoch{1})
+      : disk_(disk), shard_(shard), epoch_(epoch), last_(end) {}
 
   Result<LogIndex> propose(Proposal proposal) override;
-  Epoch epoch() const override { return Epoch{1}; }
+  Epoch epoch() const override { return epoch_; }
   LogIndex last_index() const override { return last_; }
 
  private:
   storage::DiskLog& disk_;
   const ShardId shard_;
+  const Epoch epoch_;
   LogIndex last_;
 };
 

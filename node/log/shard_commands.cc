@@ -69,6 +69,11 @@ void write(const EnqueueCommand& command, v1::ShardCommand& out) {
     }
     entry.set_first_dead_number(target.first_dead_number);
   }
+  for (const PartialRefusal& refusal : command.refusals) {
+    v1::PartialRefusal& entry = *to.add_refusals();
+    entry.set_seq(refusal.seq);
+    entry.set_queue_id(refusal.queue.value);
+  }
   if (!command.batch) return;
   const SharedBytes& batch = command.batch->serialized();
   to.set_batch(batch.data(), batch.size());
@@ -176,6 +181,9 @@ Result<ShardCommand> read_enqueue(v1::EnqueueCommand& from, SharedBytes bodies,
   command.producer_session = from.producer_session();
   command.settled_below = from.settled_below();
   SEGUE_RETURN_IF_ERROR(read_ranges(from.seqs(), &command.seqs));
+  for (const v1::PartialRefusal& refusal : from.refusals()) {
+    command.refusals.push_back({refusal.seq(), QueueId{refusal.queue_id()}});
+  }
   for (const v1::EnqueueTarget& target : from.targets()) {
     command.targets.emplace_back();
     SEGUE_RETURN_IF_ERROR(read_target(target, command.batch->count(), &command.targets.back()));
@@ -197,6 +205,11 @@ std::string encode_command(const ShardCommand& command) {
     out.mutable_delete_queue()->set_queue_id(remove->queue.value);
   } else if (const auto* dead = std::get_if<DeadLetterCommand>(&command)) {
     write(*dead, *out.mutable_dead_letter());
+  } else if (const auto* seal = std::get_if<SealCommand>(&command)) {
+    out.mutable_seal()->set_copy(seal->copy);
+    out.mutable_seal()->set_record_version(seal->record_version);
+  } else if (const auto* start = std::get_if<EpochStartCommand>(&command)) {
+    out.mutable_epoch_start()->set_epoch(start->epoch);
   } else {
     const auto& mark = std::get<DeliveryMarkCommand>(command);
     out.mutable_delivery_mark()->set_queue_id(mark.queue.value);
@@ -240,6 +253,10 @@ Result<ShardCommand> decode_command(const SharedBytes& command, SharedBytes bodi
                                               from.delivery_mark().had_consumer()});
     case v1::ShardCommand::kDeadLetter:
       return read_dead_letters(from.dead_letter());
+    case v1::ShardCommand::kSeal:
+      return ShardCommand(SealCommand{from.seal().copy(), from.seal().record_version()});
+    case v1::ShardCommand::kEpochStart:
+      return ShardCommand(EpochStartCommand{from.epoch_start().epoch()});
     case v1::ShardCommand::KIND_NOT_SET:
       break;
   }

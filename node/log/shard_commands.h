@@ -43,6 +43,12 @@ struct QueueRanges {
   std::int64_t retry_at_ms = 0;
 };
 
+/// A message that a full queue refused while other queues accepted it.
+struct PartialRefusal {
+  std::uint64_t seq = 0;  // the producer's sequence number
+  QueueId queue;
+};
+
 struct EnqueueCommand {
   std::int64_t time_ms = 0;
   std::string producer_id;  // empty disables producer deduplication
@@ -54,6 +60,7 @@ struct EnqueueCommand {
   /// The delayed messages to remove from the sub-queue where they waited. Set only if this command
   /// enqueues messages that have become due.
   QueueRanges taken{};
+  std::vector<PartialRefusal> refusals = {};
 };
 
 struct SettleCommand {
@@ -89,8 +96,22 @@ struct DeadLetterCommand {
   std::vector<DeadRanges> queues;
 };
 
-using ShardCommand = std::variant<EnqueueCommand, SettleCommand, RequeueCommand, DeleteQueueCommand,
-                                  DeliveryMarkCommand, DeadLetterCommand>;
+/// Records that the leader has stopped serving in order to move the shard.
+struct SealCommand {
+  std::uint64_t copy = 0;            // the id of the move's target copy
+  std::uint64_t record_version = 0;  // the version of the shard's placement record
+
+  bool operator==(const SealCommand&) const = default;
+};
+
+/// Records that a leader is serving in the placement epoch `epoch`, and lifts any seal.
+struct EpochStartCommand {
+  std::uint64_t epoch = 0;
+};
+
+using ShardCommand =
+    std::variant<EnqueueCommand, SettleCommand, RequeueCommand, DeleteQueueCommand,
+                 DeliveryMarkCommand, DeadLetterCommand, SealCommand, EpochStartCommand>;
 
 /// Serializes `command` for the log. The result excludes message bodies.
 std::string encode_command(const ShardCommand& command);

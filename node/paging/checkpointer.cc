@@ -41,6 +41,14 @@ void Checkpointer::on_tick() {
   }
 }
 
+void Checkpointer::forget(ShardId shard) {
+  forced_.erase(shard);
+  changed_since_.erase(shard);
+  if (!current_ || current_->shard != shard) return;
+  current_->closed = true;
+  if (!current_->writing) current_.reset();
+}
+
 void Checkpointer::add_changed_shards() {
   for (const auto& [id, shard] : shards_.all()) {
     if (shard->state.applied() > shard->state.checkpointed()) todo_.push_back(id);
@@ -60,7 +68,7 @@ void Checkpointer::step() {
   if (current_ && !current_->writing) {
     auto& stores = current_->stores;
     while (!stores.empty()) {
-      const Lane* lane = queues_.find(stores.back().first);
+      const Lane* lane = queues_.find_any(stores.back().first);
       if (lane != nullptr && !lane->queue.window().is_written(stores.back().second)) break;
       stores.pop_back();
     }
@@ -86,7 +94,7 @@ void Checkpointer::begin(ShardStateMachine& shard) {
   for (std::size_t i = unstored.size(); i-- > 0;) {
     Lane& lane = unstored[i];
     const Sequence through = lane.queue.window().applied_through();
-    if (lane.queue.window().is_written(through)) {
+    if (!lane.logged() || lane.queue.window().is_written(through)) {
       unstored.remove(lane);
     } else {
       current_->stores.emplace_back(lane.queue.id(), through);
@@ -103,7 +111,9 @@ void Checkpointer::write() {
 }
 
 void Checkpointer::finished(ShardId id, LogIndex applied, const Status& status) {
+  const bool closed = current_->closed;
   current_.reset();
+  if (closed) return;
   if (status) {
     if (Shard* shard = shards_.find(id)) shard->state.set_checkpointed(applied);
     changed_since_.erase(id);

@@ -45,6 +45,8 @@ class Checkpointer {
 
   /// Schedules the checkpoints that are due.
   void on_tick();
+  /// Abandons the checkpoint of a shard that is being closed.
+  void forget(ShardId shard);
   /// Advances the scheduled checkpoints. Call once per loop iteration.
   void step();
   /// Returns true if step() can make progress without waiting.
@@ -65,6 +67,7 @@ class Checkpointer {
     /// given sequence number.
     std::vector<std::pair<QueueId, Sequence>> stores;
     bool writing = false;
+    bool closed = false;  // the shard was closed during the write
   };
 
   void add_changed_shards();

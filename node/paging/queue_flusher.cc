@@ -28,7 +28,7 @@ void QueueFlusher::step() {
   while (!waiting_.empty() && bytes_in_flight_ < limit) {
     const QueueId id = waiting_.front();
     waiting_.pop_front();
-    Lane* lane = queues_.find(id);
+    Lane* lane = queues_.find_any(id);
     if (lane == nullptr || lane->queue.window().is_written(wanted_[id])) {
       wanted_.erase(id);
     } else {
@@ -56,13 +56,17 @@ void QueueFlusher::start(Lane& lane) {
 
 void QueueFlusher::finished(QueueId id, std::uint64_t bytes, const Status& status) {
   bytes_in_flight_ -= bytes;
-  Lane* lane = queues_.find(id);
+  Lane* lane = queues_.find_any(id);
   if (lane == nullptr) {
     wanted_.erase(id);
     return step();
   }
-  lane->queue.window().finish_store(status.is_ok());
-  if (!status) {
+  MessageWindow& window = lane->queue.window();
+  window.finish_store(status.is_ok());
+  // A follower delivers nothing, so it has no use for messages that are on disk.
+  if (lane->hidden) window.evict_before(window.end());
+  // NOT_FOUND means that a transient queue was emptied during the write.
+  if (!status && status.code() != Code::kNotFound) {
     paused_until_ = clock_.now + kFlushRetryDelay;
     gate_.no_space("queue " + lane->display_name(), clock_.now);
     log_.error("queue_store_failed", {{"queue", lane->display_name()}, {"reason", status}});

@@ -64,6 +64,7 @@ void ReadAhead::finished(QueueId id, const Queue::LoadPlan& plan,
   }
   Lane* lane = queues_.find(id);
   if (lane == nullptr) {
+    if (Lane* hidden = queues_.find_any(id)) hidden->queue.window().set_loading(false);
     failed_.erase(id);
     return;
   }

@@ -46,6 +46,46 @@ void Consumer::subscribe(HostedQueue& queue, const v1::Subscribe& request) {
   set_prefetch(request.prefetch_count(), request.prefetch_bytes());
 }
 
+void Consumer::save(v1::MovedConsumer& moved) const {
+  v1::Subscribe& terms = *moved.mutable_terms();
+  terms.set_queue_id(queue_id_.value);
+  terms.set_no_ack(no_ack_);
+  terms.set_exclusive(exclusive_);
+  terms.set_priority(priority_);
+  terms.set_window_bytes(window_bytes_);
+  terms.set_ack_timeout_ms(static_cast<std::uint64_t>(ack_timeout_ / std::chrono::milliseconds(1)));
+  terms.set_prefetch_count(prefetch_count_);
+  terms.set_prefetch_bytes(prefetch_bytes_);
+  terms.set_session(session_);
+  moved.set_number(number_);
+  moved.set_for_gets(for_gets());
+  moved.set_stopped(stopped_);
+  moved.set_delivered(next_number_ - 1);
+  moved.set_received(last_received_);
+  for (const auto& [first_number, run] : unacked_.by_number()) {
+    v1::UnackedRun& saved = *moved.add_unacked();
+    saved.set_first_number(first_number);
+    saved.set_lane(run.queue.value);
+    saved.set_first_sequence(run.first.value);
+    saved.set_count(run.count);
+    saved.set_bytes(run.bytes);
+  }
+  for (const DeliveryWindow::Sent& sent : window_.in_flight()) {
+    moved.add_in_flight_numbers(sent.last_number);
+    moved.add_in_flight_bytes(sent.bytes);
+  }
+}
+
+void Consumer::restore(const v1::MovedConsumer& moved) {
+  suspended_ = true;
+  next_number_ = moved.delivered() + 1;
+  last_received_ = std::min(moved.received(), moved.delivered());
+  for (int i = 0; i < std::min(moved.in_flight_numbers_size(), moved.in_flight_bytes_size()); ++i) {
+    window_.add(moved.in_flight_numbers(i), moved.in_flight_bytes(i));
+  }
+  if (budget_ != nullptr) budget_->add(*budget_session_, window_.bytes());
+}
+
 Consumer::~Consumer() {
   if (deadlines_ != nullptr) deadlines_->forget(*this);
   end_wait();
@@ -104,6 +144,7 @@ bool Consumer::has_credit() const {
 }
 
 bool Consumer::has_own_credit() const {
+  if (suspended_) return false;
   if (window_bytes_ > 0 && window_.bytes() >= window_bytes_) return false;
   if (no_ack_ || unacked_.empty()) return true;
   if (prefetch_count_ > 0 && unacked_.count() >= prefetch_count_) return false;

@@ -12,6 +12,7 @@
 #include "node/queue/ack_deadlines.h"
 #include "node/queue/delivery_window.h"
 #include "node/queue/unacked.h"
+#include "segue/v1/delivery_state.pb.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::node {
@@ -28,13 +29,24 @@ std::uint32_t messages_within(const MessageRun& run, std::uint32_t max_count, st
 /// only.
 class Consumer : public std::enable_shared_from_this<Consumer> {
  public:
-  Consumer(PeerId peer, std::uint64_t number) : peer_(peer), number_(number) {}
+  Consumer(PeerId peer, std::uint64_t number, QueueId queue_id = {}, ShardId shard_id = {})
+      : peer_(peer), number_(number), queue_id_(queue_id), shard_(shard_id) {}
   ~Consumer();
   Consumer(const Consumer&) = delete;
   Consumer& operator=(const Consumer&) = delete;
 
   PeerId peer() const { return peer_; }
   std::uint64_t number() const { return number_; }
+  ShardId shard() const { return shard_; }
+  /// Orders the consumers of a single-active-consumer queue. 0 on other queues.
+  std::uint64_t line_position() const { return line_position_; }
+
+  /// Fills in everything except `router`, for the shard's next leader.
+  void save(v1::MovedConsumer& moved) const;
+  /// Continues the delivery numbers and bytes in flight of `moved`. The consumer is then suspended:
+  /// it has no credit until resume().
+  void restore(const v1::MovedConsumer& moved);
+  void resume() { suspended_ = false; }
 
   void subscribe(HostedQueue& queue, const v1::Subscribe& request);
   /// Makes this consumer share `budget`, the limit on bytes in flight to its router. `session` is
@@ -126,6 +138,9 @@ class Consumer : public std::enable_shared_from_this<Consumer> {
 
   const PeerId peer_;
   const std::uint64_t number_;
+  const QueueId queue_id_;
+  const ShardId shard_;
+  bool suspended_ = false;
   HostedQueue* queue_ = nullptr;
   bool stopped_ = false;
   bool queue_gone_ = false;

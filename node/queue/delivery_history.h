@@ -8,6 +8,7 @@
 #include "common/protocol/message_batch.h"
 #include "node/queue/delivery_counts.h"
 #include "node/queue/lazy.h"
+#include "segue/v1/shard_handover.pb.h"
 #include "segue/v1/shard_state.pb.h"
 
 namespace segue::node {
@@ -43,6 +44,9 @@ class DeliveryHistory {
 
   void save(v1::QueueState& state) const;
   void restore(const v1::QueueState& state);
+  /// Save and restore the redelivered flags that the log does not imply.
+  void hand_over(v1::LaneHandover& saved) const;
+  void resume(const v1::LaneHandover& saved);
   void clear_counts() { counts_ = {}; }
   void release_if_idle() { counts_.release_if_empty(); }
   bool has_memory() const { return counts_.allocated(); }

@@ -13,6 +13,11 @@ namespace segue::node {
 /// reported as received.
 class DeliveryWindow {
  public:
+  struct Sent {
+    std::uint64_t last_number;
+    std::uint64_t bytes;
+  };
+
   /// Counts a batch of deliveries as in flight. `last_number` is the batch's last delivery tag.
   void add(std::uint64_t last_number, std::uint64_t bytes) {
     in_flight_.push_back({last_number, bytes});
@@ -32,6 +37,7 @@ class DeliveryWindow {
     bytes_ = 0;
   }
   std::uint64_t bytes() const { return bytes_; }
+  const std::deque<Sent>& in_flight() const { return in_flight_; }
 
   /// Returns the highest tag that the client may have seen without reporting it yet, or UINT64_MAX
   /// if it may have seen every delivery.
@@ -59,10 +65,6 @@ class DeliveryWindow {
   // The protocol asks a client to report its progress at least once per this many bytes.
   static constexpr std::uint64_t kReportBytes = 64 << 10;
 
-  struct Sent {
-    std::uint64_t last_number;
-    std::uint64_t bytes;
-  };
   std::deque<Sent> in_flight_;
   std::uint64_t bytes_ = 0;
   // The client's rate is measured over periods of at least a second.

@@ -5,13 +5,14 @@
 namespace segue::node {
 
 void ExpiryState::set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end) {
-  if (rule_.unknown_arrival_ms == 0 || (rule_.ttl_ms < 0 && ttl_ms >= 0)) {
+  if (rule_.unknown_arrival_ms == 0 || (knows_ttl_ && rule_.ttl_ms < 0 && ttl_ms >= 0)) {
     rule_.unknown_arrival_ms = std::max<std::int64_t>(now_ms, 1);
   }
   // With a TTL of 0, a new message gets one chance at immediate delivery before it expires.
   // Messages that are already queued get no such chance and expire now.
   if (ttl_ms == 0 && rule_.ttl_ms != 0) end_zero_ttl_grace(end);
   rule_.ttl_ms = ttl_ms;
+  knows_ttl_ = true;
 }
 
 void ExpiryState::schedule_rescan(NumberRange range) {

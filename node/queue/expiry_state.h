@@ -28,6 +28,14 @@ class ExpiryState {
   /// no TTL. `end` is the sequence number that the next enqueued message will get. Messages without
   /// a stored arrival time start aging when the TTL is enabled.
   void set_ttl(std::int64_t ttl_ms, std::int64_t now_ms, Sequence end);
+  /// Returns false until set_ttl() is called. A follower does not know its queues' settings.
+  bool knows_ttl() const { return knows_ttl_; }
+  /// Forgets the queue's TTL. If nonzero, `unknown_arrival_ms` survives the next set_ttl().
+  void forget_ttl(std::int64_t unknown_arrival_ms) {
+    rule_ = {kNoExpiration, unknown_arrival_ms};
+    knows_ttl_ = false;
+  }
+
   void on_enqueued(const MessageBatch& batch) {
     has_message_ttl_ = has_message_ttl_ || batch.can_expire();
     has_zero_ttl_ = has_zero_ttl_ || rule_.ttl_ms == 0 || batch.min_expiration() == 0;
@@ -75,6 +83,7 @@ class ExpiryState {
   const bool delay_lane_;
   bool has_message_ttl_ = false;
   bool has_zero_ttl_ = false;
+  bool knows_ttl_ = false;
 };
 
 }  // namespace segue::node

@@ -41,8 +41,13 @@ struct Lane {
   std::uint32_t dead_slot = kNoSlot;
   std::uint32_t delay_slot = kNoSlot;
   std::uint32_t backoff_slot = kNoSlot;
-  bool defined = false;  // true once the queue's settings are loaded from the catalog
+  bool defined = false;      // true once the queue's settings are loaded from the catalog
+  bool hidden = false;       // true while the shard is a follower; see QueueTable::hide()
+  bool exported = false;     // true while the shard logs its transient queues for a move
+  bool handed_over = false;  // true if the messages come from a move instead of a restart
 
+  /// Returns true if changes to the messages go through the shard's log and into checkpoints.
+  bool logged() const { return queue.durable() || exported; }
   /// Returns this lane as a HostedQueue, or null if it is not one. Only the lane for priority 0 is
   /// a HostedQueue.
   HostedQueue* as_queue() const { return priority_of_lane(queue.id()) == 0 ? parent : nullptr; }
@@ -69,6 +74,7 @@ struct HostedQueue : Lane {
   /// True once an auto-delete queue has had a consumer. The queue is not auto-deleted before then.
   /// The flag survives restarts.
   bool had_consumer = false;
+  bool had_consumer_proposed = false;  // true once `had_consumer` was submitted to the log
   /// The number of unfinished requeue operations, which may span several loop iterations. Delivery
   /// pauses until they finish, so that newer messages cannot overtake the requeued ones.
   std::uint32_t pending_requeues = 0;

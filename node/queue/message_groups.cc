@@ -188,4 +188,39 @@ std::vector<Consumer*> MessageGroups::take_runnable() {
   return runnable;
 }
 
+void MessageGroups::move_to(v1::MovedGroups& moved) {
+  for (const auto& [sequence, tracked] : tracked_) {
+    moved.add_sequences(sequence);
+    moved.add_keys(tracked.group->key);
+  }
+  for (const auto& [first, last] : ungrouped_.ranges()) {
+    v1::Range& range = *moved.add_ungrouped();
+    range.set_first(first);
+    range.set_last(last);
+  }
+  on_removed({1, UINT64_MAX - 1});
+  runnable_.clear();
+}
+
+void MessageGroups::restore(const v1::MovedGroups& moved, Sequence cursor) {
+  for (int i = 0; i < std::min(moved.sequences_size(), moved.keys_size()); ++i) {
+    const Sequence sequence{moved.sequences(i)};
+    const Sequence previous{tracked_.empty() ? 0 : tracked_.rbegin()->first};
+    if (previous < sequence && sequence < cursor) hold(moved.keys(i), sequence);
+  }
+  for (const v1::Range& range : moved.ungrouped()) {
+    if (range.first() > range.last() || range.last() >= cursor.value) continue;
+    on_requeued({range.first(), range.last()});
+  }
+}
+
+void MessageGroups::restore_unacked(Consumer& consumer, NumberRange sequences) {
+  for (auto at = tracked_.lower_bound(sequences.first);
+       at != tracked_.end() && at->first <= sequences.last; ++at) {
+    const Group& group = *at->second.group;
+    if (at->second.unacked || (group.owner != nullptr && group.owner != &consumer)) continue;
+    deliver(consumer, group.key, Sequence{at->first});
+  }
+}
+
 }  // namespace segue::node

@@ -13,6 +13,7 @@
 #include "common/protocol/message_batch.h"
 #include "node/base/memory_budget.h"
 #include "node/peer/peer_output.h"
+#include "segue/v1/delivery_state.pb.h"
 
 namespace segue::node {
 
@@ -83,6 +84,13 @@ class MessageGroups {
 
   /// Returns the number of groups that have an owner.
   std::size_t owned() const { return owned_; }
+
+  /// Hands all tracked messages to the shard's next leader, and forgets them.
+  void move_to(v1::MovedGroups& moved);
+  /// Tracks the messages of `moved` as held. Ignores any from the queue's `cursor` on.
+  void restore(const v1::MovedGroups& moved, Sequence cursor);
+  /// Turns restored messages into unacknowledged deliveries of `consumer`.
+  void restore_unacked(Consumer& consumer, NumberRange sequences);
 
  private:
   struct Group {

@@ -98,8 +98,10 @@ std::uint64_t MessageWindow::body_bytes(QueueId lane, NumberRange range,
 }
 
 void MessageWindow::open_gap(Sequence first) {
-  gap_begin_ = first;
-  gap_end_ = stored_through_.next();
+  evict_before(end_);
+  reset_read_ahead();
+  gap_end_ = written_through_.next();
+  shrink_gap(first);
 }
 
 void MessageWindow::shrink_gap(Sequence begin) {
@@ -126,7 +128,7 @@ std::vector<MessageRun> MessageWindow::begin_store(std::uint64_t max_bytes,
     unstored_bytes_ -= run.body_bytes();
     run.delayed = expiry.in_delay_lane();
     // Messages that cannot expire are stored without an arrival time.
-    if (!run.delayed && !expiry.applies_to(*run.batch)) run.arrived_ms = 0;
+    if (!run.delayed && expiry.knows_ttl() && !expiry.applies_to(*run.batch)) run.arrived_ms = 0;
   }
   storing_ = !runs.empty();
   if (runs.empty()) written_through_ = stored_through_;

@@ -74,7 +74,7 @@ class MessageWindow {
   bool has_gap() const { return gap_begin_ < gap_end_; }
   Sequence gap_begin() const { return gap_begin_; }
   Sequence gap_end() const { return gap_end_; }
-  /// Records that the stored messages from `first` on are only on disk. Used after recovery.
+  /// Evicts the written messages, and records that those from `first` on are only on disk.
   void open_gap(Sequence first);
   /// Records that the messages that are only on disk now start at sequence number `begin`. If none
   /// are left, has_gap() becomes false.
@@ -100,6 +100,7 @@ class MessageWindow {
   void finish_store(bool written);
   bool storing() const { return storing_; }
   bool has_unstored() const { return messages_->highest() > stored_through_; }
+  std::uint64_t count_unstored() const { return messages_->count_messages(stored_through_); }
   std::uint64_t unstored_bytes() const { return unstored_bytes_; }
   /// Returns the last sequence number covered by a completed disk write. Every unsettled message up
   /// to it can be loaded from disk.

@@ -5,12 +5,16 @@
 
 namespace segue::node {
 
-/// Applies policies to the node's queues. A policy change reaches the queues a few at a time, so
-/// callers bring a queue up to date before they use it. Reactor thread only.
+/// Defines the node's queues and applies policies to them. A policy change reaches the queues a few
+/// at a time, so callers bring a queue up to date before they use it. Reactor thread only.
 class PolicySource {
  public:
   virtual ~PolicySource() = default;
 
+  /// Defines the queues of a shard that starts serving, and keeps them up to date.
+  virtual void add_shard(ShardId shard) = 0;
+  /// Stops updating the shard's queues, without deleting them.
+  virtual void remove_shard(ShardId shard) = 0;
   /// Returns true if a policy change has not reached every queue yet.
   virtual bool has_stale_queues() const = 0;
   /// Applies the current policies to `queue` if it is out of date.

@@ -7,6 +7,20 @@
 
 namespace segue::node {
 
+namespace {
+
+void save_backoff(const RetrySchedule& backoff,
+                  google::protobuf::RepeatedPtrField<v1::RestingRange>& ranges) {
+  for (const auto& [first, span] : backoff.spans()) {
+    v1::RestingRange& saved = *ranges.Add();
+    saved.set_first(first);
+    saved.set_last(span.last);
+    saved.set_until_ms(span.until_ms);
+  }
+}
+
+}  // namespace
+
 Queue::Queue(QueueId id, ShardId shard, QueueTotals& totals)
     : id_(id), expiry_(is_delay_lane(id)), shard_(shard), totals_(&totals) {
   join_totals();
@@ -127,7 +141,6 @@ bool Queue::save(v1::QueueState& state) const {
   state.set_queue_id(id_.value);
   state.set_next_sequence(window_.end().value);
   history_.save(state);
-  if (proposed_.next_dead_number > 1) state.set_next_dead_letter(proposed_.next_dead_number);
   for (auto range = dead().from_number(0); range;
        range = dead().from_number(range->last_number() + 1)) {
     v1::DeadRange& saved = *state.add_dead();
@@ -137,12 +150,7 @@ bool Queue::save(v1::QueueState& state) const {
     saved.set_reason(range->reason);
     saved.set_time_ms(range->time_ms);
   }
-  for (const auto& [first, span] : sets_->backoff.spans()) {
-    v1::RestingRange& saved = *state.add_resting();
-    saved.set_first(first);
-    saved.set_last(span.last);
-    saved.set_until_ms(span.until_ms);
-  }
+  save_backoff(sets_->backoff, *state.mutable_resting());
   return true;
 }
 
@@ -150,8 +158,6 @@ void Queue::restore(const v1::QueueState& state) {
   window_.restore_end(Sequence{state.next_sequence()});
   history_.restore(state);
   proposed_.mark = history_.mark();
-  proposed_.next_dead_number =
-      std::max<std::uint64_t>(state.next_dead_letter(), proposed_.next_dead_number);
   for (const v1::DeadRange& saved : state.dead()) {
     apply_dead({{saved.first_sequence(), saved.last_sequence()},
                 saved.first_number(),
@@ -166,15 +172,66 @@ void Queue::restore(const v1::QueueState& state) {
 void Queue::finish_replay(const storage::StoredQueue& stored, std::int64_t now_ms) {
   history_.finish_replay();
   if (sets_.allocated()) sets_.edit().backoff.take_due(now_ms);
-  set_ready(stored.messages + window_.messages().count_messages());
+  set_ready(stored.messages + window_.count_unstored());
   subtract_ready(dead().count() + in_backoff());
   stats_.enqueued = ready_;
   cursor_ = stored.messages > 0 ? stored.first_valid : Sequence{1};
-  if (stored.messages > 0) window_.open_gap(cursor_);
+  window_.open_gap(stored.messages > 0 ? cursor_ : window_.end());
   proposed_.next_sequence = window_.end();
   // Assume that recovered messages have TTLs until an expiry scan shows otherwise.
   expiry_.set_has_message_ttl(ready_ + in_backoff() > 0);
   expiry_.end_zero_ttl_grace(window_.end());
+}
+
+void Queue::hand_over(v1::LaneHandover& saved) {
+  saved.set_id(id_.value);
+  saved.set_cursor(cursor_.value);
+  saved.set_unacked(unacked_);
+  for (const auto& [first, last] : sets_->requeued.ranges()) {
+    v1::Range& range = *saved.add_requeued();
+    range.set_first(first);
+    range.set_last(last);
+  }
+  save_backoff(sets_->backoff, *saved.mutable_resting());
+  history_.hand_over(saved);
+  if (expiry_.rule().ttl_ms >= 0) saved.set_unknown_arrival_ms(expiry_.rule().unknown_arrival_ms);
+
+  end_unacked(unacked_);
+  if (sets_.allocated()) sets_.edit().requeued = sets_.edit().removing = {};
+  track_ready_bytes(nullptr);
+  expiry_.forget_ttl(0);
+  // The result of an expiry scan that is in progress will be ignored.
+  expiry_.schedule_rescan({1, window_.applied_through().value});
+}
+
+bool Queue::can_resume(const v1::LaneHandover& saved) const {
+  const auto all_below = [](const auto& ranges, std::uint64_t end) {
+    return std::all_of(ranges.begin(), ranges.end(), [end](const auto& range) {
+      return range.first() > 0 && range.first() <= range.last() && range.last() < end;
+    });
+  };
+  return saved.cursor() <= window_.end().value && saved.unacked() < saved.cursor() &&
+         all_below(saved.requeued(), saved.cursor()) &&
+         all_below(saved.released(), window_.end().value) &&
+         all_below(saved.resting(), window_.end().value);
+}
+
+void Queue::resume(const v1::LaneHandover& saved) {
+  set_ready(ready_ + in_backoff());
+  if (sets_.allocated()) sets_.edit().backoff = {};
+  for (const v1::RestingRange& range : saved.resting()) {
+    schedule_retry({range.first(), range.last()}, range.until_ms());
+  }
+  for (const v1::Range& range : saved.requeued()) {
+    sets_.edit().requeued.add({range.first(), range.last()});
+  }
+  subtract_ready(in_backoff() + saved.unacked());
+  unacked_ += saved.unacked();
+  totals_->unacked += saved.unacked();
+  cursor_ = std::max(cursor_, Sequence{saved.cursor()});
+  if (window_.has_gap()) window_.shrink_gap(cursor_);
+  history_.resume(saved);
+  expiry_.forget_ttl(saved.unknown_arrival_ms());
 }
 
 void Queue::start_empty() {

@@ -107,6 +107,13 @@ class Queue {
   /// Ends recovery: every unsettled message becomes ready, except for dead letters and messages in
   /// retry backoff.
   void finish_replay(const storage::StoredQueue& stored, std::int64_t now_ms);
+  /// Moves the unlogged delivery state into `saved`. Until the next finish_replay(), the queue may
+  /// only apply commands and store messages.
+  void hand_over(v1::LaneHandover& saved);
+  /// Returns true if `saved`, which may come from a peer, refers only to this queue's sequences.
+  bool can_resume(const v1::LaneHandover& saved) const;
+  /// Continues where hand_over() stopped. Call directly after finish_replay().
+  void resume(const v1::LaneHandover& saved);
   /// Discards the recovered messages. Transient queues do this after a restart.
   void start_empty();
 

@@ -206,9 +206,9 @@ std::uint64_t QueueMessages::body_bytes(Sequence after, Sequence through) const 
   return bytes;
 }
 
-std::uint64_t QueueMessages::count_messages() const {
+std::uint64_t QueueMessages::count_messages(Sequence after) const {
   std::uint64_t count = 0;
-  for (const Block& block : blocks_) count += block.live;
+  for (const Block& block : blocks_) count += block.first > after ? block.live : 0;
   return count;
 }
 

@@ -48,7 +48,8 @@ class QueueMessages {
                    std::vector<MessageRun>& runs) const;
   /// Returns the total body size of the messages with sequence numbers in (after, through].
   std::uint64_t body_bytes(Sequence after, Sequence through) const;
-  std::uint64_t count_messages() const;
+  /// Returns the number of messages in the blocks that start after sequence number `after`.
+  std::uint64_t count_messages(Sequence after = Sequence{0}) const;
 
   struct Expired {
     std::vector<NumberRange> ranges;  // sequence numbers of the expired messages, ascending

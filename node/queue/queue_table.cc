@@ -7,14 +7,15 @@
 namespace segue::node {
 
 Lane& QueueTable::find_or_add(QueueId id, ShardId shard) {
-  if (Lane* lane = find(id)) return *lane;
+  if (Lane* lane = find_any(id)) return *lane;
   if (priority_of_lane(id) > 0)
     return *(lanes_[id] = std::make_unique<Lane>(id, shard, undefined_));
   return *(queues_[id] = std::make_unique<HostedQueue>(id, shard, undefined_));
 }
 
-void QueueTable::erase(Lane& lane) {
-  in_memory_.remove(lane);
+void QueueTable::hide(Lane& lane) {
+  if (std::exchange(lane.hidden, true)) return;
+  lane.queue.attach_totals(hidden_, 0);
   dead_.remove(lane);
   expiring_.remove(lane);
   zero_ttl_.remove(lane);
@@ -23,6 +24,22 @@ void QueueTable::erase(Lane& lane) {
   if (HostedQueue* queue = lane.as_queue()) {
     ready_.remove(*queue);
     over_length_.remove(*queue);
+    ++hidden_queues_;
+  }
+}
+
+void QueueTable::unhide(Lane& lane) {
+  SEGUE_CHECK(lane.hidden);
+  lane.hidden = false;
+  lane.queue.attach_totals(undefined_, 0);
+  if (lane.as_queue() != nullptr) --hidden_queues_;
+}
+
+void QueueTable::erase(Lane& lane) {
+  hide(lane);
+  in_memory_.remove(lane);
+  if (HostedQueue* queue = lane.as_queue()) {
+    --hidden_queues_;
     dedupes_.remove(*queue);
     for (Lane* child : queue->lanes) child->parent = nullptr;
     if (queue->delay_lane != nullptr) queue->delay_lane->parent = nullptr;
@@ -79,12 +96,13 @@ std::vector<Lane*> QueueTable::all_lanes() const {
 }
 
 void QueueTable::note_expiring(Lane& lane) {
-  if (!lane.queue.expiry().may_expire()) return;
+  if (lane.hidden || !lane.queue.expiry().may_expire()) return;
   expiring_.add(lane);
   if (lane.queue.expiry().has_zero_ttl_messages()) zero_ttl_.add(lane);
 }
 
 void QueueTable::note_length(Lane& lane) {
+  if (lane.hidden) return;
   if (lane.parent != nullptr && lane.parent->is_over_length()) over_length_.add(*lane.parent);
 }
 

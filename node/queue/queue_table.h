@@ -23,6 +23,8 @@ class QueueList {
   bool empty() const { return queues_.empty(); }
   std::size_t size() const { return queues_.size(); }
   Entry& operator[](std::size_t at) const { return *queues_[at]; }
+  auto begin() const { return queues_.begin(); }
+  auto end() const { return queues_.end(); }
   void add(Entry& queue) {
     if (queue.*kSlot != kNoSlot) return;
     queue.*kSlot = static_cast<std::uint32_t>(queues_.size());
@@ -51,15 +53,23 @@ class QueueList {
 /// can skip idle queues. Reactor thread only.
 class QueueTable {
  public:
-  /// Returns the queue, or null if `id` is unknown or names an internal sub-queue.
+  /// Returns the queue, or null if `id` is unknown, is hidden or names an internal sub-queue.
   HostedQueue* find_queue(QueueId id) const {
     const auto at = queues_.find(id);
-    return at == queues_.end() ? nullptr : at->second.get();
+    return at == queues_.end() || at->second->hidden ? nullptr : at->second.get();
   }
-  /// Returns the sub-queue with this id, or null. The priority 0 sub-queue has the same id as its
-  /// queue.
+  /// Returns the sub-queue with this id, or null if it is unknown or hidden. The priority 0
+  /// sub-queue has the same id as its queue.
   Lane* find(QueueId id) const {
-    if (priority_of_lane(id) == 0) return find_queue(id);
+    Lane* lane = find_any(id);
+    return lane == nullptr || lane->hidden ? nullptr : lane;
+  }
+  /// Like find(), but also returns hidden sub-queues.
+  Lane* find_any(QueueId id) const {
+    if (priority_of_lane(id) == 0) {
+      const auto queue = queues_.find(id);
+      return queue == queues_.end() ? nullptr : queue->second.get();
+    }
     const auto at = lanes_.find(id);
     return at == lanes_.end() ? nullptr : at->second.get();
   }
@@ -67,11 +77,15 @@ class QueueTable {
   /// Destroys the sub-queue `lane`. Requires that its shard no longer refers to it. If `lane` has
   /// priority 0, it is the queue object itself, so the queue is destroyed.
   void erase(Lane& lane);
+  /// Makes `lane` look deleted to lookups, totals and work lists, except those that manage memory.
+  /// This keeps clients and timers away from the queues of a follower.
+  void hide(Lane& lane);
+  void unhide(Lane& lane);
   /// Makes `lane` a sub-queue of `queue`. Does nothing if it already is one.
   static void attach(HostedQueue& queue, Lane& lane);
 
-  /// Returns the number of queues, not counting their internal sub-queues.
-  std::size_t size() const { return queues_.size(); }
+  /// Returns the number of queues, not counting hidden queues or internal sub-queues.
+  std::size_t size() const { return queues_.size() - hidden_queues_; }
   std::vector<Lane*> all_lanes() const;
   /// Returns the queue and message counts of all virtual hosts combined. The result's `body_bytes`
   /// is not meaningful.
@@ -87,7 +101,7 @@ class QueueTable {
   /// Schedules delivery from the queue that owns `lane`, if a consumer with credit or a get is
   /// waiting.
   void wake(Lane& lane) {
-    if (lane.has_waiting_readers()) ready_.add(*lane.parent);
+    if (!lane.hidden && lane.has_waiting_readers()) ready_.add(*lane.parent);
   }
   /// Schedules expiry scans of `lane` if its messages can expire.
   void note_expiring(Lane& lane);
@@ -96,8 +110,12 @@ class QueueTable {
   /// Schedules delivery, expiry scans and length limit checks after `lane` gains ready messages.
   void note_ready(Lane& lane);
   void note_memory(Lane& lane) { in_memory_.add(lane); }
-  void note_dead(Lane& lane) { dead_.add(lane); }
-  void note_delay(Lane& lane) { delays_.add(lane); }
+  void note_dead(Lane& lane) {
+    if (!lane.hidden) dead_.add(lane);
+  }
+  void note_delay(Lane& lane) {
+    if (!lane.hidden) delays_.add(lane);
+  }
 
   auto& ready() { return ready_; }
   auto& over_length() { return over_length_; }
@@ -112,6 +130,8 @@ class QueueTable {
  private:
   /// Message totals of the queues whose virtual host is not known yet, as during recovery.
   QueueTotals undefined_;
+  QueueTotals hidden_;  // absorbs the counts of hidden sub-queues, and is never reported
+  std::size_t hidden_queues_ = 0;
   std::map<std::string, QueueTotals, std::less<>> vhosts_;
   std::unordered_map<QueueId, std::unique_ptr<HostedQueue>> queues_;
   std::unordered_map<QueueId, std::unique_ptr<Lane>> lanes_;  // priority and delay sub-queues

@@ -61,6 +61,7 @@ class Unacked {
   QueueId first_queue() const { return runs_.begin()->second.queue; }
   std::uint64_t count() const { return count_; }
   std::uint64_t bytes() const { return bytes_; }
+  const std::map<std::uint64_t, Run>& by_number() const { return runs_; }
 
  private:
   std::map<std::uint64_t, Run> runs_;  // keyed by first delivery number

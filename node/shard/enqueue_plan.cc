@@ -21,8 +21,8 @@ void EnqueuePlan::offer(HostedQueue& hosted, Positions positions) {
   if (any && hosted.settings.limits.rejects) any = enforce_limits(hosted, positions, filter);
   if (filter.duplicates() > 0) {
     filter.add_duplicates(duplicates_);
-    if (hosted.queue.durable()) {
-      durable_duplicates_ = true;
+    if (hosted.logged()) {
+      logged_duplicates_ = true;
       sync_ = sync_ || hosted.queue.durability() == QueueDurability::kSync;
     }
     hosted.dedupe->count_duplicates(filter.duplicates());
@@ -78,11 +78,11 @@ void EnqueuePlan::add_to_lane(Lane& lane, Positions positions, bool dead) {
   // soon. The mark is then written together with the message, which saves a second commit.
   constexpr std::uint64_t kMarkedBacklog = 10'000;
   Queue& queue = lane.queue;
-  if (!queue.durable()) return transient_.push_back({&lane, std::move(positions), dead});
+  if (!lane.logged()) return transient_.push_back({&lane, std::move(positions), dead});
   ProposalState& proposed = queue.proposed();
   SEGUE_CHECK(proposed.next_sequence >= queue.window().end());
-  durable_.push_back({queue.id(), proposed.next_sequence, std::move(positions), Sequence{0}});
-  EnqueueTarget& target = durable_.back();
+  logged_.push_back({queue.id(), proposed.next_sequence, std::move(positions), Sequence{0}});
+  EnqueueTarget& target = logged_.back();
   const std::uint32_t count = target.count(*batch_);
   proposed.next_sequence = target.first.next(count);
   // Always fsync dead letters. Each one gets a number, which the target queue uses to detect
@@ -114,7 +114,7 @@ EnqueuePlan::Positions EnqueuePlan::accepted_positions() const {
     if (positions.empty()) done.assign(done.size(), true);
     for (const std::uint32_t position : positions) done[position] = true;
   };
-  for (const EnqueueTarget& target : durable_) take(target.positions);
+  for (const EnqueueTarget& target : logged_) take(target.positions);
   for (const TransientTarget& target : transient_) take(target.positions);
   for (const std::uint32_t position : duplicates_) done[position] = true;
   Positions positions;
@@ -125,13 +125,12 @@ EnqueuePlan::Positions EnqueuePlan::accepted_positions() const {
 }
 
 Status EnqueuePlan::propose(ShardLeader& leader, EnqueueCommand command) {
-  command.time_ms = context_.clock.wall_ms;
-  if (has_durable()) command.batch = batch_;
-  command.targets = std::exchange(durable_, {});
+  if (has_logged()) command.batch = batch_;
+  command.targets = std::exchange(logged_, {});
   ShardCommand proposed(std::move(command));
   Status status = leader.propose(proposed, sync_);
   if (!status) {
-    durable_ = std::move(std::get<EnqueueCommand>(proposed).targets);
+    logged_ = std::move(std::get<EnqueueCommand>(proposed).targets);
     abandon();
   }
   return status;
@@ -140,8 +139,8 @@ Status EnqueuePlan::propose(ShardLeader& leader, EnqueueCommand command) {
 void EnqueuePlan::abandon() {
   // Release the newest reservation first, because each release rewinds a sub-queue's next sequence
   // number.
-  for (; !durable_.empty(); durable_.pop_back()) {
-    const EnqueueTarget& target = durable_.back();
+  for (; !logged_.empty(); logged_.pop_back()) {
+    const EnqueueTarget& target = logged_.back();
     Lane& lane = *context_.queues.find(target.queue);
     ProposalState& proposed = lane.queue.proposed();
     SEGUE_CHECK(proposed.next_sequence == target.first.next(target.count(*batch_)));

@@ -15,7 +15,7 @@ namespace segue::node {
 /// Assigns the messages of one batch to lanes, and then enqueues them. A lane is an internal
 /// sub-queue that holds one priority of a queue, or its delayed messages.
 ///
-/// Adding messages for a durable queue reserves sequence numbers. The caller must then call
+/// Adding messages for a logged queue reserves sequence numbers. The caller must then call
 /// propose() or abandon().
 ///
 /// `positions` are indexes into the batch; an empty list means the entire batch. Reactor thread
@@ -37,23 +37,23 @@ class EnqueuePlan {
   /// `dead` is set, the queue will dead-letter the messages instead of delivering them.
   void add(HostedQueue& hosted, Positions positions, bool dead = false);
 
-  bool has_durable() const { return !durable_.empty(); }
+  bool has_logged() const { return !logged_.empty(); }
   bool has_transient() const { return !transient_.empty(); }
   bool has_duplicates() const { return !duplicates_.empty(); }
-  /// Returns true if a durable queue dropped a message as a duplicate.
-  bool has_durable_duplicates() const { return durable_duplicates_; }
+  /// Returns true if a logged queue dropped a message as a duplicate.
+  bool has_logged_duplicates() const { return logged_duplicates_; }
   std::vector<v1::QueueRefusal>& refusals() { return refusals_; }
   /// Returns the batch indexes of the messages that at least one queue accepted. Messages dropped
   /// as duplicates count as accepted. The list is empty if no message was accepted. Call before
   /// propose().
   Positions accepted_positions() const;
 
-  /// Adds the messages for durable queues to `command` and submits it to the log. Calls abandon()
+  /// Adds the messages for logged queues to `command` and submits it to the log. Calls abandon()
   /// on failure.
   Status propose(ShardLeader& leader, EnqueueCommand command);
   /// Enqueues the messages for transient queues, which bypass the log.
   void apply_transient();
-  /// Cancels the planned enqueues to durable queues. Releases everything reserved for them, such as
+  /// Cancels the planned enqueues to logged queues. Releases everything reserved for them, such as
   /// sequence numbers and deduplication ids.
   void abandon();
 
@@ -76,12 +76,12 @@ class EnqueuePlan {
   const ShardContext& context_;
   const MessageBatchPtr batch_;
   const bool from_client_;
-  std::vector<EnqueueTarget> durable_;
+  std::vector<EnqueueTarget> logged_;
   std::vector<TransientTarget> transient_;
   std::unique_ptr<DedupeIds> ids_;  // the batch's deduplication ids, parsed on first use
   Positions duplicates_;            // batch positions dropped as duplicates, in no order
   std::vector<v1::QueueRefusal> refusals_;
-  bool durable_duplicates_ = false;
+  bool logged_duplicates_ = false;
   bool sync_ = false;
 };
 

@@ -1,5 +1,9 @@
 #pragma once
 
+#include <algorithm>
+#include <cstdint>
+
+#include "node/shard/shard_follower.h"
 #include "node/shard/shard_leader.h"
 #include "node/shard/shard_publisher.h"
 #include "node/shard/shard_settler.h"
@@ -12,14 +16,25 @@ struct Shard {
   /// `context` must outlive the shard.
   Shard(ShardId id, const ShardContext& context)
       : state(id, context),
+        follower(state, context),
         leader(state, context),
         publisher(state, leader, context),
         settler(leader, context) {}
 
+  /// Returns the index of the last entry that was submitted to this node's WAL.
+  LogIndex last_index() const { return std::max(follower.last_index(), leader.last_index()); }
+
   ShardStateMachine state;
+  ShardFollower follower;
   ShardLeader leader;
   ShardPublisher publisher;
   ShardSettler settler;
+
+  /// Changes whenever the transient queues start empty. They include it in the producer id of their
+  /// dead letters, because they may then reuse dead-letter numbers.
+  std::uint64_t transient_id = 0;
+  std::int64_t serving_since_ms = 0;  // wall-clock time
+  bool throttled = false;             // see ShardHost::throttle()
 };
 
 }  // namespace segue::node

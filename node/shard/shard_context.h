@@ -10,7 +10,6 @@
 #include "node/queue/queue_table.h"
 #include "node/shard/admission_control.h"
 #include "storage/api/disk_data_center.h"
-#include "storage/recovery/missing_messages.h"
 
 namespace segue::node {
 
@@ -25,7 +24,6 @@ struct ShardContext {
   MemoryBudget& memory;
   AdmissionControl& admission;
   const LoopTime& clock;
-  storage::MissingMessages& missing;
   /// The shards that have acks or requeues to write to the log in this loop iteration.
   std::vector<ShardSettler*>& unflushed;
   /// The lowest number that a new dead letter may get.

@@ -8,15 +8,29 @@
 namespace segue::node {
 
 void ShardLeader::start(std::unique_ptr<ReplicatedLog> log) {
-  SEGUE_CHECK(log_ == nullptr && log->last_index() == state_.applied());
+  SEGUE_CHECK(pending_.empty() && log->last_index() == state_.applied());
   log_ = std::move(log);
+  time_ms_ = state_.time_ms();
+}
+
+// Holds the logged time while the clock is behind it, so that messages with equal delays or TTLs
+// stay in order. A larger step back is taken as the correction of a wrong clock. Waiting for such a
+// clock could suspend delays and TTLs for years.
+std::int64_t ShardLeader::next_time_ms() {
+  constexpr std::int64_t kMaxSkewMs = 60'000;
+  const std::int64_t now_ms = context_.clock.wall_ms;
+  if (now_ms > time_ms_ || now_ms + kMaxSkewMs < time_ms_) time_ms_ = now_ms;
+  return time_ms_;
 }
 
 Status ShardLeader::propose(ShardCommand& command, bool sync) {
   SEGUE_CHECK(log_ != nullptr);
+  SEGUE_CHECK(state_.serving() || std::holds_alternative<EpochStartCommand>(command));
+  auto* enqueue = std::get_if<EnqueueCommand>(&command);
+  if (enqueue != nullptr) enqueue->time_ms = next_time_ms();
+  if (auto* dead = std::get_if<DeadLetterCommand>(&command)) dead->time_ms = next_time_ms();
   Proposal proposal;
   proposal.command = encode_command(command);
-  const auto* enqueue = std::get_if<EnqueueCommand>(&command);
   if (enqueue != nullptr && enqueue->batch) {
     proposal.bodies.push_back(enqueue->batch->bodies());
   }
@@ -26,7 +40,7 @@ Status ShardLeader::propose(ShardCommand& command, bool sync) {
   proposal.uses_reserve = enqueue == nullptr;
   auto index = log_->propose(std::move(proposal));
   if (!index) return index.status();
-  SEGUE_CHECK(*index > (pending_.empty() ? state_.applied() : pending_.back().index));
+  SEGUE_CHECK(*index > last_index());
   if (enqueue != nullptr) {
     for (const EnqueueTarget& target : enqueue->targets) {
       if (target.mark == Sequence{0}) continue;
@@ -42,8 +56,16 @@ void ShardLeader::on_committed(LogIndex index) {
     Pending done = std::move(pending_.front());
     pending_.pop_front();
     state_.apply(done.index, done.command);
+    if (listener_) listener_(entry_of(done));
     for (DeferredReply& reply : done.replies) send(std::move(reply));
   }
+}
+
+storage::ReplayedRecord ShardLeader::entry_of(const Pending& pending) const {
+  const auto* enqueue = std::get_if<EnqueueCommand>(&pending.command);
+  return {state_.id(), log_->epoch(), pending.index,
+          SharedBytes::from(encode_command(pending.command)),
+          enqueue != nullptr && enqueue->batch ? enqueue->batch->bodies() : SharedBytes()};
 }
 
 void ShardLeader::reply_after_commit(DeferredReply reply) {
@@ -60,11 +82,8 @@ void ShardLeader::send(DeferredReply deferred) {
       *message.add_refusals() = std::move(refusal);
     }
     context_.output.confirm(confirm->peer, std::move(message));
-  } else if (auto* event = std::get_if<std::shared_ptr<DeferredEvent>>(&deferred)) {
-    DeferredEvent& shared = **event;
-    if (--shared.pending_shards == 0) {
-      context_.output.consumer_event(shared.peer, std::move(shared.event));
-    }
+  } else if (auto* event = std::get_if<DeferredEvent>(&deferred)) {
+    context_.output.consumer_event(event->peer, std::move(event->event));
   } else {
     auto& reply = std::get<DeferredQueueReply>(deferred);
     context_.output.queue_reply(reply.peer, std::move(reply.reply), {});
@@ -72,10 +91,10 @@ void ShardLeader::send(DeferredReply deferred) {
 }
 
 void ShardLeader::note_consumer(HostedQueue& hosted) {
-  if (hosted.had_consumer) return;
+  if (hosted.had_consumer || hosted.had_consumer_proposed) return;
   ShardCommand command(DeliveryMarkCommand{hosted.queue.id(), hosted.queue.history().mark(), true});
   // Proposing fails if the log is full. The queue's next subscription then tries again.
-  hosted.had_consumer = propose(command, true).is_ok();
+  hosted.had_consumer_proposed = propose(command, true).is_ok();
 }
 
 void ShardLeader::propose_mark(Lane& lane) {
@@ -99,15 +118,15 @@ void ShardLeader::propose_mark(Lane& lane) {
 }
 
 void ShardLeader::delete_lane(Lane& lane) {
-  bool logged = lane.queue.durable();
+  bool logged = lane.logged();
   if (HostedQueue* hosted = lane.as_queue()) {
     while (!hosted->lanes.empty()) delete_lane(*hosted->lanes.front());
     if (hosted->delay_lane != nullptr) delete_lane(*hosted->delay_lane);
-    logged = logged || hosted->had_consumer;
+    logged = logged || hosted->had_consumer || hosted->had_consumer_proposed;
   }
   const QueueId id = lane.queue.id();
   state_.drop_lane(lane);
-  if (!logged || !log_) return;
+  if (!logged) return;
   // Failing to log the deletion is harmless: a restart drops every queue that is not in the
   // catalog.
   ShardCommand command(DeleteQueueCommand{id});

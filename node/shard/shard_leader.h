@@ -2,7 +2,9 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -23,15 +25,12 @@ struct DeferredConfirm {
 struct DeferredEvent {
   PeerId peer;
   v1::ConsumerEvent event;
-  /// The number of shards that have yet to commit. The event is sent when this reaches 0.
-  std::uint32_t pending_shards = 0;
 };
 struct DeferredQueueReply {
   PeerId peer;
   v1::QueueReply reply;
 };
-using DeferredReply =
-    std::variant<DeferredConfirm, std::shared_ptr<DeferredEvent>, DeferredQueueReply>;
+using DeferredReply = std::variant<DeferredConfirm, DeferredEvent, DeferredQueueReply>;
 
 /// Proposes commands to a shard's log. When a command commits, applies it to the state machine and
 /// then sends the replies that were waiting for it. Reactor thread only.
@@ -42,10 +41,20 @@ class ShardLeader final : public LogFollower {
 
   /// Starts leading. Requires that the state machine has applied all of `log`.
   void start(std::unique_ptr<ReplicatedLog> log);
-  /// Moves `command` into the log. On failure, nothing is logged and `command` is unchanged. With
-  /// `sync`, the command commits after an fsync. Otherwise it commits as soon as it is written.
+  /// Passes each entry that commits from now on to `listener`, unless that is empty.
+  void set_listener(std::function<void(storage::ReplayedRecord)> listener) {
+    listener_ = std::move(listener);
+  }
+  bool has_listener() const { return listener_ != nullptr; }
+
+  /// Sets the time of `command` and moves it into the log. On failure, nothing is logged or moved.
+  /// With `sync`, the command commits after an fsync. Otherwise it commits as soon as it is
+  /// written.
   Status propose(ShardCommand& command, bool sync);
   void on_committed(LogIndex index) override;
+  LogIndex last_index() const {
+    return pending_.empty() ? state_.applied() : pending_.back().index;
+  }
   bool has_pending() const { return !pending_.empty(); }
   /// Sends `reply` once every command proposed so far has committed.
   void reply_after_commit(DeferredReply reply);
@@ -73,11 +82,16 @@ class ShardLeader final : public LogFollower {
     std::vector<DeferredReply> replies;
   };
 
+  std::int64_t next_time_ms();
+  storage::ReplayedRecord entry_of(const Pending& pending) const;
+
   ShardStateMachine& state_;
   const ShardContext& context_;
   std::unique_ptr<ReplicatedLog> log_;  // null until start()
   std::deque<Pending> pending_;         // commands waiting to commit, in log order
   std::vector<QueueId> mark_retries_;
+  std::int64_t time_ms_ = 0;  // the time of the last proposal
+  std::function<void(storage::ReplayedRecord)> listener_;
 };
 
 }  // namespace segue::node

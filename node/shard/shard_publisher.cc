@@ -75,7 +75,7 @@ void ShardPublisher::publish(PeerId peer, const v1::ShardPublish& publish, Share
   }
   // The confirm waits for a log commit if a queue is durable. It also waits if a message is a
   // duplicate, because the original may not have committed yet.
-  const bool waits = work.plan.has_durable() || work.any_known || work.plan.has_duplicates();
+  const bool waits = work.plan.has_logged() || work.any_known || work.plan.has_duplicates();
   if (work.any_known) repeat_refusals(publish, work);
   if (const Status status = enqueue(publish, work); !status) {
     return refuse(peer, publish.batch_id(), status);
@@ -141,17 +141,18 @@ void ShardPublisher::repeat_refusals(const v1::ShardPublish& publish, Work& work
   }
 }
 
-void ShardPublisher::record_partial_refusals(const v1::ShardPublish& publish, Work& work,
-                                             const std::vector<std::uint32_t>& accepted) {
-  if (accepted.empty()) return;
+std::vector<PartialRefusal> ShardPublisher::partial_refusals(
+    Work& work, const std::vector<std::uint32_t>& accepted) {
+  std::vector<PartialRefusal> partial;
+  if (accepted.empty()) return partial;
   const auto seqs = all_seqs(work.checked);
   for (const v1::QueueRefusal& refusal : work.plan.refusals()) {
     for (const std::uint32_t position : refusal.messages()) {
       if (!std::binary_search(accepted.begin(), accepted.end(), position)) continue;
-      state_.producers().add_refusal(publish.producer_id(), seqs[position],
-                                     QueueId{refusal.queue_id()});
+      partial.push_back({seqs[position], QueueId{refusal.queue_id()}});
     }
   }
+  return partial;
 }
 
 Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
@@ -160,16 +161,16 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
   // The producer may resend such a message after its id has expired. Only the sequence number can
   // then reveal the duplicate.
   const bool logged =
-      work.plan.has_durable() || (work.plan.has_durable_duplicates() && !producer.empty());
+      work.plan.has_logged() || (work.plan.has_logged_duplicates() && !producer.empty());
   if (!logged && !work.plan.has_transient() && !work.plan.has_duplicates()) return {};
   std::vector<NumberRange> seqs;
-  // The batch indexes of the accepted messages. Filled only if a queue refused some messages.
-  std::vector<std::uint32_t> accepted;
+  std::vector<PartialRefusal> refusals;
   if (!producer.empty() && work.plan.refusals().empty()) {
     seqs = seq_ranges(work.checked, work.fresh);
   } else if (!producer.empty()) {
-    accepted = work.plan.accepted_positions();
+    const std::vector<std::uint32_t> accepted = work.plan.accepted_positions();
     seqs = seq_ranges(work.checked, accepted);
+    refusals = partial_refusals(work, accepted);
   }
   if (logged) {
     EnqueueCommand command;
@@ -177,6 +178,7 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
     command.producer_session = publish.producer_session();
     command.settled_below = publish.settled_below();
     command.seqs = seqs;
+    command.refusals = refusals;
     if (Status status = work.plan.propose(leader_, std::move(command)); !status) {
       if (status.code() != Code::kNoSpace) return status;
       context_.admission.on_wal_full();
@@ -187,7 +189,7 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
   }
   if (!producer.empty()) {
     state_.producers().propose(producer, publish.producer_session(), seqs);
-    record_partial_refusals(publish, work, accepted);
+    for (const auto& [seq, queue] : refusals) state_.producers().add_refusal(producer, seq, queue);
     if (!logged) {
       state_.producers().apply(producer, publish.producer_session(), publish.settled_below(), seqs,
                                context_.clock.wall_ms);
@@ -216,7 +218,7 @@ std::size_t ShardPublisher::end_delay(Lane& lane, const MessageBatchPtr& batch,
   plan.add(hosted, std::move(positions));
   const auto last = sequences.begin() + static_cast<std::ptrdiff_t>(count);
   const std::vector<NumberRange> taken = ranges_of({sequences.begin(), last});
-  if (plan.has_durable()) {
+  if (plan.has_logged()) {
     EnqueueCommand command;
     command.taken = {lane.queue.id(), taken};
     if (!plan.propose(leader_, std::move(command))) return 0;

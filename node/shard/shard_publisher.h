@@ -37,8 +37,8 @@ class ShardPublisher {
   /// accepted by one queue and rejected by another. Its resend is dropped as a duplicate, so
   /// without this the producer would see only success.
   void repeat_refusals(const v1::ShardPublish& publish, Work& work) const;
-  void record_partial_refusals(const v1::ShardPublish& publish, Work& work,
-                               const std::vector<std::uint32_t>& accepted);
+  static std::vector<PartialRefusal> partial_refusals(Work& work,
+                                                      const std::vector<std::uint32_t>& accepted);
   void refuse(PeerId peer, std::uint64_t batch_id, const Status& status);
 
   ShardStateMachine& state_;

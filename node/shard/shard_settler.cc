@@ -63,7 +63,7 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
     if (const auto dead = dead_reason_of(reason)) return dead_letter(lane, sequences, *dead);
   }
   if (const char* name = drop_name_of(reason)) drops_.add(lane, name, sequences.count());
-  if (lane.queue.durable()) {
+  if (lane.logged()) {
     removals_.add(lane.queue.id(), sequences);
     schedule_flush();
   } else {
@@ -72,7 +72,7 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
 }
 
 void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason) {
-  if (!lane.queue.durable()) {
+  if (!lane.logged()) {
     lane.queue.apply_dead(
         {sequences, lane.queue.proposed().next_dead_number, reason, context_.clock.wall_ms});
     context_.queues.note_dead(lane);
@@ -138,7 +138,7 @@ void ShardSettler::requeue(Lane& lane, NumberRange sequences, std::int64_t backo
 }
 
 void ShardSettler::requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms) {
-  const bool logged = lane.queue.durable();
+  const bool logged = lane.logged();
   std::int64_t until_ms = 0;
   if (logged) {
     lane.queue.history().propose_requeue(sequences);
@@ -179,7 +179,6 @@ void ShardSettler::on_requeued(Lane& lane, std::span<const NumberRange> ranges) 
 void ShardSettler::propose_dead(DeadBatch& dead) {
   for (auto& chunk : dead.messages.take(kMaxRangesPerCommand)) {
     DeadLetterCommand command;
-    command.time_ms = context_.clock.wall_ms;
     command.reason = dead.reason;
     for (QueueRanges& part : chunk) {
       Lane* lane = context_.queues.find(part.queue);

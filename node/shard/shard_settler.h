@@ -68,6 +68,7 @@ class ShardSettler {
   /// Submits the batched changes to the shard's log. If the log is out of space, keeps them for a
   /// later flush().
   void flush();
+  bool has_unflushed() const;
   /// Schedules another flush() for changes that did not fit in the log.
   void on_tick();
   DropLog& drops() { return drops_; }
@@ -82,7 +83,6 @@ class ShardSettler {
   void dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason);
   void requeue_range(Lane& lane, NumberRange sequences, std::int64_t backoff_ms);
   void on_requeued(Lane& lane, std::span<const NumberRange> ranges);
-  bool has_unflushed() const;
   void schedule_flush();
   template <typename Command>
   void propose_batch(SettlementBatch& batch, bool sync);

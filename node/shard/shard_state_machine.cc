@@ -20,6 +20,7 @@ constexpr std::uint32_t kBaseVersion = 1;
 constexpr std::uint32_t kVersionWithDeadLetters = 2;
 constexpr std::uint32_t kVersionWithDelays = 3;
 constexpr std::uint32_t kVersionWithDedupe = 4;
+constexpr std::uint32_t kVersionWithMoves = 5;
 
 Status bad_state(ShardId shard, const std::string& text) {
   return Status(Code::kCorruption, fmt::format("checkpoint of shard {}: {}", shard.value, text));
@@ -29,22 +30,28 @@ Status bad_state_range(ShardId shard, const char* kind, std::uint64_t first, std
   return bad_state(shard, fmt::format("invalid {} range {}..{}", kind, first, last));
 }
 
+Status foreign_queue(ShardId shard, QueueId queue) {
+  return bad_state(shard, fmt::format("queue {} belongs to another shard", queue.value));
+}
+
 }  // namespace
 
 Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
   applied_ = checkpointed_ = recovered.applied;
-  for (const storage::MissingSegment& segment : recovered.missing) context_.missing.add(segment);
+  for (const storage::MissingSegment& segment : recovered.missing) missing_.add(segment);
   for (const storage::StoredQueue& stored : recovered.queues) {
-    add_lane(stored.id).queue.window().restore_stored(stored.last_stored);
+    Lane* lane = find_for_apply(stored.id);
+    if (lane == nullptr) return foreign_queue(id_, stored.id);
+    lane->queue.window().restore_stored(stored.last_stored);
   }
   if (recovered.state.empty()) return {};
   v1::ShardState state;
   if (!state.ParseFromString(recovered.state)) return bad_state(id_, "not a ShardState");
-  if (state.version() < kBaseVersion || state.version() > kVersionWithDedupe) {
+  if (state.version() < kBaseVersion || state.version() > kVersionWithMoves) {
     return bad_state(
         id_,
         fmt::format("version {} was written by a newer Segue; this release reads up to version {}",
-                    state.version(), kVersionWithDedupe));
+                    state.version(), kVersionWithMoves));
   }
   for (const v1::QueueState& queue : state.queues()) {
     if (queue.next_sequence() == 0) return bad_state(id_, "a queue's next sequence is 0");
@@ -63,10 +70,12 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
         return bad_state_range(id_, "dead-letter", range.first_sequence(), range.last_sequence());
       }
     }
-    Lane& lane = add_lane(QueueId{queue.queue_id()});
-    lane.queue.restore(queue);
-    if (lane.as_queue() == nullptr) continue;
-    HostedQueue& hosted = *lane.as_queue();
+    Lane* lane = find_for_apply(QueueId{queue.queue_id()});
+    if (lane == nullptr) return foreign_queue(id_, QueueId{queue.queue_id()});
+    lane->queue.restore(queue);
+    next_dead_number_ = std::max(next_dead_number_, queue.next_dead_letter());
+    if (lane->as_queue() == nullptr) continue;
+    HostedQueue& hosted = *lane->as_queue();
     hosted.had_consumer = queue.had_consumer();
     if (!queue.has_dedupe()) continue;
     if (const Status status = make_dedupe(hosted).restore(queue.dedupe()); !status) {
@@ -81,12 +90,23 @@ Status ShardStateMachine::restore(const storage::RecoveredShard& recovered) {
     }
   }
   producers_.restore(state);
+  epoch_ = state.epoch();
+  if (state.has_seal()) seal_ = SealCommand{state.seal().copy(), state.seal().record_version()};
+  time_ms_ = state.time_ms();
+  next_dead_number_ = std::max(next_dead_number_, state.next_dead_letter());
   return {};
 }
 
 Status ShardStateMachine::replay(const storage::ReplayedRecord& record) {
-  SEGUE_CHECK(replaying_);
+  SEGUE_CHECK(following_);
   if (record.index <= applied_) return {};
+  const Result<ShardCommand> command = decode(record);
+  if (!command) return command.status();
+  apply(record.index, *command);
+  return {};
+}
+
+Result<ShardCommand> ShardStateMachine::decode(const storage::ReplayedRecord& record) const {
   // A parsed command is several times as large as its record.
   const std::size_t overhead = record.command.size() * 6 + 512;
   auto command = decode_command(record.command, context_.memory.track(record.bodies, overhead));
@@ -95,66 +115,130 @@ Status ShardStateMachine::replay(const storage::ReplayedRecord& record) {
                   fmt::format("record {} of shard {}: {}", record.index.value, id_.value,
                               command.status().message()));
   }
-  if (!context_.missing.empty()) track_replayed_command(*command, context_.missing);
-  apply(record.index, *command);
-  return {};
+  return command;
 }
 
 void ShardStateMachine::finish_replay(LogIndex end) {
-  SEGUE_CHECK(replaying_);
-  replaying_ = false;
+  SEGUE_CHECK(following_);
   applied_ = std::max(applied_, end);
-  for (std::size_t i = 0; i < lanes_.size(); ++i) {
-    Queue& queue = lanes_[i].queue;
-    queue.finish_replay(context_.disk.stored(queue.id()), context_.clock.wall_ms);
-    if (queue.in_backoff() > 0) context_.queues.in_backoff().add(lanes_[i]);
-    if (!queue.dead().empty()) context_.queues.note_dead(lanes_[i]);
-    context_.queues.note_expiring(lanes_[i]);
-    if (lanes_[i].schedule && queue.ready() > 0) {
-      lanes_[i].schedule->forget();
-      context_.queues.note_delay(lanes_[i]);
-    }
-  }
 }
 
 std::string ShardStateMachine::snapshot() const {
   v1::ShardState state;
-  state.set_version(kBaseVersion);
+  state.set_version(next_dead_number_ > 0 ? kVersionWithDeadLetters : kBaseVersion);
   for (std::size_t i = 0; i < lanes_.size(); ++i) {
     const Queue& queue = lanes_[i].queue;
     v1::QueueState saved;
     const HostedQueue* const hosted = lanes_[i].as_queue();
     const DedupeWindow* const window = hosted != nullptr ? hosted->dedupe.get() : nullptr;
     const bool had_consumer = hosted != nullptr && hosted->had_consumer;
-    const bool has_state = queue.durable() && (queue.save(saved) || window != nullptr);
+    const bool logged = lanes_[i].logged();
+    const bool has_state = logged && (queue.save(saved) || window != nullptr);
     if (!has_state && !had_consumer) continue;
-    const std::uint32_t min_version = lanes_[i].schedule             ? kVersionWithDelays
-                                      : saved.next_dead_letter() > 0 ? kVersionWithDeadLetters
-                                                                     : kBaseVersion;
-    state.set_version(std::max(state.version(), min_version));
+    if (lanes_[i].schedule) state.set_version(std::max(state.version(), kVersionWithDelays));
     saved.set_had_consumer(had_consumer);
     // Set the id and next sequence here, because Queue::save() skips a queue that never had a
     // message.
     saved.set_queue_id(queue.id().value);
-    saved.set_next_sequence(queue.durable() ? queue.window().applied_through().value + 1 : 1);
-    if (queue.durable() && window != nullptr) {
+    saved.set_next_sequence(logged ? queue.window().applied_through().value + 1 : 1);
+    if (logged && window != nullptr) {
       window->save(*saved.mutable_dedupe());
       state.set_version(kVersionWithDedupe);
     }
     *state.add_queues() = std::move(saved);
   }
   producers_.save(state);
+  state.set_epoch(epoch_);
+  state.set_time_ms(time_ms_);
+  state.set_next_dead_letter(next_dead_number_);
+  if (seal_) {
+    state.mutable_seal()->set_copy(seal_->copy);
+    state.mutable_seal()->set_record_version(seal_->record_version);
+  }
+  if (seal_ || epoch_ > 0) state.set_version(kVersionWithMoves);
   return state.SerializeAsString();
+}
+
+// ---- Roles
+
+void ShardStateMachine::start_serving(const v1::ShardHandover* handover) {
+  SEGUE_CHECK(following_);
+  following_ = false;
+  serving_ = true;
+  log_transient(false);
+  first_dead_number_ = std::max(context_.first_dead_number, next_dead_number_);
+  for (Lane* lane : lanes_) {
+    context_.queues.unhide(*lane);
+    lane->handed_over = handover != nullptr;
+    lane->queue.finish_replay(context_.disk.stored(lane->queue.id()), context_.clock.wall_ms);
+    raise_dead_number(*lane);
+  }
+  if (handover != nullptr) {
+    for (const v1::LaneHandover& saved : handover->lanes()) {
+      if (Lane* lane = find_lane(QueueId{saved.id()})) lane->queue.resume(saved);
+    }
+  }
+  for (Lane* lane : lanes_) {
+    if (lane->queue.in_backoff() > 0) context_.queues.in_backoff().add(*lane);
+    if (!lane->queue.dead().empty()) context_.queues.note_dead(*lane);
+    context_.queues.note_expiring(*lane);
+    if (!lane->schedule) continue;
+    lane->schedule->abandon_scan();
+    lane->schedule->clear();
+    if (lane->queue.ready() > 0) lane->schedule->forget();
+  }
+}
+
+void ShardStateMachine::stop_serving(v1::ShardHandover& handover) {
+  serving_ = false;
+  for (Lane* lane : lanes_) {
+    v1::LaneHandover& saved = *handover.add_lanes();
+    lane->queue.hand_over(saved);
+    if (HostedQueue* hosted = lane->as_queue()) {
+      SEGUE_CHECK(!hosted->has_consumers());
+      saved.set_deleting(std::exchange(hosted->deleting, false));
+    }
+    lane->groups.reset();
+    lane->defined = false;
+    hide(*lane);
+  }
+}
+
+void ShardStateMachine::log_transient(bool on) {
+  if (std::exchange(logs_transient_, on) == on) return;
+  for (Lane* lane : lanes_) {
+    lane->exported = on;
+    if (!on || lane->queue.durable()) continue;
+    unstored_.add(*lane);
+    next_dead_number_ = std::max(next_dead_number_, lane->queue.proposed().next_dead_number);
+  }
+}
+
+void ShardStateMachine::close() {
+  SEGUE_CHECK(!serving_);
+  unstored_.take_all();
+  for (Lane* lane : lanes_.take_all()) context_.queues.erase(*lane);
 }
 
 // ---- Queues
 
+Lane* ShardStateMachine::find_lane(QueueId id) const {
+  Lane* lane = context_.queues.find_any(id);
+  return lane != nullptr && lane->queue.shard() == id_ ? lane : nullptr;
+}
+
 Lane& ShardStateMachine::add_lane(QueueId id) {
   Lane& lane = context_.queues.find_or_add(id, id_);
   lanes_.add(lane);
-  std::uint64_t& next_dead = lane.queue.proposed().next_dead_number;
-  next_dead = std::max(next_dead, context_.first_dead_number);
+  lane.exported = logs_transient_;
+  if (!serving_) context_.queues.hide(lane);
+  raise_dead_number(lane);
   return lane;
+}
+
+void ShardStateMachine::raise_dead_number(Lane& lane) const {
+  std::uint64_t& next_dead = lane.queue.proposed().next_dead_number;
+  next_dead = std::max(next_dead, first_dead_number_);
 }
 
 Lane& ShardStateMachine::lane_of(HostedQueue& hosted, QueueId id) {
@@ -169,7 +253,8 @@ void ShardStateMachine::define(HostedQueue& hosted, const std::string& name,
                                QueueDurability durability, bool auto_delete, QueueTotals& totals) {
   hosted.name = name;
   hosted.auto_delete = auto_delete;
-  if (!hosted.defined && hosted.dedupe && durability == QueueDurability::kTransient) {
+  if (!hosted.defined && !hosted.handed_over && hosted.dedupe &&
+      durability == QueueDurability::kTransient) {
     hosted.dedupe->clear();
   }
   define_dedupe(hosted);
@@ -179,7 +264,7 @@ void ShardStateMachine::define(HostedQueue& hosted, const std::string& name,
     hosted.queue.select_by_sequence();
   }
   const auto define_if_present = [&](QueueId id) {
-    Lane* lane = context_.queues.find(id);
+    Lane* lane = find_lane(id);
     if (lane == nullptr) return;
     QueueTable::attach(hosted, *lane);
     define_lane(*lane, durability, hosted.queue.totals());
@@ -196,7 +281,8 @@ void ShardStateMachine::define_lane(Lane& lane, QueueDurability durability, Queu
   const QueueSettings& settings = lane.queue_settings();
   const bool first_time = !std::exchange(lane.defined, true);
   queue.set_durability(durability);
-  if (first_time && !queue.durable() && queue.window().applied_through() > Sequence{0}) {
+  if (first_time && !lane.handed_over && !queue.durable() &&
+      queue.window().applied_through() > Sequence{0}) {
     // A non-durable queue restarts empty, so delete the messages that it had spilled to disk.
     context_.disk.drop_queue(queue.id());
     queue.start_empty();
@@ -225,13 +311,18 @@ void ShardStateMachine::define_dedupe(HostedQueue& hosted) {
   hosted.dedupe.reset();
 }
 
-void ShardStateMachine::drop_lane(Lane& lane) {
-  lanes_.remove(lane);
-  unstored_.remove(lane);
+void ShardStateMachine::hide(Lane& lane) {
   const Queue& queue = lane.queue;
   queue.totals().body_bytes -=
       queue.window().unstored_bytes() + context_.disk.stored(queue.id()).body_bytes;
-  context_.disk.drop_queue(queue.id());
+  context_.queues.hide(lane);
+}
+
+void ShardStateMachine::drop_lane(Lane& lane) {
+  lanes_.remove(lane);
+  unstored_.remove(lane);
+  hide(lane);
+  context_.disk.drop_queue(lane.queue.id());
   context_.queues.erase(lane);
 }
 
@@ -239,15 +330,15 @@ void ShardStateMachine::drop_lane(Lane& lane) {
 
 void ShardStateMachine::apply(LogIndex index, const ShardCommand& command) {
   SEGUE_CHECK(index > applied_);
+  if (following_ && !missing_.empty()) track_replayed_command(command, missing_);
   std::visit([this](const auto& typed) { this->apply(typed); }, command);
   applied_ = index;
 }
 
 Lane* ShardStateMachine::find_for_apply(QueueId id) {
-  Lane* lane = context_.queues.find(id);
-  // Replay runs before the catalog is loaded, so it creates queues on demand. After replay, an
-  // unknown id means that the queue was deleted.
-  return lane == nullptr && replaying_ ? &add_lane(id) : lane;
+  // A follower does not use the catalog, so it creates queues on demand. On the leader, an unknown
+  // id means that the queue was deleted.
+  return following_ && context_.queues.find_any(id) == nullptr ? &add_lane(id) : find_lane(id);
 }
 
 void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
@@ -256,13 +347,13 @@ void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
   if (target.first_dead_number > 0) {
     lane.queue.apply_enqueue_dead(target.first, batch, target.positions, time_ms,
                                   target.first_dead_number);
-    if (!replaying_) context_.queues.note_dead(lane);
+    context_.queues.note_dead(lane);
     return;
   }
   lane.queue.apply_enqueue(target.first, batch, target.positions, time_ms);
   lane.queue.apply_mark(target.mark);
   context_.queues.note_ready(lane);
-  if (replaying_ || !lane.schedule) return;
+  if (following_ || !lane.schedule) return;
   for (std::uint32_t i = 0; i < target.count(*batch); ++i) {
     const std::uint32_t position = target.positions.empty() ? i : target.positions[i];
     lane.schedule->add({batch->due(position, time_ms), target.first.next(i)});
@@ -278,43 +369,53 @@ void ShardStateMachine::remember_ids(const EnqueueCommand& command) {
     HostedQueue* const hosted = lane != nullptr ? lane->as_queue() : nullptr;
     // The queue may have been deleted, or its deduplication disabled, while this command was
     // waiting to commit.
-    if (hosted == nullptr || (!replaying_ && !hosted->dedupe)) continue;
+    if (hosted == nullptr || (!following_ && !hosted->dedupe)) continue;
     DedupeWindow& window = make_dedupe(*hosted);
-    if (replaying_ && window.limits() != target.dedupe) {
+    if (following_ && window.limits() != target.dedupe) {
       window.set_limits(target.dedupe, command.time_ms);
     }
+    // A follower's clock may differ from the leader's, so it expires ids by the logged time.
+    if (following_) window.forget_old(command.time_ms, 2 * std::size_t{command.batch->count()});
     if (!ids) ids = std::make_unique<DedupeIds>(*command.batch);
     ids->each(*command.batch, target.positions, [&](const DedupeId& id) {
-      if (!replaying_) window.end_proposed(id);
+      if (!following_) window.end_proposed(id);
       window.add(id, command.time_ms);
     });
   }
 }
 
 void ShardStateMachine::apply(const EnqueueCommand& command) {
+  time_ms_ = command.time_ms;
   for (const EnqueueTarget& target : command.targets) {
+    if (target.first_dead_number > 0) {
+      next_dead_number_ =
+          std::max(next_dead_number_, target.first_dead_number + target.count(*command.batch));
+    }
     Lane* lane = find_for_apply(target.queue);
     if (lane == nullptr) continue;
     unstored_.add(*lane);
     enqueue(*lane, target, command.batch, command.time_ms);
-    if (!replaying_) release_proposed(*lane, target, *command.batch);
+    if (!following_) release_proposed(*lane, target, *command.batch);
   }
   remember_ids(command);
   if (!command.producer_id.empty()) {
+    for (const auto& [seq, queue] : command.refusals) {
+      producers_.add_refusal(command.producer_id, seq, queue);
+    }
     producers_.apply(command.producer_id, command.producer_session, command.settled_below,
                      command.seqs, command.time_ms);
   }
   const QueueRanges& taken = command.taken;
   if (taken.sequences.empty()) return;
-  Lane* const lane = context_.queues.find(taken.queue);
+  Lane* const lane = find_lane(taken.queue);
   if (lane == nullptr) return;
   for (const NumberRange& range : taken.sequences) lane->queue.apply_settle(range, context_.disk);
-  if (!replaying_) context_.queues.note_delay(*lane);
+  context_.queues.note_delay(*lane);
 }
 
 void ShardStateMachine::apply(const SettleCommand& command) {
   for (const QueueRanges& part : command.queues) {
-    Lane* lane = context_.queues.find(part.queue);
+    Lane* lane = find_lane(part.queue);
     if (lane == nullptr) continue;
     for (const NumberRange& range : part.sequences) {
       lane->queue.apply_settle(range, context_.disk);
@@ -324,11 +425,11 @@ void ShardStateMachine::apply(const SettleCommand& command) {
 
 void ShardStateMachine::apply(const RequeueCommand& command) {
   for (const QueueRanges& part : command.queues) {
-    Lane* lane = context_.queues.find(part.queue);
+    Lane* lane = find_lane(part.queue);
     if (lane == nullptr) continue;
     for (const NumberRange& range : part.sequences) {
       lane->queue.history().apply_requeue(range);
-      if (replaying_) {
+      if (following_) {
         lane->queue.schedule_retry(range, part.retry_at_ms);
       } else {
         lane->queue.history().end_proposed_requeue(range);
@@ -339,6 +440,7 @@ void ShardStateMachine::apply(const RequeueCommand& command) {
 }
 
 void ShardStateMachine::apply(const DeadLetterCommand& command) {
+  time_ms_ = command.time_ms;
   for (const DeadRanges& part : command.queues) {
     Lane* lane = find_for_apply(part.queue);
     if (lane == nullptr) continue;
@@ -347,8 +449,9 @@ void ShardStateMachine::apply(const DeadLetterCommand& command) {
       lane->queue.apply_dead({range, number, command.reason, command.time_ms});
       number += range.count();
     }
+    next_dead_number_ = std::max(next_dead_number_, number);
     context_.queues.note_memory(*lane);
-    if (!replaying_) context_.queues.note_dead(*lane);
+    context_.queues.note_dead(*lane);
   }
 }
 
@@ -361,10 +464,21 @@ void ShardStateMachine::apply(const DeliveryMarkCommand& command) {
 }
 
 void ShardStateMachine::apply(const DeleteQueueCommand& command) {
-  // Only WAL replay deletes the queue here. In normal operation, ShardLeader::delete_lane() has
+  // Only a follower deletes the queue here. On the leader, ShardLeader::delete_lane() has
   // already deleted it.
-  Lane* lane = context_.queues.find(command.queue);
-  if (replaying_ && lane != nullptr) drop_lane(*lane);
+  Lane* lane = find_lane(command.queue);
+  if (following_ && lane != nullptr) drop_lane(*lane);
+}
+
+void ShardStateMachine::apply(const SealCommand& command) {
+  SEGUE_CHECK(!serving_);
+  seal_ = command;
+  following_ = true;
+}
+
+void ShardStateMachine::apply(const EpochStartCommand& command) {
+  epoch_ = command.epoch;
+  seal_.reset();
 }
 
 }  // namespace segue::node

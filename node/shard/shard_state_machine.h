@@ -1,11 +1,15 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "node/dedupe/producer_dedupe.h"
 #include "node/log/shard_commands.h"
 #include "node/shard/shard_context.h"
+#include "segue/v1/shard_handover.pb.h"
+#include "storage/recovery/missing_messages.h"
 
 namespace segue::node {
 
@@ -27,11 +31,37 @@ class ShardStateMachine {
   Status restore(const storage::RecoveredShard& recovered);
   /// Decodes and applies a log record, unless the checkpoint already covers it.
   Status replay(const storage::ReplayedRecord& record);
-  /// Ends recovery and makes the recovered messages ready. `end` is the last index in the log.
+  /// Ends recovery. `end` is the last index in the log.
   void finish_replay(LogIndex end);
+  /// Returns and forgets the checkpointed segments whose files were not found.
+  storage::MissingMessages take_missing() { return std::exchange(missing_, {}); }
+
+  // ---- Roles
+
+  /// Returns true between start_serving() and stop_serving(). Otherwise all queues are hidden.
+  bool serving() const { return serving_; }
+  /// Returns false from start_serving() until the seal is applied. During that time, the applied
+  /// commands are this node's own proposals.
+  bool following() const { return following_; }
+  /// Makes the messages ready. `handover` must be valid, or null to start as after a restart. Each
+  /// queue then needs a call to define().
+  void start_serving(const v1::ShardHandover* handover);
+  /// Hides the queues and moves their unlogged state into `handover`. They must have no consumers.
+  void stop_serving(v1::ShardHandover& handover);
+  /// Sets whether transient queues are logged and checkpointed like durable ones.
+  void log_transient(bool on);
+  /// Destroys all queues, but keeps their files. Requires that the shard is not serving.
+  void close();
+
+  /// These return the values of the last applied commands that have them.
+  std::uint64_t epoch() const { return epoch_; }
+  const std::optional<SealCommand>& seal() const { return seal_; }
+  std::int64_t time_ms() const { return time_ms_; }
 
   // ---- Applying
 
+  /// Decodes `record` and charges it to the memory budget. Returns CORRUPTION if it is invalid.
+  Result<ShardCommand> decode(const storage::ReplayedRecord& record) const;
   /// Applies the committed command at `index`. Requires `index > applied()`.
   void apply(LogIndex index, const ShardCommand& command);
   /// Adds messages from `batch` to the sub-queue `lane`. `target` selects which ones. Called
@@ -41,6 +71,9 @@ class ShardStateMachine {
 
   // ---- Queues
 
+  const QueueList<Lane, &Lane::shard_slot>& lanes() const { return lanes_; }
+  /// Returns this shard's sub-queue `id`, even if it is hidden, or null.
+  Lane* find_lane(QueueId id) const;
   /// Returns the sub-queue `id`, creating it if necessary. A new one has no catalog settings yet.
   Lane& add_lane(QueueId id);
   /// Returns the sub-queue `id` of `hosted`, creating it with the queue's settings if necessary.
@@ -63,13 +96,16 @@ class ShardStateMachine {
   void set_checkpointed(LogIndex index) { checkpointed_ = index; }
   /// Serializes the state as of applied(), in the format that restore() reads.
   std::string snapshot() const;
-  /// Returns the durable sub-queues that may have messages not yet written to segment files.
+  /// Returns the logged sub-queues that may have messages not yet written to segment files.
   auto& unstored() { return unstored_; }
 
  private:
   void define_lane(Lane& lane, QueueDurability durability, QueueTotals& totals);
   void define_dedupe(HostedQueue& hosted);
   DedupeWindow& make_dedupe(HostedQueue& hosted);
+  void hide(Lane& lane);
+  void raise_dead_number(Lane& lane) const;
+  /// Returns the sub-queue that a command names, or null if the command must skip it.
   Lane* find_for_apply(QueueId id);
   void apply(const EnqueueCommand& command);
   void apply(const SettleCommand& command);
@@ -77,12 +113,22 @@ class ShardStateMachine {
   void apply(const DeadLetterCommand& command);
   void apply(const DeliveryMarkCommand& command);
   void apply(const DeleteQueueCommand& command);
+  void apply(const SealCommand& command);
+  void apply(const EpochStartCommand& command);
   /// Adds the ids of the command's messages to the deduplication windows of their queues.
   void remember_ids(const EnqueueCommand& command);
 
   const ShardId id_;
   const ShardContext& context_;
-  bool replaying_ = true;
+  bool following_ = true;
+  bool serving_ = false;
+  bool logs_transient_ = false;
+  std::uint64_t epoch_ = 0;
+  std::optional<SealCommand> seal_;
+  std::int64_t time_ms_ = 0;
+  std::uint64_t next_dead_number_ = 0;   // above the numbers of all logged dead letters
+  std::uint64_t first_dead_number_ = 0;  // the lowest number that this leader may assign
+  storage::MissingMessages missing_;
   LogIndex applied_;
   LogIndex checkpointed_;
   ProducerDedupe producers_;

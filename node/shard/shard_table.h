@@ -11,9 +11,17 @@ namespace segue::node {
 class ShardTable {
  public:
   Shard* find(ShardId id) const {
-    const auto at = shards_.find(id);
-    return at == shards_.end() ? nullptr : at->second.get();
+    const auto found = shards_.find(id);
+    return found == shards_.end() ? nullptr : found->second.get();
   }
+  /// Returns null if the shard is not open or is a follower.
+  Shard* find_serving(ShardId id) const {
+    Shard* shard = find(id);
+    return shard != nullptr && shard->state.serving() ? shard : nullptr;
+  }
+  /// Requires that the shard is open.
+  Shard& at(ShardId id) const { return *shards_.at(id); }
+  void erase(ShardId id) { shards_.erase(id); }
   Shard& find_or_add(ShardId id, const ShardContext& context) {
     auto& shard = shards_[id];
     if (!shard) shard = std::make_unique<Shard>(id, context);

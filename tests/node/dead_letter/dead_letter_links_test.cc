@@ -20,7 +20,6 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
     server.cluster = "c";
     server.shard_count = 4;
     server.node_id = "n1";
-    server.node_ids = {"n1", "n2"};
     server_ = std::make_unique<LinkServer>(server, network_, log_.logger());
     server_->set_handler(*this);
     DeadLetterLinks::Options options;
@@ -32,8 +31,9 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
     options.link.hello.set_id("n1");
     links_ = std::make_unique<DeadLetterLinks>(
         options, catalog_, *this,
-        [this](const std::string&) -> std::unique_ptr<LinkTransport> {
-          auto result = std::make_unique<FakeNetwork::Client>(network_);
+        [this](const std::string& endpoint) -> std::unique_ptr<LinkTransport> {
+          auto result = std::make_unique<FakeNetwork::Client>(endpoint.ends_with("n2") ? n2_network_
+                                                                                       : network_);
           transport_ = result.get();
           return result;
         },
@@ -113,6 +113,7 @@ class DeadLetterLinksTest : public ::testing::Test, public PeerHandler, public D
   CaptureLogger log_;
   SeededRandom random_{1};
   FakeNetwork network_;
+  FakeNetwork n2_network_;
   CatalogState catalog_;
   CatalogIndex served_;
   std::unique_ptr<LinkServer> server_;
@@ -209,6 +210,37 @@ TEST_F(DeadLetterLinksTest, RoutesUsingCurrentCatalog) {
   EXPECT_EQ(route("amq.fanout", "key").size(), 1u);
   change([](v1::CatalogChange& change) { change.set_binding_deleted(1); });
   EXPECT_TRUE(route("amq.fanout", "key").empty());
+}
+
+TEST_F(DeadLetterLinksTest, MovedShardIsUnreachableUntilItsOldNodeHasReplied) {
+  LinkServer::Options options;
+  options.cluster = "c";
+  options.shard_count = 4;
+  options.node_id = "n2";
+  LinkServer target(options, n2_network_, log_.logger());
+  target.set_handler(*this);
+  links_->reachable(ShardId{1});
+  run();
+  ASSERT_TRUE(links_->reachable(ShardId{1}));
+  publish(1, "one");
+  run();
+  const PeerId old_link = peer_;
+  change([](v1::CatalogChange& moved) {
+    moved.mutable_shard_assigned()->set_shard(1);
+    moved.mutable_shard_assigned()->set_node("n2");
+  });
+  links_->reachable(ShardId{1});
+  run();
+  target.poll(clock_.now());
+  run();
+  ASSERT_EQ(reachable_, 2);
+  EXPECT_FALSE(links_->reachable(ShardId{1}));
+  v1::ShardConfirm refusal;
+  refusal.set_batch_id(1);
+  refusal.mutable_error()->set_text("not served");
+  server_->confirm(old_link, refusal);
+  run();
+  EXPECT_TRUE(links_->reachable(ShardId{1}));
 }
 
 TEST_F(DeadLetterLinksTest, StaysClosedAfterClose) {

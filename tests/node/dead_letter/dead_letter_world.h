@@ -370,15 +370,8 @@ class DeadLetterWorld {
         },
         [&](const storage::ReplayedRecord& record) { return node.center->replay(record); }, &ends);
     ASSERT_TRUE(status.is_ok()) << status.to_string();
-    // Create the node's shard even if it has no log records yet.
-    ends.push_back({ShardId{static_cast<std::uint16_t>(number)}, LogIndex{0}});
-    std::map<ShardId, LogIndex> highest;
-    for (const storage::Committed& end : ends) {
-      highest[end.shard] = std::max(highest[end.shard], end.up_to);
-    }
-    ends.clear();
-    for (const auto& [shard, index] : highest) ends.push_back({shard, index});
     node.center->start(ends, clock.now(), clock.wall_ms());
+    serve_shard(*node.center, number);
     for (const auto& [id, definition] : definitions_) {
       if (definition.shard() == number) node.center->add_queue(definition);
     }

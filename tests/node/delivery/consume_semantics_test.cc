@@ -381,21 +381,19 @@ TEST_F(ConsumeSemantics, S23_GetPollsOneMessageWithOrWithoutAck) {
   EXPECT_EQ(status(1).unacked(), 0u);
 }
 
-TEST_F(ConsumeSemantics, S23_SettleOfGetsCanSpanShards) {
+// A consumer moves with its shard, so routers use one number per queue for gets.
+TEST_F(ConsumeSemantics, S23_GetsOfOneConsumerStayOnOneShard) {
   declare(1);
   declare(2, true, false, 7);
   publish({"a"}, {1});
   publish({"b"}, {2}, 7);
   run_iteration();
   EXPECT_EQ(get(50, 1).messages.at(0).number, 1u);
-  EXPECT_EQ(get(50, 2).messages.at(0).number, 2u);
+  EXPECT_EQ(get(50, 2).reply.error().code(), static_cast<std::uint32_t>(Code::kNotAllowed));
   disk.commit_on_flush = false;
-  settle(50, 1, 2, v1::OUTCOME_ACK, 9);
+  settle(50, 1, 1, v1::OUTCOME_ACK, 9);
   run_iteration();
   EXPECT_EQ(settle_ok(9), nullptr);
-  disk.commit(1);
-  run_iteration();
-  EXPECT_EQ(settle_ok(9), nullptr);  // only one of the two shards has committed
   disk.commit();
   run_iteration();
   ASSERT_NE(settle_ok(9), nullptr);

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "node/host/memory_data_center.h"
+#include "node/host/shard_host.h"
 #include "segue/v1/types.pb.h"
 #include "tests/fakes/capture_logger.h"
 #include "tests/fakes/fake_disk_data_center.h"
@@ -110,15 +111,32 @@ class RecordingOutput final : public PeerOutput {
 
 inline constexpr PeerId kRouter{1};
 
+/// Makes the shard serve as after a restart, creating it if necessary.
+inline void serve_shard(MemoryDataCenter& center, std::uint32_t number) {
+  const ShardId shard{static_cast<std::uint16_t>(number)};
+  ShardHost& host = center.shards();
+  if (!host.status(shard)) SEGUE_CHECK(host.open({shard, {}, {}, {}}).is_ok());
+  if (!host.status(shard)->serving) SEGUE_CHECK(host.lead(shard, 0, nullptr).is_ok());
+}
+
 /// A MemoryDataCenter on a fake disk, with helpers that send it peer requests.
 class MemoryDataCenterTest : public ::testing::Test {
- protected:
+ public:
   static constexpr std::uint32_t kShard = 3;
 
   MemoryDataCenterTest() { open(); }
 
   /// Starts the node, or restarts it as after a crash, and adds the queues in `definitions`.
   void open() {
+    for (const storage::Committed& end : recover()) serve_shard(*center, end.shard.value);
+    for (const auto& definition : definitions) {
+      serve_shard(*center, definition.shard());
+      center->add_queue(definition);
+    }
+    if (knows_catalog) center->end_of_catalog_load();
+  }
+  /// Restarts the node with all shards as followers. Returns the ends of their logs.
+  std::vector<storage::Committed> recover() {
     output = std::make_unique<RecordingOutput>();
     deletions.clear();
     center = std::make_unique<MemoryDataCenter>(options, *output, logger.logger(),
@@ -129,10 +147,9 @@ class MemoryDataCenterTest : public ::testing::Test {
           return center->restore(opened, shards);
         },
         [&](const storage::ReplayedRecord& record) { return center->replay(record); }, &ends);
-    ASSERT_TRUE(status.is_ok()) << status.to_string();
+    EXPECT_TRUE(status.is_ok()) << status.to_string();
     center->start(ends, clock.now(), clock.wall_ms());
-    for (const auto& definition : definitions) center->add_queue(definition);
-    if (knows_catalog) center->end_of_catalog_load();
+    return ends;
   }
 
   v1::QueueDefinition define(std::uint64_t id, bool durable = true, bool auto_delete = false,
@@ -143,6 +160,7 @@ class MemoryDataCenterTest : public ::testing::Test {
     definition.set_shard(shard);
     definition.set_durable(durable);
     definition.set_auto_delete(auto_delete);
+    serve_shard(*center, shard);
     definitions.push_back(definition);
     return definition;
   }

@@ -85,7 +85,7 @@ TEST_F(Hostile, RejectsUnknownOrWrongShard) {
   message.set_shard(9);
   expect_refused(message, joined({"a"}), Code::kShardUnavailable, "shard 9");
   message.set_shard(0xFFFFFFFF);
-  expect_refused(message, joined({"a"}), Code::kShardUnavailable, "not on this node");
+  expect_refused(message, joined({"a"}), Code::kShardUnavailable, "not served by this node");
   message = publish_of({"a"}, {1, 2});
   expect_refused(message, joined({"a"}), Code::kFrameError, "is on shard 7");
 }

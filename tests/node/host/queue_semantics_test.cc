@@ -455,6 +455,7 @@ TEST_F(QueueSemantics, ForwardsQueueGcThresholdsToDisk) {
   auto& arguments = *definition.mutable_arguments();
   arguments["x-gc-min-bytes"].set_int_value(65'536);
   arguments["x-gc-valid-percent"].set_int_value(20);
+  serve_shard(*center, definition.shard());
   center->add_queue(definition);
   const storage::GcOverrides own = disk.gc_overrides.at(QueueId{2});
   EXPECT_EQ(own.min_bytes, 65'536u);

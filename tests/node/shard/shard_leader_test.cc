@@ -23,10 +23,8 @@ struct ShardReplica {
   CaptureLogger logger;
   AdmissionControl admission{memory, 0, 1 << 20};
   LoopTime clock;
-  storage::MissingMessages missing;
   std::vector<ShardSettler*> unflushed;
-  ShardContext context{disk,      queues, output,  logger.logger(), memory,
-                       admission, clock,  missing, unflushed};
+  ShardContext context{disk, queues, output, logger.logger(), memory, admission, clock, unflushed};
   ShardStateMachine state{ShardId{0}, context};
 };
 
@@ -35,7 +33,7 @@ class ShardLeaderTest : public ::testing::Test {
   ShardLeaderTest() {
     auto owned = std::make_unique<FakeReplicatedLog>();
     log = owned.get();
-    replica.state.finish_replay(LogIndex{0});
+    replica.state.start_serving(nullptr);
     leader.start(std::move(owned));
     replica.state.define(hosted, "jobs", QueueDurability::kSync, false,
                          replica.queues.totals_of("/"));
@@ -87,7 +85,7 @@ TEST_F(ShardLeaderTest, StateMachineWithoutLeaderReachesTheSameSnapshot) {
     ASSERT_TRUE(command.is_ok());
     follower.state.apply(follower.state.applied().next(), *command);
   }
-  EXPECT_EQ(follower.queues.size(), 1u);
+  EXPECT_EQ(follower.state.lanes().size(), 1u);
   EXPECT_EQ(follower.state.snapshot(), replica.state.snapshot());
 }
 

@@ -1,0 +1,82 @@
+#include "node/delivery/consumer_handover.h"
+
+#include <algorithm>
+#include <memory>
+
+namespace segue::node {
+
+std::vector<PeerId> ConsumerHandover::take(ShardId shard, const std::vector<HostedQueue*>& hosted,
+                                           v1::DeliveryState& state) {
+  std::vector<PeerId> peers;
+  const auto consumers = subscriptions_.extract(shard);
+  for (const auto& consumer : consumers) {
+    auto peer = std::find(peers.begin(), peers.end(), consumer->peer());
+    if (peer == peers.end()) peer = peers.insert(peer, consumer->peer());
+    v1::MovedConsumer& moved = *state.add_consumers();
+    moved.set_router(static_cast<std::uint32_t>(peer - peers.begin()));
+    consumer->save(moved);
+  }
+  for (HostedQueue* queue : hosted) {
+    queue->readers.reset();
+    if (!queue->groups) continue;
+    v1::MovedGroups& groups = *state.add_groups();
+    groups.set_queue_id(queue->queue.id().value);
+    queue->groups->move_to(groups);
+  }
+  return peers;
+}
+
+HostedQueue* ConsumerHandover::find_queue(ShardId shard, std::uint64_t id) {
+  HostedQueue* hosted = queues_.find_queue(QueueId{id});
+  return hosted != nullptr && hosted->queue.shard() == shard ? hosted : nullptr;
+}
+
+void ConsumerHandover::restore(ShardId shard, const v1::DeliveryState& state,
+                               const std::vector<PeerId>& peers) {
+  for (const v1::MovedGroups& groups : state.groups()) {
+    HostedQueue* hosted = find_queue(shard, groups.queue_id());
+    if (hosted != nullptr && hosted->groups)
+      hosted->groups->restore(groups, hosted->queue.cursor());
+  }
+  Restored restored;
+  for (const v1::MovedConsumer& moved : state.consumers()) {
+    HostedQueue* hosted = find_queue(shard, moved.terms().queue_id());
+    if (hosted == nullptr || moved.router() >= peers.size()) continue;
+    const PeerId peer = peers[moved.router()];
+    if (subscriptions_.find(peer, moved.number()) != nullptr) continue;
+    Consumer& consumer = moved.for_gets()
+                             ? *subscriptions_.find_for_gets(peer, moved.number(), *hosted)
+                             : subscriptions_.add(peer, moved.number(), *hosted, moved.terms());
+    consumer.restore(moved);
+    restore_unacked(consumer, moved, restored);
+    if (moved.for_gets() || !moved.stopped()) continue;
+    hosted->readers->remove(consumer);
+    consumer.stop();
+    hosted->drop_readers_if_unused();
+  }
+}
+
+void ConsumerHandover::restore_unacked(Consumer& consumer, const v1::MovedConsumer& moved,
+                                       Restored& restored) {
+  std::uint64_t previous = 0;
+  for (const v1::UnackedRun& saved : moved.unacked()) {
+    const Unacked::Run run{QueueId{saved.lane()}, Sequence{saved.first_sequence()}, saved.count(),
+                           saved.bytes()};
+    const NumberRange numbers{saved.first_number(), saved.first_number() + run.count - 1};
+    const NumberRange sequences = run.sequences();
+    Lane* lane = queues_.find(run.queue);
+    const bool fits = lane != nullptr && lane->queue.shard() == consumer.shard() &&
+                      previous < numbers.first && numbers.first <= numbers.last &&
+                      numbers.last < consumer.next_number() && sequences.first <= sequences.last &&
+                      sequences.last < lane->queue.cursor().value &&
+                      restored[run.queue] + run.count <= lane->queue.unacked();
+    if (!fits) continue;
+    previous = numbers.last;
+    restored[run.queue] += run.count;
+    consumer.unacked().add(numbers.first, run, true);
+    subscriptions_.lease(consumer, *lane, numbers);
+    if (lane->groups) lane->groups->restore_unacked(consumer, sequences);
+  }
+}
+
+}  // namespace segue::node

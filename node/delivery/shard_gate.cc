@@ -1,0 +1,159 @@
+#include "node/delivery/shard_gate.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "node/base/status_error.h"
+
+namespace segue::node {
+
+v1::Error not_leader_error(std::uint32_t shard) {
+  return status_error(Code::kShardUnavailable, "",
+                      fmt::format("shard {} is not served by this node", shard));
+}
+
+void ShardGate::on_peer_up(PeerId peer, const PeerIdentity& identity) {
+  if (identity.kind == v1::PEER_KIND_ROUTER) routers_[peer] = identity;
+}
+
+void ShardGate::on_peer_lost(PeerId peer) {
+  const auto of_peer = [&](const auto& entry) { return entry.first.second == peer; };
+  std::erase_if(closed_, of_peer);
+  std::erase_if(joins_, of_peer);
+  routers_.erase(peer);
+}
+
+// ---- Returning items
+
+bool ShardGate::check_open(PeerId peer, std::uint32_t shard) {
+  if (shard >= kMaxShards) return false;
+  const Route route{ShardId{static_cast<std::uint16_t>(shard)}, peer};
+  if (shards_.find_serving(route.first) == nullptr) closed_.try_emplace(route, 0);
+  return !closed_.contains(route);
+}
+
+bool ShardGate::admits(PeerId peer, const v1::ConsumerCommand& command) {
+  if (!command.has_shard() || check_open(peer, command.shard())) return true;
+  return_command(peer, command);
+  return false;
+}
+
+bool ShardGate::admits(PeerId peer, const v1::PeerSettle& settle) {
+  if (!settle.has_shard() || check_open(peer, settle.shard())) return true;
+  v1::ConsumerEvent event;
+  *event.mutable_returned_settle() = settle;
+  output_.consumer_event(peer, std::move(event));
+  return false;
+}
+
+bool ShardGate::admits(PeerId peer, const v1::QueueRequest& request) {
+  if (request.has_attach() && request.shard() < kMaxShards) {
+    on_attach({ShardId{static_cast<std::uint16_t>(request.shard())}, peer}, request);
+    return false;
+  }
+  if (!request.has_shard() || check_open(peer, request.shard())) return true;
+  return_request(peer, request.request_id(), request.shard());
+  return false;
+}
+
+void ShardGate::return_command(PeerId peer, const v1::ConsumerCommand& command) {
+  v1::ConsumerEvent event;
+  *event.mutable_returned_command() = command;
+  output_.consumer_event(peer, std::move(event));
+}
+
+void ShardGate::return_request(PeerId peer, std::uint64_t request_id, std::uint32_t shard) {
+  v1::QueueReply reply;
+  reply.set_request_id(request_id);
+  reply.set_not_leader(true);
+  *reply.mutable_error() = not_leader_error(shard);
+  output_.queue_reply(peer, std::move(reply), {});
+}
+
+// ---- Joining
+
+void ShardGate::on_attach(const Route& route, const v1::QueueRequest& request) {
+  const auto [shard, peer] = route;
+  if (request.attach().step() == v1::ShardAttach::STEP_JOIN) {
+    if (shards_.find_serving(shard) != nullptr) return join(route, request);
+    joins_[route] = request;
+  } else if (request.attach().step() == v1::ShardAttach::STEP_RESUME) {
+    if (!closed_.contains(route)) subscriptions_.resume(peer, shard);
+  } else {
+    joins_.erase(route);
+    v1::QueueReply reply;
+    reply.set_request_id(request.request_id());
+    output_.queue_reply(peer, std::move(reply), {});
+  }
+}
+
+std::uint64_t ShardGate::origin_of(const Route& route) {
+  const auto closed = closed_.find(route);
+  return closed != closed_.end() ? closed->second : routers_[route.second].link_id;
+}
+
+void ShardGate::join(const Route& route, const v1::QueueRequest& request) {
+  const std::uint64_t origin = origin_of(route);
+  closed_.erase(route);
+  v1::QueueReply reply;
+  reply.set_request_id(request.request_id());
+  reply.set_consumers_kept(origin != 0 && origin == request.attach().link_id());
+  if (!reply.consumers_kept()) subscriptions_.interrupt(route.second, route.first);
+  output_.queue_reply(route.second, std::move(reply), {});
+}
+
+// ---- Changes of the shard's role
+
+void ShardGate::close(const Route& route, std::uint64_t origin) {
+  closed_[route] = origin;
+  // A router whose consumers are idle would otherwise never find out that it must join.
+  v1::ConsumerCommand prompt;
+  prompt.set_shard(route.first.value);
+  return_command(route.second, prompt);
+}
+
+v1::DeliveryState ShardGate::stop(ShardId shard, const std::vector<HostedQueue*>& hosted) {
+  for (const HostedQueue* queue : hosted) {
+    if (!queue->readers) continue;
+    for (const WaitingGet& get : queue->readers->gets)
+      return_request(get.peer, get.request_id, shard.value);
+  }
+  v1::DeliveryState state;
+  for (const PeerId peer : handover_.take(shard, hosted, state)) {
+    v1::MovedRouter& router = *state.add_routers();
+    router.set_id(routers_[peer].id);
+    router.set_incarnation(routers_[peer].incarnation);
+    router.set_link_id(origin_of({shard, peer}));
+    close({shard, peer}, 0);
+  }
+  for (const auto& [peer, command] : subscriptions_.extract_held(shard)) {
+    closed_[{shard, peer}] = 0;
+    return_command(peer, command);
+  }
+  return state;
+}
+
+void ShardGate::serve(ShardId shard, const v1::DeliveryState& state) {
+  std::vector<PeerId> peers;
+  for (const v1::MovedRouter& moved : state.routers()) {
+    const auto found = std::find_if(routers_.begin(), routers_.end(), [&](const auto& router) {
+      return !moved.id().empty() && router.second.id == moved.id() &&
+             router.second.incarnation == moved.incarnation();
+    });
+    // The consumers of an absent router go to an unused peer id, and end with it below.
+    peers.push_back(found != routers_.end() ? found->first : PeerId{UINT64_MAX - peers.size()});
+    if (found != routers_.end()) close({shard, found->first}, moved.link_id());
+  }
+  handover_.restore(shard, state, peers);
+  for (const PeerId peer : peers) {
+    if (!routers_.contains(peer)) subscriptions_.on_peer_lost(peer);
+  }
+  auto waiting = joins_.lower_bound({shard, PeerId{0}});
+  for (; waiting != joins_.end() && waiting->first.first == shard;
+       waiting = joins_.erase(waiting)) {
+    join(waiting->first, waiting->second);
+  }
+}
+
+}  // namespace segue::node

@@ -1,0 +1,218 @@
+#include "node/host/shard_roles.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "common/base/check.h"
+#include "node/log/local_log.h"
+
+namespace segue::node {
+
+namespace {
+
+bool handover_matches(const v1::ShardHandover& handover, const ShardStateMachine& state) {
+  if (!state.seal() || handover.seal_index() != state.applied().value) return false;
+  return std::all_of(handover.lanes().begin(), handover.lanes().end(), [&](const auto& saved) {
+    const Lane* lane = state.find_lane(QueueId{saved.id()});
+    return lane == nullptr || lane->queue.can_resume(saved);
+  });
+}
+
+}  // namespace
+
+std::optional<ShardStatus> ShardRoles::status(ShardId id) const {
+  const Shard* shard = parts_.shards.find(id);
+  if (shard == nullptr) return std::nullopt;
+  const ShardStateMachine& state = shard->state;
+  ShardStatus result{state.serving(), state.epoch(), state.applied(), shard->last_index()};
+  if (result.applied == result.last_index) result.seal = state.seal();
+  return result;
+}
+
+std::uint64_t ShardRoles::unstored_bytes(ShardId id) const {
+  std::uint64_t bytes = 0;
+  for (const Lane* lane : parts_.shards.at(id).state.lanes())
+    bytes += lane->queue.window().unstored_bytes();
+  return bytes;
+}
+
+Status ShardRoles::open(const storage::RecoveredShard& recovered) {
+  SEGUE_CHECK(parts_.shards.find(recovered.shard) == nullptr);
+  Status restored =
+      parts_.shards.find_or_add(recovered.shard, parts_.context).state.restore(recovered);
+  if (!restored) close(recovered.shard);
+  return restored;
+}
+
+void ShardRoles::close(ShardId id) {
+  Shard* shard = parts_.shards.find(id);
+  if (shard == nullptr) return;
+  if (shard->state.serving()) {
+    parts_.tasks.finish_all();
+    stop_serving(*shard);
+  }
+  parts_.checkpointer.forget(id);
+  std::erase(parts_.context.unflushed, &shard->settler);
+  shard->state.close();
+  parts_.shards.erase(id);
+}
+
+Status ShardRoles::append(const storage::ReplayedRecord& entry) {
+  return parts_.shards.at(entry.shard).follower.append(entry);
+}
+
+void ShardRoles::on_committed(ShardId id, LogIndex up_to) {
+  Shard* shard = parts_.shards.find(id);
+  if (shard == nullptr) return;
+  if (shard->state.following()) return shard->follower.on_committed(up_to);
+  shard->leader.on_committed(up_to);
+  stop_logging_transient_if_idle(*shard);
+}
+
+// ---- Starting to serve
+
+Status ShardRoles::lead(ShardId id, std::uint64_t epoch, const v1::ShardHandover* handover) {
+  Shard& shard = parts_.shards.at(id);
+  const ShardStateMachine& state = shard.state;
+  SEGUE_CHECK(!state.serving());
+  if (shard.last_index() != state.applied()) {
+    return Status(Code::kShardBlocked,
+                  fmt::format("shard {} is waiting for its log to commit", id.value));
+  }
+  // Placement epochs count from 0, and log epochs from 1.
+  shard.leader.start(
+      std::make_unique<LocalLog>(parts_.context.disk, id, state.applied(), Epoch{epoch + 1}));
+  if (state.seal() || epoch != state.epoch()) {
+    ShardCommand command(EpochStartCommand{epoch});
+    SEGUE_RETURN_IF_ERROR(shard.leader.propose(command, true));
+  }
+  if (handover != nullptr && !handover_matches(*handover, state)) {
+    parts_.context.log.warn("handover_ignored",
+                            {{"shard", id},
+                             {"reason", "it does not match the shard's log"},
+                             {"effect", "the shard starts as after a restart"}});
+    handover = nullptr;
+  }
+  end_export(id);
+  start_serving(shard, handover);
+  parts_.traffic.serve(
+      id, handover != nullptr ? handover->delivery() : v1::DeliveryState::default_instance());
+  return {};
+}
+
+void ShardRoles::start_serving(Shard& shard, const v1::ShardHandover* handover) {
+  shard.transient_id = handover != nullptr ? handover->transient_id() : next_transient_id_++;
+  shard.serving_since_ms = parts_.context.clock.wall_ms;
+  shard.state.start_serving(handover);
+  if (policies_ != nullptr) policies_->add_shard(shard.state.id());
+  if (catalog_loaded_) reconcile(shard);
+  if (handover == nullptr) return;
+  for (const v1::LaneHandover& saved : handover->lanes()) {
+    const Lane* lane = shard.state.find_lane(QueueId{saved.id()});
+    if (lane == nullptr || lane->as_queue() == nullptr || !saved.deleting()) continue;
+    parts_.auto_delete.request_deletion(*lane->as_queue(), "requested before its shard moved");
+  }
+}
+
+void ShardRoles::on_catalog_loaded() {
+  catalog_loaded_ = true;
+  for (const auto& [id, shard] : parts_.shards.all()) {
+    if (shard->state.serving()) reconcile(*shard);
+  }
+}
+
+void ShardRoles::reconcile(Shard& shard) {
+  report_lost_messages(shard.state.id());
+  std::vector<QueueId> orphans;
+  for (const Lane* lane : shard.state.lanes()) {
+    if (!lane->defined) orphans.push_back(lane->queue.id());
+  }
+  for (const QueueId id : orphans) {
+    parts_.context.log.info("queue_dropped", {{"queue_id", id}, {"reason", "not in the catalog"}});
+    if (Lane* lane = shard.state.find_lane(id)) shard.leader.delete_lane(*lane);
+  }
+}
+
+void ShardRoles::report_lost_messages(ShardId id) {
+  const ShardContext& context = parts_.context;
+  ShardStateMachine& state = parts_.shards.at(id).state;
+  for (const storage::MissingMessages::Loss& loss : state.take_missing().losses()) {
+    const Lane* lane = state.find_lane(loss.queue);
+    // Missing files are expected for transient and deleted queues.
+    if (lane == nullptr || !lane->defined || !lane->queue.durable()) continue;
+    context.log.error(
+        "messages_lost",
+        {{"queue", lane->queue_name()},
+         {"queue_id", loss.queue},
+         {"messages", loss.messages},
+         {"files", loss.files},
+         {"path", loss.path},
+         {"reason",
+          "segment files listed in the checkpoint are missing, and the log does not show their "
+          "messages as settled; after a power loss, the log may just lack the latest settles"},
+         {"advice",
+          "the queue continues without these messages; to recover them, restore the entire data "
+          "directory from a backup"}});
+  }
+}
+
+// ---- Moving away
+
+void ShardRoles::begin_export(ShardId id, EntryListener listener) {
+  Shard& shard = parts_.shards.at(id);
+  SEGUE_CHECK(shard.state.serving());
+  shard.state.log_transient(true);
+  shard.leader.set_listener(std::move(listener));
+}
+
+void ShardRoles::end_export(ShardId id) {
+  Shard& shard = parts_.shards.at(id);
+  shard.throttled = false;
+  shard.leader.set_listener({});
+  stop_logging_transient_if_idle(shard);
+}
+
+// An unlogged change must not overtake a logged change of the same queue.
+void ShardRoles::stop_logging_transient_if_idle(Shard& shard) {
+  if (!shard.state.serving() || shard.leader.has_listener()) return;
+  if (!shard.leader.has_pending() && !shard.settler.has_unflushed()) {
+    shard.state.log_transient(false);
+  }
+}
+
+Result<v1::ShardHandover> ShardRoles::seal(ShardId id, const SealCommand& seal) {
+  Shard& shard = parts_.shards.at(id);
+  SEGUE_CHECK(shard.state.serving() && shard.leader.has_listener());
+  parts_.tasks.finish_all();
+  shard.settler.flush();
+  if (shard.settler.has_unflushed()) {
+    return Status(Code::kNoSpace,
+                  fmt::format("cannot seal shard {}: the write-ahead log is full", id.value));
+  }
+  ShardCommand command(seal);
+  SEGUE_RETURN_IF_ERROR(shard.leader.propose(command, true));
+  return stop_serving(shard);
+}
+
+v1::ShardHandover ShardRoles::stop_serving(Shard& shard) {
+  v1::ShardHandover handover;
+  handover.set_seal_index(shard.last_index().value);
+  handover.set_transient_id(shard.transient_id);
+  std::vector<HostedQueue*> queues;
+  for (const Lane* lane : shard.state.lanes()) {
+    parts_.delays.forget(lane->queue.id());
+    parts_.dead_letters.restart(lane->queue.id());
+    if (HostedQueue* hosted = lane->as_queue()) queues.push_back(hosted);
+  }
+  *handover.mutable_delivery() = parts_.traffic.stop(shard.state.id(), queues);
+  if (policies_ != nullptr) policies_->remove_shard(shard.state.id());
+  shard.settler.drops().flush();
+  shard.state.stop_serving(handover);
+  return handover;
+}
+
+}  // namespace segue::node

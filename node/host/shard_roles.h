@@ -1,0 +1,69 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "node/base/incremental_task_queue.h"
+#include "node/dead_letter/dead_letter_forwarder.h"
+#include "node/delivery/shard_gate.h"
+#include "node/host/shard_host.h"
+#include "node/lifecycle/auto_delete.h"
+#include "node/lifecycle/delay_scheduler.h"
+#include "node/paging/checkpointer.h"
+#include "node/queue/policy_source.h"
+#include "node/shard/shard_table.h"
+
+namespace segue::node {
+
+/// Implements ShardHost by starting and stopping the components that act on a shard's queues
+/// (docs/decisions/0030). Reactor thread only.
+class ShardRoles final : public ShardHost {
+ public:
+  /// The references must outlive this object.
+  struct Parts {
+    const ShardContext& context;
+    ShardTable& shards;
+    IncrementalTaskQueue& tasks;
+    Checkpointer& checkpointer;
+    AutoDelete& auto_delete;
+    DelayScheduler& delays;
+    DeadLetterForwarder& dead_letters;
+    ShardGate& traffic;
+  };
+
+  /// `incarnation` is a random number that identifies this start of the node.
+  ShardRoles(Parts parts, std::uint64_t incarnation)
+      : parts_(parts), next_transient_id_(incarnation) {}
+
+  std::optional<ShardStatus> status(ShardId id) const override;
+  std::uint64_t unstored_bytes(ShardId id) const override;
+  Status open(const storage::RecoveredShard& recovered) override;
+  void close(ShardId id) override;
+  Status append(const storage::ReplayedRecord& entry) override;
+  Status lead(ShardId id, std::uint64_t epoch, const v1::ShardHandover* handover) override;
+  void begin_export(ShardId id, EntryListener listener) override;
+  void end_export(ShardId id) override;
+  void throttle(ShardId id, bool on) override { parts_.shards.at(id).throttled = on; }
+  Result<v1::ShardHandover> seal(ShardId id, const SealCommand& seal) override;
+
+  /// Sets the source of queue definitions, which must outlive the event loop.
+  void follow_policies(PolicySource& policies) { policies_ = &policies; }
+  /// Reconciles the serving shards with the catalog, and later shards when they start serving.
+  void on_catalog_loaded();
+  void on_committed(ShardId id, LogIndex up_to);
+
+ private:
+  void start_serving(Shard& shard, const v1::ShardHandover* handover);
+  v1::ShardHandover stop_serving(Shard& shard);
+  /// Reports lost messages, and deletes the queues that the catalog did not define.
+  void reconcile(Shard& shard);
+  void report_lost_messages(ShardId id);
+  void stop_logging_transient_if_idle(Shard& shard);
+
+  const Parts parts_;
+  PolicySource* policies_ = nullptr;
+  bool catalog_loaded_ = false;
+  std::uint64_t next_transient_id_;
+};
+
+}  // namespace segue::node

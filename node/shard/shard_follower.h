@@ -1,0 +1,31 @@
+#pragma once
+
+#include <deque>
+
+#include "node/log/replicated_log.h"
+#include "node/log/shard_commands.h"
+#include "node/shard/shard_state_machine.h"
+
+namespace segue::node {
+
+/// Writes the entries that another node has committed to this node's WAL, under the same indexes.
+/// Applies each entry once it has committed here too. Reactor thread only.
+class ShardFollower final : public LogFollower {
+ public:
+  ShardFollower(ShardStateMachine& state, const ShardContext& context)
+      : state_(state), context_(context) {}
+
+  /// Validates and logs `entry`. See ShardHost::append() for the errors.
+  Status append(const storage::ReplayedRecord& entry);
+  void on_committed(LogIndex index) override;
+  LogIndex last_index() const { return state_.applied().next(pending_.size()); }
+
+ private:
+  Status shortage() const;
+
+  ShardStateMachine& state_;
+  const ShardContext& context_;
+  std::deque<ShardCommand> pending_;  // the entries after the applied one
+};
+
+}  // namespace segue::node
