@@ -28,6 +28,12 @@ bool CatalogFeed::has_diverged(PeerId peer) const {
   return follower != followers_.end() && follower->second.applied == kDiverged;
 }
 
+bool CatalogFeed::has_applied(PeerId peer, CatalogIndex index) const {
+  const auto follower = followers_.find(peer);
+  return follower != followers_.end() && follower->second.applied != kDiverged &&
+         follower->second.applied >= index;
+}
+
 void CatalogFeed::on_peer_lost(PeerId peer) {
   if (followers_.erase(peer) > 0) release_replies();
 }

@@ -37,6 +37,10 @@ class CatalogFeed {
   void follow(PeerId peer, const CatalogPosition& after);
   /// Returns true if `peer` subscribed with a catalog version that this node did not have.
   bool has_diverged(PeerId peer) const;
+  /// Returns true if `peer` follows this catalog and has applied it through `index`.
+  bool has_applied(PeerId peer, CatalogIndex index) const;
+  /// Changes Options::leads.
+  void set_leads(bool leads) { options_.leads = leads; }
   void on_peer_lost(PeerId peer);
   /// Records that the follower has applied the catalog through `index`.
   void on_applied(PeerId peer, CatalogIndex index);

@@ -3,8 +3,9 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <thread>
 #include <vector>
+
+#include "common/catalog/membership.h"
 
 namespace segue::node {
 namespace {
@@ -51,23 +52,26 @@ class CatalogDownload final : public NodeLink::Events {
 
 }  // namespace
 
-Result<FetchedCatalog> CatalogFetcher::fetch_from(const NodeConfig& node) {
+Result<FetchedCatalog> CatalogFetcher::fetch_from(const std::string& node,
+                                                  const std::string& endpoint) {
   NodeLink::Options options = parts_.link;
-  options.node_id = node.id;
-  options.endpoint = node.endpoint;
+  options.node_id = node;
+  options.endpoint = endpoint;
   const TimePoint connect_deadline = parts_.clock.now() + 2 * options.heartbeat;
   Poller poller;
-  ZmqLinkTransport transport(parts_.context, poller, node.endpoint, parts_.socket);
+  ZmqLinkTransport transport(parts_.context, poller, endpoint, parts_.socket);
   CatalogDownload download(std::move(options), transport, parts_);
   NodeLink& link = download.link();
   for (;;) {
     const TimePoint now = parts_.clock.now();
     const bool more = link.poll(now);
     if (download.is_done()) break;
+    if (link.last_error().code() == Code::kNotAllowed) return link.last_error();
     if (!link.is_up() && (transport.refused() || now >= connect_deadline)) {
+      if (link.handshake_failed()) return Status(Code::kNotAllowed, link.last_error().message());
       if (!link.last_error()) return link.last_error();
       return Status(Code::kCatalogUnavailable,
-                    fmt::format("node {} at {} is not reachable", node.id, node.endpoint));
+                    fmt::format("node {} at {} is not reachable", node, endpoint));
     }
     if (!more && link.next_timer() > now) poller.wait(link.next_timer() - now);
   }
@@ -75,29 +79,56 @@ Result<FetchedCatalog> CatalogFetcher::fetch_from(const NodeConfig& node) {
   return download.take();
 }
 
-Result<FetchedCatalog> CatalogFetcher::fetch() {
-  const std::string& self = parts_.link.hello.id();
-  const std::string& leader = parts_.config.catalog_leader;
+Result<FetchedCatalog> CatalogFetcher::fetch_any() {
+  const EndpointMap configured = configured_nodes(parts_.config);
+  const std::string& first_leader = parts_.config.catalog_leader;
+  std::vector<std::string> asked = {parts_.link.hello.id()};
   FetchedCatalog newest;
+  Code code = Code::kCatalogUnavailable;
   std::string problems = "cannot get the catalog from another node";
-  for (const NodeConfig& node : parts_.config.nodes) {
-    if (node.id == self || (self != leader && node.id != leader)) continue;
-    Result<FetchedCatalog> fetched = fetch_from(node);
+  for (;;) {
+    EndpointMap nodes = seed_nodes(newest.state, configured);
+    for (const std::string& id : asked) nodes.erase(id);
+    if (nodes.empty()) break;
+    auto next = nodes.find(catalog_leader_id(newest.state, first_leader));
+    if (next == nodes.end()) next = nodes.begin();
+    asked.push_back(next->first);
+    Result<FetchedCatalog> fetched = fetch_from(next->first, next->second);
     if (!fetched) {
       problems += "; " + fetched.status().message();
+      if (fetched.status().code() == Code::kNotAllowed) code = Code::kNotAllowed;
+    } else if (fetched->state.shard_count() > 0 &&
+               catalog_leader_id(fetched->state, first_leader) == fetched->node) {
+      return fetched;
     } else if (fetched->state.index() > newest.state.index()) {
       newest = std::move(fetched).value();
     }
   }
-  if (newest.node.empty()) return Status(Code::kCatalogUnavailable, problems);
+  if (newest.node.empty()) return Status(code, problems);
   return newest;
 }
 
-FetchedCatalog CatalogFetcher::wait() {
+Result<FetchedCatalog> CatalogFetcher::fetch_authoritative() {
+  Result<FetchedCatalog> fetched = fetch_any();
+  if (!fetched) return fetched;
+  const std::string leader = catalog_leader_id(fetched->state, parts_.config.catalog_leader);
+  if (leader == fetched->node || leader == parts_.link.hello.id()) return fetched;
+  return Status(
+      Code::kCatalogUnavailable,
+      fmt::format("cannot get the catalog from its leader; node {} is not reachable", leader));
+}
+
+Result<FetchedCatalog> CatalogFetcher::fetch() {
+  Result<FetchedCatalog> fetched = fetch_authoritative();
+  if (fetched) return fetched;
+  return Status(Code::kCatalogUnavailable, fetched.status().message());
+}
+
+FetchedCatalog CatalogFetcher::wait(const Pause& pause) {
   std::string logged;
   for (Duration backoff = parts_.link.reconnect_min;;
        backoff = std::min(2 * backoff, parts_.link.reconnect_max)) {
-    Result<FetchedCatalog> fetched = fetch();
+    Result<FetchedCatalog> fetched = fetch_authoritative();
     if (fetched && !fetched->stale) return std::move(fetched).value();
     const std::string reason =
         fetched ? "the leader's catalog is outdated" : fetched.status().message();
@@ -110,7 +141,7 @@ FetchedCatalog CatalogFetcher::wait() {
                         "node's first start"}});
       parts_.log.flush();
     }
-    std::this_thread::sleep_for(backoff);
+    pause(fetched.status(), backoff);
   }
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -32,14 +33,23 @@ class CatalogFetcher {
   /// The objects in `parts` must outlive this object.
   explicit CatalogFetcher(Parts parts) : parts_(std::move(parts)) {}
 
-  /// On the catalog leader, returns the copy with the highest index among the other nodes. On any
-  /// other node, returns the leader's catalog. Returns CATALOG_UNAVAILABLE if there is none.
+  /// Returns the leader's catalog, or the copy with the highest index if the leader does not
+  /// answer. Asks the configured nodes and the members that they know. If none has a catalog,
+  /// returns NOT_ALLOWED if one refused this node's key or configuration, and otherwise
+  /// CATALOG_UNAVAILABLE.
+  Result<FetchedCatalog> fetch_any();
+  /// Like fetch_any(), but accepts a follower's copy only if this node is the leader. Every failure
+  /// is CATALOG_UNAVAILABLE.
   Result<FetchedCatalog> fetch();
+
+  /// Blocks for the given time after an attempt has failed with the given status.
+  using Pause = std::function<void(const Status&, Duration)>;
   /// Repeats fetch() until it returns a catalog that is not stale.
-  FetchedCatalog wait();
+  FetchedCatalog wait(const Pause& pause);
 
  private:
-  Result<FetchedCatalog> fetch_from(const NodeConfig& node);
+  Result<FetchedCatalog> fetch_from(const std::string& node, const std::string& endpoint);
+  Result<FetchedCatalog> fetch_authoritative();
 
   Parts parts_;
 };

@@ -23,6 +23,10 @@ CatalogFile::CatalogFile(std::unique_ptr<storage::CatalogDb> db, const CatalogSt
 void CatalogFile::add(const v1::CatalogEntry& entry) {
   if (replace_) return;  // the pending snapshot will include this entry
   if (waiting_.empty()) not_before_ = std::max(not_before_, now_ + kCatalogBatchDelay);
+  // A restore reads the set of nodes from this file, so write changes to that set at once.
+  for (const v1::CatalogChange& change : entry.changes()) {
+    if (change.has_node_set()) not_before_ = now_;
+  }
   waiting_.push_back(entry);
   waiting_changes_ += static_cast<std::size_t>(entry.changes_size());
   if (waiting_changes_ > kMaxWaitingChanges) replace();
@@ -70,7 +74,8 @@ void CatalogFile::on_written(const Status& result, bool replaced, CatalogIndex i
     return;
   }
   log_.error("catalog_write_failed", {{"index", index}, {"reason", result}});
-  not_before_ = now_ + kCatalogRetryDelay;
+  retry_at_ = now_ + kCatalogRetryDelay;
+  not_before_ = retry_at_;
   if (replaced || replace_) {
     replace();
     return;

@@ -32,6 +32,8 @@ class CatalogFile {
   void replace();
   /// Starts a write if one is due. `immediately` skips the batching delay.
   void on_iteration(TimePoint now, bool immediately = false);
+  /// Makes the queued changes due now, unless a failed write is waiting for its retry.
+  void skip_batch_delay() { not_before_ = retry_at_; }
   /// Returns true if some changes have not been written yet.
   bool is_dirty() const { return writing_ || replace_ || !waiting_.empty(); }
 
@@ -51,6 +53,7 @@ class CatalogFile {
   bool writing_ = false;
   TimePoint now_{};
   TimePoint not_before_{};
+  TimePoint retry_at_{};
 };
 
 }  // namespace segue::node

@@ -4,25 +4,42 @@
 
 #include <utility>
 
+#include "node/base/status_error.h"
+
 namespace segue::node {
 
-void CatalogFollower::request(const v1::CatalogOperation& operation) {
+void CatalogFollower::request(const v1::CatalogOperation& operation, Reply reply) {
   v1::PeerFrame frame;
   v1::CatalogRequest* request = frame.mutable_catalog_requests()->add_requests();
   request->set_request_id(++last_request_);
   *request->mutable_operation() = operation;
-  link_->send(frame, {}, clock_.now());
+  requests_[last_request_] = std::move(reply);
+  if (!link_->send(frame, {}, clock_.now())) fail_requests();
+}
+
+void CatalogFollower::fail_requests() {
+  v1::CatalogOutcome outcome;
+  *outcome.mutable_error() = status_error(
+      Status(Code::kCatalogUnavailable,
+             "the catalog leader is not reachable; the operation may have been applied"));
+  for (const auto& [id, reply] : std::exchange(requests_, {})) reply(outcome);
+}
+
+bool CatalogFollower::check_source(const v1::NodeState& state) {
+  const std::uint64_t term = replica_.state().leader().catalog_term();
+  if (source_leads_ || lags_ || state.catalog_term() > term) return true;
+  link_->reset(
+      Status(Code::kInvalidConfig,
+             fmt::format(
+                 "node {} is not the catalog leader{}", link_->node_id(),
+                 term > 0 ? " yet" : "; set catalog.leader to the same node in every process")),
+      clock_.now());
+  return false;
 }
 
 void CatalogFollower::on_up(const v1::PeerHelloOk& hello) {
-  if (!hello.catalog_leader()) {
-    link_->reset(
-        Status(Code::kInvalidConfig, fmt::format("node {} is not the catalog leader; set "
-                                                 "catalog.leader to the same node in every process",
-                                                 hello.node_id())),
-        clock_.now());
-    return;
-  }
+  source_leads_ = hello.catalog_leader();
+  if (!check_source(hello.state())) return;
   v1::PeerFrame frame;
   const CatalogPosition after = position();
   frame.mutable_catalog_follow()->set_after_index(after.index.value);
@@ -34,6 +51,8 @@ void CatalogFollower::on_up(const v1::PeerHelloOk& hello) {
 
 void CatalogFollower::on_down(const Status& /*reason*/) {
   snapshot_.clear();
+  source_whole_ = false;
+  fail_requests();
 }
 
 void CatalogFollower::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
@@ -41,6 +60,9 @@ void CatalogFollower::on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) {
     on_feed(*frame.mutable_catalog_feed());
   } else if (frame.has_catalog_replies()) {
     on_replies(frame.catalog_replies());
+  } else if (frame.state().catalog_term() > 0) {
+    source_leads_ &= frame.state().leads_catalog();
+    check_source(frame.state());
   }
 }
 
@@ -63,6 +85,10 @@ void CatalogFollower::on_feed(v1::CatalogFeed& feed) {
     refuse("the leader reports that a node has a newer catalog");
     return;
   }
+  source_whole_ = feed.standing() == v1::CATALOG_STANDING_WHOLE;
+  lags_ = feed.snapshot()
+              ? !feed.snapshot_end()
+              : local.index.value + static_cast<std::uint64_t>(feed.entries_size()) < feed.index();
   if (feed.snapshot()) {
     on_snapshot(feed);
     return;
@@ -96,7 +122,7 @@ void CatalogFollower::on_snapshot(v1::CatalogFeed& feed) {
 }
 
 void CatalogFollower::report_applied() {
-  caught_up_();
+  if (source_leads_ && !lags_) caught_up_();
   v1::PeerFrame frame;
   frame.mutable_catalog_applied()->set_index(replica_.state().index().value);
   link_->send(frame, {}, clock_.now());
@@ -116,9 +142,8 @@ void CatalogFollower::refuse(const std::string& detail) {
 
 void CatalogFollower::on_replies(const v1::CatalogReplies& replies) {
   for (const v1::CatalogReply& reply : replies.replies()) {
-    if (!reply.outcome().has_error()) continue;
-    log_.warn("catalog_request_refused", {{"entity", reply.outcome().error().entity()},
-                                          {"reason", reply.outcome().error().text()}});
+    if (const auto request = requests_.extract(reply.request_id()))
+      request.mapped()(reply.outcome());
   }
 }
 

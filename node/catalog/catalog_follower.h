@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <vector>
 
 #include "common/net/node_link.h"
@@ -11,12 +12,13 @@
 namespace segue::node {
 
 /// Keeps this node's catalog replica in sync with the leader, and forwards the node's own requests
-/// (queue deletions) to it. The replica is unchanged while the link is down and is never rolled
-/// back. Reactor thread only.
+/// to it. After a missed handover, catches up from any node with a higher catalog term. The replica
+/// is unchanged while the link is down and is never rolled back. Reactor thread only.
 class CatalogFollower final : public NodeLink::Events {
  public:
   /// Called each time the replica has applied an update from the leader.
   using CaughtUp = std::function<void()>;
+  using Reply = std::function<void(const v1::CatalogOutcome&)>;
 
   /// Every catalog has a random id, its "history". `messages_history` is the id of the catalog that
   /// this node's stored messages belong to, or 0 if it has no messages. `highest_queue` is the
@@ -33,8 +35,13 @@ class CatalogFollower final : public NodeLink::Events {
   /// Sets the link to the leader. Call before the link's first poll().
   void set_link(NodeLink* link) { link_ = link; }
 
-  /// Sends `operation` to the leader. It is lost if the link fails, so the caller must retry.
-  void request(const v1::CatalogOperation& operation);
+  /// Sends `operation` to the leader. Calls `reply` once, possibly before returning. If the link is
+  /// down or fails, the outcome is CATALOG_UNAVAILABLE.
+  void request(const v1::CatalogOperation& operation, Reply reply);
+  /// Returns true if the replica has caught up with a connected leader that is not stale.
+  bool is_current() const { return source_leads_ && source_whole_ && !lags_; }
+  /// Returns true if the source has announced entries that the replica still lacks.
+  bool lags() const { return lags_; }
 
   void on_up(const v1::PeerHelloOk& hello) override;
   void on_down(const Status& reason) override;
@@ -45,6 +52,9 @@ class CatalogFollower final : public NodeLink::Events {
   /// index. If the replica is empty, the index is 0 and the id comes from the node's data
   /// directory.
   CatalogPosition position() const;
+  /// Resets the link and returns false if the source neither leads nor has anything to pass on.
+  bool check_source(const v1::NodeState& state);
+  void fail_requests();
   void on_feed(v1::CatalogFeed& feed);
   void on_snapshot(v1::CatalogFeed& feed);
   void report_applied();
@@ -59,8 +69,12 @@ class CatalogFollower final : public NodeLink::Events {
   Logger& log_;
   CaughtUp caught_up_;
   NodeLink* link_ = nullptr;
+  bool source_leads_ = false;
+  bool source_whole_ = false;
+  bool lags_ = false;
   std::uint64_t last_request_ = 0;
-  std::vector<v1::CatalogEntry> snapshot_;  // snapshot chunks received so far
+  std::map<std::uint64_t, Reply> requests_;  // by request id
+  std::vector<v1::CatalogEntry> snapshot_;   // snapshot chunks received so far
 };
 
 }  // namespace segue::node

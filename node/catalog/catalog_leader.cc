@@ -118,13 +118,27 @@ v1::CatalogChange inverse(const CatalogState& state, const v1::CatalogChange& ch
         *back.mutable_user_set() = *user;
       }
       break;
+    case v1::CatalogChange::kShardAssigned:
+      *back.mutable_shard_assigned() =
+          state.placement(ShardId(static_cast<std::uint16_t>(change.shard_assigned().shard())));
+      break;
+    case v1::CatalogChange::kNodeSet:
+      if (const auto* member = state.find_member(change.node_set().id())) {
+        *back.mutable_node_set() = *member;
+      } else {
+        back.set_node_forgotten(change.node_set().id());
+      }
+      break;
+    case v1::CatalogChange::kRoutersSet:
+      *back.mutable_routers_set() = state.routers();
+      break;
     case v1::CatalogChange::kNodeJoined:
       back.set_node_awaited(change.node_joined());
       break;
     case v1::CatalogChange::kNodeAwaited:
     case v1::CatalogChange::kEpochStarted:
     case v1::CatalogChange::kClusterCreated:
-    case v1::CatalogChange::kShardAssigned:
+    case v1::CatalogChange::kNodeForgotten:
     case v1::CatalogChange::kNumbersUsed:
     case v1::CatalogChange::KIND_NOT_SET:
       break;
@@ -152,7 +166,10 @@ bool grows_topology(const v1::CatalogChange& change) {
 bool may_use_reserve(const v1::CatalogEntry& entry) {
   for (const v1::CatalogChange& change : entry.changes()) {
     if (change.has_vhost_set() && change.vhost_set().closing()) continue;
-    if (change.has_epoch_started() || change.has_node_joined()) continue;
+    if (change.has_epoch_started() || change.has_node_joined() || change.has_routers_set())
+      continue;
+    // Moving shards away is a remedy for a full disk.
+    if (change.has_shard_assigned() || change.has_node_set()) continue;
     const auto kind = change.kind_case();
     if (kind != v1::CatalogChange::kQueueDeleted && kind != v1::CatalogChange::kBindingDeleted &&
         kind != v1::CatalogChange::kExchangeDeleted && kind != v1::CatalogChange::kPolicyDeleted &&
@@ -244,7 +261,7 @@ void CatalogLeader::create_cluster() {
   const std::vector<std::string> nodes =
       place_shards(static_cast<std::uint16_t>(options_.shard_count), options_.node_ids);
   for (std::uint32_t shard = 0; shard < options_.shard_count; ++shard) {
-    v1::ShardAssigned* assigned = changes.emplace_back().mutable_shard_assigned();
+    v1::ShardPlacement* assigned = changes.emplace_back().mutable_shard_assigned();
     assigned->set_shard(shard);
     assigned->set_node(nodes[shard]);
   }
@@ -254,6 +271,7 @@ void CatalogLeader::create_cluster() {
   for (const std::string& node : options_.node_ids) {
     if (node != options_.node_id) changes.emplace_back().set_node_awaited(node);
   }
+  changes.insert(changes.end(), options_.first_members.begin(), options_.first_members.end());
   change(changes);
   logger_.info("cluster_created",
                {{"cluster", options_.cluster}, {"shards", options_.shard_count}});
@@ -278,6 +296,7 @@ Status CatalogLeader::submit(const v1::CatalogOperation& operation, Reply reply)
   }
   waiter.outcome.set_created(decision.created);
   waiter.outcome.set_updated(decision.updated);
+  if (operation.has_change_cluster()) *waiter.outcome.mutable_plan() = std::move(decision.plan);
   if (decision.queue.id() != 0) *waiter.outcome.mutable_queue() = std::move(decision.queue);
   log_auto_deleted_exchanges(logger_, decision.changes, operation.delete_exchange().name());
   change(decision.changes);
@@ -383,6 +402,7 @@ void CatalogLeader::end_iteration() {
 }
 
 Status CatalogLeader::propose() {
+  SEGUE_CHECK(!resigned_);
   const LogIndex index = log_.last_index().next();
   batch_.entry.set_index(index.value);
   if (unlogged_epoch_) *batch_.entry.add_changes() = *unlogged_epoch_;
@@ -441,6 +461,26 @@ void CatalogLeader::node_joined(const std::string& node) {
   std::vector<v1::CatalogChange> changes(1);
   changes[0].set_node_joined(node);
   change(changes);
+}
+
+void CatalogLeader::hand_over(const std::string& successor) {
+  end_iteration();
+  const v1::NodeMember* member = proposed_state_.find_member(successor);
+  if (member == nullptr || member->state() != v1::NodeMember::STATE_ACTIVE ||
+      !closing_vhosts_.empty())
+    return;
+  v1::CatalogChange handover;
+  *handover.mutable_node_set() = *member;
+  handover.mutable_node_set()->set_catalog_term(proposed_state_.leader().catalog_term() + 1);
+  record({handover});
+  if (const Status proposed = propose(); !proposed) return fail_batch(proposed);
+  logger_.info("catalog_handover", {{"successor", successor}});
+  resign();
+}
+
+void CatalogLeader::resign() {
+  end_iteration();
+  resigned_ = true;
 }
 
 void CatalogLeader::router_up(const std::string& router, std::uint64_t incarnation) {

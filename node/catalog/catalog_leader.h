@@ -33,6 +33,7 @@ class CatalogLeader final : public LogFollower {
     std::string node_id = {};           // the node that runs this leader
     std::uint32_t max_queues = 1'000'000;
     Duration router_grace = std::chrono::seconds(30);
+    std::vector<v1::CatalogChange> first_members = {};  // logged when the cluster is created
   };
   using Reply = std::function<void(const v1::CatalogOutcome&)>;
   /// Receives each committed entry, in order, before its operations get their replies.
@@ -55,6 +56,19 @@ class CatalogLeader final : public LogFollower {
   const CatalogState& proposed_state() const { return proposed_state_; }
   /// Records that `node` has created its data directory, unless that is already known.
   void node_joined(const std::string& node);
+  /// Queues `changes` without validation.
+  void record(std::vector<v1::CatalogChange> changes) { change(changes); }
+  /// Logs a last entry that makes the member `successor` the leader, and resigns. Does nothing if
+  /// the entry cannot be logged or a virtual host is being deleted.
+  void hand_over(const std::string& successor);
+  /// Logs the queued changes and stops leading. Only on_committed() may change the leader
+  /// afterwards.
+  void resign();
+  bool has_resigned() const { return resigned_; }
+  /// Returns true if the leader has resigned and all its entries have committed.
+  bool is_finished() const { return resigned_ && pending_.empty(); }
+  /// Returns true if submitted operations are waiting for end_iteration().
+  bool has_queued_replies() const { return !batch_.replies.empty(); }
   void router_up(const std::string& router, std::uint64_t incarnation);
   void router_down(const std::string& router, TimePoint now);
   /// Postpones the deletion of the exclusive queues of disconnected routers.
@@ -118,6 +132,7 @@ class CatalogLeader final : public LogFollower {
   std::deque<ClosingVhost> closing_vhosts_;
   bool deletion_deferred_ = false;  // step() could not log its changes and must retry later
   TimePoint deletion_tried_{};
+  bool resigned_ = false;
   /// Rolls back `proposed_state_` if the queued changes cannot be logged. Holds the inverse of each
   /// queued change, oldest first.
   std::vector<v1::CatalogChange> undo_;

@@ -70,7 +70,7 @@ Status install_catalog(storage::FileSystem& files, const NodeConfig& node,
   const bool log_is_longer = log_end > catalog.index().value;
   if (!check_same_history(catalog, start.history, start.highest_queue) ||
       (start.highest_queue.value > 0 && queue_ids_collide(own, catalog, node.id)) ||
-      (log_is_longer && !start.leads)) {
+      (log_is_longer && !start.is_leader_of(catalog))) {
     return Status(
         Code::kInvalidConfig,
         fmt::format(

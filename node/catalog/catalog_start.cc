@@ -18,7 +18,7 @@ Status check_catalog_start(const v1::CatalogEntry& stored, const CatalogStart& s
   SEGUE_RETURN_IF_ERROR(check_catalog_matches(state, start.cluster, start.shard_count));
   SEGUE_RETURN_IF_ERROR(check_same_history(state, start.history, start.highest_queue));
   // Only the leader's catalog must be complete. A follower fetches missing entries from the leader.
-  if (!start.leads) return {};
+  if (!start.is_leader_of(state)) return {};
   SEGUE_RETURN_IF_ERROR(check_reaches_durable_end(state, start.durable_end));
   return check_knows_queues(state, start.highest_queue);
 }

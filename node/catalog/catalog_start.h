@@ -18,13 +18,19 @@ struct CatalogStart {
   /// The index of the last catalog entry known to have been synced before the restart. A catalog
   /// that ends earlier has lost entries.
   LogIndex durable_end;
-  bool leads = false;   // this node leads the catalog
+  bool leads = false;   // the configuration names this node as the catalog leader
   std::string cluster;  // the cluster name in the node's configuration
   std::uint32_t shard_count = 0;
   QueueId highest_queue;  // highest id of any queue that has messages on this node
   /// The id of the catalog that was in use when this node stored its messages. Every new catalog
   /// gets a random id, so a mismatch shows that catalog.db was replaced.
   std::uint64_t history = 0;
+  std::string node_id = {};
+
+  /// Returns true if this node leads `catalog`.
+  bool is_leader_of(const CatalogState& catalog) const {
+    return catalog.members().empty() ? leads : catalog.leader().id() == node_id;
+  }
 };
 
 /// Checks that the node can start with `stored`, the contents of catalog.db. Returns CORRUPTION if

@@ -2,18 +2,9 @@
 
 #include <fmt/core.h>
 
-#include <filesystem>
+#include "common/catalog/membership.h"
 
 namespace segue::node {
-namespace {
-
-std::string start_marker_path(const NodeConfig& node) {
-  std::filesystem::path directory = std::filesystem::absolute(node.data_dir).lexically_normal();
-  if (!directory.has_filename()) directory = directory.parent_path();
-  return directory.string() + ".started";
-}
-
-}  // namespace
 
 bool has_no_data(storage::FileSystem& files, const NodeConfig& node) {
   return !files.exists(node.data_dir + "/wal") && !files.exists(node.data_dir + "/shards") &&
@@ -30,26 +21,38 @@ Status lost_data_error(const NodeConfig& node, const std::string& evidence) {
           node.data_dir, evidence, node.id));
 }
 
-Status check_first_start(storage::FileSystem& files, const NodeConfig& node, bool leads,
-                         CatalogFetcher& fetcher) {
-  if (const std::string marker = start_marker_path(node); files.exists(marker)) {
+Result<std::optional<FetchedCatalog>> check_first_start(storage::FileSystem& files,
+                                                        const NodeConfig& node, bool leads,
+                                                        CatalogFetcher& fetcher,
+                                                        const CatalogFetcher::Pause& pause) {
+  if (const std::string marker = node.marker_path("started"); files.exists(marker)) {
     return lost_data_error(node, marker + " shows that it was in use");
   }
-  if (leads) {
-    // The leader does not wait for other nodes, because in a new cluster they wait for the leader.
-    const Result<FetchedCatalog> existing = fetcher.fetch();
-    if (!existing) return {};
+  // The leader does not wait for other nodes, because in a new cluster they wait for the leader.
+  Result<FetchedCatalog> existing = leads ? fetcher.fetch_any() : fetcher.wait(pause);
+  if (!existing) return std::optional<FetchedCatalog>();
+  if (catalog_leader_id(existing->state, leads ? node.id : "") == node.id) {
     return lost_data_error(
         node, fmt::format("node {} already has the cluster's catalog", existing->node));
   }
-  if (!fetcher.wait().state.expects_data_on(node.id)) return {};
-  return lost_data_error(node, "the catalog shows that this node owns shards and has run before");
+  if (existing->state.expects_data_on(node.id)) {
+    return lost_data_error(node, "the catalog shows that this node owns shards and has run before");
+  }
+  return leads ? std::optional(std::move(existing).value()) : std::nullopt;
 }
 
 Status write_start_marker(storage::FileSystem& files, const NodeConfig& node) {
-  const std::string marker = start_marker_path(node);
+  const std::string marker = node.marker_path("started");
   if (files.exists(marker)) return {};
+  SEGUE_RETURN_IF_ERROR(files.remove(node.marker_path("removed")));
   SEGUE_RETURN_IF_ERROR(files.open(marker, storage::OpenMode::kReadWrite).status());
+  return files.sync_directory(storage::parent_of(marker));
+}
+
+Status write_removed_marker(storage::FileSystem& files, const NodeConfig& node) {
+  const std::string marker = node.marker_path("removed");
+  SEGUE_RETURN_IF_ERROR(files.open(marker, storage::OpenMode::kReadWrite).status());
+  SEGUE_RETURN_IF_ERROR(files.remove(node.marker_path("started")));
   return files.sync_directory(storage::parent_of(marker));
 }
 

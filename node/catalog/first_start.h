@@ -4,6 +4,7 @@
 // evidence of an earlier run is kept outside the directory: in the other nodes' catalogs, and in
 // the marker file `<data directory>.started`.
 
+#include <optional>
 #include <string>
 
 #include "common/base/status.h"
@@ -18,11 +19,19 @@ bool has_no_data(storage::FileSystem& files, const NodeConfig& node);
 /// Returns the INVALID_CONFIG error for an empty data directory. `evidence` completes the sentence
 /// "the directory is empty, but ...".
 Status lost_data_error(const NodeConfig& node, const std::string& evidence);
-/// Returns lost_data_error() if `node` has run before. Writes nothing. Unless the node `leads` the
-/// catalog, blocks until the leader answers.
-Status check_first_start(storage::FileSystem& files, const NodeConfig& node, bool leads,
-                         CatalogFetcher& fetcher);
+/// Returns lost_data_error() if `node` has run before. Writes nothing. Unless the configuration
+/// says that the node `leads` the catalog, blocks until the leader answers.
+///
+/// If the node `leads` but is joining an existing cluster, returns that cluster's catalog. The node
+/// must adopt it instead of creating a new one.
+Result<std::optional<FetchedCatalog>> check_first_start(storage::FileSystem& files,
+                                                        const NodeConfig& node, bool leads,
+                                                        CatalogFetcher& fetcher,
+                                                        const CatalogFetcher::Pause& pause);
 /// Durably creates the marker file, unless it exists.
 Status write_start_marker(storage::FileSystem& files, const NodeConfig& node);
+/// Replaces the marker file with `<data directory>.removed`. That file keeps `segue up` from
+/// starting the node, until write_start_marker() deletes it.
+Status write_removed_marker(storage::FileSystem& files, const NodeConfig& node);
 
 }  // namespace segue::node

@@ -17,11 +17,8 @@ constexpr std::uint64_t kPatternStepsPerStep = 40'000;
 
 }  // namespace
 
-LocalQueues::LocalQueues(CatalogState& state, std::string node_id, Add add, Remove remove)
-    : state_(state),
-      node_id_(std::move(node_id)),
-      add_(std::move(add)),
-      remove_(std::move(remove)) {
+LocalQueues::LocalQueues(CatalogState& state, Add add, Remove remove)
+    : state_(state), add_(std::move(add)), remove_(std::move(remove)) {
   state_.set_listener(this);
 }
 
@@ -34,7 +31,8 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
     case v1::CatalogChange::kQueueCreated: {
       const v1::QueueDefinition& queue = change.queue_created();
       const ShardId shard(static_cast<std::uint16_t>(queue.shard()));
-      if (state_.node_of(shard) != node_id_) break;
+      by_shard_[shard].emplace_back(queue.id());
+      if (!shards_.contains(shard)) break;
       const auto [at, added] = queues_.try_emplace(QueueId(queue.id()));
       if (added) add(queue, at->second);
       // If a policy change is still being applied, step() has one more queue to visit.
@@ -50,9 +48,7 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
       if (queues_.erase(QueueId(change.queue_deleted())) > 0) {
         remove_(QueueId(change.queue_deleted()));
       }
-      break;
-    case v1::CatalogChange::kShardAssigned:
-      on_reset();
+      if (++deleted_ > state_.queue_count()) index_queues();
       break;
     case v1::CatalogChange::kPolicySet:
     case v1::CatalogChange::kPolicyDeleted:
@@ -65,17 +61,34 @@ void LocalQueues::on_change(const v1::CatalogChange& change) {
 }
 
 void LocalQueues::on_reset() {
-  std::map<QueueId, PolicyState> current;
-  for (const v1::QueueDefinition* queue : state_.queues_on(node_id_)) {
-    current.try_emplace(QueueId(queue->id()));
+  index_queues();
+  for (const auto& [id, entry] : std::exchange(queues_, {})) {
+    if (state_.find_queue(id) == nullptr) remove_(id);
   }
-  for (const auto& [id, entry] : queues_) {
-    if (!current.contains(id)) remove_(id);
-  }
-  // Call add() for known queues too, because the new catalog may have changed their settings.
-  for (auto& [id, entry] : current) add(*state_.find_queue(id), entry);
-  queues_ = std::move(current);
   remaining_ = 0;
+  // Add known queues again too, because the new catalog may have changed their settings.
+  for (const ShardId shard : shards_) add_shard(shard);
+}
+
+void LocalQueues::index_queues() {
+  by_shard_.clear();
+  deleted_ = 0;
+  state_.each_queue([this](const v1::QueueDefinition& queue) {
+    by_shard_[ShardId(static_cast<std::uint16_t>(queue.shard()))].emplace_back(queue.id());
+  });
+}
+
+void LocalQueues::add_shard(ShardId shard) {
+  shards_.insert(shard);
+  for (const QueueId id : by_shard_[shard]) {
+    if (const v1::QueueDefinition* queue = state_.find_queue(id)) add(*queue, queues_[id]);
+  }
+  if (remaining_ > 0) remaining_ = queues_.size();
+}
+
+void LocalQueues::remove_shard(ShardId shard) {
+  shards_.erase(shard);
+  for (const QueueId id : by_shard_[shard]) queues_.erase(id);
 }
 
 void LocalQueues::add(const v1::QueueDefinition& queue, PolicyState& entry) {

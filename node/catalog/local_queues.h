@@ -3,7 +3,9 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "common/base/ids.h"
 #include "common/catalog/catalog_state.h"
@@ -11,9 +13,9 @@
 
 namespace segue::node {
 
-/// Adds and removes this node's queues as the catalog changes, merging policies into their
-/// arguments. A policy change is applied to a few queues per loop iteration, so that thousands of
-/// queues cannot stall the reactor. Does no I/O. Reactor thread only.
+/// Adds and removes the queues of the serving shards as the catalog changes, merging policies into
+/// their arguments. A policy change is applied to a few queues per loop iteration, so that
+/// thousands of queues cannot stall the reactor. Does no I/O. Reactor thread only.
 class LocalQueues final : public CatalogState::Listener, public PolicySource {
  public:
   /// Adds or updates a queue. The definition's arguments include the values set by policies.
@@ -21,7 +23,7 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   using Remove = std::function<void(QueueId)>;
 
   /// Listens to `state`, which must outlive this object.
-  LocalQueues(CatalogState& state, std::string node_id, Add add, Remove remove);
+  LocalQueues(CatalogState& state, Add add, Remove remove);
   ~LocalQueues() override;
   LocalQueues(const LocalQueues&) = delete;
   LocalQueues& operator=(const LocalQueues&) = delete;
@@ -30,6 +32,8 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   /// Removes queues that no longer exist and re-adds the others, which may have changed.
   void on_reset() override;
 
+  void add_shard(ShardId shard) override;
+  void remove_shard(ShardId shard) override;
   bool has_stale_queues() const override { return remaining_ > 0; }
   void catch_up(QueueId queue) override;
   void describe(QueueId queue, v1::QueueDescription& to) const override;
@@ -38,7 +42,6 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
 
  private:
   CatalogState& state_;
-  const std::string node_id_;
   Add add_;
   Remove remove_;
   struct PolicyState {
@@ -52,6 +55,13 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   void add(const v1::QueueDefinition& queue, PolicyState& entry);
   void apply_policies(QueueId queue, PolicyState& entry);
 
+  void index_queues();
+
+  std::set<ShardId> shards_;
+  /// The queues of the entire cluster, so that a shard can start serving without a catalog scan.
+  /// Also lists `deleted_` queues that no longer exist.
+  std::map<ShardId, std::vector<QueueId>> by_shard_;
+  std::size_t deleted_ = 0;
   std::map<QueueId, PolicyState> queues_;
   // Progress of applying a policy change: the next queue to update, and how many remain.
   QueueId next_{0};

@@ -1,13 +1,14 @@
 #include "node/catalog/node_catalog.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
+
+#include "node/base/status_error.h"
 
 namespace segue::node {
 
 NodeCatalog::NodeCatalog(Options options, Parts parts)
-    : options_(std::move(options)), parts_(parts) {}
+    : options_(std::move(options)), parts_(std::move(parts)) {}
 
 Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
                          const std::vector<v1::CatalogEntry>& replayed, LogIndex log_end) {
@@ -16,16 +17,15 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
   state_.reset({stored.value()}, CatalogIndex(stored->index()));
 
   file_.emplace(std::move(db), state_, parts_.disk, parts_.log, [this](CatalogIndex durable) {
-    if (leads()) parts_.disk.release_log(kCatalogShard, LogIndex(durable.value));
+    role_outdated_ = true;
+    parts_.disk.release_log(kCatalogShard, LogIndex(durable.value));
   });
-  CatalogFeed::Options feed_options;
-  feed_options.leads = leads();
-  feed_.emplace(feed_options, state_, parts_.output);
+  feed_.emplace(CatalogFeed::Options(), state_, parts_.output);
   replica_.emplace(state_, *file_, *feed_);
   SEGUE_RETURN_IF_ERROR(replay_catalog(
       state_, replayed, [this](const v1::CatalogEntry& entry) { return replica_->apply(entry); }));
-  SEGUE_RETURN_IF_ERROR(
-      check_catalog_matches(state_, options_.leader.cluster, options_.leader.shard_count));
+  SEGUE_RETURN_IF_ERROR(check_catalog_matches(state_, options_.leadership.leader.cluster,
+                                              options_.leadership.leader.shard_count));
   SEGUE_RETURN_IF_ERROR(
       check_same_history(state_, parts_.disk.catalog_history(), parts_.memory.highest_queue()));
   // Store the catalog's id in the data directory, so that a later startup can detect a different
@@ -36,88 +36,195 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
   }
 
   queues_.emplace(
-      state_, options_.node_id,
-      [this](const v1::QueueDefinition& queue) { parts_.memory.add_queue(queue); },
+      state_, [this](const v1::QueueDefinition& queue) { parts_.memory.add_queue(queue); },
       [this](QueueId queue) { parts_.memory.remove_queue(queue); });
   queues_->on_reset();
   parts_.memory.follow_policies(*queues_);
+  const bool is_leader = leader_id() == options_.node_id;
   parts_.log.info(
       "catalog_loaded",
-      {{"index", state_.index()}, {"queues", state_.queue_count()}, {"leads", leads()}});
+      {{"index", state_.index()}, {"queues", state_.queue_count()}, {"leads", is_leader}});
   for (const Policies::Unusable& unusable : state_.policies().unusable()) {
     parts_.log.warn("policy_without_effect", {{"vhost", unusable.policy->vhost()},
                                               {"policy", unusable.policy->name()},
                                               {"reason", unusable.why}});
   }
-  // Let the WAL delete the catalog records that are no longer needed. The leader still needs those
-  // that are not in catalog.db yet. A follower needs none.
+  // Let the WAL delete the catalog records that are in catalog.db.
   const LogIndex stored_to(stored->index());
-  parts_.disk.release_log(kCatalogShard, leads() ? std::min(stored_to, log_end) : log_end);
+  parts_.disk.release_log(kCatalogShard, std::min(stored_to, log_end));
+  log_end_ = log_end;
   if (options_.recovered) {
     parts_.memory.end_of_catalog_load();
     return {};
   }
-  if (leads()) return start_leader(log_end);
-  start_follower();
+  update_members();
+  if (!state_.members().empty() && members_.contains(options_.node_id))
+    membership_ = Membership::kMember;
+  if (is_leader) return start_leader();
+  options_.definitions.clear();
+  follow(leader_id(), parts_.clock.now());
   return {};
 }
 
-Status NodeCatalog::start_leader(LogIndex log_end) {
-  SEGUE_RETURN_IF_ERROR(check_reaches_durable_end(state_, options_.durable_end));
-  // The write-ahead log may no longer contain any catalog record. In that case, continue numbering
-  // from the index in catalog.db.
-  const LogIndex end(std::max(log_end.value, state_.index().value));
-  log_.emplace(parts_.disk, kCatalogShard, end);
-  leader_.emplace(options_.leader, *log_, parts_.random, parts_.log,
-                  [this](const v1::CatalogEntry& entry) { SEGUE_CHECK(replica_->apply(entry)); });
-  SEGUE_RETURN_IF_ERROR(leader_->start(state_, parts_.clock.now()));
-  await_nodes();
+Status NodeCatalog::start_leader() {
+  SEGUE_RETURN_IF_ERROR(
+      check_reaches_durable_end(state_, std::max(options_.durable_end, log_end_)));
   SEGUE_RETURN_IF_ERROR(check_knows_queues());
-  if (!options_.definitions.empty()) {
-    definitions_.emplace(std::exchange(options_.definitions, {}), *leader_, parts_.log);
+  leadership_.emplace(
+      options_.leadership,
+      CatalogLeadership::Parts{parts_.disk, *replica_, *feed_, peers_, parts_.random, parts_.log},
+      LogIndex(state_.index().value));
+  if (Status started =
+          leadership_->start(std::exchange(options_.definitions, {}), parts_.clock.now());
+      !started) {
+    leadership_.reset();
+    return started;
   }
-  parts_.memory.end_of_catalog_load();
-  loaded_ = true;
+  feed_->set_leads(true);
+  on_caught_up();
   return {};
-}
-
-void NodeCatalog::await_nodes() {
-  std::set<std::string> others(options_.leader.node_ids.begin(), options_.leader.node_ids.end());
-  others.erase(options_.node_id);
-  const bool new_catalog = std::all_of(others.begin(), others.end(), [this](const std::string& id) {
-    return leader_->proposed_state().awaits(id);
-  });
-  if (new_catalog && !others.empty()) {
-    parts_.log.info("waiting_for_second_node",
-                    {{"reason", "another node must confirm that the cluster is new"}});
-  }
-  stale_detector_.emplace(options_.node_id, std::move(others),
-                          parts_.clock.now() + options_.follower_timeout, new_catalog);
 }
 
 Status NodeCatalog::check_knows_queues() const {
   return node::check_knows_queues(state_, parts_.memory.highest_queue());
 }
 
-void NodeCatalog::start_follower() {
-  // Catch up with the leader before deciding which queues were deleted. The local catalog.db may be
-  // out of date, so a queue that is missing from it may still exist.
-  const bool has_messages = parts_.memory.highest_queue().value > 0;
-  const std::uint64_t history = has_messages ? parts_.disk.catalog_history() : 0;
-  follower_.emplace(*replica_, history, parts_.memory.highest_queue(), parts_.clock, parts_.log,
-                    [this] {
-                      if (loaded_) return;
-                      if (const Status status = check_knows_queues(); !status) {
-                        // This node stores queues that the catalog never created. Keep their files,
-                        // but do not serve them.
-                        parts_.log.error("queues_missing_from_catalog", {{"reason", status}});
-                        return;
-                      }
-                      loaded_ = true;
-                      parts_.memory.end_of_catalog_load();
-                    });
-  link_.emplace(options_.link, parts_.leader_transport, *follower_, parts_.random, parts_.log);
+// Only an up-to-date catalog shows which queues were deleted. A queue that is missing from a
+// follower's catalog.db may still exist.
+void NodeCatalog::on_caught_up() {
+  if (loaded_) return;
+  if (const Status status = check_knows_queues(); !status) {
+    // This node stores queues that the catalog never created. Keep their files, but do not serve
+    // them.
+    parts_.log.error("queues_missing_from_catalog", {{"reason", status}});
+    return;
+  }
+  loaded_ = true;
+  parts_.memory.end_of_catalog_load();
+}
+
+bool NodeCatalog::is_current() const {
+  if (leads()) return state_.shard_count() > 0 && leadership_->is_current(parts_.clock.now());
+  return follower_.has_value() && follower_->is_current();
+}
+
+void NodeCatalog::update_role(TimePoint now) {
+  const std::string newer_node = search_.newer_node();
+  if (leads()) {
+    // If another node has a higher term, this one was restored from before its handover.
+    if (!newer_node.empty()) leadership_->leader().resign();
+    if (!leadership_->leader().is_finished()) return;
+    leadership_.reset();
+    feed_->set_leads(false);
+    feed_->set_standing(v1::CATALOG_STANDING_WHOLE);
+  }
+  // The part of a feed that has arrived so far may name a leader of the past.
+  if (follower_.has_value() && follower_->lags() && link_->is_up()) return;
+  const std::string source = endpoint_of(newer_node).empty() ? leader_id() : newer_node;
+  if (source != options_.node_id) return follow(source, now);
+  take_over(now);
+}
+
+void NodeCatalog::take_over(TimePoint now) {
+  if (take_over_failed_ || (follower_.has_value() && follower_->lags())) return;
+  // The WAL lacks the entries of earlier leaders, so catalog.db must have them all before the first
+  // new entry is logged.
+  if (file_->is_dirty()) return file_->skip_batch_delay();
+  stop_following(now);
+  if (const Status started = start_leader(); !started) {
+    take_over_failed_ = true;
+    return parts_.log.error("catalog_takeover_failed", {{"reason", started}});
+  }
+  parts_.log.info("catalog_taken_over", {{"term", state_.leader().catalog_term()}});
+}
+
+void NodeCatalog::follow(const std::string& node, TimePoint now) {
+  const std::string endpoint = endpoint_of(node);
+  if (link_.has_value() && link_->node_id() == node && link_->endpoint() == endpoint) return;
+  stop_following(now);
+  // Once the catalog is loaded, its position implies which queue ids are in use.
+  const QueueId highest_queue = loaded_ ? QueueId() : parts_.memory.highest_queue();
+  const std::uint64_t history = highest_queue.value > 0 ? parts_.disk.catalog_history() : 0;
+  follower_.emplace(*replica_, history, highest_queue, parts_.clock, parts_.log,
+                    [this] { on_caught_up(); });
+  NodeLink::Options link = options_.link;
+  link.node_id = node;
+  link.endpoint = endpoint;
+  transport_ = parts_.connect(endpoint);
+  link_.emplace(std::move(link), *transport_, *follower_, parts_.random, parts_.log);
   follower_->set_link(&*link_);
+}
+
+void NodeCatalog::stop_following(TimePoint now) {
+  if (!link_.has_value()) return;
+  link_->close(now);
+  follower_->on_down({});
+  link_.reset();
+  transport_.reset();
+  follower_.reset();
+}
+
+void NodeCatalog::search_for_leader(TimePoint now) {
+  if (link_.has_value() && link_->is_up()) return;
+  EndpointMap nodes = seed_nodes(state_, configured().nodes);
+  nodes.erase(options_.node_id);
+  if (link_.has_value()) nodes.erase(link_->node_id());
+  for (const auto& [id, peer] : peers_) {
+    if (leads() && peer.kind == v1::PEER_KIND_NODE) nodes.erase(peer.id);
+  }
+  search_.ask_next(nodes, now);
+}
+
+void NodeCatalog::update_members() {
+  const std::size_t routers = state_.routers().endpoints().size();
+  if (routers > 0) parts_.memory.expect_routers(routers);
+  if (std::exchange(members_, member_nodes(state_, configured().nodes)) == members_) return;
+  for (const auto& [id, peer] : peers_) limit_deliveries(id, peer);
+}
+
+void NodeCatalog::limit_deliveries(PeerId peer, const PeerIdentity& identity) {
+  if (identity.kind != v1::PEER_KIND_ROUTER) return;
+  const std::size_t nodes = std::max<std::size_t>(1, members_.size());
+  const std::uint64_t allowed = options_.router_delivery_bytes / nodes;
+  const std::uint64_t offered = identity.total_delivery_bytes > 0
+                                    ? identity.total_delivery_bytes / nodes
+                                    : identity.delivery_bytes;
+  parts_.memory.limit_deliveries(peer, offered > 0 ? std::min(offered, allowed) : allowed);
+}
+
+void NodeCatalog::update_own_membership() {
+  if (state_.members().empty() || !is_current()) return;
+  if (members_.contains(options_.node_id)) {
+    membership_ = Membership::kMember;
+  } else if (membership_ == Membership::kMember) {
+    membership_ = Membership::kRemoved;
+    parts_.log.info(
+        "node_removed",
+        {{"detail",
+          "this node was removed from the cluster and stops; its data directory can be deleted"}});
+  } else if (membership_ == Membership::kUnknown) {
+    membership_ = Membership::kWaiting;
+    parts_.log.warn("waiting_to_be_added", {{"detail",
+                                             "this node is not a member of the cluster; add it "
+                                             "with `segue node add` or `segue cluster apply`"}});
+  }
+}
+
+void NodeCatalog::on_peer_up(PeerId peer, const PeerIdentity& identity) {
+  if (identity.kind != v1::PEER_KIND_ROUTER && identity.kind != v1::PEER_KIND_NODE) return;
+  peers_[peer] = identity;
+  limit_deliveries(peer, identity);
+  if (leadership() != nullptr && identity.kind == v1::PEER_KIND_ROUTER) {
+    leadership_->leader().router_up(identity.id, identity.incarnation);
+  }
+}
+
+void NodeCatalog::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
+  peers_.erase(peer);
+  feed_->on_peer_lost(peer);
+  if (leadership() != nullptr && identity.kind == v1::PEER_KIND_ROUTER) {
+    leadership_->leader().router_down(identity.id, parts_.clock.now());
+  }
 }
 
 std::string NodeCatalog::queue_name(QueueId queue) const {
@@ -132,38 +239,66 @@ void NodeCatalog::request_delete(QueueId queue) {
   operation.mutable_delete_queue()->set_vhost(definition->vhost());
   operation.mutable_delete_queue()->set_name(definition->name());
   operation.mutable_delete_queue()->set_id(queue.value);
-  if (leader_.has_value()) {
-    (void)leader_->submit(operation, [](const v1::CatalogOutcome&) {});
-  } else if (follower_.has_value()) {
-    follower_->request(operation);
+  submit(operation, [this](const v1::CatalogOutcome& outcome) {
+    if (!outcome.has_error() ||
+        code_from_number(outcome.error().code()) == Code::kCatalogUnavailable)
+      return;
+    parts_.log.warn("catalog_request_refused",
+                    {{"entity", outcome.error().entity()}, {"reason", outcome.error().text()}});
+  });
+}
+
+void NodeCatalog::submit(const v1::CatalogOperation& operation, CatalogLeader::Reply reply) {
+  auto deferred = [this, reply = std::move(reply)](const v1::CatalogOutcome& outcome) {
+    replies_.emplace_back(reply, outcome);
+  };
+  if (follower_.has_value()) return follower_->request(operation, std::move(deferred));
+  if (leadership() != nullptr && leadership_->stale_detector().stale_reason().empty()) {
+    (void)leadership_->leader().submit(operation, std::move(deferred));
+    return;
   }
+  v1::CatalogOutcome refused;
+  *refused.mutable_error() = status_error(
+      Status(Code::kCatalogUnavailable, "the catalog has no usable leader at the moment"));
+  deferred(refused);
+}
+
+bool NodeCatalog::poll(TimePoint now) {
+  role_outdated_ |= search_.poll(now);
+  return link_.has_value() && link_->poll(now);
 }
 
 void NodeCatalog::on_committed(LogIndex up_to) {
-  if (leader_.has_value()) leader_->on_committed(up_to);
+  if (leads()) leadership_->leader().on_committed(up_to);
 }
 
 void NodeCatalog::on_tick(TimePoint now) {
-  if (!leader_.has_value()) return;
-  if (parts_.memory.awaits_routers()) leader_->keep_waiting_for_routers(now);
-  leader_->on_tick(now);
+  if (stopping_) return;
+  role_outdated_ = true;
+  search_for_leader(now);
+  if (!leads()) return;
+  if (parts_.memory.awaits_routers()) leadership_->leader().keep_waiting_for_routers(now);
+  leadership_->on_tick(now);
 }
 
 void NodeCatalog::propose(TimePoint now) {
-  if (leader_.has_value()) {
-    leader_->step();
-    if (definitions_.has_value()) definitions_->step(now);
-    leader_->end_iteration();
-  }
+  if (leads()) leadership_->propose(now);
   if (queues_.has_value()) queues_->step();
 }
 
 void NodeCatalog::publish(TimePoint now) {
-  const bool held = (definitions_.has_value() && definitions_->holds_catalog_back()) ||
-                    (stale_detector_.has_value() && stale_detector_->holds_back(now));
-  if (stale_detector_.has_value()) feed_->set_standing(stale_detector_->at(now));
-  if (!held) feed_->end_iteration();
+  if (std::exchange(role_index_, state_.index()) != state_.index()) {
+    update_members();
+    role_outdated_ = true;
+  }
+  if (std::exchange(role_outdated_, false) && !stopping_) {
+    update_own_membership();
+    update_role(now);
+  }
+  if (leads()) feed_->set_standing(leadership_->stale_detector().at(now));
+  if (!leads() || !leadership_->holds_back(now)) feed_->end_iteration();
   file_->on_iteration(now, stopping_);
+  for (const auto& [reply, outcome] : std::exchange(replies_, {})) reply(outcome);
 }
 
 void NodeCatalog::begin_shutdown(TimePoint now) {

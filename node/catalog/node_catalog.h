@@ -3,32 +3,33 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/net/node_link.h"
 #include "node/catalog/catalog_feed.h"
 #include "node/catalog/catalog_file.h"
 #include "node/catalog/catalog_follower.h"
-#include "node/catalog/catalog_leader.h"
+#include "node/catalog/catalog_leadership.h"
 #include "node/catalog/catalog_replica.h"
 #include "node/catalog/catalog_start.h"
 #include "node/catalog/definitions_at_start.h"
+#include "node/catalog/leader_search.h"
 #include "node/catalog/local_queues.h"
-#include "node/catalog/stale_leader_detector.h"
 #include "node/host/memory_data_center.h"
-#include "node/log/local_log.h"
 #include "storage/api/disk_data_center.h"
 
 namespace segue::node {
 
 /// Owns and connects one node's catalog components. They store the node's copy of the catalog, send
-/// changes to followers and apply changes to the local queues. The leader node also runs the
-/// CatalogLeader, and other nodes keep a link to it. Reactor thread only.
+/// changes to followers and apply changes to the local queues. The leader node also runs a
+/// CatalogLeadership, and other nodes keep a link to it. The node changes roles when the catalog
+/// names another leader. Reactor thread only.
 class NodeCatalog {
  public:
   struct Options {
-    CatalogLeader::Options leader;
-    NodeLink::Options link;  // configures the link to the catalog leader
+    CatalogLeadership::Options leadership;
+    NodeLink::Options link;  // a template without the other node's id and endpoint
     std::string node_id;
     /// Files that define the queues, exchanges and other objects to create at startup. Only the
     /// catalog leader uses them.
@@ -36,17 +37,17 @@ class NodeCatalog {
     /// The last catalog log index known to be durable before this restart. Used to detect data
     /// loss: on the leader, load() fails if the recovered catalog ends earlier.
     LogIndex durable_end;
-    /// How long the catalog leader waits at startup for the other nodes to connect.
-    Duration follower_timeout{};
     /// True if the operator has just replaced the catalog. load() then deletes the stored queues
     /// that the catalog lacks, and neither leads nor follows.
     bool recovered = false;
+    /// Limits the delivery bytes in flight to one router from all nodes together.
+    std::uint64_t router_delivery_bytes = 512ull << 20;
   };
   struct Parts {
     storage::DiskDataCenter& disk;
     MemoryDataCenter& memory;
     PeerOutput& output;
-    LinkTransport& leader_transport;
+    LinkConnector connect;
     const Clock& clock;
     Random& random;
     Logger& log;
@@ -63,13 +64,13 @@ class NodeCatalog {
   Status load(std::unique_ptr<storage::CatalogDb> db, const std::vector<v1::CatalogEntry>& replayed,
               LogIndex log_end);
 
-  bool leads() const { return options_.node_id == options_.link.node_id; }
+  bool leads() const { return leadership_.has_value(); }
+  /// Returns true if this node is, or has caught up with, a live leader that is not stale.
+  bool is_current() const;
   CatalogFeed& feed() { return *feed_; }
-  /// Returns null unless this node is the catalog leader.
-  CatalogLeader* leader() { return leader_.has_value() ? &*leader_ : nullptr; }
-  /// Returns null unless this node is the catalog leader.
-  StaleLeaderDetector* stale_detector() {
-    return stale_detector_.has_value() ? &*stale_detector_ : nullptr;
+  /// Returns null unless this node is the catalog leader and accepts operations.
+  CatalogLeadership* leadership() {
+    return leads() && !leadership_->leader().has_resigned() ? &*leadership_ : nullptr;
   }
   const CatalogState& state() const { return state_; }
   CatalogPosition position() const { return state_.position(); }
@@ -78,10 +79,29 @@ class NodeCatalog {
   /// Asks the leader to delete the queue. The request may be lost and is not retried.
   void request_delete(QueueId queue);
 
+  /// Sends `operation` to the leader. Calls `reply` once,
+  /// from a later publish(). After CATALOG_UNAVAILABLE, the operation may still take effect.
+  void submit(const v1::CatalogOperation& operation, CatalogLeader::Reply reply);
+
+  // ---- Membership
+
+  /// Returns the active and draining nodes.
+  const EndpointMap& members() const { return members_; }
+  std::string leader_id() const { return catalog_leader_id(state_, configured().catalog_leader); }
+  /// Returns an empty string if `node` is unknown or was removed.
+  std::string endpoint_of(const std::string& node) const {
+    return node_endpoint(state_, configured().nodes, node);
+  }
+  /// Returns true if this node was a member during this run, and has since been removed.
+  bool was_removed() const { return membership_ == Membership::kRemoved; }
+  const CatalogPeers& peers() const { return peers_; }
+  void on_peer_up(PeerId peer, const PeerIdentity& identity);
+  void on_peer_lost(PeerId peer, const PeerIdentity& identity);
+
   // ---- Event loop
 
   /// Processes frames from the leader. Returns true if more may be waiting.
-  bool poll(TimePoint now) { return link_.has_value() && link_->poll(now); }
+  bool poll(TimePoint now);
   TimePoint next_timer() const {
     return link_.has_value() ? link_->next_timer() : TimePoint::max();
   }
@@ -90,8 +110,7 @@ class NodeCatalog {
   /// Returns true if work is pending, so the loop must not sleep.
   bool has_pending_work() const {
     return (queues_.has_value() && queues_->has_stale_queues()) ||
-           (leader_.has_value() && leader_->has_pending_work()) ||
-           (definitions_.has_value() && definitions_->has_pending_work());
+           (leads() && leadership_->has_pending_work()) || !replies_.empty();
   }
   /// On the leader, appends pending catalog changes to the WAL. On every node, applies changed
   /// policies to a few more queues. Call once per loop iteration, before flushing the WAL.
@@ -105,10 +124,22 @@ class NodeCatalog {
   bool is_written() const { return !file_->is_dirty(); }
 
  private:
-  Status start_leader(LogIndex log_end);
-  void await_nodes();
+  enum class Membership { kUnknown, kWaiting, kMember, kRemoved };
+
+  const MemberKeeper::Options& configured() const { return options_.leadership.members; }
+  Status start_leader();
   Status check_knows_queues() const;
-  void start_follower();
+  void on_caught_up();
+  /// Starts or stops leading, and connects to the node that this one should follow.
+  void update_role(TimePoint now);
+  void take_over(TimePoint now);
+  void follow(const std::string& node, TimePoint now);
+  void stop_following(TimePoint now);
+  void search_for_leader(TimePoint now);
+  /// Passes the numbers of nodes and routers on to the components that depend on them.
+  void update_members();
+  void limit_deliveries(PeerId peer, const PeerIdentity& identity);
+  void update_own_membership();
 
   Options options_;
   Parts parts_;
@@ -117,12 +148,19 @@ class NodeCatalog {
   std::optional<CatalogFeed> feed_;
   std::optional<CatalogReplica> replica_;
   std::optional<LocalQueues> queues_;
-  std::optional<LocalLog> log_;
-  std::optional<CatalogLeader> leader_;
-  std::optional<StaleLeaderDetector> stale_detector_;
-  std::optional<DefinitionsAtStart> definitions_;
+  CatalogPeers peers_;
+  EndpointMap members_;
+  Membership membership_ = Membership::kUnknown;
+  LeaderSearch search_{options_.link, parts_.connect, state_};
+  LogIndex log_end_;  // the last catalog entry in the WAL at startup
+  std::optional<CatalogLeadership> leadership_;
   std::optional<CatalogFollower> follower_;
+  std::unique_ptr<LinkTransport> transport_;
   std::optional<NodeLink> link_;
+  bool role_outdated_ = false;  // true if update_role() has something to check
+  CatalogIndex role_index_;     // the catalog index at the last update_role()
+  bool take_over_failed_ = false;
+  std::vector<std::pair<CatalogLeader::Reply, v1::CatalogOutcome>> replies_;  // for publish()
   /// True once MemoryDataCenter has been told that the catalog is up to date. Prevents telling it
   /// twice.
   bool loaded_ = false;

@@ -65,6 +65,16 @@ TEST_F(CatalogFileTest, WritesImmediatelyOnRequest) {
   EXPECT_EQ(durable_, CatalogIndex(1));
 }
 
+TEST_F(CatalogFileTest, WritesMembershipChangesImmediately) {
+  v1::CatalogEntry entry;
+  entry.set_index(1);
+  entry.add_changes()->mutable_node_set()->set_id("n2");
+  state_.apply(entry);
+  file_.add(entry);
+  run_iteration(milliseconds(0));
+  EXPECT_EQ(durable_, CatalogIndex(1));
+}
+
 TEST_F(CatalogFileTest, RetriesFailedWrite) {
   db_->result = Status(Code::kNoSpace, "full");
   add_queue();

@@ -22,10 +22,11 @@ struct Leader final : PeerHandler {
     options.cluster = "c";
     options.shard_count = 4;
     options.node_id = "n1";
-    options.catalog_leader = leads;
-    options.node_ids = {"n1", "n2"};
     links = std::make_unique<LinkServer>(options, network, log);
     links->set_handler(*this);
+    v1::NodeState role;
+    role.set_leads_catalog(leads);
+    links->set_state(role, {});
     CatalogFeed::Options feed_options;
     feed_options.leads = true;
     feed_options.tail_bytes = 500;
@@ -175,9 +176,14 @@ TEST_F(CatalogFollowerTest, DoesNotFollowANodeThatDoesNotLead) {
 TEST_F(CatalogFollowerTest, ForwardsRequestsToLeader) {
   v1::CatalogOperation operation;
   operation.mutable_delete_queue()->set_id(7);
-  follower_.request(operation);  // this request is lost, because the link is not up yet
+  int failed = 0;
+  const auto count_failure = [&](const v1::CatalogOutcome& outcome) {
+    failed += outcome.has_error();
+  };
+  follower_.request(operation, count_failure);  // fails, because the link is not up yet
   run();
-  follower_.request(operation);
+  follower_.request(operation, count_failure);
+  EXPECT_EQ(failed, 1);
   run();
   ASSERT_EQ(leader_->requested.size(), 1u);
   EXPECT_EQ(leader_->requested[0].delete_queue().id(), 7u);

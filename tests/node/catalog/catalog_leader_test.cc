@@ -370,6 +370,21 @@ TEST_F(CatalogLeaderTest, ClosingVirtualHostRefusesNewObjects) {
   EXPECT_FALSE(run(in_vhost(declare_queue("q"), "v")).has_error());
 }
 
+TEST_F(CatalogLeaderTest, UndoesAnUnloggedPlacementAndRetriesInTheReserve) {
+  commit_all();
+  v1::CatalogOperation swap;
+  *swap.mutable_swap_placement() = committed_.placement(ShardId(3));
+  swap.mutable_swap_placement()->set_version(1);
+  log_.full = true;
+  // The declare needs disk space, so the entry that holds both operations fails.
+  submit(declare_queue("q"));
+  submit(swap);
+  leader_->end_iteration();
+  ASSERT_TRUE(outcomes_.at(1).has_error());
+  EXPECT_FALSE(run(swap).has_error());
+  EXPECT_EQ(committed_.placement(ShardId(3)).version(), 1u);
+}
+
 TEST_F(CatalogLeaderTest, DeletesVirtualHostWhenLogIsFull) {
   commit_all();
   run(declare_vhost("v"));

@@ -14,12 +14,7 @@ class LocalQueuesTest : public testing::Test {
     v1::CatalogChange created;
     created.mutable_cluster_created()->set_shard_count(2);
     apply(created);
-    for (std::uint32_t shard = 0; shard < 2; ++shard) {
-      v1::CatalogChange assigned;
-      assigned.mutable_shard_assigned()->set_shard(shard);
-      assigned.mutable_shard_assigned()->set_node(shard == 0 ? "here" : "there");
-      apply(assigned);
-    }
+    queues_.add_shard(ShardId{0});
   }
 
   void apply(const v1::CatalogChange& change) {
@@ -61,7 +56,7 @@ class LocalQueuesTest : public testing::Test {
   CatalogState state_;
   std::map<std::uint64_t, std::int64_t> held_;  // x-max-length by queue id; -1 if unset
   int added_ = 0;
-  LocalQueues queues_{state_, "here",
+  LocalQueues queues_{state_,
                       [this](const v1::QueueDefinition& queue) {
                         ++added_;
                         const auto limit = queue.arguments().find("x-max-length");
@@ -79,6 +74,20 @@ TEST_F(LocalQueuesTest, HoldsTheQueuesOfItsShards) {
   deleted.set_queue_deleted(1);
   apply(deleted);
   EXPECT_TRUE(held_.empty());
+}
+
+TEST_F(LocalQueuesTest, AShardThatStopsServingKeepsItsQueuesUntouched) {
+  queue(1);
+  queue(2, 1);
+  queues_.remove_shard(ShardId{0});
+  queues_.add_shard(ShardId{1});
+  queue(3);
+  policy(".", 5);
+  steps_until_done();
+  queues_.on_reset();
+  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, -1}, {2, 5}}));
+  queues_.add_shard(ShardId{0});
+  EXPECT_EQ(held_, (std::map<std::uint64_t, std::int64_t>{{1, 5}, {2, 5}, {3, 5}}));
 }
 
 TEST_F(LocalQueuesTest, PolicyAppliesToExistingAndNewQueues) {

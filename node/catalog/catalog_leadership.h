@@ -1,0 +1,64 @@
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "node/catalog/catalog_leader.h"
+#include "node/catalog/catalog_replica.h"
+#include "node/catalog/definitions_at_start.h"
+#include "node/catalog/member_keeper.h"
+#include "node/catalog/stale_leader_detector.h"
+#include "node/log/local_log.h"
+
+namespace segue::node {
+
+/// Owns the components that exist only while this node leads the catalog. Reactor thread only.
+class CatalogLeadership {
+ public:
+  struct Options {
+    CatalogLeader::Options leader;
+    MemberKeeper::Options members;
+    /// How long a new leader waits for the other nodes to connect.
+    Duration follower_timeout{};
+  };
+  struct Parts {
+    storage::DiskLog& disk;
+    CatalogReplica& replica;
+    const CatalogFeed& feed;
+    const CatalogPeers& peers;
+    Random& random;
+    Logger& log;
+  };
+
+  /// The log continues after `log_end`. The objects in `parts` must outlive this object.
+  CatalogLeadership(const Options& options, Parts parts, LogIndex log_end);
+
+  /// Starts leading, and begins to apply `definitions`. Fails like CatalogLeader::start().
+  Status start(std::vector<DefinitionsDocument> definitions, TimePoint now);
+
+  /// These require a successful start().
+  CatalogLeader& leader() { return leader_; }
+  StaleLeaderDetector& stale_detector() { return *stale_detector_; }
+  /// Returns true if the catalog is known to be the newest, and accepts changes.
+  bool is_current(TimePoint now) const;
+  /// Returns true if the catalog must not be sent to the followers yet.
+  bool holds_back(TimePoint now) const;
+
+  /// See the functions of the same names in NodeCatalog.
+  void on_tick(TimePoint now);
+  bool has_pending_work() const;
+  void propose(TimePoint now);
+
+ private:
+  void await_nodes(TimePoint now);
+
+  const Options options_;
+  Parts parts_;
+  LocalLog log_;
+  CatalogLeader leader_;
+  MemberKeeper members_;
+  std::optional<StaleLeaderDetector> stale_detector_;
+  std::optional<DefinitionsAtStart> definitions_;
+};
+
+}  // namespace segue::node
