@@ -17,7 +17,7 @@
 #include "common/protocol/protobuf_setup.h"
 #include "node/base/exit_codes.h"
 #include "node/catalog/first_administrator.h"
-#include "node/node.h"
+#include "node/node_process.h"
 #include "node/startup_signal_guard.h"
 #include "node/tools/backup_run.h"
 #include "node/tools/data_check_run.h"
@@ -234,8 +234,8 @@ int run(const ClusterConfig& config, std::vector<DefinitionsDocument> definition
   Logger log = segue::make_server_logger(config, arguments, clock);
   segue::ZmqContext context;
   segue::storage::PosixFileSystem files;
-  segue::node::Node node(
-      {config, arguments.id, std::move(definitions), context, files, signals, clock, random, log});
+  segue::node::NodeProcess node(
+      {config, arguments.id, std::move(definitions), files, clock, random, log}, context, signals);
 
   StartFailure failure{};
   std::optional<segue::node::StartupSignalGuard> signal_guard(std::in_place, signals, log);

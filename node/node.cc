@@ -6,24 +6,15 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
-#include <string_view>
+#include <thread>
 #include <utility>
 
-#include "common/process/descriptor_limit.h"
 #include "common/process/machine.h"
 #include "node/catalog/catalog_recovery.h"
-#include "node/catalog/first_start.h"
-#include "node/reactor.h"
+#include "storage/directory/data_directory.h"
 
 namespace segue::node {
 namespace {
-
-// Large enough for a frame with several publishes, or for a catalog snapshot.
-constexpr std::int64_t kMinPeerFrameLimit = 256ll << 20;
-
-// File descriptors that incoming connections must leave for data files and for outgoing links.
-constexpr std::uint64_t kStorageDescriptors = 512;
-constexpr std::uint64_t kDescriptorsPerLink = 8;
 
 // How long startup waits for the lock on the data directory. A killed node with a large heap can
 // take seconds to exit and release it.
@@ -32,6 +23,9 @@ constexpr std::chrono::seconds kDirectoryLockTimeout{5};
 // Old WAL files are kept for reuse, because zero-filling a new file doubles the I/O. Keep enough of
 // them to hold the log for this many checkpoint intervals.
 constexpr std::uint64_t kSpareCheckpoints = 2;
+
+// The WAL that a shard move may keep for its target, in checkpoint intervals.
+constexpr std::uint64_t kHeldCheckpoints = 3;
 
 MemoryDataCenter::Options memory_options(const ClusterConfig& config, const NodeConfig& self,
                                          std::uint64_t incarnation, const Clock& clock) {
@@ -52,7 +46,7 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   options.producer_window = config.timeouts.producer_deduplication;
   options.durability_sync = config.durability.sync;
   options.durability_interval_ms = static_cast<std::uint32_t>(config.durability.interval.count());
-  options.peer_delivery_bytes = config.limits.router_delivery_bytes / config.nodes.size();
+  options.peer_delivery_bytes = config.limits.router_delivery_bytes;
   options.peer_sessions = config.limits.max_sessions;
   options.routers = config.routers.size();
   options.router_absence = config.timeouts.router_absence;
@@ -63,42 +57,6 @@ MemoryDataCenter::Options memory_options(const ClusterConfig& config, const Node
   return options;
 }
 
-ZmqSocket::Options socket_options(const ClusterConfig& config) {
-  ZmqSocket::Options options;
-  options.curve = config.security.cluster_keys;
-  options.max_frame_bytes =
-      std::max(kMinPeerFrameLimit, static_cast<std::int64_t>(2 * config.limits.max_frame_bytes));
-  return options;
-}
-
-Listener::Options listener_options(const ClusterConfig& config) {
-  Listener::Options options;
-  options.socket = socket_options(config);
-  options.limits.login_timeout = config.timeouts.login;
-  options.limits.max_connections =
-      descriptors_for_connections(kStorageDescriptors + kDescriptorsPerLink * config.nodes.size());
-  return options;
-}
-
-/// Creates the parent directory of an ipc endpoint, so that a new machine needs no setup.
-Status make_socket_directory(const std::string& endpoint) {
-  constexpr std::string_view kIpc = "ipc://";
-  if (!endpoint.starts_with(kIpc) || endpoint.starts_with("ipc://@")) return {};
-  const std::filesystem::path parent =
-      std::filesystem::path(endpoint.substr(kIpc.size())).parent_path();
-  std::error_code error;
-  if (!parent.empty()) std::filesystem::create_directories(parent, error);
-  if (!error) return {};
-  return Status(Code::kIoError, fmt::format("cannot create directory {} for {}: {}",
-                                            parent.string(), endpoint, error.message()));
-}
-
-StartFailure failure_of(const Status& status) {
-  if (status.code() == Code::kCatalogUnavailable) return StartFailure::kNetwork;
-  return status.code() == Code::kInvalidConfig ? StartFailure::kDataDirectory
-                                               : StartFailure::kStorage;
-}
-
 const NodeConfig& leader_of(const ClusterConfig& config) {
   const NodeConfig* leader = config.find_node(config.catalog_leader);
   return leader != nullptr ? *leader : config.nodes.front();
@@ -106,82 +64,56 @@ const NodeConfig& leader_of(const ClusterConfig& config) {
 
 }  // namespace
 
-Node::Node(Environment environment)
+Node::Node(Environment environment, NodePlatform& platform)
     : environment_(std::move(environment)),
+      platform_(platform),
       self_(*environment_.config.find_node(environment_.id)),
       incarnation_(environment_.random.next_u64()),
-      listener_(environment_.context, poller_, listener_options(environment_.config), clock_,
-                environment_.log),
-      transport_(listener_),
-      leader_transport_(environment_.context, poller_, leader_of(environment_.config).endpoint,
-                        socket_options(environment_.config)),
-      links_(link_options(), transport_, environment_.log),
+      links_(link_options(), platform_.server(), environment_.log),
       memory_(memory_options(environment_.config, self_, incarnation_, environment_.clock), links_,
               environment_.log, [this](QueueId queue) {
                 if (catalog_ != nullptr) catalog_->request_delete(queue);
               }) {}
 
 Node::~Node() {
+  if (mover_ != nullptr) mover_->close();
   // Stop the disk threads before destroying the objects that they call back into.
   if (opened_.disk != nullptr) opened_.disk->stop();
 }
 
-Status Node::start(StartFailure& failure) {
-  const Status opened = open_data();
-  failure = failure_of(opened);
-  SEGUE_RETURN_IF_ERROR(opened);
-  failure = StartFailure::kNetwork;
-  return listen();
-}
-
-Status Node::recover(bool accept_loss, StartFailure& failure) {
-  recovering_ = true;
-  Status recovered = recover_data(accept_loss);
-  failure = failure_of(recovered);
-  return recovered;
-}
-
-Status Node::open_data() {
-  if (has_no_data(environment_.files, self_)) {
-    CatalogFetcher fetcher = catalog_fetcher();
-    const bool leads = leader_of(environment_.config).id == self_.id;
-    SEGUE_RETURN_IF_ERROR(check_first_start(environment_.files, self_, leads, fetcher));
-  }
+Status Node::start(std::optional<FetchedCatalog> first_catalog) {
   SEGUE_RETURN_IF_ERROR(open_disk());
-  SEGUE_RETURN_IF_ERROR(load_catalog());
-  if (const Status marked = write_start_marker(environment_.files, self_); !marked) {
-    environment_.log.warn(
-        "start_marker_not_written",
-        {{"reason", marked},
-         {"effect", "only other nodes can detect the loss of the data directory"}});
+  if (first_catalog.has_value()) {
+    SEGUE_RETURN_IF_ERROR(install_catalog(environment_.files, self_, catalog_start_,
+                                          std::move(*first_catalog), false, environment_.random));
   }
+  SEGUE_RETURN_IF_ERROR(load_catalog());
+  assemble();
+  distrust_restored_placement();
+  mover_->step();
   return {};
 }
 
-Status Node::recover_data(bool accept_loss) {
-  const bool empty = has_no_data(environment_.files, self_);
-  if (empty && !accept_loss)
-    return lost_data_error(self_, "--recover-catalog cannot recover messages");
-  // The only node of a cluster has lost the only catalog, and creates a new one at its next start.
-  Result<FetchedCatalog> source = FetchedCatalog{"none"};
-  if (!empty || environment_.config.nodes.size() > 1) source = catalog_fetcher().fetch();
-  if (!source) return source.status();
-  const std::string from = source->node;
+Status Node::recover(FetchedCatalog source, bool accept_loss) {
+  recovering_ = true;
+  const std::string from = source.node;
   SEGUE_RETURN_IF_ERROR(open_disk());
   catalog_start_.highest_queue = memory_.highest_queue();  // now includes the queues in the WAL
   SEGUE_RETURN_IF_ERROR(install_catalog(environment_.files, self_, catalog_start_,
-                                        std::move(source).value(), accept_loss,
-                                        environment_.random));
+                                        std::move(source), accept_loss, environment_.random));
   environment_.log.warn(accept_loss ? "data_loss_accepted" : "catalog_recovered",
                         {{"node", self_.id}, {"catalog_from", from}});
-  poller_.add_fd(wakeup_.fd());
-  return load_catalog();
-}
-
-CatalogFetcher Node::catalog_fetcher() const {
-  return CatalogFetcher({environment_.config, outgoing_link(), socket_options(environment_.config),
-                         environment_.context, environment_.clock, environment_.random,
-                         environment_.log});
+  SEGUE_RETURN_IF_ERROR(load_catalog());
+  assemble();
+  if (accept_loss) {
+    SEGUE_RETURN_IF_ERROR(mover_->local().accept_loss([this] {
+      opened_.disk->poll();
+      std::this_thread::yield();
+    }));
+  }
+  mover_->step();
+  reactor_->stop();
+  return {};
 }
 
 Status Node::open_disk() {
@@ -214,14 +146,13 @@ Status Node::open_disk() {
   options.queue_name = [this](QueueId queue) {
     return catalog_ == nullptr ? std::string() : catalog_->queue_name(queue_of_lane(queue));
   };
-  options.wakeup = [this] { wakeup_.signal(); };
   options.logger = &environment_.log;
   options.log_verified = [this](const storage::VerifiedLog& log) { return check_catalog(log); };
   std::uint64_t records = 0;
   std::uint64_t bytes = 0;
   const TimePoint began = environment_.clock.now();
-  Result<storage::OpenedDisk> opened = storage::open_disk_data_center(
-      environment_.files, std::move(options),
+  Result<storage::OpenedDisk> opened = platform_.open_disk(
+      std::move(options),
       [&](storage::DiskDataCenter& disk, const std::vector<storage::RecoveredShard>& shards) {
         return memory_.restore(disk, shards);
       },
@@ -266,71 +197,85 @@ Status Node::check_catalog(const storage::VerifiedLog& log) {
   }
   const ClusterConfig& config = environment_.config;
   catalog_start_.leads = leader_of(config).id == self_.id;
+  catalog_start_.node_id = self_.id;
   catalog_start_.cluster = config.cluster;
   catalog_start_.shard_count = config.shards;
   catalog_start_.highest_queue = memory_.highest_queue();
   catalog_start_.history = log.catalog_history;
   if (recovering_) return {};  // catalog.db is about to be replaced
-  const auto stored = storage::CatalogDb::peek(environment_.files, self_.data_dir + "/catalog.db");
+  const auto stored = platform_.peek_catalog(self_.data_dir + "/catalog.db");
   if (!stored.is_ok()) return stored.status();
   return check_catalog_start(*stored, catalog_start_);
 }
 
 Status Node::load_catalog() {
   Result<std::unique_ptr<storage::CatalogDb>> db =
-      storage::CatalogDb::open(self_.data_dir + "/catalog.db");
+      platform_.open_catalog(self_.data_dir + "/catalog.db");
   if (!db.is_ok()) return db.status();
   LogIndex log_end;
   for (const storage::Committed& end : opened_.log_ends) {
     if (end.shard == kCatalogShard) log_end = end.up_to;
   }
   catalog_ = std::make_unique<NodeCatalog>(
-      catalog_options(), NodeCatalog::Parts{*opened_.disk, memory_, links_, leader_transport_,
-                                            clock_, environment_.random, environment_.log});
+      catalog_options(), NodeCatalog::Parts{*opened_.disk, memory_, links_, connect_, clock_,
+                                            environment_.random, environment_.log});
   SEGUE_RETURN_IF_ERROR(catalog_->load(std::move(db).value(), catalog_start_.logged, log_end));
   catalog_start_.logged = {};
-  dispatch_ = std::make_unique<PeerDispatch>(
-      PeerDispatch::Parts{memory_, catalog_->feed(), catalog_->leader(), catalog_->stale_detector(),
-                          clock_, environment_.config.catalog_leader});
-  links_.set_handler(*dispatch_);
-  connect_dead_letters();
   return {};
+}
+
+void Node::assemble() {
+  create_mover();
+  dispatch_ =
+      std::make_unique<PeerDispatch>(PeerDispatch::Parts{memory_, *catalog_, *mover_, links_});
+  links_.set_handler(*dispatch_);
+  links_.set_catalog(catalog_->position(), clock_.now());
+  connect_dead_letters();
+  reactor_ =
+      std::make_unique<Reactor>(Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_,
+                                               *mover_, links_, clock_, environment_.log},
+                                environment_.config.timeouts.shutdown);
+}
+
+void Node::create_mover() {
+  const ClusterConfig& config = environment_.config;
+  MoveOptions options;
+  options.node_id = self_.id;
+  options.link = outgoing_link();
+  options.window_bytes = std::min(options.window_bytes, self_.memory_limit / 64);
+  options.held_wal_bytes =
+      kHeldCheckpoints * (config.storage.checkpoint_wal_bytes + config.storage.wal_file_bytes);
+  options.free_disk_limit = config.storage.free_disk_limit;
+  const auto reply = [this](PeerId peer, const v1::TransferStatus& status) {
+    links_.send_transfer_status(peer, status);
+  };
+  placement_ = std::make_unique<CatalogPlacement>(*catalog_, clock_);
+  mover_ = std::make_unique<ShardMover>(
+      MoveContext{std::move(options), *placement_, memory_.shards(), opened_.disk->copies(),
+                  *opened_.disk, connect_, reply, clock_, environment_.random, environment_.log});
+}
+
+void Node::distrust_restored_placement() {
+  const std::string marker = self_.data_dir + "/" + storage::kRestoredMarkerName;
+  if (!environment_.files.exists(marker)) return;
+  environment_.log.info("waiting_for_placement",
+                        {{"reason", "shards may have moved since the restored backup was made"}});
+  placement_->await_confirmation([this, marker] {
+    // A marker that survives only makes the next start wait again.
+    opened_.disk->run_in_background([this, marker] { (void)environment_.files.remove(marker); },
+                                    [this] { environment_.log.info("placement_confirmed"); });
+  });
 }
 
 void Node::connect_dead_letters() {
   DeadLetterLinks::Options options;
-  for (const NodeConfig& node : environment_.config.nodes) options.nodes[node.id] = node.endpoint;
+  options.nodes = configured_nodes(environment_.config);
   options.link = outgoing_link();
   options.link.hello.set_kind(v1::PEER_KIND_DEAD_LETTERS);
-  dead_letters_ = std::make_unique<DeadLetterLinks>(
-      std::move(options), catalog_->state(), memory_.dead_letter_listener(),
-      [this](const std::string& endpoint) -> std::unique_ptr<LinkTransport> {
-        return std::make_unique<ZmqLinkTransport>(environment_.context, poller_, endpoint,
-                                                  socket_options(environment_.config));
-      },
-      environment_.random, environment_.log);
+  dead_letters_ = std::make_unique<DeadLetterLinks>(std::move(options), catalog_->state(),
+                                                    memory_.dead_letter_listener(), connect_,
+                                                    environment_.random, environment_.log);
   memory_.forward_dead_letters(*dead_letters_);
-}
-
-Status Node::listen() {
-  SEGUE_RETURN_IF_ERROR(make_socket_directory(self_.listen));
-  SEGUE_RETURN_IF_ERROR(listener_.bind(self_.listen, environment_.config.security.cluster_keys));
-  poller_.add_fd(wakeup_.fd());
-  poller_.add_fd(environment_.signals.fd());
-  environment_.log.info("node_ready", {{"node", self_.id},
-                                       {"listen", listener_.bound_endpoint()},
-                                       {"data_dir", self_.data_dir},
-                                       {"catalog_leader", catalog_->leads()}});
-  return {};
-}
-
-void Node::run() {
-  Reactor reactor(Reactor::Parts{*opened_.disk, memory_, *catalog_, *dead_letters_, links_, poller_,
-                                 wakeup_, environment_.signals, clock_, environment_.log},
-                  environment_.config.timeouts.shutdown);
-  if (recovering_) reactor.stop();
-  reactor.run();
-  listener_.set_linger(std::chrono::milliseconds(200));
 }
 
 v1::PeerHello Node::hello() const {
@@ -340,6 +285,7 @@ v1::PeerHello Node::hello() const {
   hello.set_shard_count(environment_.config.shards);
   hello.set_kind(v1::PEER_KIND_NODE);
   hello.set_id(self_.id);
+  hello.set_knows_members(true);
   hello.set_incarnation(incarnation_);
   return hello;
 }
@@ -351,17 +297,20 @@ NodeCatalog::Options Node::catalog_options() {
   options.definitions = std::move(environment_.definitions);
   options.recovered = recovering_;
   options.durable_end = catalog_start_.durable_end;
-  options.leader.node_id = self_.id;
-  options.leader.cluster = config.cluster;
-  options.leader.shard_count = config.shards;
-  for (const NodeConfig& node : config.nodes) options.leader.node_ids.push_back(node.id);
+  options.router_delivery_bytes = config.limits.router_delivery_bytes;
+  options.leadership.members = {configured_nodes(config), configured_routers(config),
+                                leader_of(config).id, config.timeouts.router_absence};
+  CatalogLeader::Options& leader = options.leadership.leader;
+  leader.first_members = MemberKeeper::first_members(options.leadership.members);
+  leader.node_id = self_.id;
+  leader.cluster = config.cluster;
+  leader.shard_count = config.shards;
+  for (const NodeConfig& node : config.nodes) leader.node_ids.push_back(node.id);
   options.link = outgoing_link();
-  options.link.node_id = leader_of(config).id;
-  options.link.endpoint = leader_of(config).endpoint;
   // At startup, the catalog leader waits for the other nodes to connect. Give them enough time to
   // reconnect and complete a handshake. Routers make new clients wait for the catalog for only half
   // the request timeout, so do not wait longer than that.
-  options.follower_timeout = std::min(
+  options.leadership.follower_timeout = std::min(
       config.timeouts.reconnect_max + config.timeouts.link_heartbeat, config.timeouts.request / 2);
   return options;
 }
@@ -383,9 +332,6 @@ LinkServer::Options Node::link_options() const {
   options.shard_count = config.shards;
   options.node_id = self_.id;
   options.incarnation = incarnation_;
-  options.catalog_leader = leader_of(config).id == self_.id;
-  for (const RouterConfig& router : config.routers) options.router_ids.push_back(router.id);
-  for (const NodeConfig& node : config.nodes) options.node_ids.push_back(node.id);
   options.heartbeat = config.timeouts.link_heartbeat;
   // Limit one router's unconfirmed publishes to an eighth of memory, but always allow one message.
   options.publish_window_bytes =

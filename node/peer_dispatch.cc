@@ -7,29 +7,23 @@
 namespace segue::node {
 
 void PeerDispatch::on_peer_up(PeerId peer, const PeerIdentity& identity) {
-  if (identity.delivery_bytes > 0) parts_.memory.limit_deliveries(peer, identity.delivery_bytes);
-  if (identity.kind == v1::PEER_KIND_NODE) nodes_[peer] = identity.id;
-  if (parts_.leader != nullptr && identity.kind == v1::PEER_KIND_ROUTER) {
-    parts_.leader->router_up(identity.id, identity.incarnation);
-  }
+  parts_.memory.on_peer_up(peer, identity);
+  parts_.catalog.on_peer_up(peer, identity);
 }
 
 void PeerDispatch::on_peer_lost(PeerId peer, const PeerIdentity& identity) {
   parts_.memory.on_peer_lost(peer);
-  parts_.feed.on_peer_lost(peer);
-  nodes_.erase(peer);
-  if (parts_.leader != nullptr && identity.kind == v1::PEER_KIND_ROUTER) {
-    parts_.leader->router_down(identity.id, parts_.clock.now());
-  }
+  parts_.mover.incoming().forget(peer);
+  parts_.catalog.on_peer_lost(peer, identity);
 }
 
 Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedBytes bodies) {
-  if (!bodies.empty() && !frame.has_publishes()) {
+  if (!bodies.empty() && !frame.has_publishes() && !frame.has_transfer()) {
     return Status(
         Code::kFrameError,
         fmt::format("{} unexpected body bytes in a frame without publishes", bodies.size()));
   }
-  if (!parts_.feed.state().contains(
+  if (!parts_.catalog.state().contains(
           {frame.catalog_history(), CatalogIndex(frame.catalog_index()), frame.catalog_epoch()})) {
     return Status(Code::kStaleEpoch,
                   "the catalogs of the peer and this node have diverged: the leader was restored "
@@ -49,7 +43,7 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
       return {};
     case v1::PeerFrame::kQueueRequests:
       for (const auto& request : frame.queue_requests().requests()) {
-        parts_.memory.on_queue_request(peer, request);
+        on_queue_request(peer, request);
       }
       return {};
     case v1::PeerFrame::kCatalogRequests:
@@ -57,16 +51,18 @@ Status PeerDispatch::on_peer_frame(PeerId peer, v1::PeerFrame& frame, SharedByte
         // The router may not have heard of this node's shortage yet.
         if (const std::string shortage = parts_.memory.memory_shortage(); !shortage.empty()) {
           request.mutable_operation()->set_memory_shortage(
-              fmt::format("node {}: {}", parts_.leader_id, shortage));
+              fmt::format("node {}: {}", parts_.catalog.leader_id(), shortage));
         }
         on_catalog_request(peer, request);
       }
       return {};
     case v1::PeerFrame::kCatalogFollow:
-      on_follow(peer, frame.catalog_follow());
-      return {};
+      return on_follow(peer, frame.catalog_follow());
     case v1::PeerFrame::kCatalogApplied:
-      parts_.feed.on_applied(peer, CatalogIndex(frame.catalog_applied().index()));
+      parts_.catalog.feed().on_applied(peer, CatalogIndex(frame.catalog_applied().index()));
+      return {};
+    case v1::PeerFrame::kTransfer:
+      parts_.mover.incoming().on_message(peer, frame.transfer(), bodies);
       return {};
     case v1::PeerFrame::kHello:
     case v1::PeerFrame::kHeartbeat:
@@ -101,46 +97,84 @@ Status PeerDispatch::on_publishes(PeerId peer, const v1::ShardPublishes& publish
   return {};
 }
 
-void PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
+void PeerDispatch::on_queue_request(PeerId peer, const v1::QueueRequest& request) {
+  if (!request.has_report_shards()) return parts_.memory.on_queue_request(peer, request);
+  v1::QueueReply reply;
+  reply.set_request_id(request.request_id());
+  *reply.mutable_shard_reports() = parts_.mover.report();
+  parts_.output.queue_reply(peer, std::move(reply), {});
+}
+
+Status PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
   const CatalogPosition after{follow.history(), CatalogIndex(follow.after_index()), follow.epoch()};
   // The leader sends only durable catalog entries. If another node has a newer catalog, the leader
   // must therefore have lost data. Skip this check for routers, because a router may remember
   // entries that every node has lost.
-  const auto node = nodes_.find(peer);
-  if (parts_.stale_detector != nullptr && node != nodes_.end()) {
-    parts_.stale_detector->on_follow(node->second, after, parts_.feed.state(),
-                                     QueueId(follow.highest_queue_id()));
-    if (!follow.fetch_only() && parts_.stale_detector->stale_reason().empty()) {
-      parts_.leader->node_joined(node->second);
+  NodeCatalog& catalog = parts_.catalog;
+  const PeerIdentity* const node = find_node(peer);
+  CatalogLeadership* const leadership = catalog.leadership();
+  if (leadership != nullptr && node != nullptr) {
+    if (!node->knows_members && !leadership->leader().proposed_state().members().empty()) {
+      return Status(Code::kNotAllowed,
+                    fmt::format("node {} is too old to store this catalog; upgrade it", node->id));
     }
+    // A node that is no member may have the data of another cluster, which proves nothing.
+    StaleLeaderDetector& detector = leadership->stale_detector();
+    if (catalog.members().contains(node->id) ||
+        (!after.is_empty() && after.history == catalog.position().history)) {
+      detector.on_follow(node->id, after, catalog.state(), QueueId(follow.highest_queue_id()));
+    }
+    if (!follow.fetch_only() && detector.stale_reason().empty())
+      leadership->leader().node_joined(node->id);
   }
-  parts_.feed.follow(peer, after);
+  catalog.feed().follow(peer, after);
+  return {};
+}
+
+const PeerIdentity* PeerDispatch::find_node(PeerId peer) const {
+  const CatalogPeers& peers = parts_.catalog.peers();
+  const auto found = peers.find(peer);
+  return found != peers.end() && found->second.kind == v1::PEER_KIND_NODE ? &found->second
+                                                                          : nullptr;
+}
+
+Status PeerDispatch::check_request(PeerId peer, const v1::CatalogOperation& operation) {
+  CatalogLeadership* const leadership = parts_.catalog.leadership();
+  if (leadership == nullptr) {
+    return Status(
+        Code::kCatalogUnavailable,
+        fmt::format("this node is not the catalog leader; node {} is", parts_.catalog.leader_id()));
+  }
+  if (const std::string& stale = leadership->stale_detector().stale_reason(); !stale.empty()) {
+    return Status(Code::kCatalogUnavailable, stale);
+  }
+  if (parts_.catalog.feed().has_diverged(peer)) {
+    return Status(Code::kCatalogUnavailable,
+                  "the catalog leader lacks changes that the sender has seen: the leader's data "
+                  "directory was lost or is an old copy (docs/how-to/recover-the-catalog.md)");
+  }
+  if (operation.has_swap_placement() && find_node(peer) == nullptr) {
+    return Status(Code::kAccessRefused, "only a node can swap a placement record");
+  }
+  return {};
 }
 
 void PeerDispatch::on_catalog_request(PeerId peer, const v1::CatalogRequest& request) {
-  const auto send_reply = [&feed = parts_.feed, peer,
-                           id = request.request_id()](const v1::CatalogOutcome& outcome) {
-    v1::CatalogReply reply;
-    reply.set_request_id(id);
-    *reply.mutable_outcome() = outcome;
-    feed.reply_when_applied(peer, std::move(reply));
-  };
-  std::string reason =
-      parts_.leader != nullptr
-          ? parts_.stale_detector->stale_reason()
-          : fmt::format("this node is not the catalog leader; node {} is", parts_.leader_id);
-  if (reason.empty() && parts_.feed.has_diverged(peer)) {
-    reason =
-        "the catalog leader lacks changes that the sender has seen: the leader's data directory "
-        "was lost or is an old copy (docs/how-to/recover-the-catalog.md)";
+  v1::CatalogReply reply;
+  reply.set_request_id(request.request_id());
+  if (const Status allowed = check_request(peer, request.operation()); !allowed) {
+    reply.set_not_leader(parts_.catalog.leadership() == nullptr);
+    *reply.mutable_outcome()->mutable_error() = status_error(allowed);
+    return parts_.output.catalog_reply(peer, std::move(reply));
   }
-  if (reason.empty()) {
-    (void)parts_.leader->submit(request.operation(), send_reply);
-    return;
-  }
-  v1::CatalogOutcome outcome;
-  *outcome.mutable_error() = status_error(Status(Code::kCatalogUnavailable, reason));
-  send_reply(outcome);
+  // A shard may be paused until its placement is swapped, so that reply waits for no follower.
+  const bool urgent = request.operation().has_swap_placement();
+  (void)parts_.catalog.leadership()->leader().submit(
+      request.operation(), [this, peer, reply, urgent](const v1::CatalogOutcome& outcome) mutable {
+        *reply.mutable_outcome() = outcome;
+        if (urgent) return parts_.output.catalog_reply(peer, std::move(reply));
+        parts_.catalog.feed().reply_when_applied(peer, std::move(reply));
+      });
 }
 
 }  // namespace segue::node

@@ -13,12 +13,11 @@ constexpr std::size_t kFramesPerIteration = 64;
 }  // namespace
 
 Reactor::Reactor(Parts parts, Duration shutdown_timeout)
-    : parts_(parts), shutdown_timeout_(shutdown_timeout), now_(parts.clock.now()), started_(now_) {}
+    : parts_(parts), shutdown_timeout_(shutdown_timeout), now_(parts.clock.now()), started_(now_) {
+  report_state();
+}
 
-void Reactor::run() {
-  while (!is_finished()) {
-    if (!run_iteration()) sleep();
-  }
+void Reactor::finish() {
   if (!checkpointed_ && !forced_stop_) {
     parts_.log.warn("shutdown_timeout", {{"detail",
                                           "checkpoints are not complete; the next start "
@@ -29,7 +28,6 @@ void Reactor::run() {
 
 bool Reactor::run_iteration() {
   now_ = parts_.clock.now();
-  if (const auto bytes = memory_gauge_.poll(now_)) parts_.memory.on_memory_measured(*bytes);
   bool more = false;
   if (!draining_) {
     more = parts_.links.poll(now_, kFramesPerIteration);
@@ -40,6 +38,7 @@ bool Reactor::run_iteration() {
   more |= take_commits();
   if (now_ >= next_tick_) tick();
 
+  if (!draining_) parts_.mover.step();
   parts_.catalog.propose(now_);
   parts_.memory.end_iteration(now_, parts_.clock.wall_ms());
   if (!draining_) parts_.dead_letters.flush(now_);
@@ -49,6 +48,8 @@ bool Reactor::run_iteration() {
   // If the write-ahead log was idle, flush() may have committed its records synchronously.
   more |= take_commits();
   parts_.catalog.publish(now_);
+  if (parts_.catalog.leads() != reported_leading_) report_state();
+  if (!draining_ && parts_.mover.has_new_records()) parts_.mover.step();
   // Some requests wait until this node has a newer catalog version. Handle those that can now
   // proceed. They may write to disk, so they need another loop iteration.
   more |= parts_.links.set_catalog(parts_.catalog.position(), now_);
@@ -73,44 +74,33 @@ void Reactor::tick() {
   next_tick_ = now_ + kTick;
   parts_.memory.on_tick(now_, parts_.clock.wall_ms());
   parts_.catalog.on_tick(now_);
-  memory_trim_.on_tick(now_, report_state());
-  // A busy loop never sleeps, so check for signals on every tick.
-  on_signal();
+  if (parts_.catalog.was_removed() && !draining_) stop();
+  report_state();
 }
 
-std::uint64_t Reactor::report_state() {
+void Reactor::report_state() {
   v1::NodeState state = parts_.memory.state();
   state.set_uptime_ms(static_cast<std::uint64_t>(
       std::chrono::duration_cast<std::chrono::milliseconds>(now_ - started_).count()));
   reported_blocked_ = parts_.memory.blocked();
   for (const std::string& router : parts_.links.connected_routers()) state.add_routers(router);
-  const std::uint64_t message_bytes = state.memory_bytes();
-  state.set_memory_bytes(std::max(message_bytes, memory_gauge_.resident_bytes()));
+  reported_leading_ = parts_.catalog.leads();
+  state.set_leads_catalog(reported_leading_);
+  state.set_catalog_term(parts_.catalog.state().leader().catalog_term());
+  state.set_wall_ms(parts_.clock.wall_ms());
+  message_bytes_ = state.memory_bytes();
+  state.set_memory_bytes(std::max(message_bytes_, resident_bytes_));
   parts_.links.set_state(state, now_);
-  return message_bytes;
 }
 
-void Reactor::sleep() {
+Duration Reactor::idle_time() const {
   TimePoint until = next_tick_;
   if (const auto wait = parts_.memory.next_timer_in()) until = std::min(until, now_ + *wait);
   if (!draining_) {
     until = std::min({until, parts_.links.next_timer(), parts_.catalog.next_timer(),
-                      parts_.dead_letters.next_timer()});
+                      parts_.dead_letters.next_timer(), parts_.mover.next_timer()});
   }
-  const TimePoint now = parts_.clock.now();
-  if (until > now) parts_.poller.wait(until - now);
-  parts_.wakeup.clear();
-}
-
-void Reactor::on_signal() {
-  const int signal = parts_.signals.take();
-  if (signal == 0) return;
-  if (draining_) {
-    forced_stop_ = true;
-    return;
-  }
-  parts_.log.info("node_stopping", {{"signal", signal}});
-  stop();
+  return until - parts_.clock.now();
 }
 
 void Reactor::stop() {
@@ -118,6 +108,7 @@ void Reactor::stop() {
   deadline_ = now_ + shutdown_timeout_;
   parts_.catalog.begin_shutdown(now_);
   parts_.dead_letters.close(now_);
+  parts_.mover.close();
   parts_.memory.begin_shutdown([this] { checkpointed_ = true; });
 }
 

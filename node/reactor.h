@@ -1,23 +1,20 @@
 #pragma once
 
-#include <functional>
+#include <cstdint>
 
 #include "common/base/clock.h"
-#include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
-#include "common/process/memory_gauge.h"
-#include "common/process/memory_trim.h"
 #include "node/catalog/node_catalog.h"
 #include "node/dead_letter/dead_letter_links.h"
 #include "node/host/memory_data_center.h"
+#include "node/move/shard_mover.h"
 #include "node/peer/link_server.h"
 #include "storage/api/disk_log.h"
 
 namespace segue::node {
 
-/// The node's event loop. Each iteration dispatches frames, commits and timers, flushes the
-/// resulting work, and sleeps if none is pending. The thread that runs it owns all of the node's
-/// state.
+/// The body of the node's event loop. Each iteration dispatches frames, commits and timers, and
+/// flushes the resulting work. Never sleeps. The thread that runs it owns all of the node's state.
 class Reactor {
  public:
   struct Parts {
@@ -25,10 +22,8 @@ class Reactor {
     MemoryDataCenter& memory;
     NodeCatalog& catalog;
     DeadLetterLinks& dead_letters;
+    ShardMover& mover;
     LinkServer& links;
-    Poller& poller;  // watches the sockets, `wakeup` and `signals`
-    Wakeup& wakeup;
-    ShutdownSignals& signals;
     const Clock& clock;
     Logger& log;
   };
@@ -36,32 +31,42 @@ class Reactor {
   /// The objects in `parts` must outlive the reactor.
   Reactor(Parts parts, Duration shutdown_timeout);
 
-  /// Runs the event loop until SIGTERM or SIGINT. Then stops reading from peers, writes
-  /// checkpoints, and returns within the shutdown timeout. A second signal skips the checkpoints.
-  /// That loses nothing, because the next start replays the WAL.
-  void run();
-  /// Begins a clean shutdown, as the first signal does. run() completes it.
-  void stop();
   /// Runs one loop iteration. Returns true if more work is pending, so the loop must not sleep.
   bool run_iteration();
+  /// Returns how long the loop may sleep unless a frame arrives or the disk wakes it. May be
+  /// negative.
+  Duration idle_time() const;
+
+  /// Begins a clean shutdown: stops reading from peers and writes checkpoints.
+  void stop();
+  bool is_stopping() const { return draining_; }
+  /// Ends a shutdown without waiting for its checkpoints.
+  void skip_checkpoints() { forced_stop_ = true; }
+  /// Returns true once a shutdown is complete or has timed out.
+  bool is_finished() const;
+  /// Closes the incoming links. Call after the last iteration.
+  void finish();
+
+  /// Sets the process's resident memory, for the state reported to peers.
+  void set_resident_bytes(std::uint64_t bytes) { resident_bytes_ = bytes; }
+  /// Returns the memory used by messages as of the last tick.
+  std::uint64_t message_bytes() const { return message_bytes_; }
 
  private:
   bool take_commits();
   void tick();
-  /// Updates the node state reported to peers. Returns the bytes of memory used by messages.
-  std::uint64_t report_state();
-  void sleep();
-  void on_signal();
-  bool is_finished() const;
+  /// Updates the node state reported to peers.
+  void report_state();
 
   Parts parts_;
   Duration shutdown_timeout_;
-  MemoryTrim memory_trim_;
-  MemoryGauge memory_gauge_{parts_.memory.state().memory_limit(), parts_.clock};
+  std::uint64_t resident_bytes_ = 0;
+  std::uint64_t message_bytes_ = 0;
   TimePoint now_;
   TimePoint started_;
   TimePoint next_tick_{};
   bool reported_blocked_ = false;
+  bool reported_leading_ = false;
   bool draining_ = false;
   bool checkpointed_ = false;
   bool forced_stop_ = false;

@@ -28,11 +28,16 @@ class LinkBudget {
     std::size_t consumers = 0;
   };
 
-  LinkBudget(std::uint64_t limit, std::uint64_t sessions)
-      : common_(limit / 2),
-        share_(std::max<std::uint64_t>(1, limit / 2 / std::max<std::uint64_t>(1, sessions))) {}
+  LinkBudget(std::uint64_t limit, std::uint64_t sessions) { resize(limit, sessions); }
   LinkBudget(const LinkBudget&) = delete;
   LinkBudget& operator=(const LinkBudget&) = delete;
+
+  /// Changes the limit. Bytes that are already in flight may exceed the new one.
+  void resize(std::uint64_t limit, std::uint64_t sessions) {
+    common_ = limit / 2;
+    share_ = std::max<std::uint64_t>(1, limit / 2 / std::max<std::uint64_t>(1, sessions));
+    to_visit_ = waiting_.size();
+  }
 
   /// Registers a consumer of `session`. The result is valid until the session's last consumer
   /// leaves.
@@ -89,8 +94,8 @@ class LinkBudget {
   }
 
  private:
-  const std::uint64_t common_;
-  const std::uint64_t share_;
+  std::uint64_t common_ = 0;
+  std::uint64_t share_ = 0;
   std::uint64_t bytes_ = 0;
   std::unordered_map<std::uint64_t, Session> sessions_;
   std::list<Consumer*> waiting_;

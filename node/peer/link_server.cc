@@ -27,16 +27,16 @@ Status not_allowed(std::string text) {
   return Status(Code::kNotAllowed, std::move(text));
 }
 
-bool contains(const std::vector<std::string>& ids, const std::string& id) {
-  return std::find(ids.begin(), ids.end(), id) != ids.end();
-}
-
 const char* kind_name(v1::PeerKind kind) {
   switch (kind) {
     case v1::PEER_KIND_ROUTER:
       return "router";
     case v1::PEER_KIND_DEAD_LETTERS:
       return "dead-letter forwarder";
+    case v1::PEER_KIND_TRANSFER:
+      return "shard sender";
+    case v1::PEER_KIND_PROBE:
+      return "peer";
     default:
       return "node";
   }
@@ -147,18 +147,33 @@ Status LinkServer::check_hello(const v1::PeerFrame& frame) const {
         "{} is configured with {}, but node {} has {}; give both the same configuration", sender,
         counted(hello.shard_count(), "shard"), options_.node_id, options_.shard_count));
   }
-  const bool known =
-      (hello.kind() == v1::PEER_KIND_ROUTER && contains(options_.router_ids, hello.id())) ||
-      (hello.kind() == v1::PEER_KIND_DEAD_LETTERS && contains(options_.node_ids, hello.id())) ||
-      (hello.kind() == v1::PEER_KIND_NODE && hello.id() != options_.node_id &&
-       contains(options_.node_ids, hello.id()));
-  if (!known) {
-    return not_allowed(
-        fmt::format("{} is not a configured peer of node {}; add it to that node's configuration "
-                    "and restart the node",
-                    sender, options_.node_id));
+  if (hello.kind() == v1::PEER_KIND_UNSPECIFIED || !v1::PeerKind_IsValid(hello.kind()) ||
+      hello.id().empty()) {
+    return not_allowed(fmt::format("{} has an unknown kind or an empty id", sender));
+  }
+  if (hello.kind() == v1::PEER_KIND_NODE && hello.id() == options_.node_id) {
+    return not_allowed(sender +
+                       " has the id of the node that it connects to; give each node its own id");
   }
   return {};
+}
+
+v1::NodeFrame LinkServer::hello_reply() const {
+  v1::NodeFrame reply;
+  v1::PeerHelloOk* ok = reply.mutable_hello_ok();
+  ok->set_node_id(options_.node_id);
+  ok->set_incarnation(options_.incarnation);
+  ok->set_heartbeat_ms(static_cast<std::uint32_t>(
+      std::chrono::duration_cast<std::chrono::milliseconds>(options_.heartbeat).count()));
+  ok->set_catalog_leader(state_.leads_catalog());
+  ok->set_publish_window_bytes(options_.publish_window_bytes);
+  ok->set_pid(options_.pid);
+  ok->set_machine(options_.machine);
+  *ok->mutable_state() = state_;
+  ok->set_catalog_history(applied_.history);
+  ok->set_catalog_index(applied_.index.value);
+  ok->set_catalog_epoch(applied_.epoch);
+  return reply;
 }
 
 void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame) {
@@ -168,6 +183,11 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
     return;
   }
   const v1::PeerHello& hello = frame.hello();
+  v1::NodeFrame reply = hello_reply();
+  if (hello.kind() == v1::PEER_KIND_PROBE) {
+    transport_.send(message.peer, reply.SerializeAsString(), {});
+    return;
+  }
   for (const auto& [id, peer] : peers_) {
     if (peer->identity.kind == hello.kind() && peer->identity.id == hello.id()) {
       fail(*peer, Status(Code::kStaleEpoch, "replaced by a new link with the same peer id"),
@@ -185,23 +205,20 @@ void LinkServer::on_hello(const WireMessage& message, const v1::PeerFrame& frame
         transmit(*peers_.at(id), out, bodies);
       });
   Peer& peer = *created;
-  peer.identity = {hello.kind(), hello.id(), hello.incarnation(), hello.delivery_bytes()};
+  peer.identity = {hello.kind(),
+                   hello.id(),
+                   hello.incarnation(),
+                   hello.delivery_bytes(),
+                   hello.total_delivery_bytes(),
+                   hello.knows_members(),
+                   hello.endpoint()};
   peer.state_sent_at = now_;
+  peer.identity.link_id = options_.incarnation + id.value;
+  reply.mutable_hello_ok()->set_link_id(peer.identity.link_id);
   peers_.emplace(id, std::move(created));
   by_route_[message.peer] = id;
   transport_.set_logged_in(message.peer, true);
 
-  v1::NodeFrame reply;
-  v1::PeerHelloOk* ok = reply.mutable_hello_ok();
-  ok->set_node_id(options_.node_id);
-  ok->set_incarnation(options_.incarnation);
-  ok->set_heartbeat_ms(static_cast<std::uint32_t>(
-      std::chrono::duration_cast<std::chrono::milliseconds>(options_.heartbeat).count()));
-  ok->set_catalog_leader(options_.catalog_leader);
-  ok->set_publish_window_bytes(options_.publish_window_bytes);
-  ok->set_pid(options_.pid);
-  ok->set_machine(options_.machine);
-  *ok->mutable_state() = state_;
   log_.info("peer_up", {{"kind", kind_name(hello.kind())}, {"peer", hello.id()}});
   handler_->on_peer_up(id, peer.identity);
   transmit(peer, reply, {});
@@ -230,7 +247,7 @@ bool LinkServer::must_wait(Peer& peer, const v1::PeerFrame& frame) {
   // Handle a request for catalog updates immediately. The peer needs the reply to synchronize its
   // catalog.
   if (frame.has_catalog_follow()) return false;
-  if (frame.catalog_index() > applied_.index.value && options_.catalog_leader) {
+  if (frame.catalog_index() > applied_.index.value && state_.leads_catalog()) {
     fail(
         peer,
         Status(Code::kStaleEpoch,
@@ -320,7 +337,8 @@ TimePoint LinkServer::next_timer() const {
 }
 
 void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
-  const bool notify = state.routers_size() != state_.routers_size() ||
+  const bool notify = state.leads_catalog() != state_.leads_catalog() ||
+                      state.routers_size() != state_.routers_size() ||
                       state.blocked_reason() != state_.blocked_reason() ||
                       state.memory_shortage() != state_.memory_shortage();
   state_ = state;
@@ -365,6 +383,14 @@ void LinkServer::close_all(TimePoint now) {
   }
   peers_.clear();
   by_route_.clear();
+}
+
+void LinkServer::send_transfer_status(PeerId peer, const v1::TransferStatus& status) {
+  const auto found = peers_.find(peer);
+  if (found == peers_.end()) return;
+  v1::NodeFrame frame;
+  *frame.mutable_transfer_status() = status;
+  transmit(*found->second, frame, {});
 }
 
 void LinkServer::transmit(Peer& peer, v1::NodeFrame& frame,

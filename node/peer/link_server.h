@@ -49,9 +49,6 @@ class LinkServer final : public PeerOutput {
     std::uint32_t shard_count = 0;
     std::string node_id;
     std::uint64_t incarnation = 0;
-    bool catalog_leader = false;
-    std::vector<std::string> router_ids;  // routers allowed to connect
-    std::vector<std::string> node_ids;
     Duration heartbeat = std::chrono::seconds(1);
     std::uint64_t publish_window_bytes = 64ull << 20;
     /// Max bytes of frames buffered per peer while this node's catalog lags behind the peer's.
@@ -77,7 +74,7 @@ class LinkServer final : public PeerOutput {
   /// that were waiting for that version. Returns false if the version has not changed.
   bool set_catalog(const CatalogPosition& applied, TimePoint now);
   /// Sets the node state reported in heartbeats. Sends it immediately if the reason for blocking
-  /// publishes has changed.
+  /// publishes, or the node's role in the catalog, has changed.
   void set_state(const v1::NodeState& state, TimePoint now);
   /// Returns the ids of the connected routers.
   std::vector<std::string> connected_routers() const;
@@ -87,6 +84,9 @@ class LinkServer final : public PeerOutput {
   void flush(TimePoint now);
   /// Notifies every peer of the shutdown and drops it, without calling on_peer_lost().
   void close_all(TimePoint now);
+
+  /// Answers the source of a shard move without waiting for flush(). Ignores a disconnected peer.
+  void send_transfer_status(PeerId peer, const v1::TransferStatus& status);
 
   // ---- PeerOutput
 
@@ -103,6 +103,7 @@ class LinkServer final : public PeerOutput {
 
   void on_message(WireMessage& message);
   void on_hello(const WireMessage& message, const v1::PeerFrame& frame);
+  v1::NodeFrame hello_reply() const;
   Status check_hello(const v1::PeerFrame& frame) const;
   void on_peer_message(Peer& peer, WireMessage& message, v1::PeerFrame& frame);
   bool must_wait(Peer& peer, const v1::PeerFrame& frame);

@@ -15,7 +15,12 @@ struct PeerIdentity {
   v1::PeerKind kind = v1::PEER_KIND_UNSPECIFIED;
   std::string id;
   std::uint64_t incarnation = 0;
-  std::uint64_t delivery_bytes = 0;  // see PeerHello
+  // The remaining fields are described in PeerHello.
+  std::uint64_t delivery_bytes = 0;
+  std::uint64_t total_delivery_bytes = 0;
+  bool knows_members = false;
+  std::string endpoint = {};
+  std::uint64_t link_id = 0;  // see PeerHelloOk
 };
 
 /// Receives peer events from LinkServer. Called on the reactor thread, never from within a

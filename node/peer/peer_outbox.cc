@@ -37,7 +37,7 @@ void PeerOutbox::add(v1::QueueReply reply, std::vector<SharedBytes> bodies) {
   *queue_replies_.add_replies() = std::move(reply);
   move_bodies(std::move(bodies), reply_bodies_);
   if (reply_bytes_ >= kFrameBodyBytes || queue_replies_.replies_size() >= kFrameItems) {
-    flush_queue_replies();
+    flush();  // routers rely on a reply arriving after all earlier output
   }
 }
 

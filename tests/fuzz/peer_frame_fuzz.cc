@@ -9,6 +9,7 @@
 #include "common/base/bytes.h"
 #include "common/base/check.h"
 #include "node/host/memory_data_center.h"
+#include "node/host/shard_host.h"
 #include "tests/fakes/fake_disk_data_center.h"
 #include "tests/fakes/manual_clock.h"
 
@@ -104,14 +105,14 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* bytes, std::size_t siz
   storage::FakeDiskDataCenter disk;
   Logger log(null_log_sink(), clock, {LogLevel::kOff, 0});
   node::MemoryDataCenter host({}, output, log, [](QueueId) {});
-  std::vector<storage::Committed> ends;
   const Status status = disk.restart(
       [&](storage::DiskDataCenter& center, const std::vector<storage::RecoveredShard>& shards) {
         return host.restore(center, shards);
       },
-      [&](const storage::ReplayedRecord& record) { return host.replay(record); }, &ends);
+      [&](const storage::ReplayedRecord& record) { return host.replay(record); });
   SEGUE_CHECK(status.is_ok());
-  host.start(ends, clock.now(), clock.wall_ms());
+  host.start({{ShardId{3}, LogIndex{0}}}, clock.now(), clock.wall_ms());
+  SEGUE_CHECK(host.shards().lead(ShardId{3}, 0, nullptr).is_ok());
   for (std::uint64_t id = 1; id <= 2; ++id) {
     v1::QueueDefinition definition;
     definition.set_id(id);

@@ -2,9 +2,10 @@
 
 #include <gtest/gtest.h>
 
-#include <csignal>
 #include <memory>
+#include <optional>
 
+#include "node/move/catalog_placement.h"
 #include "node/peer_dispatch.h"
 #include "tests/fakes/fake_catalog_db.h"
 #include "tests/fakes/fake_network.h"
@@ -16,16 +17,39 @@ namespace {
 /// Drives a Reactor with a frozen clock, so that no timer can hide a lost wake-up.
 class ReactorTest : public MemoryDataCenterTest, public NodeLink::Events {
  protected:
-  // ShutdownSignals blocks SIGTERM and SIGINT, which must not carry over to other tests.
-  ReactorTest() { ::pthread_sigmask(SIG_SETMASK, nullptr, &signal_mask_); }
-  ~ReactorTest() override { ::pthread_sigmask(SIG_SETMASK, &signal_mask_, nullptr); }
-
   void on_up(const v1::PeerHelloOk&) override {}
   void on_down(const Status& reason) override { ADD_FAILURE() << reason.message(); }
   void on_frame(v1::NodeFrame&, SharedBytes) override {}
 
- private:
-  sigset_t signal_mask_{};
+  /// Returns the catalog of node n2, whose leader never answers. Also creates `mover_`.
+  std::unique_ptr<NodeCatalog> load_follower(CatalogState& stored, PeerOutput& peers) {
+    NodeCatalog::Options follower;
+    follower.node_id = "n2";
+    follower.leadership.members.catalog_leader = "n1";
+    const LinkConnector connect = [this](const std::string&) {
+      return std::make_unique<FakeNetwork::Client>(leader_network_);
+    };
+    auto catalog = std::make_unique<NodeCatalog>(
+        follower,
+        NodeCatalog::Parts{disk, *center, peers, connect, clock, catalog_random_, logger.logger()});
+    EXPECT_TRUE(catalog->load(std::make_unique<storage::FakeCatalogDb>(stored), {}, LogIndex(0)));
+    mover_.emplace(MoveContext{{},
+                               placement_.emplace(*catalog, clock),
+                               center->shards(),
+                               disk.copies(),
+                               disk,
+                               {},
+                               {},
+                               clock,
+                               catalog_random_,
+                               logger.logger()});
+    return catalog;
+  }
+
+  FakeNetwork leader_network_;
+  SeededRandom catalog_random_{2};
+  std::optional<CatalogPlacement> placement_;
+  std::optional<ShardMover> mover_;
 };
 
 TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
@@ -33,8 +57,8 @@ TEST_F(ReactorTest, RefusesAPublishRoutedWithAnotherCatalogEpoch) {
   v1::CatalogEntry entry;
   entry.add_changes()->mutable_epoch_started()->set_id(5);
   state.reset({entry}, CatalogIndex(1));
-  CatalogFeed feed({}, state, *output);
-  PeerDispatch dispatch({*center, feed, nullptr, nullptr, clock, "n1"});
+  const auto catalog = load_follower(state, *output);
+  PeerDispatch dispatch({*center, *catalog, *mover_, *output});
   v1::PeerFrame frame;
   frame.set_catalog_index(1);
   frame.mutable_publishes();
@@ -49,20 +73,13 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   FakeNetwork network;
   LinkServer::Options server;
   server.node_id = "n2";
-  server.router_ids = {"r1"};
   LinkServer links(server, network, log);
 
   // The catalog is at index 1, which the link server learns during the first loop iteration.
   CatalogState stored;
   stored.reset({}, CatalogIndex(1));
-  FakeNetwork leader_network;
-  FakeNetwork::Client to_leader(leader_network);
-  NodeCatalog::Options follower;
-  follower.node_id = "n2";
-  follower.link.node_id = "n1";
-  NodeCatalog catalog(follower, {disk, *center, links, to_leader, clock, random, log});
-  ASSERT_TRUE(catalog.load(std::make_unique<storage::FakeCatalogDb>(stored), {}, LogIndex(0)));
-  PeerDispatch dispatch({*center, catalog.feed(), nullptr, nullptr, clock, "n1"});
+  const auto catalog = load_follower(stored, links);
+  PeerDispatch dispatch({*center, *catalog, *mover_, links});
   links.set_handler(dispatch);
   declare(1);
 
@@ -82,12 +99,8 @@ TEST_F(ReactorTest, ConfirmsPublishThatWaitedForCatalogBeforeSleeping) {
   ASSERT_TRUE(router.send(frame, {joined({"a"})}, clock.now()));
 
   DeadLetterLinks dead_letters({}, stored, center->dead_letter_listener(), {}, random, log);
-  Poller poller;
-  Wakeup wakeup;
-  ShutdownSignals signals;
-  Reactor reactor(
-      {disk, *center, catalog, dead_letters, links, poller, wakeup, signals, clock, log},
-      std::chrono::seconds(1));
+  Reactor reactor({disk, *center, *catalog, dead_letters, *mover_, links, clock, log},
+                  std::chrono::seconds(1));
   for (int i = 0; reactor.run_iteration(); ++i) ASSERT_LT(i, 100);
   EXPECT_EQ(disk.unflushed(), 0u);
   ASSERT_EQ(output->confirms.size(), 1u);

@@ -24,6 +24,16 @@ TEST(LinkBudget, StalledSessionHoldsAtMostHalfOfFreePool) {
   EXPECT_EQ(budget.room(second, 250), 250u);
 }
 
+TEST(LinkBudget, ResizingKeepsTheBytesInFlight) {
+  LinkBudget budget(2000, 10);
+  LinkBudget::Session& session = budget.join(1);
+  budget.add(session, 300);
+  budget.resize(1000, 10);
+  EXPECT_EQ(budget.room(session, 300), 0u);
+  budget.resize(4000, 10);
+  EXPECT_EQ(budget.room(session, 300), 700u);
+}
+
 TEST(LinkBudget, GivesASessionItsShareWhenNothingIsFree) {
   LinkBudget budget(2000, 10);
   LinkBudget::Session& large = budget.join(1);

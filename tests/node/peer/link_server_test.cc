@@ -91,13 +91,13 @@ class LinkServerTest : public testing::Test {
     options.shard_count = 8;
     options.node_id = "n1";
     options.incarnation = incarnation;
-    options.catalog_leader = leads;
-    options.router_ids = {"r1", "r2"};
-    options.node_ids = {"n1", "n2"};
     options.held_bytes = 4096;
     network_.restart_server();
     server_ = std::make_unique<LinkServer>(options, network_, log_);
     server_->set_handler(handler_);
+    v1::NodeState role;
+    role.set_leads_catalog(leads);
+    server_->set_state(role, clock_.now());
   }
   void run(Router& router) {
     for (int i = 0; i < 4; ++i) {
@@ -198,10 +198,10 @@ TEST_F(LinkServerTest, RefusesMisconfiguredPeersWithReason) {
   other = hello();
   other.set_protocol_version(2);
   EXPECT_NE(refusal(other).find("version 2"), std::string::npos);
-  EXPECT_NE(refusal(hello("r3")).find("router 'r3' is not a configured peer"), std::string::npos);
+  EXPECT_NE(refusal(hello("")).find("an empty id"), std::string::npos);
   other = hello("n1");
   other.set_kind(v1::PEER_KIND_NODE);
-  EXPECT_NE(refusal(other).find("node 'n1' is not a configured peer"), std::string::npos);
+  EXPECT_NE(refusal(other).find("node 'n1' has the id of the node"), std::string::npos);
   EXPECT_TRUE(handler_.events.empty());
 }
 
@@ -220,9 +220,6 @@ TEST_F(LinkServerTest, AcceptsSeparateDeadLetterLinksIncludingFromItself) {
   bring_up(of_self);
   EXPECT_TRUE(follower.link.is_up());
   EXPECT_TRUE(of_other.link.is_up());
-  letters.set_id("n3");
-  EXPECT_NE(refusal(letters).find("dead-letter forwarder 'n3' is not a configured peer"),
-            std::string::npos);
 }
 
 TEST_F(LinkServerTest, LostFrameResetsLink) {

@@ -1,0 +1,82 @@
+#include "node/move/incoming_moves.h"
+
+#include <fmt/core.h>
+
+#include <utility>
+
+#include "common/base/utf8.h"
+#include "common/text/number_format.h"
+
+namespace segue::node {
+
+void IncomingMoves::on_message(PeerId peer, const v1::Transfer& transfer,
+                               const SharedBytes& bytes) {
+  if (learner_ && peer == source_) {
+    if (const Status handled = learner_->on_message(transfer, bytes); !handled)
+      refuse(peer, handled);
+  } else if (transfer.has_offer()) {
+    offers_[peer] = transfer.offer();
+  }
+  // Any other message belongs to an attempt that has ended.
+}
+
+void IncomingMoves::forget(PeerId peer) {
+  offers_.erase(peer);
+  if (peer == source_) learner_.reset();
+}
+
+void IncomingMoves::step() {
+  // The source needs no notice, because it sees the same record.
+  if (learner_ && learner_->is_obsolete()) learner_.reset();
+  admit_next();
+  if (!learner_) return;
+  const Result<v1::TransferStatus> progress = learner_->step();
+  if (!progress) return refuse(source_, progress.status());
+  if (std::string serialized = progress->SerializeAsString(); serialized != reported_) {
+    reported_ = std::move(serialized);
+    context_.reply(source_, *progress);
+  }
+}
+
+void IncomingMoves::admit_next() {
+  while (!learner_ && !offers_.empty()) {
+    const auto [peer, offer] = *offers_.begin();
+    offers_.erase(peer);
+    if (const Status checked = check_offer(offer); !checked) {
+      refuse(peer, checked);
+      continue;
+    }
+    source_ = peer;
+    reported_.clear();
+    learner_.emplace(context_, local_, ShardId(static_cast<std::uint16_t>(offer.shard())));
+  }
+}
+
+Status IncomingMoves::check_offer(const v1::TransferOffer& offer) const {
+  const ShardId shard(static_cast<std::uint16_t>(offer.shard()));
+  if (offer.shard() >= context_.store.records().size() ||
+      context_.record(shard).move().target() != context_.options.node_id) {
+    return Status(Code::kStaleEpoch, fmt::format("shard {} is not moving here", offer.shard()));
+  }
+  const auto copy = context_.copies.copy(shard);
+  if ((copy && !copy->dropped) || context_.host.status(shard)) {
+    return Status(Code::kResourceLocked,
+                  fmt::format("an earlier copy of shard {} has not been deleted yet", shard.value));
+  }
+  const std::uint64_t available = context_.available_bytes();
+  if (offer.bytes() < available) return {};
+  return Status(Code::kNoSpace,
+                fmt::format("shard {} needs {}, but only {} is free above free_disk_limit; free "
+                            "disk space or choose another node",
+                            shard.value, human_bytes(offer.bytes()), human_bytes(available)));
+}
+
+void IncomingMoves::refuse(PeerId peer, const Status& reason) {
+  v1::TransferStatus status;
+  status.set_error_code(static_cast<std::uint32_t>(reason.code()));
+  status.set_error_text(printable(reason.message()));
+  context_.reply(peer, status);
+  forget(peer);
+}
+
+}  // namespace segue::node

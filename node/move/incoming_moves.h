@@ -1,0 +1,40 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "node/move/shard_learner.h"
+
+namespace segue::node {
+
+/// Admits the shards that other nodes offer to this one, one at a time and oldest link first.
+/// Reactor thread only.
+class IncomingMoves {
+ public:
+  /// The references must outlive this object.
+  IncomingMoves(MoveContext& context, LocalShards& local) : context_(context), local_(local) {}
+
+  /// Handles an untrusted message. An invalid one ends its sender's attempt.
+  void on_message(PeerId peer, const v1::Transfer& transfer, const SharedBytes& bytes);
+  /// Discards the peer's offer or attempt.
+  void forget(PeerId peer);
+  /// Advances the running attempt and reports its progress, or admits the next offer.
+  void step();
+  /// Abandons the running attempt.
+  void close() { learner_.reset(); }
+
+ private:
+  Status check_offer(const v1::TransferOffer& offer) const;
+  void admit_next();
+  void refuse(PeerId peer, const Status& reason);
+
+  MoveContext& context_;
+  LocalShards& local_;
+  std::map<PeerId, v1::TransferOffer> offers_;
+  std::optional<ShardLearner> learner_;
+  PeerId source_;         // the peer that feeds `learner_`
+  std::string reported_;  // the serialized status that it received last
+};
+
+}  // namespace segue::node

@@ -1,0 +1,56 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "common/net/node_link.h"
+#include "node/host/shard_host.h"
+#include "node/move/placement_store.h"
+#include "node/peer/peer_output.h"
+#include "storage/api/disk_maintenance.h"
+#include "storage/api/shard_copies.h"
+
+namespace segue::node {
+
+struct MoveOptions {
+  std::string node_id = {};
+  NodeLink::Options link = {};  // for links to targets, without their id and endpoint
+  /// Limits each of three buffers: the data in flight from this node, the data in flight to it, and
+  /// the log entries that wait to be sent.
+  std::uint64_t window_bytes = 8 << 20;
+  /// An attempt fails if its target falls further behind than this much WAL.
+  std::uint64_t held_wal_bytes = 1ull << 30;
+  /// The disk space that arriving shards must leave free, in bytes.
+  std::uint64_t free_disk_limit = 0;
+};
+
+/// The settings and collaborators that the parts of ShardMover share.
+struct MoveContext {
+  MoveOptions options;
+  PlacementStore& store;
+  ShardHost& host;
+  storage::ShardCopies& copies;
+  const storage::DiskMaintenance& disk;
+  LinkConnector connect;
+  /// Answers the source of an incoming move. Must not call back into the mover.
+  std::function<void(PeerId, const v1::TransferStatus&)> reply;
+  const Clock& clock;
+  Random& random;
+  Logger& log;
+
+  /// Requires a shard that the store knows. The result is valid until the records change.
+  const v1::ShardPlacement& record(ShardId shard) const { return store.records().at(shard.value); }
+  bool serves(ShardId shard) const { return host.status(shard).value_or(ShardStatus()).serving; }
+  /// Returns about how many bytes a move of the shard would copy.
+  std::uint64_t shard_bytes(ShardId shard) const {
+    return copies.bytes(shard) + (host.status(shard) ? host.unstored_bytes(shard) : 0);
+  }
+  /// Returns the disk space that further shards may use.
+  std::uint64_t available_bytes() const {
+    return std::max(disk.stats().free_bytes, options.free_disk_limit) - options.free_disk_limit;
+  }
+};
+
+}  // namespace segue::node

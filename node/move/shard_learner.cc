@@ -1,0 +1,103 @@
+#include "node/move/shard_learner.h"
+
+#include <fmt/core.h>
+
+#include <utility>
+
+#include "node/move/transfer_encoding.h"
+
+namespace segue::node {
+
+Status ShardLearner::on_message(const v1::Transfer& transfer, const SharedBytes& bytes) {
+  SEGUE_RETURN_IF_ERROR(failure_);
+  if (transfer.has_begin() && phase_ == Phase::kAccepted) return begin(transfer.begin());
+  if (v1::ShardHandover handover; transfer.has_handover() && phase_ == Phase::kFollowing &&
+                                  handover.ParseFromString(transfer.handover())) {
+    local_.keep_handover(shard_, std::move(handover));
+    return {};
+  }
+  if (received_cost_ - processed_cost_ >= context_.options.window_bytes) {
+    return Status(Code::kNoCredit, "the source exceeded the transfer window");
+  }
+  if (transfer.has_chunk() && phase_ == Phase::kCopying) {
+    return on_chunk(bytes, transfer.chunk().last());
+  }
+  if (transfer.has_entries() && phase_ >= Phase::kInstalling) {
+    return on_entries(transfer.entries(), bytes);
+  }
+  return Status(Code::kFrameError, "a transfer message is invalid or out of order");
+}
+
+Status ShardLearner::begin(std::uint64_t copy) {
+  const v1::ShardPlacement& record = context_.record(shard_);
+  if (copy == 0 || record.move().copy() != copy ||
+      record.move().target() != context_.options.node_id) {
+    return Status(Code::kStaleEpoch, fmt::format("the move of shard {} has changed", shard_.value));
+  }
+  copy_ = copy;
+  import_ = context_.copies.import_shard(shard_, copy, record.version());
+  phase_ = Phase::kCopying;
+  return {};
+}
+
+Status ShardLearner::on_chunk(const SharedBytes& chunk, bool last) {
+  if (context_.available_bytes() < chunk.size()) {
+    return Status(Code::kNoSpace,
+                  "the disk reached free_disk_limit during the copy; free disk "
+                  "space or choose another node");
+  }
+  const std::uint64_t cost = transfer_cost(chunk);
+  received_cost_ += cost;
+  import_->write(chunk, [this, cost](const Status& written) {
+    processed_cost_ += cost;
+    if (failure_.is_ok()) failure_ = written;
+  });
+  if (last) {
+    phase_ = Phase::kInstalling;
+    import_->install([this](const auto& installed) { on_installed(installed); });
+  }
+  return {};
+}
+
+void ShardLearner::on_installed(const Result<storage::RecoveredShard>& installed) {
+  if (failure_.is_ok()) failure_ = installed ? context_.host.open(*installed) : installed.status();
+  if (!failure_.is_ok()) return;
+  phase_ = Phase::kFollowing;
+  context_.log.info("shard_installed", {{"shard", shard_}, {"index", installed->applied}});
+}
+
+Status ShardLearner::on_entries(const v1::TransferEntries& header, const SharedBytes& bytes) {
+  auto decoded = decode_entries(shard_, header, bytes);
+  if (!decoded) return decoded.status();
+  for (storage::ReplayedRecord& entry : *decoded) {
+    received_cost_ += transfer_cost(entry);
+    entries_.push_back(std::move(entry));
+  }
+  return {};
+}
+
+Status ShardLearner::append_entries() {
+  for (; !entries_.empty(); entries_.pop_front()) {
+    const Status appended = context_.host.append(entries_.front());
+    if (appended.code() == Code::kShardBlocked) break;
+    SEGUE_RETURN_IF_ERROR(appended);
+    processed_cost_ += transfer_cost(entries_.front());
+  }
+  return {};
+}
+
+Result<v1::TransferStatus> ShardLearner::step() {
+  SEGUE_RETURN_IF_ERROR(failure_);
+  v1::TransferStatus progress;
+  if (phase_ == Phase::kFollowing) {
+    SEGUE_RETURN_IF_ERROR(append_entries());
+    const ShardStatus status = *context_.host.status(shard_);
+    progress.set_applied(status.applied.value);
+    progress.set_sealed(status.seal && status.seal->copy == copy_);
+  }
+  progress.set_window_bytes(context_.options.window_bytes);
+  progress.set_processed_bytes(processed_cost_);
+  return progress;
+}
+
+}  // namespace segue::node

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+
+#include "node/move/local_shards.h"
+#include "node/move/move_context.h"
+
+namespace segue::node {
+
+/// Builds a copy of a shard from the stream of a ShardSender: installs the snapshot, opens the
+/// shard as a follower and appends the log entries.
+///
+/// Every error is final. An installed copy outlives the learner, because the record may still make
+/// it the leader. Reactor thread only.
+class ShardLearner {
+ public:
+  /// The references must outlive the learner.
+  ShardLearner(MoveContext& context, LocalShards& local, ShardId shard)
+      : context_(context), local_(local), shard_(shard) {}
+  ~ShardLearner() { local_.review(shard_); }
+  ShardLearner(const ShardLearner&) = delete;
+  ShardLearner& operator=(const ShardLearner&) = delete;
+
+  /// Handles an untrusted message from the source.
+  Status on_message(const v1::Transfer& transfer, const SharedBytes& bytes);
+  /// Appends the waiting entries, and returns the progress to report to the source.
+  Result<v1::TransferStatus> step();
+  /// Returns true if the attempt has begun and the shard's record no longer names it.
+  bool is_obsolete() const { return copy_ != 0 && context_.record(shard_).move().copy() != copy_; }
+
+ private:
+  enum class Phase { kAccepted, kCopying, kInstalling, kFollowing };
+
+  Status begin(std::uint64_t copy);
+  Status on_chunk(const SharedBytes& chunk, bool last);
+  void on_installed(const Result<storage::RecoveredShard>& installed);
+  Status on_entries(const v1::TransferEntries& header, const SharedBytes& bytes);
+  Status append_entries();
+
+  MoveContext& context_;
+  LocalShards& local_;
+  const ShardId shard_;
+  Phase phase_ = Phase::kAccepted;
+  std::uint64_t copy_ = 0;
+  std::unique_ptr<storage::ShardImport> import_;
+  std::deque<storage::ReplayedRecord> entries_;
+  std::uint64_t received_cost_ = 0;
+  std::uint64_t processed_cost_ = 0;
+  Status failure_;
+};
+
+}  // namespace segue::node

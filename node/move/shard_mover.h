@@ -1,0 +1,45 @@
+#pragma once
+
+#include <utility>
+
+#include "node/move/incoming_moves.h"
+#include "node/move/local_shards.h"
+#include "node/move/move_context.h"
+#include "node/move/outgoing_moves.h"
+
+namespace segue::node {
+
+/// Carries out the placement records on one node: serves the shards that are placed on it, and
+/// sends and receives those that move. See docs/design/shard-moves.md. Reactor thread only.
+class ShardMover {
+ public:
+  /// The objects in `context` must outlive the mover. Call close() before stopping the disk, and
+  /// stop the disk before destroying the mover.
+  explicit ShardMover(MoveContext context) : context_(std::move(context)) {}
+  ShardMover(const ShardMover&) = delete;
+  ShardMover& operator=(const ShardMover&) = delete;
+
+  /// Does all the work that is due. Call once per loop iteration, between polling and flushing the
+  /// disk.
+  void step();
+  /// Returns true if the records may have changed since step(). Requests that depend on the change
+  /// must wait for another step().
+  bool has_new_records() const { return seen_ != context_.store.position().index; }
+  TimePoint next_timer() const { return outgoing_.next_timer(); }
+  /// Abandons the running moves. step() must not be called afterwards.
+  void close();
+
+  IncomingMoves& incoming() { return incoming_; }
+  LocalShards& local() { return local_; }
+  /// Describes the shards that are placed on this node.
+  v1::ShardReports report() const;
+
+ private:
+  MoveContext context_;
+  LocalShards local_{context_};
+  IncomingMoves incoming_{context_, local_};
+  OutgoingMoves outgoing_{context_, local_};
+  CatalogIndex seen_;
+};
+
+}  // namespace segue::node

@@ -1,0 +1,141 @@
+#include "node/move/shard_sender.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "node/move/transfer_encoding.h"
+
+namespace segue::node {
+namespace {
+
+constexpr std::uint64_t kMaxTransferFrameBytes = 1 << 20;
+constexpr std::uint64_t kMinTransferFrameBytes = 4 << 10;
+// Under a low rate limit, chunks shrink so that progress stays visible.
+constexpr std::uint64_t kMinChunksPerSecond = 10;
+// How much lost time the rate limit lets a transfer make up for.
+constexpr Duration kRateBurst = std::chrono::milliseconds(100);
+
+}  // namespace
+
+ShardSender::ShardSender(MoveContext& context, ShardId shard, std::uint64_t bytes_per_second,
+                         TransferLink& link, Convergence& convergence)
+    : context_(context),
+      shard_(shard),
+      bytes_per_second_(bytes_per_second),
+      link_(link),
+      convergence_(convergence),
+      next_chunk_at_(context.clock.now()),
+      remaining_bytes_(context.shard_bytes(shard)) {
+  context_.host.begin_export(
+      shard_, [this](storage::ReplayedRecord entry) { on_committed(std::move(entry)); });
+  export_ = context_.copies.export_shard(shard_, context_.options.held_wal_bytes);
+}
+
+ShardSender::~ShardSender() {
+  context_.host.end_export(shard_);
+}
+
+Status ShardSender::step() {
+  send_more();
+  return failure_;
+}
+
+void ShardSender::send_more() {
+  if (reading_ || !failure_.is_ok()) return;
+  if (sent_) {
+    send_tail();
+    if (link_.has_room() && *sent_ < context_.host.status(shard_)->applied) read_log();
+  } else if (link_.has_room() && context_.clock.now() >= next_chunk_at_) {
+    read_chunk();
+  }
+}
+
+std::uint64_t ShardSender::frame_bytes() const {
+  return std::clamp(context_.options.window_bytes / 4, kMinTransferFrameBytes,
+                    kMaxTransferFrameBytes);
+}
+
+void ShardSender::read_chunk() {
+  std::uint64_t bytes = frame_bytes();
+  if (bytes_per_second_ > 0) {
+    bytes = std::clamp(bytes_per_second_ / kMinChunksPerSecond, kMinTransferFrameBytes, bytes);
+  }
+  reading_ = true;
+  export_->read(bytes, [this](const Result<storage::SnapshotChunk>& chunk) {
+    reading_ = false;
+    failure_ = chunk.status();
+    if (chunk) send_chunk(*chunk);
+    send_more();
+  });
+}
+
+void ShardSender::send_chunk(const storage::SnapshotChunk& chunk) {
+  v1::Transfer transfer;
+  transfer.mutable_chunk()->set_last(chunk.last);
+  link_.send(std::move(transfer), {chunk.bytes}, transfer_cost(chunk.bytes));
+  convergence_.on_sent(transfer_cost(chunk.bytes));
+  sent_bytes_ += chunk.bytes.size();
+  remaining_bytes_ = chunk.remaining_bytes;
+  final_round_ = chunk.final_round;
+  if (chunk.last) sent_ = chunk.applied;
+  // Between rounds nothing is sent, so the limit would hold publishers for an entire checkpoint.
+  convergence_.limit_publishers(chunk.round > 1 && chunk.remaining_bytes > 0);
+  if (chunk.round > 1) bytes_per_second_ = 0;
+  if (bytes_per_second_ > 0) {
+    next_chunk_at_ = std::max(next_chunk_at_, context_.clock.now() - kRateBurst) +
+                     Duration(chunk.bytes.size() * std::nano::den / bytes_per_second_);
+  }
+}
+
+void ShardSender::on_committed(storage::ReplayedRecord entry) {
+  convergence_.on_logged(transfer_cost(entry));
+  if (!final_round_) return;
+  tail_cost_ += transfer_cost(entry);
+  tail_.push_back(std::move(entry));
+  // An entry that is larger than the limit stays, so that a seal need not wait for the WAL reader.
+  while (tail_cost_ > context_.options.window_bytes && tail_.size() > 1) pop_tail();
+}
+
+storage::ReplayedRecord ShardSender::pop_tail() {
+  storage::ReplayedRecord entry = std::move(tail_.front());
+  tail_.pop_front();
+  tail_cost_ -= transfer_cost(entry);
+  return entry;
+}
+
+void ShardSender::send_tail() {
+  while (!tail_.empty() && tail_.front().index <= *sent_) pop_tail();
+  while (link_.has_room() && !tail_.empty() && tail_.front().index == sent_->next()) {
+    std::vector<storage::ReplayedRecord> entries;
+    const std::uint64_t cost_before = tail_cost_;
+    while (!tail_.empty() && cost_before - tail_cost_ < frame_bytes())
+      entries.push_back(pop_tail());
+    send_entries(entries);
+  }
+}
+
+void ShardSender::read_log() {
+  reading_ = true;
+  export_->read_log(*sent_, context_.options.window_bytes / 2,
+                    [this](const Result<std::vector<storage::ReplayedRecord>>& entries) {
+                      reading_ = false;
+                      failure_ = entries.status();
+                      if (entries && !entries->empty()) send_entries(*entries);
+                      send_more();
+                    });
+}
+
+void ShardSender::send_entries(const std::vector<storage::ReplayedRecord>& entries) {
+  std::uint64_t cost = 0;
+  for (const storage::ReplayedRecord& entry : entries) {
+    cost += transfer_cost(entry);
+    sent_bytes_ += entry.command.size() + entry.bodies.size();
+  }
+  v1::Transfer transfer;
+  const std::vector<SharedBytes> bytes = encode_entries(entries, *transfer.mutable_entries());
+  link_.send(std::move(transfer), bytes, cost);
+  convergence_.on_sent(cost);
+  sent_ = entries.back().index;
+}
+
+}  // namespace segue::node

@@ -1,0 +1,39 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "common/net/node_link.h"
+#include "node/peer/link_server.h"
+#include "storage/api/disk_data_center.h"
+#include "storage/catalog/catalog_db.h"
+
+namespace segue::node {
+
+/// Gives a Node its sockets, storage threads and database. Implemented by NodeProcess and by the
+/// simulator. Reactor thread only.
+class NodePlatform {
+ public:
+  using ShardsReady =
+      std::function<Status(storage::DiskDataCenter&, const std::vector<storage::RecoveredShard>&)>;
+  using Replay = std::function<Status(const storage::ReplayedRecord&)>;
+
+  virtual ~NodePlatform() = default;
+
+  /// Returns the transport on which peers reach this node.
+  virtual ServerTransport& server() = 0;
+  /// Returns an unopened transport to `endpoint`. Its frames wake the event loop.
+  virtual std::unique_ptr<LinkTransport> connect(const std::string& endpoint) = 0;
+  /// See storage::open_disk_data_center(). The platform sets `options.wakeup`.
+  virtual Result<storage::OpenedDisk> open_disk(storage::DiskOptions options,
+                                                const ShardsReady& shards_ready,
+                                                const Replay& replay) = 0;
+  /// See CatalogDb::peek().
+  virtual Result<v1::CatalogEntry> peek_catalog(const std::string& path) = 0;
+  /// See CatalogDb::open().
+  virtual Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) = 0;
+};
+
+}  // namespace segue::node

@@ -1,0 +1,227 @@
+#include "node/node_process.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <chrono>
+#include <filesystem>
+#include <functional>
+#include <string_view>
+#include <utility>
+
+#include "common/process/descriptor_limit.h"
+#include "common/process/memory_gauge.h"
+#include "common/process/memory_trim.h"
+#include "node/catalog/first_start.h"
+
+namespace segue::node {
+namespace {
+
+// Large enough for a frame with several publishes, or for a catalog snapshot.
+constexpr std::int64_t kMinPeerFrameLimit = 256ll << 20;
+
+// File descriptors that incoming connections must leave for data files and for outgoing links.
+constexpr std::uint64_t kStorageDescriptors = 512;
+constexpr std::uint64_t kDescriptorsPerLink = 8;
+
+// A busy loop never sleeps, so signals and free memory are checked at this interval.
+constexpr Duration kHousekeepingInterval = std::chrono::milliseconds(100);
+
+ZmqSocket::Options socket_options(const ClusterConfig& config) {
+  ZmqSocket::Options options;
+  options.curve = config.security.cluster_keys;
+  options.max_frame_bytes =
+      std::max(kMinPeerFrameLimit, static_cast<std::int64_t>(2 * config.limits.max_frame_bytes));
+  return options;
+}
+
+std::size_t connection_limit(std::size_t nodes) {
+  return descriptors_for_connections(kStorageDescriptors + kDescriptorsPerLink * nodes);
+}
+
+Listener::Options listener_options(const ClusterConfig& config) {
+  Listener::Options options;
+  options.socket = socket_options(config);
+  options.limits.login_timeout = config.timeouts.login;
+  options.limits.max_connections = connection_limit(config.nodes.size());
+  return options;
+}
+
+/// Creates the parent directory of an ipc endpoint, so that a new machine needs no setup.
+Status make_socket_directory(const std::string& endpoint) {
+  constexpr std::string_view kIpc = "ipc://";
+  if (!endpoint.starts_with(kIpc) || endpoint.starts_with("ipc://@")) return {};
+  const std::filesystem::path parent =
+      std::filesystem::path(endpoint.substr(kIpc.size())).parent_path();
+  std::error_code error;
+  if (!parent.empty()) std::filesystem::create_directories(parent, error);
+  if (!error) return {};
+  return Status(Code::kIoError, fmt::format("cannot create directory {} for {}: {}",
+                                            parent.string(), endpoint, error.message()));
+}
+
+StartFailure failure_of(const Status& status) {
+  if (status.code() == Code::kCatalogUnavailable) return StartFailure::kNetwork;
+  return status.code() == Code::kInvalidConfig ? StartFailure::kDataDirectory
+                                               : StartFailure::kStorage;
+}
+
+}  // namespace
+
+NodeProcess::NodeProcess(Node::Environment environment, ZmqContext& context,
+                         ShutdownSignals& signals)
+    : config_(environment.config),
+      self_(*config_.find_node(environment.id)),
+      files_(environment.files),
+      system_clock_(environment.clock),
+      random_(environment.random),
+      log_(environment.log),
+      context_(context),
+      signals_(signals),
+      listener_(context_, poller_, listener_options(config_), clock_, log_),
+      transport_(listener_),
+      node_(std::move(environment), *this) {
+  poller_.add_fd(wakeup_.fd());
+}
+
+std::unique_ptr<LinkTransport> NodeProcess::connect(const std::string& endpoint) {
+  return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint, socket_options(config_));
+}
+
+Result<storage::OpenedDisk> NodeProcess::open_disk(storage::DiskOptions options,
+                                                   const ShardsReady& shards_ready,
+                                                   const Replay& replay) {
+  options.wakeup = [this] { wakeup_.signal(); };
+  return storage::open_disk_data_center(files_, std::move(options), shards_ready, replay);
+}
+
+Result<v1::CatalogEntry> NodeProcess::peek_catalog(const std::string& path) {
+  return storage::CatalogDb::peek(files_, path);
+}
+
+Result<std::unique_ptr<storage::CatalogDb>> NodeProcess::open_catalog(const std::string& path) {
+  return storage::CatalogDb::open(path);
+}
+
+Status NodeProcess::start(StartFailure& failure) {
+  const Status opened = open_data();
+  failure = failure_of(opened);
+  SEGUE_RETURN_IF_ERROR(opened);
+  failure = StartFailure::kNetwork;
+  return listen();
+}
+
+Status NodeProcess::recover(bool accept_loss, StartFailure& failure) {
+  Status recovered = recover_data(accept_loss);
+  failure = failure_of(recovered);
+  return recovered;
+}
+
+Status NodeProcess::open_data() {
+  Result<std::optional<FetchedCatalog>> first_catalog = std::optional<FetchedCatalog>();
+  if (has_no_data(files_, self_)) {
+    CatalogFetcher fetcher = catalog_fetcher();
+    const bool leads = config_.catalog_leader == self_.id;
+    first_catalog = check_first_start(files_, self_, leads, fetcher,
+                                      std::bind_front(&NodeProcess::pause_first_start, this));
+    if (!first_catalog) return first_catalog.status();
+  }
+  SEGUE_RETURN_IF_ERROR(node_.start(std::move(first_catalog).value()));
+  if (const Status marked = write_start_marker(files_, self_); !marked) {
+    log_.warn("start_marker_not_written",
+              {{"reason", marked},
+               {"effect", "only other nodes can detect the loss of the data directory"}});
+  }
+  return {};
+}
+
+Status NodeProcess::recover_data(bool accept_loss) {
+  const bool empty = has_no_data(files_, self_);
+  if (empty && !accept_loss)
+    return lost_data_error(self_, "--recover-catalog cannot recover messages");
+  // The only node of a cluster has lost the only catalog, and creates a new one at its next start.
+  Result<FetchedCatalog> source = FetchedCatalog{"none"};
+  if (!empty || config_.nodes.size() > 1) source = catalog_fetcher().fetch();
+  if (!source) return source.status();
+  return node_.recover(std::move(source).value(), accept_loss);
+}
+
+CatalogFetcher NodeProcess::catalog_fetcher() const {
+  return CatalogFetcher({config_, node_.outgoing_link(), socket_options(config_), context_,
+                         system_clock_, random_, log_});
+}
+
+void NodeProcess::pause_first_start(const Status& reason, Duration duration) {
+  const bool refused = reason.code() == Code::kNotAllowed;
+  if (refused) (void)bind();  // listen() reports a failure
+  v1::NodeFrame refusal;
+  refusal.mutable_close()->set_code(static_cast<std::uint32_t>(reason.code()));
+  refusal.mutable_close()->set_text(reason.message());
+  for (const TimePoint until = system_clock_.now() + duration; system_clock_.now() < until;) {
+    if (WireMessage message; !listener_.receive(message)) {
+      poller_.wait(until - system_clock_.now());
+    } else if (refused && !message.disconnected) {
+      listener_.send(message.peer, refusal.SerializeAsString());
+    }
+  }
+}
+
+Status NodeProcess::bind() {
+  if (bound_) return {};
+  SEGUE_RETURN_IF_ERROR(make_socket_directory(self_.listen));
+  SEGUE_RETURN_IF_ERROR(listener_.bind(self_.listen, config_.security.cluster_keys));
+  bound_ = true;
+  return {};
+}
+
+Status NodeProcess::listen() {
+  SEGUE_RETURN_IF_ERROR(bind());
+  poller_.add_fd(signals_.fd());
+  log_.info("node_ready", {{"node", self_.id},
+                           {"listen", listener_.bound_endpoint()},
+                           {"data_dir", self_.data_dir},
+                           {"catalog_leader", node_.catalog().leads()}});
+  return {};
+}
+
+void NodeProcess::run() {
+  Reactor& reactor = node_.reactor();
+  MemoryGauge gauge(self_.memory_limit, clock_);
+  MemoryTrim trim;
+  TimePoint next_housekeeping{};
+  while (!reactor.is_finished()) {
+    const TimePoint now = clock_.now();
+    if (const auto bytes = gauge.poll(now)) node_.memory().on_memory_measured(*bytes);
+    reactor.set_resident_bytes(gauge.resident_bytes());
+    if (now >= next_housekeeping) {
+      next_housekeeping = now + kHousekeepingInterval;
+      trim.on_tick(now, reactor.message_bytes());
+      listener_.set_max_connections(connection_limit(node_.catalog().members().size()));
+      on_signal();
+    }
+    if (!reactor.run_iteration()) sleep();
+  }
+  reactor.finish();
+  listener_.set_linger(std::chrono::milliseconds(200));
+  if (!node_.catalog().was_removed()) return;
+  if (const Status marked = write_removed_marker(files_, self_); !marked) {
+    log_.warn("removed_marker_not_written", {{"reason", marked}});
+  }
+}
+
+void NodeProcess::sleep() {
+  const Duration idle = node_.reactor().idle_time();
+  if (idle > Duration::zero()) poller_.wait(idle);
+  wakeup_.clear();
+}
+
+void NodeProcess::on_signal() {
+  const int signal = signals_.take();
+  if (signal == 0) return;
+  Reactor& reactor = node_.reactor();
+  if (reactor.is_stopping()) return reactor.skip_checkpoints();
+  log_.info("node_stopping", {{"signal", signal}});
+  reactor.stop();
+}
+
+}  // namespace segue::node

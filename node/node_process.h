@@ -1,0 +1,74 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "common/net/listener.h"
+#include "common/net/zmq_socket.h"
+#include "node/catalog/catalog_fetcher.h"
+#include "node/node.h"
+#include "node/node_platform.h"
+
+namespace segue::node {
+
+/// The kind of startup failure, which determines the exit code.
+enum class StartFailure { kDataDirectory, kStorage, kNetwork };
+
+/// Runs a Node on the operating system: owns its sockets, handles signals, sleeps when it is idle,
+/// and performs the startup steps that block on other nodes. Must be created, run and destroyed on
+/// the reactor thread.
+class NodeProcess final : private NodePlatform {
+ public:
+  /// The referenced objects must outlive the process.
+  NodeProcess(Node::Environment environment, ZmqContext& context, ShutdownSignals& signals);
+
+  /// Recovers the data, loads the catalog and starts listening. On error, `failure` tells which
+  /// part of startup failed.
+  Status start(StartFailure& failure);
+  /// Replaces the catalog with another node's copy. Call instead of start(). Without `accept_loss`,
+  /// fails if the data directory is empty or anything would be discarded.
+  Status recover(bool accept_loss, StartFailure& failure);
+  /// Runs the event loop until the node has stopped. SIGTERM or SIGINT begins a clean shutdown. A
+  /// second signal skips its checkpoints, which loses nothing because the next start replays the
+  /// WAL. After recover(), only saves the result.
+  void run();
+
+ private:
+  ServerTransport& server() override { return transport_; }
+  std::unique_ptr<LinkTransport> connect(const std::string& endpoint) override;
+  Result<storage::OpenedDisk> open_disk(storage::DiskOptions options,
+                                        const ShardsReady& shards_ready,
+                                        const Replay& replay) override;
+  Result<v1::CatalogEntry> peek_catalog(const std::string& path) override;
+  Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) override;
+
+  Status open_data();
+  Status recover_data(bool accept_loss);
+  CatalogFetcher catalog_fetcher() const;
+  /// Waits between attempts to fetch the catalog. If the cluster has refused this node, passes
+  /// `reason` on to everyone who connects, so that `segue node add` can report it.
+  void pause_first_start(const Status& reason, Duration duration);
+  /// Binds the listener, unless it is already bound.
+  Status bind();
+  Status listen();
+  void sleep();
+  void on_signal();
+
+  const ClusterConfig& config_;
+  const NodeConfig& self_;
+  storage::FileSystem& files_;
+  const Clock& system_clock_;
+  Random& random_;
+  Logger& log_;
+  ZmqContext& context_;
+  ShutdownSignals& signals_;
+  RunningClock clock_{system_clock_};
+  Wakeup wakeup_;
+  Poller poller_;
+  Listener listener_;
+  ZmqServerTransport transport_;
+  bool bound_ = false;
+  Node node_;
+};
+
+}  // namespace segue::node
