@@ -81,7 +81,7 @@ int run(const ClusterConfig& config, const ServerArguments& arguments) {
   const segue::SystemClock clock;
   Logger log = segue::make_server_logger(config, arguments, clock);
   const std::uint64_t descriptors = segue::raise_descriptor_limit();
-  const std::uint64_t reserved = segue::router::reserved_descriptors(config);
+  const std::uint64_t reserved = segue::router::reserved_descriptors(config.nodes.size());
   if (descriptors < reserved) {
     print_error(segue::out_of_descriptors().message());
     return kConfig;

@@ -2,13 +2,12 @@
 
 namespace segue::router {
 
-NodeConnection::NodeConnection(NodeLink::Options options, ZmqSocket::Options socket,
-                               ZmqContext& context, Poller& poller, Router& router,
-                               const Clock& clock, Random& random, Logger& log)
+NodeConnection::NodeConnection(NodeLink::Options options, const LinkConnector& connect,
+                               Router& router, const Clock& clock, Random& random, Logger& log)
     : router_(router),
       clock_(clock),
-      transport_(context, poller, options.endpoint, socket),
-      link_(std::move(options), transport_, *this, random, log) {}
+      transport_(connect(options.endpoint)),
+      link_(std::move(options), *transport_, *this, random, log) {}
 
 void NodeConnection::send(v1::PeerFrame frame, const std::vector<SharedBytes>& bodies) {
   // The result can be ignored because a failed send is also reported through on_down().

@@ -1,12 +1,12 @@
 #pragma once
 
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
 #include "common/net/node_link.h"
-#include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
 #include "router/nodes/node_channel.h"
 #include "router/router.h"
@@ -18,8 +18,8 @@ namespace segue::router {
 class NodeConnection final : public NodeChannel, private NodeLink::Events {
  public:
   /// All references must outlive the connection.
-  NodeConnection(NodeLink::Options options, ZmqSocket::Options socket, ZmqContext& context,
-                 Poller& poller, Router& router, const Clock& clock, Random& random, Logger& log);
+  NodeConnection(NodeLink::Options options, const LinkConnector& connect, Router& router,
+                 const Clock& clock, Random& random, Logger& log);
 
   NodeLink& link() { return link_; }
 
@@ -33,7 +33,7 @@ class NodeConnection final : public NodeChannel, private NodeLink::Events {
 
   Router& router_;
   const Clock& clock_;
-  ZmqLinkTransport transport_;
+  const std::unique_ptr<LinkTransport> transport_;
   NodeLink link_;
 };
 

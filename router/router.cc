@@ -16,8 +16,10 @@
 #include "router/login/authenticator.h"
 #include "router/memory/memory_governor.h"
 #include "router/memory/request_pool.h"
+#include "router/nodes/node_probes.h"
 #include "router/nodes/node_requests.h"
 #include "router/nodes/node_table.h"
+#include "router/nodes/shard_routes.h"
 #include "router/publish/publish_path.h"
 #include "router/requests/cluster_report.h"
 #include "router/requests/list_requests.h"
@@ -64,7 +66,7 @@ ClusterReport::Self self_of(const ClusterConfig& config, const std::string& rout
 }  // namespace
 
 /// The router's components, declared in dependency order.
-struct Router::Components final : CatalogView::Observer {
+struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   Components(const ClusterConfig& config, const std::string& router_id, ClientOutput& clients,
              const LoopTime& start, Random& random, Logger& logger,
              const RunInBackground& background)
@@ -78,14 +80,16 @@ struct Router::Components final : CatalogView::Observer {
         // reply before its own timeout expires.
         catalog(time, config.timeouts.request / 2),
         follower(nodes, catalog, log),
-        node_requests(config.timeouts.request, time),
+        probes(catalog.state(), time),
+        routes(shares.request_bytes(), catalog.state(), nodes, time, *this),
+        node_requests(config.timeouts.request, routes, time),
         catalog_requests(nodes, catalog.state(), random, kLeaderWait, config.timeouts.request,
                          time),
-        lookup(router_id, incarnation, catalog, nodes),
+        lookup(router_id, incarnation, catalog),
         usage(catalog, nodes, node_requests, time),
         publish(config.limits, shares.fan_out_bytes(), config.timeouts.shard_unavailable_timeout,
-                catalog, nodes, sessions, time, log),
-        delivery(config.limits, config.timeouts.request, catalog, nodes, sessions, node_requests,
+                catalog, routes, sessions, time, log),
+        delivery(config.limits, config.timeouts.request, catalog, routes, sessions, node_requests,
                  time, log),
         memory(shares, sessions, delivery, clients, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
@@ -95,8 +99,10 @@ struct Router::Components final : CatalogView::Observer {
         backups(nodes, node_requests),
         report(self_of(config, router_id, start.now), catalog, nodes, publish.shards(), sessions,
                time),
+        placement(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
+                  topology, report),
         requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions, topology,
-                 queues, lists, garbage, backups, report, log),
+                 queues, lists, garbage, backups, placement, report, log),
         exclusive(lookup, catalog_requests, sessions, time, log),
         authenticator(config.security.require_login, catalog, catalog_requests, background, time,
                       log),
@@ -117,13 +123,43 @@ struct Router::Components final : CatalogView::Observer {
   void on_vhost_closed() override { server.on_vhost_closed(); }
   void on_users_changed() override { server.on_users_changed(); }
   void on_user_deleted(const std::string& name) override { server.on_user_deleted(name); }
+  void on_members_changed() override { members_listener(); }
   void on_catalog_replaced() override {
+    members_listener();
     server.on_vhost_closed();
     server.on_users_changed();
     exclusive.on_catalog_replaced();
     delivery.on_catalog_replaced();
   }
 
+  void on_route_switched(const ShardRoute& route) override {
+    publish.shards().on_route_switched(route);
+    node_requests.on_route_switched(route);
+  }
+  void on_consumers_lost(const ShardRoute& route) override { delivery.on_consumers_lost(route); }
+  void on_route_opened(const ShardRoute& route) override {
+    publish.shards().on_route_opened(route);
+    node_requests.send_waiting();
+  }
+
+  /// Follows a handover of the catalog leadership, and reports clock skew.
+  void on_node_state(Node& node) {
+    if (node.measure_clock_skew(time.wall_ms)) {
+      log.warn("clock_skew",
+               {{"node", node.id},
+                {"node_ahead_ms", node.clock_skew_ms},
+                {"advice", "delays and TTLs will be inexact; synchronize the clocks"}});
+    }
+    const bool leads = node.state.leads_catalog();
+    if (node.state.catalog_term() == 0 || leads == node.hello.catalog_leader()) return;
+    node.hello.set_catalog_leader(leads);
+    node.catalog_stale = false;
+    if (!leads) return;
+    follower.on_node_up(node);
+    catalog_requests.on_node_up(node);
+  }
+
+  std::function<void()> members_listener = [] {};
   LoopTime time;
   /// Set when a node goes down, which can queue new outgoing frames. Tells end_iteration() to flush
   /// again so that they are sent.
@@ -136,6 +172,8 @@ struct Router::Components final : CatalogView::Observer {
   SessionTable sessions;
   CatalogView catalog;
   CatalogFollower follower;
+  NodeProbes probes;
+  ShardRoutes routes;
   NodeRequests node_requests;
   CatalogRequests catalog_requests;
   QueueLookup lookup;
@@ -149,6 +187,7 @@ struct Router::Components final : CatalogView::Observer {
   GarbageRequests garbage;
   BackupRequests backups;
   ClusterReport report;
+  PlacementRequests placement;
   RequestPath requests;
   ExclusiveQueues exclusive;
   Authenticator authenticator;
@@ -182,6 +221,24 @@ void Router::add_node(const std::string& id, const std::string& endpoint, NodeCh
   components_->nodes.add(id, endpoint, channel).last_frame_at = components_->time.now;
 }
 
+void Router::remove_node(const std::string& id) {
+  on_node_down(id, "it is not a member of the cluster");
+  components_->usage.forget_node(id);
+  components_->nodes.remove(id);
+}
+
+void Router::set_members_listener(std::function<void()> listener) {
+  components_->members_listener = std::move(listener);
+}
+
+const CatalogView& Router::catalog() const {
+  return components_->catalog;
+}
+
+NodeProbes& Router::probes() {
+  return components_->probes;
+}
+
 // ---- clients
 
 void Router::on_client_message(WireMessage& message) {
@@ -205,11 +262,12 @@ void Router::on_node_up(const std::string& id, const v1::PeerHelloOk& hello) {
                                     {"incarnation", hello.incarnation()},
                                     {"catalog_leader", hello.catalog_leader()}});
   components_->follower.on_node_up(*node);
+  components_->routes.on_node_up(*node);
   // Notify the publish path before the request paths, so that resent publishes reach the node ahead
   // of newer requests such as a purge.
   components_->publish.shards().on_node_up(*node);
   components_->delivery.on_node_up(*node);
-  components_->node_requests.on_node_up(*node);
+  components_->node_requests.send_waiting();
   components_->catalog_requests.on_node_up(*node);
 }
 
@@ -227,6 +285,7 @@ void Router::on_node_down(const std::string& id, const std::string& reason) {
   components_->follower.on_node_down(*node);
   components_->publish.shards().on_node_down(*node);
   components_->delivery.on_node_down(*node);
+  components_->routes.on_node_down(*node);
 }
 
 Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
@@ -254,9 +313,11 @@ Status Router::on_node_frame(const std::string& id, v1::NodeFrame& frame,
       break;
     case v1::NodeFrame::kCatalogFeed:
       components_->follower.on_feed(*node, frame.catalog_feed());
+      components_->routes.follow_catalog();
       break;
     case v1::NodeFrame::kState:
       node->state = frame.state();
+      components_->on_node_state(*node);
       components_->publish.shards().on_node_state(*node);
       break;
     default:

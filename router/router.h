@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -15,6 +16,9 @@
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {
+
+class CatalogView;
+class NodeProbes;
 
 /// Wires the router's components together, without any sockets. The owner passes in client and node
 /// events, and calls end_iteration() after each loop iteration to flush the output. Not
@@ -31,8 +35,18 @@ class Router {
 
   /// Returns a random id chosen at startup, which lets nodes detect that the router restarted.
   std::uint64_t incarnation() const;
-  /// Registers a node. Must be called before any event. `channel` must outlive the router.
+
+  // ---- membership
+
+  /// Registers a node. `channel` must stay valid until remove_node().
   void add_node(const std::string& id, const std::string& endpoint, NodeChannel& channel);
+  /// Treats a registered node as down, and forgets it.
+  void remove_node(const std::string& id);
+  /// Sets the function to call when the catalog's members may have changed, or the catalog becomes
+  /// complete. It may call add_node(), but not remove_node().
+  void set_members_listener(std::function<void()> listener);
+  const CatalogView& catalog() const;
+  NodeProbes& probes();
 
   // ---- events
 

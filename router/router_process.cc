@@ -4,7 +4,6 @@
 #include <functional>
 
 #include "common/process/descriptor_limit.h"
-#include "router/base/memory_shares.h"
 
 namespace segue::router {
 
@@ -15,7 +14,6 @@ namespace {
 constexpr int kMaxClientFramesPerIteration = 64;
 // Also limits their time, so that expensive requests do not hold up confirms and deliveries.
 constexpr Duration kClientTimePerIteration = std::chrono::milliseconds(5);
-constexpr std::size_t kMaxNodeFramesPerIteration = 64;
 constexpr Duration kTick = std::chrono::milliseconds(50);
 // Approximate memory per client connection, mostly ZeroMQ buffers.
 constexpr std::uint64_t kSessionBytes = 64u << 10;
@@ -31,7 +29,8 @@ Listener::Options client_listener(const ClusterConfig& config, const RouterConfi
   const LimitsConfig& limits = config.limits;
   Listener::Options options;
   options.limits.login_timeout = config.timeouts.login;
-  options.limits.max_connections = descriptors_for_connections(reserved_descriptors(config));
+  options.limits.max_connections =
+      descriptors_for_connections(reserved_descriptors(config.nodes.size()));
   options.limits.memory_limit = self.memory_limit;
   options.limits.max_input_bytes = limits.publish_credit_bytes + 2 * limits.max_frame_bytes;
   options.max_unread_bytes = kUnreadFrames * limits.max_frame_bytes;
@@ -49,29 +48,10 @@ ZmqSocket::Options node_socket(const ClusterConfig& config) {
   return options;
 }
 
-NodeLink::Options link_options(const ClusterConfig& config, const NodeConfig& node,
-                               const std::string& router_id, std::uint64_t incarnation) {
-  NodeLink::Options options;
-  options.node_id = node.id;
-  options.endpoint = node.endpoint;
-  options.hello.set_protocol_version(1);
-  options.hello.set_cluster(config.cluster);
-  options.hello.set_shard_count(config.shards);
-  options.hello.set_kind(v1::PEER_KIND_ROUTER);
-  options.hello.set_id(router_id);
-  const MemoryShares shares{config.find_router(router_id)->memory_limit};
-  options.hello.set_delivery_bytes(shares.delivery_bytes() / config.nodes.size());
-  options.hello.set_incarnation(incarnation);
-  options.heartbeat = config.timeouts.link_heartbeat;
-  options.reconnect_min = config.timeouts.reconnect_min;
-  options.reconnect_max = config.timeouts.reconnect_max;
-  return options;
-}
-
 }  // namespace
 
-std::uint64_t reserved_descriptors(const ClusterConfig& config) {
-  return 48 + 8 * config.nodes.size();
+std::uint64_t reserved_descriptors(std::size_t nodes) {
+  return 48 + 8 * nodes;
 }
 
 RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& router_id, Logger& log)
@@ -80,14 +60,14 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
       log_(log),
       clients_(context_, poller_, client_listener(config, self_), clock_, log),
       router_(config, router_id, *this, clock_, random_, log,
-              std::bind_front(&BackgroundWorker::start, &worker_)) {
-  for (const NodeConfig& node : config.nodes) {
-    nodes_.push_back(std::make_unique<NodeConnection>(
-        link_options(config, node, router_id, router_.incarnation()), node_socket(config_),
-        context_, poller_, router_, clock_, random_, log));
-    router_.add_node(node.id, node.endpoint, *nodes_.back());
-  }
-}
+              std::bind_front(&BackgroundWorker::start, &worker_)),
+      nodes_(
+          config, router_id, router_,
+          [this](const std::string& endpoint) {
+            return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint,
+                                                      node_socket(config_));
+          },
+          clock_, random_, log) {}
 
 RouterProcess::~RouterProcess() = default;
 
@@ -134,9 +114,7 @@ bool RouterProcess::run_iteration() {
   }
   bool more = frames > 0;
   const TimePoint now = clock_.now();
-  for (const auto& node : nodes_) {
-    if (node->link().poll(now, kMaxNodeFramesPerIteration)) more = true;
-  }
+  more |= nodes_.poll(now);
   worker_.poll();
   if (now >= next_tick_) {
     next_tick_ = now + kTick;
@@ -144,6 +122,7 @@ bool RouterProcess::run_iteration() {
       router_.on_memory_measured(*live, gauge_.resident_bytes());
     }
     router_.on_tick();
+    clients_.set_max_connections(descriptors_for_connections(reserved_descriptors(nodes_.size())));
     memory_.on_tick(now, kSessionBytes * router_.session_count());
   }
   router_.end_iteration();
@@ -151,9 +130,7 @@ bool RouterProcess::run_iteration() {
 }
 
 void RouterProcess::sleep() {
-  TimePoint wake = next_tick_;
-  for (const auto& node : nodes_) wake = std::min(wake, node->link().next_timer());
-  poller_.wait(wake - clock_.now());
+  poller_.wait(std::min(next_tick_, nodes_.next_timer()) - clock_.now());
 }
 
 void RouterProcess::shut_down(ShutdownSignals& signals) {
@@ -163,7 +140,7 @@ void RouterProcess::shut_down(ShutdownSignals& signals) {
     if (!run_iteration() && !router_.drained()) sleep();
   }
   router_.close_sessions();
-  for (const auto& node : nodes_) node->link().close(clock_.now());
+  nodes_.close(clock_.now());
   log_.info("router_drained", {{"complete", router_.drained()}});
 }
 

@@ -14,14 +14,14 @@
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
 #include "router/background_worker.h"
-#include "router/node_connection.h"
+#include "router/node_links.h"
 #include "router/router.h"
 #include "router/session/client_output.h"
 
 namespace segue::router {
 
 /// Returns the number of file descriptors that a router needs in addition to client connections.
-std::uint64_t reserved_descriptors(const ClusterConfig& config);
+std::uint64_t reserved_descriptors(std::size_t nodes);
 
 /// Owns a Router, its sockets and its event loop. All work except password hashing runs on the
 /// thread that calls run().
@@ -67,7 +67,7 @@ class RouterProcess final : private ClientOutput {
   Listener clients_;
   BackgroundWorker worker_;
   Router router_;
-  std::vector<std::unique_ptr<NodeConnection>> nodes_;
+  NodeLinks nodes_;
   TimePoint next_tick_{};
   MemoryTrim memory_;
   MemoryGauge gauge_{self_.memory_limit, clock_};

@@ -286,6 +286,9 @@ Status check_request(const Users& users, const std::string& user, const std::str
     case v1::Request::kSetPermission:
     case v1::Request::kDeletePermission:
       return rights.administrator("managing users and permissions");
+    case v1::Request::kChangeCluster:
+    case v1::Request::kShardStatus:
+      return rights.administrator("managing nodes and shards");
     case v1::Request::kNodeBackup:
       return rights.administrator("backing up a node");
     case v1::Request::kCollectGarbage: {

@@ -36,7 +36,10 @@ void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
   const auto followed = followed_.find(node.id);
   if (followed == followed_.end()) return;
   if (!node.catalog_stale) apply_feed(node, feed, followed->second);
-  if (node.hello.catalog_leader()) node.outbox.catalog_applied(view_.index());
+  // A former leader still waits for acknowledgements before it sends its last replies.
+  if (node.hello.catalog_leader() || node.state.catalog_term() > 1) {
+    node.outbox.catalog_applied(view_.index());
+  }
 }
 
 void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,

@@ -23,6 +23,8 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
     if (!node->up || node->state.memory_shortage().empty()) continue;
     operation.set_memory_shortage("node " + name + ": " + node->state.memory_shortage());
   }
+  Node* const leader = nodes_.catalog_leader();
+  const bool is_next = pending_.empty() || pending_.rbegin()->second.sent_to == leader;
   const std::uint64_t id = next_id_++;
   Pending& pending = pending_
                          .emplace(id, Pending{v1::CatalogRequest(), std::move(callback), nullptr,
@@ -34,7 +36,7 @@ void CatalogRequests::send(v1::CatalogOperation operation, Callback callback, bo
         "the router is short of memory; delete unused queues or bindings, or raise its "
         "memory_limit");
   *pending.request.mutable_operation() = std::move(operation);
-  if (Node* leader = nodes_.catalog_leader()) send_to(*leader, pending);
+  if (leader != nullptr && is_next) send_to(*leader, pending);
 }
 
 std::optional<v1::CatalogOutcome> CatalogRequests::no_op_outcome(
@@ -60,28 +62,37 @@ void CatalogRequests::send_to(Node& leader, Pending& pending) {
 void CatalogRequests::on_reply(v1::CatalogReply& reply) {
   const auto found = pending_.find(reply.request_id());
   if (found == pending_.end()) return;
+  if (reply.not_leader()) return take_back(found->second);
   const Callback callback = std::move(found->second.callback);
   pending_.erase(found);
   callback(*reply.mutable_outcome());
+}
+
+void CatalogRequests::take_back(Pending& pending) {
+  if (pending.sent_to != nullptr) pending.sent_to->hello.set_catalog_leader(false);
+  pending.sent_to = nullptr;
+  pending.deadline = time_.now + leader_wait_;
 }
 
 void CatalogRequests::on_node_up(Node& node) {
   if (!node.leads_catalog()) return;
   for (auto& [id, pending] : pending_) {
     if (pending.sent_to == nullptr) send_to(node, pending);
+    // A former leader may still return this operation, and later ones must not overtake it.
+    if (pending.sent_to != &node) return;
   }
 }
 
 void CatalogRequests::on_node_down(Node& node) {
   for (auto& [id, pending] : pending_) {
     if (pending.sent_to != &node) continue;
-    pending.sent_to = nullptr;
     pending.sent_before = true;
-    pending.deadline = time_.now + leader_wait_;
+    take_back(pending);
   }
 }
 
 void CatalogRequests::on_tick() {
+  if (Node* leader = nodes_.catalog_leader()) on_node_up(*leader);
   std::vector<std::pair<Callback, v1::CatalogOutcome>> expired;
   for (auto at = pending_.begin(); at != pending_.end();) {
     Pending& pending = at->second;

@@ -84,6 +84,9 @@ void CatalogView::on_change(const v1::CatalogChange& change) {
     case v1::CatalogChange::kVhostSet:
       if (observer_ != nullptr && change.vhost_set().closing()) observer_->on_vhost_closed();
       break;
+    case v1::CatalogChange::kNodeSet:
+      if (observer_ != nullptr) observer_->on_members_changed();
+      break;
     case v1::CatalogChange::kVhostDeleted:
       if (observer_ != nullptr) observer_->on_vhost_closed();
       break;
@@ -221,7 +224,10 @@ bool CatalogView::leader_wait_over() const {
 }
 
 void CatalogView::set_complete() {
-  if (!std::exchange(complete_, true) && observer_ != nullptr) observer_->on_users_changed();
+  if (!std::exchange(complete_, true) && observer_ != nullptr) {
+    observer_->on_members_changed();
+    observer_->on_users_changed();
+  }
   wake_waiters();
 }
 

@@ -51,6 +51,8 @@ class CatalogView final : private CatalogState::Listener {
     virtual void on_queue_deleted(QueueId queue) = 0;
     /// Called when the deletion of a virtual host starts or finishes.
     virtual void on_vhost_closed() = 0;
+    /// Called when a node is added, changed or removed, and when complete() becomes true.
+    virtual void on_members_changed() {}
     /// Called when a user or permission is created, changed or deleted. Also called when
     /// complete() becomes true.
     virtual void on_users_changed() = 0;

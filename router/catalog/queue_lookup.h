@@ -4,7 +4,6 @@
 
 #include "common/base/status.h"
 #include "router/catalog/catalog_view.h"
-#include "router/nodes/node_table.h"
 #include "router/session/request_context.h"
 
 namespace segue::router {
@@ -14,12 +13,8 @@ class QueueLookup {
  public:
   /// `router_id` and `incarnation` (a random id chosen at startup) identify this router process as
   /// the owner of exclusive queues.
-  QueueLookup(std::string router_id, std::uint64_t incarnation, const CatalogView& catalog,
-              NodeTable& nodes)
-      : router_id_(std::move(router_id)),
-        incarnation_(incarnation),
-        catalog_(catalog),
-        nodes_(nodes) {}
+  QueueLookup(std::string router_id, std::uint64_t incarnation, const CatalogView& catalog)
+      : router_id_(std::move(router_id)), incarnation_(incarnation), catalog_(catalog) {}
 
   /// Returns the queue. Fails with NOT_FOUND if it does not exist, or RESOURCE_LOCKED if it is
   /// exclusive to another session.
@@ -30,7 +25,6 @@ class QueueLookup {
   const std::string& node_id(const v1::QueueDefinition& queue) const {
     return catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(queue.shard())));
   }
-  Node* node(const v1::QueueDefinition& queue) const { return nodes_.find(node_id(queue)); }
   /// Returns the queue's description from the catalog, without message counts.
   v1::QueueDescription describe(const v1::QueueDefinition& queue) const;
   /// Copies the counters reported by a node into `to`.
@@ -44,7 +38,6 @@ class QueueLookup {
   std::string router_id_;
   std::uint64_t incarnation_;
   const CatalogView& catalog_;
-  NodeTable& nodes_;
 };
 
 }  // namespace segue::router

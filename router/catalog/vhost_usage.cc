@@ -55,6 +55,10 @@ void VhostUsage::on_tick() {
   }
 }
 
+void VhostUsage::forget_node(const std::string& node) {
+  for (const auto& [vhost, usage] : usages_) record(vhost, node, 0);
+}
+
 void VhostUsage::record(const std::string& vhost, const std::string& node, std::uint64_t bytes) {
   Usage& usage = usages_[vhost];
   usage.sum += bytes - std::exchange(usage.by_node[node], bytes);

@@ -27,6 +27,8 @@ class VhostUsage {
       : catalog_(catalog), nodes_(nodes), requests_(requests), time_(time) {}
 
   void on_tick();
+  /// Stops counting the bytes that a removed node has reported.
+  void forget_node(const std::string& node);
   /// If the virtual host has reached its max_bytes, returns a Route whose `status` is the error for
   /// rejecting publishes. Otherwise returns null.
   std::shared_ptr<const Route> refusal(std::string_view vhost) const {

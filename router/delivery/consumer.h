@@ -7,7 +7,7 @@
 #include "common/base/clock.h"
 #include "common/base/range_set.h"
 #include "router/base/ids.h"
-#include "router/nodes/node_table.h"
+#include "router/nodes/shard_routes.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {
@@ -28,7 +28,7 @@ struct Consumer {
   SessionId session;
   std::uint64_t number = 0;  // identifies the consumer to the client
   QueueId queue;
-  Node* node = nullptr;
+  const ShardRoute* route = nullptr;
   v1::Subscribe subscribe;
   State state = State::kWaiting;
   /// The offset that converts the node's delivery numbers to the client's delivery tags: tag = base

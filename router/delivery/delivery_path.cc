@@ -62,12 +62,12 @@ Status read_arguments(const v1::Consume& consume, v1::Subscribe& subscription) {
 }  // namespace
 
 DeliveryPath::DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeout,
-                           CatalogView& catalog, NodeTable& nodes, SessionTable& sessions,
+                           CatalogView& catalog, ShardRoutes& routes, SessionTable& sessions,
                            NodeRequests& requests, const LoopTime& time, Logger& log)
     : limits_(limits),
       subscribe_timeout_(subscribe_timeout),
       catalog_(catalog),
-      nodes_(nodes),
+      routes_(routes),
       sessions_(sessions),
       requests_(requests),
       time_(time),
@@ -139,13 +139,9 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
     const v1::Error error = make_error(status.code(), queue.name(), status.message());
     return callback(&error);
   }
-  const std::string& node_id =
-      catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(queue.shard())));
-  Node* node = nodes_.find(node_id);
-  if (node == nullptr) {
-    const v1::Error error = make_error(
-        Code::kShardUnavailable, queue.name(),
-        fmt::format("node {} is not in this router's configuration", in_quotes(node_id)));
+  const ShardRoute& route = routes_.of(queue);
+  if (route.node == nullptr) {
+    const v1::Error error = make_error(Code::kShardUnavailable, queue.name(), route.problem());
     return callback(&error);
   }
   auto consumer = std::make_unique<Consumer>();
@@ -153,7 +149,7 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   consumer->session = session.id();
   consumer->number = consume.consumer();
   consumer->queue = QueueId(queue.id());
-  consumer->node = node;
+  consumer->route = &route;
   subscription.set_queue_id(queue.id());
   subscription.set_prefetch_count(consume.prefetch_count());
   subscription.set_prefetch_bytes(consume.prefetch_bytes());
@@ -168,7 +164,7 @@ void DeliveryPath::consume(Session& session, const v1::Consume& consume,
   sessions_consumers_[session.id()].by_number[consumer->number] = consumer->id;
   by_queue_[consumer->queue].insert(consumer->id);
   Consumer& added = *(consumers_[consumer->id] = std::move(consumer));
-  if (node->up) subscribe(added);
+  if (route.node->up) subscribe(added);
 }
 
 // Returns the delivery window (maximum body bytes in flight) for the session's next consumer. Later
@@ -188,18 +184,17 @@ void DeliveryPath::subscribe(Consumer& consumer) {
   v1::ConsumerCommand command;
   command.set_consumer(consumer.id.value);
   *command.mutable_subscribe() = consumer.subscribe;
-  consumer.node->outbox.consumer_command(std::move(command),
-                                         catalog_.required_index_for(consumer.queue));
+  routes_.send(*consumer.route, std::move(command), catalog_.required_index_for(consumer.queue));
   consumer.state = Consumer::State::kSubscribed;
 }
 
-void DeliveryPath::unsubscribe(Node& node, ConsumerId consumer, bool requeue, bool interrupted) {
-  if (!node.up) return;
+void DeliveryPath::unsubscribe(const ShardRoute& route, ConsumerId consumer, bool requeue,
+                               bool interrupted) {
   v1::ConsumerCommand command;
   command.set_consumer(consumer.value);
   command.mutable_unsubscribe()->set_requeue(requeue);
   command.mutable_unsubscribe()->set_interrupted(interrupted);
-  node.outbox.consumer_command(std::move(command));
+  routes_.send(route, std::move(command));
 }
 
 void DeliveryPath::cancel(Session& session, std::uint64_t number, Callback callback) {
@@ -221,7 +216,7 @@ void DeliveryPath::cancel(Session& session, std::uint64_t number, Callback callb
   }
   consumer->on_cancelled = std::move(callback);
   consumer->state = Consumer::State::kCancelling;
-  unsubscribe(*consumer->node, consumer->id, false);
+  unsubscribe(*consumer->route, consumer->id, false);
   fence_cancel(*consumer);
 }
 
@@ -233,7 +228,7 @@ void DeliveryPath::fence_cancel(Consumer& consumer) {
   request.mutable_status();
   NodeRequests::Options options;
   options.no_timeout = true;
-  requests_.send(consumer.node, consumer.node->id, std::move(request), {}, options,
+  requests_.send(*consumer.route, std::move(request), {}, options,
                  [this, id = consumer.id](v1::QueueReply&, const SharedBytes&) { cancelled(id); });
 }
 
@@ -314,7 +309,7 @@ void DeliveryPath::qos(Session& session, const v1::Qos& qos, const Callback& cal
     command.set_consumer(consumer->id.value);
     command.mutable_set_prefetch()->set_prefetch_count(qos.prefetch_count());
     command.mutable_set_prefetch()->set_prefetch_bytes(qos.prefetch_bytes());
-    consumer->node->outbox.consumer_command(std::move(command));
+    routes_.send(*consumer->route, std::move(command));
   }
   callback(nullptr);
 }
@@ -328,14 +323,14 @@ void DeliveryPath::end_session(Session& session) {
   for (const ConsumerId id : ids) {
     Consumer& consumer = *find(id);
     if (consumer.state != Consumer::State::kWaiting)
-      unsubscribe(*consumer.node, id, true, session.interrupted());
+      unsubscribe(*consumer.route, id, true, session.interrupted());
     remove(id);
   }
   // Abandon the session's pending Get requests. The node will not reply to them after the
   // unsubscribe below.
   for (const std::uint64_t request : state->gets.pending_requests) requests_.forget(request);
   for (const auto& [queue, subscription] : state->gets.subscriptions()) {
-    unsubscribe(*subscription.node, subscription.id, true, session.interrupted());
+    unsubscribe(*subscription.route, subscription.id, true, session.interrupted());
   }
   sessions_consumers_.erase(session.id());
 }
@@ -353,7 +348,7 @@ void DeliveryPath::recheck_access(Session& session) {
     const Consumer& consumer = *find((next++)->second);
     const Status allowed = check(consumer.queue);
     if (allowed) continue;
-    unsubscribe(*consumer.node, consumer.id, true);
+    unsubscribe(*consumer.route, consumer.id, true);
     ended(consumer.id, make_error(allowed, catalog_.queue_name(consumer.queue)));
   }
   if (state->gets.unsettled() == 0 && state->gets.pending_requests.empty()) return;
@@ -385,15 +380,16 @@ void DeliveryPath::on_tick() {
   std::vector<ConsumerId> expired;
   for (const auto& [id, consumer] : consumers_) {
     if (!consumer->on_subscribed || consumer->deadline > time_.now) continue;
-    if (!consumer->node->channel->congested()) expired.push_back(id);
+    if (!consumer->route->node->channel->congested()) expired.push_back(id);
   }
   for (const ConsumerId id : expired) {
     Consumer& consumer = *find(id);
-    if (consumer.state != Consumer::State::kWaiting) unsubscribe(*consumer.node, id, true);
-    const Node& node = *consumer.node;
-    ended(id, make_error(Code::kShardUnavailable, catalog_.queue_name(consumer.queue),
-                         node.up ? fmt::format("node {} did not reply in time", node.id)
-                                 : node.unreachable()));
+    if (consumer.state != Consumer::State::kWaiting) unsubscribe(*consumer.route, id, true);
+    const ShardRoute& route = *consumer.route;
+    ended(id,
+          make_error(Code::kShardUnavailable, catalog_.queue_name(consumer.queue),
+                     route.usable() ? fmt::format("node {} did not reply in time", route.node_id)
+                                    : route.problem()));
   }
 }
 
@@ -411,7 +407,7 @@ Status DeliveryPath::on_deliveries(Node& node, v1::NodeDeliveries& deliveries,
     offset += delivery.body_bytes();
     Consumer* consumer = find(ConsumerId(delivery.consumer()));
     // Skip a delivery whose consumer ended while it was in flight. The node requeues the messages.
-    if (consumer == nullptr || consumer->node != &node) continue;
+    if (consumer == nullptr || consumer->route->node != &node) continue;
     if (delivery.count() == 0 || delivery.first_number() != consumer->delivered + 1) {
       return Status(Code::kFrameError,
                     fmt::format("invalid delivery of {} starting at number {}; expected number {}",
@@ -444,12 +440,13 @@ void DeliveryPath::subscribed(Consumer& consumer) {
 
 void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& events) {
   for (const v1::ConsumerEvent& event : events.events()) {
+    if (routes_.take_returned(node, event)) continue;
     if (event.has_settle_ok() && event.settle_ok().confirm_id() != 0) {
       confirms_.on_settle_ok(node, event.settle_ok());
       continue;
     }
     Consumer* consumer = find(ConsumerId(event.consumer()));
-    if (consumer == nullptr || consumer->node != &node) continue;
+    if (consumer == nullptr || consumer->route->node != &node) continue;
     if (event.has_settle_ok() && event.settle_ok().has_error()) {
       send_settle_error(consumer->session, event.settle_ok().error());
       continue;
@@ -463,25 +460,38 @@ void DeliveryPath::on_consumer_events(Node& node, const v1::ConsumerEvents& even
 }
 
 void DeliveryPath::on_node_up(Node& node) {
+  resubscribe(node);
+  node.outbox.consumers_resumed();
+}
+
+void DeliveryPath::resubscribe(const Node& node) {
   std::vector<ConsumerId> waiting;
   for (const auto& [id, consumer] : consumers_) {
-    if (consumer->node != &node || consumer->state != Consumer::State::kWaiting) continue;
+    if (consumer->route->node != &node || consumer->state != Consumer::State::kWaiting) continue;
     waiting.push_back(id);
   }
   // Resubscribe in creation order, so that the node sees the consumers in their original order.
   std::sort(waiting.begin(), waiting.end());
   for (const ConsumerId id : waiting) subscribe(*find(id));
-  node.outbox.consumers_resumed();
   if (waiting.empty()) return;
   log_.info("consumers_resumed", {{"node", node.id}, {"consumers", waiting.size()}});
 }
 
 void DeliveryPath::on_node_down(Node& node) {
-  confirms_.on_node_down(node);
+  end_subscriptions([&](const ShardRoute& route) { return route.node == &node; });
+}
+
+void DeliveryPath::on_consumers_lost(const ShardRoute& route) {
+  end_subscriptions([&](const ShardRoute& other) { return &other == &route; });
+  if (route.node->up) resubscribe(*route.node);
+}
+
+void DeliveryPath::end_subscriptions(const RouteFilter& lost) {
+  confirms_.on_lost(lost);
   std::vector<ConsumerId> cancelling;
   std::vector<ConsumerId> done;
   for (const auto& [id, consumer] : consumers_) {
-    if (consumer->node != &node) continue;
+    if (!lost(*consumer->route)) continue;
     if (consumer->state == Consumer::State::kCancelling) {
       cancelling.push_back(id);
     } else if (consumer->state == Consumer::State::kCancelled) {
@@ -499,7 +509,7 @@ void DeliveryPath::on_node_down(Node& node) {
     remove_cancelled(*find(id));
     callback(nullptr);
   }
-  for (auto& [session, state] : sessions_consumers_) state.gets.on_node_down(node);
+  for (auto& [session, state] : sessions_consumers_) state.gets.on_lost(lost);
 }
 
 // ---- settles
@@ -549,9 +559,9 @@ void DeliveryPath::on_settle(Session& session, const v1::Settle& settle) {
     }
     ranges += consumer->settled.ranges().size();
     if (join->confirm_id != 0) {
-      translated.settle.set_confirm_id(confirms_.add(join, *consumer->node, consumer->id));
+      translated.settle.set_confirm_id(confirms_.add(join, *consumer->route, consumer->id));
     }
-    consumer->node->outbox.settle(std::move(translated.settle));
+    routes_.send(*consumer->route, std::move(translated.settle));
     remove_if_done(*consumer);
   }
   finish_settle(join, !translated.invalid.empty());
@@ -588,9 +598,9 @@ void DeliveryPath::settle_gets(Session& session, const v1::Settle& settle) {
   for (GetDeliveries::Part& part : settled.parts) {
     if (confirm) {
       part.settle.set_confirm_id(
-          confirms_.add(join, *part.node, ConsumerId(part.settle.consumer())));
+          confirms_.add(join, *part.route, ConsumerId(part.settle.consumer())));
     }
-    part.node->outbox.settle(std::move(part.settle));
+    routes_.send(*part.route, std::move(part.settle));
   }
   finish_settle(join, !settled.invalid.empty());
 }
@@ -602,7 +612,7 @@ void DeliveryPath::on_received(Session& session, const v1::Received& received) {
   v1::ConsumerCommand command;
   command.set_consumer(consumer->id.value);
   command.set_received(received.tag() - consumer->base);
-  consumer->node->outbox.consumer_command(std::move(command));
+  routes_.send(*consumer->route, std::move(command));
 }
 
 // ---- Get requests
@@ -611,9 +621,7 @@ void DeliveryPath::get(Session& session, const v1::QueueDefinition& queue, bool 
                        GetCallback callback) {
   v1::GetOk empty;
   GetDeliveries& gets = sessions_consumers_[session.id()].gets;
-  const std::string& node_id =
-      catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(queue.shard())));
-  Node* node = nodes_.find(node_id);
+  const ShardRoute& route = routes_.of(queue);
   if (gets.unsettled() >= kMaxUnsettledGets) {
     const v1::Error error =
         make_error(Code::kResourceError, queue.name(),
@@ -625,9 +633,9 @@ void DeliveryPath::get(Session& session, const v1::QueueDefinition& queue, bool 
   v1::QueueRequest request;
   request.set_queue_id(queue.id());
   request.mutable_get()->set_no_ack(no_ack);
-  if (node != nullptr) {
+  if (route.node != nullptr) {
     GetDeliveries::Subscription* subscription = gets.find(id);
-    if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), *node);
+    if (subscription == nullptr) subscription = &gets.add(id, ConsumerId(next_id_++), route);
     request.mutable_get()->set_consumer(subscription->id.value);
   }
   NodeRequests::Options options;
@@ -635,7 +643,7 @@ void DeliveryPath::get(Session& session, const v1::QueueDefinition& queue, bool 
   options.no_timeout = true;
   options.idempotent = !no_ack;
   const std::uint64_t number =
-      requests_.send(node, node_id, std::move(request), catalog_.required_index_for(id), options,
+      requests_.send(route, std::move(request), catalog_.required_index_for(id), options,
                      [this, session_id = session.id(), id, no_ack, callback = std::move(callback)](
                          v1::QueueReply& reply, const SharedBytes& body) {
                        on_get_reply(session_id, id, no_ack, reply, body, callback);

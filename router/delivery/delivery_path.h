@@ -31,7 +31,7 @@ class DeliveryPath {
       std::function<void(const v1::Error* error, v1::GetOk& result, SharedBytes body)>;
 
   DeliveryPath(const LimitsConfig& limits, Duration subscribe_timeout, CatalogView& catalog,
-               NodeTable& nodes, SessionTable& sessions, NodeRequests& requests,
+               ShardRoutes& routes, SessionTable& sessions, NodeRequests& requests,
                const LoopTime& time, Logger& log);
 
   // ---- client events; the caller has checked that the queue exists and is accessible
@@ -56,6 +56,8 @@ class DeliveryPath {
   void on_consumer_events(Node& node, const v1::ConsumerEvents& events);
   void on_node_up(Node& node);
   void on_node_down(Node& node);
+  /// Resubscribes the consumers of one shard, which has requeued their deliveries.
+  void on_consumers_lost(const ShardRoute& route);
 
   void on_queue_deleted(QueueId queue);
   /// Ends the consumers of queues that no longer exist.
@@ -93,7 +95,10 @@ class DeliveryPath {
   Status check_new(Session& session, std::uint64_t number);
   std::uint64_t next_window_bytes(const Session& session);
   void subscribe(Consumer& consumer);
-  void unsubscribe(Node& node, ConsumerId consumer, bool requeue, bool interrupted = false);
+  void resubscribe(const Node& node);
+  void end_subscriptions(const RouteFilter& lost);
+  void unsubscribe(const ShardRoute& route, ConsumerId consumer, bool requeue,
+                   bool interrupted = false);
   /// Completes the Consume request when the node first confirms the subscription.
   void subscribed(Consumer& consumer);
   void deliver(Consumer& consumer, v1::NodeDelivery& delivery, const SharedBytes& bodies);
@@ -121,7 +126,7 @@ class DeliveryPath {
   const LimitsConfig limits_;
   const Duration subscribe_timeout_;
   CatalogView& catalog_;
-  NodeTable& nodes_;
+  ShardRoutes& routes_;
   SessionTable& sessions_;
   NodeRequests& requests_;
   const LoopTime& time_;

@@ -13,10 +13,11 @@ GetDeliveries::Subscription* GetDeliveries::find(QueueId queue) {
   return found == subscriptions_.end() ? nullptr : &found->second;
 }
 
-GetDeliveries::Subscription& GetDeliveries::add(QueueId queue, ConsumerId id, Node& node) {
+GetDeliveries::Subscription& GetDeliveries::add(QueueId queue, ConsumerId id,
+                                                const ShardRoute& route) {
   Subscription& subscription = subscriptions_[queue];
   subscription.id = id;
-  subscription.node = &node;
+  subscription.route = &route;
   return subscription;
 }
 
@@ -62,7 +63,7 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
   };
   auto part = std::find_if(result.parts.begin(), result.parts.end(), same);
   if (part == result.parts.end()) {
-    part = result.parts.insert(part, Part{subscription.node, {}});
+    part = result.parts.insert(part, Part{subscription.route, {}});
     part->settle.set_consumer(subscription.id.value);
   }
   auto& ranges = *part->settle.mutable_settled();
@@ -79,9 +80,9 @@ void GetDeliveries::settle_one(const Delivery& delivery, const v1::SettledTags& 
   added.set_delay_ms(settled.delay_ms());
 }
 
-void GetDeliveries::on_node_down(const Node& node) {
+void GetDeliveries::on_lost(const RouteFilter& lost) {
   for (auto& [queue, subscription] : subscriptions_) {
-    if (subscription.node == &node) ++subscription.incarnation;
+    if (lost(*subscription.route)) ++subscription.incarnation;
   }
 }
 

@@ -6,7 +6,7 @@
 #include <unordered_map>
 
 #include "common/base/ids.h"
-#include "router/nodes/node_table.h"
+#include "router/nodes/shard_routes.h"
 #include "segue/v1/client.pb.h"
 #include "segue/v1/peer.pb.h"
 
@@ -19,14 +19,14 @@ class GetDeliveries {
  public:
   struct Subscription {
     ConsumerId id;
-    Node* node = nullptr;
+    const ShardRoute* route = nullptr;
     /// Counts the failures of the connection to the node. Used to detect acks for deliveries from
     /// an earlier connection, because the node restarts its delivery numbers at 1.
     std::uint64_t incarnation = 0;
   };
   /// The acks, rejects and requeues from one client Settle frame that concern a single queue.
   struct Part {
-    Node* node;
+    const ShardRoute* route;
     v1::PeerSettle settle;
   };
   struct Settled {
@@ -36,7 +36,7 @@ class GetDeliveries {
   };
 
   Subscription* find(QueueId queue);
-  Subscription& add(QueueId queue, ConsumerId id, Node& node);
+  Subscription& add(QueueId queue, ConsumerId id, const ShardRoute& route);
   const std::map<QueueId, Subscription>& subscriptions() const { return subscriptions_; }
 
   /// The ids of Get requests that await a node's reply.
@@ -46,7 +46,8 @@ class GetDeliveries {
   std::uint64_t delivered(const Subscription& subscription, QueueId queue, std::uint64_t number);
   std::size_t unsettled() const { return tags_.size(); }
   Settled settle(const v1::Settle& settle);
-  void on_node_down(const Node& node);
+  /// Invalidates the deliveries made over the selected routes.
+  void on_lost(const RouteFilter& lost);
 
  private:
   struct Delivery {

@@ -13,11 +13,12 @@ SettleConfirms::JoinPtr SettleConfirms::begin(SessionId session, std::uint64_t c
   return join;
 }
 
-std::uint64_t SettleConfirms::add(const JoinPtr& join, Node& node, ConsumerId consumer) {
+std::uint64_t SettleConfirms::add(const JoinPtr& join, const ShardRoute& route,
+                                  ConsumerId consumer) {
   const std::uint64_t id = next_id_++;
   ++join->pending;
   ++pending_by_session_[join->session];
-  pending_.emplace(id, PendingPart{&node, consumer, join});
+  pending_.emplace(id, PendingPart{&route, consumer, join});
   return id;
 }
 
@@ -44,19 +45,20 @@ void SettleConfirms::close_part(std::map<std::uint64_t, PendingPart>::iterator p
 
 void SettleConfirms::on_settle_ok(const Node& node, const v1::SettleOk& settle_ok) {
   const auto part = pending_.find(settle_ok.confirm_id());
-  if (part == pending_.end() || part->second.node != &node) return;
+  if (part == pending_.end() || part->second.route->node != &node) return;
   close_part(part, settle_ok.has_error() ? &settle_ok.error() : nullptr);
 }
 
-void SettleConfirms::on_node_down(const Node& node) {
-  const v1::Error error = make_error(
-      Code::kShardUnavailable, "",
-      fmt::format(
-          "node {} disconnected before it confirmed the settle; the messages may be redelivered",
-          node.id));
+void SettleConfirms::on_lost(const RouteFilter& lost) {
   for (auto part = pending_.begin(); part != pending_.end();) {
     const auto current = part++;
-    if (current->second.node == &node) close_part(current, &error);
+    const ShardRoute& route = *current->second.route;
+    if (!lost(route)) continue;
+    const v1::Error error = make_error(
+        Code::kShardUnavailable, "",
+        fmt::format("node {} {} before it confirmed the settle; the messages may be redelivered",
+                    route.node_id, route.node->up ? "lost the consumer" : "disconnected"));
+    close_part(current, &error);
   }
 }
 

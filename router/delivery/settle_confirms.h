@@ -7,7 +7,7 @@
 #include <unordered_map>
 
 #include "common/base/ids.h"
-#include "router/nodes/node_table.h"
+#include "router/nodes/shard_routes.h"
 #include "router/session/session_table.h"
 
 namespace segue::router {
@@ -29,14 +29,14 @@ class SettleConfirms {
   explicit SettleConfirms(SessionTable& sessions) : sessions_(sessions) {}
 
   static JoinPtr begin(SessionId session, std::uint64_t confirm_id);
-  /// Makes `join` wait for a reply from `node`. Returns the confirm_id to send to that node.
-  std::uint64_t add(const JoinPtr& join, Node& node, ConsumerId consumer);
+  /// Makes `join` wait for a reply over `route`. Returns the confirm_id to send.
+  std::uint64_t add(const JoinPtr& join, const ShardRoute& route, ConsumerId consumer);
   /// Sends SettleOk to the client if no node reply is outstanding. Call it after the last add().
   void finish(const JoinPtr& join) { reply_if_complete(*join); }
 
   void on_settle_ok(const Node& node, const v1::SettleOk& settle_ok);
-  /// Fails the settles that the node has not confirmed, because they may not be durable.
-  void on_node_down(const Node& node);
+  /// Fails the unconfirmed settles of the selected routes, because they may not be durable.
+  void on_lost(const RouteFilter& lost);
   /// Fails the consumer's pending settles after its queue was deleted.
   void on_consumer_gone(ConsumerId consumer);
   void end_session(SessionId session);
@@ -46,7 +46,7 @@ class SettleConfirms {
 
  private:
   struct PendingPart {
-    const Node* node;
+    const ShardRoute* route;
     ConsumerId consumer;
     JoinPtr join;
   };

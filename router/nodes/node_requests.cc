@@ -18,21 +18,46 @@ void NodeRequests::fail(std::uint64_t id, const Callback& callback, Code code, s
 
 std::uint64_t NodeRequests::send(Node* node, const std::string& node_id, v1::QueueRequest request,
                                  CatalogIndex required_index, Options options, Callback callback) {
+  return add(node_id,
+             {node, nullptr, std::move(request), required_index, options, std::move(callback)});
+}
+
+std::uint64_t NodeRequests::send(const ShardRoute& route, v1::QueueRequest request,
+                                 CatalogIndex required_index, Options options, Callback callback) {
+  request.set_shard(route.shard.value);
+  return add(route.node_id, {route.node, &route, std::move(request), required_index, options,
+                             std::move(callback)});
+}
+
+std::uint64_t NodeRequests::send(const v1::QueueDefinition& queue, v1::QueueRequest request,
+                                 CatalogIndex required_index, Options options, Callback callback) {
+  return send(routes_.of(queue), std::move(request), required_index, options, std::move(callback));
+}
+
+std::uint64_t NodeRequests::add(const std::string& node_id, Pending pending) {
+  const Node* node = pending.node;
   if (node == nullptr) {
-    fail(0, callback, Code::kShardUnavailable,
-         fmt::format("node {} is not in this router's configuration", in_quotes(node_id)));
+    fail(0, pending.callback, Code::kShardUnavailable,
+         fmt::format("node {} is not known to this router", in_quotes(node_id)));
     return 0;
   }
-  if (!node->up && !options.wait_for_node) {
-    fail(0, callback, Code::kShardUnavailable, node->unreachable());
+  if (!node->up && !pending.options.wait_for_node) {
+    fail(0, pending.callback, Code::kShardUnavailable, node->unreachable());
     return 0;
   }
   const std::uint64_t id = next_id_++;
-  request.set_request_id(id);
-  if (node->up) node->outbox.queue_request(request, required_index);
-  pending_.emplace(id, Pending{node, std::move(request), required_index, options,
-                               std::move(callback), time_.now + timeout_, node->up});
+  pending.request.set_request_id(id);
+  pending.deadline = time_.now + timeout_;
+  send_if_possible(pending);
+  pending_.emplace(id, std::move(pending));
   return id;
+}
+
+void NodeRequests::send_if_possible(Pending& pending) {
+  if (pending.sent || !pending.node->up) return;
+  if (pending.route != nullptr && pending.route->paused()) return;
+  pending.sent = true;
+  pending.node->outbox.queue_request(pending.request, pending.required_index);
 }
 
 Status NodeRequests::on_replies(Node& node, v1::QueueReplies& replies, const SharedBytes& bodies) {
@@ -42,7 +67,7 @@ Status NodeRequests::on_replies(Node& node, v1::QueueReplies& replies, const Sha
     if (size > bodies.size() - offset) {
       return Status(Code::kFrameError, "replies declare more body bytes than the frame contains");
     }
-    on_reply(node, reply, bodies.slice(offset, size));
+    if (!routes_.take_reply(node, reply)) on_reply(node, reply, bodies.slice(offset, size));
     offset += size;
   }
   return Status::ok();
@@ -51,16 +76,25 @@ Status NodeRequests::on_replies(Node& node, v1::QueueReplies& replies, const Sha
 void NodeRequests::on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies) {
   const auto found = pending_.find(reply.request_id());
   if (found == pending_.end() || found->second.node != &node || !found->second.sent) return;
+  if (reply.not_leader() && found->second.route != nullptr) {
+    found->second.sent = false;
+    return routes_.on_not_leader(*found->second.route);
+  }
   const Callback callback = std::move(found->second.callback);
   pending_.erase(found);
   callback(reply, std::move(bodies));
 }
 
-void NodeRequests::on_node_up(Node& node) {
+void NodeRequests::send_waiting() {
+  for (auto& [id, pending] : pending_) send_if_possible(pending);
+}
+
+void NodeRequests::on_route_switched(const ShardRoute& route) {
   for (auto& [id, pending] : pending_) {
-    if (pending.node != &node || pending.sent) continue;
-    pending.sent = true;
-    node.outbox.queue_request(pending.request, pending.required_index);
+    if (pending.route != &route) continue;
+    // A leader answers every request that changed its shard before it hands the shard over.
+    pending.sent = false;
+    pending.node = route.node;
   }
 }
 
@@ -84,6 +118,16 @@ void NodeRequests::on_node_down(Node& node) {
   }
 }
 
+bool NodeRequests::has_expired(const Pending& pending) const {
+  const Options& options = pending.options;
+  if (pending.node->channel->congested()) return false;
+  if (pending.sent) return !options.no_timeout && time_.now >= pending.deadline;
+  if (options.wait_for_node) return time_.now >= pending.deadline;
+  // The request waits only for the pause of a move. A much longer pause counts as an outage.
+  return !pending.node->up ||
+         (!options.no_timeout && time_.now >= pending.route->paused_at + timeout_ / 4);
+}
+
 void NodeRequests::on_tick() {
   struct Expired {
     std::uint64_t id;
@@ -93,15 +137,15 @@ void NodeRequests::on_tick() {
   std::vector<Expired> expired;
   for (auto at = pending_.begin(); at != pending_.end();) {
     Pending& pending = at->second;
-    if (pending.deadline > time_.now || (pending.sent && pending.options.no_timeout) ||
-        pending.node->channel->congested()) {
+    if (!has_expired(pending)) {
       ++at;
       continue;
     }
     const std::string& node = pending.node->id;
     expired.push_back({at->first, std::move(pending.callback),
                        pending.sent ? fmt::format("node {} did not reply in time", node)
-                                    : pending.node->unreachable()});
+                       : pending.route != nullptr ? pending.route->problem()
+                                                  : pending.node->unreachable()});
     at = pending_.erase(at);
   }
   for (Expired& request : expired) {

@@ -11,6 +11,7 @@
 #include "common/base/loop_time.h"
 #include "common/base/status.h"
 #include "router/nodes/node_table.h"
+#include "router/nodes/shard_routes.h"
 
 namespace segue::router {
 
@@ -32,19 +33,27 @@ class NodeRequests {
     bool no_timeout = false;
   };
 
-  NodeRequests(Duration timeout, const LoopTime& time) : timeout_(timeout), time_(time) {}
+  NodeRequests(Duration timeout, ShardRoutes& routes, const LoopTime& time)
+      : timeout_(timeout), routes_(routes), time_(time) {}
 
   /// Sends `request` and returns an id that can be passed to forget(). On an immediate failure,
   /// runs `callback` with the error and returns 0. Pass a null `node` if `node_id` is not in the
   /// router's configuration; the request then fails.
   std::uint64_t send(Node* node, const std::string& node_id, v1::QueueRequest request,
                      CatalogIndex required_index, Options options, Callback callback);
+  /// Sends a request about a queue to the leader of its shard. The request follows a moving shard.
+  std::uint64_t send(const ShardRoute& route, v1::QueueRequest request, CatalogIndex required_index,
+                     Options options, Callback callback);
+  std::uint64_t send(const v1::QueueDefinition& queue, v1::QueueRequest request,
+                     CatalogIndex required_index, Options options, Callback callback);
   /// Abandons a request without running its callback. Does nothing if it has already completed.
   void forget(std::uint64_t id) { pending_.erase(id); }
   /// Runs the callbacks for `replies`. Returns FRAME_ERROR if the frame is invalid, in which case
   /// the caller must reconnect to the node.
   Status on_replies(Node& node, v1::QueueReplies& replies, const SharedBytes& bodies);
-  void on_node_up(Node& node);
+  /// Sends the waiting requests whose node or shard has become available.
+  void send_waiting();
+  void on_route_switched(const ShardRoute& route);
   void on_node_down(Node& node);
   void on_tick();
   std::size_t pending() const { return pending_.size(); }
@@ -52,18 +61,23 @@ class NodeRequests {
  private:
   struct Pending {
     Node* node;
+    const ShardRoute* route;  // null for a request to the entire node
     v1::QueueRequest request;
     CatalogIndex required_index;
     Options options;
     Callback callback;
-    TimePoint deadline;
-    bool sent;
+    TimePoint deadline{};
+    bool sent = false;
   };
 
+  std::uint64_t add(const std::string& node_id, Pending pending);
+  static void send_if_possible(Pending& pending);
+  bool has_expired(const Pending& pending) const;
   void on_reply(Node& node, v1::QueueReply& reply, SharedBytes bodies);
   void fail(std::uint64_t id, const Callback& callback, Code code, std::string text);
 
   const Duration timeout_;
+  ShardRoutes& routes_;
   const LoopTime& time_;
   std::uint64_t next_id_ = 1;
   std::map<std::uint64_t, Pending> pending_;

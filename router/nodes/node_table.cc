@@ -3,8 +3,31 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <cstdlib>
 
 namespace segue::router {
+
+namespace {
+
+constexpr std::int64_t kToleratedSkewMs = 2000;
+// Single reports may be old because the link or this process has stalled.
+constexpr std::uint64_t kReportsToProveSkew = 8;
+
+/// The channel of removed nodes.
+class ClosedChannel final : public NodeChannel {
+ public:
+  void send(v1::PeerFrame /*frame*/, const std::vector<SharedBytes>& /*bodies*/) override {}
+};
+
+}  // namespace
+
+bool Node::measure_clock_skew(std::int64_t wall_ms) {
+  if (state.wall_ms() <= 0 || channel->congested()) return false;
+  const std::int64_t skew = state.wall_ms() - wall_ms;
+  skewed_reports = std::abs(skew) > kToleratedSkewMs ? skewed_reports + 1 : 0;
+  clock_skew_ms = skewed_reports >= kReportsToProveSkew ? skew : 0;
+  return skewed_reports == kReportsToProveSkew;
+}
 
 std::string Node::why_down() const {
   std::string_view rest = down_reason;
@@ -24,11 +47,19 @@ std::string Node::unreachable() const {
 }
 
 Node& NodeTable::add(std::string id, std::string endpoint, NodeChannel& channel) {
-  auto node = std::make_unique<Node>();
+  auto earlier = removed_.extract(id);
+  auto node = earlier ? std::move(earlier.mapped()) : std::make_unique<Node>();
+  node->down_reason = "not connected yet";
   node->id = id;
   node->endpoint = std::move(endpoint);
   node->channel = &channel;
   return *(nodes_[std::move(id)] = std::move(node));
+}
+
+void NodeTable::remove(const std::string& id) {
+  static ClosedChannel closed;
+  nodes_.at(id)->channel = &closed;
+  removed_.insert(nodes_.extract(id));
 }
 
 Node* NodeTable::find(std::string_view id) {

@@ -30,7 +30,13 @@ struct Node {
   /// directory was lost or restored from an old copy.
   bool catalog_stale = false;
   NodeOutbox outbox;
+  /// How far the node's wall clock is ahead of the router's, or 0 if they roughly agree.
+  std::int64_t clock_skew_ms = 0;
+  /// The number of consecutive state reports whose time differed from the router's.
+  std::uint64_t skewed_reports = 0;
 
+  /// Updates `clock_skew_ms` from `state`. Returns true if skew has just been detected.
+  bool measure_clock_skew(std::int64_t wall_ms);
   /// Returns a message such as "node n3 is not reachable: <reason> (tcp://n3:7101)".
   std::string unreachable() const;
   /// Returns `down_reason` without the leading node name.
@@ -39,13 +45,15 @@ struct Node {
   bool leads_catalog() const { return up && hello.catalog_leader() && !catalog_stale; }
 };
 
-/// Owns the state of all configured nodes. Node pointers stay valid for the table's lifetime. Not
+/// Owns the state of all nodes. Node pointers stay valid for the table's lifetime. Not
 /// thread-safe.
 class NodeTable {
  public:
-  /// Adds a node. `channel` must outlive the table.
+  /// Adds a node. `channel` must stay valid until remove().
   Node& add(std::string id, std::string endpoint, NodeChannel& channel);
-  /// Returns the node, or null if it is not configured.
+  /// Hides a node that is down from find() and all(), until it is added again.
+  void remove(const std::string& id);
+  /// Returns the node, or null if it is unknown or was removed.
   Node* find(std::string_view id);
   /// Returns the catalog leader, or null if it is down or its catalog is stale.
   Node* catalog_leader();
@@ -59,6 +67,7 @@ class NodeTable {
 
  private:
   std::map<std::string, std::unique_ptr<Node>, std::less<>> nodes_;
+  std::map<std::string, std::unique_ptr<Node>, std::less<>> removed_;
 };
 
 }  // namespace segue::router

@@ -17,6 +17,8 @@ static_assert(kMaxShards <= (1 << kShardBits));
 
 constexpr Duration kMinBackoff = std::chrono::milliseconds(50);
 constexpr Duration kMaxBackoff = std::chrono::seconds(1);
+// Clients are not told that a shard is blocked while it pauses for less than this, as in a move.
+constexpr Duration kUnreportedPause = std::chrono::seconds(1);
 
 // Returns the part of the node's window that a publish occupies. Credit ignores headers, but large
 // ones must not pile up in the socket to a slow node, where closing their session cannot free them.
@@ -32,9 +34,9 @@ bool is_temporary(const v1::Error& error) {
 
 }  // namespace
 
-InflightPublishes::InflightPublishes(NodeTable& nodes, Duration timeout, const LoopTime& time,
+InflightPublishes::InflightPublishes(ShardRoutes& routes, Duration timeout, const LoopTime& time,
                                      Listener& listener, Logger& log)
-    : nodes_(nodes), timeout_(timeout), time_(time), listener_(listener), log_(log) {}
+    : routes_(routes), timeout_(timeout), time_(time), listener_(listener), log_(log) {}
 
 InflightPublishes::Peer& InflightPublishes::peer_of(Node& node) {
   Peer& peer = peers_[&node];
@@ -42,25 +44,21 @@ InflightPublishes::Peer& InflightPublishes::peer_of(Node& node) {
   return peer;
 }
 
-InflightPublishes::Backlog& InflightPublishes::backlog_of(ShardId shard,
-                                                          const std::string& node_id) {
+InflightPublishes::Backlog& InflightPublishes::backlog_of(ShardId shard) {
   const auto [found, added] = backlogs_.try_emplace(shard);
   Backlog& backlog = found->second;
-  if (added || (backlog.pending.empty() && backlog.node_id != node_id)) {
+  if (added) {
     backlog.shard = shard;
-    backlog.node_id = node_id;
-    Node* node = nodes_.find(node_id);
+    backlog.route = &routes_.of(shard);
+    Node* node = backlog.route->node;
     backlog.peer = node == nullptr ? nullptr : &peer_of(*node);
   }
   return backlog;
 }
 
 std::string InflightPublishes::unavailable_reason(const Backlog& backlog) const {
-  if (backlog.peer == nullptr) {
-    return fmt::format("node {} is not in this router's configuration", in_quotes(backlog.node_id));
-  }
+  if (!backlog.route->usable()) return backlog.route->problem();
   const Node& node = *backlog.peer->node;
-  if (!node.up) return node.unreachable();
   if (!backlog.peer->blocked_reason.empty()) {
     return fmt::format("node {} is not accepting publishes: {}", node.id,
                        backlog.peer->blocked_reason);
@@ -71,19 +69,17 @@ std::string InflightPublishes::unavailable_reason(const Backlog& backlog) const 
 std::string InflightPublishes::unavailable_reason(ShardId shard, Node* node) const {
   const auto backlog = backlogs_.find(shard);
   if (backlog != backlogs_.end()) return unavailable_reason(backlog->second);
-  if (node == nullptr) return "its node is not in this router's configuration";
+  if (node == nullptr) return "its node is not known to this router";
   if (!node->up) return node->unreachable();
   return node->state.blocked_reason();
 }
 
 bool InflightPublishes::available(const Backlog& backlog) const {
-  return backlog.peer != nullptr && backlog.peer->node->up &&
-         backlog.peer->blocked_reason.empty() && !backlog.paused;
+  return backlog.route->usable() && backlog.peer->blocked_reason.empty() && !backlog.paused;
 }
 
 bool InflightPublishes::fails_fast(const Backlog& backlog) const {
-  return backlog.peer != nullptr && backlog.peer->node->up &&
-         backlog.peer->node->state.refuses_publishes();
+  return backlog.route->usable() && backlog.peer->node->state.refuses_publishes();
 }
 
 bool InflightPublishes::has_room(const Peer& peer, std::uint64_t cost) const {
@@ -100,9 +96,8 @@ std::size_t InflightPublishes::pending() const {
 
 // ---- sending
 
-void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish,
-                               const std::string& node_id) {
-  Backlog& backlog = backlog_of(publish->shard(), node_id);
+void InflightPublishes::submit(std::unique_ptr<PendingPublish> publish) {
+  Backlog& backlog = backlog_of(publish->shard());
   const std::uint64_t batch_id = next_number_++ << kShardBits | backlog.shard.value;
   publish->wire.set_batch_id(batch_id);
   if (fails_fast(backlog)) {
@@ -197,7 +192,11 @@ void InflightPublishes::on_refusal(Backlog& backlog, Pending::iterator found,
                                    const v1::ShardConfirm& confirm) {
   const v1::Error& error = confirm.error();
   const bool temporary = is_temporary(error);
-  if (temporary) pause(backlog, error);
+  if (confirm.not_leader()) {
+    routes_.on_not_leader(*backlog.route);
+  } else if (temporary) {
+    pause(backlog, error);
+  }
   if (temporary && !confirm.refused() && !found->second->ledger->closed()) {
     keep_refused(backlog, *found->second);
   } else {
@@ -221,7 +220,7 @@ void InflightPublishes::complete(Backlog& backlog, Pending::iterator found) {
 void InflightPublishes::pause(Backlog& backlog, const v1::Error& error) {
   if (backlog.paused) return;
   backlog.paused = true;
-  backlog.pause_reason = fmt::format("node {}: {}", backlog.node_id, error.text());
+  backlog.pause_reason = fmt::format("node {}: {}", backlog.route->node_id, error.text());
   backlog.backoff = std::clamp(backlog.backoff, kMinBackoff, kMaxBackoff);
   backlog.retry_at = time_.now + backlog.backoff;
   backlog.backoff *= 2;
@@ -232,9 +231,9 @@ void InflightPublishes::keep_refused(Backlog& backlog, PendingPublish& publish) 
   --backlog.in_flight;
   --in_flight_;
   backlog.peer->in_flight_bytes -= window_cost(publish);
-  publish.sent_before = true;
   mark_unsent(backlog, publish);
-  begin_waiting(backlog, publish, backlog.pause_reason);
+  begin_waiting(backlog, publish,
+                backlog.paused ? backlog.pause_reason : unavailable_reason(backlog));
 }
 
 void InflightPublishes::refuse_overtaken(Backlog& backlog, const PendingPublish& stored) {
@@ -274,9 +273,9 @@ void InflightPublishes::retry_if_due(Backlog& backlog) {
 }
 
 v1::Error InflightPublishes::refusal(const Backlog& backlog, const PendingPublish& publish) const {
-  const bool reachable = backlog.peer != nullptr && backlog.peer->node->up;
+  const bool reachable = backlog.route->usable();
   std::string text = fmt::format("shard {}: {}", backlog.shard.value, unavailable_reason(backlog));
-  if (!reachable && publish.sent_before) {
+  if (publish.sent_before) {
     text += "; the message was in flight when the node disconnected and may have been stored";
   }
   return make_error(reachable ? Code::kShardBlocked : Code::kShardUnavailable, "", std::move(text));
@@ -301,23 +300,46 @@ void InflightPublishes::on_node_up(Node& node) {
 
 void InflightPublishes::on_node_down(Node& node) {
   Peer& peer = peer_of(node);
-  peer.in_flight_bytes = 0;
-  for (Backlog* backlog : peer.runnable) backlog->runnable = false;
-  peer.runnable.clear();
   for (auto& [shard, backlog] : backlogs_) {
     if (backlog.peer != &peer) continue;
-    in_flight_ -= backlog.in_flight;
-    backlog.in_flight = 0;
-    backlog.paused = false;
-    backlog.resumes = false;
-    for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
-      if (publish->second->sent) {
-        publish->second->sent_before = true;
-        mark_unsent(backlog, *publish->second);
-      }
-      const bool session_closed = publish->second->ledger->closed();
-      publish = session_closed ? remove_unsent(backlog, publish) : std::next(publish);
+    recall_in_flight(backlog);
+    became_unavailable(backlog);
+  }
+}
+
+// Prepares to resend the publishes that the shard's current node will not answer.
+void InflightPublishes::recall_in_flight(Backlog& backlog) {
+  if (std::exchange(backlog.runnable, false)) std::erase(backlog.peer->runnable, &backlog);
+  in_flight_ -= std::exchange(backlog.in_flight, 0);
+  backlog.paused = false;
+  backlog.resumes = false;
+  for (auto publish = backlog.pending.begin(); publish != backlog.pending.end();) {
+    if (publish->second->sent) {
+      backlog.peer->in_flight_bytes -= window_cost(*publish->second);
+      publish->second->sent_before = true;
+      mark_unsent(backlog, *publish->second);
     }
+    const bool session_closed = publish->second->ledger->closed();
+    publish = session_closed ? remove_unsent(backlog, publish) : std::next(publish);
+  }
+}
+
+void InflightPublishes::on_route_switched(const ShardRoute& route) {
+  Backlog& backlog = backlog_of(route.shard);
+  recall_in_flight(backlog);
+  Peer* previous = std::exchange(backlog.peer, &peer_of(*route.node));
+  if (previous != nullptr) pump(*previous);
+}
+
+void InflightPublishes::on_route_opened(const ShardRoute& route) {
+  Backlog& backlog = backlog_of(route.shard);
+  // A move may have throttled the shard before pausing it. That backoff no longer applies.
+  backlog.paused = false;
+  backlog.backoff = kMinBackoff;
+  backlog.resumes = true;
+  if (available(backlog)) {
+    resume(backlog);
+  } else {
     became_unavailable(backlog);
   }
 }
@@ -367,11 +389,13 @@ void InflightPublishes::notify_waiting(Backlog& backlog) {
 void InflightPublishes::begin_waiting(Backlog& backlog, PendingPublish& publish,
                                       const std::string& reason) {
   if (publish.waiting_since == TimePoint{}) publish.waiting_since = time_.now;
+  if (backlog.route->paused() && time_.now < backlog.route->paused_at + kUnreportedPause) return;
   const SessionId session = publish.ledger->options().session;
   if (backlog.notified.insert(session).second) listener_.on_waiting(session, backlog.shard, reason);
 }
 
 void InflightPublishes::resume(Backlog& backlog) {
+  if (backlog.route->paused()) return;
   for (const SessionId session : backlog.notified) listener_.on_resumed(session, backlog.shard);
   backlog.notified.clear();
   run(backlog);
@@ -404,6 +428,7 @@ void InflightPublishes::refuse_unsent(Backlog& backlog, Duration waited) {
 void InflightPublishes::on_tick() {
   for (auto& [shard, backlog] : backlogs_) {
     if (backlog.paused) retry_if_due(backlog);
+    if (backlog.route->paused()) notify_waiting(backlog);
     if (backlog.unsent > 0 && !available(backlog)) refuse_unsent(backlog, timeout_);
   }
 }

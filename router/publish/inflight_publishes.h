@@ -13,6 +13,7 @@
 #include "common/base/loop_time.h"
 #include "common/process/logging.h"
 #include "router/nodes/node_table.h"
+#include "router/nodes/shard_routes.h"
 #include "router/publish/pending_publish.h"
 
 namespace segue::router {
@@ -21,10 +22,10 @@ namespace segue::router {
 /// waits while its shard is down or blocked. It also waits while its node is at the limit on
 /// unconfirmed bytes (the window).
 ///
-/// Order is preserved per shard and session. After a reconnect, unconfirmed publishes are resent
-/// before newer ones. If a node refuses a publish temporarily, the retry waits until all in-flight
-/// publishes to that shard are answered. If the node has meanwhile stored a newer publish from the
-/// same session, the older one is rejected instead of retried. Not thread-safe.
+/// Order is preserved per shard and session. After a reconnect or a move, unconfirmed publishes are
+/// resent before newer ones. If a node refuses a publish temporarily, the retry waits until all
+/// in-flight publishes to that shard are answered. If the node has meanwhile stored a newer publish
+/// from the same session, the older one is rejected instead of retried. Not thread-safe.
 class InflightPublishes {
  public:
   /// Receives the outcome of each publish. Must not call back into InflightPublishes.
@@ -43,14 +44,16 @@ class InflightPublishes {
 
   /// `timeout` limits how long a publish waits for a shard that is down or blocked. The timer
   /// restarts when the shard confirms or rejects a publish, but not on a mere reconnect.
-  InflightPublishes(NodeTable& nodes, Duration timeout, const LoopTime& time, Listener& listener,
+  InflightPublishes(ShardRoutes& routes, Duration timeout, const LoopTime& time, Listener& listener,
                     Logger& log);
 
-  /// Assigns a batch_id and queues the publish for its shard, which is hosted on `node_id`.
-  void submit(std::unique_ptr<PendingPublish> publish, const std::string& node_id);
+  /// Assigns a batch_id and queues the publish for its shard.
+  void submit(std::unique_ptr<PendingPublish> publish);
   void on_confirm(Node& node, const v1::ShardConfirm& confirm);
   void on_node_up(Node& node);
   void on_node_down(Node& node);
+  void on_route_switched(const ShardRoute& route);
+  void on_route_opened(const ShardRoute& route);
   /// Pauses or resumes publishing after an update of `node.state`.
   void on_node_state(Node& node);
   /// Drops the unsent publishes of a closed session.
@@ -69,9 +72,8 @@ class InflightPublishes {
   /// The unconfirmed publishes of one shard.
   struct Backlog {
     ShardId shard;
-    std::string node_id;
-    Peer* peer =
-        nullptr;  // the shard's node; null if it is missing from the router's configuration
+    const ShardRoute* route = nullptr;
+    Peer* peer = nullptr;  // the state of `route->node`, or null if that is null
     std::map<std::uint64_t, std::unique_ptr<PendingPublish>> pending;  // by batch id
     std::uint64_t next_unsent = 0;  // batch id of the next publish to send
     std::size_t unsent = 0;
@@ -99,7 +101,7 @@ class InflightPublishes {
   using Pending = std::map<std::uint64_t, std::unique_ptr<PendingPublish>>;
 
   Peer& peer_of(Node& node);
-  Backlog& backlog_of(ShardId shard, const std::string& node_id);
+  Backlog& backlog_of(ShardId shard);
   std::string unavailable_reason(const Backlog& backlog) const;
   bool available(const Backlog& backlog) const;
   /// Returns true if the shard's publishes should be rejected instead of waiting, because its node
@@ -111,6 +113,7 @@ class InflightPublishes {
   void pump(Peer& peer);
   void notify_waiting(Backlog& backlog);
   void begin_waiting(Backlog& backlog, PendingPublish& publish, const std::string& reason);
+  void recall_in_flight(Backlog& backlog);
   void became_unavailable(Backlog& backlog);
   void resume(Backlog& backlog);
   void retry_if_due(Backlog& backlog);
@@ -124,7 +127,7 @@ class InflightPublishes {
   void mark_unsent(Backlog& backlog, PendingPublish& publish);
   v1::Error refusal(const Backlog& backlog, const PendingPublish& publish) const;
 
-  NodeTable& nodes_;
+  ShardRoutes& routes_;
   const Duration timeout_;
   const LoopTime& time_;
   Listener& listener_;

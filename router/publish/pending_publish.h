@@ -59,7 +59,7 @@ struct PendingPublish {
   TimePoint waiting_since{};
   /// True while the publish is in flight on the current connection.
   bool sent = false;
-  /// True if an earlier attempt was interrupted or refused. The node may have stored the messages.
+  /// True if an earlier attempt was interrupted. The node may have stored the messages.
   bool sent_before = false;
 
   ShardId shard() const { return ShardId(static_cast<std::uint16_t>(wire.shard())); }

@@ -78,7 +78,7 @@ std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
 }  // namespace
 
 PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes,
-                         Duration shard_timeout, CatalogView& catalog, NodeTable& nodes,
+                         Duration shard_timeout, CatalogView& catalog, ShardRoutes& routes,
                          SessionTable& sessions, const LoopTime& time, Logger& log)
     : limits_(limits),
       max_fan_out_bytes_(max_fan_out_bytes),
@@ -86,7 +86,7 @@ PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_b
           std::chrono::duration_cast<std::chrono::milliseconds>(shard_timeout).count())),
       catalog_(catalog),
       sessions_(sessions),
-      shards_(nodes, shard_timeout, time, *this, log) {}
+      shards_(routes, shard_timeout, time, *this, log) {}
 
 PublishLedger::Options PublishPath::ledger_options(const Session::Identity& identity) const {
   PublishLedger::Options options;
@@ -408,7 +408,7 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
     publish->split = split;
     publish->positions = std::move(part.positions);
     ledger->hold_batch_bytes(publish->held_bytes);
-    shards_.submit(std::move(publish), catalog_.state().node_of(part.shard));
+    shards_.submit(std::move(publish));
   }
 }
 

@@ -24,8 +24,8 @@ namespace segue::router {
 class PublishPath final : private InflightPublishes::Listener {
  public:
   PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_bytes, Duration shard_timeout,
-              CatalogView& catalog, NodeTable& nodes, SessionTable& sessions, const LoopTime& time,
-              Logger& log);
+              CatalogView& catalog, ShardRoutes& routes, SessionTable& sessions,
+              const LoopTime& time, Logger& log);
 
   /// Enables the size limits of virtual hosts. `usage` must outlive this object.
   void set_usage(const VhostUsage& usage) { usage_ = &usage; }

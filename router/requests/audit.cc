@@ -55,6 +55,9 @@ std::optional<std::string> audited_object(const v1::Request& request) {
       return fmt::format("{} {} {}", v1::NodeBackup::Action_Name(backup.action()), backup.node(),
                          backup.target());
     }
+    case v1::Request::kChangeCluster:
+      if (request.change_cluster().dry_run()) return std::nullopt;
+      return request.change_cluster().ShortDebugString();
     case v1::Request::kCollectGarbage:
       if (request.collect_garbage().action() == v1::CollectGarbage::ACTION_STATUS)
         return std::nullopt;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 
+#include "common/catalog/membership.h"
+
 namespace segue::router {
 
 v1::ClusterStatusOk ClusterReport::report() const {
@@ -11,7 +13,7 @@ v1::ClusterStatusOk ClusterReport::report() const {
   status.set_version(SEGUE_VERSION);
   status.set_shard_count(catalog_.state().shard_count());
   status.set_catalog_index(catalog_.index().value);
-  status.set_catalog_leader(self_.catalog_leader);
+  status.set_catalog_leader(catalog_leader_id(catalog_.state(), self_.catalog_leader));
   status.set_catalog_available(nodes_.catalog_leader() != nullptr && catalog_.complete());
   status.set_link_heartbeat_ms(static_cast<std::uint32_t>(self_.link_heartbeat.count()));
   add_routers(status);
@@ -38,8 +40,20 @@ bool ClusterReport::is_down(const std::string& router) const {
   return missing;
 }
 
-void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
+std::vector<RouterConfig> ClusterReport::current_routers() const {
+  const auto& endpoints = catalog_.state().routers().endpoints();
+  if (endpoints.empty()) return self_.routers;
+  EndpointMap recorded(endpoints.begin(), endpoints.end());
+  std::vector<RouterConfig> routers;
   for (const RouterConfig& router : self_.routers) {
+    if (recorded.erase(router.id) > 0 || router.id == self_.router_id) routers.push_back(router);
+  }
+  for (const auto& [id, endpoint] : recorded) routers.push_back({id, endpoint, endpoint});
+  return routers;
+}
+
+void ClusterReport::add_routers(v1::ClusterStatusOk& status) const {
+  for (const RouterConfig& router : current_routers()) {
     v1::RouterDescription& description = *status.add_routers();
     description.set_id(router.id);
     description.set_endpoint(router.endpoint);
@@ -73,7 +87,11 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
       if (catalog_.state().node_of(ShardId(static_cast<std::uint16_t>(shard))) == id) ++shards;
     }
     description.set_shards(shards);
+    const v1::NodeMember* member = catalog_.state().find_member(id);
+    description.set_draining(member != nullptr &&
+                             member->state() == v1::NodeMember::STATE_DRAINING);
     if (!node->up) continue;
+    description.set_clock_skew_ms(node->clock_skew_ms);
     description.set_pid(node->hello.pid());
     description.set_machine(node->hello.machine());
     const v1::NodeState& state = node->state;
@@ -96,6 +114,7 @@ void ClusterReport::add_shards(v1::ClusterStatusOk& status) const {
     const ShardId shard(static_cast<std::uint16_t>(number));
     v1::ShardDescription& description = *status.add_shards();
     description.set_shard(number);
+    *description.mutable_placement() = catalog_.state().placement(shard);
     description.set_node(catalog_.state().node_of(shard));
     Node* node = nodes_.find(description.node());
     description.set_available(node != nullptr && node->up);

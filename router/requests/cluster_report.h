@@ -43,6 +43,8 @@ class ClusterReport {
  private:
   bool is_down(const std::string& router) const;
   std::uint64_t milliseconds_since(TimePoint start) const;
+  /// Returns this router and those in the catalog, starting with the configured ones.
+  std::vector<RouterConfig> current_routers() const;
   void add_routers(v1::ClusterStatusOk& status) const;
   void add_nodes(v1::ClusterStatusOk& status) const;
   void add_shards(v1::ClusterStatusOk& status) const;

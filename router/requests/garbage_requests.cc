@@ -15,7 +15,7 @@ void GarbageRequests::forward_to_node(const RequestContext& context, const std::
   }
   query.set_queue_id(queue->id());
   const std::string node = lookup_.node_id(*queue);
-  requests_.send(lookup_.node(*queue), node, std::move(query),
+  requests_.send(*queue, std::move(query),
                  lookup_.catalog().required_index_for(QueueId(queue->id())), {},
                  [context, node, convert](v1::QueueReply& node_reply, const SharedBytes&) {
                    if (node_reply.has_error()) return context.fail(node_reply.error());

@@ -139,8 +139,7 @@ void ListRequests::fetch_counts(const std::shared_ptr<PendingPage>& page) {
     v1::QueueRequest query;
     query.set_queue_id(id.value);
     query.mutable_status();
-    nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
-                lookup_.catalog().required_index_for(id), {},
+    nodes_.send(*queue, std::move(query), lookup_.catalog().required_index_for(id), {},
                 [this, page, i](v1::QueueReply& node_reply, const SharedBytes&) {
                   if (!node_reply.has_error()) {
                     QueueLookup::add_counts(node_reply.queue(), *page->list.mutable_queues(i));

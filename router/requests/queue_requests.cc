@@ -21,9 +21,8 @@ void QueueRequestsPath::purge(const RequestContext& context, const v1::QueuePurg
   *query.mutable_purge() = request;
   NodeRequests::Options options;
   options.wait_for_node = true;
-  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
-              lookup_.catalog().required_index_for(QueueId(queue->id())), options,
-              [context](v1::QueueReply& node_reply, const SharedBytes&) {
+  nodes_.send(*queue, std::move(query), lookup_.catalog().required_index_for(QueueId(queue->id())),
+              options, [context](v1::QueueReply& node_reply, const SharedBytes&) {
                 if (node_reply.has_error()) return context.fail(node_reply.error());
                 v1::Reply reply;
                 reply.mutable_queue_purge_ok()->set_messages(node_reply.purged());
@@ -41,8 +40,8 @@ void QueueRequestsPath::status(const RequestContext& context, const v1::QueueSta
   v1::QueueRequest query;
   query.set_queue_id(queue->id());
   query.mutable_status();
-  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
-              lookup_.catalog().required_index_for(QueueId(queue->id())), {},
+  nodes_.send(*queue, std::move(query), lookup_.catalog().required_index_for(QueueId(queue->id())),
+              {},
               [context, description = lookup_.describe(*queue)](v1::QueueReply& node_reply,
                                                                 const SharedBytes&) {
                 v1::Reply reply;
@@ -62,9 +61,8 @@ void QueueRequestsPath::browse(const RequestContext& context, const v1::Browse& 
   NodeRequests::Options options;
   options.idempotent = true;
   options.wait_for_node = true;
-  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
-              lookup_.catalog().required_index_for(QueueId(queue->id())), options,
-              [context](v1::QueueReply& node_reply, const SharedBytes& bodies) {
+  nodes_.send(*queue, std::move(query), lookup_.catalog().required_index_for(QueueId(queue->id())),
+              options, [context](v1::QueueReply& node_reply, const SharedBytes& bodies) {
                 if (node_reply.has_error()) return context.fail(node_reply.error());
                 v1::Reply reply;
                 v1::BrowseOk& browsed = *reply.mutable_browse_ok();
@@ -87,9 +85,8 @@ void QueueRequestsPath::cancel_delayed(const RequestContext& context,
   *query.mutable_cancel_delayed() = request;
   NodeRequests::Options options;
   options.wait_for_node = true;
-  nodes_.send(lookup_.node(*queue), lookup_.node_id(*queue), std::move(query),
-              lookup_.catalog().required_index_for(QueueId(queue->id())), options,
-              [context](v1::QueueReply& node_reply, const SharedBytes&) {
+  nodes_.send(*queue, std::move(query), lookup_.catalog().required_index_for(QueueId(queue->id())),
+              options, [context](v1::QueueReply& node_reply, const SharedBytes&) {
                 if (node_reply.has_error()) return context.fail(node_reply.error());
                 v1::Reply reply;
                 reply.mutable_cancel_delayed_ok()->set_cancelled(node_reply.purged());

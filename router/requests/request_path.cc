@@ -128,6 +128,10 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
       return topology_.delete_permission(context, request.delete_permission());
     case v1::Request::kCancelDelayed:
       return queues_.cancel_delayed(context, request.cancel_delayed());
+    case v1::Request::kChangeCluster:
+      return placement_.change_cluster(context, request.change_cluster());
+    case v1::Request::kShardStatus:
+      return placement_.shard_status(context);
     case v1::Request::kClusterStatus: {
       v1::Reply reply;
       *reply.mutable_cluster_status_ok() = cluster_.report();

@@ -9,6 +9,7 @@
 #include "router/requests/cluster_report.h"
 #include "router/requests/garbage_requests.h"
 #include "router/requests/list_requests.h"
+#include "router/requests/placement_requests.h"
 #include "router/requests/queue_requests.h"
 #include "router/requests/reply_queues.h"
 #include "router/requests/topology_requests.h"
@@ -23,7 +24,7 @@ class RequestPath {
   RequestPath(std::uint32_t max_in_flight, RequestPool& pool, const CatalogView& catalog,
               SessionTable& sessions, TopologyRequests& topology, QueueRequestsPath& queues,
               ListRequests& lists, GarbageRequests& garbage, BackupRequests& backups,
-              const ClusterReport& cluster, Logger& log)
+              PlacementRequests& placement, const ClusterReport& cluster, Logger& log)
       : max_in_flight_(max_in_flight),
         pool_(pool),
         catalog_(catalog),
@@ -33,6 +34,7 @@ class RequestPath {
         lists_(lists),
         garbage_(garbage),
         backups_(backups),
+        placement_(placement),
         cluster_(cluster),
         log_(log),
         replies_(topology, queues, sessions) {}
@@ -61,6 +63,7 @@ class RequestPath {
   ListRequests& lists_;
   GarbageRequests& garbage_;
   BackupRequests& backups_;
+  PlacementRequests& placement_;
   const ClusterReport& cluster_;
   Logger& log_;
   ReplyQueues replies_;

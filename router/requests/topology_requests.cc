@@ -116,7 +116,7 @@ void TopologyRequests::reply_declared(const RequestContext& context,
   NodeRequests::Options options;
   options.wait_for_node = true;
   options.idempotent = true;
-  nodes_.send(lookup_.node(queue), lookup_.node_id(queue), std::move(request), needed, options,
+  nodes_.send(queue, std::move(request), needed, options,
               [context, reply](v1::QueueReply& counts, const SharedBytes&) {
                 if (counts.has_error()) return context.fail(counts.error());
                 v1::Reply full = reply;
@@ -146,8 +146,7 @@ void TopologyRequests::queue_delete(const RequestContext& context, const v1::Que
   NodeRequests::Options options;
   options.wait_for_node = conditional;
   options.idempotent = true;
-  nodes_.send(lookup_.node(queue), lookup_.node_id(queue), std::move(query),
-              catalog_.required_index_for(QueueId(queue.id())), options,
+  nodes_.send(queue, std::move(query), catalog_.required_index_for(QueueId(queue.id())), options,
               [this, context, queue, conditional](v1::QueueReply& node_reply, const SharedBytes&) {
                 // An unconditional delete needs the node only for the message count, so it can
                 // proceed while the node is down.

@@ -43,12 +43,13 @@ class TopologyRequests {
   void set_permission(const RequestContext& context, v1::PermissionDefinition& request);
   void delete_permission(const RequestContext& context, const v1::PermissionDelete& request);
 
- private:
   using Done = std::function<void(const v1::CatalogOutcome& outcome)>;
 
   /// Sends `operation` to the leader and calls `callback` once the router's catalog replica
   /// includes the change. On failure, sends the error to the client instead.
   void change(const RequestContext& context, v1::CatalogOperation operation, Done callback);
+
+ private:
   void change(const RequestContext& context, v1::CatalogOperation operation);
   /// Sends QueueDeclareOk to the client. `known` holds the reply fields filled in so far. `index`
   /// is the catalog version after the declare, or 0 for a passive declare.

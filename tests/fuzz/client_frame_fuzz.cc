@@ -74,7 +74,7 @@ void create_cluster(segue::router::Router& router) {
   cluster.set_cluster("fuzz");
   cluster.set_shard_count(2);
   for (std::uint32_t shard = 0; shard < 2; ++shard) {
-    v1::ShardAssigned& assigned = *entry.add_changes()->mutable_shard_assigned();
+    v1::ShardPlacement& assigned = *entry.add_changes()->mutable_shard_assigned();
     assigned.set_shard(shard);
     assigned.set_node("n1");
     v1::QueueDefinition& queue = *entry.add_changes()->mutable_queue_created();

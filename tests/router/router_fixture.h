@@ -186,6 +186,7 @@ class RouterFixture : public ::testing::Test {
     v1::PeerHelloOk hello;
     hello.set_node_id(node);
     hello.set_incarnation(1);
+    hello.set_link_id(node == "n1" ? 101 : 102);
     hello.set_catalog_leader(node == "n1");
     hello.set_publish_window_bytes(window_bytes);
     hello.mutable_state()->set_blocked_reason(blocked);

@@ -70,6 +70,8 @@ constexpr AccessRow kAccessRows[] = {
     {"A........", "collect_garbage {action: ACTION_PAUSE}"},
     {"A........", "collect_garbage {action: ACTION_RESUME}"},
     {"A........", "node_backup {node: 'n1'}"},
+    {"A........", "change_cluster {rebalance: true}"},
+    {"A........", "shard_status {}"},
     {"A........", "set_policy {name: 'q'}"},
     {"A........", "delete_policy {name: 'q'}"},
     {"A........", "vhost_declare {vhost {name: 'v'}}"},

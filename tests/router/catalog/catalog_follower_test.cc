@@ -32,6 +32,34 @@ TEST_F(CatalogFollowerTest, AcknowledgesASnapshotOnlyWhenComplete) {
   EXPECT_EQ(n1.applied(), Indexes{9});
 }
 
+TEST_F(CatalogFollowerTest, ResendsRequestsInOrderAfterAHandover) {
+  begin();
+  TestClient client(*router, clients, "c1");
+  client.open();
+  v1::Request request;
+  request.mutable_exchange_declare()->set_name("first");
+  client.request(1, request);
+  v1::NodeFrame role;
+  role.mutable_state()->set_catalog_term(2);
+  from_node("n1", role);
+  role.mutable_state()->set_leads_catalog(true);
+  from_node("n2", role);
+  EXPECT_EQ(n2.follows(), Indexes{1});
+  request.mutable_exchange_declare()->set_name("second");
+  client.request(2, request);
+
+  v1::NodeFrame refusal;
+  v1::CatalogReply& reply = *refusal.mutable_catalog_replies()->add_replies();
+  reply.set_request_id(n1.catalog_requests().at(0).request_id());
+  reply.set_not_leader(true);
+  from_node("n1", refusal);
+  router->on_tick();
+  router->end_iteration();
+  const auto resent = n2.catalog_requests();
+  ASSERT_EQ(resent.size(), 2u);
+  EXPECT_EQ(resent[0].operation().declare_exchange().exchange().name(), "first");
+}
+
 /// Tests how the router treats clients when the catalog leader is stale or not yet verified.
 class StaleLeaderTest : public RouterFixture {
  protected:

@@ -1,0 +1,212 @@
+#include "router/nodes/shard_routes.h"
+
+#include <fmt/core.h>
+
+#include <utility>
+
+#include "router/base/errors.h"
+
+namespace segue::router {
+
+namespace {
+
+// The id of a ShardAttach request consists of this bit, the step and the shard. At most one request
+// per step and shard is unanswered on a link.
+constexpr std::uint64_t kAttachBit = 1ull << 63;
+
+std::uint64_t attach_id(v1::ShardAttach::Step step, ShardId shard) {
+  return kAttachBit | static_cast<std::uint64_t>(step) << 16 | shard.value;
+}
+
+}  // namespace
+
+std::string ShardRoute::problem() const {
+  if (node == nullptr) {
+    return fmt::format("node {} is not known to this router", in_quotes(node_id));
+  }
+  if (!node->up) return node->unreachable();
+  return fmt::format("node {} is not serving shard {}; `segue shard list` shows why", node_id,
+                     shard.value);
+}
+
+const ShardRoute& ShardRoutes::of(ShardId shard) {
+  const auto [found, added] = routes_.try_emplace(shard);
+  Entry& route = found->second;
+  if (added) {
+    route.shard = shard;
+    route.node_id = catalog_.node_of(shard);
+    route.node = nodes_.find(route.node_id);
+    route.epoch = catalog_.placement(shard).epoch();
+  }
+  return route;
+}
+
+ShardRoutes::Entry* ShardRoutes::find(const Node& node, std::uint64_t shard) {
+  const auto found = routes_.find(ShardId(static_cast<std::uint16_t>(shard)));
+  return found != routes_.end() && found->second.node == &node ? &found->second : nullptr;
+}
+
+// ---- consumer commands and settles
+
+void ShardRoutes::send(const ShardRoute& route, v1::ConsumerCommand command,
+                       CatalogIndex required_index) {
+  command.set_shard(route.shard.value);
+  if (route.usable())
+    return route.node->outbox.consumer_command(std::move(command), required_index);
+  Entry& entry = routes_.at(route.shard);
+  hold(entry, entry.held, std::move(command));
+}
+
+void ShardRoutes::send(const ShardRoute& route, v1::PeerSettle settle) {
+  settle.set_shard(route.shard.value);
+  if (route.usable()) return route.node->outbox.settle(std::move(settle));
+  Entry& entry = routes_.at(route.shard);
+  hold(entry, entry.held, std::move(settle));
+}
+
+bool ShardRoutes::take_returned(const Node& node, const v1::ConsumerEvent& event) {
+  const auto take = [&](const auto& item) {
+    if (Entry* route = find(node, item.shard())) {
+      on_not_leader(*route);
+      hold(*route, route->returned, item);
+    }
+    return true;
+  };
+  if (event.has_returned_command()) return take(event.returned_command());
+  return event.has_returned_settle() && take(event.returned_settle());
+}
+
+void ShardRoutes::hold(Entry& route, std::vector<Item>& items, Item item) {
+  if (!route.paused() || route.link_id == 0) return;
+  const std::uint64_t bytes =
+      sizeof item + std::visit([](const auto& held) { return held.SpaceUsedLong(); }, item);
+  route.held_bytes += bytes;
+  held_bytes_ += bytes;
+  items.push_back(std::move(item));
+  if (held_bytes_ <= max_held_bytes_) return;
+  clear_held(route);
+  route.link_id = 0;
+}
+
+void ShardRoutes::clear_held(Entry& route) {
+  held_bytes_ -= std::exchange(route.held_bytes, 0);
+  route.returned = std::vector<Item>();
+  route.held = std::vector<Item>();
+}
+
+// ---- changing the leader
+
+void ShardRoutes::pause(Entry& route, ShardRoute::Phase phase) {
+  if (!route.paused()) {
+    route.paused_at = time_.now;
+    route.link_id = route.usable() ? route.node->hello.link_id() : 0;
+  }
+  route.phase = phase;
+}
+
+void ShardRoutes::request(const Entry& route, v1::ShardAttach::Step step) {
+  v1::QueueRequest query;
+  query.set_request_id(attach_id(step, route.shard));
+  query.set_shard(route.shard.value);
+  query.mutable_attach()->set_step(step);
+  query.mutable_attach()->set_link_id(route.link_id);
+  route.node->outbox.queue_request(std::move(query), {});
+}
+
+void ShardRoutes::on_not_leader(const ShardRoute& route) {
+  if (route.paused()) return;
+  Entry& entry = routes_.at(route.shard);
+  pause(entry, ShardRoute::Phase::kJoining);
+  request(entry, v1::ShardAttach::STEP_JOIN);
+}
+
+void ShardRoutes::follow_catalog() {
+  for (auto& [shard, route] : routes_) {
+    const v1::ShardPlacement& placement = catalog_.placement(shard);
+    const Node* leader = nodes_.find(placement.node());
+    if (leader == nullptr || route.phase == ShardRoute::Phase::kLeaving) continue;
+    if (leader == route.node && placement.epoch() == route.epoch) continue;
+    pause(route, ShardRoute::Phase::kLeaving);
+    if (route.node != nullptr && route.node->up) {
+      request(route, v1::ShardAttach::STEP_LEAVE);
+    } else {
+      switch_node(route);
+    }
+  }
+}
+
+void ShardRoutes::switch_node(Entry& route) {
+  const v1::ShardPlacement& placement = catalog_.placement(route.shard);
+  if (Node* leader = nodes_.find(placement.node())) {
+    route.node = leader;
+    route.node_id = leader->id;
+    route.epoch = placement.epoch();
+  }
+  route.phase = ShardRoute::Phase::kJoining;
+  listener_.on_route_switched(route);
+  if (route.node->up) return request(route, v1::ShardAttach::STEP_JOIN);
+  clear_held(route);
+  route.link_id = 0;
+  listener_.on_consumers_lost(route);
+}
+
+bool ShardRoutes::take_reply(const Node& node, const v1::QueueReply& reply) {
+  if ((reply.request_id() & kAttachBit) == 0) return false;
+  Entry* route = find(node, reply.request_id() & 0xffff);
+  if (route == nullptr || !route->paused()) return true;
+  if (reply.request_id() == attach_id(v1::ShardAttach::STEP_JOIN, route->shard)) {
+    on_joined(*route, reply.consumers_kept());
+  } else if (route->phase == ShardRoute::Phase::kLeaving) {
+    switch_node(*route);
+  }
+  return true;
+}
+
+void ShardRoutes::on_joined(Entry& route, bool consumers_kept) {
+  const bool staying = route.phase == ShardRoute::Phase::kJoining;
+  if (consumers_kept && route.link_id == 0) {
+    // The consumers were given up after the request was sent, so the node must drop them too.
+    if (staying) request(route, v1::ShardAttach::STEP_JOIN);
+    return;
+  }
+  route.link_id = route.node->hello.link_id();
+  if (!consumers_kept) clear_held(route);
+  if (staying) route.phase = ShardRoute::Phase::kOpen;
+  if (!consumers_kept) listener_.on_consumers_lost(route);
+  if (staying) open(route);
+}
+
+void ShardRoutes::open(Entry& route) {
+  for (std::vector<Item>* items : {&route.returned, &route.held}) {
+    for (Item& item : *items) {
+      if (auto* command = std::get_if<v1::ConsumerCommand>(&item)) {
+        const CatalogIndex required = command->has_subscribe() ? catalog_.index() : CatalogIndex();
+        send(route, std::move(*command), required);
+      } else {
+        send(route, std::move(std::get<v1::PeerSettle>(item)));
+      }
+    }
+  }
+  clear_held(route);
+  request(route, v1::ShardAttach::STEP_RESUME);
+  listener_.on_route_opened(route);
+}
+
+void ShardRoutes::on_node_up(Node& node) {
+  for (const auto& [shard, route] : routes_) {
+    if (route.node == &node && route.paused()) request(route, v1::ShardAttach::STEP_JOIN);
+  }
+  // The node may have been unknown when the catalog named it.
+  follow_catalog();
+}
+
+void ShardRoutes::on_node_down(const Node& node) {
+  for (auto& [shard, route] : routes_) {
+    if (route.node != &node) continue;
+    clear_held(route);
+    route.link_id = 0;
+    if (route.phase == ShardRoute::Phase::kLeaving) switch_node(route);
+  }
+}
+
+}  // namespace segue::router

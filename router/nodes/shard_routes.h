@@ -1,0 +1,119 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/base/loop_time.h"
+#include "common/catalog/catalog_state.h"
+#include "router/nodes/node_table.h"
+#include "segue/v1/peer.pb.h"
+
+namespace segue::router {
+
+/// Where the traffic of one shard goes.
+struct ShardRoute {
+  enum class Phase {
+    kOpen,
+    kLeaving,  // the shard has moved, but output from `node` may still arrive
+    kJoining,  // waiting for `node` to serve the shard
+  };
+
+  ShardId shard{};
+  std::string node_id{};
+  Node* node = nullptr;  // null only until the router has a link to the shard's first leader
+  Phase phase = Phase::kOpen;
+  TimePoint paused_at{};  // when the route last stopped being open
+
+  bool paused() const { return phase != Phase::kOpen; }
+  bool usable() const { return !paused() && node != nullptr && node->up; }
+  /// Returns the reason why the route is not usable.
+  std::string problem() const;
+};
+
+using RouteFilter = std::function<bool(const ShardRoute&)>;
+
+/// Follows each shard from leader to leader, so that nothing sent to it is lost or reordered
+/// (docs/decisions/0032). A route pauses when its node returns something unexecuted, or when the
+/// catalog shows a new epoch. Consumer commands and settles then wait here. Publishes and requests
+/// wait with their owners, which keep them until they are answered anyway. Not thread-safe.
+class ShardRoutes {
+ public:
+  class Listener {
+   public:
+    virtual ~Listener() = default;
+    /// Called when `route.node` has changed. The previous node sends no more replies.
+    virtual void on_route_switched(const ShardRoute& route) = 0;
+    /// Called when the shard has lost this router's consumers and requeued their deliveries.
+    virtual void on_consumers_lost(const ShardRoute& route) = 0;
+    /// Called when waiting publishes and requests must be sent.
+    virtual void on_route_opened(const ShardRoute& route) = 0;
+  };
+
+  /// `max_held_bytes` limits the waiting commands and settles of all routes. A route that exceeds
+  /// it gives up its subscriptions, as after a link failure. The references must outlive this
+  /// object.
+  ShardRoutes(std::uint64_t max_held_bytes, const CatalogState& catalog, NodeTable& nodes,
+              const LoopTime& time, Listener& listener)
+      : max_held_bytes_(max_held_bytes),
+        catalog_(catalog),
+        nodes_(nodes),
+        time_(time),
+        listener_(listener) {}
+
+  /// Returns the shard's route, which stays valid for this object's lifetime.
+  const ShardRoute& of(ShardId shard);
+  const ShardRoute& of(const v1::QueueDefinition& queue) {
+    return of(ShardId(static_cast<std::uint16_t>(queue.shard())));
+  }
+
+  /// Sends the item now, or when the route reopens. Drops it if the node is down.
+  void send(const ShardRoute& route, v1::ConsumerCommand command, CatalogIndex required_index = {});
+  void send(const ShardRoute& route, v1::PeerSettle settle);
+
+  /// Pauses the route because its node has reported that it is not serving the shard.
+  void on_not_leader(const ShardRoute& route);
+  /// Takes back a command or settle that `node` returned. Returns false for any other event.
+  bool take_returned(const Node& node, const v1::ConsumerEvent& event);
+  /// Handles the reply to a ShardAttach request. Returns false for any other reply.
+  bool take_reply(const Node& node, const v1::QueueReply& reply);
+  /// Redirects the routes whose placement has changed. Call after the catalog has advanced.
+  void follow_catalog();
+  void on_node_up(Node& node);
+  /// Call after the users of the routes have handled the failure.
+  void on_node_down(const Node& node);
+
+ private:
+  using Item = std::variant<v1::ConsumerCommand, v1::PeerSettle>;
+  struct Entry : ShardRoute {
+    std::uint64_t epoch = 0;
+    /// While paused: the link that the consumers were last used on, or 0 if they were given up.
+    std::uint64_t link_id = 0;
+    std::vector<Item> returned{};  // older than everything in `held`
+    std::vector<Item> held{};
+    std::uint64_t held_bytes = 0;
+  };
+
+  Entry* find(const Node& node, std::uint64_t shard);
+  void pause(Entry& route, ShardRoute::Phase phase);
+  void hold(Entry& route, std::vector<Item>& items, Item item);
+  void clear_held(Entry& route);
+  void request(const Entry& route, v1::ShardAttach::Step step);
+  void switch_node(Entry& route);
+  void on_joined(Entry& route, bool consumers_kept);
+  void open(Entry& route);
+
+  const std::uint64_t max_held_bytes_;
+  const CatalogState& catalog_;
+  NodeTable& nodes_;
+  const LoopTime& time_;
+  Listener& listener_;
+  std::uint64_t held_bytes_ = 0;
+  std::map<ShardId, Entry> routes_;  // only the shards that this router has used
+};
+
+}  // namespace segue::router

@@ -1,0 +1,97 @@
+#include "router/requests/placement_requests.h"
+
+#include <cstddef>
+#include <utility>
+
+#include "common/rules/member_rules.h"
+#include "router/base/errors.h"
+
+namespace segue::router {
+
+void PlacementRequests::collect_reports(std::function<void(const Reports&)> done) {
+  struct Collection {
+    std::function<void(const Reports&)> callback;
+    std::size_t pending = 1;
+    Reports reports;
+
+    void finish_one() {
+      if (--pending == 0) callback(reports);
+    }
+  };
+  const auto collection = std::make_shared<Collection>();
+  collection->callback = std::move(done);
+  for (const auto& [id, node] : nodes_.all()) {
+    ++collection->pending;
+    v1::QueueRequest query;
+    query.mutable_report_shards();
+    requests_.send(nodes_.find(id), id, std::move(query), {}, {},
+                   [collection, name = id](v1::QueueReply& reply, const SharedBytes&) {
+                     if (!reply.has_error())
+                       collection->reports[name] = std::move(*reply.mutable_shard_reports());
+                     collection->finish_one();
+                   });
+  }
+  collection->finish_one();
+}
+
+void PlacementRequests::shard_status(const RequestContext& context) {
+  collect_reports([this, context](const Reports& reports) {
+    v1::Reply reply;
+    v1::ClusterStatusOk& status = *reply.mutable_cluster_status_ok();
+    status = cluster_.report();
+    for (const auto& [node, of_node] : reports) {
+      for (const v1::ShardReport& report : of_node.shards()) {
+        if (report.shard() >= status.shard_count()) continue;
+        v1::ShardDescription& shard = *status.mutable_shards(static_cast<int>(report.shard()));
+        if (shard.node() != node) continue;
+        *shard.mutable_report() = report;
+        if (report.serving() || report.problem().empty()) continue;
+        shard.set_available(false);
+        shard.set_blocked_reason(report.problem());
+      }
+    }
+    context.reply(std::move(reply));
+  });
+}
+
+void PlacementRequests::change_cluster(const RequestContext& context,
+                                       const v1::ClusterChange& change) {
+  for (const v1::NodeMember& node : change.add()) {
+    if (const Status valid = check_node_address(node); !valid)
+      return context.fail(make_error(valid, ""));
+  }
+  const auto shared = std::make_shared<const v1::ClusterChange>(change);
+  // A plan may name nodes that do not run yet. An unverified session is refused by submit(), and
+  // must not make the router open connections first.
+  if (change.dry_run() || context.provisional_login()) return submit(context, shared);
+  probe(context, shared, 0);
+}
+
+void PlacementRequests::probe(const RequestContext& context, const SharedChange& change, int next) {
+  while (next < change->add_size() && check_is_member(catalog_.members(), change->add(next).id()))
+    ++next;
+  if (next == change->add_size()) return submit(context, change);
+  probes_.check(change->add(next).id(), change->add(next).endpoint(),
+                [this, context, change, next](const Status& status) {
+                  if (!status) return context.fail(make_error(status, change->add(next).id()));
+                  probe(context, change, next + 1);
+                });
+}
+
+void PlacementRequests::submit(const RequestContext& context, const SharedChange& change) {
+  collect_reports([this, context, change](const Reports& reports) {
+    v1::CatalogOperation operation;
+    v1::ChangeClusterOp& details = *operation.mutable_change_cluster();
+    *details.mutable_change() = *change;
+    *details.mutable_reports() = reports;
+    details.set_default_bytes_per_second(default_bytes_per_second_);
+    topology_.change(context, std::move(operation), [context](const v1::CatalogOutcome& outcome) {
+      v1::Reply reply;
+      reply.set_catalog_index(outcome.index());
+      *reply.mutable_change_cluster_ok() = outcome.plan();
+      context.reply(std::move(reply));
+    });
+  });
+}
+
+}  // namespace segue::router

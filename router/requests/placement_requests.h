@@ -1,0 +1,55 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "common/catalog/catalog_state.h"
+#include "router/nodes/node_probes.h"
+#include "router/nodes/node_requests.h"
+#include "router/nodes/node_table.h"
+#include "router/requests/cluster_report.h"
+#include "router/requests/topology_requests.h"
+#include "router/session/request_context.h"
+
+namespace segue::router {
+
+/// Handles requests about nodes and shard placement. The router only gathers facts from the nodes;
+/// the catalog leader validates and plans each change. Not thread-safe.
+class PlacementRequests {
+ public:
+  PlacementRequests(std::uint64_t default_bytes_per_second, const CatalogState& catalog,
+                    NodeTable& nodes, NodeRequests& requests, NodeProbes& probes,
+                    TopologyRequests& topology, const ClusterReport& cluster)
+      : default_bytes_per_second_(default_bytes_per_second),
+        catalog_(catalog),
+        nodes_(nodes),
+        requests_(requests),
+        probes_(probes),
+        topology_(topology),
+        cluster_(cluster) {}
+
+  void shard_status(const RequestContext& context);
+  void change_cluster(const RequestContext& context, const v1::ClusterChange& change);
+
+ private:
+  using Reports = google::protobuf::Map<std::string, v1::ShardReports>;
+  using SharedChange = std::shared_ptr<const v1::ClusterChange>;
+
+  /// Calls `done` with the reports of the nodes that answered.
+  void collect_reports(std::function<void(const Reports&)> done);
+  /// Checks the nodes to add, one at a time from position `next`, and then calls submit().
+  void probe(const RequestContext& context, const SharedChange& change, int next);
+  void submit(const RequestContext& context, const SharedChange& change);
+
+  const std::uint64_t default_bytes_per_second_;
+  const CatalogState& catalog_;
+  NodeTable& nodes_;
+  NodeRequests& requests_;
+  NodeProbes& probes_;
+  TopologyRequests& topology_;
+  const ClusterReport& cluster_;
+};
+
+}  // namespace segue::router
