@@ -338,6 +338,31 @@ Result<ClusterDescription> Admin::cluster_status() {
   return wait<ClusterDescription>(core_, [&] { return cluster_status_async(); });
 }
 
+std::future<Result<ClusterDescription>> Admin::shard_status_async() {
+  v1::Request request;
+  request.mutable_shard_status();
+  return send_request<ClusterDescription>(
+      core_, std::move(request), true,
+      [](const v1::Reply& reply) { return from_wire(reply.cluster_status_ok()); });
+}
+
+Result<ClusterDescription> Admin::shard_status() {
+  return wait<ClusterDescription>(core_, [&] { return shard_status_async(); });
+}
+
+std::future<Result<std::vector<PlannedMove>>> Admin::change_cluster_async(
+    const ClusterChange& change) {
+  v1::Request request;
+  *request.mutable_change_cluster() = to_wire(change);
+  return send_request<std::vector<PlannedMove>>(
+      core_, std::move(request), true,
+      [](const v1::Reply& reply) { return from_wire(reply.change_cluster_ok()); });
+}
+
+Result<std::vector<PlannedMove>> Admin::change_cluster(const ClusterChange& change) {
+  return wait<std::vector<PlannedMove>>(core_, [&] { return change_cluster_async(change); });
+}
+
 namespace {
 
 Result<Admin::BrowsePage> page_of(const v1::BrowseOk& wire, const SharedBytes& bodies) {

@@ -299,18 +299,66 @@ ClusterDescription from_wire(const v1::ClusterStatusOk& wire) {
                                router.memory_limit()});
   }
   for (const auto& node : wire.nodes()) {
-    cluster.nodes.push_back({node.id(), node.endpoint(), node.connected(), node.shards(),
-                             node.queues(), node.memory_bytes(), node.memory_limit(),
-                             node.disk_free_bytes(), node.wal_bytes(), node.blocked_reason(),
-                             std::chrono::milliseconds(node.uptime_ms()), node.ready(),
-                             node.unacked(), std::chrono::milliseconds(node.silent_ms()),
-                             node.pid(), node.machine(), node.quarantined()});
+    cluster.nodes.push_back(
+        {node.id(), node.endpoint(), node.connected(), node.shards(), node.queues(),
+         node.memory_bytes(), node.memory_limit(), node.disk_free_bytes(), node.wal_bytes(),
+         node.blocked_reason(), std::chrono::milliseconds(node.uptime_ms()), node.ready(),
+         node.unacked(), std::chrono::milliseconds(node.silent_ms()), node.pid(), node.machine(),
+         node.quarantined(), node.draining(), std::chrono::milliseconds(node.clock_skew_ms())});
   }
-  for (const auto& shard : wire.shards()) {
-    cluster.shards.push_back(
-        {shard.shard(), shard.node(), shard.available(), shard.queues(), shard.blocked_reason()});
-  }
+  for (const auto& shard : wire.shards()) cluster.shards.push_back(from_wire(shard));
   return cluster;
+}
+
+ShardDescription from_wire(const v1::ShardDescription& wire) {
+  ShardDescription shard{wire.shard(), wire.node(), wire.available(), wire.queues(),
+                         wire.blocked_reason()};
+  const v1::ShardPlacement& placement = wire.placement();
+  shard.epoch = placement.epoch();
+  shard.move_target = placement.move().target();
+  shard.move_bytes_per_second = placement.move().bytes_per_second();
+  shard.previous_node = placement.previous_node();
+  shard.move_failure = placement.move_failure();
+  if (!wire.has_report()) return shard;
+  const v1::ShardReport& report = wire.report();
+  shard.report = ShardReport{
+      report.serving(),      report.bytes(),       static_cast<ShardReport::Phase>(report.phase()),
+      report.copied_bytes(), report.total_bytes(), std::chrono::milliseconds(report.elapsed_ms()),
+      report.problem()};
+  return shard;
+}
+
+v1::ClusterChange to_wire(const ClusterChange& change) {
+  // The router cannot parse invalid UTF-8. Escaping keeps valid ids intact and invalid ones
+  // invalid.
+  v1::ClusterChange wire;
+  for (const auto& [id, endpoint] : change.add) {
+    v1::NodeMember& node = *wire.add_add();
+    node.set_id(printable(id));
+    node.set_endpoint(printable(endpoint));
+  }
+  for (const std::string& id : change.drain) wire.add_drain(printable(id));
+  for (const std::string& id : change.cancel_drain) wire.add_cancel_drain(printable(id));
+  for (const std::string& id : change.remove) wire.add_remove(printable(id));
+  for (const auto& [shard, target] : change.move) {
+    v1::PlannedMove& move = *wire.add_move();
+    move.set_shard(shard);
+    move.set_target(printable(target));
+  }
+  for (const std::uint32_t shard : change.cancel_move) wire.add_cancel_move(shard);
+  wire.set_rebalance(change.rebalance);
+  if (change.bytes_per_second) wire.set_bytes_per_second(*change.bytes_per_second);
+  wire.set_dry_run(change.dry_run);
+  return wire;
+}
+
+std::vector<PlannedMove> from_wire(const v1::ClusterChangeOk& wire) {
+  std::vector<PlannedMove> moves;
+  for (const v1::PlannedMove& move : wire.moves()) {
+    moves.push_back(
+        {move.shard(), move.source(), move.target(), move.bytes(), move.bytes_per_second()});
+  }
+  return moves;
 }
 
 namespace {

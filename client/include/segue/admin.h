@@ -11,6 +11,7 @@
 #include "segue/cluster.h"
 #include "segue/garbage.h"
 #include "segue/message.h"
+#include "segue/placement.h"
 #include "segue/result.h"
 #include "segue/value.h"
 
@@ -307,6 +308,18 @@ class Admin {
   /// Returns the state of the routers, nodes and shards, as seen by the connected router.
   Result<ClusterDescription> cluster_status();
   std::future<Result<ClusterDescription>> cluster_status_async();
+
+  /// Like cluster_status(), but also asks the nodes for shard sizes and the progress of moves.
+  Result<ClusterDescription> shard_status();
+  std::future<Result<ClusterDescription>> shard_status_async();
+
+  /// Applies all parts of `change` or none, and returns the moves that it needs. The moves run in
+  /// the background and survive restarts; shard_status() shows their progress. Safe to repeat.
+  ///
+  /// Fails with PRECONDITION_FAILED if the change is unsafe, RESOURCE_ERROR if a target lacks disk
+  /// space, and SHARD_UNAVAILABLE if a node to add, or a node of a new move, is down.
+  Result<std::vector<PlannedMove>> change_cluster(const ClusterChange& change);
+  std::future<Result<std::vector<PlannedMove>>> change_cluster_async(const ClusterChange& change);
 
   /// Sets the timeout for later calls. The default is ConnectionOptions::request_timeout.
   void set_timeout(std::chrono::milliseconds timeout);

@@ -188,6 +188,26 @@ struct NodeDescription {
   std::string machine{};
   /// The number of damaged messages that the node has set aside in its quarantine file.
   std::uint64_t quarantined = 0;
+  /// True if the node is giving up its shards, or has done so.
+  bool draining = false;
+  /// The difference between the node's wall clock and the router's, or 0 if it is small.
+  std::chrono::milliseconds clock_skew{0};
+};
+
+/// A node's report on one of its shards.
+struct ShardReport {
+  enum class Phase { kNone, kQueued, kCopying, kCatchingUp, kSealed };
+
+  bool serving = false;
+  /// The approximate number of bytes that a move would copy.
+  std::uint64_t bytes = 0;
+  /// The progress of the current move.
+  Phase phase = Phase::kNone;
+  std::uint64_t copied_bytes = 0;
+  std::uint64_t total_bytes = 0;
+  std::chrono::milliseconds elapsed{0};
+  /// Why the shard is not served, or why its move is waiting.
+  std::string problem{};
 };
 
 struct ShardDescription {
@@ -196,6 +216,19 @@ struct ShardDescription {
   bool available = false;
   std::uint64_t queues = 0;
   std::string blocked_reason{};
+  /// Increases each time the shard changes its node.
+  std::uint64_t epoch = 0;
+  /// The target of a queued or running move, and the move's rate limit (0 for none).
+  std::string move_target{};
+  std::uint64_t move_bytes_per_second = 0;
+  /// The source of a move that is finishing. That node still has a copy of the shard.
+  std::string previous_node{};
+  /// Why the last move was given up.
+  std::string move_failure{};
+  /// Set by Admin::shard_status(), if the shard's node answered.
+  std::optional<ShardReport> report{};
+
+  bool moving() const { return !move_target.empty() || !previous_node.empty(); }
 };
 
 struct ClusterDescription {
