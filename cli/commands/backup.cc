@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "cli/admin/layout_change.h"
 #include "cli/commands/commands.h"
 #include "cli/connection/session.h"
 #include "cli/local_cluster/node_program.h"
@@ -24,7 +26,8 @@ using client::BackupDescription;
 constexpr const char* kBackupHelp =
     "Copies a node's queues, messages and catalog. A backup includes a manifest of file checksums. "
     "Verify it with `segue check` and restore it with `segue restore`.\n\n"
-    "  segue backup NODE_DATA_DIR TARGET       back up a stopped node\n"
+    "  segue backup DATA_DIR TARGET            back up a stopped node, or all nodes under "
+    "DATA_DIR\n"
     "  segue backup --online TARGET            back up all nodes to TARGET/n1, TARGET/n2, ...\n"
     "  segue backup --online TARGET --node n1  back up one running node to TARGET\n"
     "  segue backup --status [--node n1]       show the current or latest backup\n"
@@ -36,7 +39,8 @@ constexpr const char* kBackupHelp =
     "against the current directory. If storage.backup_directory is set, TARGET must be inside it. "
     "Nodes are copied one at a time, the catalog leader last, and segment copying is limited to "
     "gc.bytes_per_second. The backup contains every unacknowledged message confirmed before it "
-    "started, plus a gap-free prefix of each queue's later messages.\n\n"
+    "started, plus a gap-free prefix of each queue's later messages. A backup of all nodes waits "
+    "for shard moves to finish, and fails if a shard moves meanwhile.\n\n"
     "After a failure or Ctrl-C, the incomplete backup is deleted and completed backups of other "
     "nodes are kept. A node that is killed leaves files without a manifest; delete them. If this "
     "command is killed, the node finishes its backup unless you use --cancel.\n\n"
@@ -48,13 +52,15 @@ constexpr const char* kBackupHelp =
 
 constexpr const char* kRestoreHelp =
     "Creates a node's data directory from a backup and verifies every file against the manifest. "
-    "DATA_DIR must be empty or must not exist, and is left empty on failure. Start the node with "
-    "the node id, cluster name and shard count recorded in the backup. Restore all nodes of a "
-    "cluster from the same backup.\n\n"
+    "If BACKUP contains all nodes of a cluster, restores them to DATA_DIR/n1, DATA_DIR/n2, ... "
+    "Each node's directory must be empty or must not exist, and nothing is restored on failure. "
+    "Start the nodes with the node ids, cluster name and shard count recorded in the backup.\n\n"
     "Runs offline and needs segue-node in the same directory as this program.\n\n"
-    "Exit codes: 0 success; 1 backup is corrupt; 66 BACKUP missing or unreadable; 71 disk error or "
+    "Exit codes: 0 success; 1 backup is corrupt or incomplete; 66 BACKUP missing or unreadable; 71 "
+    "disk error or "
     "disk full; 73 DATA_DIR not empty or in use, or BACKUP is not a backup.\n\n"
-    "Example:\n"
+    "Examples:\n"
+    "  segue restore /backup/monday /var/lib/segue\n"
     "  segue restore /backup/monday/n1 /var/lib/segue/n1\n";
 
 constexpr int kBackupPollMs = 100;
@@ -64,18 +70,17 @@ class BackupCommand final : public SessionCommand {
   Status check(const OptionTable& /*options*/) override {
     if (status_ || cancel_) return check_query();
     if (first_.empty()) {
-      return usage_error("specify NODE_DATA_DIR and TARGET, or --online and TARGET");
+      return usage_error("specify DATA_DIR and TARGET, or --online and TARGET");
     }
     if (online_ && second_.empty()) return Status::ok();
     if (online_) {
-      return usage_error("--online takes only TARGET, not NODE_DATA_DIR");
+      return usage_error("--online takes only TARGET, not DATA_DIR");
     }
     if (!node_.empty()) {
       return usage_error("--node requires --online, --status or --cancel");
     }
     if (!second_.empty()) return Status::ok();
-    return usage_error(
-        "TARGET is missing: specify NODE_DATA_DIR and TARGET, or --online and TARGET");
+    return usage_error("TARGET is missing: specify DATA_DIR and TARGET, or --online and TARGET");
   }
 
   int run(Console& console) override {
@@ -87,8 +92,8 @@ class BackupCommand final : public SessionCommand {
 
  protected:
   void declare_options(OptionTable& options) override {
-    options.positional(first_,
-                       {"NODE_DATA_DIR", "the node's data directory; omit with --online", false});
+    options.positional(
+        first_, {"DATA_DIR", "a node's data directory or its parent; omit with --online", false});
     options.positional(second_, {"TARGET", "the directory to write to", false});
     options.flag(online_, {"online", 0, "", "back up running nodes"});
     options.flag(status_, {"status", 0, "", "show each node's current or latest backup"});
@@ -98,8 +103,12 @@ class BackupCommand final : public SessionCommand {
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto cluster = connection.admin().cluster_status();
+    const bool whole_cluster = online_ && node_.empty();
+    const auto cluster =
+        whole_cluster ? wait_for_moves(console, connection) : connection.admin().cluster_status();
     if (!cluster) return report(console, "get the cluster status", cluster.error());
+    if (console.stop_requested()) return kExitInterrupted;
+    if (whole_cluster) layout_ = *cluster;
     std::vector<std::string> nodes;
     for (const auto& node : cluster->nodes) {
       if (node.id != cluster->catalog_leader) nodes.push_back(node.id);
@@ -149,6 +158,39 @@ class BackupCommand final : public SessionCommand {
                                      status_ ? "--status" : "--cancel"));
     }
     return Status::ok();
+  }
+
+  /// Returns the cluster's status once nothing is moving. Returns earlier after an interrupt, or if
+  /// a node is down, because its moves cannot finish.
+  static client::Result<client::ClusterDescription> wait_for_moves(Console& console,
+                                                                   client::Connection& connection) {
+    for (bool first = true;; first = false) {
+      auto cluster = connection.admin().cluster_status();
+      if (!cluster || !layout_is_changing(*cluster) || console.stop_requested() ||
+          !std::ranges::all_of(cluster->nodes, &client::NodeDescription::connected)) {
+        return cluster;
+      }
+      if (first) console.note("segue: waiting for shard moves to finish; see `segue shard list`");
+      console.wait_readable(-1, kBackupPollMs);
+    }
+  }
+
+  /// Returns false, after cancelling the backup of `node` and printing why, unless the layout is
+  /// known to be unchanged. Nodes are copied at different times, so a shard that moves meanwhile
+  /// can be missing from the backups of both its source and its target.
+  bool verify_layout(Console& console, client::Connection& connection,
+                     const std::string& node) const {
+    if (!layout_) return true;
+    const auto current = connection.admin().cluster_status();
+    const std::string problem =
+        current ? layout_change(*layout_, *current) : current.error().to_string();
+    if (problem.empty()) return true;
+    (void)connection.admin().node_backup(BackupAction::kCancel, node);
+    console.end_progress();
+    console.note(
+        fmt::format("segue: cannot back up the cluster consistently: {}; delete {} and try again",
+                    printable(problem), printable(first_)));
+    return false;
   }
 
   /// Runs --status or --cancel on each node, continuing past unreachable nodes.
@@ -213,8 +255,8 @@ class BackupCommand final : public SessionCommand {
     return "no backup since the node started";
   }
 
-  static int back_up(Console& console, client::Connection& connection, const std::string& node,
-                     const std::string& target, BackupDescription& result) {
+  int back_up(Console& console, client::Connection& connection, const std::string& node,
+              const std::string& target, BackupDescription& result) const {
     const std::string what = "back up node " + node;
     auto current = connection.admin().node_backup(BackupAction::kStart, node, target);
     if (!current) return report(console, what, current.error());
@@ -232,6 +274,7 @@ class BackupCommand final : public SessionCommand {
         console.end_progress();
         return report(console, what, current.error());
       }
+      if (!verify_layout(console, connection, node)) return kExitRefused;
     }
     console.end_progress();
     result = *current;
@@ -255,6 +298,8 @@ class BackupCommand final : public SessionCommand {
     return kExitRefused;
   }
 
+  // The status at the start of a backup of the whole cluster.
+  std::optional<client::ClusterDescription> layout_;
   std::string first_;
   std::string second_;
   std::string node_;
@@ -267,7 +312,7 @@ class BackupCommand final : public SessionCommand {
 class RestoreCommand final : public Command {
  public:
   void declare(OptionTable& options) override {
-    options.positional(backup_, {"BACKUP", "the backup's directory, with its manifest"});
+    options.positional(backup_, {"BACKUP", "the backup of a cluster or of one node"});
     options.positional(directory_, {"DATA_DIR", "the data directory to create"});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
@@ -287,12 +332,12 @@ class RestoreCommand final : public Command {
 }  // namespace
 
 CommandEntry backup_command() {
-  return {"backup", "back up a node's data, online or offline", kBackupHelp,
+  return {"backup", "back up a cluster or a node, online or offline", kBackupHelp,
           [] { return std::make_unique<BackupCommand>(); }};
 }
 
 CommandEntry restore_command() {
-  return {"restore", "restore a node's data directory from a backup", kRestoreHelp,
+  return {"restore", "restore a cluster or a node from a backup", kRestoreHelp,
           [] { return std::make_unique<RestoreCommand>(); }};
 }
 

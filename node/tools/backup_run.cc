@@ -9,6 +9,7 @@
 #include <ctime>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "common/base/clock.h"
 #include "common/net/zmq_socket.h"
@@ -18,7 +19,7 @@
 #include "node/base/exit_codes.h"
 #include "node/tools/data_check_run.h"
 #include "node/tools/data_check_text.h"
-#include "storage/backup/offline_backup.h"
+#include "storage/backup/cluster_backup.h"
 #include "storage/io/posix_file_system.h"
 
 namespace segue::node {
@@ -80,16 +81,24 @@ std::string text_of(const BackupManifest& manifest, const char* action, const st
                      escape_unprintable(where));
 }
 
-std::string json_of(const BackupManifest& manifest, const std::string& where) {
+/// Returns an object if `root` is one node's directory, and an array if it is their parent.
+std::string json_of(const std::vector<storage::CopiedNode>& nodes, const std::string& root) {
+  const bool is_parent = nodes.front().directory != root;
   JsonWriter json;
-  json.begin_object().field("directory", where).field("cluster", manifest.identity.cluster);
-  json.field("node", manifest.identity.node_id).field("taken_ms", manifest.taken_ms);
-  json.field("online", manifest.online).field("files", manifest.files.size());
-  return json.field("bytes", manifest.bytes()).end_object().take() + "\n";
+  if (is_parent) json.begin_array();
+  for (const auto& [directory, manifest] : nodes) {
+    json.begin_object().field("directory", directory).field("cluster", manifest.identity.cluster);
+    json.field("node", manifest.identity.node_id).field("taken_ms", manifest.taken_ms);
+    json.field("online", manifest.online).field("files", manifest.files.size());
+    json.field("bytes", manifest.bytes()).end_object();
+  }
+  if (is_parent) json.end_array();
+  return json.take() + "\n";
 }
 
-int print_backup_result(const Result<BackupManifest>& result, const CopyProgress& progress,
-                        const char* action, const std::string& where, bool json) {
+int print_backup_result(const Result<std::vector<storage::CopiedNode>>& result,
+                        const CopyProgress& progress, const char* action, const std::string& where,
+                        bool json) {
   progress.clear();
   if (!result.is_ok()) {
     if (progress.stopped()) {
@@ -100,8 +109,9 @@ int print_backup_result(const Result<BackupManifest>& result, const CopyProgress
     if (result.status().code() == Code::kCorruption) return kExitProblems;
     return exit_code_of_failure(result.status());
   }
-  const std::string text = json ? json_of(*result, where) : text_of(*result, action, where);
-  return print_output(text) ? kExitOk : kExitOutput;
+  std::string text;
+  for (const auto& [directory, manifest] : *result) text += text_of(manifest, action, directory);
+  return print_output(json ? json_of(*result, where) : text) ? kExitOk : kExitOutput;
 }
 
 }  // namespace
@@ -110,15 +120,15 @@ int run_backup(const std::string& directory, const std::string& target, bool jso
   storage::PosixFileSystem files;
   const SystemClock clock;
   CopyProgress progress("copied");
-  const auto manifest = storage::back_up(files, clock, directory, target, std::ref(progress));
-  return print_backup_result(manifest, progress, "backup of", target, json);
+  const auto copied = storage::back_up_nodes(files, clock, directory, target, std::ref(progress));
+  return print_backup_result(copied, progress, "backup of", target, json);
 }
 
 int run_restore(const std::string& backup, const std::string& directory, bool json) {
   storage::PosixFileSystem files;
   CopyProgress progress("restored");
-  const auto manifest = storage::restore(files, backup, directory, std::ref(progress));
-  return print_backup_result(manifest, progress, "restored", directory, json);
+  const auto copied = storage::restore_nodes(files, backup, directory, std::ref(progress));
+  return print_backup_result(copied, progress, "restored", directory, json);
 }
 
 }  // namespace segue::node

@@ -4,9 +4,9 @@
 
 namespace segue::node {
 
-/// Backs up a stopped node's data directory to `target` and prints a summary. Shows progress if
-/// standard error is a terminal. A shutdown signal aborts the backup and removes the partial copy.
-/// Returns the process exit code.
+/// Backs up a stopped node's data directory, or a parent of several, to `target` and prints a
+/// summary. Shows progress if standard error is a terminal. A shutdown signal aborts the backup and
+/// removes the partial copy. Returns the process exit code.
 int run_backup(const std::string& directory, const std::string& target, bool json);
 
 /// Restores `backup` into `directory` and returns the process exit code. Prints progress and

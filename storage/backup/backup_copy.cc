@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "storage/checkpoint/copy_file.h"
 #include "storage/segment/segment_format.h"
 
 namespace segue::storage {
@@ -116,6 +117,8 @@ Result<bool> BackupWalk::next(std::vector<std::string>& paths) {
   if (shards_.empty()) return false;
   const std::string shard = std::move(shards_.back());
   shards_.pop_back();
+  if (files_.exists(root_ + "/" + shard + "/copy")) paths.push_back(shard + "/copy");
+  if (has_tombstone(files_, root_ + "/" + shard)) return true;
   if (files_.exists(root_ + "/" + shard + "/checkpoint")) paths.push_back(shard + "/checkpoint");
   auto queues = list(shard + "/queues");
   if (!queues.is_ok()) return queues.status();
@@ -166,16 +169,6 @@ Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
   const auto record = MessageRecord::decode({bytes, *read}, *queue);
   if (!record) return size;
   return std::min(size, entry->data_offset + record->record_bytes());
-}
-
-Status remove_tree(FileSystem& files, const std::string& path) {
-  if (!files.exists(path)) return {};
-  const auto names = files.list(path);
-  if (!names.is_ok()) return files.remove(path);
-  for (const std::string& name : *names) {
-    SEGUE_RETURN_IF_ERROR(remove_tree(files, fmt::format("{}/{}", path, name)));
-  }
-  return files.remove_directory(path);
 }
 
 namespace {

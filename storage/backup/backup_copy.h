@@ -48,8 +48,8 @@ class FileCopy {
 };
 
 /// Lists the files to back up from a data directory. These are the segments, the checkpoints, and
-/// the metadata files `log_ends` and `quarantine`. Each call to next() reads only one directory, so
-/// that it returns quickly.
+/// the metadata files `copy`, `log_ends` and `quarantine`. Each call to next() reads only one
+/// directory, so that it returns quickly.
 class BackupWalk {
  public:
   BackupWalk(FileSystem& files, std::string root) : files_(files), root_(std::move(root)) {}
@@ -74,9 +74,6 @@ class BackupWalk {
 /// Returns `size` if the segment is sealed or its last record cannot be found.
 Result<std::uint64_t> end_of_indexed(FileSystem& files, const std::string& data,
                                      std::uint64_t size);
-
-/// Removes a file or directory recursively. Succeeds if `path` does not exist.
-Status remove_tree(FileSystem& files, const std::string& path);
 
 /// Creates the directory `path`, or checks that it is empty. An entry named `ignored` is allowed.
 /// Sets `created` to the topmost new directory, or to "" if `path` already existed. Returns

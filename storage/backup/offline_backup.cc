@@ -124,19 +124,10 @@ class BackupCopier {
 Result<Identity> identity_of(FileSystem& files, const std::string& directory) {
   auto identity = DataDirectory::read_identity(files, directory);
   if (identity.is_ok() || files.exists(directory + "/identity")) return identity;
-  std::string nodes;
-  if (const auto names = files.list(directory); names.is_ok()) {
-    for (const std::string& name : *names) {
-      if (files.exists(fmt::format("{}/{}/identity", directory, name))) {
-        nodes += (nodes.empty() ? "" : ", ") + name;
-      }
-    }
-  }
   return Status(
       Code::kInvalidConfig,
-      fmt::format(
-          "{}: is not a data directory: it has no file 'identity'. Specify {}", directory,
-          nodes.empty() ? "the configured data_dir" : "one of its subdirectories: " + nodes));
+      directory +
+          ": is not a data directory: it has no file 'identity'. Specify the configured data_dir");
 }
 
 Status check_disjoint(const std::string& directory, const std::string& target) {
@@ -221,6 +212,9 @@ Result<BackupManifest> restore(FileSystem& files, const std::string& source,
   SEGUE_RETURN_IF_ERROR(target.prepare_file(kNodeLock).status());
   SEGUE_RETURN_IF_ERROR(
       check_free_space(files, target.path(), manifest->bytes(), manifest->files.size(), 0));
+  const auto marker = target.prepare_file(kRestoredMarkerName);
+  if (!marker.is_ok()) return marker.status();
+  SEGUE_RETURN_IF_ERROR(files.open(*marker, OpenMode::kReadWrite).status());
   BackupCopier copier(files, target, progress, manifest->bytes());
   // A node can start as soon as the `identity` file exists. That file is the manifest's last entry,
   // and is copied only after all other files are synced.

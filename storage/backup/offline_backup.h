@@ -24,7 +24,8 @@ Result<BackupManifest> back_up(FileSystem& files, const Clock& clock, const std:
 
 /// Restores the backup in `source` to `directory`, which must be empty or not exist. Verifies each
 /// file against the manifest. Writes the `identity` file last: a node needs that file to start, so
-/// a partial restore is never used. A failure removes the partial copy.
+/// a partial restore is never used. Adds the file kRestoredMarkerName. A failure removes the
+/// partial copy.
 ///
 /// Returns CORRUPTION, naming the damaged or missing file, or the same errors as back_up().
 Result<BackupManifest> restore(FileSystem& files, const std::string& source,

@@ -40,12 +40,6 @@ bool is_path_below(const std::string& path, const std::string& directory) {
          is_named_below(resolved_path(path), resolved_path(directory));
 }
 
-Result<std::uint64_t> size_of(FileSystem& files, const std::string& path) {
-  auto file = files.open(path, OpenMode::kRead);
-  if (!file.is_ok()) return file.status();
-  return (*file)->size();
-}
-
 }  // namespace
 
 Status OnlineBackup::begin(BackupOptions options) {

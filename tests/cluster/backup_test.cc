@@ -181,6 +181,70 @@ TEST(Backup, OnlineBackupHasEveryConfirmedMessageWithoutGaps) {
   EXPECT_TRUE(other.publisher().wait_for_confirms(kLong));
 }
 
+TEST(Backup, RestoresAWholeClusterAfterMovesAndAHandover) {
+  TestCluster cluster(small_files(2));
+  cluster.start_all();
+  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
+  Connection connection = connect(cluster);
+  ASSERT_NO_FATAL_FAILURE(fill(connection));
+  ASSERT_TRUE(cluster.add_node("n3"));
+  ASSERT_TRUE(cluster.remove_node("n1"));
+  const std::string online = cluster.directory() + "/online";
+  ASSERT_TRUE(cluster.succeeds({"backup", "--online", online}));
+  for (const char* const id : {"r1", "n2", "n3"}) cluster.kill(id);
+  const std::string offline = cluster.directory() + "/offline";
+  ASSERT_TRUE(cluster.succeeds({"backup", cluster.directory() + "/data", offline}));
+
+  for (const std::string& backup : {online, offline}) {
+    TestCluster fresh(small_files(3));
+    fresh.unconfigure("n1");
+    ASSERT_TRUE(fresh.succeeds({"restore", backup, fresh.directory() + "/data"}));
+    EXPECT_TRUE(fresh.succeeds({"check", fresh.directory() + "/data"}));
+    fresh.start_all();
+    ASSERT_TRUE(fresh.wait_ready()) << fresh.logs();
+    Connection other = connect(fresh);
+    EXPECT_TRUE(other.admin().declare_queue("new"));
+    for (const std::string queue : kQueues) {
+      EXPECT_EQ(drain(other, queue), std::make_pair(0, kMessagesBeforeBackup)) << queue;
+    }
+  }
+
+  // A damaged or missing backup of one node prevents the restore of the others.
+  const std::string data = cluster.directory() + "/restored";
+  fs::remove(online + "/n3/log_ends");
+  EXPECT_EQ(segue({"restore", online, data}).code, 1);
+  fs::remove_all(online + "/n3");
+  const CommandResult partial = segue({"restore", online, data});
+  EXPECT_EQ(partial.code, 1);
+  EXPECT_NE(partial.err.find("has no backup of node n3"), std::string::npos) << partial.err;
+  EXPECT_FALSE(fs::exists(data + "/n2"));
+}
+
+TEST(Backup, WaitsForMovesAndFailsIfAShardMovesMeanwhile) {
+  // The backup is limited to 64 KiB/s after its first megabyte, so the move overtakes it.
+  TestCluster cluster(small_files(1, "64KiB"));
+  cluster.start_all();
+  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
+  Connection connection = connect(cluster);
+  ASSERT_NO_FATAL_FAILURE(fill(connection));
+  ASSERT_TRUE(eventually([&] { return stored_bytes(connection) > (6 << 20); }));
+  ASSERT_TRUE(cluster.add_node("n2"));
+  const std::uint32_t shard = connection.admin().declare_queue("q1").value().shard;
+  ASSERT_TRUE(connection.admin().change_cluster({.move = {{shard, "n2"}}, .bytes_per_second = 1}));
+  const std::string target = cluster.directory() + "/backup";
+  Process backup("segue", {"backup", "--online", target, "-r", cluster.endpoint("r1")});
+  ASSERT_TRUE(backup.wait_for_stderr("waiting for shard moves")) << backup.stderr_text();
+  EXPECT_FALSE(fs::exists(target));
+
+  ASSERT_TRUE(connection.admin().change_cluster({.cancel_move = {shard}}));
+  ASSERT_TRUE(backup.wait_for_stdout("backup of node n2")) << backup.stderr_text();
+  ASSERT_TRUE(cluster.move_shard(shard, "n2"));
+  EXPECT_EQ(backup.wait(kLong), 1);
+  EXPECT_TRUE(backup.wait_for_stderr("moved to node n2")) << backup.stderr_text();
+  EXPECT_TRUE(eventually([&] { return !fs::exists(target + "/n1"); }));
+  EXPECT_EQ(segue({"restore", target, cluster.directory() + "/restored"}).code, 1);
+}
+
 TEST(Backup, NodeKilledDuringBackupStaysIntact) {
   // The backup is limited to 64 KiB/s after its first megabyte, so the kill interrupts it.
   TestCluster cluster(small_files(1, "64KiB"));

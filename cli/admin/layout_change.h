@@ -1,0 +1,17 @@
+#pragma once
+
+#include <string>
+
+#include "segue/client.h"
+
+namespace segue::cli {
+
+/// Returns true if a shard or the catalog leadership is moving, or is about to move.
+bool layout_is_changing(const client::ClusterDescription& cluster);
+
+/// Describes the first shard or catalog leadership that has moved between two reports of one
+/// cluster. Returns an empty string if there is none.
+std::string layout_change(const client::ClusterDescription& before,
+                          const client::ClusterDescription& after);
+
+}  // namespace segue::cli
