@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
+#include <string_view>
 #include <utility>
 
 #include "cli/terminal/table_output.h"
@@ -21,6 +23,65 @@ std::size_t unavailable_shards(const client::ClusterDescription& cluster) {
   std::size_t count = 0;
   for (const client::ShardDescription& shard : cluster.shards) count += shard.available ? 0 : 1;
   return count;
+}
+
+std::string membership_state(const client::ClusterDescription& cluster,
+                             const client::NodeDescription& node) {
+  if (!node.draining) return "active";
+  return is_drained(cluster, node) ? "drained" : "draining";
+}
+
+/// Returns the total size of the node's shards, or nullopt if one of them has no report.
+std::optional<std::uint64_t> shard_bytes_on(const client::ClusterDescription& cluster,
+                                            const std::string& node) {
+  std::uint64_t bytes = 0;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (shard.node != node) continue;
+    if (!shard.report) return std::nullopt;
+    bytes += shard.report->bytes;
+  }
+  return bytes;
+}
+
+std::string_view move_phase(const client::ShardDescription& shard) {
+  if (shard.move_target.empty()) return shard.previous_node.empty() ? "" : "finishing";
+  if (!shard.report) return "pending";
+  switch (shard.report->phase) {
+    case client::ShardReport::Phase::kCopying:
+      return "copying";
+    case client::ShardReport::Phase::kCatchingUp:
+      return "catching up";
+    case client::ShardReport::Phase::kSealed:
+      return "switching";
+    default:
+      return "queued";
+  }
+}
+
+std::string move_cell(const client::ShardDescription& shard) {
+  if (!shard.move_failure.empty()) return "FAILED: " + shard.move_failure;
+  if (shard.move_target.empty()) return std::string(move_phase(shard));
+  std::string cell = fmt::format("to {}, {}", shard.move_target, move_phase(shard));
+  if (shard.report && shard.report->total_bytes > 0) {
+    cell += fmt::format(", {} of {}", human_bytes(shard.report->copied_bytes),
+                        human_bytes(shard.report->total_bytes));
+  }
+  return cell;
+}
+
+std::string move_summary(const client::ClusterDescription& cluster) {
+  std::vector<std::uint32_t> moving;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    if (shard.moving()) moving.push_back(shard.shard);
+  }
+  if (moving.empty()) return {};
+  return fmt::format("\nmoving {} ({}); see `segue shard list`\n", counted(moving.size(), "shard"),
+                     ranges(moving));
+}
+
+std::string shard_state(const client::ShardDescription& shard) {
+  if (!shard.available) return "DOWN";
+  return shard.blocked_reason.empty() ? "up" : "BLOCKED";
 }
 
 Table router_table(const client::ClusterDescription& cluster) {
@@ -62,6 +123,7 @@ Table node_table(const client::ClusterDescription& cluster) {
       continue;
     }
     std::string state = node.blocked_reason.empty() ? "up" : "BLOCKED";
+    if (node.draining) state += ", " + membership_state(cluster, node);
     if (node.silent > cluster.link_heartbeat) state += ", silent for " + silent;
     table.add({node.id, std::move(state), grouped(node.shards), grouped(node.queues),
                grouped(node.ready), grouped(node.unacked), human_bytes(node.memory_bytes),
@@ -69,14 +131,6 @@ Table node_table(const client::ClusterDescription& cluster) {
                human_duration(in_ms(node.uptime))});
   }
   return table;
-}
-
-const client::NodeDescription* find_node(const client::ClusterDescription& cluster,
-                                         const std::string& id) {
-  const auto found =
-      std::find_if(cluster.nodes.begin(), cluster.nodes.end(),
-                   [&](const client::NodeDescription& node) { return node.id == id; });
-  return found == cluster.nodes.end() ? nullptr : &*found;
 }
 
 // Returns the warnings that `segue status` prints below the node table: nodes and shards that block
@@ -91,6 +145,12 @@ std::string reasons(const client::ClusterDescription& cluster) {
     }
   }
   for (const client::NodeDescription& node : cluster.nodes) {
+    if (node.clock_skew.count() != 0) {
+      out += fmt::format(
+          "\nthe clock of {} differs from the router's by {}; synchronize the clocks, because TTLs "
+          "and delays depend on them",
+          printable(node.id), human_duration(in_ms(std::chrono::abs(node.clock_skew))));
+    }
     if (node.quarantined == 0) continue;
     out += fmt::format("\n{} has quarantined {} in the file `quarantine` in its data directory",
                        printable(node.id), counted(node.quarantined, "damaged message"));
@@ -125,7 +185,7 @@ void write_routers(JsonWriter& json, const client::ClusterDescription& cluster) 
 }
 
 void write_nodes(JsonWriter& json, const client::ClusterDescription& cluster) {
-  json.key("nodes").begin_array();
+  json.begin_array();
   for (const client::NodeDescription& node : cluster.nodes) {
     json.begin_object().field("id", node.id).field("endpoint", node.endpoint);
     json.field("connected", node.connected).field("shards", node.shards);
@@ -133,6 +193,10 @@ void write_nodes(JsonWriter& json, const client::ClusterDescription& cluster) {
     json.field("memory_bytes", node.memory_bytes).field("memory_limit", node.memory_limit);
     json.field("disk_free_bytes", node.disk_free_bytes).field("wal_bytes", node.wal_bytes);
     json.field("blocked_reason", node.blocked_reason);
+    json.field("state", membership_state(cluster, node));
+    json.field("catalog_leader", node.id == cluster.catalog_leader);
+    if (const auto bytes = shard_bytes_on(cluster, node.id)) json.field("bytes", *bytes);
+    json.field("clock_skew_ms", std::int64_t{node.clock_skew.count()});
     json.field("quarantined", node.quarantined);
     json.field("uptime_ms", in_ms(node.uptime));
     json.field("silent_ms", in_ms(node.silent)).field("pid", node.pid).end_object();
@@ -141,16 +205,36 @@ void write_nodes(JsonWriter& json, const client::ClusterDescription& cluster) {
 }
 
 void write_shards(JsonWriter& json, const client::ClusterDescription& cluster) {
-  json.key("shards").begin_array();
+  json.begin_array();
   for (const client::ShardDescription& shard : cluster.shards) {
     json.begin_object().field("shard", shard.shard).field("node", shard.node);
     json.field("available", shard.available).field("queues", shard.queues);
-    json.field("blocked_reason", shard.blocked_reason).end_object();
+    json.field("blocked_reason", shard.blocked_reason).field("epoch", shard.epoch);
+    json.field("move_target", shard.move_target).field("move_phase", move_phase(shard));
+    json.field("move_failure", shard.move_failure);
+    if (shard.report) {
+      json.field("bytes", shard.report->bytes).field("copied_bytes", shard.report->copied_bytes);
+      json.field("total_bytes", shard.report->total_bytes).field("problem", shard.report->problem);
+    }
+    json.end_object();
   }
   json.end_array();
 }
 
 }  // namespace
+
+const client::NodeDescription* find_node(const client::ClusterDescription& cluster,
+                                         const std::string& id) {
+  const auto found =
+      std::find_if(cluster.nodes.begin(), cluster.nodes.end(),
+                   [&](const client::NodeDescription& node) { return node.id == id; });
+  return found == cluster.nodes.end() ? nullptr : &*found;
+}
+
+bool is_drained(const client::ClusterDescription& cluster, const client::NodeDescription& node) {
+  return node.draining && node.shards == 0 && cluster.catalog_leader != node.id &&
+         std::ranges::count(cluster.shards, node.id, &client::ShardDescription::previous_node) == 0;
+}
 
 bool healthy(const client::ClusterDescription& cluster) {
   for (const client::RouterDescription& router : cluster.routers) {
@@ -202,8 +286,8 @@ std::string cluster_json(const client::ClusterDescription& cluster) {
   json.field("catalog_leader", cluster.catalog_leader);
   json.field("catalog_available", cluster.catalog_available);
   write_routers(json, cluster);
-  write_nodes(json, cluster);
-  write_shards(json, cluster);
+  write_nodes(json.key("nodes"), cluster);
+  write_shards(json.key("shards"), cluster);
   json.end_object();
   return json.take() + "\n";
 }
@@ -218,19 +302,62 @@ std::string cluster_text(const client::ClusterDescription& cluster, bool shards)
                                 cluster.catalog_available ? "" : " (DOWN: declares unavailable)");
   out += fmt::format("{}\n{}{}", router_table(cluster).text(), node_table(cluster).text(),
                      reasons(cluster));
+  out += move_summary(cluster);
   if (shards) {
     Table table(
         {{"SHARD", Table::Align::kRight}, {"NODE"}, {"STATE"}, {"QUEUES", Table::Align::kRight}});
     for (const client::ShardDescription& shard : cluster.shards) {
-      table.add({std::to_string(shard.shard), shard.node,
-                 !shard.available               ? "DOWN"
-                 : shard.blocked_reason.empty() ? "up"
-                                                : "BLOCKED",
-                 grouped(shard.queues)});
+      table.add(
+          {std::to_string(shard.shard), shard.node, shard_state(shard), grouped(shard.queues)});
     }
     out += "\n" + table.text();
   }
   return out;
+}
+
+std::string nodes_text(const client::ClusterDescription& cluster) {
+  constexpr auto kRight = Table::Align::kRight;
+  Table table({{"NODE"},
+               {"STATE"},
+               {"ENDPOINT"},
+               {"SHARDS", kRight},
+               {"SIZE", kRight},
+               {"DISK FREE", kRight},
+               {"CATALOG"}});
+  for (const client::NodeDescription& node : cluster.nodes) {
+    const auto bytes = shard_bytes_on(cluster, node.id);
+    table.add({node.id, membership_state(cluster, node) + (node.connected ? "" : ", DOWN"),
+               node.endpoint, grouped(node.shards), bytes ? human_bytes(*bytes) : "-",
+               node.connected ? human_bytes(node.disk_free_bytes) : "-",
+               node.id == cluster.catalog_leader ? "leader" : ""});
+  }
+  return table.text() + move_summary(cluster);
+}
+
+std::string nodes_json(const client::ClusterDescription& cluster) {
+  JsonWriter json;
+  write_nodes(json, cluster);
+  return json.take() + "\n";
+}
+
+std::string shards_text(const client::ClusterDescription& cluster) {
+  constexpr auto kRight = Table::Align::kRight;
+  Table table(
+      {{"SHARD", kRight}, {"NODE"}, {"STATE"}, {"QUEUES", kRight}, {"SIZE", kRight}, {"MOVE"}});
+  std::string problems;
+  for (const client::ShardDescription& shard : cluster.shards) {
+    table.add({std::to_string(shard.shard), shard.node, shard_state(shard), grouped(shard.queues),
+               shard.report ? human_bytes(shard.report->bytes) : "-", move_cell(shard)});
+    if (!shard.report || shard.report->problem.empty()) continue;
+    problems += fmt::format("shard {}: {}\n", shard.shard, printable(shard.report->problem));
+  }
+  return table.text() + (problems.empty() ? "" : "\n" + problems);
+}
+
+std::string shards_json(const client::ClusterDescription& cluster) {
+  JsonWriter json;
+  write_shards(json, cluster);
+  return json.take() + "\n";
 }
 
 }  // namespace segue::cli

@@ -25,4 +25,16 @@ std::string cluster_text(const client::ClusterDescription& cluster, bool shards)
 /// Formats the output of `segue status --json`.
 std::string cluster_json(const client::ClusterDescription& cluster);
 
+/// These functions return the output of `segue node list` and `segue shard list`.
+std::string nodes_text(const client::ClusterDescription& cluster);
+std::string nodes_json(const client::ClusterDescription& cluster);
+std::string shards_text(const client::ClusterDescription& cluster);
+std::string shards_json(const client::ClusterDescription& cluster);
+
+/// Returns the node with `id`, or null. The result points into `cluster`.
+const client::NodeDescription* find_node(const client::ClusterDescription& cluster,
+                                         const std::string& id);
+/// Returns true if `node` has finished draining and can be removed.
+bool is_drained(const client::ClusterDescription& cluster, const client::NodeDescription& node);
+
 }  // namespace segue::cli

@@ -8,6 +8,14 @@ namespace segue::cli {
 
 CommandEntry up_command();
 CommandEntry status_command();
+CommandEntry node_add_command();
+CommandEntry node_list_command();
+CommandEntry node_drain_command();
+CommandEntry node_remove_command();
+CommandEntry shard_list_command();
+CommandEntry shard_move_command();
+CommandEntry rebalance_command();
+CommandEntry cluster_apply_command();
 CommandEntry queue_declare_command();
 CommandEntry queue_list_command();
 CommandEntry queue_show_command();

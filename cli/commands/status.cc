@@ -1,4 +1,6 @@
+#include <chrono>
 #include <optional>
+#include <utility>
 
 #include "cli/admin/cluster_report.h"
 #include "cli/commands/commands.h"
@@ -34,14 +36,25 @@ class StatusCommand final : public SessionCommand {
   }
 
   int run_with(Console& console, client::Connection& connection) override {
-    const auto cluster = connection.admin().cluster_status();
+    auto cluster = connection.admin().cluster_status();
     if (!cluster) return report(console, "get the cluster status", cluster.error());
     if (member_) return report_member(console, *cluster);
+    add_unserved_shards(connection.admin(), *cluster);
     console.write(json_ ? cluster_json(*cluster) : cluster_text(*cluster, shards_));
     return healthy(*cluster) ? kExitOk : kExitRefused;
   }
 
  private:
+  // Only a node knows that it cannot serve one of its shards. The router's view stands if the user
+  // is no administrator, the router has an older version or a node is slow.
+  static void add_unserved_shards(client::Admin& admin, client::ClusterDescription& cluster) {
+    admin.set_timeout(std::chrono::milliseconds(500));
+    auto detailed = admin.shard_status();
+    if (!detailed) return;
+    cluster.shards = std::move(detailed->shards);
+    for (client::ShardDescription& shard : cluster.shards) shard.report.reset();
+  }
+
   int report_member(Console& console, const client::ClusterDescription& cluster) const {
     const MemberHealth health = member_health(cluster, *member_);
     if (!health.known) {

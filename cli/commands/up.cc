@@ -3,6 +3,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
@@ -13,8 +14,10 @@
 #include "cli/connection/endpoint.h"
 #include "cli/local_cluster/cluster_plan.h"
 #include "cli/local_cluster/cluster_readiness.h"
+#include "cli/local_cluster/config_watcher.h"
 #include "cli/local_cluster/listen_check.h"
 #include "cli/local_cluster/local_cluster.h"
+#include "cli/local_cluster/node_admission.h"
 #include "cli/terminal/exit_codes.h"
 #include "cli/terminal/table_output.h"
 #include "common/config/config_security.h"
@@ -35,6 +38,9 @@ constexpr const char* kUpDescription =
     "is kept between runs.\n\n"
     "--config runs every router and node in the file. Data then goes to storage.data_dir or "
     "nodes[].data_dir, relative to the current directory, and --data-dir holds only the logs.\n\n"
+    "Raising --nodes adds nodes, even while another `segue up` is running the cluster. With "
+    "--config, new entries in the file are started. Nodes removed with `segue node remove` are not "
+    "started again.\n\n"
     "A process that exits is restarted unless --no-restart is given. If one exits during startup, "
     "or the last one exits permanently, the command exits with that process's code. Ctrl-C stops "
     "the routers and then the nodes; a second Ctrl-C kills them.\n\n"
@@ -117,6 +123,7 @@ class UpCommand final : public Command {
   int run(Console& console) override {
     DirectoryLock lock;
     const Status prepared = prepare(lock);
+    if (prepared.code() == Code::kResourceLocked && nodes_) return grow(console, prepared);
     if (!prepared.is_ok()) return fail(console, prepared);
     const Result<ClusterConfig> config = load_cluster_config(config_path_, process_environment());
     if (!config) return fail(console, config.status());
@@ -129,11 +136,13 @@ class UpCommand final : public Command {
     } else {
       console.note("data and logs: " + data_dir_);
     }
+    report_removed_nodes(console, *config);
     const Status started = cluster.start();
     if (!started.is_ok()) return fail(console, started);
     int code = wait_until_ready(console, cluster, *config);
     if (code == kExitOk) {
-      report_definitions(console, cluster, *config);
+      const Status admitted = admit_nodes(console, *config, new_nodes_, ready_timeout_);
+      if (!admitted) console.note("segue: " + admitted.message());
       print_ready(console, *config, cluster);
       code = supervise(console, cluster);
     }
@@ -141,18 +150,36 @@ class UpCommand final : public Command {
   }
 
  private:
+  // Adds nodes to the cluster of another `segue up`, which starts them when its file changes.
+  int grow(Console& console, const Status& locked) const {
+    const auto added = grow_cluster_yaml(data_dir_, static_cast<std::uint32_t>(*nodes_));
+    if (!added) return fail(console, added.status());
+    if (added->empty()) return fail(console, locked);
+    const auto config = load_cluster_config(data_dir_ + "/cluster.yaml", process_environment());
+    if (!config) return fail(console, config.status());
+    const Status admitted = admit_nodes(console, *config, *added, ready_timeout_);
+    return admitted ? kExitOk : fail(console, admitted);
+  }
+
+  static void report_removed_nodes(Console& console, const ClusterConfig& config) {
+    for (const NodeConfig& node : config.nodes) {
+      if (!was_removed(node)) continue;
+      console.note(fmt::format("segue: not starting {}, because {} shows that it was removed",
+                               node.id, node.marker_path("removed")));
+    }
+  }
+
   // Prints the outcome of importing the definitions file at startup. The outcome is read from the
   // log of the node that performed the import, the catalog leader.
-  void report_definitions(Console& console, const LocalCluster& cluster,
-                          const ClusterConfig& config) const {
-    if (!definitions_ && config.definitions.empty()) return;
+  static void report_definitions(Console& console, const LocalCluster& cluster,
+                                 const std::string& leader) {
     constexpr std::size_t kMaxLines = 100;
-    std::istringstream lines(cluster.log_tail(config.catalog_leader, kMaxLines));
+    std::istringstream lines(cluster.log_tail(leader, kMaxLines));
     for (std::string line; std::getline(lines, line);) {
       for (const char* event : {"definition_differs", "definition_refused", "definitions_deferred",
                                 "definitions_applied"}) {
         if (line.find(event) != std::string::npos) {
-          console.note(fmt::format("{}: {}", config.catalog_leader, printable(line)));
+          console.note(fmt::format("{}: {}", leader, printable(line)));
         }
       }
     }
@@ -223,25 +250,25 @@ class UpCommand final : public Command {
     }
     SEGUE_RETURN_IF_ERROR(lock.take(data_dir_ + "/up.lock"));
     if (!fresh) SEGUE_RETURN_IF_ERROR(endpoints_are_free(endpoints));
-    if (config_) {
-      config_path_ = *config_;
-      return Status::ok();
-    }
-    const auto present = nodes_with_data(data_dir_);
-    const auto wanted = static_cast<std::uint32_t>(nodes_.value_or(present > 0 ? present : 3));
-    if (wanted < present) {
-      return Status(Code::kPreconditionFailed,
-                    fmt::format("{} contains data for {}, but --nodes is {}; use --nodes {} or "
-                                "another --data-dir, or remove the directory",
-                                data_dir_, counted(present, "node"), wanted, present));
-    }
+    config_path_ = config_.value_or(data_dir_ + "/cluster.yaml");
+    return config_ ? Status::ok() : generate_config();
+  }
+
+  Status generate_config() {
+    const std::vector<std::string> present = nodes_with_data(data_dir_);
+    const auto wanted =
+        static_cast<std::uint32_t>(nodes_.value_or(present.empty() ? 3 : present.size()));
     const Result<std::string> yaml =
         cluster_yaml({data_dir_, wanted, endpoint_.value_or(free_router_endpoint()), "sync"});
     if (!yaml) return yaml.status();
     // Validate the generated YAML before it overwrites the cluster.yaml of an earlier `segue up`.
-    SEGUE_RETURN_IF_ERROR(
-        parse_cluster_config(*yaml, "the generated cluster.yaml", process_environment()).status());
-    config_path_ = data_dir_ + "/cluster.yaml";
+    const auto config =
+        parse_cluster_config(*yaml, "the generated cluster.yaml", process_environment());
+    if (!config) return config.status();
+    for (const NodeConfig& node : config->nodes) {
+      if (!present.empty() && std::ranges::count(present, node.id) == 0)
+        new_nodes_.push_back(node.id);
+    }
     std::ofstream file(config_path_, std::ios::binary | std::ios::trunc);
     file << *yaml;
     file.close();
@@ -256,11 +283,20 @@ class UpCommand final : public Command {
     while (clock.now() < deadline) {
       console.progress(fmt::format("starting {} and {} ...", counted(config.nodes.size(), "node"),
                                    counted(config.routers.size(), "router")));
-      const auto events = cluster.poll(clock.now());
-      if (!events.empty()) return report_startup_failure(console, cluster, events.front());
+      for (const LocalCluster::Event& event : cluster.poll(clock.now())) {
+        if (event.kind != LocalCluster::Event::Kind::kRemoved) {
+          return report_startup_failure(console, cluster, event);
+        }
+        console.note("segue: " + event.text);
+      }
       if (readiness.check(cluster.members())) {
         console.end_progress();
-        if (readiness.cluster()) report_idle_nodes(console, *readiness.cluster());
+        const auto& status = readiness.cluster();
+        if (status) report_idle_nodes(console, *status);
+        if (definitions_ || !config.definitions.empty()) {
+          report_definitions(console, cluster,
+                             status ? status->catalog_leader : config.catalog_leader);
+        }
         login_refused_ = readiness.login_refused();
         if (login_refused_) {
           console.note(
@@ -306,10 +342,8 @@ class UpCommand final : public Command {
     if (idle.empty()) return;
     std::string names;
     for (const std::string& id : idle) names += (names.empty() ? "" : ", ") + id;
-    console.note(fmt::format(
-        "segue: note: {}{} no shards and will store nothing, because shards are assigned only when "
-        "a cluster is created; use a new data directory to spread them over all {} nodes",
-        names, idle.size() == 1 ? " holds" : " hold", status.nodes.size()));
+    console.note(fmt::format("segue: note: {}{} no shards; see `segue rebalance --plan`", names,
+                             idle.size() == 1 ? " holds" : " hold"));
   }
 
   void print_ready(Console& console, const ClusterConfig& config,
@@ -344,9 +378,15 @@ class UpCommand final : public Command {
     console.flush();
   }
 
-  static int supervise(Console& console, LocalCluster& cluster) {
+  int supervise(Console& console, LocalCluster& cluster) const {
     const SystemClock clock;
+    ConfigWatcher watcher(config_path_);
     while (!console.stop_requested()) {
+      if (const auto edited = watcher.poll(); edited && edited->is_ok()) {
+        cluster.extend(edited->value());
+      } else if (edited) {
+        console.note("segue: " + edited->status().message());
+      }
       std::optional<int> gave_up;
       for (const LocalCluster::Event& event : cluster.poll(clock.now())) {
         console.note("segue: " + event.text);
@@ -383,6 +423,7 @@ class UpCommand final : public Command {
   bool no_restart_ = false;
   milliseconds ready_timeout_{std::chrono::seconds(60)};
   std::string config_path_;
+  std::vector<std::string> new_nodes_;  // the nodes that --nodes adds to an existing cluster
 };
 
 }  // namespace

@@ -78,7 +78,8 @@ class LoadRun {
     }
     std::vector<std::future<client::Result<client::DeclaredQueue>>> replies;
     for (std::uint64_t i = 0; i < options_.queues; ++i) {
-      queues_.push_back(fmt::format("bench-{:x}-{}", run_id, i));
+      queues_.push_back(i < options_.queue_names.size() ? options_.queue_names[i]
+                                                        : fmt::format("bench-{:x}-{}", run_id, i));
       replies.push_back(control_.admin().declare_queue_async(queues_.back(), queue));
     }
     for (auto& reply : replies) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "segue/options.h"
 
@@ -25,6 +26,7 @@ struct LoadOptions {
   // The queues' x-durability argument: "sync", or an fsync interval in milliseconds. If unset, the
   // broker's default applies.
   std::optional<std::string> durability;
+  std::vector<std::string> queue_names;  // names for the first queues; the others are random
   client::ConnectionOptions connection;
 };
 

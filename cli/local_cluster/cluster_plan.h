@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/config/config.h"
 #include "segue/client.h"
 
 namespace segue::cli {
@@ -17,15 +18,25 @@ struct ClusterPlan {
   std::string durability = "sync";  // "sync", or the fsync interval in milliseconds
 };
 
-/// Generates cluster.yaml. Nodes listen on IPC sockets in the data directory. If that path is too
+/// Generates cluster.yaml for the nodes that have data, plus new nodes up to `plan.nodes`.
+///
+/// Nodes listen on IPC sockets in the data directory. If that path is too
 /// long, they use free loopback ports, which another process could take before the nodes bind them.
 Result<std::string> cluster_yaml(const ClusterPlan& plan);
+
+/// Appends new nodes to the generated cluster.yaml in `data_dir` until it has `nodes` that were not
+/// removed. Returns the new ids, or PRECONDITION_FAILED if it has more nodes or was not generated.
+Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
+                                                   std::uint32_t nodes);
 
 /// Returns tcp://127.0.0.1:5680, or an endpoint with a free port if 5680 is in use.
 std::string free_router_endpoint();
 
-/// Counts the consecutive node directories n1, n2, ... in `data_dir`.
-std::uint32_t nodes_with_data(const std::string& data_dir);
+/// Returns the nodes n1, n2, ... that have run in `data_dir` and were not removed, in order.
+std::vector<std::string> nodes_with_data(const std::string& data_dir);
+
+/// Returns true if the node has recorded its removal from the cluster.
+bool was_removed(const NodeConfig& node);
 
 /// Returns the ids of the nodes that own no shards.
 std::vector<std::string> nodes_without_shards(const client::ClusterDescription& cluster);

@@ -11,10 +11,8 @@
 
 namespace segue::cli {
 
-namespace {
-
-client::Result<client::Connection> connect(const std::string& endpoint,
-                                           const std::string& router_key_file) {
+client::Result<client::Connection> connect_to_local_router(const std::string& endpoint,
+                                                           const std::string& router_key_file) {
   client::ConnectionOptions options;
   options.routers = {endpoint};
   if (!router_key_file.empty()) {
@@ -31,8 +29,6 @@ client::Result<client::Connection> connect(const std::string& endpoint,
   if (connection) connection->admin().set_timeout(std::chrono::seconds(1));
   return connection;
 }
-
-}  // namespace
 
 ClusterReadiness::ClusterReadiness(const ClusterConfig& config)
     : router_key_file_(config.security.router_key_file) {
@@ -56,7 +52,7 @@ bool ClusterReadiness::is_own(const client::ClusterDescription& cluster,
 bool ClusterReadiness::check_router(Router& router,
                                     const std::vector<LocalCluster::Member>& members) {
   if (!router.connection) {
-    auto connection = connect(router.endpoint, router_key_file_);
+    auto connection = connect_to_local_router(router.endpoint, router_key_file_);
     if (!connection) {
       // A router that refuses the login has already loaded the cluster's metadata, which includes
       // the users, so count that router as ready.

@@ -9,6 +9,10 @@
 
 namespace segue::cli {
 
+/// Connects with the router's own key, if there is one, and the user's login. Uses short timeouts.
+client::Result<client::Connection> connect_to_local_router(const std::string& endpoint,
+                                                           const std::string& router_key_file);
+
 /// Checks whether a local cluster is ready for clients. Also verifies that each router is our child
 /// process, and not another cluster's router on the same endpoint. Not thread-safe.
 class ClusterReadiness {

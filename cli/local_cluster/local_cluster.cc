@@ -11,6 +11,8 @@
 #include <iomanip>
 #include <sstream>
 
+#include "cli/local_cluster/cluster_plan.h"
+
 namespace segue::cli {
 
 namespace {
@@ -63,16 +65,25 @@ std::string own_directory() {
 
 LocalCluster::LocalCluster(const ClusterConfig& config, Options options)
     : options_(std::move(options)) {
-  for (const NodeConfig& node : config.nodes) add(node.id, false);
-  for (const RouterConfig& router : config.routers) add(router.id, true);
+  extend(config);
 }
 
 LocalCluster::~LocalCluster() {
   stop(milliseconds(0));
 }
 
-void LocalCluster::add(const std::string& id, bool is_router) {
+void LocalCluster::extend(const ClusterConfig& config) {
+  for (const NodeConfig& node : config.nodes) {
+    if (!was_removed(node)) add(node.id, node);
+  }
+  for (const RouterConfig& router : config.routers) add(router.id, std::nullopt);
+}
+
+void LocalCluster::add(const std::string& id, std::optional<NodeConfig> node) {
+  if (find(id) != nullptr) return;
+  const bool is_router = !node;
   Slot slot;
+  slot.node = std::move(node);
   slot.member.id = id;
   slot.member.is_router = is_router;
   if (!options_.log_directory.empty())
@@ -133,18 +144,34 @@ void LocalCluster::on_death(Slot& slot, const ChildProcess::End& end, TimePoint 
                     std::move(text), end.signal == 0 ? end.exit_code : -1});
 }
 
+void LocalCluster::forget_removed(std::vector<Event>& events) {
+  std::erase_if(slots_, [&](const Slot& slot) {
+    if (!slot.node || (slot.process && slot.process->running()) || !was_removed(*slot.node))
+      return false;
+    events.push_back({Event::Kind::kRemoved, slot.member.id,
+                      fmt::format("node {} was removed from the cluster; {} can be deleted",
+                                  slot.member.id, slot.node->data_dir)});
+    return true;
+  });
+}
+
 std::vector<LocalCluster::Event> LocalCluster::poll(TimePoint now) {
   std::vector<Event> events;
   for (Slot& slot : slots_) {
+    if (slot.process) slot.process->poll();
+  }
+  forget_removed(events);
+  for (Slot& slot : slots_) {
     if (slot.process) {
-      if (const auto end = slot.process->poll()) on_death(slot, *end, now, events);
+      if (!slot.process->running()) on_death(slot, *slot.process->poll(), now, events);
     } else if (!slot.gave_up && now >= slot.restart_at) {
-      ++slot.member.restarts;
+      if (slot.failures > 0) ++slot.member.restarts;
+      const char* const verb = slot.failures > 0 ? "restarted" : "started";
       const Status status = launch(slot, now);
       slot.gave_up = !status.is_ok();
       events.push_back(
-          {status.is_ok() ? Event::Kind::kRestarted : Event::Kind::kGaveUp, slot.member.id,
-           status.is_ok() ? fmt::format("{} restarted, pid {}", slot.member.id, slot.member.pid)
+          {status.is_ok() ? Event::Kind::kStarted : Event::Kind::kGaveUp, slot.member.id,
+           status.is_ok() ? fmt::format("{} {}, pid {}", slot.member.id, verb, slot.member.pid)
                           : status.message()});
     }
   }

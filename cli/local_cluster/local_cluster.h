@@ -17,8 +17,8 @@
 namespace segue::cli {
 
 /// Runs a configuration's routers and nodes as child processes, and restarts them with exponential
-/// backoff when they exit. The children are killed when this object is destroyed or this process
-/// dies. Not thread-safe.
+/// backoff when they exit. Never runs a node that was removed from the cluster. The children are
+/// killed when this object is destroyed or this process dies. Not thread-safe.
 class LocalCluster {
  public:
   struct Options {
@@ -29,9 +29,9 @@ class LocalCluster {
     std::vector<std::string> node_arguments{};  // passed in addition to --config and --id
   };
 
-  /// A process exit or restart to report to the user.
+  /// A process exit or start to report to the user.
   struct Event {
-    enum class Kind { kDied, kRestarted, kGaveUp };
+    enum class Kind { kDied, kStarted, kGaveUp, kRemoved };
     Kind kind;
     std::string id;
     std::string text;    // a one-line description
@@ -54,6 +54,8 @@ class LocalCluster {
 
   /// Starts the nodes and then the routers. On failure, stops the processes already started.
   Status start();
+  /// Adopts the routers and nodes that were added to the configuration. poll() starts them.
+  void extend(const ClusterConfig& config);
   /// Reaps exited children and restarts those whose backoff has elapsed. Call it several times a
   /// second.
   std::vector<Event> poll(TimePoint now);
@@ -74,6 +76,7 @@ class LocalCluster {
  private:
   struct Slot {
     Member member;
+    std::optional<NodeConfig> node;  // empty for a router
     ChildProcess::Options command;
     std::optional<ChildProcess> process;
     std::streamoff log_start = 0;  // size of the log file when the process last started
@@ -85,16 +88,17 @@ class LocalCluster {
     bool gave_up = false;
   };
 
-  void add(const std::string& id, bool is_router);
+  void add(const std::string& id, std::optional<NodeConfig> node);
   Slot* find(const std::string& id);
   Status launch(Slot& slot, TimePoint now);
+  void forget_removed(std::vector<Event>& events);
   void on_death(Slot& slot, const ChildProcess::End& end, TimePoint now,
                 std::vector<Event>& events);
   void signal_all(bool routers, int number);
   bool wait_all(bool routers, TimePoint deadline, const std::function<bool()>& kill_now);
 
   Options options_;
-  std::vector<Slot> slots_;  // one per child process: the nodes first, then the routers
+  std::vector<Slot> slots_;  // one per child process
 };
 
 /// A warning or error from a process's log.

@@ -132,6 +132,9 @@ TEST_F(JsonFields, OnlineCommandsMatchTheDocumentation) {
   run({"queue", "declare", "other"});
   run({"publish", "--queue", "q", "--body", "hello"});
   expect_documented("status --json", {{"status", "--json"}});
+  expect_documented(
+      "rebalance --json, cluster apply --json, shard move --json, node add|drain|remove --json",
+      {{"rebalance", "--plan", "--json"}});
   expect_documented("queue list --json, queue show --json",
                     {{"queue", "list", "--json"}, {"queue", "show", "q", "--json"}});
   expect_documented("policy list --json", {{"policy", "list", "--json"}});

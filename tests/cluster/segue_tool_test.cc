@@ -344,13 +344,13 @@ TEST_F(SegueTool, NamesTheReasonOnceWhenNoRouterAnswers) {
   }
 }
 
-TEST_F(SegueToolDefaults, UpReportsNodesWithoutShards) {
+TEST_F(SegueToolDefaults, UpAddsNodesToAnExistingCluster) {
   EXPECT_EQ(up_.stderr_text().find("no shards"), std::string::npos) << up_.stderr_text();
   EXPECT_EQ(up_.terminate(), 0);
   Process again("segue", {"up", "--nodes", "3", "--data-dir", directory_.path() + "/data",
                           "--endpoint", router()});
   EXPECT_TRUE(again.wait_for_stdout("READY")) << again.stderr_text();
-  EXPECT_NE(again.stderr_text().find("note: n2, n3 hold no shards and will store nothing"),
+  EXPECT_NE(again.stderr_text().find("added n2, n3; run `segue rebalance --apply`"),
             std::string::npos)
       << again.stderr_text();
 }

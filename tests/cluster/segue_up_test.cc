@@ -1,4 +1,4 @@
-// Tests `segue up` with a configuration file while another cluster is running.
+// Tests `segue up` next to another cluster, and while its own cluster grows and shrinks.
 
 #include <gtest/gtest.h>
 
@@ -85,6 +85,53 @@ TEST_F(SegueUp, ReportsTheExitCodeAndLogOfAFailedProcess) {
     ASSERT_NE(word, std::string::npos) << err;
     EXPECT_EQ(err.find("node_not_started", word + 1), std::string::npos) << err;
   }
+}
+
+// Runs the `segue` tool, expects it to succeed and returns its output.
+std::string output_at(const std::string& router, const std::vector<std::string>& arguments) {
+  Process tool("segue", arguments, {"SEGUE_ROUTER=" + router});
+  EXPECT_EQ(tool.wait(kLong), 0) << testing::PrintToString(arguments) << tool.stderr_text();
+  return tool.stdout_text();
+}
+
+TEST(SegueUpResize, RemembersAddedNodesAndNeverRestartsRemovedOnes) {
+  const TempDir directory;
+  const std::string& data = directory.path();
+  const std::string router = "ipc://" + data + "/r1.sock";
+  Process up("segue", {"up", "--nodes", "1", "-d", data, "-e", router});
+  ASSERT_TRUE(up.wait_for_stdout("READY", kLong)) << up.stderr_text();
+  output_at(router, {"queue", "declare", "jobs"});
+  output_at(router, {"publish", "--queue", "jobs", "--body", "kept", "--confirm"});
+  output_at(router, {"up", "--nodes", "2", "-d", data});
+  output_at(router, {"node", "drain", "n1", "--wait"});
+  output_at(router, {"node", "remove", "n1"});
+  ASSERT_TRUE(up.wait_for_stderr("node n1 was removed")) << up.stderr_text();
+  std::filesystem::remove_all(data + "/n1");
+  EXPECT_EQ(up.terminate(), 0);
+  EXPECT_EQ(up.stderr_text().find("restart"), std::string::npos) << up.stderr_text();
+
+  Process again("segue", {"up", "-d", data, "-e", router});
+  ASSERT_TRUE(again.wait_for_stdout("READY", kLong)) << again.stderr_text();
+  EXPECT_FALSE(std::filesystem::exists(data + "/n1"));
+  EXPECT_EQ(output_at(router, {"consume", "jobs", "--count", "1"}), "kept\n");
+  output_at(router, {"queue", "declare", "more"});
+}
+
+TEST(SegueUpResize, FollowsItsConfigurationFile) {
+  TestCluster cluster({.routers = 1, .nodes = 1, .shards = 2});
+  const std::vector<std::string> command{"up", "-c", cluster.config(), "-d", cluster.directory()};
+  Process up("segue", command);
+  ASSERT_TRUE(up.wait_for_stdout("READY", kLong)) << up.stderr_text();
+  cluster.configure("n2");
+  ASSERT_TRUE(cluster.succeeds({"cluster", "apply", cluster.config(), "--wait"}));
+  ASSERT_TRUE(cluster.succeeds({"node", "drain", "n1", "--wait"}));
+  ASSERT_TRUE(cluster.succeeds({"node", "remove", "n1"}));
+  ASSERT_TRUE(up.wait_for_stderr("node n1 was removed")) << up.stderr_text();
+  EXPECT_EQ(up.terminate(), 0);
+
+  Process again("segue", command);
+  ASSERT_TRUE(again.wait_for_stdout("READY", kLong)) << again.stderr_text();
+  EXPECT_TRUE(again.wait_for_stderr("not starting n1"));
 }
 
 }  // namespace

@@ -92,10 +92,7 @@ class TestCluster {
   explicit TestCluster(const Options& options) : options_(options) {
     for (int i = 1; i <= options.routers; ++i) router_ids_.push_back("r" + std::to_string(i));
     for (int i = 1; i <= options.nodes; ++i) node_ids_.push_back("n" + std::to_string(i));
-    std::string text = "cluster: test\nshards: " + std::to_string(options.shards) + "\nrouters:\n";
-    for (const std::string& id : router_ids_) text += entry(id);
-    text += "nodes:\n";
-    for (const std::string& id : node_ids_) text += entry(id);
+    std::string text;
     const auto has = [&](const char* key) { return options.yaml.find(key) != std::string::npos; };
     if (!has("storage:")) {
       text += options.production_defaults || has("limits:") ? "storage:\n" : kSmallWal;
@@ -109,7 +106,9 @@ class TestCluster {
     if (const auto at = more.find("${DATA}"); at != std::string::npos) {
       more.replace(at, 7, dir_.path() + "/data");
     }
-    config_ = dir_.write("cluster.yaml", text + more);
+    settings_ = text + more;
+    config_ = dir_.path() + "/cluster.yaml";
+    write_config();
   }
 
   /// Fails the test if a process exited unexpectedly.
@@ -213,7 +212,67 @@ class TestCluster {
     return eventually(ready_or_exited, timeout) && !exited;
   }
 
+  /// Runs the `segue` tool against the first router.
+  CommandResult run(const std::vector<std::string>& arguments) const {
+    Process tool("segue", arguments, {"SEGUE_ROUTER=" + endpoint(router_ids_.front())});
+    const auto code = tool.wait(kLong);
+    return {code, tool.stdout_text(), tool.stderr_text()};
+  }
+  /// Like run(), but requires exit code 0. A failure includes the output and the cluster's logs.
+  testing::AssertionResult succeeds(const std::vector<std::string>& arguments) {
+    const CommandResult result = run(arguments);
+    if (result.code == 0) return testing::AssertionSuccess();
+    return testing::AssertionFailure()
+           << testing::PrintToString(arguments) << " exited with " << result.code.value_or(-1)
+           << ": " << result.out << result.err << logs();
+  }
+
+  /// These add a router or node to the configuration file, or delete it there. They affect only
+  /// processes that start later.
+  void configure(const std::string& id) {
+    (id[0] == 'r' ? router_ids_ : node_ids_).push_back(id);
+    write_config();
+  }
+  void unconfigure(std::string id) {
+    std::erase(id[0] == 'r' ? router_ids_ : node_ids_, id);
+    write_config();
+  }
+
+  /// Configures and starts a node, and adds it to the running cluster.
+  testing::AssertionResult add_node(const std::string& id) {
+    configure(id);
+    start(id);
+    return succeeds({"node", "add", id, endpoint(id), "--wait"});
+  }
+  /// Drains and removes a node, waits for its exit, and deletes its data and configuration entry.
+  testing::AssertionResult remove_node(std::string id) {
+    if (auto drained = succeeds({"node", "drain", id, "--wait"}); !drained) return drained;
+    if (auto removed = succeeds({"node", "remove", id}); !removed) return removed;
+    if (process(id).wait(kLong) != 0) {
+      return testing::AssertionFailure() << id << " did not exit cleanly: " << logs();
+    }
+    std::filesystem::remove_all(data_dir(id));
+    unconfigure(id);
+    return testing::AssertionSuccess();
+  }
+  /// Moves a shard and waits until the move is complete.
+  testing::AssertionResult move_shard(std::uint32_t shard, const std::string& target) {
+    return succeeds({"shard", "move", std::to_string(shard), target, "--wait"});
+  }
+  /// Returns the node that leads `shard`, according to a router.
+  std::string node_of(std::uint32_t shard) const {
+    return connect("probe").admin().cluster_status().value().shards.at(shard).node;
+  }
+
  private:
+  void write_config() {
+    std::string text = fmt::format("cluster: test\nshards: {}\nrouters:\n", options_.shards);
+    for (const std::string& id : router_ids_) text += entry(id);
+    text += "nodes:\n";
+    for (const std::string& id : node_ids_) text += entry(id);
+    // A process may be reading the file, so replace it atomically.
+    std::filesystem::rename(dir_.write("cluster.yaml.new", text + settings_), config_);
+  }
   std::string entry(const std::string& id) {
     if (options_.tcp) ports_.try_emplace(id);
     return "  - id: " + id + "\n    endpoint: " + endpoint(id) + "\n";
@@ -223,6 +282,7 @@ class TestCluster {
   TempDir dir_;
   std::map<std::string, ReservedPort> ports_;
   std::string config_;
+  std::string settings_;  // the YAML that follows the routers and nodes
   std::vector<std::string> router_ids_;
   std::vector<std::string> node_ids_;
   std::map<std::string, std::unique_ptr<Process>> processes_;

@@ -98,7 +98,7 @@ TEST(LocalCluster, RestartsKilledProcess) {
   ASSERT_TRUE(died.has_value());
   EXPECT_EQ(died->id, "n1");
   EXPECT_EQ(died->text, "node n1 ended: signal 9 (Killed); restarting in 500 ms");
-  ASSERT_TRUE(wait_for(cluster, LocalCluster::Event::Kind::kRestarted).has_value());
+  ASSERT_TRUE(wait_for(cluster, LocalCluster::Event::Kind::kStarted).has_value());
   EXPECT_EQ(cluster.members()[0].restarts, 1u);
   EXPECT_NE(cluster.members()[0].pid, before);
 }
@@ -299,13 +299,25 @@ TEST(ClusterPlan, UsesTcpWhenSocketPathIsTooLong) {
   EXPECT_EQ(config->storage.data_dir, deep);
 }
 
-TEST(ClusterPlan, CountsTheNodesThatHaveData) {
+TEST(ClusterPlan, FindsTheNodesThatHaveRunAndWereNotRemoved) {
   const TempDir directory;
-  EXPECT_EQ(nodes_with_data(directory.path()), 0u);
-  std::filesystem::create_directory(directory.path() + "/n1");
-  std::filesystem::create_directory(directory.path() + "/n2");
-  std::filesystem::create_directory(directory.path() + "/n4");
-  EXPECT_EQ(nodes_with_data(directory.path()), 2u);
+  EXPECT_TRUE(nodes_with_data(directory.path()).empty());
+  for (const char* name : {"n1", "n1.removed", "n2", "n3.sock", "n4.started", "n10", "logs"}) {
+    directory.write(name, "");
+  }
+  EXPECT_EQ(nodes_with_data(directory.path()), (std::vector<std::string>{"n2", "n4", "n10"}));
+}
+
+TEST(ClusterPlan, GrowsWithoutReusingARemovedId) {
+  const TempDir directory;
+  EXPECT_EQ(grow_cluster_yaml(directory.path(), 2).status().code(), Code::kPreconditionFailed);
+  const std::string path = directory.write(
+      "cluster.yaml", *cluster_yaml({directory.path(), 2, "tcp://127.0.0.1:5680", "sync"}));
+  directory.write("n1.removed", "");
+  EXPECT_EQ(*grow_cluster_yaml(directory.path(), 3), (std::vector<std::string>{"n3", "n4"}));
+  EXPECT_TRUE(grow_cluster_yaml(directory.path(), 3)->empty());
+  EXPECT_EQ(grow_cluster_yaml(directory.path(), 2).status().code(), Code::kPreconditionFailed);
+  EXPECT_EQ(load_cluster_config(path, process_environment())->node_ids(), "n1, n2, n3, n4");
 }
 
 }  // namespace
