@@ -75,12 +75,30 @@ Result<std::unique_ptr<DemoCluster>> DemoCluster::start(const std::string& direc
 DemoCluster::DemoCluster(const ClusterConfig& config, cli::LocalCluster::Options options)
     : router_endpoint_(config.routers.front().endpoint),
       log_directory_(options.log_directory),
-      processes_(config, std::move(options)) {
-  for (const NodeConfig& node : config.nodes) node_ids_.push_back(node.id);
-}
+      directory_(config.storage.data_dir),
+      processes_(config, std::move(options)) {}
 
 std::vector<std::string> DemoCluster::node_ids() const {
-  return node_ids_;
+  std::vector<std::string> ids;
+  for (const cli::LocalCluster::Member& member : processes_.members()) {
+    if (!member.is_router) ids.push_back(member.id);
+  }
+  return ids;
+}
+
+Result<std::map<std::string, std::string>> DemoCluster::start_new_nodes(std::uint32_t count) {
+  const auto ids =
+      cli::grow_cluster_yaml(directory_, static_cast<std::uint32_t>(node_ids().size()) + count);
+  if (!ids) return ids.status();
+  const auto config = load_cluster_config(directory_ + "/cluster.yaml", process_environment());
+  if (!config) return config.status();
+  processes_.extend(*config);
+  std::map<std::string, std::string> endpoints;
+  for (const std::string& id : *ids) {
+    SEGUE_RETURN_IF_ERROR(processes_.start_again(id));
+    endpoints[id] = config->find_node(id)->endpoint;
+  }
+  return endpoints;
 }
 
 Status DemoCluster::kill(const std::string& id) {
@@ -98,6 +116,7 @@ Status DemoCluster::start_again(const std::string& id) {
 std::vector<std::string> DemoCluster::unexpected_deaths() {
   std::vector<std::string> deaths;
   for (const cli::LocalCluster::Event& event : processes_.poll(SystemClock().now())) {
+    if (event.kind == cli::LocalCluster::Event::Kind::kRemoved) continue;
     deaths.push_back(fmt::format("{}; last log lines:\n{}", event.text,
                                  processes_.log_tail(event.id, kLogLines)));
   }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <chrono>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -28,8 +29,8 @@ class DemoDirectory {
   bool kept_ = false;
 };
 
-/// Runs router r1 and nodes n1, n2 and n3 in one directory, which must outlive this object. Never
-/// restarts a process automatically. Not thread-safe.
+/// Runs router r1 and, initially, nodes n1, n2 and n3 in one directory, which must outlive this
+/// object. Never restarts a process automatically. Not thread-safe.
 class DemoCluster {
  public:
   static constexpr const char* kRouter = "r1";
@@ -43,6 +44,8 @@ class DemoCluster {
   /// Returns the directory that contains each process's <id>.log.
   const std::string& log_directory() const { return log_directory_; }
 
+  /// Configures and starts `count` more nodes. Returns their endpoints by id.
+  Result<std::map<std::string, std::string>> start_new_nodes(std::uint32_t count);
   /// Sends SIGKILL and waits for the process to exit.
   Status kill(const std::string& id);
   /// Sends SIGTERM and waits for the process to exit.
@@ -63,7 +66,7 @@ class DemoCluster {
 
   std::string router_endpoint_;
   std::string log_directory_;
-  std::vector<std::string> node_ids_;
+  std::string directory_;
   cli::LocalCluster processes_;
 };
 

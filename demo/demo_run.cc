@@ -17,11 +17,13 @@ using std::chrono::milliseconds;
 // The minimum time that the killed node stays down while publishing continues.
 constexpr milliseconds kOutage{1000};
 constexpr milliseconds kPollInterval{20};
-// The node is killed once 25% of all messages are confirmed. Publishing pauses at 60% until the
-// node is back, and at 90% until the router has restarted.
-constexpr std::uint64_t kKillNodePercent = 25;
-constexpr std::uint64_t kNodeBackPercent = 60;
-constexpr std::uint64_t kRouterBackPercent = 90;
+// The node is killed once 10% of all messages are confirmed. Publishing pauses at 30% until the
+// node is back, and at 40% until the router has restarted.
+constexpr std::uint64_t kKillNodePercent = 10;
+constexpr std::uint64_t kNodeBackPercent = 30;
+constexpr std::uint64_t kRouterBackPercent = 40;
+// Each of the four steps that resize the cluster allows this share of all messages.
+constexpr std::uint64_t kResizeStepPercent = 14;
 // The default rate spreads publishing over about this many seconds.
 constexpr std::uint64_t kSeconds = 10;
 constexpr std::uint64_t kMinRate = 2000;
@@ -54,8 +56,8 @@ int DemoRun::run(DemoDirectory& directory) {
                          file_.kind() == RecordFile::Kind::kPackages ? " packages, " : " lines, ",
                          human_bytes(file_.bytes())));
   const bool completed = start_cluster(directory.path()) && declare_queues() && start_clients() &&
-                         crash_node() && restart_router() && finish_publishing() &&
-                         wait_for_empty_queues();
+                         crash_node() && restart_router() && resize_cluster() &&
+                         finish_publishing() && wait_for_empty_queues();
   if (!pace_) {
     // The demo failed before publishing started, so there are no results to report.
     stop_cluster();
@@ -194,7 +196,7 @@ std::string DemoRun::queues_of(const std::string& node) const {
 bool DemoRun::crash_node() {
   const std::uint64_t total = plan_.total();
   pace_->set_limit(total * kNodeBackPercent / 100);
-  if (!wait_until("a quarter of the confirms",
+  if (!wait_until("the first confirms",
                   [&] { return confirmed() >= total * kKillNodePercent / 100; })) {
     return false;
   }
@@ -231,7 +233,7 @@ bool DemoRun::restart_router() {
   const std::uint64_t total = plan_.total();
   const std::string router = DemoCluster::kRouter;
   pace_->set_limit(total * kRouterBackPercent / 100);
-  if (!wait_until("more than half of the confirms",
+  if (!wait_until("further confirms",
                   [&] { return confirmed() >= total * kNodeBackPercent / 100; })) {
     return false;
   }
@@ -242,10 +244,10 @@ bool DemoRun::restart_router() {
   if (!started.is_ok()) return fail(Check::kProcesses, started.message());
   print_step(fmt::format("router {} was stopped and restarted", router));
   const std::uint64_t before = confirmed();
-  pace_->set_limit(total);
+  const std::uint64_t limit = total * kRouterBackPercent / 100;
   if (!wait_until(fmt::format("router {} to resume", router), [&] {
         const std::uint64_t now = confirmed();
-        return DemoCluster::is_healthy(*connection_) && (now > before || now == total);
+        return DemoCluster::is_healthy(*connection_) && (now > before || now == limit);
       })) {
     return false;
   }
@@ -254,7 +256,31 @@ bool DemoRun::restart_router() {
   return true;
 }
 
+bool DemoRun::resize_cluster() {
+  ResizeSteps steps(*this, *cluster_, *connection_);
+  const std::function<bool()> script[] = {
+      [&] { return steps.add_nodes(3); },
+      [&] { return steps.move_with_kill(queues_[0].shard, "n4"); },
+      [&] { return steps.rebalance(); },
+      [&] {
+        return steps.remove_nodes({"n1", "n2", "n3", "n4"});
+      }};
+  std::uint64_t percent = kRouterBackPercent;
+  for (const auto& step : script) {
+    percent += kResizeStepPercent;
+    pace_->set_limit(plan_.total() * percent / 100);
+    const std::uint64_t before = confirmed();
+    if (!step()) return false;
+    print_step(fmt::format("{} confirmed meanwhile", counted(confirmed() - before, "message")));
+  }
+  if (const auto status = connection_->admin().cluster_status()) {
+    for (PlacedQueue& queue : queues_) queue.node = status->shards.at(queue.shard).node;
+  }
+  return true;
+}
+
 bool DemoRun::finish_publishing() {
+  pace_->set_limit(plan_.total());
   pace_->lift_rate();
   if (!wait_until("every message to be confirmed and consumed", [&] {
         return checker_.with([](const Checker& checker) { return checker.complete(); });

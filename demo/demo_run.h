@@ -13,6 +13,7 @@
 #include "demo/demo_cluster.h"
 #include "demo/producer.h"
 #include "demo/report.h"
+#include "demo/resize_steps.h"
 
 namespace segue::demo {
 
@@ -27,9 +28,9 @@ struct DemoOptions {
 };
 
 /// Runs the demo once. Starts a cluster and publishes a file's records while consuming them.
-/// Midway, kills and restarts a node and then restarts the router. Finally verifies the deliveries
-/// and prints a report. Not thread-safe.
-class DemoRun {
+/// Midway, kills and restarts a node, restarts the router, and grows and shrinks the cluster.
+/// Finally verifies the deliveries and prints a report. Not thread-safe.
+class DemoRun final : private ResizeSteps::Runner {
  public:
   DemoRun(cli::Console& console, const RecordFile& file, DemoOptions options);
 
@@ -51,6 +52,7 @@ class DemoRun {
   bool start_clients();
   bool crash_node();
   bool restart_router();
+  bool resize_cluster();
   bool finish_publishing();
   bool wait_for_empty_queues();
 
@@ -63,13 +65,12 @@ class DemoRun {
   bool queues_are_empty();
   std::uint64_t confirmed();
   void show_progress(const std::string& waiting_for);
-  // Waits until `done` returns true. Returns false on an interrupt, a timeout or a process exit.
-  bool wait_until(const std::string& waiting_for, const std::function<bool()>& done);
-  bool give_up(int exit_code, const std::string& why);
+  bool wait_until(const std::string& waiting_for, const std::function<bool()>& done) override;
+  bool give_up(int exit_code, const std::string& why) override;
   // Prints each queue's counters, to diagnose a timeout.
   void print_queues();
   bool fail(Check check, const std::string& what);
-  void print_step(const std::string& line);
+  void print_step(const std::string& line) override;
 
   cli::Console& console_;
   const RecordFile& file_;

@@ -13,7 +13,8 @@ namespace {
 constexpr const char* kDemoDescription =
     "Starts a router and three nodes in a temporary directory. Publishes every record of FILE to a "
     "topic exchange, with the routing key <section>.<priority>, and consumes from queues on all "
-    "nodes. Midway, kills a node with SIGKILL, restarts it, and then restarts the router. Verifies "
+    "nodes. Midway, kills a node with SIGKILL, restarts it, and then restarts the router. Grows "
+    "the cluster to six nodes, killing one during a shard move, and shrinks it to two. Verifies "
     "that every confirmed record reached every matching queue, unchanged and in order, and that "
     "all duplicates are flagged as redelivered.\n\n"
     "FILE is a Debian package database, or any text file with one record per line. A small file is "
@@ -32,7 +33,7 @@ class DemoCommand final : public cli::Command {
     options.number(producers_, {"producers", 'p', "N", "number of producers (default: 4)"}, 1, 64);
     options.number(rate_,
                    {"rate", 0, "N",
-                    "messages per second until the router has restarted (default: a tenth of all "
+                    "messages per second until the cluster has shrunk (default: a tenth of all "
                     "messages, at least 2000)"},
                    1, 10'000'000);
     options.choice(victim_, {"kill", 0, "NODE", "the node to kill (default: one with busy queues)"},

@@ -40,6 +40,10 @@ std::uint64_t Pace::take(std::uint64_t wanted) {
 void Pace::set_limit(std::uint64_t messages) {
   {
     const std::lock_guard lock(mutex_);
+    // Discard the time spent at the old limit, which would otherwise allow a burst.
+    if (taken_ > 0 && taken_ == limit_) {
+      start_ = SystemClock().now() - std::chrono::milliseconds(taken_ * 1000 / per_second_);
+    }
     limit_ = messages;
   }
   changed_.notify_all();

@@ -36,7 +36,7 @@ class Pace {
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   const std::uint64_t per_second_;
-  const TimePoint start_;
+  TimePoint start_;
   std::uint64_t limit_ = 0;
   std::uint64_t taken_ = 0;
   bool rate_limited_ = true;

@@ -30,12 +30,16 @@ std::string run_demo(std::vector<std::string> arguments, int exit_code) {
   return text;
 }
 
-TEST(Demo, SurvivesANodeKillAndARouterRestart) {
+TEST(Demo, SurvivesKillsWhileGrowingAndShrinking) {
   const TempDir directory;
   const std::string file = directory.write("status", packages(150));
   const std::string text = run_demo({file, "--messages", "6000", "--deadline", "240s"}, 0);
   EXPECT_NE(text.find("SIGKILL for node"), std::string::npos) << text;
   EXPECT_NE(text.find("router r1 was stopped"), std::string::npos) << text;
+  for (const char* step :
+       {"growing to 6 nodes", "while it moves shard", "n5 16, n6 16", "2 nodes remain"}) {
+    EXPECT_NE(text.find(step), std::string::npos) << step << "\n" << text;
+  }
   EXPECT_NE(text.find("6,000 messages confirmed"), std::string::npos) << text;
   EXPECT_NE(text.find("\nOK\n"), std::string::npos) << text;
 }

@@ -47,5 +47,14 @@ TEST(DemoPace, StopWakesWaiters) {
   EXPECT_EQ(got, 0u);
 }
 
+TEST(Pace, DoesNotBurstAfterWaitingAtItsLimit) {
+  const TimePoint now = SystemClock().now();
+  Pace pace(1, now - std::chrono::hours(1));
+  pace.set_limit(5);
+  ASSERT_EQ(pace.take(5), 5u);
+  pace.set_limit(1000);
+  EXPECT_LT(pace.allowed(SystemClock().now()), 100u);
+}
+
 }  // namespace
 }  // namespace segue::demo
