@@ -22,6 +22,7 @@ Additional phases of .ci/run:
 
 Phases of ./dev soak, which also fuzzes for 60 seconds per target:
   crash       run the crash tests with many more rounds
+  simulation  simulate 10,000 seeds, and check that planted bugs are found
   asan        run every test under AddressSanitizer and UndefinedBehaviorSanitizer
   tsan        run the multi-threaded and multi-process tests under ThreadSanitizer
   separate    compile each file separately, including the benchmarks, to find missing includes
@@ -132,7 +133,7 @@ check_benchmark_help() {
   done
 }
 
-phase_style() { step style scripts/lint.sh --style-only; }
+phase_style() { step style scripts/lint.sh --style-only && step patches scripts/planted_bugs.sh --check; }
 phase_tidy() { step clang-tidy scripts/lint.sh; }
 phase_containers() { step containers deploy/containers-test.sh; }
 
@@ -145,6 +146,12 @@ phase_release() {
 phase_crash() {
   step 'build release' build release &&
     SEGUE_SOAK=1 SEGUE_CRASH_ROUNDS=200 step 'long crash tests' run_release -R '^storage/|Crash|Property'
+}
+
+phase_simulation() {
+  step 'build simulator' build release segue_simulation_tests &&
+    SEGUE_SOAK=1 step 'long simulation' run_ctest release -R '^simulation/' &&
+    step 'planted bugs' scripts/planted_bugs.sh
 }
 
 # The sweeps that inject a fault at every call are slow under sanitizers, so only the soak runs them.
@@ -190,7 +197,7 @@ while [ $# -gt 0 ]; do
       exit 0
       ;;
     soak)
-      phases+=(crash asan fuzz tsan separate tidy)
+      phases+=(crash simulation asan fuzz tsan separate tidy)
       fuzz_seconds=60
       ;;
     *)

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string_view>
+#include <vector>
+
+#include "tests/simulation/client.h"
+
+namespace segue::simulation {
+
+/// The only consumer of one queue. Holds deliveries for a while, and then acknowledges or requeues
+/// them in random order.
+class Consumer final : public Client {
+ public:
+  Consumer(World& world, Network& network, Ledger& ledger, const QueuePlan& queue)
+      : Client(world, network, ledger, "consumer-" + queue.name), queue_(queue) {}
+
+  /// From now on, acknowledges everything promptly.
+  void finish() { finishing_ = true; }
+  bool is_idle() const { return held_.empty() && acks_.empty(); }
+
+ private:
+  Duration act() override;
+  void on_open() override;
+  void on_frame(const v1::RouterFrame& frame, std::string_view bodies) override;
+  void subscribe();
+  void get();
+  void settle();
+  void on_deliver(const v1::DeliveryBatch& batch, std::uint64_t tag, std::string_view bodies);
+  void on_settled(const v1::SettleOk& result);
+
+  const QueuePlan& queue_;
+  bool finishing_ = false;
+  bool subscribed_ = false;
+  std::uint64_t subscription_ = 0;
+  std::uint64_t last_confirm_id_ = 0;
+  std::map<std::uint64_t, Ledger::MessageId> held_;               // by delivery tag
+  std::map<std::uint64_t, std::vector<Ledger::MessageId>> acks_;  // by confirm id
+};
+
+}  // namespace segue::simulation

@@ -1,0 +1,83 @@
+#include "tests/simulation/ledger.h"
+
+#include <fmt/core.h>
+
+#include <map>
+#include <utility>
+
+#include "common/base/bytes.h"
+
+namespace segue::simulation {
+
+Ledger::MessageId Ledger::add(const QueuePlan& queue, std::string stream) {
+  // Delays and expiry follow the wall clock, not the order of publishing.
+  const bool timed = queue.kind == QueuePlan::kDelayed || queue.kind == QueuePlan::kExpiring;
+  messages_.push_back({&queue, std::move(stream), !timed});
+  return messages_.size() - 1;
+}
+
+std::string Ledger::body_of(MessageId id) {
+  std::string body;
+  append_le(body, id);
+  body.append(id * 7919 % 1000, static_cast<char>('a' + id % 26));
+  return body;
+}
+
+void Ledger::on_rejected(MessageId id, const std::string& reason) {
+  messages_[id].ordered = false;
+  on_disruption(fmt::format("message {} was rejected: {}", id, reason));
+}
+
+void Ledger::on_resent(MessageId id) {
+  // The message may have been rejected in a reply that was lost, and overtaken since then.
+  if (world_.happened("full_disk")) messages_[id].ordered = false;
+}
+
+Ledger::MessageId Ledger::on_delivered(const QueuePlan& queue, std::string_view body,
+                                       bool redelivered) {
+  const MessageId id = body.size() < sizeof(MessageId) ? 0 : load_le<MessageId>(body.data());
+  if (id >= messages_.size() || body != body_of(id) || messages_[id].queue != &queue) {
+    world_.fail("unknown message: in queue " + queue.name);
+    return 0;
+  }
+  world_.trace(queue.name, fmt::format("{}delivered #{}", redelivered ? "re" : "", id));
+  Message& message = messages_[id];
+  if (!is_volatile(message)) {
+    if (message.delivered && !redelivered) fail("double enqueue", id);
+    if (message.acknowledged) fail("delivery after a confirmed ack", id);
+  }
+  const bool requeued = std::exchange(message.requeued, false);
+  if (redelivered && !requeued) on_disruption(fmt::format("message {} was redelivered", id));
+  if (!redelivered) first_deliveries_.push_back(id);
+  message.delivered = true;
+  return id;
+}
+
+void Ledger::on_disruption(const std::string& text) {
+  world_.trace("client", text);
+  if (!world_.happened("fault")) world_.fail("disruption without a fault: " + text);
+}
+
+void Ledger::check_complete() {
+  for (MessageId id = 0; id < messages_.size(); ++id) {
+    const Message& message = messages_[id];
+    if (message.confirmed && !message.delivered && !is_volatile(message))
+      fail("confirmed loss", id);
+  }
+  std::map<std::string, MessageId> latest;
+  for (const MessageId id : first_deliveries_) {
+    const Message& message = messages_[id];
+    if (!message.ordered || is_volatile(message)) continue;
+    if (std::exchange(latest[message.stream], id) > id) fail("wrong order", id);
+  }
+}
+
+bool Ledger::is_volatile(const Message& message) const {
+  return !message.queue->durable && world_.happened("node_restart");
+}
+
+void Ledger::fail(std::string_view problem, MessageId id) {
+  world_.fail(fmt::format("{}: message #{} of {}", problem, id, messages_[id].stream));
+}
+
+}  // namespace segue::simulation

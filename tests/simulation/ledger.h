@@ -1,0 +1,78 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "tests/simulation/world.h"
+
+namespace segue::simulation {
+
+/// A queue of the workload.
+struct QueuePlan {
+  enum Kind {
+    kPlain,
+    kPriority,
+    kDelayed,
+    kGroups,
+    kDeduplicated,  // each message is published twice with the same id
+    kExpiring,      // messages expire, and are consumed from a dead-letter queue
+    kKinds,
+  };
+  std::string name = {};
+  Kind kind = kPlain;
+  bool durable = true;
+  bool backlog = false;  // consumed only after the faults have ended
+  bool polled = false;   // consumed with gets instead of a subscription
+
+  std::string consumed_name() const { return kind == kExpiring ? name + ".dead" : name; }
+};
+
+/// Records what clients have observed, and checks it against the broker's guarantees. It knows
+/// nothing about the servers, except which kinds of faults have occurred.
+class Ledger {
+ public:
+  using MessageId = std::uint64_t;
+
+  explicit Ledger(World& world) : world_(world) {}
+
+  /// Registers a message. Messages with the same `stream` must stay in order.
+  MessageId add(const QueuePlan& queue, std::string stream);
+  /// Returns a body that identifies the message.
+  static std::string body_of(MessageId id);
+
+  void on_confirmed(MessageId id) { messages_[id].confirmed = true; }
+  void on_rejected(MessageId id, const std::string& reason);
+  void on_resent(MessageId id);
+  /// Checks a delivery and returns its message.
+  MessageId on_delivered(const QueuePlan& queue, std::string_view body, bool redelivered);
+  void on_requeued(MessageId id) { messages_[id].requeued = true; }
+  void on_ack_confirmed(MessageId id) { messages_[id].acknowledged = true; }
+  /// Reports an error or redelivery. Only a fault may cause one; a move must not.
+  void on_disruption(const std::string& text);
+
+  /// Checks for loss and reordering. Call when all queues are empty.
+  void check_complete();
+
+ private:
+  struct Message {
+    const QueuePlan* queue = nullptr;
+    std::string stream = {};
+    bool ordered = true;
+    bool confirmed = false;
+    bool delivered = false;
+    bool requeued = false;
+    bool acknowledged = false;
+  };
+
+  /// Returns true if a restart may have emptied the message's queue.
+  bool is_volatile(const Message& message) const;
+  void fail(std::string_view problem, MessageId id);
+
+  World& world_;
+  std::vector<Message> messages_;
+  std::vector<MessageId> first_deliveries_;  // those without the redelivered flag, in order
+};
+
+}  // namespace segue::simulation

@@ -1,0 +1,185 @@
+#include "tests/simulation/simulated_node.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "node/host/shard_host.h"
+#include "storage/engine/file_disk_data_center.h"
+
+namespace segue::simulation {
+
+SimulatedNode::SimulatedNode(World& world, Network& network, const ClusterConfig& config,
+                             std::string name, std::function<void()> on_step)
+    : Host(world, std::move(name)),
+      network_(network),
+      config_file_(config),
+      on_step_(std::move(on_step)) {}
+
+SimulatedNode::~SimulatedNode() {
+  halt();
+  end_process(false);
+}
+
+void SimulatedNode::start() {
+  if (node_ != nullptr) return;
+  log_.info("process_started");
+  left_ = shutting_down_ = false;
+  config_ = config_file_;
+  node::NodePlatform& platform = *this;
+  node_ = std::make_unique<node::Node>(
+      node::Node::Environment{config_, id(), {}, files_, *this, world_.random(), log_}, platform);
+  const Status started = node_->start();
+  if (files_.halted() || started.code() == Code::kNoSpace) return crash(files_.halted());
+  if (!started) {
+    world_.fail(fmt::format("node cannot start: {}: {}", id(), started.message()));
+    return crash(false);
+  }
+  network_.listen(*this);
+  wake();
+}
+
+bool SimulatedNode::serves(ShardId shard) const {
+  if (!is_up()) return false;
+  const auto status = node_->memory().shards().status(shard);
+  return status && status->serving;
+}
+
+bool SimulatedNode::stores(ShardId shard) const {
+  if (!is_up()) return false;
+  const auto copy = disk_->copies().copy(shard);
+  return copy && !copy->dropped;
+}
+
+Duration SimulatedNode::iterate() {
+  if (node_ == nullptr) return 1h;
+  node::Reactor& reactor = node_->reactor();
+  const bool more = reactor.run_iteration() || executor_->has_callbacks();
+  const Duration idle = more ? 0ns : reactor.idle_time();
+  if (files_.halted()) {
+    crash(true);
+  } else if (reactor.is_finished()) {
+    reactor.finish();
+    left_ = !shutting_down_;
+    end_process(false);
+    if (!left_) schedule_restart();
+  }
+  schedule_background_step();
+  on_step_();
+  return idle;
+}
+
+void SimulatedNode::schedule_background_step() {
+  if (background_scheduled_ || executor_ == nullptr || !executor_->has_jobs()) return;
+  background_scheduled_ = true;
+  const TimePoint begin = std::max(world_.now(), background_busy_until_);
+  world_.at(begin + world_.up_to(max_disk_latency_), [this] {
+    background_scheduled_ = false;
+    if (executor_ == nullptr) return;
+    executor_->step();
+    if (files_.halted()) return crash(true);
+    if (executor_->has_callbacks()) wake();
+    schedule_background_step();
+  });
+}
+
+bool SimulatedNode::wal_may_write() {
+  if (world_.now() >= wal_busy_until_) {
+    if (!world_.one_in(3)) return true;
+    wal_busy_until_ = world_.now() + world_.up_to(max_disk_latency_);
+  }
+  wake(wal_busy_until_ - world_.now());
+  return false;
+}
+
+void SimulatedNode::crash(bool power_loss) {
+  if (node_ == nullptr) return;
+  log_.info(power_loss ? "power_lost" : "process_killed");
+  halt();
+  end_process(power_loss);
+  schedule_restart();
+}
+
+/// Keeps the destructors of a crashed node from writing anything.
+void SimulatedNode::halt() {
+  files_.halt_at(1);
+  static_cast<void>(files_.list("/"));
+  if (catalog_db_ != nullptr) catalog_db_->result = Status(Code::kIoError, "the process is dead");
+  if (executor_ != nullptr) executor_->abandon();
+}
+
+void SimulatedNode::end_process(bool power_loss) {
+  network_.detach(*this, power_loss);
+  executor_ = nullptr;
+  disk_ = nullptr;
+  catalog_db_ = nullptr;
+  node_.reset();
+  if (power_loss) {
+    files_.crash(world_.random());
+  } else {
+    files_.kill_process();
+  }
+}
+
+void SimulatedNode::schedule_restart() {
+  world_.record("node_restart");
+  world_.after(world_.up_to(2s), [this] { start(); });
+}
+
+void SimulatedNode::shut_down() {
+  if (!is_up() || node_->reactor().is_stopping()) return;
+  shutting_down_ = true;
+  node_->reactor().stop();
+  wake();
+}
+
+void SimulatedNode::fill_disk(Duration duration) {
+  files_.set_capacity(files_.used_bytes() + world_.below(32 << 10));
+  world_.after(duration, [this] { files_.set_capacity(~std::uint64_t{0}); });
+}
+
+void SimulatedNode::stall_disk(Duration duration) {
+  const std::uint64_t spared = world_.below(3);
+  if (spared != 0) wal_busy_until_ = world_.now() + duration;
+  if (spared != 1) background_busy_until_ = world_.now() + duration;
+}
+
+Result<storage::OpenedDisk> SimulatedNode::open_disk(storage::DiskOptions options,
+                                                     const ShardsReady& shards_ready,
+                                                     const Replay& replay) {
+  options.clock = this;
+  options.random = &world_.random();
+  options.wakeup = [this] { wake(); };
+  options.wal_may_write = [this] { return wal_may_write(); };
+  options.fatal = [this](const Status& status) {
+    if (!files_.halted() && status.code() != Code::kNoSpace)
+      world_.fail("storage failed: " + status.message());
+    files_.halt_at(1);
+    static_cast<void>(files_.list("/"));
+  };
+  // While the node runs, its jobs advance only in schedule_background_step().
+  auto executor =
+      std::make_unique<storage::InlineExecutor>([this] { return executor_ != nullptr ? 0 : 1000; });
+  storage::InlineExecutor* const jobs = executor.get();
+  auto opened = storage::FileDiskDataCenter::open(files_, std::move(options), std::move(executor),
+                                                  shards_ready, replay);
+  if (opened) {
+    executor_ = jobs;
+    disk_ = opened->disk.get();
+  }
+  return opened;
+}
+
+Result<v1::CatalogEntry> SimulatedNode::peek_catalog(const std::string& /*path*/) {
+  if (catalog_file_.index().value == 0) return v1::CatalogEntry();
+  return storage::FakeCatalogDb(catalog_file_).load();
+}
+
+Result<std::unique_ptr<storage::CatalogDb>> SimulatedNode::open_catalog(
+    const std::string& /*path*/) {
+  auto db = std::make_unique<storage::FakeCatalogDb>(catalog_file_);
+  catalog_db_ = db.get();
+  return std::unique_ptr<storage::CatalogDb>(std::move(db));
+}
+
+}  // namespace segue::simulation

@@ -1,0 +1,90 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "node/node.h"
+#include "storage/io/background_thread.h"
+#include "tests/fakes/fake_catalog_db.h"
+#include "tests/fakes/faulty_file_system.h"
+#include "tests/simulation/network.h"
+
+namespace segue::simulation {
+
+/// Runs a real node and its storage engine on a simulated machine. The work of the storage threads
+/// is interleaved with the event loop. Only SQLite is replaced, by a fake with atomic commits.
+class SimulatedNode final : public Host, private node::NodePlatform, private node::ServerTransport {
+ public:
+  /// Each start reads `config` again. `on_step` is called after every loop iteration.
+  SimulatedNode(World& world, Network& network, const ClusterConfig& config, std::string name,
+                std::function<void()> on_step);
+  ~SimulatedNode() override;
+
+  /// Starts the process unless it is running. A refusal to start is a failure of the simulation.
+  void start();
+  bool is_up() const override { return node_ != nullptr && !files_.halted(); }
+  /// Returns true if the process has exited because the node was removed from the cluster.
+  bool has_left() const { return left_; }
+  bool serves(ShardId shard) const;
+  /// Returns true if the running node has a copy of the shard on its disk.
+  bool stores(ShardId shard) const;
+
+  /// Ends the process at once. Like the next two faults, this is followed by a restart.
+  void crash(bool power_loss);
+  /// Cuts the power in the middle of the nth file system call from now.
+  void cut_power_at(std::uint64_t nth) { files_.halt_at(nth); }
+  void shut_down();
+  void fill_disk(Duration duration);
+  /// Stops the WAL or the background thread, or both, for `duration`.
+  void stall_disk(Duration duration);
+  /// Cancels a power cut that has not happened yet.
+  void heal() { files_.halt_at(std::uint64_t{1} << 62); }
+
+ private:
+  Duration iterate() override;
+  void schedule_background_step();
+  bool wal_may_write();
+  void halt();
+  void end_process(bool power_loss);
+  void schedule_restart();
+
+  node::ServerTransport& server() override { return *this; }
+  std::unique_ptr<LinkTransport> connect(const std::string& to) override {
+    return network_.connect(*this, to);
+  }
+  Result<storage::OpenedDisk> open_disk(storage::DiskOptions options,
+                                        const ShardsReady& shards_ready,
+                                        const Replay& replay) override;
+  Result<v1::CatalogEntry> peek_catalog(const std::string& path) override;
+  Result<std::unique_ptr<storage::CatalogDb>> open_catalog(const std::string& path) override;
+
+  bool send(const std::string& route, std::string header,
+            const std::vector<SharedBytes>& bodies) override {
+    return network_.reply(route, std::move(header), bodies);
+  }
+  bool receive(WireMessage& message) override { return network_.receive(*this, message); }
+
+  Network& network_;
+  const ClusterConfig& config_file_;
+  const std::function<void()> on_step_;
+  const Duration max_disk_latency_ = 100us + world_.up_to(5ms);
+  storage::FaultyFileSystem files_;
+  CatalogState catalog_file_;
+  TimePoint wal_busy_until_{};
+  TimePoint background_busy_until_{};
+  bool background_scheduled_ = false;
+  bool left_ = false;
+  bool shutting_down_ = false;
+  ClusterConfig config_;
+  std::unique_ptr<node::Node> node_;
+  // Owned by `node_`, and null without it.
+  storage::InlineExecutor* executor_ = nullptr;
+  storage::DiskDataCenter* disk_ = nullptr;
+  storage::FakeCatalogDb* catalog_db_ = nullptr;
+};
+
+}  // namespace segue::simulation

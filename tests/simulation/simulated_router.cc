@@ -1,0 +1,47 @@
+#include "tests/simulation/simulated_router.h"
+
+#include <algorithm>
+
+namespace segue::simulation {
+
+SimulatedRouter::SimulatedRouter(World& world, Network& network, const ClusterConfig& config,
+                                 std::string name)
+    : Host(world, std::move(name)), network_(network), config_file_(config) {
+  start();
+}
+
+void SimulatedRouter::start() {
+  log_.info("process_started");
+  config_ = config_file_;
+  router::ClientOutput& clients = *this;
+  router_ = std::make_unique<router::Router>(config_, id(), clients, clock_, world_.random(), log_);
+  links_ = std::make_unique<router::NodeLinks>(
+      config_, id(), *router_,
+      [this](const std::string& to) { return network_.connect(*this, to); }, clock_,
+      world_.random(), log_);
+  network_.listen(*this);
+  wake();
+}
+
+void SimulatedRouter::crash(bool power_loss) {
+  if (!is_up()) return;
+  network_.detach(*this, power_loss);
+  links_.reset();
+  router_.reset();
+  world_.after(world_.up_to(2s), [this] { start(); });
+}
+
+Duration SimulatedRouter::iterate() {
+  if (!is_up()) return 1h;
+  for (WireMessage message; network_.receive(*this, message);) router_->on_client_message(message);
+  const TimePoint time = clock_.now();
+  const bool more = links_->poll(time);
+  if (time >= next_tick_) {
+    next_tick_ = time + 50ms;
+    router_->on_tick();
+  }
+  router_->end_iteration();
+  return more ? 0ns : std::min(next_tick_, links_->next_timer()) - time;
+}
+
+}  // namespace segue::simulation

@@ -1,0 +1,125 @@
+#include "tests/simulation/simulation.h"
+
+#include <fmt/core.h>
+#include <gtest/gtest.h>
+
+#include <cstdio>
+#include <set>
+#include <string>
+
+#include "tests/fakes/environment.h"
+#include "tests/fakes/sanitized.h"
+
+namespace segue::simulation {
+
+namespace {
+
+/// The seeds are divided among this many tests, which can run in parallel.
+constexpr std::uint64_t kSeedGroups = 8;
+
+class RandomSimulation : public ::testing::TestWithParam<std::uint64_t> {};
+
+TEST_P(RandomSimulation, KeepsTheGuarantees) {
+  const std::uint64_t first = number_from_environment("SEGUE_SIMULATION_SEED", 1);
+  const std::uint64_t count =
+      number_from_environment("SEGUE_SIMULATION_SEEDS", is_soak()         ? 10'000
+                                                        : SEGUE_SANITIZED ? 40
+                                                                          : 320);
+  for (std::uint64_t seed = first + GetParam(); seed < first + count; seed += kSeedGroups) {
+    fmt::print("seed {}\n", seed);
+    std::fflush(stdout);
+    Simulation simulation(seed);
+    simulation.run_random();
+    ASSERT_TRUE(simulation.world().failure().empty())
+        << "seed " << seed << " failed: " << simulation.world().failure();
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, RandomSimulation, ::testing::Range<std::uint64_t>(0, kSeedGroups));
+
+TEST(Simulation, ASeedDeterminesTheHistory) {
+  std::set<std::uint64_t> histories;
+  for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+    // Both exist at once, so that any dependence on addresses shows.
+    Simulation first(seed);
+    Simulation second(seed);
+    first.run_random();
+    second.run_random();
+    EXPECT_EQ(first.world().fingerprint(), second.world().fingerprint()) << "seed " << seed;
+    EXPECT_TRUE(histories.insert(first.world().fingerprint()).second);
+  }
+}
+
+TEST(Simulation, RandomRunsReachTheInterestingEvents) {
+  std::set<std::string> missing = {"shard_moved", "node_removed", "power_lost", "wal_torn_tail",
+                                   "node_blocked"};
+  for (std::uint64_t seed = 1; seed <= 200 && !missing.empty(); ++seed) {
+    Simulation simulation(seed);
+    simulation.run_random();
+    std::erase_if(missing,
+                  [&](const std::string& event) { return simulation.world().happened(event); });
+  }
+  EXPECT_EQ(missing, std::set<std::string>());
+}
+
+v1::ClusterChange move_of(ShardId shard, const std::string& target) {
+  v1::ClusterChange change;
+  change.add_move()->set_shard(shard.value);
+  change.mutable_move(0)->set_target(target);
+  return change;
+}
+
+/// Repeats one history, each time crashing the node given as the parameter one step later. A step
+/// is a loop iteration of any node.
+class CrashAtEachStep : public ::testing::TestWithParam<const char*> {
+ protected:
+  static constexpr ShardId kShard{0};
+
+  /// Starts with kShard on n2 and the catalog on n1. `change` must end with kShard on `owner`.
+  static void sweep(const v1::ClusterChange& change, const std::string& owner,
+                    std::uint64_t stride) {
+    bool interrupted = true;
+    std::uint64_t step = 0;
+    for (; interrupted; step += stride) {
+      Simulation simulation(1);
+      Cluster& cluster = simulation.cluster();
+      const auto stable = [&] {
+        return simulation.admin().is_idle() && simulation.admin().sees_stable_cluster() &&
+               cluster.is_settled();
+      };
+      simulation.admin().change(move_of(kShard, "n2"));
+      simulation.run_for(300ms);
+      simulation.run_until("the shard is on n2", stable);
+
+      simulation.admin().change(change);
+      const std::uint64_t crash_at = cluster.steps() + step;
+      simulation.run_until("the crash", [&] { return cluster.steps() >= crash_at || stable(); });
+      interrupted = !stable();
+      simulation.world().record("fault");
+      cluster.node(GetParam()).crash(/*power_loss=*/true);
+      simulation.finish();
+      ASSERT_EQ(simulation.world().failure(), "") << "step " << step;
+      ASSERT_TRUE(cluster.node(owner).serves(kShard)) << "step " << step;
+    }
+    fmt::print("{} steps\n", step);
+    EXPECT_GT(step, 30u);
+  }
+};
+
+// n1 leads the catalog, n2 is the source and n3 is the target.
+TEST_P(CrashAtEachStep, OfAMove) {
+  sweep(move_of(kShard, "n3"), "n3", 1);
+}
+
+TEST_P(CrashAtEachStep, OfDrainingTheCatalogLeader) {
+  v1::ClusterChange change;
+  change.add_drain("n1");
+  sweep(change, "n2", is_soak() ? 1 : 5);
+}
+
+INSTANTIATE_TEST_SUITE_P(Nodes, CrashAtEachStep, ::testing::Values("n1", "n2", "n3"),
+                         [](const auto& test) { return std::string(test.param); });
+
+}  // namespace
+
+}  // namespace segue::simulation
