@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the image, starts deploy/compose.yaml, publishes and consumes from a client container, kills a
-# node's container under load, restarts it, and checks that nothing confirmed was lost. Also checks
-# that clients need the generated secrets, and that the nodes are on an internal network.
+# node's container under load, restarts it, and checks that nothing confirmed was lost. Adds a node
+# and drains another. Also checks that clients need the secrets, and that nodes are on an internal network.
 #
 # Runs on podman, as root, without a registry: the base image is made with debootstrap under the name
 # that the Dockerfile's FROM uses. Called by `./dev containers`.
@@ -25,6 +25,7 @@ readonly project=seguetest$$
 readonly secrets=/etc/segue/secrets
 readonly count=20000
 work=$(mktemp -d)
+services=(r1 n1 n2 n3)
 
 say() { printf '== %s\n' "$*"; }
 fail() { printf 'FAILED: %s\n' "$*" >&2; exit 1; }
@@ -49,11 +50,12 @@ container() { podman ps -a --filter "name=${project}_$1" --format '{{.Names}}' |
 cleanup() {
   local code=$?
   if [ "$code" -ne 0 ]; then
-    for service in init r1 n1 n2 n3; do
+    for service in init "${services[@]}"; do
       printf -- '-- last lines of %s\n' "$service" >&2
       podman logs --tail 15 "$(container "$service")" >&2 2>&1 || true
     done
   fi
+  podman rm --force --volumes "${project}_n4" >/dev/null 2>&1 || true
   compose down -v >"$work/down.log" 2>&1 || true
   podman network rm "${project}_clients" "${project}_cluster" >/dev/null 2>&1 || true
   rm -rf "$work"
@@ -117,11 +119,11 @@ address_in() { addresses "$2" | awk -v network="${project}_$1" '$1 == network { 
 update_hosts_files() {
   local service address
   echo '127.0.0.1 localhost' >"$work/hosts"
-  for service in r1 n1 n2 n3; do
+  for service in "${services[@]}"; do
     address=$(address_in cluster "$service")
     [ -z "$address" ] || printf '%s %s\n' "$address" "$service" >>"$work/hosts"
   done
-  for service in r1 n1 n2 n3; do
+  for service in "${services[@]}"; do
     podman exec -i -u 0 "$(container "$service")" sh -c 'cat >/etc/hosts' <"$work/hosts" || true
   done
 }
@@ -193,18 +195,40 @@ for i in "${!publishers[@]}"; do
   wait "${publishers[$i]}" || { cat "$work/${queues[$i]}.publish" >&2; fail "publishing to ${queues[$i]}"; }
 done
 
-say "killing n1 and n3, restarting them, consuming everything"
+say "killing n1 and n3, and restarting them"
 podman kill --signal KILL "$(container n1)" "$(container n3)" >/dev/null
 podman start "$(container n1)" "$(container n3)" >/dev/null
 update_hosts_files
 wait_until_up
+
+say "adding n4, which the running containers' configuration does not list"
+sed '/^  - id: n3/i\  - {id: n4, endpoint: "tcp://n4:7101", listen: "tcp://0.0.0.0:7101"}' deploy/cluster.yaml >"$work/cluster.yaml"
+chmod 644 "$work/cluster.yaml"
+podman run --detach --name "${project}_n4" --network "${project}_cluster" --network-alias n4 \
+  -v "${project}_secrets:$secrets:ro" -v "$work/cluster.yaml:/etc/segue/cluster.yaml:ro" \
+  -e SEGUE_ROUTER=tcp://r1:5680 -e "SEGUE_CONFIG=$secrets/cli.json" \
+  segue:latest segue-node --config /etc/segue/cluster.yaml --id n4 >/dev/null
+services+=(n4)
+update_hosts_files
+podman exec "$(container n4)" timeout 120 segue cluster apply /etc/segue/cluster.yaml --wait || fail "adding n4"
+[[ $(client segue shard list --json) == *'"node":"n4"'* ]] || fail "n4 received no shards"
+
+say "draining and removing n1, the catalog leader"
+client timeout 120 segue node drain n1 --wait || fail "draining n1"
+client segue node remove n1 || fail "removing n1"
+podman rm --force "$(container n1)" >/dev/null
+services=(r1 n2 n3 n4)
+wait_until_up
+client segue queue declare after-drain >/dev/null || fail "declaring a queue without n1"
+
+say "consuming everything"
 for queue in "${queues[@]}"; do
   client timeout 120 segue consume "$queue" --count "$count" --ack >"$work/$queue.out" || fail "consuming $queue"
   cmp "$work/$queue.in" "$work/$queue.out" || fail "$queue: the consumed messages differ from the confirmed ones"
   printf '%-10s %d lines confirmed, %d consumed, equal\n' "$queue" "$count" "$(wc -l <"$work/$queue.out")"
 done
 podman exec "$(container r1)" segue status >/dev/null || fail "segue status in the router's container"
-for service in r1 n1 n2 n3; do
+for service in "${services[@]}"; do
   podman exec "$(container "$service")" segue status --member "$service" >/dev/null || fail "the health check of $service"
 done
 say "containers: all checks passed"
