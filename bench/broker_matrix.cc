@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "bench/matrix/benchmarks.h"
+#include "bench/matrix/scaling_plot.h"
 #include "bench/matrix/test_bed.h"
 #include "cli/local_cluster/local_cluster.h"
 #include "common/text/number_format.h"
@@ -40,6 +41,17 @@ constexpr Benchmark kBenchmarks[] = {
      "messages of 1 KiB, two thirds of them acknowledged."},
     {"queues", measure_queues, 100'000,
      "Declares and lists {0} queues on one node, then kills and restarts the node."},
+    {"moves", measure_moves, 5 << 20,
+     "Moves a shard with 10 MiB, and then with {0} messages of 1 KiB, between two nodes on one "
+     "disk.\nThe pause is the longest time from publish to delivery on that shard as it changes "
+     "its node."},
+    {"scaling", measure_scaling, 0,
+     "Each node is limited to the same CPU quota and has one producer and one consumer of 1 KiB "
+     "messages, for {1} s.\nThe router and the clients have no quota. Requires root. See [the "
+     "plot](scaling.svg)."},
+    {"sizing", measure_sizing, 0,
+     "CPU time to publish, deliver and acknowledge a message over TCP.\nThen the cost of links and "
+     "catalog changes in clusters with 1,024 shards."},
     {"backlog", measure_backlog, 10'000'000,
      "Publishes {0} messages of {2} B to one queue, kills and restarts the node, and consumes "
      "them."},
@@ -116,6 +128,10 @@ Status run(const Settings& settings) {
   fmt::print("{}", markdown);
   if (settings.output.empty()) return Status::ok();
   SEGUE_RETURN_IF_ERROR(write_file(settings.output + "/results.json", report_to_json(report)));
+  for (const Results& results : report.benchmarks) {
+    if (results.name != "scaling" || results.metrics.empty()) continue;
+    SEGUE_RETURN_IF_ERROR(write_file(settings.output + "/scaling.svg", scaling_plot(results)));
+  }
   return write_file(settings.output + "/RESULTS.md", markdown);
 }
 

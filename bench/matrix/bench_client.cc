@@ -26,11 +26,12 @@ Result<client::Connection> connect(const TestBed& bed) {
   return std::move(connection.value());
 }
 
-pid_t node_pid(TestBed& bed) {
-  for (const auto& member : bed.cluster().members()) {
-    if (member.id == "n1") return member.pid;
-  }
-  return -1;
+Result<cli::LoadReport> run_load_on(const TestBed& bed, cli::LoadOptions load) {
+  load.connection.routers = {bed.router()};
+  auto report = cli::run_load(load, [](const std::string&) { return false; });
+  if (!report) return failed("the load", report.error());
+  if (!report->problem.empty()) return Status(Code::kInternalError, report->problem);
+  return std::move(*report);
 }
 
 Status restart_node(TestBed& bed) {

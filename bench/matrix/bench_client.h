@@ -1,11 +1,10 @@
 #pragma once
 
-#include <sys/types.h>
-
 #include <chrono>
 #include <string>
 
 #include "bench/matrix/test_bed.h"
+#include "cli/load/load_generator.h"
 #include "common/base/status.h"
 #include "segue/client.h"
 
@@ -17,8 +16,8 @@ inline constexpr std::chrono::seconds kStepTimeout{300};
 /// Connects to the benchmark cluster's router, allowing 20,000 unconfirmed publishes.
 Result<client::Connection> connect(const TestBed& bed);
 
-/// Returns the process id of the test bed's node.
-pid_t node_pid(TestBed& bed);
+/// Runs `load` against the test bed. Fails if any message is rejected or lost.
+Result<cli::LoadReport> run_load_on(const TestBed& bed, cli::LoadOptions load);
 
 /// Kills the node with SIGKILL and starts it again. Does not wait until it is ready.
 Status restart_node(TestBed& bed);

@@ -11,6 +11,7 @@
 #include "bench/matrix/bench_client.h"
 #include "bench/matrix/benchmarks.h"
 #include "bench/matrix/process_memory.h"
+#include "bench/matrix/stopwatch.h"
 #include "bench/matrix/test_bed.h"
 #include "segue/client.h"
 
@@ -24,22 +25,12 @@ using std::chrono::seconds;
 // Stays below the router's default limit of 1,024 outstanding requests per session.
 constexpr std::size_t kMaxRequestsInFlight = 1000;
 
-class Stopwatch {
- public:
-  double seconds() const {
-    return std::chrono::duration<double>(std::chrono::steady_clock::now() - began_).count();
-  }
-
- private:
-  std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
-};
-
 // Waits until the node has returned its temporary memory to the system, then measures it.
 ProcessMemory stable_memory(TestBed& bed) {
-  ProcessMemory last = memory_of(node_pid(bed));
+  ProcessMemory last = memory_of(bed.pid("n1"));
   for (int i = 0; i < 50; ++i) {
     std::this_thread::sleep_for(milliseconds(100));
-    const ProcessMemory now = memory_of(node_pid(bed));
+    const ProcessMemory now = memory_of(bed.pid("n1"));
     const bool still = now.resident_kib == last.resident_kib;
     last = now;
     if (still && i >= 20) break;
@@ -191,7 +182,7 @@ Status measure_backlog(const BenchmarkOptions& options, Results& results) {
   const Stopwatch publishing;
   SEGUE_RETURN_IF_ERROR(publish_all(connection, queue, options));
   const double publish_seconds = publishing.seconds();
-  const ProcessMemory filled = memory_of(node_pid(bed));
+  const ProcessMemory filled = memory_of(bed.pid("n1"));
 
   options.progress("kill -9 and recovery");
   SEGUE_RETURN_IF_ERROR(restart_node(bed));
@@ -204,7 +195,7 @@ Status measure_backlog(const BenchmarkOptions& options, Results& results) {
                   fmt::format("only {} of {} messages are ready after the restart", status->ready,
                               options.count));
   }
-  const ProcessMemory recovered = memory_of(node_pid(bed));
+  const ProcessMemory recovered = memory_of(bed.pid("n1"));
   const double log_mb = replay_statistic(bed, "log_bytes") / 1e6;
   const double log_seconds = std::max(replay_statistic(bed, "log_milliseconds"), 1.0) / 1000;
 
@@ -216,7 +207,7 @@ Status measure_backlog(const BenchmarkOptions& options, Results& results) {
   if (!consumer) return failed("consume", consumer.error());
   SEGUE_RETURN_IF_ERROR(drain_all(*consumer, options, first_seconds));
   const double drain_seconds = draining.seconds();
-  const ProcessMemory drained = memory_of(node_pid(bed));
+  const ProcessMemory drained = memory_of(bed.pid("n1"));
 
   const auto count = static_cast<double>(options.count);
   results.record("published/s", count / publish_seconds);

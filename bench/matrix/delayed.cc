@@ -103,7 +103,7 @@ Status measure_delayed(const BenchmarkOptions& options, Results& results) {
   const auto begin = Clock::now();
   SEGUE_RETURN_IF_ERROR(publish_all(connection, options.count, first_ms));
   const double publishing = std::chrono::duration<double>(Clock::now() - begin).count();
-  const ProcessMemory filled = memory_of(node_pid(bed));
+  const ProcessMemory filled = memory_of(bed.pid("n1"));
   options.progress("kill -9 and recovery");
   const auto killed = Clock::now();
   SEGUE_RETURN_IF_ERROR(restart_node(bed));
@@ -119,7 +119,7 @@ Status measure_delayed(const BenchmarkOptions& options, Results& results) {
   while (wall_ms() < first_ms - 100) std::this_thread::sleep_for(milliseconds(20));
   auto late = consume(connection, first_ms);
   if (!late) return late.status();
-  const ProcessMemory after = memory_of(node_pid(bed));
+  const ProcessMemory after = memory_of(bed.pid("n1"));
   std::sort(late->begin(), late->end());
   results.record("published/s", options.count / publishing);
   results.record("peak memory while publishing, MiB", filled.peak_kib / 1024.0);

@@ -18,10 +18,8 @@ Result<double> consumed_per_s(const BenchmarkOptions& options, const char* stora
   load.consumers = 1;
   load.count = options.count;
   load.drain = true;
-  load.connection.routers = {(*bed)->router()};
-  const auto report = cli::run_load(load, [](const std::string&) { return false; });
-  if (!report) return failed("the load", report.error());
-  if (!report->problem.empty()) return Status(Code::kInternalError, report->problem);
+  const auto report = run_load_on(**bed, load);
+  if (!report) return report.status();
   return report->consume_per_s();
 }
 

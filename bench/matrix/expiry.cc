@@ -98,7 +98,7 @@ Status measure_expiry(const BenchmarkOptions& options, Results& results) {
   const auto begin = Clock::now();
   SEGUE_RETURN_IF_ERROR(publish_all(connection, options.count, due));
   const double publishing = std::chrono::duration<double>(Clock::now() - begin).count();
-  const ProcessMemory filled = memory_of(node_pid(bed));
+  const ProcessMemory filled = memory_of(bed.pid("n1"));
   options.progress("kill -9 and recovery");
   SEGUE_RETURN_IF_ERROR(restart_node(bed));
   const auto back = wait_available(connection, kQueue);
@@ -128,7 +128,7 @@ Status measure_expiry(const BenchmarkOptions& options, Results& results) {
     peak_file_bytes = std::max(peak_file_bytes, static_cast<double>(now->file_bytes));
     std::this_thread::sleep_for(kSampleInterval);
   }
-  const ProcessMemory after = memory_of(node_pid(bed));
+  const ProcessMemory after = memory_of(bed.pid("n1"));
   if (late.empty()) return Status(Code::kInternalError, "no sample was taken during expiry");
   results.record("published/s", options.count / publishing);
   results.record("peak memory while publishing, MiB", filled.peak_kib / 1024.0);

@@ -29,11 +29,7 @@ Result<cli::LoadReport> run_latency_load(const TestBed& bed, std::uint64_t rate)
   options.consumers = 1;
   options.rate = rate;
   options.duration = kLatencyRun;
-  options.connection.routers = {bed.router()};
-  auto report = cli::run_load(options, [](const std::string&) { return false; });
-  if (!report) return failed("the load", report.error());
-  if (!report->problem.empty()) return Status(Code::kInternalError, report->problem);
-  return std::move(*report);
+  return run_load_on(bed, options);
 }
 
 Result<Latencies> latencies_at(const TestBed& bed, std::uint64_t rate) {

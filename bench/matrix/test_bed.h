@@ -21,23 +21,31 @@ class ScratchDirectory {
   std::string path_;
 };
 
-/// A cluster of one router (r1) and one node (n1) that confirms after fsync and uses a temporary
-/// data directory. Not thread-safe.
+/// A cluster of one router (r1) and its nodes (n1, n2, ...) that confirms after fsync and uses a
+/// temporary data directory. Not thread-safe.
 class TestBed {
  public:
-  /// Starts the programs found in the directory `binaries`, without waiting until they are ready.
+  /// Starts a router and one node from the directory `binaries`, without waiting for them.
   /// `storage` is YAML that is appended to the configuration, which ends in that section.
   static Result<std::unique_ptr<TestBed>> start(const std::string& directory,
                                                 const std::string& binaries,
                                                 const std::string& storage = "");
+  /// Like start(), but with up to 254 nodes that are connected by TCP.
+  static Result<std::unique_ptr<TestBed>> start_nodes(const std::string& directory,
+                                                      const std::string& binaries,
+                                                      std::uint32_t nodes,
+                                                      const std::string& storage = "");
   ~TestBed();
 
   const std::string& router() const { return router_; }
   const std::string& directory() const { return scratch_.path(); }
   cli::LocalCluster& cluster() { return *cluster_; }
+  /// Returns the process id of a router or node, or -1 if it is not running.
+  pid_t pid(const std::string& id) const;
 
  private:
-  explicit TestBed(const std::string& directory) : scratch_(directory) {}
+  explicit TestBed(const std::string& directory);
+  Status launch(const std::string& binaries, const std::string& yaml);
 
   ScratchDirectory scratch_;
   std::string router_;
