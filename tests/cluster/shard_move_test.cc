@@ -194,19 +194,19 @@ TEST_F(ShardMoveProcesses, ReturnsToANodeWhoseWalHasRecordsOfTheOldCopy) {
 }
 
 TEST_F(ShardMoveProcesses, BoundsWalAndMemoryWithALargeBacklogAndAStalledTarget) {
-  constexpr std::size_t kBytes = 32 << 10;
+  constexpr std::size_t kMessageBytes = 32 << 10;
   constexpr int kPerMib = 32;
   SteadyTraffic moving(cluster_, queue_on("n2"));
   const std::string neighbour = queue_on("n1");
   ASSERT_TRUE(cluster_.move_shard(admin().declare_queue(neighbour).value().shard, "n2"));
   SteadyTraffic staying(cluster_, neighbour);
-  ASSERT_NO_FATAL_FAILURE(publish(kLimitMib * kPerMib, kBytes));
+  ASSERT_NO_FATAL_FAILURE(publish(kLimitMib * kPerMib, kMessageBytes));
   ASSERT_TRUE(start_move("n3"));
   ASSERT_TRUE(cluster_.process("n2").wait_for_stderr("shard_move_started"));
 
   // The target's own shard has no leader while the target is stopped.
   cluster_.process("n3").kill(SIGSTOP);
-  ASSERT_NO_FATAL_FAILURE(publish(32 * kPerMib, kBytes));
+  ASSERT_NO_FATAL_FAILURE(publish(32 * kPerMib, kMessageBytes));
   EXPECT_TRUE(staying.makes_progress()) << staying.failure();
   // Each WAL file has 1 MiB.
   const std::filesystem::directory_iterator wal(cluster_.data_dir("n2") + "/wal");
