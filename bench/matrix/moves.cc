@@ -105,14 +105,14 @@ class MoveBenchmark {
     MoveTimes times;
     for (bool done = false; !done;) {
       done = moved.wait_for(std::chrono::milliseconds(1)) == std::future_status::ready;
-      const auto seconds = round_trip(*consumer);
-      if (!seconds) return seconds.status();
-      times.longest_round_trip = std::max(times.longest_round_trip, *seconds);
+      const auto elapsed = round_trip(*consumer);
+      if (!elapsed) return elapsed.status();
+      times.longest_round_trip = std::max(times.longest_round_trip, *elapsed);
       // A message that the pause delays arrives only after the shard has changed its node.
       const auto cluster = connection_.admin().cluster_status();
       if (!cluster) return failed("status", cluster.error());
       if (cluster->shards[kMovedShard].node == source) continue;
-      times.longest_handover_round_trip = std::max(times.longest_handover_round_trip, *seconds);
+      times.longest_handover_round_trip = std::max(times.longest_handover_round_trip, *elapsed);
     }
     times.total = total.seconds();
     SEGUE_RETURN_IF_ERROR(adopt(moved.get()));

@@ -87,26 +87,26 @@ Status measure_cluster_overhead(const BenchmarkOptions& options, std::uint32_t n
 Status measure_cpu_per_message(const BenchmarkOptions& options, Results& results) {
   auto bed = TestBed::start_nodes(options.directory + "/sizing", options.binaries, 1);
   if (!bed) return bed.status();
-  struct Pattern {
+  struct Traffic {
     const char* name;
     std::uint64_t size, queues, window;
   };
-  for (const Pattern& pattern :
-       {Pattern{"1 KiB", 1024, 1, 1000}, Pattern{"16 KiB", 16 << 10, 1, 1000},
-        Pattern{"1 KiB over 100 queues", 1024, 100, 1000},
-        Pattern{"1 KiB, one at a time", 1024, 1, 1}}) {
+  for (const Traffic& traffic :
+       {Traffic{"1 KiB", 1024, 1, 1000}, Traffic{"16 KiB", 16 << 10, 1, 1000},
+        Traffic{"1 KiB over 100 queues", 1024, 100, 1000},
+        Traffic{"1 KiB, one at a time", 1024, 1, 1}}) {
     cli::LoadOptions load;
-    load.size = pattern.size;
-    load.queues = pattern.queues;
-    load.window = pattern.window;
+    load.size = traffic.size;
+    load.queues = traffic.queues;
+    load.window = traffic.window;
     load.consumers = 1;
     load.duration = std::chrono::seconds(options.seconds);
     const auto report = run_load_on(**bed, load);
     if (!report) return report.status();
-    for (const auto& [id, seconds] : report->cluster_seconds) {
+    for (const auto& [id, cpu_seconds] : report->cluster_seconds) {
       results.record(
-          fmt::format("{}: {} CPU per message, us", pattern.name, id == "r1" ? "router" : "node"),
-          1e6 * seconds / static_cast<double>(report->consumed));
+          fmt::format("{}: {} CPU per message, us", traffic.name, id == "r1" ? "router" : "node"),
+          1e6 * cpu_seconds / static_cast<double>(report->consumed));
     }
   }
   return {};
