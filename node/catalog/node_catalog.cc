@@ -18,7 +18,10 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
 
   file_.emplace(std::move(db), state_, parts_.disk, parts_.log, [this](CatalogIndex durable) {
     role_outdated_ = true;
-    parts_.disk.release_log(kCatalogShard, LogIndex(durable.value));
+    // A release counts as part of this node's log, so a follower releases only entries that it
+    // logged as a leader. Check and repair would otherwise mistake it for the leader.
+    const LogIndex stored_to(durable.value);
+    parts_.disk.release_log(kCatalogShard, leads() ? stored_to : std::min(stored_to, log_end_));
   });
   feed_.emplace(CatalogFeed::Options(), state_, parts_.output);
   replica_.emplace(state_, *file_, *feed_);
@@ -50,8 +53,7 @@ Status NodeCatalog::load(std::unique_ptr<storage::CatalogDb> db,
                                               {"reason", unusable.why}});
   }
   // Let the WAL delete the catalog records that are in catalog.db.
-  const LogIndex stored_to(stored->index());
-  parts_.disk.release_log(kCatalogShard, std::min(stored_to, log_end));
+  parts_.disk.release_log(kCatalogShard, std::min(LogIndex(stored->index()), log_end));
   log_end_ = log_end;
   if (options_.recovered) {
     parts_.memory.end_of_catalog_load();
@@ -269,6 +271,7 @@ bool NodeCatalog::poll(TimePoint now) {
 }
 
 void NodeCatalog::on_committed(LogIndex up_to) {
+  log_end_ = up_to;
   if (leads()) leadership_->leader().on_committed(up_to);
 }
 

@@ -152,7 +152,7 @@ class NodeCatalog {
   EndpointMap members_;
   Membership membership_ = Membership::kUnknown;
   LeaderSearch search_{options_.link, parts_.connect, state_};
-  LogIndex log_end_;  // the last catalog entry in the WAL at startup
+  LogIndex log_end_;  // the last catalog entry that this node has logged
   std::optional<CatalogLeadership> leadership_;
   std::optional<CatalogFollower> follower_;
   std::unique_ptr<LinkTransport> transport_;

@@ -351,8 +351,7 @@ void NodeCheck::report_unlisted(UnlistedFiles& files) {
 
 // ---- the catalog
 
-/// Returns true if this node is the catalog leader, the only node that writes catalog changes to
-/// its WAL.
+/// Returns true if this node is or was the catalog leader. Only a leader logs catalog changes.
 bool NodeCheck::leads_catalog() const {
   const auto noted = log_ends_.noted().ends.find(kCatalogShard);
   if (noted != log_ends_.noted().ends.end() && noted->second > LogIndex{0}) return true;
@@ -366,9 +365,9 @@ void NodeCheck::check_catalog() {
     if (identity_ == Identity::of_embedded_queue()) return;
     const bool used = !shards_.empty() || (log_ && log_->records > 0);
     if (used && leads_catalog()) {
-      report_.problem(
-          path,
-          "is missing, and this node is the catalog leader. Run it once with --recover-catalog");
+      report_.problem(path,
+                      "is missing, and this node is or was the catalog leader. Run it once with "
+                      "--recover-catalog");
     } else if (used) {
       report_.note(path, "is missing; the node will fetch it from the catalog leader");
     }

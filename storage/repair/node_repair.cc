@@ -85,8 +85,7 @@ Status NodeRepair::run() {
 
 // ---- the catalog
 
-/// Returns true if this node is the catalog leader, the only node that writes catalog changes to
-/// its WAL.
+/// Returns true if this node is or was the catalog leader. Only a leader logs catalog changes.
 bool NodeRepair::leads_catalog() const {
   const auto noted = log_ends_.noted().ends.find(kCatalogShard);
   return survey_.records.contains(kCatalogShard) ||
@@ -98,7 +97,8 @@ Status NodeRepair::repair_catalog() {
   if (!context_.files().exists(path)) {
     if (leads_catalog()) {
       context_.report_unresolved(
-          path, fmt::format("is missing, and this node is the catalog leader. {}", kCopyCatalog));
+          path,
+          fmt::format("is missing, and this node is or was the catalog leader. {}", kCopyCatalog));
     }
     return {};
   }
@@ -126,7 +126,7 @@ Status NodeRepair::repair_catalog() {
   }
   if (damage.code() != Code::kCorruption) return damage;
   if (leads_catalog()) {
-    context_.report_unresolved(path, fmt::format("{}. This node is the catalog leader. {}",
+    context_.report_unresolved(path, fmt::format("{}. This node is or was the catalog leader. {}",
                                                  damage.message(), kCopyCatalog));
     return {};
   }
