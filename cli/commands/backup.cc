@@ -111,6 +111,13 @@ class BackupCommand final : public SessionCommand {
     if (whole_cluster) layout_ = *cluster;
     std::vector<std::string> nodes;
     for (const auto& node : cluster->nodes) {
+      if (whole_cluster && !node.connected) {
+        console.note(
+            fmt::format("segue: cannot back up the cluster: node {} is down; start it, or back up "
+                        "the other nodes with --node",
+                        printable(node.id)));
+        return kExitRefused;
+      }
       if (node.id != cluster->catalog_leader) nodes.push_back(node.id);
     }
     // Back up the catalog leader last. The other nodes replicate the catalog (the cluster's

@@ -245,6 +245,19 @@ TEST(Backup, WaitsForMovesAndFailsIfAShardMovesMeanwhile) {
   EXPECT_EQ(segue({"restore", target, cluster.directory() + "/restored"}).code, 1);
 }
 
+TEST(Backup, RefusesAClusterWithANodeDownBeforeCopyingAnything) {
+  TestCluster cluster(small_files(3));
+  cluster.start_all();
+  ASSERT_TRUE(cluster.wait_ready()) << cluster.logs();
+  cluster.kill("n3");
+  ASSERT_TRUE(eventually([&] { return cluster.run({"status"}).code == 1; }));
+  const std::string target = cluster.directory() + "/backup";
+  const CommandResult result = cluster.run({"backup", "--online", target});
+  EXPECT_EQ(result.code, 1);
+  EXPECT_NE(result.err.find("node n3 is down"), std::string::npos) << result.err;
+  EXPECT_FALSE(fs::exists(target));
+}
+
 TEST(Backup, NodeKilledDuringBackupStaysIntact) {
   // The backup is limited to 64 KiB/s after its first megabyte, so the kill interrupts it.
   TestCluster cluster(small_files(1, "64KiB"));
