@@ -309,7 +309,7 @@ class UpCommand final : public Command {
     }
     console.note(fmt::format("segue: the cluster was not up after {}{}; the logs are in {}/logs",
                              human_duration(static_cast<std::uint64_t>(ready_timeout_.count())),
-                             readiness.foreign().empty() ? "" : ": " + readiness.foreign(),
+                             readiness.obstacle().empty() ? "" : ": " + readiness.obstacle(),
                              data_dir_));
     for (const LocalCluster::Member& member : cluster.members()) {
       const std::string problem = last_problem(cluster.log_tail(member.id, 20)).line;

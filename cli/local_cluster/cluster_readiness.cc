@@ -11,6 +11,24 @@
 
 namespace segue::cli {
 
+namespace {
+
+/// Describes a node that is not connected, or returns an empty string.
+std::string absent_node(const client::ClusterDescription& cluster,
+                        const std::vector<LocalCluster::Member>& members) {
+  const auto node = std::ranges::find(cluster.nodes, false, &client::NodeDescription::connected);
+  if (node == cluster.nodes.end()) return {};
+  if (std::ranges::count(members, node->id, &LocalCluster::Member::id) > 0) {
+    return fmt::format("node {} is not connected", node->id);
+  }
+  return fmt::format(
+      "node {} is still a member, but was not started; list it in the configuration until it has "
+      "been drained and removed",
+      node->id);
+}
+
+}  // namespace
+
 client::Result<client::Connection> connect_to_local_router(const std::string& endpoint,
                                                            const std::string& router_key_file) {
   client::ConnectionOptions options;
@@ -65,8 +83,12 @@ bool ClusterReadiness::check_router(Router& router,
   auto cluster = router.connection->admin().cluster_status();
   if (!cluster) return false;
   const bool own = is_own(*cluster, members, router.id);
-  if (!own) {
-    foreign_ =
+  // The catalog remembers a departed router for a while. Our own routers are each checked directly.
+  std::erase_if(cluster->routers, [](const auto& other) { return other.down; });
+  if (own) {
+    obstacle_ = absent_node(*cluster, members);
+  } else {
+    obstacle_ =
         fmt::format("{} is served by another router (cluster '{}'), not by the newly started {}",
                     router.endpoint, cluster->cluster, router.id);
   }
@@ -76,7 +98,7 @@ bool ClusterReadiness::check_router(Router& router,
 }
 
 bool ClusterReadiness::check(const std::vector<LocalCluster::Member>& members) {
-  foreign_.clear();
+  obstacle_.clear();
   return std::all_of(routers_.begin(), routers_.end(),
                      [&](Router& router) { return check_router(router, members); });
 }

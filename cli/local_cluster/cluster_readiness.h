@@ -27,8 +27,8 @@ class ClusterReadiness {
   const std::optional<client::ClusterDescription>& cluster() const { return cluster_; }
   /// Returns true if a router refused the login, so that the nodes could not be checked.
   bool login_refused() const { return login_refused_; }
-  /// Returns an error message if check() reached another cluster's router. Otherwise it is empty.
-  const std::string& foreign() const { return foreign_; }
+  /// Returns why the last check() failed, or an empty string if the reason is unknown.
+  const std::string& obstacle() const { return obstacle_; }
 
   /// Returns true if the status `cluster` came from the router that we started as member `id`.
   static bool is_own(const client::ClusterDescription& cluster,
@@ -46,7 +46,7 @@ class ClusterReadiness {
   std::string router_key_file_;
   std::vector<Router> routers_;
   std::optional<client::ClusterDescription> cluster_;
-  std::string foreign_;
+  std::string obstacle_;
   bool login_refused_ = false;
 };
 

@@ -134,5 +134,20 @@ TEST(SegueUpResize, FollowsItsConfigurationFile) {
   EXPECT_TRUE(again.wait_for_stderr("not starting n1"));
 }
 
+TEST(SegueUpResize, StartsWithoutADeletedRouterButNotWithoutAMemberNode) {
+  TestCluster cluster({.routers = 2, .nodes = 3, .shards = 2});
+  std::vector<std::string> command{"up", "-c", cluster.config(), "-d", cluster.directory()};
+  for (const char* const deleted : {"r2", "n3"}) {
+    Process up("segue", command);
+    ASSERT_TRUE(up.wait_for_stdout("READY", kLong)) << up.stderr_text();
+    EXPECT_EQ(up.terminate(), 0);
+    cluster.unconfigure(deleted);
+  }
+  command.insert(command.end(), {"--ready-timeout", "10s"});
+  Process up("segue", command);
+  EXPECT_EQ(up.wait(kLong), 75);
+  EXPECT_TRUE(up.wait_for_stderr("node n3 is still a member")) << up.stderr_text();
+}
+
 }  // namespace
 }  // namespace segue
