@@ -58,6 +58,9 @@ int ChangeCommand::run_with(Console& console, client::Connection& connection) {
   moves_ = std::move(*moves);
   if (!json_) console.write(change_text(change_, moves_));
   console.flush();
+  for (const std::string& node : underfilled_nodes(*cluster, change_, moves_)) {
+    console.note("segue: note: node " + printable(node) + " has no disk space for more shards");
+  }
 
   int code = kExitOk;
   if (wait_) {

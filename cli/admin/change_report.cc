@@ -2,7 +2,9 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <cstdint>
+#include <map>
 
 #include "cli/admin/move_progress.h"
 #include "cli/terminal/table_output.h"
@@ -51,6 +53,29 @@ std::string change_text(const client::ClusterChange& change,
     out += fmt::format("cancel the move of shard {}\n", shard);
   if (!moves.empty()) out += moves_text(moves);
   return out.empty() ? "Nothing to do.\n" : out;
+}
+
+std::vector<std::string> underfilled_nodes(const client::ClusterDescription& cluster,
+                                           const client::ClusterChange& change,
+                                           const std::vector<client::PlannedMove>& moves) {
+  if (!change.rebalance) return {};
+  std::map<std::string, std::int64_t> counts;
+  for (const client::NodeDescription& node : cluster.nodes) {
+    if (!node.draining || std::ranges::count(change.cancel_drain, node.id) > 0)
+      counts[node.id] = node.shards;
+  }
+  for (const std::string& id : change.drain) counts.erase(id);
+  for (const client::PlannedMove& move : moves) {
+    if (counts.contains(move.source)) --counts[move.source];
+    ++counts[move.target];
+  }
+  std::int64_t most = 0;
+  for (const auto& [id, count] : counts) most = std::max(most, count);
+  std::vector<std::string> nodes;
+  for (const auto& [id, count] : counts) {
+    if (count + 1 < most) nodes.push_back(id);
+  }
+  return nodes;
 }
 
 std::string change_json(const client::ClusterChange& change,

@@ -4,6 +4,7 @@
 #include <string_view>
 #include <vector>
 
+#include "segue/cluster.h"
 #include "segue/placement.h"
 
 namespace segue::cli {
@@ -15,5 +16,11 @@ std::string change_text(const client::ClusterChange& change,
 /// Returns the same information as one line of JSON. See docs/reference/cli.md for `state`.
 std::string change_json(const client::ClusterChange& change,
                         const std::vector<client::PlannedMove>& moves, std::string_view state);
+
+/// Returns the nodes that a rebalance leaves more than one shard short of the fullest node. The
+/// planner does that only if they lack disk space. `cluster` is the state before the change.
+std::vector<std::string> underfilled_nodes(const client::ClusterDescription& cluster,
+                                           const client::ClusterChange& change,
+                                           const std::vector<client::PlannedMove>& moves);
 
 }  // namespace segue::cli

@@ -37,11 +37,14 @@ class ClusterApply final : public ChangeCommand {
   }
 
   client::Status prepare(const client::ClusterDescription& cluster) override {
-    if (config_.cluster != cluster.cluster || config_.shards != cluster.shard_count) {
-      return mismatch(
-          fmt::format("cluster '{}' with {} shards, but the router serves '{}' with {}; neither "
-                      "can change, so check the file and --router",
-                      config_.cluster, config_.shards, cluster.cluster, cluster.shard_count));
+    if (config_.cluster != cluster.cluster) {
+      return mismatch(fmt::format("cluster '{}', but the router serves '{}'; check --router",
+                                  config_.cluster, cluster.cluster));
+    }
+    if (config_.shards != cluster.shard_count) {
+      return mismatch(fmt::format(
+          "a cluster with {} shards, but this one has {}; the shard count cannot change",
+          config_.shards, cluster.shard_count));
     }
     if (!cancel_) return compare(cluster);
     for (const client::PlannedMove& move : pending_moves(cluster))
@@ -90,7 +93,8 @@ CommandEntry cluster_apply_command() {
   return {"cluster apply", "add, rebalance and drain nodes to match a file",
           "Prints the difference between FILE and the running cluster. Then adds the new nodes, "
           "drains those that FILE omits, and rebalances, all in one plan. Drained nodes are "
-          "removed at the end of --wait, or when the command is repeated.\n\n"
+          "removed at the end of --wait, or when the command is repeated. Drains of nodes that "
+          "FILE lists are cancelled.\n\n"
           "This command starts no processes and changes no other settings. Routers join and leave "
           "simply by starting and stopping.\n\n"
           "Examples:\n"

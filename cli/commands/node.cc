@@ -5,6 +5,7 @@
 #include "cli/admin/change_command.h"
 #include "cli/admin/cluster_report.h"
 #include "cli/commands/commands.h"
+#include "cli/connection/endpoint.h"
 #include "cli/terminal/exit_codes.h"
 #include "common/config/config_values.h"
 
@@ -18,7 +19,9 @@ class NodeAdd final : public ChangeCommand {
 
   Status check(const OptionTable& /*options*/) override {
     SEGUE_RETURN_IF_ERROR(check_id(id_));
-    return check_endpoint(endpoint_, EndpointUse::kConnect);
+    const Result<std::string> full = full_endpoint(endpoint_);
+    if (full) endpoint_ = *full;
+    return full.status();
   }
 
  protected:
@@ -26,7 +29,7 @@ class NodeAdd final : public ChangeCommand {
     options.positional(id_, {"NODE", "the new node's id"});
     options.positional(endpoint_,
                        {"ENDPOINT", "the address that routers and other nodes connect to"});
-    options.flag(wait_, {"wait", 'w', "", "wait until the node has been started"});
+    options.flag(wait_, {"wait", 'w', "", "if the node is not running yet, wait for it"});
     options.flag(json_, {"json", 0, "", "print JSON"});
   }
 
@@ -47,6 +50,7 @@ class NodeDrain final : public ChangeCommand {
  protected:
   void declare_options(OptionTable& options) override {
     options.positional(ids_, {"NODE", "the nodes to drain"});
+    options.flag(change_.dry_run, {"plan", 0, "", "show the moves without starting them"});
     declare_move_options(options, "stop draining; shards that have moved do not return");
   }
 
@@ -110,14 +114,15 @@ CommandEntry node_list_command() {
 }
 
 CommandEntry node_drain_command() {
-  return {"node drain", "move all shards off a node",
-          "The node also hands over the catalog if it leads it, and receives no new shards. Name "
-          "all nodes that will leave in one command, so that no shard moves twice. The drain "
-          "continues if this command or any process is restarted.\n\n"
-          "Examples:\n"
-          "  segue node drain n1 --wait && segue node remove n1\n"
-          "  segue node drain n1 --cancel\n",
-          [] { return std::make_unique<NodeDrain>(); }};
+  return {
+      "node drain", "move all shards off a node",
+      "The node receives no new shards. If it is the catalog leader, another node takes over. Name "
+      "all nodes that will leave in one command, so that no shard moves twice. The drain "
+      "continues if this command or any process is restarted.\n\n"
+      "Examples:\n"
+      "  segue node drain n1 --wait && segue node remove n1\n"
+      "  segue node drain n1 --cancel\n",
+      [] { return std::make_unique<NodeDrain>(); }};
 }
 
 CommandEntry node_remove_command() {

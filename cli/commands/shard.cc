@@ -113,8 +113,9 @@ CommandEntry shard_list_command() {
 CommandEntry shard_move_command() {
   return {"shard move", "move a shard to another node",
           "The shard stays in service while it is copied, and pauses briefly at the end. The move "
-          "continues if this command or any process is restarted. Another target or --rate "
-          "restarts a running move.\n\n"
+          "continues if this command or any process is restarted. Repeating the command with a "
+          "different "
+          "node or rate restarts the copy.\n\n"
           "Examples:\n"
           "  segue shard move 7 n2 --wait --rate 100MiB\n"
           "  segue shard move 7 --cancel\n",

@@ -49,8 +49,9 @@ Status NodeProbes::check_catalog(const v1::PeerHelloOk& hello) const {
     return {};
   }
   return Status(Code::kPreconditionFailed,
-                fmt::format("node {} has the data of another cluster; start it with an empty data "
-                            "directory and a configuration that lists this cluster's nodes",
+                fmt::format("node {} has the data of another cluster; move away its data "
+                            "directory and the .started file beside it, and start it with a "
+                            "configuration that lists this cluster's nodes",
                             hello.node_id()));
 }
 

@@ -64,7 +64,7 @@ TEST_F(PlacementCommands, RefusalsGiveTheReasonAndChangeNothing) {
   expect({"node", "remove", "n2"}, 1, "still owns 3 shards");
   expect({"node", "drain", "n1", "n2"}, 1, "last active node");
   expect({"node", "drain", "\xff"}, 1, "not a member");
-  expect({"node", "add", "n3", "nowhere"}, 64, "tcp://");
+  expect({"node", "add", "n3", "nowhere"}, 64, "port");
   expect({"shard", "move", "6", "n1"}, 1, "no shard 6");
   expect({"shard", "move", "0"}, 64, "target");
   expect({"rebalance"}, 64, "--plan");
@@ -80,6 +80,7 @@ TEST_F(PlacementCommands, RebalanceFillsAnAddedNode) {
   cluster_.start("n3");
   ASSERT_EQ(adding->wait(kLong), 0) << adding->stderr_text();
   expect({"rebalance", "--plan"}, 0, "move 2 shards");
+  expect({"node", "drain", "n1", "--plan"}, 0, "move 3 shards");
   expect({"rebalance", "--cancel"}, 0, "Nothing to do");
   EXPECT_EQ(counts(), "n1:3 n2:3 n3:0 ");
   expect({"rebalance", "--apply", "--wait", "--json"}, 0, R"("state":"done")");

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "cli/admin/change_report.h"
+
 namespace segue::cli {
 namespace {
 
@@ -26,6 +28,19 @@ TEST_F(MoveProgressTest, EstimatesFromTheBusiestNode) {
   EXPECT_EQ(estimate_seconds({{0, "a", "c", 30, 10}, {1, "b", "d", 20, 10}}), 3u);
   EXPECT_EQ(estimate_seconds({{0, "a", "c", 30, 10}, {1, "b", "c", 20, 10}}), 5u);
   EXPECT_EQ(estimate_seconds({{0, "a", "c", 30, 0}}), std::nullopt);
+}
+
+TEST(ChangeReport, NamesTheNodesThatARebalanceLeavesShort) {
+  client::ClusterDescription cluster;
+  cluster.nodes = {{.id = "n1", .endpoint = "", .shards = 4},
+                   {.id = "n2", .endpoint = ""},
+                   {.id = "n3", .endpoint = ""},
+                   {.id = "n4", .endpoint = "", .draining = true}};
+  using Nodes = std::vector<std::string>;
+  const client::ClusterChange rebalance{.rebalance = true};
+  EXPECT_EQ(underfilled_nodes(cluster, rebalance, {{0, "n1", "n2"}, {1, "n1", "n2"}}), Nodes{"n3"});
+  EXPECT_EQ(underfilled_nodes(cluster, rebalance, {{0, "n1", "n2"}, {1, "n1", "n3"}}), Nodes{});
+  EXPECT_EQ(underfilled_nodes(cluster, {}, {}), Nodes{});
 }
 
 TEST_F(MoveProgressTest, PrefersTheMeasuredRateAndNamesObstacles) {
