@@ -6,7 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . scripts/lib.sh
 
 commit=$(git rev-parse --short HEAD)
-if [ -n "$(git status --porcelain -- . ':!bench/RESULTS.md' ':!bench/results.json')" ]; then
+if [ -n "$(git status --porcelain -- . ':!bench/RESULTS.md' ':!bench/results.json' ':!bench/scaling.svg')" ]; then
   commit+=' with uncommitted changes'
 fi
 

@@ -174,7 +174,9 @@ phase_tsan() {
 }
 
 phase_separate() {
-  step 'build separate' build separate -k 0 all segue_benchmarks && step 'benchmark help' check_benchmark_help
+  # Names can clash only in a unity build, which `./dev bench` uses.
+  step 'build separate' build separate -k 0 all segue_benchmarks && step 'benchmark help' check_benchmark_help &&
+    step 'build benchmarks' build release segue_benchmarks
 }
 
 phases=()
