@@ -5,7 +5,7 @@
 
 #include "common/base/status.h"
 #include "common/catalog/catalog_state.h"
-#include "segue/v1/placement.pb.h"
+#include "segue/v1/types.pb.h"
 
 namespace segue {
 

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "common/catalog/catalog_state.h"
-#include "segue/v1/placement.pb.h"
+#include "segue/v1/types.pb.h"
 
 namespace segue::node {
 

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "common/base/status.h"
-#include "segue/v1/transfer.pb.h"
+#include "segue/v1/peer.pb.h"
 #include "storage/api/log_record.h"
 
 namespace segue::node {
