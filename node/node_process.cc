@@ -120,6 +120,13 @@ Status NodeProcess::recover(bool accept_loss, StartFailure& failure) {
 Status NodeProcess::open_data() {
   Result<std::optional<FetchedCatalog>> first_catalog = std::optional<FetchedCatalog>();
   if (has_no_data(files_, self_)) {
+    if (has_removed_marker(files_, self_)) {
+      log_.warn("node_was_removed", {{"marker", self_.marker_path("removed")},
+                                     {"detail",
+                                      "this node can only join an existing cluster; to use it in a "
+                                      "new cluster, delete the marker file"}});
+      log_.flush();
+    }
     CatalogFetcher fetcher = catalog_fetcher();
     const bool leads = config_.catalog_leader == self_.id;
     first_catalog = check_first_start(files_, self_, leads, fetcher,
@@ -148,7 +155,7 @@ Status NodeProcess::recover_data(bool accept_loss) {
 
 CatalogFetcher NodeProcess::catalog_fetcher() const {
   return CatalogFetcher({config_, node_.outgoing_link(), socket_options(config_), context_,
-                         system_clock_, random_, log_});
+                         system_clock_, random_, log_, has_removed_marker(files_, self_)});
 }
 
 void NodeProcess::pause_first_start(const Status& reason, Duration duration) {

@@ -113,7 +113,7 @@ Status PeerDispatch::on_follow(PeerId peer, const v1::CatalogFollow& follow) {
   NodeCatalog& catalog = parts_.catalog;
   const PeerIdentity* const node = find_node(peer);
   CatalogLeadership* const leadership = catalog.leadership();
-  if (leadership != nullptr && node != nullptr) {
+  if (leadership != nullptr && node != nullptr && !follow.was_removed()) {
     if (!node->knows_members && !leadership->leader().proposed_state().members().empty()) {
       return Status(Code::kNotAllowed,
                     fmt::format("node {} is too old to store this catalog; upgrade it", node->id));

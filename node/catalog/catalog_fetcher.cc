@@ -15,7 +15,7 @@ class CatalogDownload final : public NodeLink::Events {
  public:
   CatalogDownload(NodeLink::Options options, LinkTransport& transport,
                   const CatalogFetcher::Parts& parts)
-      : clock_(parts.clock), link_(std::move(options), transport, *this, parts.random, parts.log) {}
+      : parts_(parts), link_(std::move(options), transport, *this, parts.random, parts.log) {}
 
   NodeLink& link() { return link_; }
   bool is_done() const { return done_; }
@@ -25,7 +25,8 @@ class CatalogDownload final : public NodeLink::Events {
     catalog_ = {hello.node_id()};
     v1::PeerFrame frame;
     frame.mutable_catalog_follow()->set_fetch_only(true);
-    link_.send(frame, {}, clock_.now());
+    frame.mutable_catalog_follow()->set_was_removed(parts_.was_removed);
+    link_.send(frame, {}, parts_.clock.now());
   }
   void on_down(const Status& /*reason*/) override { snapshot_.clear(); }
   void on_frame(v1::NodeFrame& frame, SharedBytes /*bodies*/) override {
@@ -43,7 +44,7 @@ class CatalogDownload final : public NodeLink::Events {
   }
 
  private:
-  const Clock& clock_;
+  const CatalogFetcher::Parts& parts_;
   NodeLink link_;
   FetchedCatalog catalog_;
   std::vector<v1::CatalogEntry> snapshot_;

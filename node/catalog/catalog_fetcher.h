@@ -28,6 +28,7 @@ class CatalogFetcher {
     const Clock& clock;
     Random& random;
     Logger& log;
+    bool was_removed;  // see CatalogFollow.was_removed
   };
 
   /// The objects in `parts` must outlive this object.

@@ -11,6 +11,10 @@ bool has_no_data(storage::FileSystem& files, const NodeConfig& node) {
          !files.exists(node.data_dir + "/catalog.db");
 }
 
+bool has_removed_marker(storage::FileSystem& files, const NodeConfig& node) {
+  return files.exists(node.marker_path("removed"));
+}
+
 Status lost_data_error(const NodeConfig& node, const std::string& evidence) {
   return Status(
       Code::kInvalidConfig,
@@ -28,9 +32,20 @@ Result<std::optional<FetchedCatalog>> check_first_start(storage::FileSystem& fil
   if (const std::string marker = node.marker_path("started"); files.exists(marker)) {
     return lost_data_error(node, marker + " shows that it was in use");
   }
-  // The leader does not wait for other nodes, because in a new cluster they wait for the leader.
-  Result<FetchedCatalog> existing = leads ? fetcher.fetch_any() : fetcher.wait(pause);
+  // The leader does not wait for other nodes, because in a new cluster they wait for the leader. A
+  // removed node has an outdated configuration, so it must neither create nor confirm a new
+  // cluster.
+  const bool removed = has_removed_marker(files, node);
+  Result<FetchedCatalog> existing = leads && !removed ? fetcher.fetch_any() : fetcher.wait(pause);
   if (!existing) return std::optional<FetchedCatalog>();
+  if (removed && existing->state.awaits(node.id)) {
+    return Status(
+        Code::kInvalidConfig,
+        fmt::format(
+            "node {} was removed from its cluster, but node {} has the catalog of a new cluster "
+            "that includes it. Stop both nodes, or delete {} to join the new cluster",
+            node.id, existing->node, node.marker_path("removed")));
+  }
   if (catalog_leader_id(existing->state, leads ? node.id : "") == node.id) {
     return lost_data_error(
         node, fmt::format("node {} already has the cluster's catalog", existing->node));

@@ -16,11 +16,14 @@ namespace segue::node {
 
 /// Returns true if `node`'s data directory is missing, or has neither messages nor a catalog.
 bool has_no_data(storage::FileSystem& files, const NodeConfig& node);
+/// Returns true if write_removed_marker() was called, and the node has not started since.
+bool has_removed_marker(storage::FileSystem& files, const NodeConfig& node);
 /// Returns the INVALID_CONFIG error for an empty data directory. `evidence` completes the sentence
 /// "the directory is empty, but ...".
 Status lost_data_error(const NodeConfig& node, const std::string& evidence);
-/// Returns lost_data_error() if `node` has run before. Writes nothing. Unless the configuration
-/// says that the node `leads` the catalog, blocks until the leader answers.
+/// Returns lost_data_error() if `node` has run before. Writes nothing. Blocks until the leader
+/// answers, unless the configuration says that the node `leads` the catalog and it was never
+/// removed.
 ///
 /// If the node `leads` but is joining an existing cluster, returns that cluster's catalog. The node
 /// must adopt it instead of creating a new one.
