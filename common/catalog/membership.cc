@@ -1,5 +1,7 @@
 #include "common/catalog/membership.h"
 
+#include <algorithm>
+
 namespace segue {
 
 EndpointMap configured_nodes(const ClusterConfig& config) {
@@ -17,9 +19,12 @@ EndpointMap configured_routers(const ClusterConfig& config) {
 std::string node_endpoint(const CatalogState& catalog, const EndpointMap& configured,
                           const std::string& node) {
   const v1::NodeMember* member = catalog.find_member(node);
-  if (member != nullptr && member->state() == v1::NodeMember::STATE_REMOVED) return {};
-  if (const auto listed = configured.find(node); listed != configured.end()) return listed->second;
-  return member == nullptr ? std::string() : member->endpoint();
+  const auto listed = configured.find(node);
+  if (member == nullptr) return listed == configured.end() ? std::string() : listed->second;
+  if (member->state() == v1::NodeMember::STATE_REMOVED) return {};
+  const bool file_is_current = listed != configured.end() &&
+                               std::ranges::count(member->former_endpoints(), listed->second) == 0;
+  return file_is_current ? listed->second : member->endpoint();
 }
 
 EndpointMap member_nodes(const CatalogState& catalog, const EndpointMap& configured) {

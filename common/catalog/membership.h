@@ -1,8 +1,9 @@
 #pragma once
 
 // Combines the catalog's members with the configuration file. The catalog decides which nodes
-// belong to the cluster and which one leads. The file decides until the catalog has members, and
-// always overrides the endpoints of the nodes that it lists.
+// belong to the cluster and which one leads. The file decides until the catalog has members. It
+// also overrides the endpoints of the nodes that it lists, unless a node has been removed from that
+// endpoint and added at another.
 
 #include <map>
 #include <string>

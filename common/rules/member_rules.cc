@@ -14,6 +14,15 @@ namespace {
 
 // Includes removed nodes, whose records stay in the catalog.
 constexpr std::size_t kMaxMemberRecords = 4096;
+constexpr int kMaxFormerEndpoints = 16;
+
+void replace_endpoint(v1::NodeMember& member, const std::string& endpoint) {
+  auto& former = *member.mutable_former_endpoints();
+  if (!member.endpoint().empty()) member.add_former_endpoints(member.endpoint());
+  former.erase(std::remove(former.begin(), former.end(), endpoint), former.end());
+  if (former.size() > kMaxFormerEndpoints) former.erase(former.begin());
+  member.set_endpoint(endpoint);
+}
 
 Status add_member(MemberMap& members, const v1::NodeMember& node) {
   SEGUE_RETURN_IF_ERROR(check_node_address(node));
@@ -27,8 +36,8 @@ Status add_member(MemberMap& members, const v1::NodeMember& node) {
                     id, member.endpoint()));
   }
   v1::NodeMember& added = members[node.id()];
+  replace_endpoint(added, node.endpoint());
   added.set_id(node.id());
-  added.set_endpoint(node.endpoint());
   added.set_state(v1::NodeMember::STATE_ACTIVE);
   if (members.size() <= kMaxMemberRecords) return {};
   return Status(

@@ -182,6 +182,54 @@ TEST_F(Membership, RemovedLeaderExitsAndCanJoinAgainEmpty) {
   EXPECT_EQ(status().catalog_leader, "n2");
 }
 
+TEST_F(Membership, RemovedNodesDoNotCreateANewClusterFromTheOldFile) {
+  start(3);
+  const std::string old_file = file_contents(cluster_->config());
+  ASSERT_TRUE(connection_->admin().declare_queue("kept"));
+  for (const char* const id : {"n1", "n2"}) ASSERT_TRUE(cluster_->remove_node(id));
+  for (const char* const id : {"r1", "n3"}) stop(id);
+  std::ofstream(cluster_->config()) << old_file;
+
+  for (const char* const id : {"n1", "n2", "r1"}) cluster_->start(id);
+  for (const char* const id : {"n1", "n2"}) ASSERT_TRUE(logs(id, "waiting_for_catalog_leader"));
+  EXPECT_FALSE(std::filesystem::exists(cluster_->data_dir("n1")));
+
+  // A node that has lost its marker creates a catalog, but the other one does not confirm it.
+  cluster_->kill("n1");
+  std::filesystem::remove(cluster_->data_dir("n1") + ".removed");
+  cluster_->start("n1");
+  ASSERT_TRUE(logs("n1", "peer=n2"));
+  EXPECT_NE(cluster_->run({"queue", "list", "--timeout", "3s"}).code, 0);
+  for (const char* const id : {"n2", "n1"}) cluster_->kill(id);
+
+  cluster_->start("n3");
+  ASSERT_TRUE(cluster_->wait_ready());
+  EXPECT_TRUE(cluster_->connect().admin().queue_status("kept"));
+}
+
+TEST_F(Membership, RemovedNodeJoinsANewClusterOnlyWithoutItsMarker) {
+  cluster_.emplace(TestCluster::Options{.nodes = 3, .shards = 4});
+  const std::string marker = cluster_->data_dir("n3") + ".removed";
+  std::filesystem::create_directories(cluster_->directory() + "/data");
+  ASSERT_TRUE(std::ofstream(marker));
+  cluster_->start_all();
+  EXPECT_EQ(cluster_->process("n3").wait(kLong), 73);
+  EXPECT_TRUE(logs("n3", "delete " + marker));
+  std::filesystem::remove(marker);
+  cluster_->start("n3");
+  EXPECT_TRUE(cluster_->wait_ready());
+}
+
+TEST_F(Membership, RemovedIdJoinsAgainAtAnotherEndpoint) {
+  start(2);
+  ASSERT_TRUE(cluster_->remove_node("n2"));
+  cluster_->configure("n2");
+  replace_in_config(cluster_->endpoint("n2"), cluster_->endpoint("n2") + "-new");
+  cluster_->start("n2");
+  ASSERT_TRUE(cluster_->succeeds({"cluster", "apply", cluster_->config(), "--wait"}));
+  expect_follows("n2");
+}
+
 TEST_F(Membership, OutdatedNodesFindTheNewLeader) {
   start(2);
   ASSERT_TRUE(cluster_->add_node("n3"));
