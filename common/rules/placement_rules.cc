@@ -192,7 +192,10 @@ class PlacementChange {
     for (std::uint32_t shard = 0; shard < state_.shard_count(); ++shard) {
       const auto& [source, destination, bytes] = planner_.shards()[shard];
       if (std::ranges::count(change_.drain(), source) > 0) requested_.insert(shard);
-      if (!drains(members_, destination)) continue;
+      // Repeating a drain gives up on targets that have gone down since.
+      const bool stuck = drains(members_, source) && requested_.contains(shard) &&
+                         !receivers_.contains(destination);
+      if (!stuck && !drains(members_, destination)) continue;
       planner_.assign(shard, source);
       if (!drains(members_, source)) continue;
       const Status up = check_is_up(source);

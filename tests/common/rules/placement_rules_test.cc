@@ -111,6 +111,14 @@ TEST_F(PlacementRulesTest, PlansNoMovesForANodeThatIsDown) {
   EXPECT_EQ(targets(), "3--3--");
 }
 
+TEST_F(PlacementRulesTest, ARepeatedDrainReplacesATargetThatIsDown) {
+  ASSERT_TRUE(change("drain: 'n1'"));
+  EXPECT_EQ(targets(), "2--3--");
+  operation_.mutable_reports()->erase("n2");
+  ASSERT_TRUE(change("drain: 'n1'"));
+  EXPECT_EQ(targets(), "3--3--");
+}
+
 TEST_F(PlacementRulesTest, DrainsRedirectMovesAndCanBeCancelled) {
   ASSERT_TRUE(change("move {shard: 1 target: 'n1'}"));
   ASSERT_TRUE(change("drain: 'n1'"));
