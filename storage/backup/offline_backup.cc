@@ -239,6 +239,8 @@ Result<BackupManifest> restore(FileSystem& files, const std::string& source,
         fmt::format("{}: is damaged: it {}. Use another backup; nothing was restored", path, what));
   }
   SEGUE_RETURN_IF_ERROR(files.sync_all(target.path()));
+  // The backup may be from before the node's removal, and `segue up` skips a node with this marker.
+  SEGUE_RETURN_IF_ERROR(files.remove(target.path() + ".removed"));
   SEGUE_RETURN_IF_ERROR(files.sync_directory(parent_of(target.path())));
   target.keep();
   return manifest;

@@ -198,7 +198,11 @@ TEST(Backup, RestoresAWholeClusterAfterMovesAndAHandover) {
   for (const std::string& backup : {online, offline}) {
     TestCluster fresh(small_files(3));
     fresh.unconfigure("n1");
+    // A removal after the backup must not outlive the restore.
+    fs::create_directories(fresh.directory() + "/data");
+    ASSERT_TRUE(std::ofstream(fresh.data_dir("n2") + ".removed"));
     ASSERT_TRUE(fresh.succeeds({"restore", backup, fresh.directory() + "/data"}));
+    EXPECT_FALSE(fs::exists(fresh.data_dir("n2") + ".removed"));
     EXPECT_TRUE(fresh.succeeds({"check", fresh.directory() + "/data"}));
     fresh.start_all();
     ASSERT_TRUE(fresh.wait_ready()) << fresh.logs();
