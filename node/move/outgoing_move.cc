@@ -8,8 +8,8 @@
 namespace segue::node {
 namespace {
 
-// How long an attempt waits for progress. A checkpoint or an install can take long on a busy disk,
-// but clients are waiting while publishers are held or the shard is sealed.
+// The least time that an attempt waits for progress. A checkpoint or an install can take long on a
+// busy disk, but clients are waiting while publishers are held or the shard is sealed.
 constexpr std::chrono::seconds kCopyStallLimit{60};
 constexpr std::chrono::seconds kSealStallLimit{3};
 constexpr std::chrono::seconds kHoldStallLimit{1};
@@ -61,13 +61,12 @@ Status OutgoingMove::step() {
     hand_over();
     return {};
   }
-  const auto limit = phase_ == Phase::kSealed ? kSealStallLimit : kCopyStallLimit;
-  if (stalled_for() < limit) return {};
+  if (stalled_for() < stall_limit()) return {};
   return Status(
       Code::kTimeout,
       fmt::format("the transfer to node {} made no progress for {} s; check the disks and "
                   "memory of both nodes",
-                  record_.move().target(), limit.count()));
+                  record_.move().target(), stall_limit().count()));
 }
 
 void OutgoingMove::offer() {
@@ -143,6 +142,15 @@ void OutgoingMove::enter(Phase phase) {
 Duration OutgoingMove::stalled_for() const {
   const TimePoint paced_until = sender_ ? sender_->next_chunk_at() : TimePoint();
   return stepped_at_ - std::max({phase_began_, link_.answered_at(), caught_up_at_, paced_until});
+}
+
+std::chrono::seconds OutgoingMove::stall_limit() const {
+  if (phase_ == Phase::kSealed) return kSealStallLimit;
+  if (!sender_) return kCopyStallLimit;
+  // A checkpoint and the install report no progress. Like the copy, they take longer with every
+  // file, so a fixed limit would restart the move of a shard with very many queues forever.
+  const Duration progressed = stepped_at_ - stalled_for() - began_;
+  return std::max(kCopyStallLimit, std::chrono::ceil<std::chrono::seconds>(progressed));
 }
 
 TimePoint OutgoingMove::next_timer() const {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <optional>
 
@@ -43,6 +44,8 @@ class OutgoingMove {
   void enter(Phase phase);
   /// Returns how long the target has shown no progress.
   Duration stalled_for() const;
+  /// Returns the value of stalled_for() at which the attempt fails.
+  std::chrono::seconds stall_limit() const;
   std::uint64_t milliseconds_since(TimePoint start) const;
 
   MoveContext& context_;

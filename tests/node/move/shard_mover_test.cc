@@ -54,6 +54,16 @@ TEST_F(ShardMoverTest, SendsOneWindowToAStalledTargetAndThenStartsAgain) {
   EXPECT_TRUE(move_completes());
 }
 
+TEST_F(ShardMoverTest, ToleratesAStallAsLongAsTheCopyHasTaken) {
+  request_move(8 << 10);
+  run_for(120s);
+  b.disk_hangs = true;
+  run_for(100s);
+  EXPECT_FALSE(logger.contains("made no progress"));
+  run_for(60s);
+  EXPECT_TRUE(logger.contains("made no progress"));
+}
+
 TEST_F(ShardMoverTest, SlowsPublishersThatOutrunTheTarget) {
   a.shard.snapshot_bytes = 0;
   b.shard.appends_per_poll = 1;
