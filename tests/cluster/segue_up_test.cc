@@ -135,7 +135,7 @@ TEST(SegueUpResize, FollowsItsConfigurationFile) {
 }
 
 TEST(SegueUpResize, StartsWithoutADeletedRouterButNotWithoutAMemberNode) {
-  TestCluster cluster({.routers = 2, .nodes = 3, .shards = 2});
+  TestCluster cluster({.routers = 2, .nodes = 3, .shards = 3});
   std::vector<std::string> command{"up", "-c", cluster.config(), "-d", cluster.directory()};
   for (const char* const deleted : {"r2", "n3"}) {
     Process up("segue", command);
