@@ -50,6 +50,17 @@ void record_usage(Results& results, const std::string& name, const ClusterUsage&
   results.record(name + ": network, KiB", usage.network_bytes / 1024 / units);
 }
 
+void record_cpu_per_message(Results& results, const std::string& name,
+                            const cli::LoadReport& report) {
+  double router = 0;
+  double nodes = 0;
+  for (const auto& [id, cpu_seconds] : report.cluster_seconds)
+    (id == "r1" ? router : nodes) += cpu_seconds;
+  const auto messages = static_cast<double>(report.consumed);
+  results.record(name + ": node CPU per message, us", 1e6 * nodes / messages);
+  results.record(name + ": router CPU per message, us", 1e6 * router / messages);
+}
+
 Status measure_cluster_overhead(const BenchmarkOptions& options, std::uint32_t nodes,
                                 Results& results) {
   constexpr int kDeclares = 100;
@@ -81,6 +92,14 @@ Status measure_cluster_overhead(const BenchmarkOptions& options, std::uint32_t n
   }
   results.record(name + ", one declare: latency, ms", 1000 * watch.seconds() / kDeclares);
   record_usage(results, name + ", one declare", usage_since(bed, start), kDeclares);
+
+  cli::LoadOptions load;
+  load.queues = 100;
+  load.consumers = 1;
+  load.duration = interval;
+  const auto report = run_load_on(bed, load);
+  if (!report) return report.status();
+  record_cpu_per_message(results, name + ", 1 KiB over 100 queues", *report);
   return {};
 }
 
@@ -103,11 +122,7 @@ Status measure_cpu_per_message(const BenchmarkOptions& options, Results& results
     load.duration = std::chrono::seconds(options.seconds);
     const auto report = run_load_on(**bed, load);
     if (!report) return report.status();
-    for (const auto& [id, cpu_seconds] : report->cluster_seconds) {
-      results.record(
-          fmt::format("{}: {} CPU per message, us", traffic.name, id == "r1" ? "router" : "node"),
-          1e6 * cpu_seconds / static_cast<double>(report->consumed));
-    }
+    record_cpu_per_message(results, traffic.name, *report);
   }
   return {};
 }
