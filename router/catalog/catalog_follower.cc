@@ -5,7 +5,7 @@
 namespace segue::router {
 
 void CatalogFollower::follow(Node& node) {
-  followed_[node.id].clear();
+  followed_[node.id] = {view_.index(), {}};
   node.outbox.catalog_follow(view_.state().position());
   log_.info("catalog_followed", {{"node", node.id}, {"after_index", view_.index()}});
 }
@@ -43,7 +43,12 @@ void CatalogFollower::on_feed(Node& node, const v1::CatalogFeed& feed) {
 }
 
 void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
-                                 std::vector<v1::CatalogEntry>& parts) {
+                                 Subscription& subscription) {
+  // A new leader is empty until its first entry commits. By the time its empty feed arrives,
+  // another node may have passed that entry on.
+  const bool overtaken = feed.index() == 0 && feed.history() == 0 &&
+                         subscription.after.value == 0 && view_.state().position().history != 0;
+  if (overtaken && feed.standing() != v1::CATALOG_STANDING_BEHIND) return;
   // Never mix entries of two catalogs. They conflict if the leader recreated the catalog, which
   // changes `history`, or if it made changes after being restored from an old copy.
   const bool conflicts =
@@ -54,7 +59,7 @@ void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
   }
   if (conflicts) return;
   if (feed.snapshot()) {
-    apply_snapshot(node, feed, parts);
+    apply_snapshot(node, feed, subscription);
     if (!feed.snapshot_end()) return;
   } else {
     view_.apply(feed.entries());
@@ -63,7 +68,8 @@ void CatalogFollower::apply_feed(Node& node, const v1::CatalogFeed& feed,
 }
 
 void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
-                                     std::vector<v1::CatalogEntry>& parts) {
+                                     Subscription& subscription) {
+  std::vector<v1::CatalogEntry>& parts = subscription.snapshot;
   parts.insert(parts.end(), feed.entries().begin(), feed.entries().end());
   if (!feed.snapshot_end()) return;
   // Install the snapshot if it is newer than the router's copy of the catalog. If the versions are
@@ -72,7 +78,7 @@ void CatalogFollower::apply_snapshot(Node& node, const v1::CatalogFeed& feed,
     const CatalogIndex index(parts.back().index());
     if (index > view_.index() || (index == view_.index() && node.hello.catalog_leader())) {
       view_.replace(parts, index);
-    } else if (node.hello.catalog_leader() && index < view_.index()) {
+    } else if (node.hello.catalog_leader() && index < subscription.after) {
       reject_stale_leader(node, feed);
     }
   }

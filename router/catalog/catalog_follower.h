@@ -25,20 +25,24 @@ class CatalogFollower {
   void on_feed(Node& node, const v1::CatalogFeed& feed);
 
  private:
+  struct Subscription {
+    /// The router's index when it subscribed. Another node's feed can overtake this one, so the
+    /// node is outdated only if it lacks this index.
+    CatalogIndex after;
+    std::vector<v1::CatalogEntry> snapshot;  // the parts received so far
+  };
+
   bool follows_leader() const;
   void follow(Node& node);
   void follow_all();
-  void apply_feed(Node& node, const v1::CatalogFeed& feed, std::vector<v1::CatalogEntry>& parts);
-  void apply_snapshot(Node& node, const v1::CatalogFeed& feed,
-                      std::vector<v1::CatalogEntry>& parts);
+  void apply_feed(Node& node, const v1::CatalogFeed& feed, Subscription& subscription);
+  void apply_snapshot(Node& node, const v1::CatalogFeed& feed, Subscription& subscription);
   void reject_stale_leader(Node& leader, const v1::CatalogFeed& feed);
 
   NodeTable& nodes_;
   CatalogView& view_;
   Logger& log_;
-  // The nodes that this router receives catalog changes from, by node id. Each value buffers a
-  // partly received catalog snapshot.
-  std::map<std::string, std::vector<v1::CatalogEntry>> followed_;
+  std::map<std::string, Subscription> followed_;  // by node id
 };
 
 }  // namespace segue::router

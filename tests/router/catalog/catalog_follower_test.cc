@@ -190,5 +190,41 @@ TEST_F(StaleLeaderTest, ALeaderOlderThanOtherNodesNeverCompletesTheView) {
   EXPECT_EQ(publish_to_unknown(client).rejected_size(), 1);
 }
 
+TEST_F(StaleLeaderTest, AnotherNodeMayOvertakeTheSnapshotOfTheLeader) {
+  up("n2");
+  up("n1");
+  feeding_node = "n2";
+  create_cluster();
+  create_queue("c", 2);
+  v1::NodeFrame frame;
+  v1::CatalogFeed& feed = *frame.mutable_catalog_feed();
+  feed.set_snapshot(true);
+  feed.set_snapshot_end(true);
+  feed.add_entries()->set_index(1);
+  from_node("n1", frame);
+  TestClient client(*router, clients, "c1");
+  client.open();
+  EXPECT_TRUE(catalog_available(client));
+}
+
+TEST_F(StaleLeaderTest, AnotherNodeMayOvertakeTheEmptyFeedOfANewLeader) {
+  up("n2");
+  up("n1");
+  v1::NodeFrame frame;
+  v1::CatalogFeed& feed = *frame.mutable_catalog_feed();
+  feed.set_history(7);
+  feed.set_index(1);
+  feed.add_entries()->set_index(1);
+  v1::ClusterCreated& created = *feed.mutable_entries(0)->add_changes()->mutable_cluster_created();
+  created.set_shard_count(kShards);
+  created.set_history(7);
+  from_node("n2", frame);
+  leader_reports(v1::CATALOG_STANDING_WHOLE);
+  from_node("n1", frame);
+  TestClient client(*router, clients, "c1");
+  client.open();
+  EXPECT_TRUE(catalog_available(client));
+}
+
 }  // namespace
 }  // namespace segue::router
