@@ -28,6 +28,11 @@ void Ledger::on_rejected(MessageId id, const std::string& reason) {
   on_disruption(fmt::format("message {} was rejected: {}", id, reason));
 }
 
+void Ledger::on_unroutable(MessageId id) {
+  if (!messages_[id].queue->late) fail("confirmed loss", id);
+  on_rejected(id, "it is unroutable");
+}
+
 void Ledger::on_resent(MessageId id) {
   // The message may have been rejected in a reply that was lost, and overtaken since then.
   if (world_.happened("full_disk")) messages_[id].ordered = false;

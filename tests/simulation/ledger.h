@@ -25,6 +25,7 @@ struct QueuePlan {
   bool durable = true;
   bool backlog = false;  // consumed only after the faults have ended
   bool polled = false;   // consumed with gets instead of a subscription
+  bool late = false;     // declared while faults may have cut a router off from the catalog
 
   std::string consumed_name() const { return kind == kExpiring ? name + ".dead" : name; }
 };
@@ -44,6 +45,8 @@ class Ledger {
 
   void on_confirmed(MessageId id) { messages_[id].confirmed = true; }
   void on_rejected(MessageId id, const std::string& reason);
+  /// Reports that the message matched no queue. Only a late queue may be unknown to a router.
+  void on_unroutable(MessageId id);
   void on_resent(MessageId id);
   /// Checks a delivery and returns its message.
   MessageId on_delivered(const QueuePlan& queue, std::string_view body, bool redelivered);

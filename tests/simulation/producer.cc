@@ -2,6 +2,8 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+
 namespace segue::simulation {
 
 constexpr std::size_t kMaxUnconfirmed = 40;
@@ -71,23 +73,30 @@ void Producer::on_open() {
 }
 
 void Producer::on_frame(const v1::RouterFrame& frame, std::string_view /*bodies*/) {
-  for (const v1::Range& range : frame.confirm().confirmed()) resolve(range, nullptr);
-  for (const v1::Rejected& rejected : frame.confirm().rejected())
-    resolve(rejected.seqs(), &rejected.error());
+  const v1::Confirm& confirm = frame.confirm();
+  for (const v1::Range& range : confirm.confirmed()) resolve(confirm, range, nullptr);
+  for (const v1::Rejected& rejected : confirm.rejected())
+    resolve(confirm, rejected.seqs(), &rejected.error());
 }
 
-void Producer::resolve(const v1::Range& range, const v1::Error* error) {
+void Producer::resolve(const v1::Confirm& confirm, const v1::Range& range, const v1::Error* error) {
   for (std::uint64_t seq = range.first(); seq <= range.last(); ++seq) {
     const auto entry = unconfirmed_.extract(seq);
     if (entry.empty()) return world_.fail(fmt::format("second outcome: {} seq {}", id(), seq));
     const Pending& message = entry.mapped();
-    if (error == nullptr) {
+    const auto has_seq = [seq](const v1::Range& seqs) {
+      return seqs.first() <= seq && seq <= seqs.last();
+    };
+    if (error != nullptr) {
+      ledger_.on_rejected(message.id, error->text());
+    } else if (std::ranges::any_of(confirm.unroutable(), has_seq)) {
+      ledger_.on_unroutable(message.id);
+    } else {
       world_.trace(id(), fmt::format("confirmed #{}", message.id));
       ledger_.on_confirmed(message.id);
-    } else {
-      ledger_.on_rejected(message.id, error->text());
-      if (finishing_) owed_.push_back(message.queue);
+      continue;
     }
+    if (finishing_) owed_.push_back(message.queue);
   }
 }
 

@@ -35,7 +35,7 @@ class Producer final : public Client {
   void on_frame(const v1::RouterFrame& frame, std::string_view bodies) override;
   void create(const QueuePlan& queue);
   void send_from(std::uint64_t first);
-  void resolve(const v1::Range& range, const v1::Error* error);
+  void resolve(const v1::Confirm& confirm, const v1::Range& range, const v1::Error* error);
 
   const std::deque<QueuePlan>& queues_;
   std::uint64_t next_seq_ = 1;

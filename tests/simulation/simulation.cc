@@ -25,6 +25,7 @@ void Simulation::add_queue() {
   } while (basic && shard_of("/", queue.name, Cluster::kShards).value != number);
   queue.kind = static_cast<QueuePlan::Kind>(world_.below(QueuePlan::kKinds));
   queue.durable = basic || world_.one_in(3);
+  queue.late = !producers_.empty();
   queue.backlog = world_.one_in(3);
   queue.polled = queue.kind != QueuePlan::kGroups && world_.one_in(6);
   world_.trace(queue.name,
