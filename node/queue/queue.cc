@@ -169,11 +169,20 @@ void Queue::restore(const v1::QueueState& state) {
   }
 }
 
-void Queue::finish_replay(const storage::StoredQueue& stored, std::int64_t now_ms) {
+void Queue::finish_replay(const storage::MessageStore& disk, std::int64_t now_ms) {
+  const storage::StoredQueue stored = disk.stored(id_);
   history_.finish_replay();
   if (sets_.allocated()) sets_.edit().backoff.take_due(now_ms);
   set_ready(stored.messages + window_.count_unstored());
-  subtract_ready(dead().count() + in_backoff());
+  // Dead letters and backoffs can refer to messages that no longer exist, because a power loss can
+  // undo a settle after the message's file was deleted.
+  NumberRange range;
+  for (std::uint64_t at = 1; find_unavailable(at, &range); at = range.last + 1) {
+    while (const auto present = first_present({std::max(at, range.first), range.last}, disk)) {
+      subtract_ready(present->count());
+      at = present->last + 1;
+    }
+  }
   stats_.enqueued = ready_;
   cursor_ = stored.messages > 0 ? stored.first_valid : Sequence{1};
   window_.open_gap(stored.messages > 0 ? cursor_ : window_.end());
@@ -545,18 +554,22 @@ void Queue::take_delayed(const std::vector<NumberRange>& ranges) {
   subtract_ready(count);
 }
 
+std::optional<NumberRange> Queue::first_present(NumberRange range,
+                                                const storage::MessageStore& disk) const {
+  if (range.first > range.last) return std::nullopt;
+  const auto on_disk = disk.valid_run(id_, Sequence{range.first}, Sequence{range.last});
+  const auto in_memory = window_.messages().first_run(Sequence{range.first}, Sequence{range.last});
+  if (!in_memory || (on_disk && on_disk->first <= in_memory->first.value)) return on_disk;
+  return NumberRange{in_memory->first.value, in_memory->last().value};
+}
+
 std::vector<NumberRange> Queue::find_waiting(NumberRange range,
                                              const storage::MessageStore& disk) const {
   std::vector<NumberRange> waiting;
   const std::uint64_t end = std::min(range.last, window_.applied_through().value);
   std::uint64_t at = std::max<std::uint64_t>(range.first, 1);
   while (at <= end) {
-    // A message can be in memory, on disk, or both.
-    auto next = disk.valid_run(id_, Sequence{at}, Sequence{end});
-    const auto in_memory = window_.messages().first_run(Sequence{at}, Sequence{end});
-    if (in_memory && (!next || in_memory->first.value < next->first)) {
-      next = NumberRange{in_memory->first.value, in_memory->last().value};
-    }
+    const auto next = first_present({at, end}, disk);
     if (!next) break;
     NumberRange unavailable;
     if (find_unavailable(next->first, &unavailable) && unavailable.first <= next->last) {

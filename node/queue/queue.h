@@ -106,7 +106,7 @@ class Queue {
   void restore(const v1::QueueState& state);
   /// Ends recovery: every unsettled message becomes ready, except for dead letters and messages in
   /// retry backoff.
-  void finish_replay(const storage::StoredQueue& stored, std::int64_t now_ms);
+  void finish_replay(const storage::MessageStore& disk, std::int64_t now_ms);
   /// Moves the unlogged delivery state into `saved`. Until the next finish_replay(), the queue may
   /// only apply commands and store messages.
   void hand_over(v1::LaneHandover& saved);
@@ -237,6 +237,9 @@ class Queue {
   void skip_dead_gap();
   void advance_cursor(const MessageRun& run);
   void take_ready(const MessageRun& run);
+  /// Returns the first run of unsettled messages within `range`, whether in memory or on disk.
+  std::optional<NumberRange> first_present(NumberRange range,
+                                           const storage::MessageStore& disk) const;
   void on_requeued(NumberRange range);
   LoadPlan plan_requeued_load(NumberRange first) const;
   std::optional<LoadPlan> plan_gap_load(std::uint64_t window) const;
@@ -247,8 +250,8 @@ class Queue {
   /// Corrects the counts after `count` ready messages turned out to be missing or corrupt.
   void on_lost(std::uint64_t count);
   void set_ready(std::uint64_t ready);
-  /// Lowers the ready count, but not below 0. The count can already be too low: recovery computes
-  /// it as stored messages minus dead letters, and some dead letters may be missing from disk.
+  /// Lowers the ready count, but not below 0. After damage to the disk, the count is only an
+  /// estimate.
   void subtract_ready(std::uint64_t count) { set_ready(ready_ - std::min(count, ready_)); }
   void subtract_ready_bytes(std::uint64_t bytes) {
     if (sizes_ != nullptr) ready_bytes_ -= std::min(bytes, ready_bytes_);

@@ -170,7 +170,7 @@ void ShardStateMachine::start_serving(const v1::ShardHandover* handover) {
   for (Lane* lane : lanes_) {
     context_.queues.unhide(*lane);
     lane->handed_over = handover != nullptr;
-    lane->queue.finish_replay(context_.disk.stored(lane->queue.id()), context_.clock.wall_ms);
+    lane->queue.finish_replay(context_.disk, context_.clock.wall_ms);
     raise_dead_number(*lane);
   }
   if (handover != nullptr) {
