@@ -27,9 +27,11 @@ Result<std::unique_ptr<TestBed>> TestBed::start(const std::string& directory,
                                                 const std::string& binaries,
                                                 const std::string& storage) {
   std::unique_ptr<TestBed> bed(new TestBed(directory));
-  const Result<std::string> yaml = cli::cluster_yaml({directory, 1, bed->router_, "sync"});
+  Result<std::string> yaml = cli::cluster_yaml({directory, 1, bed->router_, "sync"});
   if (!yaml) return yaml.status();
-  SEGUE_RETURN_IF_ERROR(bed->launch(binaries, *yaml + storage));
+  // The generated `storage` section ends where the routers begin.
+  yaml->insert(yaml->find("\nrouters:") + 1, storage);
+  SEGUE_RETURN_IF_ERROR(bed->launch(binaries, *yaml));
   return bed;
 }
 

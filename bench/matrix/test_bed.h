@@ -26,7 +26,7 @@ class ScratchDirectory {
 class TestBed {
  public:
   /// Starts a router and one node from the directory `binaries`, without waiting for them.
-  /// `storage` is YAML that is appended to the configuration, which ends in that section.
+  /// `storage` is YAML that follows the `storage` section, and may add keys to it.
   static Result<std::unique_ptr<TestBed>> start(const std::string& directory,
                                                 const std::string& binaries,
                                                 const std::string& storage = "");
