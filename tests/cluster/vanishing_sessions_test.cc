@@ -91,15 +91,12 @@ TEST_F(VanishingSessions, LeakNoRouterResourcesAndDoNotAffectOthers) {
   EXPECT_LE(after_two.resident_kib, before.resident_kib + kKeptKib);
   EXPECT_TRUE(traffic.makes_progress()) << traffic.failure();
   EXPECT_EQ(traffic.reconnects(), 0u);
-  // Exclusive queues were deleted and unacked messages were requeued.
-  const auto queues = watcher_->admin().list_all_queues();
-  ASSERT_TRUE(queues) << queues.error().to_string();
-  EXPECT_EQ(queues.value().size(), 2u);
-  for (const auto& queue : queues.value()) {
-    if (queue.name != "left") continue;
-    EXPECT_EQ(queue.unacked, 0u);
-    EXPECT_EQ(queue.consumers, 0u);
-  }
+  // The router asks for the deletion of an exclusive queue only after its session has ended, and
+  // the catalog leader must then sync it.
+  EXPECT_TRUE(eventually([&] { return watcher_->admin().list_all_queues().value().size() == 2; }));
+  const client::QueueDescription left = watcher_->admin().queue_status("left").value();
+  EXPECT_EQ(left.unacked, 0u);
+  EXPECT_EQ(left.consumers, 0u);
 }
 
 TEST_F(VanishingSessions, RouterReleasesMemoryAfterAConnectionSpike) {
