@@ -21,7 +21,7 @@
 namespace segue::client {
 namespace {
 
-/// Three nodes with one shard each. Node n1 leads the catalog. `queue_` is in `shard_`, on n2.
+/// Three nodes and three shards. Node n1 leads the catalog. `queue_` is in `shard_`, on n2.
 class ShardMoveProcesses : public testing::Test {
  protected:
   static constexpr std::uint64_t kLimitMib = 64;

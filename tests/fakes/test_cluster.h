@@ -186,8 +186,8 @@ class TestCluster {
     return client::Connection::open(connection_options(name)).value();
   }
 
-  /// Waits until the catalog and all shards are available. Returns false on timeout or if a process
-  /// exits.
+  /// Waits until the catalog, all shards and all running member nodes are available. Returns false
+  /// on timeout or if a process exits.
   bool wait_ready(std::chrono::seconds timeout = std::chrono::seconds(60)) {
     std::optional<client::Connection> probe;
     bool exited = false;
@@ -201,7 +201,14 @@ class TestCluster {
         if (status) {
           int available = 0;
           for (const auto& shard : status->shards) available += shard.available ? 1 : 0;
-          if (status->catalog_available && available == options_.shards) return true;
+          // A node without shards can still be starting when all shards are available.
+          bool starting = false;
+          for (const auto& node : status->nodes) {
+            const auto started = processes_.find(node.id);
+            starting |=
+                !node.connected && started != processes_.end() && started->second->running();
+          }
+          if (status->catalog_available && available == options_.shards && !starting) return true;
         } else {
           probe.reset();
         }
