@@ -59,6 +59,17 @@ routers:
     # Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.
     # Unit: bytes. From 64MiB to 16TiB. Default: see above.
     # memory_limit: 1GiB
+    # Address of the management API and the web console, without TLS. Beyond loopback it requires
+    # security.require_login. By default there is none.
+    # Unit: host:port. Default: see above.
+    # http_listen: 127.0.0.1:15672
+    # Address of the management API and the web console, with TLS. Requires http.certificate_file
+    # and http.key_file. By default there is none.
+    # Unit: host:port. Default: see above.
+    # https_listen: 0.0.0.0:15671
+    # Address of /metrics, /healthz and /readyz, which need no login. By default there is none.
+    # Unit: host:port. Default: see above.
+    # metrics_listen: 127.0.0.1:15692
 
 nodes:
   # Node id, passed to segue-node with --id.
@@ -76,6 +87,9 @@ nodes:
     # Memory limit of this node. Defaults to the cluster-wide memory_limit.
     # Unit: bytes. From 64MiB to 16TiB. Default: see above.
     # memory_limit: 2GiB
+    # Address of /metrics, /healthz and /readyz, which need no login. By default there is none.
+    # Unit: host:port. Default: see above.
+    # metrics_listen: 127.0.0.1:15693
   - id: n2
     endpoint: tcp://127.0.0.1:7412
   - id: n3
@@ -238,6 +252,24 @@ security:
   # unprotected port can then take over the cluster.
   # Unit: true or false. Default: false.
   insecure: false
+
+http:
+  # PEM certificate chain for https_listen, relative to this file. By default there is none.
+  # Unit: path. Default: see above.
+  # certificate_file: console.crt
+  # PEM private key of that certificate, relative to this file. By default there is none.
+  # Unit: path. Default: see above.
+  # key_file: console.key
+  # Host names by which browsers and tools may reach the management API, or '*' for any. By default
+  # only IP addresses, localhost and the hosts in the router's own addresses are accepted.
+  # Unit: host name. Default: see above.
+  # allowed_hosts: [segue.example.com]
+
+metrics:
+  # Maximum number of queues per node that get their own time series. The longest queues are chosen.
+  # The node's totals always cover all queues.
+  # Unit: count. From 0 to 1000000. Default: 1000.
+  max_queues: 1000
 
 logging:
   # Minimum severity of logged events.

@@ -40,6 +40,8 @@ void derive(const ConfigReader& reader, std::string_view file_name, ClusterConfi
   std::ranges::for_each(config.definitions, resolve);
   std::ranges::for_each(config.security.cluster_key_files, resolve);
   resolve(config.security.router_key_file);
+  resolve(config.http.certificate_file);
+  resolve(config.http.key_file);
   resolve(config.security.client_keys_file);
   config.durability.sync = config.durability.interval.count() == 0;
   // Unlike a node, a router cannot move messages to disk, so it does not inherit a tiny limit.

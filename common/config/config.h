@@ -27,6 +27,10 @@ struct RouterConfig {
   std::string listen;             // bind address; defaults to the endpoint
   std::string plain_listen = {};  // optional second bind address, which is never encrypted
   std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
+  // The HTTP listeners, as host:port. An empty address disables the listener.
+  std::string http_listen = {};
+  std::string https_listen = {};
+  std::string metrics_listen = {};
 };
 
 /// A node: a server process that stores queues and their messages.
@@ -36,6 +40,7 @@ struct NodeConfig {
   std::string listen;                         // bind address; defaults to the endpoint
   std::string data_dir;                       // defaults to <storage.data_dir>/<id>
   std::uint64_t memory_limit = 512ull << 20;  // defaults to the cluster-wide limit
+  std::string metrics_listen = {};            // host:port, or empty for no metrics
 
   /// Returns the absolute path `<data_dir>.<name>`. A marker file there outlives the directory.
   /// "started" records that the node has run, and "removed" that it has left the cluster.
@@ -121,6 +126,17 @@ struct SecurityConfig {
   CurveKeys router_keys;   // for a router's client listener
 };
 
+/// Settings of the management API and the web console.
+struct HttpConfig {
+  std::string certificate_file;
+  std::string key_file;
+  std::vector<std::string> allowed_hosts;
+};
+
+struct MetricsConfig {
+  std::uint32_t max_queues = 1000;  // per node
+};
+
 struct LoggingConfig {
   std::string level = "info";   // trace | debug | info | warn | error | off
   std::string format = "text";  // text | json
@@ -142,6 +158,8 @@ struct ClusterConfig {
   TimeoutsConfig timeouts;
   std::uint64_t memory_limit = 512ull << 20;
   SecurityConfig security;
+  HttpConfig http;
+  MetricsConfig metrics;
   LoggingConfig logging;
   std::vector<std::string> definitions;  // paths of definitions files to load at startup
 

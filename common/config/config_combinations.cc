@@ -147,6 +147,16 @@ void check_client_keys(const ConfigReader& reader, ConfigProblems& problems) {
                "requires security.router_key_file, because only encrypted connections have keys");
 }
 
+void check_certificate(const ConfigReader& reader, const ClusterConfig& config,
+                       ConfigProblems& problems) {
+  if (reader.has("http.certificate_file") && reader.has("http.key_file")) return;
+  for (std::size_t i = 0; i < config.routers.size(); ++i) {
+    const std::string path = fmt::format("routers[{}].https_listen", i);
+    if (!reader.has(path)) continue;
+    problems.add(reader.position(path), path, "requires http.certificate_file and http.key_file");
+  }
+}
+
 }  // namespace
 
 void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
@@ -156,6 +166,7 @@ void check_combinations(const ConfigReader& reader, const ClusterConfig& config,
   check_durations(reader, config, problems);
   check_nodes(reader, config, problems);
   check_client_keys(reader, problems);
+  check_certificate(reader, config, problems);
 }
 
 }  // namespace segue

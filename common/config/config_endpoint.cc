@@ -91,6 +91,21 @@ Status check_endpoint(std::string_view text, EndpointUse use) {
   return refuse_endpoint("an endpoint: tcp://host:port, ipc://path or ipc://@name", text);
 }
 
+Status check_http_address(std::string_view text) {
+  const std::size_t colon = text.rfind(':');
+  const std::string_view host = text.substr(0, colon);
+  const std::string_view port = colon == std::string_view::npos ? "" : text.substr(colon + 1);
+  if ((host == "*" || is_ip6(host) || is_host_name(host)) && (port == "0" || is_port(port))) {
+    return Status::ok();
+  }
+  return refuse_endpoint("host:port without a scheme, such as 127.0.0.1:15672", text);
+}
+
+Status check_allowed_host(std::string_view text) {
+  if (text == "*" || is_host_name(text)) return Status::ok();
+  return refuse_endpoint("a host name without a scheme or port, or '*'", text);
+}
+
 bool is_local_endpoint(std::string_view endpoint) {
   if (!endpoint.starts_with(kTcp)) return endpoint.starts_with(kIpc);
   const std::string host(endpoint.substr(kTcp.size(), endpoint.rfind(':') - kTcp.size()));

@@ -71,6 +71,17 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"routers[].memory_limit", kSize, false, "", 64 * kMiB, 16 * kTiB, "",
      "Memory limit of this router. Defaults to the cluster-wide memory_limit, but at least 256MiB.",
      SEGUE_ELEMENT_FIELD(routers, memory_limit)},
+    {"routers[].http_listen", kAddress, false, "", kNone, kNone, "",
+     "Address of the management API and the web console, without TLS. Beyond loopback it requires "
+     "security.require_login. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, http_listen)},
+    {"routers[].https_listen", kAddress, false, "", kNone, kNone, "",
+     "Address of the management API and the web console, with TLS. Requires http.certificate_file "
+     "and http.key_file. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, https_listen)},
+    {"routers[].metrics_listen", kAddress, false, "", kNone, kNone, "",
+     "Address of /metrics, /healthz and /readyz, which need no login. By default there is none.",
+     SEGUE_ELEMENT_FIELD(routers, metrics_listen)},
 
     {"nodes[].id", kId, true, "", kNone, kNone, "", "Node id, passed to segue-node with --id.",
      SEGUE_ELEMENT_FIELD(nodes, id)},
@@ -84,6 +95,9 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
     {"nodes[].memory_limit", kSize, false, "", 64 * kMiB, 16 * kTiB, "",
      "Memory limit of this node. Defaults to the cluster-wide memory_limit.",
      SEGUE_ELEMENT_FIELD(nodes, memory_limit)},
+    {"nodes[].metrics_listen", kAddress, false, "", kNone, kNone, "",
+     "Address of /metrics, /healthz and /readyz, which need no login. By default there is none.",
+     SEGUE_ELEMENT_FIELD(nodes, metrics_listen)},
 
     {"catalog.leader", kId, false, "", kNone, kNone, "",
      "Node that leads the catalog of a new cluster, and is preferred when a leader is drained. "
@@ -226,6 +240,23 @@ constexpr auto kKeys = std::to_array<ConfigKey>({
      "unprotected port can then take over the cluster.",
      SEGUE_FIELD(security.insecure)},
 
+    {"http.certificate_file", kPath, false, "", kNone, kNone, "",
+     "PEM certificate chain for https_listen, relative to this file. By default there is none.",
+     SEGUE_FIELD(http.certificate_file)},
+    {"http.key_file", kPath, false, "", kNone, kNone, "",
+     "PEM private key of that certificate, relative to this file. By default there is none.",
+     SEGUE_FIELD(http.key_file)},
+    {"http.allowed_hosts", kHosts, false, "", kNone, kNone, "",
+     "Host names by which browsers and tools may reach the management API, or '*' for any. By "
+     "default only IP addresses, localhost and the hosts in the router's own addresses are "
+     "accepted.",
+     SEGUE_FIELD(http.allowed_hosts)},
+
+    {"metrics.max_queues", kCount, false, "1000", 0, 1'000'000, "",
+     "Maximum number of queues per node that get their own time series. The longest queues are "
+     "chosen. The node's totals always cover all queues.",
+     SEGUE_FIELD(metrics.max_queues)},
+
     {"logging.level", kChoice, false, "info", kNone, kNone, "trace|debug|info|warn|error|off",
      "Minimum severity of logged events.", SEGUE_FIELD(logging.level)},
     {"logging.format", kChoice, false, "text", kNone, kNone, "text|json",
@@ -328,6 +359,10 @@ std::string_view unit_of(ConfigType type) {
     case kEndpoint:
     case kListen:
       return "endpoint";
+    case kAddress:
+      return "host:port";
+    case kHosts:
+      return "host name";
     case kPath:
     case kPaths:
       return "path";
@@ -365,8 +400,11 @@ Status set_config_value(const ConfigKey& key, std::string_view text, ClusterConf
       return set_text(check_endpoint(text, EndpointUse::kListen), text, field);
     case kPath:
       return set_text(check_path(text), text, field);
+    case kAddress:
+      return set_text(check_http_address(text), text, field);
     case kPaths:
-      SEGUE_RETURN_IF_ERROR(check_path(text));
+    case kHosts:
+      SEGUE_RETURN_IF_ERROR(key.type == kPaths ? check_path(text) : check_allowed_host(text));
       std::get<std::vector<std::string>*>(field)->emplace_back(text);
       return Status::ok();
     case kSize:

@@ -18,6 +18,8 @@ enum class ConfigType {
   kId,
   kEndpoint,
   kListen,
+  kAddress,  // host:port of an HTTP listener
+  kHosts,    // a host name or a list of host names
   kPath,
   kPaths,         // a path or a list of paths
   kSize,          // a size in bytes
@@ -51,7 +53,7 @@ struct ConfigKey {
 std::span<const ConfigKey> config_keys();
 
 /// Parses `text` and stores it in `config`. For keys under `routers` and `nodes`, `element` selects
-/// the list entry. If the key holds a list of paths, appends to that list. Returns INVALID_CONFIG
+/// the list entry. If the key holds a list, appends to that list. Returns INVALID_CONFIG
 /// for an invalid value.
 Status set_config_value(const ConfigKey& key, std::string_view text, ClusterConfig& config,
                         std::size_t element);

@@ -106,7 +106,7 @@ void ConfigReader::read_entry(const ConfigNode::Entry& entry, const Scope& scope
     return report_unknown(entry, scope);
   }
   positions_[inner.path] = entry.position;
-  if (key != nullptr && key->type == ConfigType::kPaths &&
+  if (key != nullptr && (key->type == ConfigType::kPaths || key->type == ConfigType::kHosts) &&
       entry.value.kind == ConfigNode::Kind::kList) {
     read_paths(*key, entry.value, inner);
   } else if (key != nullptr && !(section && entry.value.kind == ConfigNode::Kind::kMap)) {
@@ -153,7 +153,7 @@ void ConfigReader::read_paths(const ConfigKey& key, const ConfigNode& node, cons
   if (node.items.size() > kMaxElements) {
     return problems_.add(
         node.position, scope.path,
-        fmt::format("expected at most {} paths, found {}", kMaxElements, node.items.size()));
+        fmt::format("expected at most {} elements, found {}", kMaxElements, node.items.size()));
   }
   for (std::size_t i = 0; i < node.items.size(); ++i) {
     Scope element = scope;

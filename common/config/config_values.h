@@ -35,6 +35,11 @@ enum class EndpointUse {
 /// IPC address is limited to 107 bytes.
 Status check_endpoint(std::string_view text, EndpointUse use);
 
+/// Checks that `text` is the `host:port` of an HTTP listener. Port 0 selects any free port.
+Status check_http_address(std::string_view text);
+/// Checks that `text` is a host name without a port, or `*`.
+Status check_allowed_host(std::string_view text);
+
 /// Returns true if a valid endpoint is an IPC socket or a loopback address. Host names other than
 /// `localhost` do not count, because their addresses can change.
 bool is_local_endpoint(std::string_view endpoint);
