@@ -10,8 +10,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 declare -A dependencies=(
   [common]=''
   [storage]='common'
-  [node]='common storage'
-  [router]='common'
+  [http]='common'
+  [node]='common storage http'
+  [router]='common http'
   [client]='common'
   [cli]='common client'
   [demo]='common client cli'

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace segue::http {
+
+struct Request {
+  std::string method;  // a HEAD request appears as GET, and the server omits the response's body
+  std::string target;  // the path and query, not yet percent-decoded
+  std::map<std::string, std::string, std::less<>> headers = {};  // by lower-case name
+  std::string body = {};
+  std::string address = {};  // the client's IP address
+
+  /// Returns the value of a header, or "" if it is absent. `name` must be in lower case.
+  std::string_view header(std::string_view name) const {
+    const auto found = headers.find(name);
+    return found == headers.end() ? std::string_view() : found->second;
+  }
+  /// Returns `target` without its query.
+  std::string_view path() const { return std::string_view(target).substr(0, target.find('?')); }
+};
+
+struct Response {
+  int status = 200;
+  std::string body = {};
+  std::string content_type = "application/json";
+  std::vector<std::pair<std::string, std::string>> headers = {};
+};
+
+/// Returns a response whose body is {"error": ..., "reason": ...}. The error is a short name for
+/// the status, such as "not_found".
+Response error_response(int status, std::string_view reason);
+
+/// Sends the response to a request. Call it once, on any thread. Does nothing if the client has
+/// disconnected or the server has been destroyed.
+using Respond = std::function<void(Response)>;
+
+/// Handles a request. Runs on the server's thread and must not block.
+using Handler = std::function<void(Request, Respond)>;
+
+}  // namespace segue::http

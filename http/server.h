@@ -1,0 +1,66 @@
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <memory>
+#include <string>
+
+#include "common/base/status.h"
+#include "http/message.h"
+
+namespace segue::http {
+
+/// Bounds the resources that the clients of one listener can use.
+struct Limits {
+  /// When this many connections are open, a new one replaces the one that has waited longest for a
+  /// complete request. If all have a request in progress, the new connection is closed.
+  std::size_t max_connections = 32;
+  std::size_t max_header_bytes = 16 << 10;
+  std::size_t max_body_bytes = 0;
+  /// Limits the total size of the request and response bodies above 64 KiB. A request that would
+  /// exceed it gets status 503. A single response may be larger.
+  std::size_t max_buffered_bytes = 32 << 20;
+  /// How long a client may take to send a request or to read a response, and may stay idle.
+  std::chrono::milliseconds io_timeout = std::chrono::seconds(30);
+  /// How long the handler may take. The client then gets status 503.
+  std::chrono::milliseconds handler_timeout = std::chrono::minutes(2);
+};
+
+/// A certificate chain and its private key. Immutable.
+struct Certificate;
+
+/// Loads two PEM files. Returns INVALID_CONFIG naming the file if either is unreadable or
+/// malformed, or if they do not belong together.
+Result<std::shared_ptr<Certificate>> load_certificate(const std::string& certificate_file,
+                                                      const std::string& key_file);
+
+/// An HTTP/1.1 server with any number of listeners. The first listener starts the server's thread.
+/// Malformed and oversized requests get a JSON error without reaching a handler.
+///
+/// Call all functions on one thread, and block process signals before calling listen().
+class Server {
+ public:
+  enum class Transport { kPlain, kTls };
+
+  Server();
+  /// Closes all connections. No handler runs afterwards.
+  ~Server();
+  Server(const Server&) = delete;
+  Server& operator=(const Server&) = delete;
+
+  /// Listens on `address`, which is host:port. Returns the bound address, in which a port of 0 is
+  /// replaced by the chosen port. Returns INVALID_CONFIG if the address cannot be bound.
+  /// Transport::kTls requires an earlier set_certificate().
+  Result<std::string> listen(const std::string& address, const Limits& limits, Handler handler,
+                             Transport transport = Transport::kPlain);
+  /// Sets the certificate for new TLS connections. Open connections are not affected.
+  void set_certificate(std::shared_ptr<Certificate> certificate);
+
+ private:
+  struct Loop;
+  Loop& loop();
+
+  std::unique_ptr<Loop> loop_;
+};
+
+}  // namespace segue::http
