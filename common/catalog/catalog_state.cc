@@ -336,7 +336,8 @@ std::vector<v1::CatalogEntry> CatalogState::snapshot(std::size_t changes_each) c
   for (const auto& [id, member] : members_) *writer.add()->mutable_node_set() = member;
   for (const auto& [name, vhost] : vhosts_) {
     const bool is_default = name == kDefaultVhost && !vhost.has_max_queues() &&
-                            !vhost.has_max_sessions() && !vhost.has_max_bytes();
+                            !vhost.has_max_sessions() && !vhost.has_max_bytes() &&
+                            !vhost.has_metadata();
     if (!is_default) *writer.add()->mutable_vhost_set() = vhost;
   }
   for (const auto& [key, exchange] : exchanges_) {

@@ -126,6 +126,7 @@ class CatalogState {
   void each_queue(const Visit& visit) const {
     for (const auto& [key, queue] : queues_) visit(*queue);
   }
+  std::size_t exchange_count() const { return exchanges_.size(); }
   std::size_t queue_count() const { return queues_by_id_.size(); }
   std::size_t queue_count(std::string_view vhost) const;
   /// Returns the exclusive queues owned by a router's client sessions, including sessions from

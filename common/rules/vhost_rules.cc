@@ -4,11 +4,14 @@
 #include <optional>
 #include <utility>
 
+#include "common/protocol/field_json.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/number_format.h"
 
 namespace segue {
 namespace {
+
+constexpr std::size_t kMaxVhostMetadataBytes = 4096;
 
 std::string limit(const std::optional<std::uint64_t>& value) {
   return value ? std::to_string(*value) : "none";
@@ -74,10 +77,19 @@ void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& o
                fmt::format("the cluster has {} virtual hosts, which is the maximum", kMaxVhosts));
     return;
   }
+  if (wanted.metadata().ByteSizeLong() > kMaxVhostMetadataBytes) {
+    decision.status =
+        Status(Code::kPreconditionFailed,
+               fmt::format("the description and tags of virtual host {} exceed {} bytes",
+                           quoted_name(wanted.name()), kMaxVhostMetadataBytes));
+    return;
+  }
   if (current != nullptr) {
     const std::string differs = vhost_difference(*current, wanted);
-    if (differs.empty()) return;
-    if (!operation.update()) {
+    const bool relabeled = wanted.has_metadata() && json_of(wanted.metadata().fields()) !=
+                                                        json_of(current->metadata().fields());
+    if (differs.empty() && !relabeled) return;
+    if (!differs.empty() && !operation.update()) {
       decision.status =
           Status(Code::kPreconditionFailed,
                  fmt::format("virtual host {} exists and differs in {}; create it with its current "
@@ -91,6 +103,9 @@ void decide_declare_vhost(const CatalogState& state, const v1::DeclareVhostOp& o
   v1::VhostDefinition& set = *decision.changes.emplace_back().mutable_vhost_set();
   set = wanted;
   set.clear_closing();
+  if (current != nullptr && current->has_metadata() && !wanted.has_metadata()) {
+    *set.mutable_metadata() = current->metadata();
+  }
 }
 
 void decide_delete_vhost(const CatalogState& state, const std::string& name,
