@@ -13,6 +13,7 @@
 #include "router/catalog/queue_lookup.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/delivery/delivery_path.h"
+#include "router/lifecycle/session_core.h"
 #include "router/login/authenticator.h"
 #include "router/memory/memory_governor.h"
 #include "router/memory/request_pool.h"
@@ -36,17 +37,10 @@ namespace {
 // How long catalog changes wait for an unavailable catalog leader.
 constexpr Duration kLeaderWait = std::chrono::seconds(3);
 
-ClientServer::Options client_options(const ClusterConfig& config, const std::string& router_id) {
-  ClientServer::Options options;
-  options.limits = config.limits;
-  const MemoryShares shares{config.find_router(router_id)->memory_limit};
+SessionCore::Options core_options(const ClusterConfig& config, const MemoryShares& shares) {
+  SessionCore::Options options{config.limits, config.timeouts.request};
   options.limits.max_sessions = static_cast<std::uint32_t>(
       std::min<std::uint64_t>(config.limits.max_sessions, shares.sessions()));
-  options.max_frame_fields = shares.frame_fields();
-  options.heartbeat = config.timeouts.heartbeat;
-  options.catalog_wait = config.timeouts.request;
-  options.cluster = config.cluster;
-  options.router_id = router_id;
   return options;
 }
 
@@ -91,7 +85,7 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                 catalog, routes, sessions, time, log),
         delivery(config.limits, config.timeouts.request, catalog, routes, sessions, node_requests,
                  time, log),
-        memory(shares, sessions, delivery, clients, log),
+        memory(shares, sessions, delivery, log),
         topology(catalog, lookup, catalog_requests, node_requests, config.timeouts.request, time),
         queues(lookup, node_requests, delivery),
         lists(lookup, node_requests, usage, sessions),
@@ -101,14 +95,17 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
                time),
         placement(config.moves.bytes_per_second, catalog.state(), nodes, node_requests, probes,
                   topology, report),
+        connections(catalog, sessions, delivery),
         requests(config.limits.max_requests_in_flight, request_pool, catalog, sessions, topology,
-                 queues, lists, garbage, backups, placement, report, log),
+                 queues, lists, garbage, backups, placement, connections, report, log),
         exclusive(lookup, catalog_requests, sessions, time, log),
         authenticator(config.security.require_login, catalog, catalog_requests, background, time,
                       log),
-        server(client_options(config, router_id),
-               {publish, delivery, requests, exclusive, authenticator}, catalog, sessions, clients,
-               time, log) {
+        core(core_options(config, shares), {publish, delivery, requests, exclusive, authenticator},
+             catalog, sessions, time, log),
+        server({config.limits, shares.frame_fields(), config.timeouts.heartbeat, config.cluster,
+                router_id},
+               core, clients, time, log) {
     catalog.set_observer(this);
     publish.set_usage(usage);
   }
@@ -120,14 +117,14 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
     exclusive.on_queue_deleted(queue);
     delivery.on_queue_deleted(queue);
   }
-  void on_vhost_closed() override { server.on_vhost_closed(); }
-  void on_users_changed() override { server.on_users_changed(); }
-  void on_user_deleted(const std::string& name) override { server.on_user_deleted(name); }
+  void on_vhost_closed() override { core.on_vhost_closed(); }
+  void on_users_changed() override { core.on_users_changed(); }
+  void on_user_deleted(const std::string& name) override { core.on_user_deleted(name); }
   void on_members_changed() override { members_listener(); }
   void on_catalog_replaced() override {
     members_listener();
-    server.on_vhost_closed();
-    server.on_users_changed();
+    core.on_vhost_closed();
+    core.on_users_changed();
     exclusive.on_catalog_replaced();
     delivery.on_catalog_replaced();
   }
@@ -188,9 +185,11 @@ struct Router::Components final : CatalogView::Observer, ShardRoutes::Listener {
   BackupRequests backups;
   ClusterReport report;
   PlacementRequests placement;
+  SessionRequests connections;
   RequestPath requests;
   ExclusiveQueues exclusive;
   Authenticator authenticator;
+  SessionCore core;
   ClientServer server;
 };
 
@@ -245,6 +244,11 @@ void Router::on_client_message(WireMessage& message) {
   update_time();
   components_->memory.on_input(message.header.size() + message.bodies.size());
   components_->server.on_message(message);
+}
+
+SessionCore& Router::session_core() {
+  update_time();
+  return components_->core;
 }
 
 // ---- nodes
@@ -342,6 +346,7 @@ void Router::on_tick() {
   components_->usage.on_tick();
   components_->lists.on_tick();
   components_->authenticator.on_tick();
+  components_->core.on_tick();
   components_->server.on_tick(components_->nodes.any_congested());
 }
 
@@ -357,13 +362,13 @@ void Router::end_iteration() {
     components_->node_went_down = false;
     components_->lists.end_iteration();
     components_->publish.end_iteration();
-    components_->server.end_iteration();
+    components_->core.end_iteration();
     components_->nodes.flush(components_->catalog.state());
   } while (components_->node_went_down);
 }
 
 void Router::begin_drain() {
-  components_->server.begin_drain();
+  components_->core.begin_drain();
 }
 
 bool Router::drained() const {
@@ -372,8 +377,8 @@ bool Router::drained() const {
 
 void Router::close_sessions() {
   update_time();
-  components_->server.close_all(Code::kConnectionForced,
-                                "the router is shutting down; use another router or retry later");
+  components_->core.close_all(Code::kConnectionForced,
+                              "the router is shutting down; use another router or retry later");
   components_->nodes.flush(components_->catalog.state());
 }
 

@@ -12,13 +12,14 @@
 #include "common/process/logging.h"
 #include "router/base/background.h"
 #include "router/nodes/node_channel.h"
-#include "router/session/client_output.h"
+#include "router/zmq/client_output.h"
 #include "segue/v1/peer.pb.h"
 
 namespace segue::router {
 
 class CatalogView;
 class NodeProbes;
+class SessionCore;
 
 /// Wires the router's components together, without any sockets. The owner passes in client and node
 /// events, and calls end_iteration() after each loop iteration to flush the output. Not
@@ -51,6 +52,9 @@ class Router {
   // ---- events
 
   void on_client_message(WireMessage& message);
+  /// Returns the entry point for protocols other than ZeroMQ. Call it anew for each event, because
+  /// it also reads the clock.
+  SessionCore& session_core();
   void on_node_up(const std::string& node, const v1::PeerHelloOk& hello);
   void on_node_down(const std::string& node, const std::string& reason);
   /// Handles a frame received from `node`. May move data out of `frame`. Returns an error if the

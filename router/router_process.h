@@ -16,7 +16,7 @@
 #include "router/background_worker.h"
 #include "router/node_links.h"
 #include "router/router.h"
-#include "router/session/client_output.h"
+#include "router/zmq/client_output.h"
 
 namespace segue::router {
 

@@ -148,6 +148,7 @@ Status check_binding(PermissionCheck rights, const BindingRequest& binding) {
 
 Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost) {
   if (user.empty() || users.may_enter(user, vhost)) return {};
+  if (vhost.empty() && users.find(user) != nullptr) return {};
   return refused(
       fmt::format("user {} has no permissions in virtual host {}; an administrator can grant them "
                   "(segue permission set)",
@@ -311,6 +312,10 @@ Status check_request(const Users& users, const std::string& user, const std::str
     case v1::Request::kListBindings:
     case v1::Request::kListPolicies:
     case v1::Request::kListVhosts:
+    // These cover only the user's own sessions, unless the user is an administrator.
+    case v1::Request::kListSessions:
+    case v1::Request::kCloseSession:
+    case v1::Request::kListConsumers:
     // Health checks need the cluster's status, which names no user's objects.
     case v1::Request::kClusterStatus:
     case v1::Request::OPERATION_NOT_SET:

@@ -14,7 +14,8 @@ namespace segue::router {
 // user name, opened while the cluster had no users) may do everything. A failed check returns
 // ACCESS_REFUSED.
 
-/// Checks that the user may open a session in the virtual host.
+/// Checks that the user may open a session in the virtual host. Any existing user may have a
+/// management session without one, for which `vhost` is empty.
 Status check_vhost_access(const Users& users, const std::string& user, const std::string& vhost);
 /// Checks that the user has the permissions that `request` needs.
 Status check_request(const Users& users, const std::string& user, const std::string& vhost,

@@ -64,6 +64,8 @@ void QueueLookup::add_counts(const v1::QueueDescription& counts, v1::QueueDescri
   to.set_groups(counts.groups());
   *to.mutable_effective() = counts.effective();
   to.set_delayed(counts.delayed());
+  *to.mutable_traffic() = counts.traffic();
+  to.set_head_age_ms(counts.head_age_ms());
 }
 
 }  // namespace segue::router

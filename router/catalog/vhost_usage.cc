@@ -82,6 +82,7 @@ void VhostUsage::evaluate(const std::string& vhost, std::uint64_t bytes) {
 
 void VhostUsage::measure(const std::vector<std::string>& vhosts,
                          std::function<void(const std::vector<std::uint64_t>& bytes)> callback) {
+  if (vhosts.empty()) return callback({});
   struct Sums {
     std::vector<std::string> vhosts;
     std::size_t pending = 1;

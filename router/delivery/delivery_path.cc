@@ -91,6 +91,21 @@ Consumer* DeliveryPath::find(const Session& session, std::uint64_t number) {
   return found == state->by_number.end() ? nullptr : find(found->second);
 }
 
+std::size_t DeliveryPath::consumer_count(const Session& session) const {
+  const auto found = sessions_consumers_.find(session.id());
+  return found == sessions_consumers_.end() ? 0 : found->second.by_number.size();
+}
+
+std::vector<const Consumer*> DeliveryPath::consumers(std::optional<QueueId> queue) const {
+  std::vector<const Consumer*> found;
+  if (!queue) {
+    for (const auto& [id, consumer] : consumers_) found.push_back(consumer.get());
+  } else if (const auto ids = by_queue_.find(*queue); ids != by_queue_.end()) {
+    for (const ConsumerId id : ids->second) found.push_back(consumers_.at(id).get());
+  }
+  return found;
+}
+
 std::uint64_t DeliveryPath::held_bytes(const Session& session) const {
   constexpr std::uint64_t kConsumerBytes = 640;
   constexpr std::uint64_t kMapEntryBytes = 80;
@@ -430,7 +445,8 @@ void DeliveryPath::deliver(Consumer& consumer, v1::NodeDelivery& delivery,
   deliver.set_first_tag(consumer.base + delivery.first_number());
   deliver.set_batch(std::move(*delivery.mutable_batch()));
   consumer.delivered += delivery.count();
-  if (Session* session = sessions_.find(consumer.session)) session->send(deliver_frame_, bodies);
+  if (Session* session = sessions_.find(consumer.session))
+    session->deliver(deliver_frame_, bodies, delivery.count());
 }
 
 void DeliveryPath::subscribed(Consumer& consumer) {

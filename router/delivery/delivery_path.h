@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <unordered_map>
 #include <vector>
@@ -65,6 +66,10 @@ class DeliveryPath {
   void on_tick();
 
   std::size_t consumer_count() const { return consumers_.size(); }
+  std::size_t consumer_count(const Session& session) const;
+  /// Returns the consumers of `queue`, or of all queues. The pointers are valid until the next
+  /// event.
+  std::vector<const Consumer*> consumers(std::optional<QueueId> queue) const;
   /// Returns the approximate memory used for the session's consumers and Get deliveries.
   std::uint64_t held_bytes(const Session& session) const;
   /// Returns the number of consumers, per-session records and unconfirmed acks in memory. Used to

@@ -39,8 +39,8 @@ void MemoryGovernor::review() {
     PublishLedger& ledger = *session.ledger();
     if (std::exchange(ledger.active, false) || ledger.unconfirmed() > 0)
       publishers.push_back(&session);
-    const std::uint64_t bytes = ledger.held_bytes() + deliveries_.held_bytes(session) +
-                                output_.unsent_bytes(session.identity().peer);
+    const std::uint64_t bytes =
+        ledger.held_bytes() + deliveries_.held_bytes(session) + session.output().unsent_bytes();
     if (bytes > 0) holders_.emplace_back(bytes, &session);
     held += bytes;
   });

@@ -8,7 +8,6 @@
 #include "common/process/logging.h"
 #include "router/base/memory_shares.h"
 #include "router/delivery/delivery_path.h"
-#include "router/session/client_output.h"
 #include "router/session/session_table.h"
 
 namespace segue::router {
@@ -20,8 +19,8 @@ namespace segue::router {
 class MemoryGovernor {
  public:
   MemoryGovernor(MemoryShares shares, SessionTable& sessions, const DeliveryPath& deliveries,
-                 ClientOutput& output, Logger& log)
-      : shares_(shares), sessions_(sessions), deliveries_(deliveries), output_(output), log_(log) {}
+                 Logger& log)
+      : shares_(shares), sessions_(sessions), deliveries_(deliveries), log_(log) {}
 
   /// Records the measured memory use of the whole process.
   void on_measured(std::uint64_t bytes) { measured_ = bytes; }
@@ -42,7 +41,6 @@ class MemoryGovernor {
   const MemoryShares shares_;
   SessionTable& sessions_;
   const DeliveryPath& deliveries_;
-  ClientOutput& output_;
   Logger& log_;
   std::uint64_t budget_ = shares_.max_session_bytes();
   std::optional<std::uint64_t> measured_;

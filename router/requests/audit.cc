@@ -44,6 +44,8 @@ std::optional<std::string> audited_object(const v1::Request& request) {
       return request.exchange_delete().name();
     case v1::Request::kQueueDelete:
       return request.queue_delete().name();
+    case v1::Request::kCloseSession:
+      return std::to_string(request.close_session().session());
     case v1::Request::kQueuePurge:
       return request.queue_purge().name();
     case v1::Request::kQueueDeclare:

@@ -16,6 +16,8 @@ v1::ClusterStatusOk ClusterReport::report() const {
   status.set_catalog_leader(catalog_leader_id(catalog_.state(), self_.catalog_leader));
   status.set_catalog_available(nodes_.catalog_leader() != nullptr && catalog_.complete());
   status.set_link_heartbeat_ms(static_cast<std::uint32_t>(self_.link_heartbeat.count()));
+  status.set_queues(catalog_.state().queue_count());
+  status.set_exchanges(catalog_.state().exchange_count());
   add_routers(status);
   add_nodes(status);
   add_shards(status);
@@ -105,6 +107,8 @@ void ClusterReport::add_nodes(v1::ClusterStatusOk& status) const {
     description.set_ready(state.ready());
     description.set_unacked(state.unacked());
     description.set_quarantined(state.quarantined());
+    *description.mutable_traffic() = state.traffic();
+    description.set_consumers(state.consumers());
   }
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
@@ -32,6 +33,25 @@ bool fill_page(const std::vector<const Object*>& found, std::uint32_t limit, Sho
     --room;
   }
   return found.size() == kSearchStep;
+}
+
+/// Returns the result of looking up one name, in the form of a search result.
+template <typename Object>
+std::vector<const Object*> listed(const Object* object) {
+  return object == nullptr ? std::vector<const Object*>() : std::vector{object};
+}
+
+/// Returns the next queues that may match the request.
+std::vector<const v1::QueueDefinition*> candidate_queues(const CatalogState& state,
+                                                         const std::string& vhost,
+                                                         const v1::ListQueues& request,
+                                                         const std::string& position) {
+  if (request.names().empty()) return state.list_queues(vhost, position, kSearchStep);
+  std::vector<const v1::QueueDefinition*> found;
+  for (const std::string& name : request.names() | std::views::take(kMaxPage)) {
+    if (const auto* queue = state.find_queue(vhost, name)) found.push_back(queue);
+  }
+  return found;
 }
 
 /// Returns the next bindings that may match the request's filters.
@@ -105,10 +125,12 @@ void ListRequests::search_queues(const RequestContext& context, const v1::ListQu
     });
     return;
   }
-  const auto found = lookup_.catalog().state().list_queues(context.vhost(), position, kSearchStep);
+  const auto found =
+      candidate_queues(lookup_.catalog().state(), context.vhost(), request, position);
   auto page = std::make_shared<PendingPage>(PendingPage{context, {}, 0});
   const auto shown = [&](const v1::QueueDefinition& queue) {
-    return queue.name() > request.after() && shows_queue(context, queue.name());
+    return (!request.names().empty() || queue.name() > request.after()) &&
+           shows_queue(context, queue.name());
   };
   page->list.set_more(fill_page(found, request.limit(), shown, [&](const auto& queue) {
     return (*page->list.add_queues() = lookup_.describe(queue)).ByteSizeLong();
@@ -160,7 +182,9 @@ void ListRequests::finish_one(const std::shared_ptr<PendingPage>& page) {
 
 void ListRequests::exchanges(const RequestContext& context, const v1::ListExchanges& request) {
   const CatalogState& state = lookup_.catalog().state();
-  const auto found = state.list_exchanges(context.vhost(), request.after(), kSearchStep);
+  const auto found = request.has_name()
+                         ? listed(state.find_exchange(context.vhost(), request.name()))
+                         : state.list_exchanges(context.vhost(), request.after(), kSearchStep);
   const auto shown = [visible = visibility(context)](const auto& exchange) {
     return visible.exchange(exchange.name());
   };
@@ -216,8 +240,10 @@ void ListRequests::policies(const RequestContext& context, const v1::ListPolicie
   v1::Reply reply;
   v1::ListPoliciesOk& list = *reply.mutable_list_policies_ok();
   if (!visibility(context).policies()) return context.reply(std::move(reply));
-  const auto found =
-      lookup_.catalog().state().policies().list(context.vhost(), request.after(), kSearchStep);
+  const Policies& policies = lookup_.catalog().state().policies();
+  const auto found = request.has_name()
+                         ? listed(policies.find(context.vhost(), request.name()))
+                         : policies.list(context.vhost(), request.after(), kSearchStep);
   const auto all = [](const auto&) { return true; };
   list.set_more(fill_page(found, request.limit(), all, [&](const auto& policy) {
     return (*list.add_policies() = policy).ByteSizeLong();
@@ -227,7 +253,8 @@ void ListRequests::policies(const RequestContext& context, const v1::ListPolicie
 
 void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& request) {
   const CatalogState& state = lookup_.catalog().state();
-  const auto found = state.list_vhosts(request.after(), kSearchStep);
+  const auto found = request.has_name() ? listed(state.find_vhost(request.name()))
+                                        : state.list_vhosts(request.after(), kSearchStep);
   const auto shown = [visible = visibility(context)](const auto& vhost) {
     return visible.vhost(vhost.name());
   };
@@ -247,6 +274,7 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
     searches_.steps.emplace(context.session(), [this, context, rest] { vhosts(context, rest); });
     return;
   }
+  if (request.names_only()) names.clear();
   usage_.measure(names, [list, context](const std::vector<std::uint64_t>& bytes) {
     v1::Reply reply;
     *reply.mutable_list_vhosts_ok() = std::move(*list);
@@ -259,7 +287,8 @@ void ListRequests::vhosts(const RequestContext& context, const v1::ListVhosts& r
 
 void ListRequests::users(const RequestContext& context, const v1::ListUsers& request) {
   const Users& users = lookup_.catalog().state().users();
-  const auto found = users.list(request.after(), kSearchStep);
+  const auto found = request.has_name() ? listed(users.find(request.name()))
+                                        : users.list(request.after(), kSearchStep);
   const auto all = [](const auto&) { return true; };
   v1::Reply reply;
   v1::ListUsersOk& list = *reply.mutable_list_users_ok();

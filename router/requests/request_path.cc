@@ -132,6 +132,12 @@ void RequestPath::dispatch(const RequestContext& context, Session& session, v1::
       return placement_.change_cluster(context, request.change_cluster());
     case v1::Request::kShardStatus:
       return placement_.shard_status(context);
+    case v1::Request::kListSessions:
+      return connections_.list(context, request.list_sessions());
+    case v1::Request::kCloseSession:
+      return connections_.close(context, request.close_session());
+    case v1::Request::kListConsumers:
+      return connections_.list_consumers(context, request.list_consumers());
     case v1::Request::kClusterStatus: {
       v1::Reply reply;
       *reply.mutable_cluster_status_ok() = cluster_.report();

@@ -12,6 +12,7 @@
 #include "router/requests/placement_requests.h"
 #include "router/requests/queue_requests.h"
 #include "router/requests/reply_queues.h"
+#include "router/requests/session_requests.h"
 #include "router/requests/topology_requests.h"
 #include "router/session/session_table.h"
 
@@ -24,7 +25,8 @@ class RequestPath {
   RequestPath(std::uint32_t max_in_flight, RequestPool& pool, const CatalogView& catalog,
               SessionTable& sessions, TopologyRequests& topology, QueueRequestsPath& queues,
               ListRequests& lists, GarbageRequests& garbage, BackupRequests& backups,
-              PlacementRequests& placement, const ClusterReport& cluster, Logger& log)
+              PlacementRequests& placement, SessionRequests& connections,
+              const ClusterReport& cluster, Logger& log)
       : max_in_flight_(max_in_flight),
         pool_(pool),
         catalog_(catalog),
@@ -35,6 +37,7 @@ class RequestPath {
         garbage_(garbage),
         backups_(backups),
         placement_(placement),
+        connections_(connections),
         cluster_(cluster),
         log_(log),
         replies_(topology, queues, sessions) {}
@@ -64,6 +67,7 @@ class RequestPath {
   GarbageRequests& garbage_;
   BackupRequests& backups_;
   PlacementRequests& placement_;
+  SessionRequests& connections_;
   const ClusterReport& cluster_;
   Logger& log_;
   ReplyQueues replies_;

@@ -33,6 +33,7 @@ void TopologyRequests::change(const RequestContext& context, v1::CatalogOperatio
   change(context, std::move(operation), [context](const v1::CatalogOutcome& outcome) {
     v1::Reply reply;
     reply.set_catalog_index(outcome.index());
+    reply.set_created(outcome.created());
     context.reply(std::move(reply));
   });
 }

@@ -37,6 +37,7 @@ Status PublishLedger::admit(std::uint64_t first_seq, std::uint32_t count, std::u
                               batch_bytes_ + batch_bytes, options_.max_batch_bytes));
   }
   next_seq_ = first_seq + count;
+  published_ += count;
   unconfirmed_ += count;
   published_bytes_ += cost;
   active = true;

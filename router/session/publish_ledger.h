@@ -67,6 +67,8 @@ class PublishLedger {
   /// in the client's publish credit, as a running total of bytes since the session began.
   void take_results(v1::Confirm& confirm);
 
+  /// Returns the number of messages admitted since the session began.
+  std::uint64_t published() const { return published_; }
   std::uint64_t unconfirmed() const { return unconfirmed_; }
   std::uint64_t granted_bytes() const { return granted_bytes_; }
   void set_window(std::uint64_t bytes) { options_.window_bytes = bytes; }
@@ -108,6 +110,7 @@ class PublishLedger {
 
   Options options_;
   std::uint64_t next_seq_ = 1;
+  std::uint64_t published_ = 0;
   std::uint64_t unconfirmed_ = 0;
   std::uint64_t published_bytes_ = 0;
   std::uint64_t granted_bytes_;

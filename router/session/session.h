@@ -10,41 +10,40 @@
 #include "common/base/bytes.h"
 #include "common/base/loop_time.h"
 #include "common/base/status.h"
-#include "common/net/link.h"
 #include "router/base/ids.h"
-#include "router/session/client_output.h"
 #include "router/session/publish_ledger.h"
-#include "segue/v1/client.pb.h"
-#include "segue/v1/raw.pb.h"
+#include "router/session/session_output.h"
 
 namespace segue::router {
 
-/// One client's session: its identity, connection state and publish flow control. close() and a
-/// failed send only mark the session as ended. ClientServer destroys it later, when no caller still
-/// uses it. Not thread-safe.
+/// One client's session, in any protocol: its identity, state and publish flow control. close() and
+/// a failed send only mark the session as ended. SessionCore destroys it later, when no caller
+/// still uses it. Not thread-safe.
 class Session {
  public:
   struct Identity {
     SessionId id;
-    std::string peer;  // id of the client's connection
+    std::string protocol;
     std::string client_name;
     std::string vhost;
     /// The id for deduplicating resent publishes, as sent in the client's Hello. After login it is
     /// prefixed with the user name, if any.
     std::string producer_id;
     std::string address = {};  // the client's IP address, or "local"
+    /// True for the session of one management API request. It starts without a virtual host, is not
+    /// listed, and counts towards no limit on sessions.
+    bool management = false;
   };
   /// Collects the ended sessions that await destruction. Must outlive the session.
   using EndedList = std::vector<SessionId>;
 
-  Session(Identity identity, const Link& link, PublishLedger::Options ledger, ClientOutput& output,
+  Session(Identity identity, PublishLedger::Options ledger, std::unique_ptr<SessionOutput> output,
           const LoopTime& time, EndedList& ended);
 
   const Identity& identity() const { return identity_; }
   SessionId id() const { return identity_.id; }
-  Link& link() { return link_; }
-  /// Sets whether frames tell the client that a slow link to a node may delay its replies.
-  void set_nodes_congested(bool congested) { nodes_congested_ = congested; }
+  void set_vhost(std::string vhost) { identity_.vhost = std::move(vhost); }
+  SessionOutput& output() const { return *output_; }
   const std::shared_ptr<PublishLedger>& ledger() const { return ledger_; }
 
   /// Sets the producer identity. `session` is a counter that increases each time the producer
@@ -74,11 +73,12 @@ class Session {
   };
   std::optional<Revocation>& revocation() { return revocation_; }
 
-  /// Returns true once HelloOk has been sent.
+  /// Returns true once the client has logged in.
   bool open() const { return open_; }
   void set_open() {
     open_ = true;
     opened_at_ = time_.now;
+    opened_ms_ = time_.wall_ms;
   }
   /// The exclusive queue that backs the pseudo-queue amq.reply-to for this session.
   struct ReplyQueue {
@@ -87,16 +87,19 @@ class Session {
   };
   ReplyQueue& reply_queue() { return reply_queue_; }
 
+  /// Returns the time of the login, in Unix milliseconds.
+  std::int64_t opened_ms() const { return opened_ms_; }
   Duration open_for() const { return time_.now - opened_at_; }
   /// Returns true if this session's `session_opened` event has been written to the router's log.
   bool logged() const { return logged_; }
   void set_logged() { logged_ = true; }
 
-  /// Sends `frame` to the client. First stamps it with the connection's id and the next frame
-  /// number. Does nothing once the session has ended.
+  /// These send output to the client. They do nothing once the session has ended.
   void send(v1::RouterFrame& frame) { send(frame, {}, false); }
   void send(v1::RouterFrame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies);
-  void send(v1::RawDeliverFrame& frame, const SharedBytes& bodies);
+  void deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies, std::uint32_t count);
+  /// Returns the number of messages sent to the session's consumers.
+  std::uint64_t delivered() const { return delivered_; }
 
   /// Marks the session as ended. The client will receive a Close frame.
   void close(Code code, std::string text);
@@ -117,24 +120,22 @@ class Session {
 
  private:
   void end(Status reason, bool notify);
-  template <typename Frame>
-  void transmit(Frame& frame, const std::vector<SharedBytes>& bodies, bool with_bodies,
-                ZmqSocket::Bound bound);
+  void check_sent(bool sent);
 
   Identity identity_;
   std::string user_;
   bool provisional_login_ = false;
   bool user_deleted_ = false;
   std::optional<Revocation> revocation_;
-  Link link_;
-  bool nodes_congested_ = false;
   std::shared_ptr<PublishLedger> ledger_;
-  ClientOutput& output_;
+  const std::unique_ptr<SessionOutput> output_;
   const LoopTime& time_;
   EndedList& ended_list_;
   ReplyQueue reply_queue_;
   bool open_ = false;
   TimePoint opened_at_{};
+  std::int64_t opened_ms_ = 0;
+  std::uint64_t delivered_ = 0;
   bool logged_ = false;
   bool ended_ = false;
   bool interrupted_ = false;

@@ -10,11 +10,6 @@ namespace {
 
 constexpr int kSessionsPerMillisecondBits = 20;
 
-Session* find_in(const std::unordered_map<std::string, Session*>& sessions, std::string_view key) {
-  const auto found = sessions.find(std::string(key));
-  return found == sessions.end() ? nullptr : found->second;
-}
-
 }  // namespace
 
 std::uint64_t SessionTable::next_producer_session(std::int64_t wall_ms) {
@@ -25,14 +20,13 @@ std::uint64_t SessionTable::next_producer_session(std::int64_t wall_ms) {
 
 Session& SessionTable::add(std::unique_ptr<Session> session) {
   Session& added = *session;
-  const Session::Identity& identity = added.identity();
-  SEGUE_CHECK(by_peer_.emplace(identity.peer, &added).second);
-  by_id_.emplace(identity.id, std::move(session));
+  by_id_.emplace(added.id(), std::move(session));
   return added;
 }
 
 void SessionTable::open(Session& session) {
   session.set_open();
+  if (session.identity().management) return;
   ++open_count_;
   ++count_of_vhost_[session.identity().vhost];
   ++count_of_user_[session.user()];
@@ -48,14 +42,13 @@ void SessionTable::remove(SessionId id) {
   const auto found = by_id_.find(id);
   if (found == by_id_.end()) return;
   const Session::Identity& identity = found->second->identity();
-  by_peer_.erase(identity.peer);
   // Unregister the producer id only if this session owns it. A session that never finished its
   // handshake may have asked for an id that another session is using.
   const auto producer = by_producer_.find(identity.producer_id);
   if (producer != by_producer_.end() && producer->second == found->second.get()) {
     by_producer_.erase(producer);
   }
-  if (const Session& session = *found->second; session.open()) {
+  if (const Session& session = *found->second; session.open() && !identity.management) {
     --open_count_;
     if (--count_of_vhost_[identity.vhost] == 0) count_of_vhost_.erase(identity.vhost);
     if (--count_of_user_[session.user()] == 0) count_of_user_.erase(session.user());
@@ -78,12 +71,9 @@ Session* SessionTable::find(SessionId id) {
   return found == by_id_.end() ? nullptr : found->second.get();
 }
 
-Session* SessionTable::find_peer(std::string_view peer) {
-  return find_in(by_peer_, peer);
-}
-
 Session* SessionTable::find_producer(std::string_view producer_id) {
-  return find_in(by_producer_, producer_id);
+  const auto found = by_producer_.find(std::string(producer_id));
+  return found == by_producer_.end() ? nullptr : found->second;
 }
 
 void SessionTable::for_each(const std::function<void(Session&)>& visit) const {

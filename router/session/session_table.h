@@ -12,8 +12,7 @@
 
 namespace segue::router {
 
-/// Owns all sessions of this router. Each producer id and each client socket has at most one
-/// session. Not thread-safe.
+/// Owns all sessions of this router. Each producer id has at most one session. Not thread-safe.
 class SessionTable {
  public:
   /// Session ids count up from `id_base`, which must be chosen at random on each router start.
@@ -21,17 +20,15 @@ class SessionTable {
 
   SessionId next_id() { return SessionId(next_id_++); }
 
-  /// Adds a session. Requires that no other session uses the same client socket.
   Session& add(std::unique_ptr<Session> session);
   /// Marks a session as open. Only open sessions count towards limits, so that peers that have not
-  /// logged in cannot use them up.
+  /// logged in cannot use them up. Management sessions never count.
   void open(Session& session);
   /// Assigns `producer_id` to the session. Requires that no other session holds that id.
   void register_producer(Session& session, const std::string& producer_id, std::int64_t wall_ms);
   void remove(SessionId id);
 
   Session* find(SessionId id);
-  Session* find_peer(std::string_view peer);
   Session* find_producer(std::string_view producer_id);
 
   bool contains(SessionId id) const { return by_id_.contains(id); }
@@ -51,7 +48,6 @@ class SessionTable {
   std::uint64_t next_id_;
   std::uint64_t last_producer_session_ = 0;
   std::unordered_map<SessionId, std::unique_ptr<Session>> by_id_;
-  std::unordered_map<std::string, Session*> by_peer_;
   std::unordered_map<std::string, Session*> by_producer_;
   std::map<std::string, std::size_t, std::less<>> count_of_vhost_;
   std::map<std::string, std::size_t, std::less<>> count_of_user_;

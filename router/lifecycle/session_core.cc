@@ -1,0 +1,293 @@
+#include "router/lifecycle/session_core.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "common/text/number_format.h"
+#include "router/base/errors.h"
+#include "router/catalog/access.h"
+
+namespace segue::router {
+
+namespace {
+
+// Sessions shorter than this are logged at info level only if they end with an error.
+constexpr Duration kShortSession = std::chrono::seconds(1);
+// The first publish window is this size divided by the number of sessions, so that many producers
+// can resend at once after a failover. MemoryGovernor then adjusts it.
+constexpr std::uint64_t kInitialWindowBytes = 4 << 20;
+// How long a client's handshake waits while the router has no catalog yet. The wait is short, so
+// that the client receives the error before its own timeout expires.
+constexpr Duration kWaitForAnyNode = std::chrono::seconds(1);
+constexpr Duration kRevocationGracePeriod = std::chrono::seconds(1);
+
+}  // namespace
+
+SessionCore::SessionCore(Options options, const Paths& paths, CatalogView& catalog,
+                         SessionTable& sessions, const LoopTime& time, Logger& log)
+    : options_(options),
+      paths_(paths),
+      catalog_(catalog),
+      sessions_(sessions),
+      time_(time),
+      log_(log) {}
+
+// ---- opening sessions
+
+Status SessionCore::check_accepting() const {
+  if (!draining_) return {};
+  return Status(Code::kConnectionForced, "this router is stopping; use another");
+}
+
+Session& SessionCore::create(Session::Identity identity, bool observes_window,
+                             std::unique_ptr<SessionOutput> output) {
+  identity.id = sessions_.next_id();
+  PublishLedger::Options ledger = paths_.publish.ledger_options(identity);
+  if (observes_window) ledger.window_bytes = kInitialWindowBytes / (sessions_.size() + 1);
+  return sessions_.add(std::make_unique<Session>(std::move(identity), std::move(ledger),
+                                                 std::move(output), time_, ended_));
+}
+
+void SessionCore::log_in(Session& session, Credentials credentials, CatalogIndex index) {
+  // Require at least version 1, the entry that creates the cluster.
+  index = std::max(index, CatalogIndex(1));
+  // If the list of users is current, verify the login first. A peer then needs credentials to make
+  // the router wait for an index of its choice.
+  await_catalog(session, catalog_.complete() ? CatalogIndex(1) : index,
+                [this, index, login = std::move(credentials)](Session& waiting) {
+                  authenticate(waiting.id(), login, index);
+                });
+}
+
+void SessionCore::await_catalog(Session& session, CatalogIndex index,
+                                std::function<void(Session&)> next) {
+  const Duration wait =
+      catalog_.ready() ? options_.catalog_wait : std::min(options_.catalog_wait, kWaitForAnyNode);
+  if (!catalog_.complete() || catalog_.index() < index) session.output().on_login_delayed(wait);
+  auto resume = [this, id = session.id(), next = std::move(next)](bool reached) {
+    Session* waiting = sessions_.find(id);
+    if (waiting == nullptr || waiting->ended()) return;
+    if (reached) return next(*waiting);
+    waiting->close(Code::kCatalogUnavailable,
+                   catalog_.ready()
+                       ? fmt::format("this router's catalog (index {}) is older than the "
+                                     "session requires; retry or use another router",
+                                     catalog_.index().value)
+                       : "the router is up, but no node has sent it the catalog yet; check "
+                         "that the nodes are running");
+  };
+  catalog_.when_reached(index, time_.now + wait, std::move(resume), session.id());
+}
+
+void SessionCore::authenticate(SessionId id, const Credentials& credentials, CatalogIndex index) {
+  // The session exists during the callback, because destroy_session() cancels the attempt.
+  paths_.authenticator.log_in(
+      id, credentials, [this, id, credentials, index](const Result<std::string>& user) {
+        Session& session = *sessions_.find(id);
+        if (!user) return session.close(user.status().code(), user.status().message());
+        if (session.ended()) return;
+        if (catalog_.index() >= index) return open(session, *user);
+        // Log in again after the wait, because the users may have changed.
+        await_catalog(session, index, [this, credentials, index](Session& ready) {
+          authenticate(ready.id(), credentials, index);
+        });
+      });
+}
+
+Status SessionCore::check_session_limits(const std::string& user) const {
+  const LimitsConfig& limits = options_.limits;
+  if (sessions_.open_count() >= limits.max_sessions) {
+    return Status(Code::kResourceError,
+                  fmt::format("this router has reached its limit of {}; use another router, or "
+                              "raise limits.max_sessions and the router's memory_limit",
+                              counted(limits.max_sessions, "session")));
+  }
+  const std::uint32_t per_user = limits.max_sessions_per_user != 0
+                                     ? limits.max_sessions_per_user
+                                     : limits.max_sessions - limits.max_sessions / 10;
+  if (user.empty() || sessions_.open_count_of(user) < per_user) return {};
+  return Status(Code::kResourceError, fmt::format("user {} already has {} at this router; close "
+                                                  "some, or raise limits.max_sessions_per_user",
+                                                  in_quotes(user), counted(per_user, "session")));
+}
+
+void SessionCore::open(Session& session, const std::string& user) {
+  session.set_user(user, user.empty() && !catalog_.complete());
+  if (const Status status = check_admission(session); !status) {
+    return session.close(status.code(), status.message());
+  }
+  register_producer(session);
+  sessions_.open(session);
+  session.output().on_opened(session);
+}
+
+Status SessionCore::check_admission(const Session& session) const {
+  // Operators need the management API most when the router has reached its limits.
+  if (session.identity().management) return {};
+  const std::string& name = session.identity().vhost;
+  SEGUE_RETURN_IF_ERROR(check_vhost_access(catalog_.state().users(), session.user(), name));
+  SEGUE_RETURN_IF_ERROR(check_session_limits(session.user()));
+  SEGUE_RETURN_IF_ERROR(check_vhost(name));
+  const v1::VhostDefinition& vhost = *catalog_.state().find_vhost(name);
+  if (!vhost.has_max_sessions() || sessions_.size(name) < vhost.max_sessions()) return {};
+  return Status(
+      Code::kResourceError,
+      fmt::format("virtual host {} has {} at this router, and its max_sessions is {}",
+                  in_quotes(name), counted(sessions_.size(name), "session"), vhost.max_sessions()));
+}
+
+Status SessionCore::switch_vhost(Session& session, const std::string& vhost) {
+  SEGUE_CHECK(session.identity().management);
+  SEGUE_RETURN_IF_ERROR(check_vhost_access(catalog_.state().users(), session.user(), vhost));
+  if (!vhost.empty()) SEGUE_RETURN_IF_ERROR(check_vhost(vhost));
+  session.set_vhost(vhost);
+  return {};
+}
+
+/// Registers the producer id, prefixed with the user name so that one user's publishes are never
+/// treated as duplicates of another's.
+void SessionCore::register_producer(Session& session) {
+  std::string id = session.identity().producer_id;
+  if (!id.empty() && !session.user().empty()) id = session.user() + '\0' + id;
+  if (Session* const other = sessions_.find_producer(id)) {
+    other->close(Code::kNotAllowed, "another session was opened with the same producer id");
+    end_iteration();
+  }
+  sessions_.register_producer(session, id, time_.wall_ms);
+}
+
+Status SessionCore::check_vhost(const std::string& name) const {
+  const v1::VhostDefinition* vhost = catalog_.state().find_vhost(name);
+  if (vhost == nullptr) {
+    return catalog_.not_found(
+        fmt::format("no virtual host {}; create it first (segue vhost create), or use another",
+                    in_quotes(name)));
+  }
+  if (vhost->closing()) {
+    return Status(Code::kNotFound,
+                  fmt::format("virtual host {} is being deleted; use another, or recreate it when "
+                              "the deletion has finished (segue vhost list)",
+                              in_quotes(name)));
+  }
+  return {};
+}
+
+// ---- closing sessions
+
+void SessionCore::end_iteration() {
+  if (std::exchange(users_changed_, false)) recheck_access();
+  // ended_ can grow during this loop. Destroying one session may send frames to another session,
+  // which also ends if the send fails.
+  while (!ended_.empty()) {
+    const SessionId id = ended_.back();
+    ended_.pop_back();
+    destroy_session(id);
+  }
+}
+
+void SessionCore::destroy_session(SessionId id) {
+  Session* session = sessions_.find(id);
+  if (session == nullptr) return;
+  paths_.authenticator.cancel(id);
+  if (!session->open()) catalog_.cancel_waits(id);
+  paths_.publish.flush(*session);
+  session->send_close();
+  session->output().on_closed(*session, draining_);
+  paths_.publish.end_session(*session);
+  // A client disconnects when it misses heartbeats because the router is paused.
+  if (draining_ || pauses_.was_paused_for(session->output().heartbeat()))
+    session->set_interrupted();
+  paths_.delivery.end_session(*session);
+  paths_.request.end_session(*session);
+  log_closed(*session);
+  sessions_.remove(id);
+  paths_.exclusive.on_session_ended(id);
+}
+
+void SessionCore::log_closed(const Session& session) {
+  const Status& reason = session.end_reason();
+  const bool notable = session.logged() || !reason.is_ok();
+  log_.log(notable ? LogLevel::kInfo : LogLevel::kDebug, "session_closed",
+           {{"session", session.id().value},
+            {"client", session.identity().client_name},
+            {"user", session.user()},
+            {"address", session.identity().address},
+            {"code", reason.code()},
+            {"reason", reason.message()}});
+}
+
+void SessionCore::log_opened(Session& session) {
+  session.set_logged();
+  log_.info("session_opened", {{"session", session.id().value},
+                               {"client", session.identity().client_name},
+                               {"user", session.user()},
+                               {"sessions", sessions_.open_count()}});
+}
+
+void SessionCore::on_tick() {
+  pauses_.update();
+  sessions_.for_each([&](Session& session) {
+    if (!session.open()) return;
+    close_if_revoked(session);
+    if (session.logged() || session.identity().management) return;
+    if (session.open_for() >= kShortSession) log_opened(session);
+  });
+}
+
+void SessionCore::on_vhost_closed() {
+  sessions_.for_each([&](Session& session) {
+    const std::string& name = session.identity().vhost;
+    const v1::VhostDefinition* vhost = catalog_.state().find_vhost(name);
+    if (!session.open() || name.empty() || (vhost != nullptr && !vhost->closing())) return;
+    session.close(Code::kConnectionForced,
+                  fmt::format("virtual host {} was deleted", in_quotes(name)));
+  });
+}
+
+void SessionCore::on_user_deleted(const std::string& name) {
+  if (sessions_.open_count_of(name) == 0) return;
+  sessions_.for_each([&](Session& session) {
+    if (session.user() == name) session.set_user_deleted();
+  });
+}
+
+void SessionCore::recheck_access() {
+  const Users& users = catalog_.state().users();
+  sessions_.for_each([&](Session& session) {
+    if (!session.open()) return;
+    if (session.provisional_login() && users.count() > 0) {
+      return session.close(Code::kAccessRefused,
+                           "authentication required: this router has now learned that the cluster "
+                           "has users; reconnect and log in");
+    }
+    if (session.provisional_login()) return session.set_user("", !catalog_.complete());
+    if (session.user_deleted() && users.find(session.user()) != nullptr) {
+      return session.close(
+          Code::kConnectionForced,
+          fmt::format("user {} was replaced; log in again", in_quotes(session.user())));
+    }
+    paths_.delivery.recheck_access(session);
+    const Status status = check_vhost_access(users, session.user(), session.identity().vhost);
+    if (status) return session.revocation().reset();
+    if (session.revocation()) return;
+    // Let pending requests finish, so that users who delete themselves still get the reply.
+    session.revocation() = Session::Revocation{status, time_.now + kRevocationGracePeriod};
+    close_if_revoked(session);
+  });
+}
+
+void SessionCore::close_if_revoked(Session& session) {
+  const std::optional<Session::Revocation>& revocation = session.revocation();
+  if (!revocation || (paths_.request.has_pending(session) && time_.now < revocation->deadline))
+    return;
+  session.close(revocation->reason.code(), revocation->reason.message());
+}
+
+void SessionCore::close_all(Code code, const std::string& text) {
+  sessions_.for_each([&](Session& session) { session.close(code, text); });
+  end_iteration();
+}
+
+}  // namespace segue::router

@@ -1,0 +1,121 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "common/base/loop_time.h"
+#include "common/config/config.h"
+#include "common/process/logging.h"
+#include "router/catalog/catalog_view.h"
+#include "router/catalog/exclusive_queues.h"
+#include "router/delivery/delivery_path.h"
+#include "router/lifecycle/pause_detector.h"
+#include "router/login/authenticator.h"
+#include "router/publish/publish_path.h"
+#include "router/requests/request_path.h"
+#include "router/session/session_table.h"
+
+namespace segue::router {
+
+/// The entry point for every client protocol. Opens sessions, passes on their requests, publishes
+/// and settles, and closes them. A protocol only translates: login, limits and permissions are
+/// enforced here and in the paths behind this class. Not thread-safe.
+class SessionCore {
+ public:
+  struct Options {
+    LimitsConfig limits;
+    /// How long a connecting client waits for this router to catch up to the newest catalog version
+    /// that the client has seen.
+    Duration catalog_wait = std::chrono::seconds(10);
+  };
+  struct Paths {
+    PublishPath& publish;
+    DeliveryPath& delivery;
+    RequestPath& request;
+    ExclusiveQueues& exclusive;
+    Authenticator& authenticator;
+  };
+
+  SessionCore(Options options, const Paths& paths, CatalogView& catalog, SessionTable& sessions,
+              const LoopTime& time, Logger& log);
+
+  // ---- opening
+
+  /// Returns CONNECTION_FORCED if the router accepts no more sessions because it is stopping.
+  Status check_accepting() const;
+  /// Creates a session that is not open yet, and assigns `identity.id`. `observes_window` is true
+  /// if the client follows Credit.window_bytes. The reference is valid until the output's
+  /// on_closed().
+  Session& create(Session::Identity identity, bool observes_window,
+                  std::unique_ptr<SessionOutput> output);
+  /// Opens the session once the catalog has reached `index` and the credentials are verified, or
+  /// else closes it. The output learns the result, possibly before this function returns.
+  void log_in(Session& session, Credentials credentials, CatalogIndex index);
+
+  // ---- open sessions; each function may move from its message
+
+  Session* find(SessionId id) { return sessions_.find(id); }
+  void request(Session& session, v1::Request& request) {
+    paths_.request.on_request(session, request);
+  }
+  /// Ignores the batch while the router is stopping. It stays unconfirmed, so the client resends it
+  /// after reconnecting.
+  void publish(Session& session, v1::RawPublish& batch, SharedBytes bodies) {
+    if (!draining_) paths_.publish.on_publish(session, batch, std::move(bodies));
+  }
+  void settle(Session& session, const v1::Settle& settle) {
+    paths_.delivery.on_settle(session, settle);
+  }
+  void received(Session& session, const v1::Received& received) {
+    paths_.delivery.on_received(session, received);
+  }
+  /// Moves a management session to another virtual host, or to none if `vhost` is empty. Fails as
+  /// a login to that virtual host would. Requires that the session has nothing in flight.
+  Status switch_vhost(Session& session, const std::string& vhost);
+
+  // ---- closing
+
+  void on_tick();
+  /// Destroys the sessions that are marked as ended.
+  void end_iteration();
+  /// Stops accepting new sessions and publishes.
+  void begin_drain() { draining_ = true; }
+  /// Closes the sessions of virtual hosts that are deleted or being deleted.
+  void on_vhost_closed();
+  /// Call when the cluster's users change. The next end_iteration() closes the sessions that no
+  /// longer have access. Once the cluster has users, that includes sessions that never logged in.
+  void on_users_changed() { users_changed_ = true; }
+  /// Ensures that the sessions of a deleted user end even if the name is used again.
+  void on_user_deleted(const std::string& name);
+  /// Closes every session and notifies its client.
+  void close_all(Code code, const std::string& text);
+
+ private:
+  /// Calls `next` once the catalog has reached `index`, or closes the session after a timeout.
+  void await_catalog(Session& session, CatalogIndex index, std::function<void(Session&)> next);
+  void authenticate(SessionId id, const Credentials& credentials, CatalogIndex index);
+  void open(Session& session, const std::string& user);
+  Status check_admission(const Session& session) const;
+  Status check_session_limits(const std::string& user) const;
+  Status check_vhost(const std::string& name) const;
+  void register_producer(Session& session);
+  void recheck_access();
+  void close_if_revoked(Session& session);
+  void destroy_session(SessionId id);
+  void log_opened(Session& session);
+  void log_closed(const Session& session);
+
+  const Options options_;
+  Paths paths_;
+  CatalogView& catalog_;
+  SessionTable& sessions_;
+  const LoopTime& time_;
+  Logger& log_;
+  PauseDetector pauses_{time_};
+  bool draining_ = false;
+  bool users_changed_ = false;
+  Session::EndedList ended_;
+};
+
+}  // namespace segue::router

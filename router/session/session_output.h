@@ -1,0 +1,41 @@
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "common/base/bytes.h"
+#include "common/base/clock.h"
+#include "segue/v1/client.pb.h"
+#include "segue/v1/raw.pb.h"
+
+namespace segue::router {
+
+class Session;
+
+/// Carries one session's output to its client. Each client protocol implements it. Called only on
+/// the event loop thread, and must not block or call back into the router.
+class SessionOutput {
+ public:
+  virtual ~SessionOutput() = default;
+
+  /// Called once the client has logged in, before any other output except Close.
+  virtual void on_opened(const Session& session) = 0;
+  /// Sends a reply, confirm, return, cancellation, flow control notice or close. `body` is null
+  /// unless the frame comes with message bodies. May modify `frame`. Returns false if the client is
+  /// gone.
+  virtual bool send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) = 0;
+  /// Sends messages to a consumer. The delivery window bounds them. Returns false if the client is
+  /// gone.
+  virtual bool deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies) = 0;
+  /// Called last. `stopping` is true if the router is shutting down.
+  virtual void on_closed(const Session& session, bool stopping) = 0;
+
+  /// Reports that the login waits for the catalog, for at most `limit`.
+  virtual void on_login_delayed(Duration /*limit*/) {}
+  /// Returns the memory used by output that the client has not read yet.
+  virtual std::uint64_t unsent_bytes() const { return 0; }
+  /// Returns how long the client tolerates silence from the router.
+  virtual Duration heartbeat() const { return Duration::max(); }
+};
+
+}  // namespace segue::router

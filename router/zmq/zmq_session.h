@@ -1,0 +1,55 @@
+#pragma once
+
+#include <string>
+#include <unordered_map>
+
+#include "common/base/loop_time.h"
+#include "common/net/link.h"
+#include "router/session/session.h"
+#include "router/zmq/client_output.h"
+
+namespace segue::router {
+
+/// The ZeroMQ side of one session. Numbers and serializes its frames, and exchanges heartbeats.
+class ZmqSession final : public SessionOutput {
+ public:
+  /// What all ZeroMQ sessions of a router share. Must outlive them.
+  struct Shared {
+    ClientOutput& output;
+    const LoopTime& time;
+    /// The fields of HelloOk that are the same for every session.
+    v1::HelloOk hello_ok = {};
+    /// True while a slow link to a node may delay replies.
+    bool nodes_congested = false;
+    /// The sessions by connection id. on_closed() removes the entry.
+    std::unordered_map<std::string, Session*> by_peer = {};
+  };
+
+  ZmqSession(Shared& shared, std::string peer, const Link& link)
+      : shared_(shared), peer_(std::move(peer)), link_(link) {}
+
+  /// Requires a session that was created with a ZmqSession.
+  static ZmqSession& of(Session& session) { return static_cast<ZmqSession&>(session.output()); }
+
+  Link& link() { return link_; }
+  /// Sends a heartbeat if one is due, or closes `session` if its client has been silent.
+  void on_tick(Session& session);
+
+  void on_opened(const Session& session) override;
+  bool send(v1::RouterFrame& frame, const std::vector<SharedBytes>* body) override;
+  bool deliver(v1::RawDeliverFrame& frame, const SharedBytes& bodies) override;
+  void on_closed(const Session& session, bool stopping) override;
+  void on_login_delayed(Duration limit) override { shared_.output.extend_login(peer_, limit); }
+  std::uint64_t unsent_bytes() const override { return shared_.output.unsent_bytes(peer_); }
+  Duration heartbeat() const override { return link_.heartbeat(); }
+
+ private:
+  template <typename Frame>
+  std::string stamp(Frame& frame);
+
+  Shared& shared_;
+  const std::string peer_;
+  Link link_;
+};
+
+}  // namespace segue::router
