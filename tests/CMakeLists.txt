@@ -64,6 +64,14 @@ add_dependencies(segue_cluster_tests segue-demo)
 target_compile_definitions(segue_guide_tests PRIVATE SEGUE_CXX="${CMAKE_CXX_COMPILER}"
   SEGUE_CXX_FLAGS="$<${sanitized}:-fsanitize=${SEGUE_SANITIZE}>")
 
+# These tests operate real processes from outside. Each file is one CTest test.
+file(GLOB operations_tests CONFIGURE_DEPENDS operations/test_*.py)
+foreach(file ${operations_tests})
+  get_filename_component(name ${file} NAME_WE)
+  add_test(NAME operations/${name} COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider ${file})
+  set_tests_properties(operations/${name} PROPERTIES ENVIRONMENT SEGUE_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+endforeach()
+
 # CI runs only the "smoke" selection under the sanitizers. `./dev soak` runs the rest.
 if(SEGUE_SANITIZE MATCHES "thread")
   # Code that shares data between threads.

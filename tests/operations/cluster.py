@@ -1,0 +1,172 @@
+"""A cluster of real processes, and an HTTP client for it."""
+
+import base64
+import http.client
+import json
+import os
+import re
+import signal
+import subprocess
+import time
+import uuid
+from dataclasses import dataclass
+from pathlib import Path
+
+SOURCE = Path(__file__).resolve().parents[2]
+BIN = Path(os.environ.get("SEGUE_BIN", SOURCE / "build/release/bin"))
+TIMEOUT = 60
+
+
+def eventually(probe, timeout=TIMEOUT):
+    """Calls `probe` with backoff until it returns a true value, and returns that value."""
+    deadline, pause = time.monotonic() + timeout, 0.005
+    while not (result := probe()):
+        assert time.monotonic() < deadline, f"still {result!r} after {timeout} s"
+        time.sleep(pause)
+        pause = min(2 * pause, 0.25)
+    return result
+
+
+@dataclass
+class Response:
+    status: int
+    headers: http.client.HTTPMessage
+    body: bytes
+
+    @property
+    def json(self):
+        return json.loads(self.body)
+
+
+def fetch(address, method, path, body=None, headers=None, login=None, tls=None):
+    """Sends one request to host:port. `login` is (user, password), and `tls` an SSLContext."""
+    headers = dict(headers or {})
+    if login:
+        headers["Authorization"] = "Basic " + base64.b64encode(":".join(login).encode()).decode()
+    if isinstance(body, (dict, list)):
+        body = json.dumps(body)
+    connection = (http.client.HTTPSConnection(address, timeout=TIMEOUT, context=tls) if tls
+                  else http.client.HTTPConnection(address, timeout=TIMEOUT))
+    try:
+        connection.request(method, path, body, headers)
+        response = connection.getresponse()
+        return Response(response.status, response.headers, response.read())
+    finally:
+        connection.close()
+
+
+class Cluster:
+    """Routers r1, r2, ... and nodes n1, n2, ..., whose HTTP listeners use free loopback ports.
+
+    `settings` is merged into the configuration, and `router` into each router's entry. Edit
+    `config` and call write_config() to change the file later.
+    """
+
+    def __init__(self, directory, nodes=2, routers=1, settings=None, router=None):
+        self.directory = directory
+        self.config_file = directory / "cluster.yaml"
+        self.processes = {}
+        self.clients = []
+        self.login = None  # the (user, password) with which api() and segue() log in
+        prefix = f"ipc://@segue-{uuid.uuid4().hex}"
+
+        def entry(name):
+            return {"id": name, "endpoint": f"{prefix}-{name}", "metrics_listen": "127.0.0.1:0"}
+
+        self.config = {
+            "cluster": "test",
+            "shards": 8,
+            "routers": [entry(f"r{i + 1}") | {"http_listen": "127.0.0.1:0"} | (router or {})
+                        for i in range(routers)],
+            "nodes": [entry(f"n{i + 1}") for i in range(nodes)],
+            "storage": {"data_dir": str(directory / "data"), "wal_file_bytes": "4MiB",
+                        "wal_reserve_bytes": "4MiB", "segment_bytes": "1MiB",
+                        "free_disk_limit": "0"},
+            "limits": {"max_message_bytes": "1MiB", "max_frame_bytes": "2MiB"},
+        }
+        for key, value in (settings or {}).items():
+            self.config[key] = self.config.get(key, {}) | value if isinstance(value, dict) else value
+        directory.mkdir(parents=True)
+        self.write_config()
+
+    def write_config(self):
+        self.config_file.write_text(json.dumps(self.config, indent=2))
+
+    def endpoint(self, name="r1"):
+        entries = self.config["routers"] + self.config["nodes"]
+        return next(entry["endpoint"] for entry in entries if entry["id"] == name)
+
+    def start(self, name):
+        """Starts a router or node with an empty log, and does not wait for it."""
+        program = BIN / ("segue-router" if name.startswith("r") else "segue-node")
+        with open(self.directory / f"{name}.log", "w") as log:
+            self.processes[name] = subprocess.Popen(
+                [program, "--config", self.config_file, "--id", name], stderr=log)
+
+    def start_all(self):
+        for entry in self.config["nodes"] + self.config["routers"]:
+            self.start(entry["id"])
+        for entry in self.config["routers"]:
+            for node in self.config["nodes"]:
+                self.wait_for_log(entry["id"], f"event=node_up node={node['id']} ")
+
+    def stop(self, name, how=signal.SIGTERM):
+        """Signals a process, and returns its exit code."""
+        process = self.processes.pop(name)
+        process.send_signal(how)
+        return process.wait(TIMEOUT)
+
+    def log(self, name):
+        return (self.directory / f"{name}.log").read_text(errors="replace")
+
+    def wait_for_log(self, name, pattern):
+        """Returns the first match of a regular expression in a running process's log."""
+
+        def find():
+            exited = self.processes[name].poll() is not None
+            match = re.search(pattern, self.log(name))
+            assert match or not exited, self.log(name)
+            return match
+
+        return eventually(find)
+
+    def address(self, name="r1", listener="http"):
+        """Returns the host:port of a process's http, https or metrics listener."""
+        return self.wait_for_log(name, rf"http_listening listener={listener} address=(\S+)\n")[1]
+
+    def api(self, method, path, body=None, status=None, router="r1", **options):
+        """Calls /api/`path`. Asserts `status`, by default any success, and returns the response."""
+        options.setdefault("login", self.login)
+        response = fetch(self.address(router), method, "/api/" + path, body, **options)
+        assert response.status == status if status else response.status < 300, response
+        return response
+
+    def get(self, path, **options):
+        return self.api("GET", path, **options).json
+
+    def spawn(self, *arguments, **options):
+        """Starts the `segue` command in the background. close() ends it."""
+        environment = {key: value for key, value in os.environ.items() if "SEGUE_" not in key}
+        environment["SEGUE_ROUTER"] = self.endpoint()
+        if self.login:
+            environment["SEGUE_USER"], environment["SEGUE_PASSWORD"] = self.login
+        options = {"stdout": subprocess.DEVNULL, "text": True} | options
+        self.clients.append(
+            subprocess.Popen([BIN / "segue", *map(str, arguments)], env=environment, **options))
+        return self.clients[-1]
+
+    def segue(self, *arguments, stdin="", code=0):
+        """Runs the `segue` command, asserts its exit code, and returns its output."""
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        process = self.spawn(*arguments, **pipes)
+        output, errors = process.communicate(stdin, TIMEOUT)
+        assert process.returncode == code, errors
+        return output
+
+    def close(self):
+        """Ends all processes, and fails if a router or node has exited by itself."""
+        crashed = [name for name, process in self.processes.items() if process.poll() is not None]
+        for process in [*self.clients, *self.processes.values()]:
+            process.kill()
+            process.wait()
+        assert not crashed, self.log(crashed[0])

@@ -1,0 +1,26 @@
+"""Fixtures for tests that operate a real cluster from outside."""
+
+import pytest
+
+from cluster import Cluster
+
+
+@pytest.fixture
+def make_cluster(tmp_path):
+    """Returns a function that takes the arguments of Cluster, and returns a started cluster."""
+    clusters = []
+
+    def make(start=True, **options):
+        clusters.append(Cluster(tmp_path / f"cluster{len(clusters)}", **options))
+        if start:
+            clusters[-1].start_all()
+        return clusters[-1]
+
+    yield make
+    for made in clusters:
+        made.close()
+
+
+@pytest.fixture
+def cluster(make_cluster):
+    return make_cluster()
