@@ -1,5 +1,6 @@
 #include "segue/admin.h"
 
+#include <algorithm>
 #include <future>
 #include <iterator>
 #include <memory>
@@ -8,7 +9,9 @@
 #include "client/admin_calls.h"
 #include "client/connection_core.h"
 #include "client/convert.h"
+#include "common/base/utf8.h"
 #include "common/catalog/password.h"
+#include "common/catalog/user_tags.h"
 #include "common/protocol/message_batch.h"
 
 namespace segue::client {
@@ -543,6 +546,7 @@ UserDescription describe(const v1::UserDescription& wire) {
   user.name = wire.definition().name();
   user.password_hash = wire.definition().password_hash();
   user.administrator = wire.definition().administrator();
+  user.tags = user_tags(wire.definition());
   for (const v1::PermissionDefinition& permission : wire.permissions()) {
     user.permissions[permission.vhost()] = {permission.configure(), permission.write(),
                                             permission.read()};
@@ -565,6 +569,13 @@ std::future<Status> Admin::set_user_async(const std::string& name, const UserOpt
   user->set_password_hash(options.password.empty() ? options.password_hash
                                                    : hash_password(options.password));
   if (options.administrator) user->set_administrator(*options.administrator);
+  if (options.tags) {
+    if (!std::ranges::all_of(*options.tags, [](const std::string& tag) { return is_utf8(tag); })) {
+      return failed_future<void>(
+          Error{ErrorCode::kInvalidArgument, "tags", "a tag is not valid UTF-8"});
+    }
+    user->mutable_tags()->mutable_tags()->Assign(options.tags->begin(), options.tags->end());
+  }
   return send_request(core_, std::move(request));
 }
 

@@ -122,6 +122,7 @@ client::Status add_users(client::Connection& connection, Definitions& to) {
     definition.set_name(user.name);
     definition.set_password_hash(user.password_hash);
     definition.set_administrator(user.administrator);
+    definition.mutable_tags()->Assign(user.tags.begin(), user.tags.end());
     for (const auto& [vhost, patterns] : user.permissions) {
       v1::PermissionDefinition& permission = to.permissions[{vhost, user.name}];
       permission.set_vhost(vhost);

@@ -199,6 +199,7 @@ std::optional<DefinitionsImport::Reply> DefinitionsImport::send(const Job& job) 
     client::UserOptions options;
     options.password_hash = user.password_hash();
     options.administrator = user.administrator();
+    options.tags.emplace(user.tags().tags().begin(), user.tags().tags().end());
     return waiting_for(sessions_.own().admin().set_user_async(user.name(), options));
   }
   if (operation.has_set_permission()) {

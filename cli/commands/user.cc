@@ -252,7 +252,9 @@ class UserList final : public SessionCommand {
     json.begin_array();
     for (const client::UserDescription& user : users) {
       json.begin_object().field("name", user.name).field("administrator", user.administrator);
-      json.key("permissions").begin_array();
+      json.key("tags").begin_array();
+      for (const std::string& tag : user.tags) json.value(tag);
+      json.end_array().key("permissions").begin_array();
       for (const auto& [vhost, permission] : user.permissions) {
         json.begin_object().field("vhost", vhost).field("configure", permission.configure);
         json.field("write", permission.write).field("read", permission.read).end_object();

@@ -6,6 +6,7 @@
 
 #include "common/base/utf8.h"
 #include "common/catalog/password.h"
+#include "common/catalog/user_tags.h"
 #include "common/protocol/field_json.h"
 #include "common/text/json_output.h"
 
@@ -91,9 +92,22 @@ std::string difference(const v1::PolicyDefinition& wanted, const v1::PolicyDefin
   return differences.take();
 }
 
+std::string tags_text(const v1::UserDefinition& user) {
+  std::string text;
+  for (const std::string& tag : user_tags(user))
+    text += (text.empty() ? "" : ", ") + in_quotes(tag);
+  return "[" + text + "]";
+}
+
 std::string difference(const v1::UserDefinition& wanted, const v1::UserDefinition& current) {
   Differences differences;
   differences.add("administrator", wanted.administrator(), current.administrator());
+  // Do not report a change of `administrator` a second time, as a change of the tags.
+  v1::UserDefinition retagged = current;
+  *retagged.mutable_tags() = wanted.tags();
+  if (user_tags(retagged) != user_tags(current)) {
+    differences.add("tags", tags_text(wanted), tags_text(current));
+  }
   std::string text = differences.take();
   // Never print password hashes.
   if (wanted.password_hash() == current.password_hash()) return text;
@@ -128,6 +142,7 @@ Compared compared_user(const v1::UserChange& wanted, const std::string& password
   v1::UserDefinition user;
   user.set_password_hash(same ? hash : wanted.password_hash());
   user.set_administrator(wanted.administrator());
+  *user.mutable_tags() = wanted.tags().tags();
   Compared result = compared(user, existing);
   result.password_unknown = upgraded;
   return result;
@@ -199,6 +214,7 @@ std::vector<DefinedObject> objects_of(const Definitions& definitions, const std:
       set.set_name(name);
       set.set_password_hash(user.password_hash());
       set.set_administrator(administrators);
+      *set.mutable_tags()->mutable_tags() = user.tags();
     }
   }
   for (const auto& [key, permission] : definitions.permissions) {

@@ -1,4 +1,5 @@
 // Reads Segue's definitions format. See definitions_rabbitmq.cc for RabbitMQ's.
+#include "common/catalog/user_tags.h"
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
 #include "common/definitions/definitions_members.h"
@@ -127,12 +128,19 @@ class NativeReader {
     return {};
   }
   Status user(Members& members, const std::string& path) {
-    members.only({"name", "password_hash", "administrator"});
+    members.only({"name", "password_hash", "administrator", "tags"});
     v1::UserDefinition user;
     user.set_name(members.text("name"));
     user.set_password_hash(members.text("password_hash"));
     user.set_administrator(members.boolean("administrator", false));
+    for (const std::string& tag : members.texts("tags")) user.add_tags(tag);
     SEGUE_RETURN_IF_ERROR(members.status());
+    if (!user.administrator() && std::ranges::count(user.tags(), kAdministratorTag) > 0) {
+      return invalid_definitions(
+          path +
+          ".tags has 'administrator', which grants no rights; remove the tag, or set "
+          "administrator to true");
+    }
     if (to_.users.emplace(user.name(), user).second) return {};
     return twice(path, "user", user.name());
   }

@@ -53,6 +53,17 @@ class Members {
     }
     return *as_bool(*value);
   }
+  /// Reads a list of strings. Returns an empty list if the member is missing.
+  std::vector<std::string> texts(const char* name) {
+    const JsonValue* value = find_member(object_, name);
+    if (value == nullptr || value->is_null()) return {};
+    const auto is_text = [](const JsonValue& item) { return item.is_string(); };
+    if (value->is_array() && std::all_of(value->begin(), value->end(), is_text)) {
+      return value->get<std::vector<std::string>>();
+    }
+    fail(fmt::format("{}.{} must be a list of strings", path_, name));
+    return {};
+  }
   /// Reads a non-negative integer. Returns nullopt if the member is missing.
   std::optional<std::uint64_t> limit(const char* name) {
     const JsonValue* value = find_member(object_, name);

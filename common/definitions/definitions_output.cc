@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "common/catalog/user_tags.h"
 #include "common/config/yaml_text.h"
 #include "common/definitions/definitions.h"
 #include "common/protocol/field_json.h"
@@ -108,10 +109,14 @@ void write_policies(const Definitions& definitions, Lines& lines) {
 
 void write_users(const Definitions& definitions, Lines& lines) {
   for (const auto& [name, user] : definitions.users) {
-    lines.begin()
-        .field("name", name)
-        .field("password_hash", user.password_hash())
-        .field("administrator", user.administrator());
+    JsonWriter& json = lines.begin().field("name", name);
+    json.field("password_hash", user.password_hash()).field("administrator", user.administrator());
+    // Older versions reject `tags`, so it is omitted unless it adds something.
+    if (const auto tags = user_tags(user); tags.size() > (user.administrator() ? 1U : 0U)) {
+      json.key("tags").begin_array();
+      for (const std::string& tag : tags) json.value(tag);
+      json.end_array();
+    }
     lines.end();
   }
 }

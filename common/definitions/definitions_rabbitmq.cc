@@ -10,9 +10,11 @@
 
 #include "common/catalog/password.h"
 #include "common/catalog/policies.h"
+#include "common/catalog/user_tags.h"
 #include "common/definitions/definitions_members.h"
 #include "common/protocol/rabbitmq_names.h"
 #include "common/rules/queue_arguments.h"
+#include "common/rules/queue_policies.h"
 #include "common/text/number_format.h"
 
 namespace segue {
@@ -36,15 +38,6 @@ constexpr std::array kIgnoredArguments = {
     std::string_view("x-ha-policy"),
 };
 
-/// Policy keys that mean the same in RabbitMQ and Segue.
-constexpr std::array kPolicyKeys = {
-    std::string_view("message-ttl"),        std::string_view("expires"),
-    std::string_view("max-length"),         std::string_view("max-length-bytes"),
-    std::string_view("overflow"),           std::string_view("dead-letter-exchange"),
-    std::string_view("alternate-exchange"), std::string_view("dead-letter-routing-key"),
-    std::string_view("delivery-limit"),     std::string_view("consumer-timeout"),
-};
-
 /// Exchange types that Segue supports.
 constexpr std::array kKnownTypes = {std::string_view("direct"), std::string_view("fanout"),
                                     std::string_view("topic"), std::string_view("headers"),
@@ -57,7 +50,8 @@ constexpr std::array kExchangeArguments = {std::string_view("alternate-exchange"
 
 /// The password hashing algorithms that Segue can verify. The first is RabbitMQ's default.
 constexpr std::array kHashings = {"rabbit_password_hashing_sha256",
-                                  "rabbit_password_hashing_sha512"};
+                                  "rabbit_password_hashing_sha512",
+                                  "segue_password_hashing_argon2id"};
 /// Global parameters that only describe the exporting cluster. Nearly every export has one.
 constexpr std::array kClusterLabels = {"cluster_name", "cluster_tags", "internal_cluster_id",
                                        "imported_definition_hash_value"};
@@ -178,6 +172,8 @@ class RabbitReader {
       const bool limit = as_integer(value) != nullptr && *as_integer(value) >= 0;
       if (name == "max-queues") {
         if (limit) definition.set_max_queues(static_cast<std::uint64_t>(*as_integer(value)));
+      } else if (name == "max-bytes") {
+        if (limit) definition.set_max_bytes(static_cast<std::uint64_t>(*as_integer(value)));
       } else if (name == "max-connections") {
         if (!limit) continue;
         definition.set_max_sessions(static_cast<std::uint64_t>(*as_integer(value)));
@@ -331,7 +327,7 @@ class RabbitReader {
     for (const std::string& key : members.field_names("definition")) {
       if (key == "delivery-limit" && is_no_limit(definition.at(key))) {
         note(false, label, "its key 'delivery-limit' means no limit and is ignored");
-      } else if (contains(kPolicyKeys, key)) {
+      } else if (is_policy_key(key)) {
         (*policy.mutable_definition())[key] = definition.at(key);
       } else {
         const bool storage_only = key.starts_with("ha-") || contains(kIgnoredArguments, "x-" + key);
@@ -377,12 +373,8 @@ class RabbitReader {
     if (plain) to_.definitions.passwords[user.name()] = password;
     if (!limits.empty()) note(true, label, "its limits are not supported and are ignored");
     for (const std::string& tag : tags_of(item)) {
-      if (tag == "administrator") {
-        user.set_administrator(true);
-      } else {
-        note(false, label,
-             fmt::format("its tag '{}' is not supported and is ignored", printable(tag)));
-      }
+      if (tag == kAdministratorTag) user.set_administrator(true);
+      user.add_tags(tag);
     }
     to_.definitions.users[user.name()] = std::move(user);
     return {};
@@ -439,7 +431,7 @@ class RabbitReader {
       for (const auto& [name, setting] : values)
         top_priority = std::max(top_priority, priority_of(setting));
       for (const auto& [name, setting] : values) {
-        if (priority_of(setting) == top_priority || !contains(kPolicyKeys, name)) continue;
+        if (priority_of(setting) == top_priority || !is_policy_key(name)) continue;
         Joins& joins = joining[{key.first, std::string(setting.policy)}];
         joins.keys.emplace(name);
         if (joins.first.empty()) joins.first = object(kind, key.first, key.second);

@@ -100,6 +100,11 @@ std::map<std::string, Policies::Value> applicable_values(const v1::QueueDefiniti
 
 }  // namespace
 
+bool is_policy_key(std::string_view key) {
+  const QueueArgument* argument = find_queue_argument(argument_of(key));
+  return key == kAlternateExchange || (argument != nullptr && argument->changeable);
+}
+
 Status check_policy(const v1::PolicyDefinition& policy) {
   SEGUE_RETURN_IF_ERROR(check_name("policy", policy.name()));
   const std::string object = "policy " + quoted_name(policy.name());

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/base/status.h"
@@ -13,8 +14,10 @@ namespace segue {
 /// Maximum number of policies. Bounds the cost of matching every policy against every queue.
 inline constexpr std::size_t kMaxPolicies = 1000;
 
-/// Validates a policy, failing with PRECONDITION_FAILED. Valid keys are the changeable queue
-/// arguments without their "x-" prefix, and alternate-exchange.
+/// Returns true for alternate-exchange and the changeable queue arguments without their "x-"
+/// prefix.
+bool is_policy_key(std::string_view key);
+/// Validates a policy, failing with PRECONDITION_FAILED. See is_policy_key() for the valid keys.
 Status check_policy(const v1::PolicyDefinition& policy);
 
 /// A queue's settings after applying policies.

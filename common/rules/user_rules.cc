@@ -1,9 +1,11 @@
 #include "common/rules/user_rules.h"
 
 #include <fmt/core.h>
+#include <algorithm>
 #include <utility>
 
 #include "common/catalog/password.h"
+#include "common/catalog/user_tags.h"
 #include "common/rules/catalog_checks.h"
 #include "common/text/pattern.h"
 
@@ -28,6 +30,21 @@ Status check_new_user(const CatalogState& state, const v1::UserDefinition& user)
   return Status(
       Code::kResourceError,
       fmt::format("the cluster has {} users, which is the maximum; delete some first", kMaxUsers));
+}
+
+Status check_tags(const std::string& user, const std::vector<std::string>& tags) {
+  const std::size_t count = tags.size() - std::ranges::count(tags, kAdministratorTag);
+  if (count > kMaxUserTags) {
+    return user_error(fmt::format("user {} has {} tags; the limit is {}", quoted_name(user), count,
+                                  kMaxUserTags));
+  }
+  for (const std::string& tag : tags) {
+    if (!tag.empty() && tag.size() <= kMaxUserTagBytes) continue;
+    return user_error(fmt::format("the tag {} of user {} has {} bytes; it must have 1 to {}",
+                                  quoted_name(tag), quoted_name(user), tag.size(),
+                                  kMaxUserTagBytes));
+  }
+  return {};
 }
 
 Status check_pattern(const char* which, const std::string& user, const std::string& expression) {
@@ -59,7 +76,11 @@ void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
   user.set_name(wanted.name());
   if (!wanted.password_hash().empty()) user.set_password_hash(wanted.password_hash());
   if (wanted.has_administrator()) user.set_administrator(wanted.administrator());
+  if (wanted.has_tags()) *user.mutable_tags() = wanted.tags().tags();
+  const std::vector<std::string> tags = user_tags(user);
+  user.mutable_tags()->Assign(tags.begin(), tags.end());
   Status& status = decision.status;
+  if (!(status = check_tags(user.name(), tags)).is_ok()) return;
   if (current == nullptr && !(status = check_new_user(state, user)).is_ok()) return;
   if (!(status = check_password_hash(user.password_hash())).is_ok()) return;
   if (!user.administrator() &&
@@ -75,7 +96,7 @@ void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
     return;
   }
   if (current != nullptr && current->password_hash() == user.password_hash() &&
-      current->administrator() == user.administrator()) {
+      current->administrator() == user.administrator() && user_tags(*current) == tags) {
     return;
   }
   decision.created = current == nullptr;

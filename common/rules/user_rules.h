@@ -16,8 +16,9 @@ namespace segue {
 /// Maximum number of users in a cluster.
 inline constexpr std::size_t kMaxUsers = 10'000;
 
-/// Creates or updates a user. Fails with PRECONDITION_FAILED if the name is invalid, a new user has
-/// no password or no administrator would remain, and with RESOURCE_ERROR at kMaxUsers.
+/// Creates or updates a user. Fails with PRECONDITION_FAILED if the name or the tags are invalid, a
+/// new user has no password or no administrator would remain, and with RESOURCE_ERROR at kMaxUsers.
+/// The tag "administrator" is added or removed to match the user's `administrator` field.
 void decide_set_user(const CatalogState& state, const v1::UserChange& wanted,
                      CatalogDecision& decision);
 /// Deletes a user. Succeeds if it does not exist. Fails with PRECONDITION_FAILED for the last

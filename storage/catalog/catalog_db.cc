@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "common/catalog/catalog_epochs.h"
@@ -70,6 +71,7 @@ class SqliteCatalogDb final : public CatalogDb {
   Status load_policies(v1::CatalogEntry& entry);
   Status load_vhosts(v1::CatalogEntry& entry);
   Status load_users(v1::CatalogEntry& entry);
+  Status load_user_tags(std::map<std::string, v1::UserTags>& by_user);
   Status load_epochs_and_nodes(v1::CatalogEntry& entry);
   Status load_head(Head& head);
   Status save_head();
@@ -96,6 +98,7 @@ class SqliteCatalogDb final : public CatalogDb {
   std::unique_ptr<CatalogSqlite> database_;
   Head head_;
   std::uint64_t version_ = kCatalogSchemaVersion;
+  bool has_user_tags_ = true;  // false until an older file is upgraded
 };
 
 Status SqliteCatalogDb::prepare() {
@@ -108,9 +111,10 @@ Status SqliteCatalogDb::prepare() {
 
 Status SqliteCatalogDb::prepare_for_writing() {
   SEGUE_RETURN_IF_ERROR(prepare());
-  if (version_ == kCatalogSchemaVersion) return {};
+  if (version_ == kCatalogSchemaVersion && has_user_tags_) return {};
   SEGUE_RETURN_IF_ERROR(transaction([this] { return upgrade(version_); }));
   version_ = kCatalogSchemaVersion;
+  has_user_tags_ = true;
   return {};
 }
 
@@ -124,7 +128,10 @@ Status SqliteCatalogDb::upgrade(std::uint64_t from) {
   if (from < kVersionOfEpochs) {
     SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfEpochs, "creating the tables"));
   }
-  SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfLayout, "creating the tables"));
+  if (from < kVersionOfLayout) {
+    SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfLayout, "creating the tables"));
+  }
+  SEGUE_RETURN_IF_ERROR(database_->execute(kCatalogSchemaOfUserTags, "creating the tables"));
   const std::string version = "PRAGMA user_version=" + std::to_string(kCatalogSchemaVersion);
   return database_->execute(version.c_str(), "setting the schema version");
 }
@@ -166,6 +173,9 @@ Status SqliteCatalogDb::check_file() {
                               kCatalogSchemaVersion));
   }
   version_ = *version;
+  auto tables = database_->number("SELECT count(*) FROM sqlite_schema WHERE name = 'user_tags'");
+  if (!tables.is_ok()) return tables.status();
+  has_user_tags_ = *tables != 0;
   return database_->check_structure();
 }
 
@@ -423,7 +433,16 @@ Status SqliteCatalogDb::insert(const v1::UserDefinition& user) {
   CatalogRowWriter row(*into);
   row << user.name() << user.password_hash() << std::uint64_t{user.administrator()};
   row.end();
-  return database_->run(*into, "writing table users");
+  SEGUE_RETURN_IF_ERROR(database_->run(*into, "writing table users"));
+  into = database_->statement(
+      "INSERT OR REPLACE INTO user_tags (user, tags, checksum) VALUES (?, ?, ?)");
+  if (!into.is_ok()) return into.status();
+  v1::UserTags tags;
+  *tags.mutable_tags() = user.tags();
+  CatalogRowWriter tags_row(*into);
+  tags_row << user.name();
+  tags_row.blob(tags.SerializeAsString()).end();
+  return database_->run(*into, "writing table user_tags");
 }
 
 Status SqliteCatalogDb::insert(const v1::PermissionDefinition& permission) {
@@ -513,7 +532,14 @@ Status SqliteCatalogDb::load_vhosts(v1::CatalogEntry& entry) {
                              });
 }
 
+Status SqliteCatalogDb::load_user_tags(std::map<std::string, v1::UserTags>& by_user) {
+  return database_->each_row("SELECT user, tags, checksum FROM user_tags", "user_tags",
+                             [&](CatalogRowReader& row) { return row.parse(by_user[row.text()]); });
+}
+
 Status SqliteCatalogDb::load_users(v1::CatalogEntry& entry) {
+  std::map<std::string, v1::UserTags> tags;
+  if (has_user_tags_) SEGUE_RETURN_IF_ERROR(load_user_tags(tags));
   SEGUE_RETURN_IF_ERROR(database_->each_row(
       "SELECT name, password_hash, administrator, checksum FROM users ORDER BY name", "users",
       [&](CatalogRowReader& row) {
@@ -521,6 +547,7 @@ Status SqliteCatalogDb::load_users(v1::CatalogEntry& entry) {
         user.set_name(row.text());
         user.set_password_hash(row.text());
         user.set_administrator(row.number() != 0);
+        *user.mutable_tags() = tags[user.name()].tags();
         return true;
       }));
   return database_->each_row(

@@ -131,4 +131,18 @@ CREATE TABLE layout (
 ) WITHOUT ROWID;
 )sql";
 
+/// An optional addition to version 6, which older programs ignore, so that an upgrade can be rolled
+/// back. `tags` is a serialized UserTags. The trigger also runs in those programs, so a new user
+/// never inherits the tags of a deleted one.
+inline constexpr char kCatalogSchemaOfUserTags[] = R"sql(
+CREATE TABLE user_tags (
+  user TEXT PRIMARY KEY,
+  tags BLOB NOT NULL,
+  checksum INTEGER NOT NULL
+) WITHOUT ROWID;
+CREATE TRIGGER delete_user_tags AFTER DELETE ON users BEGIN
+  DELETE FROM user_tags WHERE user = old.name;
+END;
+)sql";
+
 }  // namespace segue::storage

@@ -250,8 +250,9 @@ TEST_F(Permissions, Line05CliManagesUsersAndLogsIn) {
   EXPECT_TRUE(log_in("shop", "a"));
   const CommandResult list = as_ann({"user", "list", "--json"});
   EXPECT_EQ(list.out,
-            R"([{"name":"ann","administrator":true,"permissions":[]},)"
-            R"({"name":"shop","administrator":false,"permissions":[{"vhost":"/","configure":"",)"
+            R"([{"name":"ann","administrator":true,"tags":["administrator"],"permissions":[]},)"
+            R"({"name":"shop","administrator":false,"tags":[],)"
+            R"("permissions":[{"vhost":"/","configure":"",)"
             R"("write":"^orders$","read":""}]}])"
             "\n");
 

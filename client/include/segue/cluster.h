@@ -107,6 +107,8 @@ struct UserOptions {
   std::string password_hash{};
   /// Grants full access to every virtual host. The first user must be an administrator.
   std::optional<bool> administrator{};
+  /// Replaces the user's tags, which are labels for management tools and grant no rights.
+  std::optional<std::vector<std::string>> tags{};
 };
 
 /// A user's permissions in one virtual host. Each is an RE2 regular expression that may match any
@@ -123,6 +125,8 @@ struct UserDescription {
   std::string password_hash;
   bool administrator = false;
   std::map<std::string, Permission> permissions{};  // by virtual host
+  /// Includes "administrator" exactly if the user is one.
+  std::vector<std::string> tags{};
 };
 
 struct ExchangeDescription {

@@ -224,7 +224,6 @@ TEST(Definitions, ImportRabbitMqUsersWithPasswords) {
   std::map<std::string, bool> notes;
   for (const DefinitionNote& note : read->notes) notes[note.object] = note.left_out;
   const std::map<std::string, bool> expected = {{"user 'guest'", true},
-                                                {"user 'ann'", false},
                                                 {"user 'old'", true},
                                                 {"user 'certificate'", true},
                                                 {"topic_permissions", true}};
@@ -460,6 +459,46 @@ TEST(Definitions, ImportHandwrittenRabbitMqFilesCompletely) {
   EXPECT_TRUE(verify_password("made-up", taken.users.at("app").password_hash()));
   EXPECT_TRUE(taken.permissions.contains({"/", "existing"}));
   EXPECT_TRUE(taken.queues.contains({"/", "q"}));
+}
+
+TEST(Definitions, KeepUserTagsInBothFormats) {
+  const auto read = read_definitions(
+      R"({"users": [{"name": "u", "password": "p", "tags": "z, administrator,a"}]})", {});
+  ASSERT_TRUE(read) << read.status().message();
+  EXPECT_TRUE(read->notes.empty());
+  const std::string exported = definitions_json(read->definitions);
+  EXPECT_NE(exported.find(R"("tags":["z","administrator","a"])"), std::string::npos) << exported;
+  auto again = read_definitions(exported, {});
+  ASSERT_TRUE(again) << again.status().message();
+  EXPECT_TRUE(compare_definitions(again->definitions, read->definitions, "/").none());
+  again->definitions.users.at("u").clear_tags();
+  EXPECT_EQ(compare_definitions(again->definitions, read->definitions, "/").different,
+            std::vector<std::string>{
+                "user 'u': tags is ['z', 'administrator', 'a'], wanted ['administrator']"});
+  EXPECT_EQ(definitions_json(again->definitions).find("tags"), std::string::npos);
+  for (const std::string tags : {R"(["administrator"])", "[1]", R"("a")"}) {
+    EXPECT_FALSE(read_definitions(
+        R"({"segue_definitions": 1, "users": [{"name": "u", "password_hash": "h", "tags": )" +
+            tags + "}]}",
+        {}))
+        << tags;
+  }
+}
+
+TEST(Definitions, ImportSegueSettingsInRabbitMqFormat) {
+  const std::string hash = hash_password("made-up");
+  const auto read = read_definitions(R"({
+    "vhosts": [{"name": "v", "limits": {"max-bytes": 9}}],
+    "policies": [{"name": "p", "vhost": "v", "pattern": ".", "definition": {"retry-delay": 5}}],
+    "users": [{"name": "u", "hashing_algorithm": "segue_password_hashing_argon2id",
+               "password_hash": ")" + hash +
+                                         R"("}]})",
+                                     {});
+  ASSERT_TRUE(read) << read.status().message();
+  EXPECT_TRUE(read->notes.empty());
+  EXPECT_EQ(read->definitions.vhosts.at("v").max_bytes(), 9u);
+  EXPECT_EQ(json_of(read->definitions.policies.at({"v", "p"}).definition()), "{\"retry-delay\":5}");
+  EXPECT_EQ(read->definitions.users.at("u").password_hash(), hash);
 }
 
 TEST(Definitions, ImportRabbitMqSha512Hashes) {

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/catalog/password.h"
+#include "common/catalog/user_tags.h"
 #include "common/rules/vhost_rules.h"
 #include "tests/common/catalog/catalog_fixture.h"
 
@@ -34,6 +35,15 @@ class UserRules : public testing::Test {
     if (!password.empty()) operation.mutable_set_user()->set_password_hash(hash_password(password));
     if (administrator) operation.mutable_set_user()->set_administrator(*administrator);
     return run(operation).status.code();
+  }
+  CatalogDecision set_tags(const std::string& name, const std::vector<std::string>& tags) {
+    v1::CatalogOperation operation;
+    operation.mutable_set_user()->set_name(name);
+    operation.mutable_set_user()->mutable_tags()->mutable_tags()->Assign(tags.begin(), tags.end());
+    return run(operation);
+  }
+  std::vector<std::string> stored_tags(const std::string& name) const {
+    return {users().find(name)->tags().begin(), users().find(name)->tags().end()};
   }
   Code delete_user(const std::string& name) {
     v1::CatalogOperation operation;
@@ -71,6 +81,35 @@ TEST_F(UserRules, RequiresAnAdministratorWhileUsersExist) {
   EXPECT_EQ(delete_user("ann"), Code::kOk);
   EXPECT_EQ(delete_user("bob"), Code::kOk);
   EXPECT_EQ(users().count(), 0u);
+}
+
+TEST_F(UserRules, TagsKeepTheirOrderAndFollowTheAdministratorField) {
+  using Tags = std::vector<std::string>;
+  set_user("ann", "a", true);
+  set_user("bob", "b", true);
+  const Tags tags{"z", "administrator", "a"};
+  EXPECT_TRUE(set_tags("bob", tags).updated);
+  EXPECT_TRUE(set_tags("bob", tags).changes.empty());
+  set_user("bob", "another");
+  EXPECT_EQ(stored_tags("bob"), tags);
+  set_user("bob", "", false);
+  EXPECT_EQ(stored_tags("bob"), (Tags{"z", "a"}));
+  EXPECT_TRUE(set_tags("bob", tags).changes.empty());
+  EXPECT_FALSE(users().is_administrator("bob"));
+  set_user("bob", "", true);
+  EXPECT_EQ(stored_tags("bob"), (Tags{"administrator", "z", "a"}));
+  set_tags("bob", {});
+  EXPECT_EQ(stored_tags("bob"), Tags{"administrator"});
+}
+
+TEST_F(UserRules, LimitsTags) {
+  set_user("ann", "a", true);
+  std::vector<std::string> tags(kMaxUserTags, std::string(kMaxUserTagBytes, 't'));
+  EXPECT_EQ(set_tags("ann", tags).status.code(), Code::kOk);
+  tags.emplace_back("t");
+  EXPECT_EQ(set_tags("ann", tags).status.code(), Code::kPreconditionFailed);
+  EXPECT_EQ(set_tags("ann", {tags[0] + "t"}).status.code(), Code::kPreconditionFailed);
+  EXPECT_EQ(set_tags("ann", {""}).status.code(), Code::kPreconditionFailed);
 }
 
 TEST_F(UserRules, UpdatePreservesUnspecifiedFields) {

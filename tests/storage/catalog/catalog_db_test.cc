@@ -97,6 +97,8 @@ v1::CatalogEntry everything() {
   user->set_name("o'hara");
   user->set_password_hash("abc=");
   user->set_administrator(true);
+  user->add_tags("monitoring");
+  user->add_tags("administrator");
   auto* permission = entry.add_changes()->mutable_permission_set();
   permission->set_vhost("shop");
   permission->set_user("o'hara");
@@ -197,6 +199,51 @@ TEST_F(CatalogDbTest, UsersAndPermissionsAreReplacedAndDeleted) {
   EXPECT_EQ(none.users().count(), 0u);
 }
 
+void run_sql(const std::string& path, const std::string& sql) {
+  sqlite3* database = nullptr;
+  ASSERT_EQ(sqlite3_open(path.c_str(), &database), SQLITE_OK);
+  ASSERT_EQ(sqlite3_exec(database, sql.c_str(), nullptr, nullptr, nullptr), SQLITE_OK)
+      << sqlite3_errmsg(database);
+  sqlite3_close(database);
+}
+
+constexpr char kDropUserTags[] = "DROP TRIGGER delete_user_tags; DROP TABLE user_tags; ";
+
+v1::UserDefinition only_user(const Result<v1::CatalogEntry>& loaded) {
+  EXPECT_TRUE(loaded.is_ok()) << loaded.status().to_string();
+  for (const v1::CatalogChange& change : loaded->changes()) {
+    if (change.has_user_set()) return change.user_set();
+  }
+  return {};
+}
+
+TEST_F(CatalogDbTest, AddsUserTagsToAFileThatLacksThem) {
+  std::vector<v1::CatalogEntry> entries{everything(), entry_of(6)};
+  ASSERT_TRUE(open()->apply(std::span(entries).first(1)).is_ok());
+  run_sql(path(), kDropUserTags);
+  PosixFileSystem files;
+  v1::UserDefinition user = only_user(CatalogDb::peek(files, path()));
+  EXPECT_TRUE(user.administrator());
+  EXPECT_TRUE(user.tags().empty());
+  EXPECT_EQ(only_user(open()->load()).DebugString(), user.DebugString());
+  user.add_tags("policymaker");
+  *entries[1].add_changes()->mutable_user_set() = user;
+  ASSERT_TRUE(open()->apply(std::span(entries).last(1)).is_ok());
+  EXPECT_EQ(only_user(open()->load()).DebugString(), user.DebugString());
+}
+
+TEST_F(CatalogDbTest, UserTagsFollowTheChangesOfAProgramThatIgnoresThem) {
+  const v1::CatalogEntry entry = everything();
+  ASSERT_TRUE(open()->apply(std::span(&entry, 1)).is_ok());
+  const std::string save = "CREATE TEMP TABLE saved AS SELECT * FROM users; ";
+  const std::string restore = "INSERT OR REPLACE INTO users SELECT * FROM saved";
+  run_sql(path(), save + restore);
+  EXPECT_EQ(only_user(open()->load()).tags_size(), 2);
+  run_sql(path(), save + "DELETE FROM users; " + restore);
+  EXPECT_EQ(only_user(open()->load()).name(), "o'hara");
+  EXPECT_EQ(only_user(open()->load()).tags_size(), 0);
+}
+
 /// Downgrades the schema to `version`. Requires a catalog of cluster "c" with 2 shards, whose
 /// catalog index is 5 and whose last queue id is 7. Places shard 0 on node "a".
 void make_older(const std::string& path, int version) {
@@ -206,7 +253,8 @@ void make_older(const std::string& path, int version) {
   for (const std::uint64_t number : {2, 5, 7, 0}) append_le(row, number);
   std::string shard;
   for (const std::uint64_t number : {0, 1}) append_le(shard, number);
-  std::string sql = "DROP TABLE layout; INSERT INTO shards VALUES (0, 'a', " +
+  std::string sql = std::string(kDropUserTags) +
+                    "DROP TABLE layout; INSERT INTO shards VALUES (0, 'a', " +
                     std::to_string(static_cast<std::int64_t>(xxh3_64(shard + 'a'))) + ")";
   if (version < 5) sql += "; DROP TABLE epochs; DROP TABLE awaited_nodes";
   if (version < 3) sql += "; DROP TABLE policies; DROP TABLE vhosts";
@@ -217,11 +265,7 @@ void make_older(const std::string& path, int version) {
         std::to_string(static_cast<std::int64_t>(xxh3_64(row)));
   }
   sql += "; PRAGMA user_version=" + std::to_string(version) + "; PRAGMA wal_checkpoint(TRUNCATE);";
-  sqlite3* database = nullptr;
-  ASSERT_EQ(sqlite3_open(path.c_str(), &database), SQLITE_OK);
-  ASSERT_EQ(sqlite3_exec(database, sql.c_str(), nullptr, nullptr, nullptr), SQLITE_OK)
-      << sqlite3_errmsg(database);
-  sqlite3_close(database);
+  run_sql(path, sql);
 }
 
 class OlderCatalogDbTest : public CatalogDbTest, public ::testing::WithParamInterface<int> {};
