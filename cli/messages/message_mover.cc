@@ -7,6 +7,7 @@
 
 #include "cli/messages/drained.h"
 #include "cli/terminal/table_output.h"
+#include "client/convert.h"
 
 namespace segue::cli {
 
@@ -21,6 +22,21 @@ constexpr milliseconds kSlice{100};
 
 std::string queue_full_message(const std::string& destination) {
   return destination + " is full and would drop its oldest messages (x-max-length)";
+}
+
+std::optional<client::MessageHeader> header_for(const RedrivePlan& plan,
+                                                const client::MessageHeader& header) {
+  v1::MessageHeader wire;
+  client::to_wire(header, &wire);
+  const std::optional<v1::MessageHeader> to = redriven(plan, wire);
+  if (!to) return std::nullopt;
+  return client::from_wire(*to);
+}
+
+// Returns a display name such as "queue 'a'" or "exchange 'b'".
+std::string destination_name(const client::MessageHeader& header) {
+  if (header.exchange.empty()) return fmt::format("queue '{}'", printable(header.routing_key));
+  return fmt::format("exchange '{}'", printable(header.exchange));
 }
 
 }  // namespace
@@ -158,7 +174,7 @@ void MessageMover::take(const client::Deliveries& deliveries, client::Consumer& 
 
 void MessageMover::send(const std::shared_ptr<Batch>& batch, std::size_t index,
                         const client::MessageHeader& header, std::string_view body) {
-  auto to = redriven(options_.plan, header);
+  auto to = header_for(options_.plan, header);
   if (!to) {
     ++counts_.without_origin;
     batch->dispositions[index] = Disposition::kLeft;
@@ -330,7 +346,7 @@ client::Status MessageMover::copy() {
       ++counts_.matched;
       if (!options_.dry_run) {
         send(batch, i, message.header, message.body);
-      } else if (const auto to = redriven(options_.plan, message.header);
+      } else if (const auto to = header_for(options_.plan, message.header);
                  to && !reserve_capacity(*to, message.body.size())) {
         ++counts_.refused;
         if (counts_.reason.empty()) counts_.reason = queue_full_message(destination_name(*to));

@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "cli/messages/message_filter.h"
-#include "cli/messages/redrive.h"
 #include "cli/terminal/console.h"
+#include "common/protocol/redrive.h"
 #include "segue/client.h"
 
 namespace segue::cli {

@@ -1,14 +1,13 @@
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <string>
 
-#include "segue/message.h"
+#include "segue/v1/types.pb.h"
 
-namespace segue::cli {
+namespace segue {
 
-/// The destination and headers of a message published by `segue move`.
+/// The destination and headers of a message that is moved out of a queue.
 struct RedrivePlan {
   /// The destination. If neither `to_queue` nor `to_exchange` is set, the message returns to the
   /// queue that most recently dead-lettered it. `back_to_first` selects the earliest such queue
@@ -24,20 +23,12 @@ struct RedrivePlan {
   bool keep_headers = false;
 };
 
-/// Returns the queue that most recently dead-lettered the message, or the earliest one if `first`
-/// is true. Returns nullopt if the headers name no such queue.
-std::optional<std::string> death_queue(const client::Properties& properties, bool first);
-
 /// Returns the header for republishing a message. Sets the mandatory flag and removes the delay and
 /// x-deduplication-id.
 ///
 /// If `plan` has no destination, the message goes back to the queue that dead-lettered it. Returns
 /// nullopt if that queue is unknown. Unless `keep_headers` is set, such a message's original route
 /// is saved in x-original-exchange and x-original-routing-key.
-std::optional<client::MessageHeader> redriven(const RedrivePlan& plan,
-                                              const client::MessageHeader& header);
+std::optional<v1::MessageHeader> redriven(const RedrivePlan& plan, const v1::MessageHeader& header);
 
-/// Returns a display name such as "queue 'a'" or "exchange 'b'".
-std::string destination_name(const client::MessageHeader& header);
-
-}  // namespace segue::cli
+}  // namespace segue
