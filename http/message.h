@@ -2,6 +2,7 @@
 
 #include <functional>
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -29,12 +30,15 @@ struct Response {
   int status = 200;
   std::string body = {};
   std::string content_type = "application/json";
-  std::vector<std::pair<std::string, std::string>> headers = {};
+  std::vector<std::pair<std::string, std::string>> headers = {};  // the last value of a name wins
+  /// Released once the body has been sent. If set, the handler's own budget covers the body, and
+  /// Limits::max_buffered_bytes does not apply.
+  std::shared_ptr<void> reservation = {};
 };
 
-/// Returns a response whose body is {"error": ..., "reason": ...}. The error is a short name for
-/// the status, such as "not_found".
-Response error_response(int status, std::string_view reason);
+/// Returns a response whose body is {"error": ..., "reason": ...}. The error defaults to a short
+/// name for the status, such as "not_found".
+Response error_response(int status, std::string_view reason, const char* error = nullptr);
 
 /// Sends the response to a request. Call it once, on any thread. Does nothing if the client has
 /// disconnected or the server has been destroyed.

@@ -138,7 +138,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
     site_->buffered_bytes += bytes;
     return true;
   }
-  void release() { site_->buffered_bytes -= std::exchange(reserved_, 0); }
+  void release() {
+    site_->buffered_bytes -= std::exchange(reserved_, 0);
+    reservation_.reset();
+  }
 
   void begin_request() {
     state_ = State::kReading;
@@ -226,11 +229,13 @@ class Connection : public std::enable_shared_from_this<Connection> {
     state_ = State::kWriting;
     parser_.reset();
     release();
-    if (!reserve(response.body.size())) response = error_response(503, kBusy);
+    reservation_ = std::move(response.reservation);
+    if (!reservation_ && !reserve(response.body.size())) response = error_response(503, kBusy);
     beast::http::response_header<> header;
     header.result(static_cast<unsigned>(response.status));
     if (!response.body.empty()) header.set("Content-Type", response.content_type);
-    if (response.status != 204) header.set("Content-Length", std::to_string(response.body.size()));
+    if (response.status != 204 && response.status != 304)
+      header.set("Content-Length", std::to_string(response.body.size()));
     if (!keep_alive_) header.set("Connection", "close");
     header.set("X-Content-Type-Options", "nosniff");
     for (const auto& [name, value] : response.headers) header.set(name, value);
@@ -269,6 +274,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::optional<beast::http::request_parser<beast::http::string_body>> parser_;
   std::size_t transferred_ = 0;  // by the latest read or write
   std::size_t reserved_ = 0;
+  std::shared_ptr<void> reservation_;
   bool keep_alive_ = false;
   bool omit_body_ = false;
   std::string head_;

@@ -76,12 +76,23 @@ std::optional<int> parse(int argc, char** argv, ServerArguments& arguments) {
   return std::nullopt;
 }
 
+/// Checks the certificate files, if router `id` uses them. An empty `id` stands for all routers.
+Status check_certificate(const ClusterConfig& config, const std::string& id) {
+  for (const segue::RouterConfig& router : config.routers) {
+    if (router.https_listen.empty() || (!id.empty() && router.id != id)) continue;
+    return segue::http::load_certificate(config.http.certificate_file, config.http.key_file)
+        .status();
+  }
+  return {};
+}
+
 int run(const ClusterConfig& config, const ServerArguments& arguments) {
   segue::ShutdownSignals signals;
   const segue::SystemClock clock;
   Logger log = segue::make_server_logger(config, arguments, clock);
   const std::uint64_t descriptors = segue::raise_descriptor_limit();
-  const std::uint64_t reserved = segue::router::reserved_descriptors(config.nodes.size());
+  const std::uint64_t reserved =
+      segue::router::reserved_descriptors(*config.find_router(arguments.id), config.nodes.size());
   if (descriptors < reserved) {
     print_error(segue::out_of_descriptors().message());
     return kConfig;
@@ -120,6 +131,10 @@ int main(int argc, char** argv) {
   const auto config = segue::load_server_config(segue::ServerRole::kRouter, arguments);
   if (!config) {
     print_error(config.status().message());
+    return kConfig;
+  }
+  if (const Status valid = check_certificate(*config, arguments.id); !valid) {
+    print_error(valid.message());
     return kConfig;
   }
   if (arguments.check) {

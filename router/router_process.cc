@@ -30,7 +30,7 @@ Listener::Options client_listener(const ClusterConfig& config, const RouterConfi
   Listener::Options options;
   options.limits.login_timeout = config.timeouts.login;
   options.limits.max_connections =
-      descriptors_for_connections(reserved_descriptors(config.nodes.size()));
+      descriptors_for_connections(reserved_descriptors(self, config.nodes.size()));
   options.limits.memory_limit = self.memory_limit;
   options.limits.max_input_bytes = limits.publish_credit_bytes + 2 * limits.max_frame_bytes;
   options.max_unread_bytes = kUnreadFrames * limits.max_frame_bytes;
@@ -50,8 +50,9 @@ ZmqSocket::Options node_socket(const ClusterConfig& config) {
 
 }  // namespace
 
-std::uint64_t reserved_descriptors(std::size_t nodes) {
-  return 48 + 8 * nodes;
+std::uint64_t reserved_descriptors(const RouterConfig& self, std::size_t nodes) {
+  const std::size_t listeners = !self.http_listen.empty() + !self.https_listen.empty();
+  return 48 + 8 * nodes + listeners * api::ManagementServer::kMaxConnections;
 }
 
 RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& router_id, Logger& log)
@@ -67,13 +68,20 @@ RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& rou
             return std::make_unique<ZmqLinkTransport>(context_, poller_, endpoint,
                                                       node_socket(config_));
           },
-          clock_, random_, log) {}
+          clock_, random_, log),
+      management_(
+          self_,
+          [this](std::function<void(SessionCore&)> task) {
+            mailbox_.post([this, run = std::move(task)] { run(router_.session_core()); });
+          },
+          log) {}
 
 RouterProcess::~RouterProcess() = default;
 
 Status RouterProcess::start() {
   if (!self_.plain_listen.empty()) SEGUE_RETURN_IF_ERROR(clients_.bind(self_.plain_listen));
   SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen, config_.security.router_keys));
+  SEGUE_RETURN_IF_ERROR(management_.start(config_, http_));
   log_.info("router_started", {{"router", self_.id},
                                {"cluster", config_.cluster},
                                {"listen", clients_.bound_endpoint()},
@@ -90,6 +98,7 @@ bool RouterProcess::send(std::string_view peer, std::string header,
 void RouterProcess::run(ShutdownSignals& signals) {
   poller_.add_fd(signals.fd());
   poller_.add_fd(worker_.fd());
+  poller_.add_fd(mailbox_.fd());
   while (true) {
     const TimePoint tick = next_tick_;
     const bool more = run_iteration();
@@ -116,13 +125,15 @@ bool RouterProcess::run_iteration() {
   const TimePoint now = clock_.now();
   more |= nodes_.poll(now);
   worker_.poll();
+  mailbox_.poll();
   if (now >= next_tick_) {
     next_tick_ = now + kTick;
     if (const auto live = gauge_.poll(now)) {
       router_.on_memory_measured(*live, gauge_.resident_bytes());
     }
     router_.on_tick();
-    clients_.set_max_connections(descriptors_for_connections(reserved_descriptors(nodes_.size())));
+    clients_.set_max_connections(
+        descriptors_for_connections(reserved_descriptors(self_, nodes_.size())));
     memory_.on_tick(now, kSessionBytes * router_.session_count());
   }
   router_.end_iteration();

@@ -13,6 +13,9 @@
 #include "common/process/logging.h"
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
+#include "http/mailbox.h"
+#include "http/server.h"
+#include "router/api/management_server.h"
 #include "router/background_worker.h"
 #include "router/node_links.h"
 #include "router/router.h"
@@ -21,17 +24,17 @@
 namespace segue::router {
 
 /// Returns the number of file descriptors that a router needs in addition to client connections.
-std::uint64_t reserved_descriptors(std::size_t nodes);
+std::uint64_t reserved_descriptors(const RouterConfig& self, std::size_t nodes);
 
-/// Owns a Router, its sockets and its event loop. All work except password hashing runs on the
-/// thread that calls run().
+/// Owns a Router, its sockets and its event loop. All work except password hashing and HTTP
+/// runs on the thread that calls run().
 class RouterProcess final : private ClientOutput {
  public:
   /// Requires that `config` lists `router_id`. `config` and `log` must outlive this object.
   RouterProcess(const ClusterConfig& config, const std::string& router_id, Logger& log);
   ~RouterProcess() override;
 
-  /// Binds the client endpoint. Returns INVALID_CONFIG on failure.
+  /// Binds the client endpoint and the HTTP listeners. Returns INVALID_CONFIG on failure.
   Status start();
   /// Serves clients until a shutdown signal arrives, then waits up to timeouts.shutdown for
   /// in-flight publishes to be confirmed.
@@ -71,6 +74,9 @@ class RouterProcess final : private ClientOutput {
   TimePoint next_tick_{};
   MemoryTrim memory_;
   MemoryGauge gauge_{self_.memory_limit, clock_};
+  http::Mailbox mailbox_;
+  api::ManagementServer management_;
+  http::Server http_;  // last, so that it stops before its handlers are destroyed
 };
 
 }  // namespace segue::router

@@ -134,8 +134,11 @@ class RabbitReader {
   Status vhost(const JsonValue& item, const std::string& path) {
     Members members(item, path);
     const std::string name = members.text("name");
+    const FieldMap labels = members.fields("metadata");
     SEGUE_RETURN_IF_ERROR(members.status());
     to_.definitions.vhosts[name].set_name(name);
+    if (!labels.empty())
+      *to_.definitions.vhosts[name].mutable_metadata()->mutable_fields() = labels;
     const JsonValue* limits = find_member(item, "limits");
     if (limits == nullptr || !limits->is_object()) return {};
     return take_limits(name, *limits, path + ".limits");

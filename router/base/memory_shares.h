@@ -20,6 +20,10 @@ struct MemoryShares {
   std::uint64_t request_bytes() const { return limit / 8; }
   /// The memory for routing and splitting one batch.
   std::uint64_t fan_out_bytes() const { return limit / 4; }
+  /// The memory for the management API's parsed requests and its responses.
+  std::uint64_t api_bytes() const { return limit / 4; }
+  /// The request bodies that one HTTP listener buffers.
+  std::uint64_t upload_bytes() const { return limit / 16; }
   /// The Protobuf fields in one frame. A parsed field takes up to about 100 bytes.
   std::uint64_t frame_fields() const { return limit / 512; }
   /// The number of sessions. A connection takes 40 KiB at first, and about 85 KiB once it has been

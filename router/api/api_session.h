@@ -1,0 +1,98 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/status.h"
+#include "router/base/ids.h"
+#include "router/login/credentials.h"
+#include "segue/v1/client.pb.h"
+
+/// Declares `name` as the value of a Result, or returns its error from the enclosing function.
+#define SEGUE_ASSIGN_OR_RETURN(name, expression)     \
+  auto name##_result = (expression);                 \
+  if (!name##_result) return name##_result.status(); \
+  auto& name = *name##_result
+
+namespace segue::router {
+
+class Session;
+class SessionCore;
+
+namespace api {
+
+/// Runs a task on the router's event loop. Thread-safe.
+using PostToRouter = std::function<void(std::function<void(SessionCore&)>)>;
+
+struct Message {
+  v1::MessageHeader header;
+  std::string body;
+};
+
+/// The management session of one HTTP request, as seen from a worker thread. Each function passes
+/// its work to the session core and blocks until the result arrives, so the API can do only what a
+/// client could. The destructor closes the session, which requeues unsettled messages.
+class ApiSession {
+ public:
+  using Opened = std::function<void(Result<std::shared_ptr<ApiSession>>)>;
+  /// A message returned by get().
+  struct Delivery {
+    Message message;
+    std::uint64_t tag = 0;
+    bool redelivered = false;
+    std::uint64_t remaining = 0;  // ready messages after this one
+  };
+
+  /// Logs in, and then calls `opened` once. Both happen on the event loop thread.
+  static void open(SessionCore& core, PostToRouter post, Credentials credentials, Opened opened);
+  ~ApiSession();
+
+  /// Returns the user's name, or "" if the cluster has no users.
+  const std::string& user() const { return user_; }
+  const std::string& vhost() const { return vhost_; }
+  /// Selects the virtual host of the following operations. "" selects none.
+  Status enter(const std::string& vhost);
+
+  /// Returns the reply, or its error. Stores the reply's message bodies in `bodies`, if given.
+  Result<v1::Reply> request(const v1::Request& request, std::string* bodies = nullptr);
+  /// Sends the requests together, and returns their replies in the same order, including failures.
+  Result<std::vector<v1::Reply>> request_all(std::vector<v1::Request> requests);
+  /// Publishes one batch. Returns each message's outcome: OK once it is confirmed, NO_ROUTE if it
+  /// matched no queue, or the reason for its rejection.
+  Result<std::vector<Status>> publish(const std::vector<const Message*>& messages);
+  /// Takes the next ready message without acknowledging it, or returns nullopt if there is none.
+  Result<std::optional<Delivery>> get(const std::string& queue);
+  /// Settles messages from get(), and waits until that is durable.
+  Status settle(const std::vector<std::uint64_t>& tags, v1::Outcome outcome);
+
+ private:
+  struct Channel;
+  class Output;
+  struct Frame {
+    v1::RouterFrame frame;
+    std::string bodies;
+  };
+
+  ApiSession(const Session& session, PostToRouter post, std::shared_ptr<Channel> channel);
+  /// Runs `task` on the event loop, unless the session has ended.
+  void post(std::function<void(SessionCore&, Session&)> task);
+  /// Waits for a frame of the given type, and skips all others.
+  Result<Frame> next(v1::RouterFrame::BodyCase type);
+
+  const SessionId id_;
+  const std::string user_;
+  const PostToRouter post_;
+  const std::shared_ptr<Channel> channel_;
+  std::string vhost_;
+  std::uint64_t next_seq_ = 1;
+};
+
+/// Converts a protocol error.
+Status status_of(const v1::Error& error);
+
+}  // namespace api
+}  // namespace segue::router

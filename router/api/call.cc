@@ -1,0 +1,86 @@
+#include "router/api/call.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <charconv>
+#include <nlohmann/json.hpp>
+
+#include "router/base/errors.h"
+
+namespace segue::router::api {
+
+std::string Call::operator[](std::string_view parameter) const {
+  const auto found = parameters.find(parameter);
+  return found == parameters.end() ? "" : found->second;
+}
+
+std::string Call::query(std::string_view name) const {
+  const auto found = url.query.find(name);
+  return found == url.query.end() ? "" : found->second;
+}
+
+Result<std::uint64_t> Call::number(std::string_view name, std::uint64_t fallback) const {
+  const std::string text = query(name);
+  return text.empty() ? fallback : parse_number(name, text);
+}
+
+Result<JsonValue> Call::body() const {
+  if (request.body.empty()) return JsonValue::object();
+  // A value takes this much in the parsed document and in the messages that are built from it.
+  constexpr std::size_t kBytesPerValue = 256;
+  const auto values = std::ranges::count_if(
+      request.body, [](char letter) { return letter == ',' || letter == '[' || letter == '{'; });
+  SEGUE_RETURN_IF_ERROR(
+      memory.add(4 * request.body.size() + kBytesPerValue * static_cast<std::size_t>(values)));
+  SEGUE_ASSIGN_OR_RETURN(document, parse_json(request.body));
+  if (!document.is_object()) return bad_request("the body must be a JSON object");
+  for (const char* name : {"durable", "auto_delete", "internal", "exclusive", "tracing", "count",
+                           "truncate", "priority"}) {
+    const auto member = document.find(name);
+    if (member == document.end() || !member->is_string()) continue;
+    const Result<JsonValue> value = parse_json(as_string(*member)->substr(0, 32));
+    if (value && (value->is_boolean() || value->is_number_integer())) *member = *value;
+  }
+  return std::move(document);
+}
+
+Status not_found(std::string_view kind, std::string_view name) {
+  return {Code::kNotFound, fmt::format("no {} {}", kind, in_quotes(name))};
+}
+
+Result<std::uint64_t> parse_number(std::string_view name, std::string_view text) {
+  std::uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error == std::errc() && end == text.data() + text.size()) return number;
+  return bad_request(
+      fmt::format("{} is {}; it must be a non-negative integer", name, in_quotes(text)));
+}
+
+Reply change(Call& call, const v1::Request& request) {
+  SEGUE_ASSIGN_OR_RETURN(reply, call.session.request(request));
+  return reply.created() || reply.queue_declare_ok().created() ? http::Response{201} : no_content();
+}
+
+http::Response response_of(const Status& failure) {
+  switch (failure.code()) {
+    case Code::kAccessRefused:
+      return http::error_response(401, failure.message(), "access_refused");
+    case Code::kNotFound:
+      return http::error_response(404, failure.message());
+    case Code::kContentTooLarge:
+      return http::error_response(413, failure.message());
+    case Code::kPreconditionFailed:
+    case Code::kResourceLocked:
+    case Code::kNotAllowed:
+    case Code::kNotImplemented:
+    case Code::kFrameError:
+    case Code::kNoCredit:
+    case Code::kInvalidConfig:
+      return http::error_response(400, failure.message());
+    default:
+      return http::error_response(503, failure.message());
+  }
+}
+
+}  // namespace segue::router::api

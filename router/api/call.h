@@ -1,0 +1,76 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "common/text/json_input.h"
+#include "common/text/json_output.h"
+#include "http/message.h"
+#include "router/api/api_session.h"
+#include "router/api/memory_charge.h"
+#include "router/api/url.h"
+
+namespace segue::router::api {
+
+/// One authenticated API request, as its handler sees it. Used on one worker thread.
+struct Call {
+  using Parameters = std::map<std::string, std::string, std::less<>>;
+
+  const http::Request& request;
+  const Url& url;
+  /// The values of the placeholders in the route's path.
+  const Parameters& parameters;
+  /// Starts in the virtual host that the path names as {vhost}, if any.
+  ApiSession& session;
+  /// Covers whatever the handler accumulates.
+  MemoryCharge& memory;
+
+  bool has(std::string_view parameter) const { return parameters.contains(parameter); }
+  /// Returns a path parameter, or "" if the route has none by that name.
+  std::string operator[](std::string_view parameter) const;
+
+  /// These read the query string. A missing parameter is "", false or `fallback`.
+  std::string query(std::string_view name) const;
+  bool flag(std::string_view name) const { return query(name) == "true"; }
+  Result<std::uint64_t> number(std::string_view name, std::uint64_t fallback) const;
+
+  /// Parses the body as a JSON object. An empty body is an empty object. As in RabbitMQ, top-level
+  /// booleans and numbers may be given as strings.
+  Result<JsonValue> body() const;
+};
+
+using Reply = Result<http::Response>;
+
+/// One operation of the API. In `path`, which is relative to /api/, {name} matches any segment.
+struct Route {
+  std::string_view method;
+  std::string_view path;
+  Reply (*handler)(Call&);
+};
+using Routes = std::vector<Route>;
+
+inline http::Response ok(JsonWriter& json) {
+  return {200, json.take()};
+}
+inline http::Response no_content() {
+  return {204};
+}
+inline Status bad_request(std::string reason) {
+  return {Code::kPreconditionFailed, std::move(reason)};
+}
+/// Returns NOT_FOUND for an object such as `kind` "queue".
+Status not_found(std::string_view kind, std::string_view name);
+
+/// Parses a decimal number. `name` is used in the error.
+Result<std::uint64_t> parse_number(std::string_view name, std::string_view text);
+
+/// Sends a request that changes something. Returns 201 if it created an object, and otherwise 204.
+Reply change(Call& call, const v1::Request& request);
+
+/// Converts a failure to its HTTP status and JSON error.
+http::Response response_of(const Status& failure);
+
+}  // namespace segue::router::api

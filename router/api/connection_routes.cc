@@ -1,0 +1,126 @@
+#include <fmt/core.h>
+
+#include "common/base/utf8.h"
+#include "router/api/listing.h"
+#include "router/api/routes.h"
+#include "router/api/scan.h"
+
+namespace segue::router::api {
+
+namespace {
+
+using Connection = v1::SessionDescription;
+using RenderConnection = std::string (*)(const Connection&, const std::string& router);
+
+// A native connection has no channels. It is shown with one, number 1.
+std::string channel_name(const Connection& connection) {
+  return fmt::format("{} (1)", connection.id());
+}
+
+JsonWriter begin_connection(const std::string& name, const Connection& connection,
+                            const std::string& router) {
+  JsonWriter json;
+  json.begin_object().field("name", name).field("node", router).field("user", connection.user());
+  json.field("vhost", connection.vhost()).field("peer_host", connection.address());
+  return json;
+}
+
+std::string connection_json(const Connection& connection, const std::string& router) {
+  JsonWriter json = begin_connection(std::to_string(connection.id()), connection, router);
+  json.field("state", "running").field("protocol", connection.protocol()).field("channels", 1);
+  json.field("connected_at", connection.opened_ms()).field("consumers", connection.consumers());
+  json.field("unconfirmed", connection.unconfirmed()).field("published", connection.published());
+  json.field("delivered", connection.delivered()).key("client_properties").begin_object();
+  return json.field("connection_name", connection.client_name()).end_object().end_object().take();
+}
+
+std::string channel_json(const Connection& connection, const std::string& router) {
+  JsonWriter json = begin_connection(channel_name(connection), connection, router);
+  json.field("number", 1).field("state", "running").field("confirm", true);
+  json.field("consumer_count", connection.consumers());
+  json.field("messages_unconfirmed", connection.unconfirmed());
+  json.key("connection_details").begin_object().field("name", std::to_string(connection.id()));
+  return json.field("peer_host", connection.address()).end_object().end_object().take();
+}
+
+std::string consumer_json(const v1::ConsumerDescription& consumer, const std::string& router) {
+  const Connection& connection = consumer.session();
+  JsonWriter channel = begin_connection(channel_name(connection), connection, router);
+  channel.field("number", 1).field("connection_name", std::to_string(connection.id()));
+  JsonWriter json;
+  json.begin_object().field("consumer_tag", std::to_string(consumer.consumer()));
+  json.key("queue").begin_object().field("name", consumer.queue());
+  json.field("vhost", connection.vhost()).end_object();
+  json.key("channel_details").raw(channel.end_object().take());
+  json.field("client_name", connection.client_name()).field("priority", consumer.priority());
+  json.field("prefetch_count", consumer.prefetch_count()).field("ack_required", !consumer.no_ack());
+  json.field("exclusive", consumer.exclusive()).field("active", consumer.active());
+  json.field("delivered", consumer.delivered()).field("unacked", consumer.unacked());
+  return json.key("arguments").raw("{}").end_object().take();
+}
+
+/// Adds the connections that match the path's {vhost} and {name}.
+Status add_connections(Call& call, RenderConnection render, const AddRow& add) {
+  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  const std::string router = router_name(status);
+  return each_session(call.session, {}, [&](const Connection& connection) {
+    const std::string name = std::to_string(connection.id());
+    if (call.has("vhost") && connection.vhost() != call["vhost"]) return Status();
+    if (call.has("name") && name != call["name"]) return Status();
+    return add(fmt::format("{} {} {} {}", name, connection.client_name(), connection.user(),
+                           connection.address()),
+               render(connection, router));
+  });
+}
+
+Reply list_connections(Call& call) {
+  return list(call, [&](const AddRow& add) { return add_connections(call, connection_json, add); });
+}
+
+Reply list_channels(Call& call) {
+  return list(call, [&](const AddRow& add) { return add_connections(call, channel_json, add); });
+}
+
+Reply get_connection(Call& call) {
+  return single(call, not_found("connection", call["name"]),
+                [&](const AddRow& add) { return add_connections(call, connection_json, add); });
+}
+
+Reply close_connection(Call& call) {
+  const Result<std::uint64_t> id = parse_number("name", call["name"]);
+  if (!id) return not_found("connection", call["name"]);
+  v1::Request request;
+  request.mutable_close_session()->set_session(*id);
+  request.mutable_close_session()->set_reason(printable(call.request.header("x-reason")));
+  return change(call, request);
+}
+
+Reply list_consumers(Call& call) {
+  const std::string queue = call.query("queue");
+  if (!queue.empty() && !call.has("vhost")) {
+    return bad_request("the queue parameter needs a virtual host in the path");
+  }
+  SEGUE_ASSIGN_OR_RETURN(status, cluster_status(call));
+  const std::string router = router_name(status);
+  return list(call, [&](const AddRow& add) {
+    return each_consumer(call.session, queue, [&](const v1::ConsumerDescription& consumer) {
+      if (call.has("vhost") && consumer.session().vhost() != call["vhost"]) return Status();
+      return add(consumer.queue(), consumer_json(consumer, router));
+    });
+  });
+}
+
+}  // namespace
+
+Routes connection_routes() {
+  return {{"GET", "connections", list_connections},
+          {"GET", "vhosts/{vhost}/connections", list_connections},
+          {"GET", "connections/{name}", get_connection},
+          {"DELETE", "connections/{name}", close_connection},
+          {"GET", "channels", list_channels},
+          {"GET", "vhosts/{vhost}/channels", list_channels},
+          {"GET", "consumers", list_consumers},
+          {"GET", "consumers/{vhost}", list_consumers}};
+}
+
+}  // namespace segue::router::api

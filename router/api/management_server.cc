@@ -1,0 +1,204 @@
+#include "router/api/management_server.h"
+
+#include <fmt/core.h>
+
+#include <chrono>
+#include <map>
+
+#include "common/base/checksum.h"
+#include "common/config/config_values.h"
+#include "router/api/embedded_files.h"
+#include "router/api/request_guard.h"
+#include "router/base/errors.h"
+#include "router/base/memory_shares.h"
+
+namespace segue::router::api {
+
+namespace {
+
+constexpr std::size_t kWorkers = 16;
+// A request that has waited this long for a worker is refused, because its client has probably
+// left.
+constexpr std::chrono::seconds kMaxWaitForWorker{30};
+constexpr const char* kContentSecurityPolicy =
+    "default-src 'self'; img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; "
+    "form-action 'none'; require-trusted-types-for 'script'";
+
+http::Response serve_file(const http::Request& request, std::string_view name) {
+  static const std::map<std::string_view, const char*> kTypes = {
+      {".html", "text/html; charset=utf-8"},
+      {".css", "text/css; charset=utf-8"},
+      {".js", "text/javascript; charset=utf-8"},
+      {".svg", "image/svg+xml"},
+      {".yaml", "application/yaml"}};
+  const auto file = embedded_files().find(name);
+  if (file == embedded_files().end()) {
+    return http::error_response(404, "no such page; the API is under /api/");
+  }
+  if (request.method != "GET") return http::error_response(405, "files support only GET");
+  const std::string tag = fmt::format("\"{:016x}\"", xxh3_64(file->second));
+  http::Response response{304};
+  if (request.header("if-none-match") != tag) {
+    response = {200, std::string(file->second), kTypes.at(name.substr(name.rfind('.')))};
+  }
+  response.headers = {{"ETag", tag}, {"Cache-Control", "no-cache"}};
+  return response;
+}
+
+http::Response refuse_login(const http::Request& request, std::string_view reason) {
+  http::Response response = http::error_response(401, reason);
+  // The console has its own login form, so the browser must not show one.
+  if (request.header("x-requested-with").empty()) {
+    response.headers.emplace_back("WWW-Authenticate", R"(Basic realm="Segue", charset="UTF-8")");
+  }
+  return response;
+}
+
+http::Response refuse_route(const RouteTable::Match& match) {
+  if (match.allowed_methods.empty()) {
+    return http::error_response(404,
+                                "no such resource; see /api/openapi.yaml, and write the "
+                                "virtual host / as %2F");
+  }
+  http::Response response =
+      http::error_response(405, "this resource supports " + match.allowed_methods);
+  response.headers.emplace_back("Allow", match.allowed_methods);
+  return response;
+}
+
+}  // namespace
+
+struct ManagementServer::Job {
+  http::Request request;
+  Url url;
+  RouteTable::Match match;
+  http::Respond respond;
+  std::chrono::steady_clock::time_point arrival = std::chrono::steady_clock::now();
+};
+
+ManagementServer::ManagementServer(const RouterConfig& self, PostToRouter post, Logger& log)
+    : self_(self),
+      post_(std::move(post)),
+      log_(log),
+      budget_(
+          std::make_shared<std::atomic<std::int64_t>>(MemoryShares{self.memory_limit}.api_bytes())),
+      workers_(kWorkers) {}
+
+Status ManagementServer::start(const ClusterConfig& config, http::Server& server) {
+  server_ = &server;
+  SEGUE_RETURN_IF_ERROR(reload(config));
+  if (!self_.http_listen.empty() && !is_local_endpoint("tcp://" + self_.http_listen)) {
+    log_.warn(
+        "http_not_encrypted",
+        {{"address", self_.http_listen},
+         {"advice", "passwords cross the network in clear; use https_listen or a TLS proxy"}});
+  }
+  SEGUE_RETURN_IF_ERROR(listen("http", self_.http_listen, http::Server::Transport::kPlain));
+  return listen("https", self_.https_listen, http::Server::Transport::kTls);
+}
+
+Status ManagementServer::reload(const ClusterConfig& config) {
+  if (!self_.https_listen.empty()) {
+    SEGUE_ASSIGN_OR_RETURN(
+        certificate, http::load_certificate(config.http.certificate_file, config.http.key_file));
+    server_->set_certificate(certificate);
+  }
+  const std::lock_guard lock(hosts_mutex_);
+  hosts_ = config.http.allowed_hosts;
+  for (std::string_view address : {self_.endpoint, self_.http_listen, self_.https_listen}) {
+    if (address.starts_with("tcp://")) address.remove_prefix(6);
+    if (!address.starts_with('*')) hosts_.emplace_back(address.substr(0, address.rfind(':')));
+  }
+  return {};
+}
+
+Status ManagementServer::listen(const char* listener, const std::string& address,
+                                http::Server::Transport transport) {
+  if (address.empty()) return {};
+  http::Limits limits;
+  limits.max_connections = kMaxConnections;
+  limits.max_body_bytes = limits.max_buffered_bytes =
+      MemoryShares{self_.memory_limit}.upload_bytes();
+  const auto handler = [this](http::Request request, http::Respond respond) {
+    handle(std::move(request), [send = std::move(respond)](http::Response response) {
+      response.headers.insert(response.headers.begin(),
+                              {{"Cache-Control", "no-store"},
+                               {"Content-Security-Policy", kContentSecurityPolicy},
+                               {"Referrer-Policy", "same-origin"}});
+      send(std::move(response));
+    });
+  };
+  SEGUE_ASSIGN_OR_RETURN(bound, server_->listen(address, limits, handler, transport));
+  log_.info("http_listening", {{"listener", listener}, {"address", bound}});
+  return {};
+}
+
+bool ManagementServer::accepts_host(const http::Request& request) {
+  const std::lock_guard lock(hosts_mutex_);
+  return is_allowed_host(request, hosts_);
+}
+
+void ManagementServer::handle(http::Request request, const http::Respond& respond) {
+  if (!accepts_host(request)) {
+    return respond(http::error_response(
+        421, fmt::format(
+                 "this router does not answer to the host {}; add its name to http.allowed_hosts",
+                 in_quotes(request.header("host")))));
+  }
+  Result<Url> url = parse_url(request.target);
+  if (!url) return respond(response_of(url.status()));
+  const std::vector<std::string>& path = url->segments;
+  if (path.empty()) return respond(serve_file(request, "index.html"));
+  if (path[0] != "api") return respond(serve_file(request, path.size() == 1 ? path[0] : ""));
+  if (path.size() == 2 && path[1] == "openapi.yaml") return respond(serve_file(request, path[1]));
+  // GET is refused too, because it can be expensive, and the aliveness test declares a queue.
+  if (is_cross_origin(request)) {
+    return respond(http::error_response(403, "pages of other origins may not use this API"));
+  }
+  RouteTable::Match match = routes_.find(request.method, *url);
+  if (match.route == nullptr) return respond(refuse_route(match));
+  std::optional<Credentials> credentials = basic_credentials(request);
+  if (!credentials) return respond(refuse_login(request, "only Basic authentication is supported"));
+  log_in(std::make_shared<Job>(Job{std::move(request), *std::move(url), std::move(match), respond}),
+         *std::move(credentials));
+}
+
+// A request gets a worker only after its login, so that unauthenticated peers cannot occupy one.
+void ManagementServer::log_in(const std::shared_ptr<Job>& job, Credentials credentials) {
+  const auto opened = [this, job, anonymous = credentials.user.empty()](
+                          Result<std::shared_ptr<ApiSession>> session) {
+    const Status& failure = session.status();
+    if (session) {
+      workers_.post([this, job, held = *session] { job->respond(run(*job, *held)); });
+    } else if (failure.code() == Code::kAccessRefused) {
+      job->respond(refuse_login(
+          job->request, anonymous ? "log in with Basic authentication" : failure.message()));
+    } else {
+      job->respond(response_of(failure));
+    }
+  };
+  post_([this, opened, login = std::move(credentials)](SessionCore& core) {
+    ApiSession::open(core, post_, login, opened);
+  });
+}
+
+http::Response ManagementServer::run(const Job& job, ApiSession& session) const {
+  if (std::chrono::steady_clock::now() - job.arrival > kMaxWaitForWorker) {
+    return http::error_response(503, "the API is busy with other requests; retry later");
+  }
+  const auto memory = std::make_shared<MemoryCharge>(budget_);
+  Call call{job.request, job.url, job.match.parameters, session, *memory};
+  if (call.has("vhost")) {
+    const Status entered =
+        call["vhost"].empty() ? not_found("virtual host", "") : session.enter(call["vhost"]);
+    if (!entered) return response_of(entered);
+  }
+  Reply reply = job.match.route->handler(call);
+  if (!reply) return response_of(reply.status());
+  // The handler may have removed messages, so its response must not be refused for its size.
+  memory->set(reply->body.capacity());
+  reply->reservation = memory;
+  return *std::move(reply);
+}
+
+}  // namespace segue::router::api

@@ -1,0 +1,60 @@
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "common/config/config.h"
+#include "common/process/logging.h"
+#include "http/server.h"
+#include "router/api/api_session.h"
+#include "router/api/memory_charge.h"
+#include "router/api/route_table.h"
+#include "router/api/worker_pool.h"
+
+namespace segue::router::api {
+
+/// Serves the management API and the web console.
+///
+/// A request passes through three threads. The HTTP thread checks its origin and finds its route.
+/// The router's event loop logs the user in. A worker then runs the handler, which builds the JSON,
+/// and leaves only bounded steps to the event loop.
+///
+/// Destroy the http::Server first, and close the router's sessions before that.
+class ManagementServer {
+ public:
+  /// The connections that each listener accepts.
+  static constexpr std::size_t kMaxConnections = 128;
+
+  /// `self` and `log` must outlive this object.
+  ManagementServer(const RouterConfig& self, PostToRouter post, Logger& log);
+
+  /// Opens the router's http_listen and https_listen on `server`. Returns INVALID_CONFIG if an
+  /// address cannot be bound or the certificate is invalid.
+  Status start(const ClusterConfig& config, http::Server& server);
+  /// Applies the certificate and the allowed hosts. Changes nothing on failure. Requires start().
+  Status reload(const ClusterConfig& config);
+
+ private:
+  struct Job;
+
+  Status listen(const char* listener, const std::string& address,
+                http::Server::Transport transport);
+  void handle(http::Request request, const http::Respond& respond);
+  bool accepts_host(const http::Request& request);
+  void log_in(const std::shared_ptr<Job>& job, Credentials credentials);
+  http::Response run(const Job& job, ApiSession& session) const;
+
+  const RouterConfig& self_;
+  const PostToRouter post_;
+  Logger& log_;
+  http::Server* server_ = nullptr;
+  const RouteTable routes_;
+  const MemoryCharge::Budget budget_;
+  std::mutex hosts_mutex_;  // protects hosts_, which reload() replaces
+  std::vector<std::string> hosts_;
+  WorkerPool workers_;
+};
+
+}  // namespace segue::router::api

@@ -1,0 +1,24 @@
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "common/text/json_input.h"
+#include "common/text/json_output.h"
+#include "router/api/api_session.h"
+
+namespace segue::router::api {
+
+struct PayloadFormat {
+  bool always_base64 = false;  // otherwise only a payload that is not UTF-8 is encoded
+  std::uint64_t max_bytes = UINT64_MAX;
+};
+
+/// Writes the members that describe a message: its route, properties and payload.
+void write_message(JsonWriter& json, const v1::MessageHeader& header, std::string_view body,
+                   const PayloadFormat& format);
+
+/// Reads a message, except for its exchange, from the body of a publish request.
+Result<Message> read_message(const JsonValue& body);
+
+}  // namespace segue::router::api

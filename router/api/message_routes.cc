@@ -1,0 +1,257 @@
+#include <chrono>
+#include <map>
+
+#include "common/definitions/definitions_members.h"
+#include "common/protocol/redrive.h"
+#include "router/api/message_json.h"
+#include "router/api/routes.h"
+
+namespace segue::router::api {
+
+namespace {
+
+using Delivery = ApiSession::Delivery;
+
+constexpr std::uint64_t kMaxMessagesPerCall = 10'000;
+// A call that reads or redrives messages ends early after this time.
+constexpr std::chrono::seconds kMessageCallTime{3};
+// A call that returns messages ends early once its response has this size.
+constexpr std::size_t kMessageResponseBytes = 16 << 20;
+constexpr std::size_t kRedriveBatchMessages = 128;
+constexpr std::size_t kRedriveBatchBytes = 32 << 10;
+
+/// Takes messages from a queue, up to a count and a deadline. Takes no more than were ready at the
+/// start, so that messages which return to the queue are not taken again.
+class MessageTaker {
+ public:
+  MessageTaker(Call& call, std::uint64_t count)
+      : call_(call), left_(std::min(count, kMaxMessagesPerCall)) {}
+
+  /// Returns nullopt at the end.
+  Result<std::optional<Delivery>> next() {
+    if (left_ == 0 || std::chrono::steady_clock::now() > deadline_)
+      return std::optional<Delivery>();
+    SEGUE_ASSIGN_OR_RETURN(delivery, call_.session.get(call_["queue"]));
+    remaining_ = delivery ? delivery->remaining : 0;
+    left_ = std::min(left_ - 1, remaining_);
+    return std::move(delivery);
+  }
+  /// Returns the number of messages that were ready after the last one.
+  std::uint64_t remaining() const { return remaining_; }
+
+ private:
+  Call& call_;
+  std::uint64_t left_;
+  std::uint64_t remaining_ = 0;
+  const std::chrono::steady_clock::time_point deadline_ =
+      std::chrono::steady_clock::now() + kMessageCallTime;
+};
+
+/// Collects the JSON objects of messages, within the limits on a response.
+struct MessageRows {
+  Status add(Call& call, JsonWriter& row) {
+    const std::string text = row.end_object().take();
+    array.raw(text);
+    bytes += text.size();
+    return call.memory.add(3 * text.size());
+  }
+  bool full() const { return bytes >= kMessageResponseBytes; }
+
+  JsonWriter array = std::move(JsonWriter().begin_array());
+  std::size_t bytes = 0;
+};
+
+Reply publish_message(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  SEGUE_ASSIGN_OR_RETURN(message, read_message(body));
+  message.header.set_exchange(exchange_in_path(call));
+  SEGUE_ASSIGN_OR_RETURN(outcomes, call.session.publish({&message}));
+  const Status& outcome = outcomes.front();
+  if (!outcome && outcome.code() != Code::kNoRoute) return outcome;
+  return ok(JsonWriter().begin_object().field("routed", outcome.is_ok()).end_object());
+}
+
+Reply get_messages(Call& call) {
+  // Looking at a message is no failed delivery, so it must not count towards the delivery limit.
+  static const std::map<std::string, v1::Outcome> kModes = {
+      {"ack_requeue_true", v1::OUTCOME_RELEASE},
+      {"reject_requeue_true", v1::OUTCOME_REQUEUE},
+      {"ack_requeue_false", v1::OUTCOME_ACK},
+      {"reject_requeue_false", v1::OUTCOME_REJECT}};
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  const auto mode = kModes.find(members.text("ackmode"));
+  const std::string encoding = members.text("encoding", "auto");
+  const PayloadFormat format{encoding == "base64", members.limit("truncate").value_or(UINT64_MAX)};
+  MessageTaker taker(call, members.limit("count").value_or(1));
+  SEGUE_RETURN_IF_ERROR(members.status());
+  if (encoding != "auto" && encoding != "base64") {
+    return bad_request("encoding must be 'auto' or 'base64'");
+  }
+  if (mode == kModes.end()) {
+    return bad_request(
+        "ackmode must be ack_requeue_true, ack_requeue_false, reject_requeue_true "
+        "or reject_requeue_false");
+  }
+  MessageRows rows;
+  std::vector<std::uint64_t> tags;
+  while (!rows.full()) {
+    SEGUE_ASSIGN_OR_RETURN(delivery, taker.next());
+    if (!delivery) break;
+    tags.push_back(delivery->tag);
+    JsonWriter row;
+    row.begin_object().field("redelivered", delivery->redelivered);
+    row.field("message_count", delivery->remaining);
+    write_message(row, delivery->message.header, delivery->message.body, format);
+    if (const Status added = rows.add(call, row); !added) {
+      SEGUE_RETURN_IF_ERROR(call.session.settle(tags, v1::OUTCOME_RELEASE));
+      return added;
+    }
+  }
+  SEGUE_RETURN_IF_ERROR(call.session.settle(tags, mode->second));
+  return ok(rows.array.end_array());
+}
+
+Reply browse_messages(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(after, call.number("after", 0));
+  SEGUE_ASSIGN_OR_RETURN(count, call.number("count", 20));
+  SEGUE_ASSIGN_OR_RETURN(truncate, call.number("truncate", UINT64_MAX));
+  const auto deadline = std::chrono::steady_clock::now() + kMessageCallTime;
+  MessageRows rows;
+  bool more = true;
+  while (more && count > 0 && !rows.full() && std::chrono::steady_clock::now() < deadline) {
+    v1::Request request;
+    request.mutable_browse()->set_queue(call["queue"]);
+    request.mutable_browse()->set_after(after);
+    request.mutable_browse()->set_max_bytes(64 << 10);
+    std::string bodies;
+    SEGUE_ASSIGN_OR_RETURN(reply, call.session.request(request, &bodies));
+    const v1::BrowseOk& page = reply.browse_ok();
+    const v1::MessageBatch& batch = page.batch();
+    std::string_view rest = bodies;
+    int index = 0;
+    for (const v1::Range& range : page.places()) {
+      for (auto place = range.first(); place <= range.last() && count > 0; ++place, ++index) {
+        const auto header = batch.header_index().empty() ? 0 : batch.header_index().at(index);
+        const std::string_view payload = rest.substr(0, batch.sizes().at(index));
+        rest.remove_prefix(payload.size());
+        JsonWriter row;
+        row.begin_object().field("position", std::to_string(place));
+        write_message(row, batch.headers().at(static_cast<int>(header)), payload,
+                      {false, truncate});
+        SEGUE_RETURN_IF_ERROR(rows.add(call, row));
+        after = place;
+        --count;
+      }
+    }
+    if (index < batch.sizes_size()) break;
+    after = page.through();
+    more = page.more();
+  }
+  JsonWriter json;
+  json.begin_object().key("items").raw(rows.array.end_array().take());
+  return ok(json.field("next", std::to_string(after)).field("more", more).end_object());
+}
+
+/// Republishes messages and acknowledges each original after its copy is confirmed. A failure can
+/// therefore duplicate a message, but never lose one.
+class Redrive {
+ public:
+  Redrive(ApiSession& session, RedrivePlan plan) : session_(session), plan_(std::move(plan)) {}
+
+  Status run(MessageTaker& taker) {
+    while (true) {
+      SEGUE_ASSIGN_OR_RETURN(delivery, taker.next());
+      if (!delivery) return flush();
+      std::optional<v1::MessageHeader> header = redriven(plan_, delivery->message.header);
+      if (!header) {
+        skip(delivery->tag, "the message was not dead-lettered; specify to_queue");
+        continue;
+      }
+      delivery->message.header = *std::move(header);
+      const std::size_t bytes = delivery->message.body.size() + header_bytes(*delivery);
+      if (batch_.size() == kRedriveBatchMessages || batch_bytes_ + bytes > kRedriveBatchBytes) {
+        SEGUE_RETURN_IF_ERROR(flush());
+      }
+      batch_bytes_ += bytes;
+      batch_.push_back(*std::move(delivery));
+    }
+  }
+
+  std::uint64_t moved = 0;
+  /// The tags of the messages that stay in the queue, and the reason for the first.
+  std::vector<std::uint64_t> skipped;
+  std::string reason;
+
+ private:
+  static std::size_t header_bytes(const Delivery& delivery) {
+    return delivery.message.header.ByteSizeLong();
+  }
+  void skip(std::uint64_t tag, const std::string& why) {
+    if (skipped.empty()) reason = why;
+    skipped.push_back(tag);
+  }
+  Status flush() {
+    std::vector<const Message*> messages;
+    for (const Delivery& delivery : batch_) messages.push_back(&delivery.message);
+    SEGUE_ASSIGN_OR_RETURN(outcomes, session_.publish(messages));
+    std::vector<std::uint64_t> confirmed;
+    for (std::size_t i = 0; i < batch_.size(); ++i) {
+      outcomes[i] ? confirmed.push_back(batch_[i].tag) : skip(batch_[i].tag, outcomes[i].message());
+    }
+    batch_.clear();
+    batch_bytes_ = 0;
+    moved += confirmed.size();
+    return session_.settle(confirmed, v1::OUTCOME_ACK);
+  }
+
+  ApiSession& session_;
+  const RedrivePlan plan_;
+  std::vector<Delivery> batch_;
+  std::size_t batch_bytes_ = 0;
+};
+
+Reply redrive_messages(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  members.only({"count", "to_queue"});
+  RedrivePlan plan;
+  if (const std::string to = members.text("to_queue", ""); !to.empty()) plan.to_queue = to;
+  MessageTaker taker(call, members.limit("count").value_or(kMaxMessagesPerCall));
+  SEGUE_RETURN_IF_ERROR(members.status());
+  if (plan.to_queue == call["queue"]) return bad_request("to_queue must be another queue");
+  Redrive redrive(call.session, plan);
+  SEGUE_RETURN_IF_ERROR(redrive.run(taker));
+  SEGUE_RETURN_IF_ERROR(call.session.settle(redrive.skipped, v1::OUTCOME_RELEASE));
+  JsonWriter json;
+  json.begin_object().field("moved", redrive.moved).field("remaining", taker.remaining());
+  json.field("skipped", std::uint64_t{redrive.skipped.size()});
+  if (!redrive.skipped.empty()) json.field("skipped_reason", redrive.reason);
+  return ok(json.end_object());
+}
+
+/// Passes a message through a temporary queue, which is deleted with the session.
+Reply test_aliveness(Call& call) {
+  v1::Request request;
+  request.mutable_queue_declare()->set_exclusive(true);
+  SEGUE_ASSIGN_OR_RETURN(declared, call.session.request(request));
+  Message message;
+  message.header.set_routing_key(declared.queue_declare_ok().name());
+  SEGUE_ASSIGN_OR_RETURN(outcomes, call.session.publish({&message}));
+  SEGUE_RETURN_IF_ERROR(outcomes.front());
+  SEGUE_ASSIGN_OR_RETURN(delivery, call.session.get(message.header.routing_key()));
+  if (!delivery) return Status(Code::kInternalError, "the test message did not arrive");
+  return http::Response{200, R"({"status":"ok"})"};
+}
+
+}  // namespace
+
+Routes message_routes() {
+  return {{"POST", "exchanges/{vhost}/{exchange}/publish", publish_message},
+          {"POST", "queues/{vhost}/{queue}/get", get_messages},
+          {"GET", "queues/{vhost}/{queue}/messages", browse_messages},
+          {"POST", "queues/{vhost}/{queue}/redrive", redrive_messages},
+          {"GET", "aliveness-test/{vhost}", test_aliveness}};
+}
+
+}  // namespace segue::router::api

@@ -1,0 +1,158 @@
+#include "router/api/object_json.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "common/base/base64.h"
+#include "common/base/checksum.h"
+#include "common/catalog/password.h"
+#include "common/protocol/field_json.h"
+#include "router/api/url.h"
+
+namespace segue::router::api {
+
+namespace {
+
+JsonWriter begin_queue(const v1::QueueDescription& queue) {
+  JsonWriter json;
+  json.begin_object().field("name", queue.name()).field("vhost", queue.vhost());
+  json.field("durable", queue.durable()).field("auto_delete", queue.auto_delete());
+  write_fields(json.key("arguments"), queue.arguments());
+  return json;
+}
+
+/// Writes the settings that come from policies. `policy` names the first of those policies.
+void write_policy_settings(JsonWriter& json, const v1::QueueDescription& queue) {
+  constexpr std::string_view kOrigin = "policy ";
+  std::string policy;
+  json.key("effective_policy_definition").begin_object();
+  for (const v1::EffectiveSetting& setting : queue.effective()) {
+    if (!setting.origin().starts_with(kOrigin)) continue;
+    if (policy.empty()) policy = setting.origin().substr(kOrigin.size());
+    write_field(json.key(setting.name().substr(setting.name().starts_with("x-") ? 2 : 0)),
+                setting.value());
+  }
+  json.end_object().key("policy");
+  policy.empty() ? json.null() : json.value(policy);
+}
+
+const char* hashing_algorithm(const std::string& hash) {
+  constexpr std::size_t kSaltedSha512Bytes = 4 + 64;
+  if (!is_legacy_hash(hash)) return "segue_password_hashing_argon2id";
+  return base64_decode(hash).value_or("").size() == kSaltedSha512Bytes
+             ? "rabbit_password_hashing_sha512"
+             : "rabbit_password_hashing_sha256";
+}
+
+}  // namespace
+
+void write_message_stats(JsonWriter& json, const v1::Traffic& traffic) {
+  const auto counter = [&](const std::string& name, std::uint64_t count, double rate) {
+    json.field(name, count).key(name + "_details").begin_object().key("rate").value(rate, 1);
+    json.end_object();
+  };
+  json.key("message_stats").begin_object();
+  counter("publish", traffic.published(), traffic.publish_rate());
+  counter("deliver_get", traffic.delivered(), traffic.deliver_rate());
+  counter("ack", traffic.acked(), traffic.ack_rate());
+  json.end_object();
+}
+
+void write_message_counts(JsonWriter& json, std::uint64_t ready, std::uint64_t unacked) {
+  json.field("messages", ready + unacked).field("messages_ready", ready);
+  json.field("messages_unacknowledged", unacked);
+}
+
+std::string queue_definition_json(const v1::QueueDescription& queue) {
+  return begin_queue(queue).end_object().take();
+}
+
+std::string queue_json(const v1::QueueDescription& queue, bool queried) {
+  JsonWriter json = begin_queue(queue);
+  json.field("exclusive", queue.exclusive()).field("type", "classic");
+  json.field("node", queue.node()).field("shard", queue.shard());
+  if (queried) json.field("state", queue.available() ? "running" : "down");
+  if (!queue.available()) return json.end_object().take();
+  write_policy_settings(json, queue);
+  write_message_counts(json, queue.ready(), queue.unacked());
+  json.field("messages_delayed", queue.delayed()).field("consumers", queue.consumers());
+  json.field("message_bytes", queue.bytes()).field("disk_bytes", queue.disk_bytes());
+  json.field("memory", queue.memory_bytes()).field("head_age_ms", queue.head_age_ms());
+  write_message_stats(json, queue.traffic());
+  return json.end_object().take();
+}
+
+std::string exchange_json(const std::string& vhost, const v1::ExchangeDescription& exchange) {
+  JsonWriter json;
+  json.begin_object().field("name", exchange.name()).field("vhost", vhost);
+  json.field("type", exchange.type()).field("durable", exchange.durable());
+  json.field("auto_delete", exchange.auto_delete()).field("internal", exchange.internal());
+  write_fields(json.key("arguments"), exchange.arguments());
+  return json.end_object().take();
+}
+
+std::string properties_key(const v1::BindingDescription& binding) {
+  const std::string key = percent_encode(binding.routing_key());
+  if (binding.arguments().empty()) return key.empty() ? "~" : key;
+  return fmt::format("{}~{:016x}", key, xxh3_64(json_of(binding.arguments())));
+}
+
+std::string binding_json(const std::string& vhost, const v1::BindingDescription& binding) {
+  const bool to_queue = binding.to_exchange().empty();
+  JsonWriter json;
+  json.begin_object().field("source", binding.exchange()).field("vhost", vhost);
+  json.field("destination", to_queue ? binding.queue() : binding.to_exchange());
+  json.field("destination_type", to_queue ? "queue" : "exchange");
+  json.field("routing_key", binding.routing_key());
+  write_fields(json.key("arguments"), binding.arguments());
+  return json.field("properties_key", properties_key(binding)).end_object().take();
+}
+
+std::string policy_json(const v1::PolicyDefinition& policy) {
+  JsonWriter json;
+  json.begin_object().field("vhost", policy.vhost()).field("name", policy.name());
+  json.field("pattern", policy.pattern()).field("apply-to", policy.apply_to());
+  write_fields(json.key("definition"), policy.definition());
+  return json.field("priority", policy.priority()).end_object().take();
+}
+
+std::string vhost_json(const v1::VhostDescription& vhost) {
+  const v1::VhostDefinition& definition = vhost.definition();
+  FieldMap labels = definition.metadata().fields();
+  if (!labels.contains("description")) labels["description"].set_string_value("");
+  if (!labels.contains("tags")) labels["tags"].mutable_array_value();
+  JsonWriter json;
+  json.begin_object().field("name", definition.name());
+  for (const char* label : {"description", "tags", "default_queue_type"}) {
+    if (labels.contains(label)) write_field(json.key(label), labels.at(label));
+  }
+  write_fields(json.key("metadata"), labels);
+  json.field("tracing", false).field("queues", vhost.queues());
+  json.field("connections", vhost.sessions()).key("limits").begin_object();
+  if (definition.has_max_queues()) json.field("max-queues", definition.max_queues());
+  if (definition.has_max_sessions()) json.field("max-connections", definition.max_sessions());
+  if (definition.has_max_bytes()) json.field("max-bytes", definition.max_bytes());
+  return json.end_object().end_object().take();
+}
+
+std::string user_json(const v1::UserDefinition& user) {
+  JsonWriter json;
+  json.begin_object().field("name", user.name()).field("password_hash", user.password_hash());
+  json.field("hashing_algorithm", hashing_algorithm(user.password_hash()));
+  json.key("tags").begin_array();
+  if (user.administrator() && std::ranges::count(user.tags(), "administrator") == 0) {
+    json.value("administrator");
+  }
+  for (const std::string& tag : user.tags()) json.value(tag);
+  return json.end_array().key("limits").raw("{}").end_object().take();
+}
+
+std::string permission_json(const v1::PermissionDefinition& permission) {
+  JsonWriter json;
+  json.begin_object().field("user", permission.user()).field("vhost", permission.vhost());
+  json.field("configure", permission.configure()).field("write", permission.write());
+  return json.field("read", permission.read()).end_object().take();
+}
+
+}  // namespace segue::router::api

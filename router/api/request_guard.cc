@@ -1,0 +1,49 @@
+#include "router/api/request_guard.h"
+
+#include <arpa/inet.h>
+
+#include <algorithm>
+
+#include "common/base/base64.h"
+#include "common/base/utf8.h"
+#include "common/catalog/password.h"
+#include "router/api/url.h"
+
+namespace segue::router::api {
+
+bool is_allowed_host(const http::Request& request, const std::vector<std::string>& names) {
+  const std::string_view header = request.header("host");
+  // Browsers always send the header, and put only IPv6 addresses in brackets.
+  if (header.empty() || header.starts_with('[')) return true;
+  const std::string host = lower_case(header.substr(0, header.find(':')));
+  in_addr address{};
+  return host == "localhost" || inet_pton(AF_INET, host.c_str(), &address) == 1 ||
+         std::ranges::any_of(names, [&](const std::string& name) {
+           return name == "*" || lower_case(name) == host;
+         });
+}
+
+bool is_cross_origin(const http::Request& request) {
+  const std::string_view site = request.header("sec-fetch-site");
+  if (!site.empty()) return site != "same-origin" && site != "none";
+  // Browsers omit Sec-Fetch-Site for plain HTTP beyond loopback.
+  const std::string_view origin = request.header("origin");
+  const std::string host(request.header("host"));
+  return !origin.empty() && origin != "http://" + host && origin != "https://" + host;
+}
+
+std::optional<Credentials> basic_credentials(const http::Request& request) {
+  constexpr std::string_view kScheme = "basic ";
+  const std::string_view header = request.header("authorization");
+  if (header.empty()) return Credentials{"", "", request.address};
+  if (lower_case(header.substr(0, kScheme.size())) != kScheme) return std::nullopt;
+  const std::optional<std::string> pair = base64_decode(header.substr(kScheme.size()));
+  const std::size_t colon = pair ? pair->find(':') : std::string::npos;
+  if (colon > kMaxPasswordBytes || pair->size() - colon - 1 > kMaxPasswordBytes ||
+      !is_utf8(*pair)) {
+    return std::nullopt;
+  }
+  return Credentials{pair->substr(0, colon), pair->substr(colon + 1), request.address};
+}
+
+}  // namespace segue::router::api

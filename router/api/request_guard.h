@@ -1,0 +1,25 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "http/message.h"
+#include "router/login/credentials.h"
+
+namespace segue::router::api {
+
+/// Defends against DNS rebinding, in which a hostile page points its own host name at this server.
+/// Returns true if the Host header is an IP address, localhost, or one of `names`. The name "*"
+/// allows any host.
+bool is_allowed_host(const http::Request& request, const std::vector<std::string>& names);
+
+/// Defends against cross-site request forgery. Returns true if a browser sent the request on behalf
+/// of another origin, according to its Sec-Fetch-Site or Origin header. Other clients send neither.
+bool is_cross_origin(const http::Request& request);
+
+/// Returns the Basic credentials (RFC 7617), which are empty if the request has none. Returns
+/// nullopt if the Authorization header is malformed.
+std::optional<Credentials> basic_credentials(const http::Request& request);
+
+}  // namespace segue::router::api

@@ -1,0 +1,169 @@
+#include <algorithm>
+
+#include "common/catalog/password.h"
+#include "common/definitions/definitions_members.h"
+#include "router/api/listing.h"
+#include "router/api/object_json.h"
+#include "router/api/routes.h"
+#include "router/api/scan.h"
+
+namespace segue::router::api {
+
+namespace {
+
+constexpr std::size_t kPasswordHashingBytes = 19 << 20;
+
+// ---- users
+
+Status add_users(Call& call, const OnlyName& name, const AddRow& add) {
+  return each_user(call.session, name, [&](const v1::UserDescription& user) {
+    return add(user.definition().name(), user_json(user.definition()));
+  });
+}
+
+Reply list_users(Call& call) {
+  return list(call, [&](const AddRow& add) { return add_users(call, {}, add); });
+}
+
+Reply get_user(Call& call) {
+  return single(call, not_found("user", call["name"]),
+                [&](const AddRow& add) { return add_users(call, call["name"], add); });
+}
+
+Reply put_user(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  v1::Request request;
+  v1::UserChange& user = *request.mutable_set_user();
+  user.set_name(call["name"]);
+  user.set_password_hash(members.text("password_hash", ""));
+  const std::string password = members.text("password", "");
+  SEGUE_RETURN_IF_ERROR(members.status());
+  if (members.has("tags")) {
+    SEGUE_ASSIGN_OR_RETURN(tags, read_tags(body));
+    user.set_administrator(std::ranges::count(tags, "administrator") > 0);
+    user.mutable_tags()->mutable_tags()->Assign(tags.begin(), tags.end());
+  }
+  if (password.empty()) return change(call, request);
+  if (const Status valid = check_password(password); !valid) {
+    return bad_request("the password " + valid.message());
+  }
+  // Hashing is expensive, so first make sure that the caller may manage users.
+  SEGUE_RETURN_IF_ERROR(each_user(call.session, user.name(), [](const auto&) { return Status(); }));
+  SEGUE_RETURN_IF_ERROR(call.memory.add(kPasswordHashingBytes));
+  user.set_password_hash(hash_password(password));
+  return change(call, request);
+}
+
+Reply delete_user(Call& call) {
+  SEGUE_RETURN_IF_ERROR(get_user(call).status());
+  v1::Request request;
+  request.mutable_delete_user()->set_name(call["name"]);
+  return change(call, request);
+}
+
+Reply who_am_i(Call& call) {
+  JsonWriter json;
+  const std::string& name = call.session.user();
+  json.begin_object().field("name", name).key("tags").begin_array();
+  if (name.empty()) return ok(json.value("administrator").end_array().end_object());
+  // Only an administrator can read a user's record. Any other user may use this API.
+  const Status read = each_user(call.session, name, [&](const v1::UserDescription& user) {
+    json.value("administrator");
+    for (const std::string& tag : user.definition().tags()) {
+      if (tag != "administrator") json.value(tag);
+    }
+    return Status();
+  });
+  if (!read && read.code() != Code::kAccessRefused) return read;
+  if (!read) json.value("management");
+  return ok(json.end_array().end_object());
+}
+
+// ---- permissions
+
+/// Adds the permissions of the path's {name} in its {vhost}. An omitted one matches any.
+Status add_permissions(Call& call, const AddRow& add) {
+  return each_user(call.session, name_in_path(call), [&](const v1::UserDescription& user) {
+    for (const v1::PermissionDefinition& permission : user.permissions()) {
+      if (call.has("vhost") && permission.vhost() != call["vhost"]) continue;
+      SEGUE_RETURN_IF_ERROR(add(permission.user(), permission_json(permission)));
+    }
+    return Status();
+  });
+}
+
+Reply list_permissions(Call& call) {
+  if (call.has("name")) SEGUE_RETURN_IF_ERROR(get_user(call).status());
+  return list(call, [&](const AddRow& add) { return add_permissions(call, add); });
+}
+
+Reply get_permission(Call& call) {
+  return single(call, not_found("permission for user", call["name"]),
+                [&](const AddRow& add) { return add_permissions(call, add); });
+}
+
+Reply put_permission(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  Members members(body, "body");
+  v1::Request request;
+  v1::PermissionDefinition& permission = *request.mutable_set_permission();
+  permission.set_user(call["name"]);
+  permission.set_configure(members.text("configure"));
+  permission.set_write(members.text("write"));
+  permission.set_read(members.text("read"));
+  SEGUE_RETURN_IF_ERROR(members.status());
+  return change(call, request);
+}
+
+Reply delete_permission(Call& call) {
+  SEGUE_RETURN_IF_ERROR(get_permission(call).status());
+  v1::Request request;
+  request.mutable_delete_permission()->set_user(call["name"]);
+  return change(call, request);
+}
+
+/// Lists a feature that Segue lacks. Tools read these lists while they reconcile users.
+Reply list_nothing(Call& call) {
+  return list(call, [](const AddRow&) { return Status(); });
+}
+
+}  // namespace
+
+Result<std::vector<std::string>> read_tags(const JsonValue& body) {
+  std::vector<std::string> tags;
+  const JsonValue* const value = find_member(body, "tags");
+  if (value == nullptr || value->is_null()) return tags;
+  const Status invalid = bad_request("tags must be a list of strings, or a comma-separated string");
+  if (value->is_string()) {
+    for (const std::string_view tag : split(*as_string(*value), ',')) {
+      std::erase(tags.emplace_back(tag), ' ');
+    }
+  } else if (value->is_array()) {
+    for (const JsonValue& tag : *value) {
+      if (!tag.is_string()) return invalid;
+      tags.push_back(*as_string(tag));
+    }
+  } else {
+    return invalid;
+  }
+  std::erase(tags, "");
+  return tags;
+}
+
+Routes user_routes() {
+  return {{"GET", "whoami", who_am_i},
+          {"GET", "users", list_users},
+          {"GET", "users/{name}", get_user},
+          {"PUT", "users/{name}", put_user},
+          {"DELETE", "users/{name}", delete_user},
+          {"GET", "users/{name}/permissions", list_permissions},
+          {"GET", "vhosts/{vhost}/permissions", list_permissions},
+          {"GET", "permissions", list_permissions},
+          {"GET", "permissions/{vhost}/{name}", get_permission},
+          {"PUT", "permissions/{vhost}/{name}", put_permission},
+          {"DELETE", "permissions/{vhost}/{name}", delete_permission},
+          {"GET", "feature-flags", list_nothing}};
+}
+
+}  // namespace segue::router::api

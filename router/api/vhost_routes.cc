@@ -1,0 +1,88 @@
+#include "common/definitions/definitions_members.h"
+#include "router/api/listing.h"
+#include "router/api/object_json.h"
+#include "router/api/routes.h"
+#include "router/api/scan.h"
+
+namespace segue::router::api {
+
+namespace {
+
+Status add_vhosts(Call& call, const AddRow& add) {
+  return each_vhost(call.session, name_in_path(call), [&](const v1::VhostDescription& vhost) {
+    return add(vhost.definition().name(), vhost_json(vhost));
+  });
+}
+
+Reply list_vhosts(Call& call) {
+  return list(call, [&](const AddRow& add) { return add_vhosts(call, add); });
+}
+
+Reply get_vhost(Call& call) {
+  return single(call, not_found("virtual host", call["name"]),
+                [&](const AddRow& add) { return add_vhosts(call, add); });
+}
+
+Status read_vhost_labels(const JsonValue& body, FieldMap& labels) {
+  Members members(body, "body");
+  for (const char* name : {"description", "default_queue_type"}) {
+    if (members.has(name)) labels[name].set_string_value(members.text(name, ""));
+  }
+  if (members.has("tags")) {
+    SEGUE_ASSIGN_OR_RETURN(tags, read_tags(body));
+    v1::FieldArray& stored = *labels["tags"].mutable_array_value();
+    stored.Clear();
+    for (const std::string& tag : tags) stored.add_values()->set_string_value(tag);
+  }
+  if (members.boolean("tracing", false)) return bad_request("Segue has no message tracing");
+  return members.status();
+}
+
+Status read_vhost_limits(const JsonValue& limits, v1::VhostDefinition& vhost) {
+  Members members(limits, "limits");
+  members.only({"max-queues", "max-connections", "max-bytes"});
+  vhost.clear_max_queues();
+  vhost.clear_max_sessions();
+  vhost.clear_max_bytes();
+  if (const auto max = members.limit("max-queues")) vhost.set_max_queues(*max);
+  if (const auto max = members.limit("max-connections")) vhost.set_max_sessions(*max);
+  if (const auto max = members.limit("max-bytes")) vhost.set_max_bytes(*max);
+  return members.status();
+}
+
+/// Creates a virtual host, or changes only the settings that the body has.
+Reply put_vhost(Call& call) {
+  SEGUE_ASSIGN_OR_RETURN(body, call.body());
+  v1::Request request;
+  request.mutable_vhost_declare()->set_update(true);
+  v1::VhostDefinition& vhost = *request.mutable_vhost_declare()->mutable_vhost();
+  vhost.set_name(call["name"]);
+  const auto keep_settings = [&](const v1::VhostDescription& current) {
+    vhost = current.definition();
+    return Status();
+  };
+  SEGUE_RETURN_IF_ERROR(each_vhost(call.session, call["name"], keep_settings));
+  SEGUE_RETURN_IF_ERROR(read_vhost_labels(body, *vhost.mutable_metadata()->mutable_fields()));
+  if (const JsonValue* limits = find_member(body, "limits")) {
+    SEGUE_RETURN_IF_ERROR(read_vhost_limits(*limits, vhost));
+  }
+  return change(call, request);
+}
+
+Reply delete_vhost(Call& call) {
+  SEGUE_RETURN_IF_ERROR(get_vhost(call).status());
+  v1::Request request;
+  request.mutable_vhost_delete()->set_name(call["name"]);
+  return change(call, request);
+}
+
+}  // namespace
+
+Routes vhost_routes() {
+  return {{"GET", "vhosts", list_vhosts},
+          {"GET", "vhosts/{name}", get_vhost},
+          {"PUT", "vhosts/{name}", put_vhost},
+          {"DELETE", "vhosts/{name}", delete_vhost}};
+}
+
+}  // namespace segue::router::api
