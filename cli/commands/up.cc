@@ -32,10 +32,15 @@ namespace {
 
 using std::chrono::milliseconds;
 
+constexpr std::uint16_t kConsolePort = 15672;
+constexpr std::uint16_t kMetricsPort = 15692;
+
 constexpr const char* kUpDescription =
     "Runs one router and several nodes on this machine until Ctrl-C, for development and testing. "
     "The data directory holds the data, the logs (logs/ID.log) and a generated cluster.yaml, and "
     "is kept between runs.\n\n"
+    "The web console and the HTTP API are at http://127.0.0.1:15672, and metrics are on the ports "
+    "from 15692. If such a port is in use, or --endpoint is given, a free port replaces it.\n\n"
     "--config runs every router and node in the file. Data then goes to storage.data_dir or "
     "nodes[].data_dir, relative to the current directory, and --data-dir holds only the logs.\n\n"
     "Raising --nodes adds nodes, even while another `segue up` is running the cluster. With "
@@ -97,6 +102,11 @@ class UpCommand final : public Command {
           if (full) endpoint_ = *full;
           return full.status();
         });
+    options.custom({"http", 0, "ADDRESS", "the console's loopback address, as host:port"},
+                   [this](std::string_view value) {
+                     http_ = value;
+                     return check_http_address(value);
+                   });
     options.text(definitions_, {"definitions", 0, "FILE",
                                 "create missing objects from this definitions file at startup"});
     options.flag(no_restart_, {"no-restart", 0, "", "do not restart processes that exit"});
@@ -106,10 +116,14 @@ class UpCommand final : public Command {
   }
 
   Status check(const OptionTable& options) override {
-    for (const char* name : {"nodes", "endpoint"}) {
+    for (const char* name : {"nodes", "endpoint", "http"}) {
       if (config_ && options.given(name)) {
         return usage_error(fmt::format("--{} cannot be combined with --config", name));
       }
+    }
+    if (http_ && !is_local_endpoint("tcp://" + *http_)) {
+      return usage_error(
+          fmt::format("--http {} is beyond loopback, which needs logins; use --config", *http_));
     }
     if (endpoint_ && !is_local_endpoint(*endpoint_)) {
       return usage_error(
@@ -226,6 +240,7 @@ class UpCommand final : public Command {
     if (definitions_) SEGUE_RETURN_IF_ERROR(load_definitions(*definitions_).status());
     std::vector<std::string> endpoints;
     if (endpoint_) endpoints.push_back(*endpoint_);
+    if (http_) endpoints.push_back("tcp://" + *http_);
     if (config_) {
       // Validate the configuration before creating any files.
       const auto config = load_cluster_config(*config_, process_environment());
@@ -258,8 +273,11 @@ class UpCommand final : public Command {
     const std::vector<std::string> present = nodes_with_data(data_dir_);
     const auto wanted =
         static_cast<std::uint32_t>(nodes_.value_or(present.empty() ? 3 : present.size()));
-    const Result<std::string> yaml =
-        cluster_yaml({data_dir_, wanted, endpoint_.value_or(free_router_endpoint()), "sync"});
+    ClusterPlan plan{data_dir_, wanted, endpoint_.value_or(free_router_endpoint())};
+    // A cluster with its own endpoint runs beside others, so it leaves the default ports to them.
+    plan.http_listen = http_.value_or(free_http_address(endpoint_ ? 0 : kConsolePort));
+    plan.metrics_port = endpoint_ ? 0 : kMetricsPort;
+    const Result<std::string> yaml = cluster_yaml(plan);
     if (!yaml) return yaml.status();
     // Validate the generated YAML before it overwrites the cluster.yaml of an earlier `segue up`.
     const auto config =
@@ -346,19 +364,47 @@ class UpCommand final : public Command {
                              idle.size() == 1 ? " holds" : " hold"));
   }
 
+  // Returns the URL of a process's HTTP listener, or "". Only the log has the port if it was 0.
+  static std::string listener_url(const LocalCluster& cluster, const std::string& id,
+                                  const std::string& listener, std::string address) {
+    if (address.ends_with(":0")) {
+      const std::string log = cluster.log_tail(id, SIZE_MAX - 1);
+      const std::string marker = fmt::format("listener={} address=", listener);
+      const std::size_t found = log.find(marker);
+      const std::size_t start = found + marker.size();
+      address = found == std::string::npos ? "" : log.substr(start, log.find('\n', start) - start);
+    }
+    if (address.starts_with('*')) address.replace(0, 1, "127.0.0.1");
+    return address.empty() ? "" : (listener == "https" ? "https://" : "http://") + address + "/";
+  }
+
+  std::string console_line(const RouterConfig& router, const LocalCluster& cluster) const {
+    std::string url = listener_url(cluster, router.id, "http", router.http_listen);
+    if (url.empty()) url = listener_url(cluster, router.id, "https", router.https_listen);
+    if (url.empty()) return "";
+    const bool replaced = !config_ && !endpoint_ && !http_ && router.http_listen.ends_with(":0");
+    return fmt::format("\nConsole: {}{}", url, replaced ? " (port 15672 is in use)" : "");
+  }
+
   void print_ready(Console& console, const ClusterConfig& config,
                    const LocalCluster& cluster) const {
-    Table table({{"PROCESS"}, {"ENDPOINT"}, {"PID", Table::Align::kRight}, {"LOG"}});
+    Table table({{"PROCESS"}, {"ENDPOINT"}, {"PID", Table::Align::kRight}, {"LOG"}, {"METRICS"}});
     for (const LocalCluster::Member& member : cluster.members()) {
       const std::string& endpoint = member.is_router ? config.find_router(member.id)->endpoint
                                                      : config.find_node(member.id)->endpoint;
-      table.add({member.id, endpoint, std::to_string(member.pid), member.log});
+      const std::string metrics =
+          listener_url(cluster, member.id, "metrics",
+                       member.is_router ? config.find_router(member.id)->metrics_listen
+                                        : config.find_node(member.id)->metrics_listen);
+      table.add({member.id, endpoint, std::to_string(member.pid), member.log,
+                 metrics.empty() ? "-" : metrics + "metrics"});
     }
     const std::string& router = config.routers.front().endpoint;
     std::string out = fmt::format("{}\nREADY: clients connect to {}", table.text(), router);
     if (!endpoint_ && !config_ && router != kDefaultRouter) {
       out += " (port 5680 is in use)";
     }
+    out += console_line(config.routers.front(), cluster);
     if (login_refused_) {
       console.write(out + "\n\nPress Ctrl-C to stop the cluster.\n");
       console.flush();
@@ -420,6 +466,7 @@ class UpCommand final : public Command {
   bool login_refused_ = false;
   std::string data_dir_;
   std::optional<std::string> endpoint_;
+  std::optional<std::string> http_;
   bool no_restart_ = false;
   milliseconds ready_timeout_{std::chrono::seconds(60)};
   std::string config_path_;

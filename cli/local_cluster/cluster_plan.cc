@@ -88,7 +88,14 @@ Result<std::vector<std::string>> new_node_ids(const std::string& data_dir,
   return ids;
 }
 
-Result<std::string> node_entries(const std::string& data_dir, const std::vector<std::string>& ids) {
+std::string metrics_entry(std::optional<std::uint16_t> first_port, unsigned long offset) {
+  if (!first_port) return "";
+  const auto port = static_cast<std::uint16_t>(*first_port == 0 ? 0 : *first_port + offset);
+  return fmt::format("    metrics_listen: {}\n", free_http_address(port));
+}
+
+Result<std::string> node_entries(const std::string& data_dir, const std::vector<std::string>& ids,
+                                 std::optional<std::uint16_t> metrics_port) {
   std::string out;
   for (const std::string& id : ids) {
     const std::string socket = fmt::format("{}/{}.sock", data_dir, id);
@@ -99,6 +106,7 @@ Result<std::string> node_entries(const std::string& data_dir, const std::vector<
       endpoint = tcp_endpoint(port);
     }
     out += fmt::format("  - id: {}\n    endpoint: {}\n", id, yaml_quoted(endpoint));
+    out += metrics_entry(metrics_port, std::strtoul(id.c_str() + 1, nullptr, 10));
   }
   return out;
 }
@@ -110,12 +118,16 @@ std::string free_router_endpoint() {
   return tcp_endpoint(port != 0 ? port : try_port(0));
 }
 
+std::string free_http_address(std::uint16_t port) {
+  return fmt::format("127.0.0.1:{}", port == 0 ? 0 : try_port(port));
+}
+
 Result<std::string> cluster_yaml(const ClusterPlan& plan) {
   std::vector<std::string> ids = nodes_with_data(plan.data_dir);
   const auto added = new_node_ids(plan.data_dir, ids, plan.nodes);
   if (!added) return added.status();
   ids.insert(ids.end(), added->begin(), added->end());
-  const Result<std::string> entries = node_entries(plan.data_dir, ids);
+  const Result<std::string> entries = node_entries(plan.data_dir, ids, plan.metrics_port);
   if (!entries) return entries.status();
   std::string out = kGeneratedHeader;
   if (plan.durability == "sync")
@@ -123,9 +135,11 @@ Result<std::string> cluster_yaml(const ClusterPlan& plan) {
   else
     out += fmt::format("durability:\n  interval_ms: {}\n", plan.durability);
   out += fmt::format("storage:\n  data_dir: {}\n", yaml_quoted(plan.data_dir));
+  out += fmt::format("routers:\n  - id: r1\n    endpoint: {}\n", yaml_quoted(plan.router_endpoint));
+  if (!plan.http_listen.empty())
+    out += fmt::format("    http_listen: {}\n", yaml_quoted(plan.http_listen));
   // The nodes come last, so that more can be appended.
-  return out + fmt::format("routers:\n  - id: r1\n    endpoint: {}\nnodes:\n{}",
-                           yaml_quoted(plan.router_endpoint), *entries);
+  return out + metrics_entry(plan.metrics_port, 0) + "nodes:\n" + *entries;
 }
 
 Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
@@ -146,7 +160,9 @@ Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
   }
   auto added = new_node_ids(data_dir, ids, nodes);
   if (!added) return added;
-  const Result<std::string> entries = node_entries(data_dir, *added);
+  std::optional<std::uint16_t> metrics_port;
+  if (!config->routers.front().metrics_listen.empty()) metrics_port = 0;
+  const Result<std::string> entries = node_entries(data_dir, *added, metrics_port);
   if (!entries) return entries.status();
   SEGUE_RETURN_IF_ERROR(
       parse_cluster_config(*text + *entries, path, process_environment()).status());

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,10 @@ struct ClusterPlan {
   std::uint32_t nodes = 3;
   std::string router_endpoint;
   std::string durability = "sync";  // "sync", or the fsync interval in milliseconds
+  std::string http_listen = {};     // the console's address, or empty for none
+  /// If set, the router serves metrics on this loopback port, and node nK on this port plus K. Any
+  /// free port replaces 0 and ports that are in use.
+  std::optional<std::uint16_t> metrics_port = {};
 };
 
 /// Generates cluster.yaml for the nodes that have data, plus new nodes up to `plan.nodes`.
@@ -31,6 +36,9 @@ Result<std::vector<std::string>> grow_cluster_yaml(const std::string& data_dir,
 
 /// Returns tcp://127.0.0.1:5680, or an endpoint with a free port if 5680 is in use.
 std::string free_router_endpoint();
+
+/// Returns 127.0.0.1:`port`, or 127.0.0.1:0 (any free port) if `port` is in use.
+std::string free_http_address(std::uint16_t port);
 
 /// Returns the nodes n1, n2, ... that have run in `data_dir` and were not removed, in order.
 std::vector<std::string> nodes_with_data(const std::string& data_dir);
