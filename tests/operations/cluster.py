@@ -55,6 +55,15 @@ def fetch(address, method, path, body=None, headers=None, login=None, tls=None):
         connection.close()
 
 
+def make_certificate(directory, name):
+    """Creates a self-signed certificate for 127.0.0.1, and returns its `http` settings."""
+    certificate, key = str(directory / f"{name}.crt"), str(directory / f"{name}.key")
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", f"/CN={name}",
+                    "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key],
+                   check=True, capture_output=True)
+    return {"certificate_file": certificate, "key_file": key}
+
+
 class Cluster:
     """Routers r1, r2, ... and nodes n1, n2, ..., whose HTTP listeners use free loopback ports.
 
