@@ -9,7 +9,8 @@ group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotob
   libzmq3-dev cppzmq-dev libsqlite3-dev libyaml-cpp-dev libspdlog-dev libfmt-dev libcli11-dev
   nlohmann-json3-dev libxxhash-dev libre2-dev libsodium-dev libboost1.81-dev libssl-dev prometheus-cpp-dev
   libjs-chart.js libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
-group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest openssl)
+group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest python3-yaml
+  python3-jsonschema openssl)
 
 quiet=false
 packages=()

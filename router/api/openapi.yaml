@@ -1,1 +1,1387 @@
-openapi: 3.0.3
+openapi: 3.1.0
+info:
+  title: Segue management API
+  version: "1"
+  description: |
+    The part of RabbitMQ's management API that existing tools use, and Segue's own resources.
+    Percent-encode each path segment: the virtual host `/` is `%2F`.
+
+    A list is an array. With the `page` parameter it is a Page object, whose `items` are that array.
+servers:
+  - url: /api
+security:
+  - basic: []
+paths:
+  /overview:
+    get:
+      summary: Get the cluster's totals, rates and alarms
+      description: The totals omit nodes that are down. Connections are those of the answering router.
+      responses:
+        "200": {$ref: "#/components/responses/Overview"}
+        default: {$ref: "#/components/responses/Error"}
+  /whoami:
+    get:
+      summary: Get the logged-in user
+      responses:
+        "200": {$ref: "#/components/responses/WhoAmI"}
+        default: {$ref: "#/components/responses/Error"}
+  /health/checks/alarms:
+    get:
+      summary: Check for alarms
+      description: Returns 503 while a node with shards or the catalog leader is down, or a node blocks publishes.
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /aliveness-test/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: Pass a message through a temporary queue
+      responses:
+        "200": {$ref: "#/components/responses/Health"}
+        default: {$ref: "#/components/responses/Error"}
+  /feature-flags:
+    get:
+      summary: List RabbitMQ's feature flags, of which Segue has none
+      parameters: &list
+        - {$ref: "#/components/parameters/name"}
+        - {$ref: "#/components/parameters/use_regex"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/sort_reverse"}
+        - {$ref: "#/components/parameters/columns"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/TableList"}
+        default: {$ref: "#/components/responses/Error"}
+  /nodes:
+    get:
+      summary: List nodes
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/NodeList"}
+        default: {$ref: "#/components/responses/Error"}
+  /nodes/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get a node
+      responses:
+        "200": {$ref: "#/components/responses/Node"}
+        default: {$ref: "#/components/responses/Error"}
+  /routers:
+    get:
+      summary: List routers
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/RouterList"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues:
+    get:
+      summary: List the queues of all virtual hosts
+      description: >-
+        Returns 503 if the result depends on a queue whose node is down, unless `allow_down` is set. Sorting by a
+        statistic queries every queue.
+      parameters: &list_allow_down
+        - {$ref: "#/components/parameters/name"}
+        - {$ref: "#/components/parameters/use_regex"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/sort_reverse"}
+        - {$ref: "#/components/parameters/columns"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+        - {$ref: "#/components/parameters/allow_down"}
+        - {$ref: "#/components/parameters/disable_stats"}
+      responses:
+        "200": {$ref: "#/components/responses/QueueList"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the queues of a virtual host
+      parameters: *list_allow_down
+      responses:
+        "200": {$ref: "#/components/responses/QueueList"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    get:
+      summary: Get a queue
+      description: Returns 503 if the result depends on a queue whose node is down, unless `allow_down` is set.
+      parameters: &with_allow_down
+        - {$ref: "#/components/parameters/allow_down"}
+        - {$ref: "#/components/parameters/disable_stats"}
+      responses:
+        "200": {$ref: "#/components/responses/Queue"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Declare a queue
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/QueueSettings"}}}}
+      responses:
+        "201": {description: Created.}
+        "204": {description: "The object existed, and now has these settings."}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete a queue and its messages
+      parameters: &with_if_empty
+        - {$ref: "#/components/parameters/if-empty"}
+        - {$ref: "#/components/parameters/if-unused"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/contents:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    delete:
+      summary: Purge a queue's ready messages
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/bindings:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    get:
+      summary: List a queue's bindings
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/BindingList"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/get:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    post:
+      summary: Take messages from a queue
+      description: >-
+        Messages are settled before the response is sent. If the response is lost, so are the messages that were not
+        requeued.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Get"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Messages"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/messages:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    get:
+      summary: Browse messages without delivering them
+      parameters: &with_after
+        - {$ref: "#/components/parameters/after"}
+        - {$ref: "#/components/parameters/count"}
+        - {$ref: "#/components/parameters/truncate"}
+      responses:
+        "200": {$ref: "#/components/responses/Browsed"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/redrive:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    post:
+      summary: Return dead letters to their queues
+      description: >-
+        Each message is acknowledged after its copy is confirmed. A call ends after a few seconds, so repeat it while
+        `moved` and `remaining` are above 0.
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Redrive"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Redriven"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/segments:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    get:
+      summary: List up to 1,000 of a queue's segment files
+      parameters: &with_segment_after
+        - {$ref: "#/components/parameters/segment_after"}
+        - {$ref: "#/components/parameters/priority"}
+      responses:
+        "200": {$ref: "#/components/responses/Segments"}
+        default: {$ref: "#/components/responses/Error"}
+  /queues/{vhost}/{queue}/gc:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/queue"}
+    post:
+      summary: Control a queue's garbage collection
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/GarbageAction"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/GarbageCollectionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /exchanges:
+    get:
+      summary: List the exchanges of all virtual hosts
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ExchangeList"}
+        default: {$ref: "#/components/responses/Error"}
+  /exchanges/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the exchanges of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ExchangeList"}
+        default: {$ref: "#/components/responses/Error"}
+  /exchanges/{vhost}/{exchange}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+    get:
+      summary: Get an exchange
+      responses:
+        "200": {$ref: "#/components/responses/Exchange"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Declare an exchange
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ExchangeSettings"}}}}
+      responses:
+        "201": {description: Created.}
+        "204": {description: "The object existed, and now has these settings."}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete an exchange
+      parameters: &with_if_unused
+        - {$ref: "#/components/parameters/if-unused"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /exchanges/{vhost}/{exchange}/publish:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+    post:
+      summary: Publish a message and wait for its confirm
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Publish"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Published"}
+        default: {$ref: "#/components/responses/Error"}
+  /exchanges/{vhost}/{exchange}/bindings/source:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+    get:
+      summary: List the bindings from an exchange
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/BindingList"}
+        default: {$ref: "#/components/responses/Error"}
+  /exchanges/{vhost}/{destination}/bindings/destination:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/destination"}
+    get:
+      summary: List the bindings to an exchange
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/BindingList"}
+        default: {$ref: "#/components/responses/Error"}
+  /bindings:
+    get:
+      summary: List the bindings of all virtual hosts
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/BindingList"}
+        default: {$ref: "#/components/responses/Error"}
+  /bindings/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the bindings of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/BindingList"}
+        default: {$ref: "#/components/responses/Error"}
+  /bindings/{vhost}/e/{exchange}/q/{queue}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+      - {$ref: "#/components/parameters/queue"}
+    get:
+      summary: List the bindings from an exchange to a queue
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/BindingList"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      summary: Bind a queue to an exchange
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/BindingSettings"}}}}
+      responses:
+        "201":
+          description: The binding exists.
+          headers: {Location: {description: "The binding's URL, relative to this one.", schema: {type: string}}}
+        default: {$ref: "#/components/responses/Error"}
+  /bindings/{vhost}/e/{exchange}/q/{queue}/{key}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+      - {$ref: "#/components/parameters/queue"}
+      - {$ref: "#/components/parameters/key"}
+    get:
+      summary: Get a binding
+      responses:
+        "200": {$ref: "#/components/responses/Binding"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete a binding
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /bindings/{vhost}/e/{exchange}/e/{destination}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+      - {$ref: "#/components/parameters/destination"}
+    get:
+      summary: List the bindings from an exchange to another exchange
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/BindingList"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      summary: Bind another exchange to an exchange
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/BindingSettings"}}}}
+      responses:
+        "201":
+          description: The binding exists.
+          headers: {Location: {description: "The binding's URL, relative to this one.", schema: {type: string}}}
+        default: {$ref: "#/components/responses/Error"}
+  /bindings/{vhost}/e/{exchange}/e/{destination}/{key}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/exchange"}
+      - {$ref: "#/components/parameters/destination"}
+      - {$ref: "#/components/parameters/key"}
+    get:
+      summary: Get a binding
+      responses:
+        "200": {$ref: "#/components/responses/Binding"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete a binding
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /connections:
+    get:
+      summary: List the answering router's connections
+      description: An administrator sees all connections, and other users see their own.
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ConnectionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /connections/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get a connection
+      responses:
+        "200": {$ref: "#/components/responses/Connection"}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Close a connection
+      parameters: &with_X_Reason
+        - {$ref: "#/components/parameters/X-Reason"}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /channels:
+    get:
+      summary: List one channel for each connection
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ChannelList"}
+        default: {$ref: "#/components/responses/Error"}
+  /consumers:
+    get:
+      summary: List the answering router's consumers
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ConsumerList"}
+        default: {$ref: "#/components/responses/Error"}
+  /consumers/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the consumers of a virtual host
+      parameters: &list_only_queue
+        - {$ref: "#/components/parameters/name"}
+        - {$ref: "#/components/parameters/use_regex"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/sort_reverse"}
+        - {$ref: "#/components/parameters/columns"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+        - {$ref: "#/components/parameters/only_queue"}
+      responses:
+        "200": {$ref: "#/components/responses/ConsumerList"}
+        default: {$ref: "#/components/responses/Error"}
+  /vhosts:
+    get:
+      summary: List virtual hosts
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/VhostList"}
+        default: {$ref: "#/components/responses/Error"}
+  /vhosts/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get a virtual host
+      responses:
+        "200": {$ref: "#/components/responses/Vhost"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Create a virtual host, or change the given settings
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/VhostSettings"}}}}
+      responses:
+        "201": {description: Created.}
+        "204": {description: "The object existed, and now has these settings."}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete a virtual host and everything in it
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /vhosts/{vhost}/permissions:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the permissions of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PermissionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /vhosts/{vhost}/connections:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the connections of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ConnectionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /vhosts/{vhost}/channels:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the channels of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ChannelList"}
+        default: {$ref: "#/components/responses/Error"}
+  /users:
+    get:
+      summary: List users
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/UserList"}
+        default: {$ref: "#/components/responses/Error"}
+  /users/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get a user
+      responses:
+        "200": {$ref: "#/components/responses/User"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Create a user, or change the given settings
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/UserSettings"}}}}
+      responses:
+        "201": {description: Created.}
+        "204": {description: "The object existed, and now has these settings."}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete a user
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /users/{name}/permissions:
+    parameters:
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: List a user's permissions
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PermissionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /permissions:
+    get:
+      summary: List all permissions
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PermissionList"}
+        default: {$ref: "#/components/responses/Error"}
+  /permissions/{vhost}/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get a user's permission
+      responses:
+        "200": {$ref: "#/components/responses/Permission"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Set a user's permission
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Permission"}}}}
+      responses:
+        "201": {description: Created.}
+        "204": {description: "The object existed, and now has these settings."}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete a user's permission
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /policies:
+    get:
+      summary: List the policies of all virtual hosts
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PolicyList"}
+        default: {$ref: "#/components/responses/Error"}
+  /policies/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: List the policies of a virtual host
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/PolicyList"}
+        default: {$ref: "#/components/responses/Error"}
+  /policies/{vhost}/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+      - {$ref: "#/components/parameters/path_name"}
+    get:
+      summary: Get a policy
+      responses:
+        "200": {$ref: "#/components/responses/Policy"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      summary: Set a policy
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Policy"}}}}
+      responses:
+        "201": {description: Created.}
+        "204": {description: "The object existed, and now has these settings."}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      summary: Delete a policy
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /definitions:
+    get:
+      summary: Export all definitions in RabbitMQ's format
+      responses:
+        "200": {$ref: "#/components/responses/Definitions"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      summary: Import definitions in RabbitMQ's or Segue's JSON format
+      description: Stops at the first object that is refused. Repeating an import is safe.
+      parameters: &with_skip_unsupported
+        - {$ref: "#/components/parameters/skip_unsupported"}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Definitions"}}}}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /definitions/{vhost}:
+    parameters:
+      - {$ref: "#/components/parameters/vhost"}
+    get:
+      summary: Export the definitions of a virtual host
+      responses:
+        "200": {$ref: "#/components/responses/Definitions"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      summary: Import queues, exchanges, bindings and policies into a virtual host
+      parameters: *with_skip_unsupported
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Definitions"}}}}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /shards:
+    get:
+      summary: List shards
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ShardList"}
+        default: {$ref: "#/components/responses/Error"}
+  /moves:
+    get:
+      summary: List the shards that are moving or waiting to move
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/ShardList"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      summary: Move a shard, or rebalance the cluster
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Move"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Planned"}
+        default: {$ref: "#/components/responses/Error"}
+  /moves/{shard}:
+    parameters:
+      - {$ref: "#/components/parameters/shard"}
+    delete:
+      summary: Cancel a shard's move
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /gc:
+    get:
+      summary: List each node's garbage collection status
+      parameters: *list
+      responses:
+        "200": {$ref: "#/components/responses/GarbageCollectionList"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      summary: Control garbage collection on all nodes
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/GarbageAction"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/GarbageCollectionList"}
+        default: {$ref: "#/components/responses/Error"}
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic, description: Not needed while the cluster has no users.}
+  parameters:
+    vhost:
+      name: vhost
+      in: path
+      required: true
+      schema: {type: string}
+    queue:
+      name: queue
+      in: path
+      required: true
+      schema: {type: string}
+    exchange:
+      name: exchange
+      in: path
+      required: true
+      schema: {type: string}
+      description: The default exchange is called amq.default.
+    destination:
+      name: destination
+      in: path
+      required: true
+      schema: {type: string}
+      description: The destination exchange.
+    key:
+      name: key
+      in: path
+      required: true
+      schema: {type: string}
+      description: The binding's properties_key.
+    path_name:
+      name: name
+      in: path
+      required: true
+      schema: {type: string}
+    shard:
+      name: shard
+      in: path
+      required: true
+      schema: {type: integer}
+    name:
+      name: name
+      in: query
+      schema: {type: string}
+      description: Lists only the objects whose name contains this text, ignoring case.
+    use_regex:
+      name: use_regex
+      in: query
+      schema: {type: boolean}
+      description: Treats `name` as an RE2 regular expression.
+    sort:
+      name: sort
+      in: query
+      schema: {type: string}
+      description: The field to sort by, with dots between nested names.
+    sort_reverse:
+      name: sort_reverse
+      in: query
+      schema: {type: boolean}
+    columns:
+      name: columns
+      in: query
+      schema: {type: string}
+      description: The fields to return, separated by commas.
+    page:
+      name: page
+      in: query
+      schema: {type: integer, minimum: 1}
+    page_size:
+      name: page_size
+      in: query
+      schema: {type: integer, minimum: 1, maximum: 500, default: 100}
+    allow_down:
+      name: allow_down
+      in: query
+      schema: {type: boolean}
+      description: Returns the queues of unavailable nodes with the state "down" and no statistics.
+    disable_stats:
+      name: disable_stats
+      in: query
+      schema: {type: boolean}
+      description: Omits the statistics, so that no node is queried.
+    if-empty:
+      name: if-empty
+      in: query
+      schema: {type: boolean}
+      description: Fails if the queue has messages.
+    if-unused:
+      name: if-unused
+      in: query
+      schema: {type: boolean}
+      description: Fails if the queue has consumers, or the exchange has bindings.
+    after:
+      name: after
+      in: query
+      schema: {type: string}
+      description: The `next` cursor of the previous response.
+    count:
+      name: count
+      in: query
+      schema: {type: integer, default: 20}
+    truncate:
+      name: truncate
+      in: query
+      schema: {type: integer}
+      description: Cuts each payload after this many bytes.
+    priority:
+      name: priority
+      in: query
+      schema: {type: integer}
+      description: The priority of the last segment of the previous response.
+    skip_unsupported:
+      name: skip_unsupported
+      in: query
+      schema: {type: boolean}
+      description: Imports the rest of a document that has objects or settings which Segue lacks.
+    segment_after:
+      name: after
+      in: query
+      schema: {type: integer}
+      description: The `first` of the last segment of the previous response.
+    only_queue:
+      name: queue
+      in: query
+      schema: {type: string}
+      description: Lists only the consumers of this queue.
+    X-Reason:
+      name: X-Reason
+      in: header
+      schema: {type: string}
+      description: An explanation for the client.
+  responses:
+    Error:
+      description: >-
+        400 for an invalid request or an inequivalent declare, 401 for a failed login or a missing permission, 403
+        for a request from another origin, 404, 405, 413 for a body that is too large, 421 for an unknown host name,
+        and 503 if the request may succeed later.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+    Overview: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Overview"}}}}
+    WhoAmI: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/WhoAmI"}}}}
+    Health: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}}
+    Node: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Node"}}}}
+    Queue: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Queue"}}}}
+    Messages: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Messages"}}}}
+    Browsed: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Browsed"}}}}
+    Redriven: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Redriven"}}}}
+    Segments: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Segments"}}}}
+    Exchange: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Exchange"}}}}
+    Published:
+      description: OK
+      content: {application/json: {schema: {$ref: "#/components/schemas/Published"}}}
+    Binding: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Binding"}}}}
+    Connection:
+      description: OK
+      content: {application/json: {schema: {$ref: "#/components/schemas/Connection"}}}
+    Vhost: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Vhost"}}}}
+    User: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/User"}}}}
+    Permission:
+      description: OK
+      content: {application/json: {schema: {$ref: "#/components/schemas/Permission"}}}
+    Policy: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Policy"}}}}
+    Definitions:
+      description: OK
+      content: {application/json: {schema: {$ref: "#/components/schemas/Definitions"}}}
+    Planned: {description: OK, content: {application/json: {schema: {$ref: "#/components/schemas/Planned"}}}}
+    TableList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Table"}}
+              - {$ref: "#/components/schemas/Page"}
+    NodeList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Node"}}
+              - {$ref: "#/components/schemas/Page"}
+    RouterList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Router"}}
+              - {$ref: "#/components/schemas/Page"}
+    QueueList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Queue"}}
+              - {$ref: "#/components/schemas/Page"}
+    BindingList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Binding"}}
+              - {$ref: "#/components/schemas/Page"}
+    GarbageCollectionList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/GarbageCollection"}}
+              - {$ref: "#/components/schemas/Page"}
+    ExchangeList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Exchange"}}
+              - {$ref: "#/components/schemas/Page"}
+    ConnectionList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Connection"}}
+              - {$ref: "#/components/schemas/Page"}
+    ChannelList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Channel"}}
+              - {$ref: "#/components/schemas/Page"}
+    ConsumerList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Consumer"}}
+              - {$ref: "#/components/schemas/Page"}
+    VhostList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Vhost"}}
+              - {$ref: "#/components/schemas/Page"}
+    PermissionList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Permission"}}
+              - {$ref: "#/components/schemas/Page"}
+    UserList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/User"}}
+              - {$ref: "#/components/schemas/Page"}
+    PolicyList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Policy"}}
+              - {$ref: "#/components/schemas/Page"}
+    ShardList:
+      description: OK
+      content:
+        application/json:
+          schema:
+            oneOf:
+              - {type: array, items: {$ref: "#/components/schemas/Shard"}}
+              - {$ref: "#/components/schemas/Page"}
+  schemas:
+    Error:
+      type: object
+      required: [error, reason]
+      properties:
+        error: {type: string}
+        reason: {type: string}
+    Page:
+      type: object
+      properties:
+        items: {type: array}
+        page: {type: integer}
+        page_size: {type: integer}
+        page_count: {type: integer}
+        item_count: {type: integer}
+        filtered_count: {type: integer, description: "Objects that match the filter."}
+        total_count: {type: integer}
+    Table:
+      description: >-
+        Arguments or headers. Bytes are written as {"$bytes": BASE64}, and times as {"$timestamp_ms": N}.
+      type: object
+    Rate:
+      type: object
+      properties:
+        rate: {type: number, description: "Messages per second, averaged over the last few seconds."}
+    MessageStats:
+      description: The counters can restart at 0 when a node restarts or a shard moves.
+      type: object
+      properties:
+        publish: {type: integer}
+        deliver_get: {type: integer}
+        ack: {type: integer}
+        publish_details: {$ref: "#/components/schemas/Rate"}
+        deliver_get_details: {$ref: "#/components/schemas/Rate"}
+        ack_details: {$ref: "#/components/schemas/Rate"}
+    QueueTotals:
+      type: object
+      properties:
+        messages: {type: integer}
+        messages_ready: {type: integer}
+        messages_unacknowledged: {type: integer}
+    ObjectTotals:
+      type: object
+      properties:
+        queues: {type: integer}
+        exchanges: {type: integer}
+        consumers: {type: integer}
+        connections: {type: integer}
+        channels: {type: integer}
+    Alarm:
+      type: object
+      properties:
+        node: {type: string}
+        reason: {type: string}
+        resource: {enum: [node_down, catalog, memory, disk, quarantine, clock_skew, router_down]}
+    Overview:
+      type: object
+      properties:
+        cluster_name: {type: string}
+        node: {type: string, description: "The answering router."}
+        product_name: {type: string}
+        product_version: {type: string}
+        rabbitmq_version: {type: string, description: "The RabbitMQ release that this API follows."}
+        management_version: {type: string, description: "The RabbitMQ release that this API follows."}
+        queue_totals: {$ref: "#/components/schemas/QueueTotals"}
+        object_totals: {$ref: "#/components/schemas/ObjectTotals"}
+        message_stats: {$ref: "#/components/schemas/MessageStats"}
+        alarms: {type: array, items: {$ref: "#/components/schemas/Alarm"}}
+    WhoAmI:
+      type: object
+      properties:
+        name: {type: string, description: "Empty while the cluster has no users."}
+        tags: {type: array, items: {type: string}}
+    Health:
+      type: object
+      properties:
+        status: {type: string}
+    Node:
+      description: A node that is down has no statistics. Sizes are in bytes.
+      type: object
+      properties:
+        name: {type: string}
+        type: {type: string}
+        endpoint: {type: string}
+        running: {type: boolean}
+        draining: {type: boolean}
+        catalog_leader: {type: boolean}
+        shards: {type: integer}
+        queues: {type: integer}
+        uptime: {type: integer, description: "In milliseconds."}
+        mem_used: {type: integer}
+        mem_limit: {type: integer}
+        disk_free: {type: integer}
+        wal_bytes: {type: integer}
+        mem_alarm: {type: boolean}
+        disk_free_alarm: {type: boolean}
+        blocked_reason: {type: string}
+        quarantined: {type: integer, description: "Corrupt messages."}
+        partitions: {type: array}
+        messages: {type: integer}
+        messages_ready: {type: integer}
+        messages_unacknowledged: {type: integer}
+        message_stats: {$ref: "#/components/schemas/MessageStats"}
+    Router:
+      description: Only the answering router has statistics.
+      type: object
+      properties:
+        name: {type: string}
+        endpoint: {type: string}
+        running: {type: boolean}
+        self: {type: boolean}
+        connections: {type: integer}
+        unconfirmed: {type: integer}
+        uptime: {type: integer}
+        mem_used: {type: integer}
+        mem_limit: {type: integer}
+    QueueSettings:
+      type: object
+      properties:
+        durable: {type: boolean, description: "Defaults to true."}
+        auto_delete: {type: boolean}
+        arguments: {$ref: "#/components/schemas/Table"}
+    Queue:
+      type: object
+      properties:
+        name: {type: string}
+        vhost: {type: string}
+        type: {type: string}
+        node: {type: string}
+        shard: {type: integer}
+        durable: {type: boolean}
+        auto_delete: {type: boolean}
+        exclusive: {type: boolean}
+        arguments: {$ref: "#/components/schemas/Table"}
+        state: {enum: [running, down]}
+        policy: {type: [string, "null"], description: "One of the policies that apply."}
+        effective_policy_definition: {$ref: "#/components/schemas/Table"}
+        messages: {type: integer}
+        messages_ready: {type: integer}
+        messages_unacknowledged: {type: integer}
+        messages_delayed: {type: integer, description: "Not yet due, and not counted in messages."}
+        consumers: {type: integer}
+        message_bytes: {type: integer}
+        disk_bytes: {type: integer}
+        memory: {type: integer}
+        head_age_ms: {type: integer, description: "How long the next ready message has waited."}
+        message_stats: {$ref: "#/components/schemas/MessageStats"}
+    Properties:
+      type: object
+      properties:
+        content_type: {type: string}
+        content_encoding: {type: string}
+        correlation_id: {type: string}
+        reply_to: {type: string}
+        expiration: {type: string}
+        message_id: {type: string}
+        type: {type: string}
+        user_id: {type: string}
+        app_id: {type: string}
+        group_id: {type: string}
+        delivery_mode: {type: integer}
+        priority: {type: integer}
+        delay_ms: {type: integer}
+        timestamp: {type: integer, description: "In Unix seconds."}
+        headers: {$ref: "#/components/schemas/Table"}
+    Message:
+      type: object
+      properties:
+        exchange: {type: string}
+        routing_key: {type: string}
+        payload: {type: string}
+        payload_encoding: {enum: [string, base64]}
+        payload_bytes: {type: integer, description: "The size before truncation."}
+        properties: {$ref: "#/components/schemas/Properties"}
+        redelivered: {type: boolean}
+        message_count: {type: integer, description: "Ready messages after this one."}
+        position: {type: string, description: "Only when browsing."}
+    Messages: {type: array, items: {$ref: "#/components/schemas/Message"}}
+    Get:
+      type: object
+      required: [ackmode]
+      properties:
+        count: {type: integer, description: "Defaults to 1. A call returns at most 10,000 messages or about 16 MiB."}
+        ackmode: {enum: [ack_requeue_true, reject_requeue_true, ack_requeue_false, reject_requeue_false]}
+        encoding: {enum: [auto, base64]}
+        truncate: {type: integer}
+    Browsed:
+      type: object
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Message"}}
+        next: {type: string}
+        more: {type: boolean}
+    Redrive:
+      type: object
+      properties:
+        count: {type: integer, description: "The default and the maximum are 10,000."}
+        to_queue: {type: string, description: "Defaults to the queue that dead-lettered each message."}
+    Redriven:
+      type: object
+      properties:
+        moved: {type: integer}
+        skipped: {type: integer, description: "Messages that stay in the queue."}
+        skipped_reason: {type: string, description: "The reason for the first of them."}
+        remaining: {type: integer, description: "Ready messages that were not examined."}
+    Publish:
+      type: object
+      required: [routing_key, payload]
+      properties:
+        routing_key: {type: string}
+        payload: {type: string}
+        payload_encoding: {enum: [string, base64]}
+        properties: {$ref: "#/components/schemas/Properties"}
+    Published:
+      type: object
+      properties:
+        routed: {type: boolean}
+    Segment:
+      type: object
+      properties:
+        first: {type: integer, description: "Sequence number."}
+        last: {type: integer, description: "Sequence number."}
+        generation: {type: integer, description: "How often the file was rewritten."}
+        state: {enum: [active, full, sealed, compacting, merging]}
+        priority: {type: integer}
+        bytes: {type: integer}
+        messages: {type: integer}
+        valid_bytes: {type: integer, description: "Without the settled messages."}
+        valid_messages: {type: integer, description: "Without the settled messages."}
+    Segments:
+      type: object
+      properties:
+        node: {type: string}
+        paused: {type: boolean, description: "Refers to garbage collection."}
+        running: {type: boolean, description: "Refers to garbage collection."}
+        more: {type: boolean}
+        items: {type: array, items: {$ref: "#/components/schemas/Segment"}}
+    GarbageAction:
+      type: object
+      required: [action]
+      properties:
+        action: {enum: [run, pause, resume]}
+    GarbageCollection:
+      type: object
+      properties:
+        node: {type: string}
+        error: {type: string, description: "Set instead of the other fields if the node did not answer."}
+        paused: {type: boolean}
+        running: {type: boolean}
+        paused_queues: {type: integer}
+        waiting_queues: {type: integer}
+        debt_bytes: {type: integer}
+        bytes_per_second: {type: integer}
+        copies: {type: integer}
+        failed_copies: {type: integer}
+        copied_bytes: {type: integer}
+        reclaimed_bytes: {type: integer}
+        dropped_bytes: {type: integer}
+    ExchangeSettings:
+      description: >-
+        `durable` defaults to true.
+      type: object
+      required: [type]
+      properties:
+        type: {type: string}
+        durable: {type: boolean}
+        auto_delete: {type: boolean}
+        internal: {type: boolean}
+        arguments: {$ref: "#/components/schemas/Table"}
+    Exchange:
+      type: object
+      properties:
+        name: {type: string}
+        vhost: {type: string}
+        type: {type: string}
+        durable: {type: boolean}
+        auto_delete: {type: boolean}
+        internal: {type: boolean}
+        arguments: {$ref: "#/components/schemas/Table"}
+    BindingSettings:
+      type: object
+      properties:
+        routing_key: {type: string}
+        arguments: {$ref: "#/components/schemas/Table"}
+    Binding:
+      type: object
+      properties:
+        source: {type: string}
+        vhost: {type: string}
+        destination: {type: string}
+        routing_key: {type: string}
+        properties_key: {type: string}
+        destination_type: {enum: [queue, exchange]}
+        arguments: {$ref: "#/components/schemas/Table"}
+    Connection:
+      type: object
+      properties:
+        name: {type: string}
+        node: {type: string}
+        user: {type: string}
+        vhost: {type: string}
+        peer_host: {type: string}
+        state: {type: string}
+        protocol: {type: string}
+        channels: {type: integer}
+        consumers: {type: integer}
+        unconfirmed: {type: integer}
+        published: {type: integer}
+        delivered: {type: integer}
+        connected_at: {type: integer, description: "In Unix milliseconds."}
+        client_properties: {$ref: "#/components/schemas/Table"}
+    Channel:
+      type: object
+      properties:
+        name: {type: string}
+        node: {type: string}
+        user: {type: string}
+        vhost: {type: string}
+        peer_host: {type: string}
+        state: {type: string}
+        number: {type: integer}
+        consumer_count: {type: integer}
+        messages_unconfirmed: {type: integer}
+        confirm: {type: boolean}
+        connection_details: {$ref: "#/components/schemas/Table"}
+    Consumer:
+      type: object
+      properties:
+        consumer_tag: {type: string}
+        client_name: {type: string}
+        queue: {type: object, description: "Has name and vhost."}
+        channel_details: {type: object, description: "Has connection_name, user and peer_host."}
+        priority: {type: integer}
+        prefetch_count: {type: integer}
+        delivered: {type: integer}
+        unacked: {type: integer}
+        ack_required: {type: boolean}
+        exclusive: {type: boolean}
+        active: {type: boolean}
+        arguments: {$ref: "#/components/schemas/Table"}
+    VhostLimits:
+      type: object
+      properties:
+        max-queues: {type: integer}
+        max-connections: {type: integer, description: "Applies to each router."}
+        max-bytes: {type: integer}
+    VhostSettings:
+      type: object
+      properties:
+        description: {type: string}
+        default_queue_type: {type: string, description: "Stored, but has no effect."}
+        tags: {type: [array, string], items: {type: string}}
+        limits: {$ref: "#/components/schemas/VhostLimits"}
+    Vhost:
+      type: object
+      properties:
+        name: {type: string}
+        description: {type: string}
+        default_queue_type: {type: string}
+        tags: {type: array, items: {type: string}}
+        metadata: {$ref: "#/components/schemas/Table"}
+        tracing: {type: boolean}
+        queues: {type: integer}
+        connections: {type: integer}
+        limits: {$ref: "#/components/schemas/VhostLimits"}
+    UserSettings:
+      type: object
+      properties:
+        password: {type: string}
+        password_hash: {type: string}
+        tags: {type: [array, string], items: {type: string}, description: "Only administrator grants rights."}
+    User:
+      type: object
+      properties:
+        name: {type: string}
+        password_hash: {type: string}
+        hashing_algorithm: {type: string}
+        tags: {type: array, items: {type: string}}
+        limits: {$ref: "#/components/schemas/Table"}
+    Permission:
+      type: object
+      required: [configure, write, read]
+      properties:
+        user: {type: string}
+        vhost: {type: string}
+        configure: {type: string, description: "A regular expression."}
+        write: {type: string, description: "A regular expression."}
+        read: {type: string, description: "A regular expression."}
+    Policy:
+      type: object
+      required: [pattern, definition]
+      properties:
+        name: {type: string}
+        vhost: {type: string}
+        pattern: {type: string}
+        apply-to: {enum: [queues, exchanges, all]}
+        priority: {type: integer}
+        definition: {$ref: "#/components/schemas/Table"}
+    Definitions:
+      type: object
+      properties:
+        rabbit_version: {type: string}
+        rabbitmq_version: {type: string}
+        product_name: {type: string}
+        product_version: {type: string}
+        users: {type: array, items: {$ref: "#/components/schemas/User"}}
+        vhosts: {type: array, items: {$ref: "#/components/schemas/Vhost"}}
+        permissions: {type: array, items: {$ref: "#/components/schemas/Permission"}}
+        policies: {type: array, items: {$ref: "#/components/schemas/Policy"}}
+        queues: {type: array, items: {$ref: "#/components/schemas/Queue"}}
+        exchanges: {type: array, items: {$ref: "#/components/schemas/Exchange"}}
+        bindings: {type: array, items: {$ref: "#/components/schemas/Binding"}}
+    MoveProgress:
+      description: Only administrators get the progress. For other users the phase is always queued.
+      type: object
+      properties:
+        target: {type: string}
+        problem: {type: string}
+        phase: {enum: [queued, copying, catching_up, sealed]}
+        copied_bytes: {type: integer}
+        total_bytes: {type: integer}
+        elapsed_ms: {type: integer}
+    Shard:
+      type: object
+      properties:
+        shard: {type: integer}
+        queues: {type: integer}
+        node: {type: string}
+        blocked_reason: {type: string}
+        move_failure: {type: string}
+        available: {type: boolean}
+        bytes: {type: integer, description: "Only for administrators."}
+        move: {oneOf: [{type: "null"}, {$ref: "#/components/schemas/MoveProgress"}]}
+    Move:
+      type: object
+      properties:
+        shard: {type: integer}
+        target: {type: string}
+        rebalance: {type: boolean, description: "Instead of shard and target."}
+        bytes_per_second: {type: integer}
+        dry_run: {type: boolean}
+    PlannedMove:
+      type: object
+      properties:
+        shard: {type: integer}
+        bytes: {type: integer}
+        source: {type: string}
+        target: {type: string}
+    Planned:
+      type: object
+      properties:
+        moves: {type: array, items: {$ref: "#/components/schemas/PlannedMove"}}
