@@ -231,6 +231,7 @@ DeadLetterForwarder::ForwardResult DeadLetterForwarder::drop(Lane& lane, DeadLet
   stream.unroutable = number + 1;
   shards_.of(lane).settler.drops().add(lane, "unroutable_dead_letter", 1);
   ++lane.queue.stats().dead_dropped;
+  ++queues_.activity().discarded.unroutable_dead_letter;
   stream.skip(number);
   settle(lane, sequence);
   return ForwardResult::kProgress;

@@ -105,6 +105,7 @@ void Delivery::deliver_run(Lane& lane, Consumer& consumer, const MessageRun& run
   const std::uint64_t number = consumer.next_number();
   add_to_frames(queue, consumer, run);
   queue.take(run);
+  queues_.activity().count(lane, Flow::kDelivered, run.count, clock_.now);
   queue_messages_ += run.count;
   queue_bytes_ += run.body_bytes();
   if (!consumer.no_ack()) {

@@ -21,7 +21,7 @@ void QueueGets::on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hoste
     return output_.queue_reply(peer, std::move(reply), {});
   }
   unused_.touch(hosted);
-  hosted.make_readers().gets.push_back({peer, request_id, get.consumer(), get.no_ack()});
+  queues_.make_readers(hosted).gets.push_back({peer, request_id, get.consumer(), get.no_ack()});
   serve(hosted);
 }
 
@@ -66,6 +66,7 @@ void QueueGets::deliver(const WaitingGet& get, Consumer& consumer, Lane& lane,
     *reply.mutable_delivery() = std::move(built.delivery);
     bodies = std::move(built.bodies);
     queue.take(run);
+    queues_.activity().count(lane, Flow::kDelivered, run.count, clock_.now);
     if (!get.no_ack && lane.groups) group_reader_.on_delivered(*lane.parent, consumer, run);
     if (!get.no_ack) subscriptions_.lease(consumer, lane, {number, number});
     if (get.no_ack) {

@@ -15,13 +15,15 @@ namespace segue::node {
 class QueueGets {
  public:
   /// The references must outlive this object.
-  QueueGets(ShardTable& shards, Subscriptions& subscriptions, ReadAhead& read_ahead,
-            UnusedQueues& unused, PeerOutput& output)
-      : shards_(shards),
+  QueueGets(QueueTable& queues, ShardTable& shards, Subscriptions& subscriptions,
+            ReadAhead& read_ahead, UnusedQueues& unused, PeerOutput& output, const LoopTime& clock)
+      : queues_(queues),
+        shards_(shards),
         subscriptions_(subscriptions),
         read_ahead_(read_ahead),
         unused_(unused),
         output_(output),
+        clock_(clock),
         group_reader_(shards) {}
 
   void on_get(PeerId peer, std::uint64_t request_id, HostedQueue& hosted, const v1::QueueGet& get);
@@ -35,11 +37,13 @@ class QueueGets {
   Queue::Next next(Lane& lane, Consumer& consumer);
   void deliver(const WaitingGet& get, Consumer& consumer, Lane& lane, const MessageRun& run);
 
+  QueueTable& queues_;
   ShardTable& shards_;
   Subscriptions& subscriptions_;
   ReadAhead& read_ahead_;
   UnusedQueues& unused_;
   PeerOutput& output_;
+  const LoopTime& clock_;
   GroupReader group_reader_;
 };
 

@@ -153,7 +153,7 @@ Consumer& Subscriptions::add(PeerId peer, std::uint64_t number, HostedQueue& hos
   consumer = std::make_shared<Consumer>(peer, number, hosted.queue.id(), hosted.queue.shard());
   consumer->subscribe(hosted, terms);
   consumer->attach_budget(of.budget, terms.session());
-  hosted.make_readers().add(*consumer, hosted.settings.single_active_consumer);
+  queues_.make_readers(hosted).add(*consumer, hosted.settings.single_active_consumer);
   return *consumer;
 }
 

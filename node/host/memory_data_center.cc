@@ -61,11 +61,11 @@ struct DiskBackedParts {
         subscriptions({options.peer_delivery_bytes, options.peer_sessions, options.routers}, queues,
                       shards, output, auto_delete, unused, tasks, memory, clock, log),
         settles(queues, shards, subscriptions, output),
-        gets(shards, subscriptions, read_ahead, unused, output),
+        gets(queues, shards, subscriptions, read_ahead, unused, output, clock),
         browse(disk, queues, output, clock),
         requests({"", options.free_disk_limit, options.backup_bytes_per_second,
                   options.backup_directory},
-                 disk, queues, shards, gets, browse, unused, tasks, output),
+                 disk, queues, shards, gets, browse, unused, tasks, output, clock),
         delivery(queues, shards, subscriptions, output, read_ahead, gets, clock),
         dead_letters({options.dead_letter_batch_bytes}, disk, queues, shards, memory, clock, log),
         producers(options.producer_window, shards, memory, log),
@@ -498,6 +498,8 @@ v1::NodeState MemoryDataCenter::state() const {
   const QueueTotals totals = parts.queues.totals();
   state.set_ready(totals.ready);
   state.set_unacked(totals.unacked);
+  state.set_consumers(parts.queues.activity().consumers);
+  parts.queues.activity().traffic.describe(parts.clock.now, *state.mutable_traffic());
   return state;
 }
 

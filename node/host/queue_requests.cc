@@ -384,6 +384,9 @@ void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& de
   if (hosted.groups) description.set_groups(hosted.groups->owned());
   hosted.each_lane([&](const Lane& lane) { add_counts(lane.queue, description); });
   description.set_delayed(hosted.delayed());
+  hosted.traffic->describe(clock_.now, *description.mutable_traffic());
+  description.set_head_age_ms(
+      hosted.head_age_ms(disk_, shards_.of(hosted).serving_since_ms, clock_.wall_ms));
   if (hosted.delay_lane != nullptr) add_sizes(hosted.delay_lane->queue, description);
 }
 

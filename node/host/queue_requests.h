@@ -24,7 +24,8 @@ class QueueRequests {
   /// backup request names its own. The references must outlive this object.
   QueueRequests(const storage::BackupOptions& backup, storage::DiskDataCenter& disk,
                 QueueTable& queues, ShardTable& shards, QueueGets& gets, QueueBrowse& browse,
-                UnusedQueues& unused, IncrementalTaskQueue& tasks, PeerOutput& output)
+                UnusedQueues& unused, IncrementalTaskQueue& tasks, PeerOutput& output,
+                const LoopTime& clock)
       : backup_options_(backup),
         disk_(disk),
         queues_(queues),
@@ -33,7 +34,8 @@ class QueueRequests {
         browse_(browse),
         unused_(unused),
         tasks_(tasks),
-        output_(output) {}
+        output_(output),
+        clock_(clock) {}
 
   void on_request(PeerId peer, const v1::QueueRequest& request);
   /// Sets the source of the effective settings shown in a queue's status. It must outlive this
@@ -66,6 +68,7 @@ class QueueRequests {
   UnusedQueues& unused_;
   IncrementalTaskQueue& tasks_;
   PeerOutput& output_;
+  const LoopTime& clock_;
   const PolicySource* policies_ = nullptr;
 };
 

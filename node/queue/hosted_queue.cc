@@ -27,4 +27,16 @@ bool Lane::has_waiting_readers() const {
   return readers != nullptr && (readers->ring.front() != nullptr || !readers->gets.empty());
 }
 
+std::uint64_t HostedQueue::head_age_ms(const storage::MessageStore& disk,
+                                       std::int64_t unknown_arrival_ms, std::int64_t now_ms) const {
+  std::int64_t oldest_ms = now_ms;
+  each_lane([&](const Lane& lane) {
+    const std::optional<Sequence> head = lane.queue.oldest_ready(disk);
+    if (!head) return;
+    oldest_ms =
+        std::min(oldest_ms, lane.queue.window().arrival_ms(*head).value_or(unknown_arrival_ms));
+  });
+  return static_cast<std::uint64_t>(now_ms - oldest_ms);
+}
+
 }  // namespace segue::node

@@ -13,6 +13,7 @@
 #include "node/queue/queue.h"
 #include "node/queue/queue_readers.h"
 #include "node/queue/queue_settings.h"
+#include "node/queue/traffic_meter.h"
 
 namespace segue::node {
 
@@ -87,11 +88,8 @@ struct HostedQueue : Lane {
   std::unique_ptr<DedupeWindow> dedupe;   // null unless deduplication is enabled
   std::vector<Lane*> lanes;               // sub-queues for priorities above 0, highest first
   Lane* delay_lane = nullptr;             // sub-queue for delayed messages; created on first use
+  Lazy<TrafficMeter> traffic;
 
-  QueueReaders& make_readers() {
-    if (!readers) readers = std::make_unique<QueueReaders>();
-    return *readers;
-  }
   /// Returns the highest-priority sub-queue that has ready messages, or else the one for priority
   /// 0.
   Lane& front_lane() {
@@ -138,6 +136,10 @@ struct HostedQueue : Lane {
     each_lane([&](const Lane& lane) { sum += lane.queue.ready_bytes(); });
     return sum;
   }
+  /// Returns how long the oldest ready message of any priority has been in the queue, or 0 if none
+  /// is ready. A message whose arrival time is unknown counts from `unknown_arrival_ms`.
+  std::uint64_t head_age_ms(const storage::MessageStore& disk, std::int64_t unknown_arrival_ms,
+                            std::int64_t now_ms) const;
   /// Returns true if a length limit requires dropping the oldest messages.
   bool is_over_length() const {
     const QueueLimits& limits = settings.limits;

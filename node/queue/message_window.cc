@@ -42,6 +42,7 @@ std::uint64_t MessageWindow::settle(QueueId lane, NumberRange range, storage::Me
 
 void MessageWindow::clear(Sequence end) {
   messages_ = {};
+  forget_arrivals();
   end_ = end;
   gap_begin_ = gap_end_ = stored_through_ = written_through_ = Sequence{0};
   unstored_bytes_ = read_ahead_bytes_ = 0;
@@ -97,6 +98,11 @@ std::uint64_t MessageWindow::body_bytes(QueueId lane, NumberRange range,
   return bytes;
 }
 
+std::optional<std::int64_t> MessageWindow::arrival_ms(Sequence sequence) const {
+  const auto run = find_in_memory({sequence.value, sequence.value});
+  return run && run->arrived_ms != 0 ? run->arrived_ms : arrivals_->find(sequence);
+}
+
 void MessageWindow::open_gap(Sequence first) {
   evict_before(end_);
   reset_read_ahead();
@@ -127,6 +133,7 @@ std::vector<MessageRun> MessageWindow::begin_store(std::uint64_t max_bytes,
   for (MessageRun& run : runs) {
     unstored_bytes_ -= run.body_bytes();
     run.delayed = expiry.in_delay_lane();
+    if (!run.delayed && run.arrived_ms != 0) arrivals_.edit().add(run.first, run.arrived_ms);
     // Messages that cannot expire are stored without an arrival time.
     if (!run.delayed && expiry.knows_ttl() && !expiry.applies_to(*run.batch)) run.arrived_ms = 0;
   }

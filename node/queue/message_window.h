@@ -9,6 +9,7 @@
 #include "common/base/ids.h"
 #include "common/base/range_set.h"
 #include "common/protocol/message_batch.h"
+#include "node/queue/arrival_times.h"
 #include "node/queue/expiry_state.h"
 #include "node/queue/lazy.h"
 #include "node/queue/queue_messages.h"
@@ -68,6 +69,11 @@ class MessageWindow {
   /// Returns the body bytes of the unsettled messages in `range`, wherever they are.
   std::uint64_t body_bytes(QueueId lane, NumberRange range,
                            const storage::MessageStore& disk) const;
+  /// Returns when an unsettled message arrived, or nullopt if it was stored before a restart or a
+  /// move. The time is exact for a message that never left memory; otherwise see ArrivalTimes.
+  std::optional<std::int64_t> arrival_ms(Sequence sequence) const;
+  /// Frees the arrival times of stored messages. Call when all messages are settled.
+  void forget_arrivals() { arrivals_ = {}; }
 
   // ---- Reading ahead
 
@@ -120,6 +126,7 @@ class MessageWindow {
 
  private:
   Lazy<QueueMessages> messages_;
+  Lazy<ArrivalTimes> arrivals_;
   Sequence end_{1};
   Sequence gap_begin_{0};
   Sequence gap_end_{0};

@@ -77,6 +77,14 @@ void Queue::track_ready_bytes(const storage::MessageStore* disk) {
   }
 }
 
+std::optional<Sequence> Queue::oldest_ready(const storage::MessageStore& disk) const {
+  if (ready_ == 0) return {};
+  const std::optional<NumberRange> head =
+      sets_->requeued.empty() ? undelivered_head(disk) : sets_->requeued.front();
+  if (!head) return {};
+  return Sequence{head->first};
+}
+
 void Queue::on_lost(std::uint64_t count) {
   subtract_ready(count);
   if (count > 0 && sizes_ != nullptr) track_ready_bytes(sizes_);
@@ -680,6 +688,7 @@ void Queue::release_if_idle() {
   window_.release_if_idle();
   history_.release_if_idle();
   sets_.release_if_empty();
+  if (ready_ == 0 && unacked_ == 0 && !sets_.allocated()) window_.forget_arrivals();
 }
 
 }  // namespace segue::node

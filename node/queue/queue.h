@@ -81,6 +81,8 @@ class Queue {
   /// `stored_bytes` is the size of the queue's message bodies on disk.
   void attach_totals(QueueTotals& totals, std::uint64_t stored_bytes);
   QueueTotals& totals() const { return *totals_; }
+  /// Returns the oldest ready message, if there is one.
+  std::optional<Sequence> oldest_ready(const storage::MessageStore& disk) const;
 
   // ---- Applying committed commands, in log order
 

@@ -22,6 +22,12 @@ struct WaitingGet {
 
 /// The consumers and waiting get requests of one queue.
 struct QueueReaders {
+  /// Keeps `node_consumers`, which must outlive this object, in step with `consumers`.
+  explicit QueueReaders(std::uint64_t& node_consumers) : node_consumers_(node_consumers) {}
+  ~QueueReaders() { node_consumers_ -= consumers.size(); }
+  QueueReaders(const QueueReaders&) = delete;
+  QueueReaders& operator=(const QueueReaders&) = delete;
+
   ConsumerRing ring;
   std::map<std::pair<PeerId, std::uint64_t>, Consumer*> consumers;
   /// The consumers of a single-active-consumer queue, in subscription order. The first is active.
@@ -32,7 +38,9 @@ struct QueueReaders {
   std::deque<WaitingGet> gets;
 
   void add(Consumer& consumer, bool single_active) {
-    consumers[{consumer.peer(), consumer.number()}] = &consumer;
+    if (consumers.insert_or_assign({consumer.peer(), consumer.number()}, &consumer).second) {
+      ++node_consumers_;
+    }
     if (!single_active) return;
     consumer.in_line_of_ = consumer.queue();
     consumer.line_position_ = line.empty() ? 1 : line.rbegin()->first + 1;
@@ -40,7 +48,9 @@ struct QueueReaders {
   }
   /// Unsubscribes `consumer`. In a single-active-consumer queue, it keeps its position until
   /// leave_line() is called.
-  void remove(const Consumer& consumer) { consumers.erase({consumer.peer(), consumer.number()}); }
+  void remove(const Consumer& consumer) {
+    node_consumers_ -= consumers.erase({consumer.peer(), consumer.number()});
+  }
   /// Removes `consumer` from the list of active and standby consumers. Returns the standby consumer
   /// that becomes active as a result, or null.
   Consumer* leave_line(Consumer& consumer) {
@@ -60,6 +70,9 @@ struct QueueReaders {
   bool serves(const Consumer& consumer) const {
     return consumer.in_line_of_ == nullptr || line.begin()->second == &consumer;
   }
+
+ private:
+  std::uint64_t& node_consumers_;
 };
 
 }  // namespace segue::node

@@ -12,6 +12,7 @@
 
 #include "common/base/ids.h"
 #include "node/queue/hosted_queue.h"
+#include "node/queue/node_activity.h"
 
 namespace segue::node {
 
@@ -83,6 +84,11 @@ class QueueTable {
   void unhide(Lane& lane);
   /// Makes `lane` a sub-queue of `queue`. Does nothing if it already is one.
   static void attach(HostedQueue& queue, Lane& lane);
+  /// Returns the queue's readers, creating them if necessary.
+  QueueReaders& make_readers(HostedQueue& queue) {
+    if (!queue.readers) queue.readers = std::make_unique<QueueReaders>(activity_.consumers);
+    return *queue.readers;
+  }
 
   /// Returns the number of queues, not counting hidden queues or internal sub-queues.
   std::size_t size() const { return queues_.size() - hidden_queues_; }
@@ -95,6 +101,8 @@ class QueueTable {
   QueueTotals& totals_of(const std::string& vhost);
   std::size_t vhosts() const { return vhosts_.size(); }
   std::uint64_t body_bytes(std::string_view vhost) const;
+  NodeActivity& activity() { return activity_; }
+  const NodeActivity& activity() const { return activity_; }
 
   // ---- Work lists
 
@@ -128,6 +136,7 @@ class QueueTable {
   auto& in_backoff() { return in_backoff_; }
 
  private:
+  NodeActivity activity_;
   /// Message totals of the queues whose virtual host is not known yet, as during recovery.
   QueueTotals undefined_;
   QueueTotals hidden_;  // absorbs the counts of hidden sub-queues, and is never reported

@@ -153,14 +153,14 @@ void EnqueuePlan::abandon() {
   }
 }
 
-void EnqueuePlan::apply_transient() {
+void EnqueuePlan::apply_transient(bool was_delayed) {
   const std::int64_t now_ms = context_.clock.wall_ms;
   for (auto& [lane, positions, dead] : transient_) {
     const ProposalState& proposed = lane->queue.proposed();
     EnqueueTarget target{lane->queue.id(), proposed.next_sequence, std::move(positions),
                          Sequence{0}};
     if (dead) target.first_dead_number = proposed.next_dead_number;
-    state_.enqueue(*lane, target, batch_, now_ms);
+    state_.enqueue(*lane, target, batch_, now_ms, was_delayed);
     DedupeWindow* const window = lane->parent->dedupe.get();
     if (dead || !from_client_ || window == nullptr) continue;
     ids_->each(*batch_, target.positions, [&](const DedupeId& id) { window->add(id, now_ms); });

@@ -51,8 +51,9 @@ class EnqueuePlan {
   /// Adds the messages for logged queues to `command` and submits it to the log. Calls abandon()
   /// on failure.
   Status propose(ShardLeader& leader, EnqueueCommand command);
-  /// Enqueues the messages for transient queues, which bypass the log.
-  void apply_transient();
+  /// Enqueues the messages for transient queues, which bypass the log. For `was_delayed`, see
+  /// ShardStateMachine::enqueue().
+  void apply_transient(bool was_delayed);
   /// Cancels the planned enqueues to logged queues. Releases everything reserved for them, such as
   /// sequence numbers and deduplication ids.
   void abandon();

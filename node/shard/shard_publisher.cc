@@ -195,7 +195,7 @@ Status ShardPublisher::enqueue(const v1::ShardPublish& publish, Work& work) {
                                context_.clock.wall_ms);
     }
   }
-  work.plan.apply_transient();
+  work.plan.apply_transient(/*was_delayed=*/false);
   return {};
 }
 
@@ -225,7 +225,7 @@ std::size_t ShardPublisher::end_delay(Lane& lane, const MessageBatchPtr& batch,
   }
   lane.queue.take_delayed(taken);
   if (!plan.has_transient()) return count;
-  plan.apply_transient();
+  plan.apply_transient(/*was_delayed=*/true);
   for (const NumberRange& range : taken) lane.queue.apply_settle(range, context_.disk);
   return count;
 }

@@ -49,6 +49,14 @@ const char* drop_name_of(RemovalReason reason) {
   }
 }
 
+void count_discarded(NodeActivity::Discarded& discarded, RemovalReason reason,
+                     std::uint64_t messages) {
+  if (reason == RemovalReason::kRejected) discarded.rejected += messages;
+  if (reason == RemovalReason::kExpired) discarded.expired += messages;
+  if (reason == RemovalReason::kMaxlen) discarded.maxlen += messages;
+  if (reason == RemovalReason::kDeliveryLimit) discarded.delivery_limit += messages;
+}
+
 }  // namespace
 
 bool ShardSettler::has_unflushed() const {
@@ -62,6 +70,11 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
   if (lane.queue_settings().dead_letters != nullptr) {
     if (const auto dead = dead_reason_of(reason)) return dead_letter(lane, sequences, *dead);
   }
+  NodeActivity& activity = context_.queues.activity();
+  if (reason == RemovalReason::kAcked) {
+    activity.count(lane, Flow::kAcked, sequences.count(), context_.clock.now);
+  }
+  count_discarded(activity.discarded, reason, sequences.count());
   if (const char* name = drop_name_of(reason)) drops_.add(lane, name, sequences.count());
   if (lane.logged()) {
     removals_.add(lane.queue.id(), sequences);
@@ -72,6 +85,7 @@ void ShardSettler::remove(Lane& lane, NumberRange sequences, RemovalReason reaso
 }
 
 void ShardSettler::dead_letter(Lane& lane, NumberRange sequences, v1::DeadReason reason) {
+  context_.queues.activity().dead_lettered += sequences.count();
   if (!lane.logged()) {
     lane.queue.apply_dead(
         {sequences, lane.queue.proposed().next_dead_number, reason, context_.clock.wall_ms});

@@ -342,8 +342,16 @@ Lane* ShardStateMachine::find_for_apply(QueueId id) {
 }
 
 void ShardStateMachine::enqueue(Lane& lane, const EnqueueTarget& target,
-                                const MessageBatchPtr& batch, std::int64_t time_ms) {
+                                const MessageBatchPtr& batch, std::int64_t time_ms,
+                                bool was_delayed) {
   context_.queues.note_memory(lane);
+  if (NodeActivity& activity = context_.queues.activity(); !following_ && !was_delayed) {
+    if (target.first_dead_number > 0) {
+      activity.dead_lettered += target.count(*batch);
+    } else {
+      activity.count(lane, Flow::kPublished, target.count(*batch), context_.clock.now);
+    }
+  }
   if (target.first_dead_number > 0) {
     lane.queue.apply_enqueue_dead(target.first, batch, target.positions, time_ms,
                                   target.first_dead_number);
@@ -394,7 +402,7 @@ void ShardStateMachine::apply(const EnqueueCommand& command) {
     Lane* lane = find_for_apply(target.queue);
     if (lane == nullptr) continue;
     unstored_.add(*lane);
-    enqueue(*lane, target, command.batch, command.time_ms);
+    enqueue(*lane, target, command.batch, command.time_ms, !command.taken.sequences.empty());
     if (!following_) release_proposed(*lane, target, *command.batch);
   }
   remember_ids(command);

@@ -65,9 +65,10 @@ class ShardStateMachine {
   /// Applies the committed command at `index`. Requires `index > applied()`.
   void apply(LogIndex index, const ShardCommand& command);
   /// Adds messages from `batch` to the sub-queue `lane`. `target` selects which ones. Called
-  /// directly for transient queues, which bypass the WAL.
+  /// directly for transient queues, which bypass the WAL. `was_delayed` is true for delayed
+  /// messages that have become due, which are already counted as published.
   void enqueue(Lane& lane, const EnqueueTarget& target, const MessageBatchPtr& batch,
-               std::int64_t time_ms);
+               std::int64_t time_ms, bool was_delayed);
 
   // ---- Queues
 

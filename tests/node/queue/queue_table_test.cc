@@ -8,8 +8,8 @@ namespace segue::node {
 namespace {
 
 TEST(QueueTable, AnIdleQueueIsSmall) {
-  EXPECT_LE(sizeof(Lane), 360u);
-  EXPECT_LE(sizeof(HostedQueue), 608u);
+  EXPECT_LE(sizeof(Lane), 368u);
+  EXPECT_LE(sizeof(HostedQueue), 624u);
 }
 
 TEST(QueueTable, ListsHoldEachQueueOnceAndDropErasedQueues) {
@@ -34,7 +34,7 @@ TEST(QueueTable, WakesOnlyQueuesWithWaitingReaders) {
   HostedQueue& queue = *table.find_or_add(QueueId{1}, ShardId{0}).as_queue();
   table.wake(queue);
   EXPECT_TRUE(table.ready().empty());
-  queue.make_readers().gets.push_back({});
+  table.make_readers(queue).gets.push_back({});
   table.wake(queue);
   EXPECT_EQ(table.ready().size(), 1u);
   EXPECT_EQ(table.ready().take_all().size(), 1u);
