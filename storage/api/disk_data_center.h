@@ -105,6 +105,8 @@ struct DiskOptions {
   std::function<void()> wakeup;
   /// Called on any thread when a sync fails. The default prints the error and exits with code 71.
   std::function<void(const Status&)> fatal;
+  /// If set, called on any thread with the duration of each sync of the WAL. Must not block.
+  std::function<void(Duration)> wal_synced = {};
   /// Logs recovery actions and damage. May be null. Must outlive the DiskDataCenter.
   Logger* logger = nullptr;
   /// Defaults to the system clock. Must outlive the DiskDataCenter.

@@ -29,6 +29,8 @@ struct WalOptions {
   /// Called on the writing thread when a write or sync fails. The default prints the error and
   /// exits with code 71. If the handler returns, the writer writes nothing further.
   std::function<void(const Status&)> fatal;
+  /// If set, called on the writing thread with the duration of each sync. Must not block.
+  std::function<void(Duration)> synced = {};
   /// Called on any thread after an old WAL file that was kept for reuse is deleted because of bad
   /// sectors. The status names the file and offset.
   std::function<void(const Status&)> spare_dropped;

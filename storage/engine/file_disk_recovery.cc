@@ -102,6 +102,7 @@ WalOptions FileDiskDataCenter::wal_options() const {
   wal.direct_io = options_.direct_io;
   wal.wakeup = options_.wakeup;
   wal.fatal = options_.fatal;
+  wal.synced = options_.wal_synced;
   wal.spare_dropped = [this](const Status& reason) {
     context_.log.warn("wal_spare_dropped", {{"reason", reason},
                                             {"effect", "none: the file held no live data"},

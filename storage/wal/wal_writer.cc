@@ -482,7 +482,9 @@ std::optional<Duration> WalWriter::sync_if_due() {
 }
 
 Status WalWriter::sync_log() {
+  const TimePoint began = clock_.now();
   SEGUE_RETURN_IF_ERROR(appender_.sync());
+  if (options_.synced) options_.synced(clock_.now() - began);
   unsynced_since_.reset();
   return Status::ok();
 }
