@@ -11,21 +11,9 @@
 #include "common/process/logging.h"
 #include "http/mailbox.h"
 #include "http/server.h"
+#include "metrics/snapshot.h"
 
 namespace segue::metrics {
-
-class Report;
-
-/// A copy of a server's statistics, taken on its event loop and formatted on another thread.
-class Snapshot {
- public:
-  virtual ~Snapshot() = default;
-  /// Copies a bounded part of the statistics, and returns true if more remains. Runs on the event
-  /// loop, once per iteration.
-  virtual bool collect() = 0;
-  /// Runs on the exporter's thread after the last collect(), so it must use only the copy.
-  virtual void write(Report& report) const = 0;
-};
 
 /// Serves /metrics, /healthz and /readyz for one node or router. The two probes never wait for the
 /// event loop or for a scrape. Scrapes run one at a time on the exporter's own thread, and

@@ -2,5 +2,5 @@
 set(layers base peer dedupe log queue shard paging lifecycle delivery dead_letter host catalog
            move tools)
 
-segue_library(segue_node_core LIBRARIES segue_storage segue_http COLD catalog tools)
+segue_library(segue_node_core LIBRARIES segue_storage segue_metrics COLD catalog tools)
 segue_program(segue-node segue_node_core)

@@ -58,6 +58,7 @@ class Node {
   NodeCatalog& catalog() { return *catalog_; }
   MemoryDataCenter& memory() { return memory_; }
   ShardMover& mover() { return *mover_; }
+  const LinkServer& links() const { return links_; }
 
   /// Returns the options for a link from this node, without the target's id and endpoint.
   NodeLink::Options outgoing_link() const;

@@ -13,6 +13,7 @@
 #include "common/process/memory_gauge.h"
 #include "common/process/memory_trim.h"
 #include "node/catalog/first_start.h"
+#include "node/node_snapshot.h"
 
 namespace segue::node {
 namespace {
@@ -36,7 +37,8 @@ ZmqSocket::Options socket_options(const ClusterConfig& config) {
 }
 
 std::size_t connection_limit(std::size_t nodes) {
-  return descriptors_for_connections(kStorageDescriptors + kDescriptorsPerLink * nodes);
+  return descriptors_for_connections(kStorageDescriptors + metrics::Exporter::kDescriptors +
+                                     kDescriptorsPerLink * nodes);
 }
 
 Listener::Options listener_options(const ClusterConfig& config) {
@@ -80,7 +82,11 @@ NodeProcess::NodeProcess(Node::Environment environment, ZmqContext& context,
       signals_(signals),
       listener_(context_, poller_, listener_options(config_), clock_, log_),
       transport_(listener_),
-      node_(std::move(environment), *this) {
+      node_(std::move(environment), *this),
+      exporter_({config_.cluster, "node", self_.id}, mailbox_, [this] {
+        return std::make_unique<NodeSnapshot>(node_, config_, self_, wal_syncs_);
+      }) {
+  poller_.add_fd(mailbox_.fd());
   poller_.add_fd(wakeup_.fd());
 }
 
@@ -92,6 +98,7 @@ Result<storage::OpenedDisk> NodeProcess::open_disk(storage::DiskOptions options,
                                                    const ShardsReady& shards_ready,
                                                    const Replay& replay) {
   options.wakeup = [this] { wakeup_.signal(); };
+  options.wal_synced = [this](Duration duration) { wal_syncs_.observe(duration); };
   return storage::open_disk_data_center(files_, std::move(options), shards_ready, replay);
 }
 
@@ -104,6 +111,9 @@ Result<std::unique_ptr<storage::CatalogDb>> NodeProcess::open_catalog(const std:
 }
 
 Status NodeProcess::start(StartFailure& failure) {
+  // Listen before recovery, which can take longer than a liveness probe waits.
+  failure = StartFailure::kNetwork;
+  SEGUE_RETURN_IF_ERROR(exporter_.listen(http_, self_.metrics_listen, log_));
   const Status opened = open_data();
   failure = failure_of(opened);
   SEGUE_RETURN_IF_ERROR(opened);
@@ -133,6 +143,7 @@ Status NodeProcess::open_data() {
                                       std::bind_front(&NodeProcess::pause_first_start, this));
     if (!first_catalog) return first_catalog.status();
   }
+  exporter_.on_starting("recovering the data directory");
   SEGUE_RETURN_IF_ERROR(node_.start(std::move(first_catalog).value()));
   if (const Status marked = write_start_marker(files_, self_); !marked) {
     log_.warn("start_marker_not_written",
@@ -159,6 +170,7 @@ CatalogFetcher NodeProcess::catalog_fetcher() const {
 }
 
 void NodeProcess::pause_first_start(const Status& reason, Duration duration) {
+  exporter_.on_starting("waiting to join the cluster: " + reason.message());
   const bool refused = reason.code() == Code::kNotAllowed;
   if (refused) (void)bind();  // listen() reports a failure
   v1::NodeFrame refusal;
@@ -184,6 +196,7 @@ Status NodeProcess::bind() {
 Status NodeProcess::listen() {
   SEGUE_RETURN_IF_ERROR(bind());
   poller_.add_fd(signals_.fd());
+  exporter_.on_tick("");
   log_.info("node_ready", {{"node", self_.id},
                            {"listen", listener_.bound_endpoint()},
                            {"data_dir", self_.data_dir},
@@ -205,7 +218,9 @@ void NodeProcess::run() {
       trim.on_tick(now, reactor.message_bytes());
       listener_.set_max_connections(connection_limit(node_.catalog().members().size()));
       on_signal();
+      exporter_.on_tick(reactor.is_stopping() ? "shutting down" : "");
     }
+    mailbox_.poll();
     if (!reactor.run_iteration()) sleep();
   }
   reactor.finish();

@@ -5,6 +5,10 @@
 
 #include "common/net/listener.h"
 #include "common/net/zmq_socket.h"
+#include "http/mailbox.h"
+#include "http/server.h"
+#include "metrics/exporter.h"
+#include "metrics/histogram.h"
 #include "node/catalog/catalog_fetcher.h"
 #include "node/node.h"
 #include "node/node_platform.h"
@@ -68,7 +72,11 @@ class NodeProcess final : private NodePlatform {
   Listener listener_;
   ZmqServerTransport transport_;
   bool bound_ = false;
+  metrics::Histogram wal_syncs_;
   Node node_;
+  http::Mailbox mailbox_;
+  http::Server http_;
+  metrics::Exporter exporter_;
 };
 
 }  // namespace segue::node

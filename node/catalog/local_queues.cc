@@ -127,6 +127,14 @@ void LocalQueues::describe(QueueId queue, v1::QueueDescription& to) const {
   }
 }
 
+std::vector<QueueId> LocalQueues::list(QueueId after, std::size_t limit) const {
+  std::vector<QueueId> ids;
+  for (auto at = queues_.upper_bound(after); at != queues_.end() && ids.size() < limit; ++at) {
+    ids.push_back(at->first);
+  }
+  return ids;
+}
+
 void LocalQueues::step() {
   if (remaining_ == 0) return;
   std::size_t queues = std::clamp<std::uint64_t>(

@@ -39,6 +39,8 @@ class LocalQueues final : public CatalogState::Listener, public PolicySource {
   void describe(QueueId queue, v1::QueueDescription& to) const override;
   /// Continues applying a policy change, a few queues at a time. Call once per loop iteration.
   void step();
+  /// Returns the ids of up to `limit` queues above `after`, in ascending order.
+  std::vector<QueueId> list(QueueId after, std::size_t limit) const;
 
  private:
   CatalogState& state_;

@@ -73,6 +73,7 @@ class NodeCatalog {
     return leads() && !leadership_->leader().has_resigned() ? &*leadership_ : nullptr;
   }
   const CatalogState& state() const { return state_; }
+  const LocalQueues& local_queues() const { return *queues_; }
   CatalogPosition position() const { return state_.position(); }
   /// Returns the queue's name, or an empty string if the queue does not exist.
   std::string queue_name(QueueId queue) const;

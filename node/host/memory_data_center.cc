@@ -18,6 +18,7 @@
 #include "node/delivery/queue_gets.h"
 #include "node/delivery/settle_handler.h"
 #include "node/delivery/subscriptions.h"
+#include "node/host/host_statistics.h"
 #include "node/host/queue_browse.h"
 #include "node/host/queue_requests.h"
 #include "node/host/shard_roles.h"
@@ -501,6 +502,23 @@ v1::NodeState MemoryDataCenter::state() const {
   state.set_consumers(parts.queues.activity().consumers);
   parts.queues.activity().traffic.describe(parts.clock.now, *state.mutable_traffic());
   return state;
+}
+
+HostStatistics MemoryDataCenter::statistics() const {
+  const Parts& parts = *parts_;
+  return {.activity = parts.queues.activity(),
+          .disk = parts.with_disk->disk.stats(),
+          .message_memory_bytes = parts.memory.used(),
+          .memory_alarm = parts.gate.closed_for_memory(),
+          .disk_alarm = parts.gate.closed_for_disk(),
+          .disk_full = parts.gate.out_of_space(),
+          .metadata_alarm = parts.memory.metadata_high()};
+}
+
+std::optional<QueueStatistics> MemoryDataCenter::statistics(QueueId queue) const {
+  const HostedQueue* hosted = parts_->queues.find_queue(queue);
+  if (hosted == nullptr) return std::nullopt;
+  return parts_->open().requests.statistics(*hosted);
 }
 
 }  // namespace segue::node

@@ -22,6 +22,8 @@
 namespace segue::node {
 
 class ShardHost;
+struct HostStatistics;
+struct QueueStatistics;
 
 /// Owns a node's in-memory state: its shards, queues, consumers and cached messages.
 ///
@@ -158,6 +160,9 @@ class MemoryDataCenter {
   /// Returns the node's message counts and resource usage. If publishing is blocked, includes the
   /// reason.
   v1::NodeState state() const;
+  HostStatistics statistics() const;
+  /// Returns nullopt if this node does not serve the queue.
+  std::optional<QueueStatistics> statistics(QueueId queue) const;
 
  private:
   struct Parts;

@@ -82,6 +82,22 @@ std::uint64_t microseconds(Duration duration) {
       std::chrono::duration_cast<std::chrono::microseconds>(duration).count());
 }
 
+void add_lane_memory(const Queue& lane, v1::QueueDescription& description) {
+  description.set_memory_bytes(description.memory_bytes() +
+                               lane.window().messages().memory_bytes());
+}
+
+void add_lane_counters(const Queue& lane, v1::QueueDescription& description) {
+  add_lane_memory(lane, description);
+  description.set_enqueued_total(description.enqueued_total() + lane.stats().enqueued);
+  description.set_delivered_total(description.delivered_total() + lane.stats().delivered);
+  description.set_settled_total(description.settled_total() + lane.stats().settled);
+  description.set_dead_letter_dropped(description.dead_letter_dropped() +
+                                      lane.stats().dead_dropped);
+  description.set_expired_total(description.expired_total() + lane.stats().expired);
+  description.set_dropped_total(description.dropped_total() + lane.stats().dropped);
+}
+
 }  // namespace
 
 void QueueRequests::on_request(PeerId peer, const v1::QueueRequest& request) {
@@ -367,6 +383,26 @@ void QueueRequests::add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytes
   for (const std::string& vhost : wanted.vhosts()) bytes.add_bytes(queues_.body_bytes(vhost));
 }
 
+QueueStatistics QueueRequests::statistics(const HostedQueue& hosted) const {
+  QueueStatistics sum{.ready = hosted.ready(),
+                      .unacked = hosted.unacked(),
+                      .delayed = hosted.delayed(),
+                      .dead_lettering = hosted.dead(),
+                      .consumers = hosted.consumer_count(),
+                      .published = hosted.traffic->total(Flow::kPublished),
+                      .delivered = hosted.traffic->total(Flow::kDelivered),
+                      .acked = hosted.traffic->total(Flow::kAcked)};
+  sum.head_age_ms = hosted.head_age_ms(disk_, shards_.of(hosted).serving_since_ms, clock_.wall_ms);
+  const auto add_sizes = [&](const Lane& lane) {
+    const storage::StoredQueue stored = disk_.stored(lane.queue.id());
+    sum.body_bytes += stored.body_bytes + lane.queue.window().unstored_bytes();
+    sum.disk_bytes += stored.disk_bytes;
+  };
+  hosted.each_lane(add_sizes);
+  if (hosted.delay_lane != nullptr) add_sizes(*hosted.delay_lane);
+  return sum;
+}
+
 void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& description) const {
   const Queue& queue = hosted.queue;
   description.set_name(hosted.name);
@@ -382,34 +418,17 @@ void QueueRequests::describe(const HostedQueue& hosted, v1::QueueDescription& de
     description.set_dedupe_bytes(hosted.dedupe->bytes());
   }
   if (hosted.groups) description.set_groups(hosted.groups->owned());
-  hosted.each_lane([&](const Lane& lane) { add_counts(lane.queue, description); });
-  description.set_delayed(hosted.delayed());
+  const QueueStatistics sum = statistics(hosted);
+  description.set_ready(sum.ready);
+  description.set_unacked(sum.unacked);
+  description.set_delayed(sum.delayed);
+  description.set_dead_lettering(sum.dead_lettering);
+  description.set_bytes(sum.body_bytes);
+  description.set_disk_bytes(sum.disk_bytes);
+  description.set_head_age_ms(sum.head_age_ms);
   hosted.traffic->describe(clock_.now, *description.mutable_traffic());
-  description.set_head_age_ms(
-      hosted.head_age_ms(disk_, shards_.of(hosted).serving_since_ms, clock_.wall_ms));
-  if (hosted.delay_lane != nullptr) add_sizes(hosted.delay_lane->queue, description);
-}
-
-void QueueRequests::add_sizes(const Queue& lane, v1::QueueDescription& description) const {
-  const storage::StoredQueue stored = disk_.stored(lane.id());
-  description.set_bytes(description.bytes() + stored.body_bytes + lane.window().unstored_bytes());
-  description.set_disk_bytes(description.disk_bytes() + stored.disk_bytes);
-  description.set_memory_bytes(description.memory_bytes() +
-                               lane.window().messages().memory_bytes());
-}
-
-void QueueRequests::add_counts(const Queue& lane, v1::QueueDescription& description) const {
-  add_sizes(lane, description);
-  description.set_ready(description.ready() + lane.ready());
-  description.set_unacked(description.unacked() + lane.unacked());
-  description.set_enqueued_total(description.enqueued_total() + lane.stats().enqueued);
-  description.set_delivered_total(description.delivered_total() + lane.stats().delivered);
-  description.set_settled_total(description.settled_total() + lane.stats().settled);
-  description.set_dead_lettering(description.dead_lettering() + lane.dead().count());
-  description.set_dead_letter_dropped(description.dead_letter_dropped() +
-                                      lane.stats().dead_dropped);
-  description.set_expired_total(description.expired_total() + lane.stats().expired);
-  description.set_dropped_total(description.dropped_total() + lane.stats().dropped);
+  hosted.each_lane([&](const Lane& lane) { add_lane_counters(lane.queue, description); });
+  if (hosted.delay_lane != nullptr) add_lane_memory(hosted.delay_lane->queue, description);
 }
 
 }  // namespace segue::node

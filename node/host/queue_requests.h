@@ -5,6 +5,7 @@
 
 #include "node/base/incremental_task_queue.h"
 #include "node/delivery/queue_gets.h"
+#include "node/host/host_statistics.h"
 #include "node/host/queue_browse.h"
 #include "node/lifecycle/unused_queues.h"
 #include "node/peer/peer_output.h"
@@ -41,6 +42,7 @@ class QueueRequests {
   /// Sets the source of the effective settings shown in a queue's status. It must outlive this
   /// object.
   void follow_policies(const PolicySource& policies) { policies_ = &policies; }
+  QueueStatistics statistics(const HostedQueue& hosted) const;
 
  private:
   struct Purge;
@@ -56,8 +58,6 @@ class QueueRequests {
   Status collect(storage::GcCommand command, std::optional<QueueId> queue);
   void add_vhost_bytes(const v1::VhostBytes& wanted, v1::VhostBytesOk& bytes) const;
   void describe(const HostedQueue& hosted, v1::QueueDescription& description) const;
-  void add_sizes(const Queue& lane, v1::QueueDescription& description) const;
-  void add_counts(const Queue& lane, v1::QueueDescription& description) const;
 
   const storage::BackupOptions backup_options_;
   storage::DiskDataCenter& disk_;

@@ -40,4 +40,21 @@ v1::ShardReports ShardMover::report() const {
   return reports;
 }
 
+ShardMover::Statistics ShardMover::statistics() const {
+  Statistics sum;
+  for (const v1::ShardPlacement& record : context_.store.records()) {
+    if (record.move().target() == context_.options.node_id) ++sum.incoming;
+    if (record.node() != context_.options.node_id) continue;
+    ++sum.placed;
+    if (context_.serves(placed_shard(record))) ++sum.serving;
+    if (!record.move_failure().empty()) ++sum.failed;
+    if (!record.has_move()) continue;
+    ++sum.outgoing;
+    v1::ShardReport progress;
+    outgoing_.describe(record, progress);
+    sum.remaining_bytes += progress.total_bytes() - progress.copied_bytes();
+  }
+  return sum;
+}
+
 }  // namespace segue::node

@@ -34,6 +34,17 @@ class ShardMover {
   /// Describes the shards that are placed on this node.
   v1::ShardReports report() const;
 
+  struct Statistics {
+    std::uint64_t placed = 0;  // shards placed on this node
+    std::uint64_t serving = 0;
+    std::uint64_t outgoing = 0;  // queued or running moves
+    std::uint64_t incoming = 0;
+    std::uint64_t failed = 0;           // placed shards whose last move was given up
+    std::uint64_t remaining_bytes = 0;  // of the running outgoing move
+  };
+  /// Unlike report(), does not visit the shards' queues.
+  Statistics statistics() const;
+
  private:
   MoveContext context_;
   LocalShards local_{context_};

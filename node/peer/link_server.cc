@@ -355,6 +355,11 @@ void LinkServer::set_state(const v1::NodeState& state, TimePoint now) {
   reap();
 }
 
+std::size_t LinkServer::count_links(v1::PeerKind kind) const {
+  return static_cast<std::size_t>(std::ranges::count_if(
+      peers_, [kind](const auto& peer) { return peer.second->identity.kind == kind; }));
+}
+
 std::vector<std::string> LinkServer::connected_routers() const {
   std::vector<std::string> routers;
   for (const auto& [id, peer] : peers_) {

@@ -78,6 +78,9 @@ class LinkServer final : public PeerOutput {
   void set_state(const v1::NodeState& state, TimePoint now);
   /// Returns the ids of the connected routers.
   std::vector<std::string> connected_routers() const;
+  std::size_t count_links(v1::PeerKind kind) const;
+  /// Returns the number of links accepted since the node started.
+  std::uint64_t accepted_links() const { return last_peer_; }
   /// Returns true if output is waiting for flush().
   bool has_output() const { return !dirty_.empty(); }
   /// Sends the buffered output, then removes failed links.

@@ -23,6 +23,8 @@ class AdmissionControl {
     return disk_reason_.empty() ? metadata_reason_ : disk_reason_;
   }
   bool closed() const { return !reason().empty(); }
+  bool closed_for_memory() const { return !memory_reason_.empty() || !metadata_reason_.empty(); }
+  bool closed_for_disk() const { return !disk_reason_.empty(); }
   /// Returns true if dead letters and due delayed messages may be enqueued. Metadata does not block
   /// them, because their own metadata is freed only when they move on.
   bool admits_transfers() const { return memory_reason_.empty() && disk_reason_.empty(); }

@@ -1,0 +1,38 @@
+#pragma once
+
+#include <cstdint>
+
+#include "node/queue/node_activity.h"
+#include "storage/api/disk_maintenance.h"
+
+namespace segue::node {
+
+/// The state of one queue, summed over its lanes.
+struct QueueStatistics {
+  std::uint64_t ready = 0;
+  std::uint64_t unacked = 0;
+  std::uint64_t delayed = 0;
+  std::uint64_t dead_lettering = 0;
+  std::uint64_t consumers = 0;
+  std::uint64_t body_bytes = 0;
+  std::uint64_t disk_bytes = 0;
+  std::uint64_t head_age_ms = 0;
+  std::uint64_t published = 0;
+  std::uint64_t delivered = 0;
+  std::uint64_t acked = 0;
+
+  std::uint64_t messages() const { return ready + unacked + delayed + dead_lettering; }
+};
+
+/// The state of a node that can be read without visiting its queues.
+struct HostStatistics {
+  NodeActivity activity;
+  storage::DiskStats disk;
+  std::uint64_t message_memory_bytes = 0;
+  bool memory_alarm = false;    // publishes are blocked for lack of memory
+  bool disk_alarm = false;      // publishes are blocked until the disk catches up or has space
+  bool disk_full = false;       // publishes are rejected
+  bool metadata_alarm = false;  // new queues, exchanges, bindings and consumers are refused
+};
+
+}  // namespace segue::node

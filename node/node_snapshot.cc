@@ -1,0 +1,214 @@
+#include "node/node_snapshot.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <string_view>
+#include <tuple>
+#include <utility>
+
+#include "metrics/report.h"
+
+namespace segue::node {
+namespace {
+
+// Keeps one step well below a millisecond.
+constexpr std::size_t kQueuesPerSnapshotStep = 256;
+
+double seconds_of(std::uint64_t milliseconds) {
+  return static_cast<double>(milliseconds) / 1000;
+}
+
+}  // namespace
+
+NodeSnapshot::NodeSnapshot(Node& node, const ClusterConfig& config, const NodeConfig& self,
+                           const metrics::Histogram& wal_syncs)
+    : node_(node),
+      wal_syncs_(wal_syncs),
+      max_queues_(config.metrics.max_queues),
+      memory_limit_(self.memory_limit),
+      free_disk_limit_(config.storage.free_disk_limit),
+      host_(node.memory().statistics()),
+      shards_(node.mover().statistics()),
+      leads_catalog_(node.catalog().leads()),
+      catalog_is_current_(node.catalog().is_current()),
+      accepted_links_(node.links().accepted_links()) {
+  for (std::size_t kind = 0; kind < links_.size(); ++kind) {
+    links_[kind] = node.links().count_links(static_cast<v1::PeerKind>(kind));
+  }
+}
+
+bool NodeSnapshot::collect() {
+  const std::vector<QueueId> ids =
+      node_.catalog().local_queues().list(visited_through_, kQueuesPerSnapshotStep);
+  for (const QueueId id : ids) {
+    if (const auto statistics = node_.memory().statistics(id)) add_queue(id, *statistics);
+    visited_through_ = id;
+  }
+  return ids.size() == kQueuesPerSnapshotStep;
+}
+
+bool NodeSnapshot::ListedQueue::outranks(const ListedQueue& other) const {
+  return std::tuple(statistics.messages(), statistics.published > 0, other.id.value) >
+         std::tuple(other.statistics.messages(), other.statistics.published > 0, id.value);
+}
+
+void NodeSnapshot::add_queue(QueueId id, const QueueStatistics& statistics) {
+  ++queues_;
+  all_.ready += statistics.ready;
+  all_.unacked += statistics.unacked;
+  all_.delayed += statistics.delayed;
+  all_.dead_lettering += statistics.dead_lettering;
+  all_.body_bytes += statistics.body_bytes;
+  all_.disk_bytes += statistics.disk_bytes;
+  all_.head_age_ms = std::max(all_.head_age_ms, statistics.head_age_ms);
+
+  ListedQueue queue{id, statistics};
+  const bool full = listed_.size() == max_queues_;
+  if (full && (listed_.empty() || !queue.outranks(listed_.front()))) return;
+  const v1::QueueDefinition* definition = node_.catalog().state().find_queue(id);
+  if (definition == nullptr) return;
+  queue.vhost = definition->vhost();
+  queue.name = definition->name();
+  if (full) {
+    std::ranges::pop_heap(listed_, &ListedQueue::outranks);
+    listed_.pop_back();
+  }
+  listed_.push_back(std::move(queue));
+  std::ranges::push_heap(listed_, &ListedQueue::outranks);
+}
+
+void NodeSnapshot::write(metrics::Report& report) const {
+  write_messages(report);
+  write_resources(report);
+  write_storage(report);
+  write_cluster(report);
+  write_queues(report);
+}
+
+void NodeSnapshot::write_messages(metrics::Report& report) const {
+  const NodeActivity& activity = host_.activity;
+  report.counter("segue_node_published_messages_total", "Messages added to queues.")
+      .add(activity.traffic.total(Flow::kPublished));
+  report.counter("segue_node_delivered_messages_total", "Deliveries, including redeliveries.")
+      .add(activity.traffic.total(Flow::kDelivered));
+  report.counter("segue_node_acked_messages_total", "Acknowledged deliveries.")
+      .add(activity.traffic.total(Flow::kAcked));
+  report.counter("segue_node_dead_lettered_messages_total", "Messages that became dead letters.")
+      .add(activity.dead_lettered);
+  report.counter("segue_node_discarded_messages_total", "Messages removed and not dead-lettered.")
+      .add(activity.discarded.rejected, {{"reason", "rejected"}})
+      .add(activity.discarded.expired, {{"reason", "expired"}})
+      .add(activity.discarded.maxlen, {{"reason", "maxlen"}})
+      .add(activity.discarded.delivery_limit, {{"reason", "delivery_limit"}})
+      .add(activity.discarded.unroutable_dead_letter, {{"reason", "unroutable_dead_letter"}});
+  report.gauge("segue_node_messages", "Messages in all queues.")
+      .add(all_.ready, {{"state", "ready"}})
+      .add(all_.unacked, {{"state", "unacked"}})
+      .add(all_.delayed, {{"state", "delayed"}})
+      .add(all_.dead_lettering, {{"state", "dead_lettering"}});
+  report.gauge("segue_node_message_bytes", "The size of all message bodies.").add(all_.body_bytes);
+  report.gauge("segue_node_oldest_message_age_seconds", "The age of the oldest ready message.")
+      .add(seconds_of(all_.head_age_ms));
+  report.gauge("segue_node_consumers", "Consumers of all queues.").add(activity.consumers);
+  report.gauge("segue_node_queues", "Queues that the node serves.").add(queues_);
+  report.gauge("segue_node_omitted_queues", "Queues without series, because of metrics.max_queues.")
+      .add(queues_ - listed_.size());
+}
+
+void NodeSnapshot::write_resources(metrics::Report& report) const {
+  report.gauge("segue_memory_limit_bytes", "The configured memory_limit.").add(memory_limit_);
+  report.gauge("segue_node_message_memory_bytes", "Memory that holds messages.")
+      .add(host_.message_memory_bytes);
+  report.gauge("segue_node_disk_used_bytes", "The size of the WAL and segment files in use.")
+      .add(host_.disk.wal_bytes, {{"kind", "wal"}})
+      .add(all_.disk_bytes, {{"kind", "segments"}});
+  report.gauge("segue_node_disk_free_bytes", "Free space on the data directory's file system.")
+      .add(host_.disk.free_bytes);
+  report.gauge("segue_node_disk_free_limit_bytes", "The configured storage.free_disk_limit.")
+      .add(free_disk_limit_);
+  report.gauge("segue_node_alarm", "1 while a shortage restricts clients, otherwise 0.")
+      .add(host_.memory_alarm, {{"alarm", "memory"}})
+      .add(host_.metadata_alarm, {{"alarm", "metadata"}})
+      .add(host_.disk_alarm && !host_.disk_full, {{"alarm", "disk_busy"}})
+      .add(host_.disk_full, {{"alarm", "disk_full"}});
+}
+
+void NodeSnapshot::write_storage(metrics::Report& report) const {
+  const storage::GcStats& gc = host_.disk.gc;
+  report.histogram("segue_node_fsync_duration_seconds", "The duration of WAL syncs.", wal_syncs_);
+  report.gauge("segue_node_wal_since_checkpoint_bytes", "WAL that a restart would replay.")
+      .add(host_.disk.wal_bytes_since_checkpoint);
+  report.counter("segue_node_gc_compactions_total", "Compactions and merges of segments.")
+      .add(gc.copies, {{"result", "completed"}})
+      .add(gc.failed_copies, {{"result", "failed"}});
+  report.counter("segue_node_gc_copied_bytes_total", "Bytes written by compactions and merges.")
+      .add(gc.copied_bytes);
+  report.counter("segue_node_gc_reclaimed_bytes_total", "Disk space freed from segments.")
+      .add(gc.reclaimed_bytes + gc.dropped_bytes);
+  report.gauge("segue_node_gc_debt_bytes", "Garbage that awaits compaction.").add(gc.debt_bytes);
+  report.gauge("segue_node_gc_paused", "1 while compaction is paused for the entire node.")
+      .add(gc.paused);
+  report.counter("segue_node_scrubbed_bytes_total", "Bytes verified by the scrubber.")
+      .add(host_.disk.scrub.bytes);
+  report.gauge("segue_node_quarantined_messages", "Damaged messages in the quarantine file.")
+      .add(host_.disk.quarantined);
+}
+
+void NodeSnapshot::write_cluster(metrics::Report& report) const {
+  report.gauge("segue_node_links", "Open links from other members.")
+      .add(links_[v1::PEER_KIND_ROUTER], {{"kind", "router"}})
+      .add(links_[v1::PEER_KIND_NODE], {{"kind", "catalog"}})
+      .add(links_[v1::PEER_KIND_DEAD_LETTERS], {{"kind", "dead_letters"}})
+      .add(links_[v1::PEER_KIND_TRANSFER], {{"kind", "move"}});
+  report.counter("segue_node_links_accepted_total", "Links accepted from other members.")
+      .add(accepted_links_);
+  report.gauge("segue_node_catalog_leader", "1 on the node that leads the catalog.")
+      .add(leads_catalog_);
+  report.gauge("segue_node_catalog_current", "1 while the node has caught up with a live leader.")
+      .add(catalog_is_current_);
+  report.gauge("segue_node_shards", "Shards that are placed on the node.")
+      .add(shards_.serving, {{"state", "serving"}})
+      .add(shards_.placed - shards_.serving, {{"state", "unavailable"}});
+  report.gauge("segue_node_moves", "Shard moves that are queued or running.")
+      .add(shards_.outgoing, {{"direction", "out"}})
+      .add(shards_.incoming, {{"direction", "in"}});
+  report.gauge("segue_node_move_remaining_bytes", "Bytes that the running move has yet to send.")
+      .add(shards_.remaining_bytes);
+  report.gauge("segue_node_failed_moves", "Shards whose last move was given up.")
+      .add(shards_.failed);
+}
+
+void NodeSnapshot::write_queues(metrics::Report& report) const {
+  // A queue that was recreated during the visit appears twice, which Prometheus would refuse.
+  std::map<std::pair<std::string_view, std::string_view>, const QueueStatistics*> by_name;
+  for (const ListedQueue& queue : listed_) by_name[{queue.vhost, queue.name}] = &queue.statistics;
+  const auto add_each = [&](const auto& value) {
+    for (const auto& [key, statistics] : by_name) {
+      report.add(std::invoke(value, *statistics),
+                 {{"vhost", std::string(key.first)}, {"queue", std::string(key.second)}});
+    }
+  };
+  report.counter("segue_queue_published_messages_total", "Messages added to the queue.");
+  add_each(&QueueStatistics::published);
+  report.counter("segue_queue_delivered_messages_total", "Deliveries, including redeliveries.");
+  add_each(&QueueStatistics::delivered);
+  report.counter("segue_queue_acked_messages_total", "Acknowledged deliveries.");
+  add_each(&QueueStatistics::acked);
+  report.gauge("segue_queue_ready_messages", "Messages that wait for a consumer.");
+  add_each(&QueueStatistics::ready);
+  report.gauge("segue_queue_unacked_messages", "Messages that are delivered and not yet settled.");
+  add_each(&QueueStatistics::unacked);
+  report.gauge("segue_queue_delayed_messages", "Messages that are delayed or in retry backoff.");
+  add_each(&QueueStatistics::delayed);
+  report.gauge("segue_queue_consumers", "Consumers of the queue.");
+  add_each(&QueueStatistics::consumers);
+  report.gauge("segue_queue_message_bytes", "The size of the queue's message bodies.");
+  add_each(&QueueStatistics::body_bytes);
+  report.gauge("segue_queue_disk_used_bytes", "The size of the queue's segment files.");
+  add_each(&QueueStatistics::disk_bytes);
+  report.gauge("segue_queue_oldest_message_age_seconds", "The age of the oldest ready message.");
+  add_each([](const QueueStatistics& queue) { return seconds_of(queue.head_age_ms); });
+}
+
+}  // namespace segue::node

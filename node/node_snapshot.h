@@ -1,0 +1,64 @@
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "common/config/config.h"
+#include "metrics/histogram.h"
+#include "metrics/snapshot.h"
+#include "node/host/host_statistics.h"
+#include "node/node.h"
+
+namespace segue::node {
+
+/// The metrics of a node. Visits the queues a few hundred at a time, and keeps the details of the
+/// metrics.max_queues queues with the most messages.
+class NodeSnapshot final : public metrics::Snapshot {
+ public:
+  /// Requires a started node. The references must stay valid while the snapshot is in use.
+  NodeSnapshot(Node& node, const ClusterConfig& config, const NodeConfig& self,
+               const metrics::Histogram& wal_syncs);
+
+  bool collect() override;
+  void write(metrics::Report& report) const override;
+
+ private:
+  struct ListedQueue {
+    QueueId id;
+    QueueStatistics statistics;
+    std::string vhost = {};
+    std::string name = {};
+
+    /// Prefers more messages, then queues that were ever used, then older queues. The last two
+    /// rules keep the choice steady among empty queues.
+    bool outranks(const ListedQueue& other) const;
+  };
+
+  void add_queue(QueueId id, const QueueStatistics& statistics);
+  void write_messages(metrics::Report& report) const;
+  void write_resources(metrics::Report& report) const;
+  void write_storage(metrics::Report& report) const;
+  void write_cluster(metrics::Report& report) const;
+  void write_queues(metrics::Report& report) const;
+
+  Node& node_;
+  const metrics::Histogram& wal_syncs_;
+  const std::size_t max_queues_;
+  const std::uint64_t memory_limit_;
+  const std::uint64_t free_disk_limit_;
+  const HostStatistics host_;
+  const ShardMover::Statistics shards_;
+  const bool leads_catalog_;
+  const bool catalog_is_current_;
+  const std::uint64_t accepted_links_;
+  std::array<std::size_t, v1::PeerKind_ARRAYSIZE> links_{};
+
+  QueueId visited_through_{0};
+  std::uint64_t queues_ = 0;
+  QueueStatistics all_;              // the sum of all queues' gauges, but the highest age
+  std::vector<ListedQueue> listed_;  // a heap with the lowest rank first
+};
+
+}  // namespace segue::node
