@@ -1,0 +1,319 @@
+# Run with: promtool test rules alerts.test.yaml
+# Each test checks that an alert is silent at first, and then fires for exactly the right series.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="segue", instance="n1:15692"}', values: 1x4 0x5}
+      - {series: 'up{job="other", instance="db:9100"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: SegueMemberDown, eval_time: 5m}
+      - alertname: SegueMemberDown
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: segue, instance: "n1:15692"}
+            exp_annotations:
+              summary: Prometheus cannot scrape n1:15692.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguememberdown
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_ready{member="n1"}', values: 0x11}
+      - {series: 'segue_ready{member="r1"}', values: 0x2 1x9}
+    alert_rule_test:
+      - {alertname: SegueMemberNotReady, eval_time: 9m}
+      - alertname: SegueMemberNotReady
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 is running but not ready.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguemembernotready
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_router_node_up{member="r1", node="n1"}', values: 1x10}
+      - {series: 'segue_router_node_up{member="r2", node="n1"}', values: 1x4 0x5}
+    alert_rule_test:
+      - {alertname: SegueNodeUnreachable, eval_time: 5m}
+      - alertname: SegueNodeUnreachable
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, node: n1}
+            exp_annotations:
+              summary: A router cannot reach node n1.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguenodeunreachable
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_catalog_current{member="n1"}', values: 1x4 0x5}
+    alert_rule_test:
+      - {alertname: SegueCatalogUnavailable, eval_time: 6m}
+      - alertname: SegueCatalogUnavailable
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 is not in step with a catalog leader.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguecatalogunavailable
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_shards{member="n1", state="unavailable"}', values: 0x4 2x5}
+      - {series: 'segue_node_shards{member="n1", state="serving"}', values: 8x10}
+    alert_rule_test:
+      - {alertname: SegueShardsUnavailable, eval_time: 6m}
+      - alertname: SegueShardsUnavailable
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, member: n1, state: unavailable}
+            exp_annotations:
+              summary: n1 does not serve some of its shards.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueshardsunavailable
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_alarm{member="n1", alarm="disk_full"}', values: 0x4 1x5}
+      - {series: 'segue_node_alarm{member="n1", alarm="disk_busy"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: SegueDiskFull, eval_time: 5m}
+      - alertname: SegueDiskFull
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, member: n1, alarm: disk_full}
+            exp_annotations:
+              summary: n1 rejects publishes because its disk is full.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguediskfull
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_disk_free_bytes{member="n1"}', values: 100e9-0.5e9x40}
+      - {series: 'segue_node_disk_free_limit_bytes{member="n1"}', values: 1e9x40}
+      - {series: 'segue_node_disk_free_bytes{member="n2"}', values: 100e9-0.1e9x40}
+      - {series: 'segue_node_disk_free_limit_bytes{member="n2"}', values: 1e9x40}
+    alert_rule_test:
+      - {alertname: SegueDiskFillingUp, eval_time: 20m}
+      - alertname: SegueDiskFillingUp
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: The disk of n1 will be full within four hours.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguediskfillingup
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_alarm{member="n1", alarm="memory"}', values: 0x4 1x15}
+      - {series: 'segue_node_alarm{member="n1", alarm="disk_busy"}', values: 0 0 1 0x4 1 0x10}
+    alert_rule_test:
+      - {alertname: SeguePublishersBlocked, eval_time: 9m}
+      - alertname: SeguePublishersBlocked
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1, alarm: memory}
+            exp_annotations:
+              summary: n1 blocks publishers most of the time (memory).
+              runbook_url: docs/how-to/respond-to-alerts.md#seguepublishersblocked
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_alarm{member="n1", alarm="metadata"}', values: 0x4 1x5}
+      - {series: 'segue_router_alarm{member="r1", alarm="memory"}', values: 0x4 1x5}
+    alert_rule_test:
+      - {alertname: SegueMemoryExhausted, eval_time: 6m}
+      - alertname: SegueMemoryExhausted
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1, alarm: metadata}
+            exp_annotations:
+              summary: n1 has no memory for more queues, exchanges or bindings.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguememoryexhausted
+          - exp_labels: {severity: warning, member: r1, alarm: memory}
+            exp_annotations:
+              summary: r1 has no memory for more queues, exchanges or bindings.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguememoryexhausted
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_router_shed_sessions_total{member="r1"}', values: 0x4 1x5}
+    alert_rule_test:
+      - {alertname: SegueSessionsShed, eval_time: 4m}
+      - alertname: SegueSessionsShed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: r1}
+            exp_annotations:
+              summary: r1 closed sessions because it was short of memory.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguesessionsshed
+
+  - interval: 1m
+    input_series:
+      - {series: 'process_open_fds{member="r1", instance="a"}', values: 500x4 900x10}
+      - {series: 'process_max_fds{member="r1", instance="a"}', values: 1024x15}
+      - {series: 'segue_info{member="r1", instance="a"}', values: 1x15}
+      - {series: 'process_open_fds{instance="other"}', values: 1000x15}
+      - {series: 'process_max_fds{instance="other"}', values: 1024x15}
+    alert_rule_test:
+      - {alertname: SegueDescriptorsLow, eval_time: 9m}
+      - alertname: SegueDescriptorsLow
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: r1, instance: a}
+            exp_annotations:
+              summary: r1 uses over 80 % of its file descriptors.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguedescriptorslow
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_fsync_duration_seconds_bucket{member="n1", le="0.25"}', values: 0+90x20}
+      - {series: 'segue_node_fsync_duration_seconds_bucket{member="n1", le="0.5"}', values: 0+100x20}
+      - {series: 'segue_node_fsync_duration_seconds_bucket{member="n1", le="+Inf"}', values: 0+100x20}
+      - {series: 'segue_node_fsync_duration_seconds_bucket{member="n2", le="0.25"}', values: 0+100x20}
+      - {series: 'segue_node_fsync_duration_seconds_bucket{member="n2", le="0.5"}', values: 0+100x20}
+      - {series: 'segue_node_fsync_duration_seconds_bucket{member="n2", le="+Inf"}', values: 0+100x20}
+    alert_rule_test:
+      - {alertname: SegueSlowFsync, eval_time: 9m}
+      - alertname: SegueSlowFsync
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: WAL syncs on n1 take over 250 ms.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueslowfsync
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_router_confirm_duration_seconds_bucket{member="r1", le="1"}', values: 0+90x20}
+      - {series: 'segue_router_confirm_duration_seconds_bucket{member="r1", le="2.5"}', values: 0+100x20}
+      - {series: 'segue_router_confirm_duration_seconds_bucket{member="r1", le="+Inf"}', values: 0+100x20}
+      - {series: 'segue_router_confirm_duration_seconds_bucket{member="r2", le="1"}', values: 0+100x20}
+      - {series: 'segue_router_confirm_duration_seconds_bucket{member="r2", le="2.5"}', values: 0+100x20}
+      - {series: 'segue_router_confirm_duration_seconds_bucket{member="r2", le="+Inf"}', values: 0+100x20}
+    alert_rule_test:
+      - {alertname: SegueSlowConfirms, eval_time: 9m}
+      - alertname: SegueSlowConfirms
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: r1}
+            exp_annotations:
+              summary: Confirms on r1 take over a second.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueslowconfirms
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_router_rejected_messages_total{member="r1"}', values: 0+1x5 100+100x10}
+      - {series: 'segue_router_received_messages_total{member="r1"}', values: 0+1000x16}
+    alert_rule_test:
+      - {alertname: SeguePublishesRejected, eval_time: 8m}
+      - alertname: SeguePublishesRejected
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: r1}
+            exp_annotations:
+              summary: r1 rejects over 1 % of publishes.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguepublishesrejected
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_queue_oldest_message_age_seconds{vhost="/", queue="orders"}', values: 0+60x25}
+      - {series: 'segue_queue_consumers{vhost="/", queue="orders"}', values: 1x25}
+      - {series: 'segue_queue_oldest_message_age_seconds{vhost="/", queue="parked"}', values: 0+60x25}
+      - {series: 'segue_queue_consumers{vhost="/", queue="parked"}', values: 0x25}
+    alert_rule_test:
+      - {alertname: SegueOldMessages, eval_time: 19m}
+      - alertname: SegueOldMessages
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: warning, vhost: /, queue: orders}
+            exp_annotations:
+              summary: Consumers of orders in / are over 15 minutes behind.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueoldmessages
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_queue_ready_messages{vhost="/", queue="orders"}', values: 5x20}
+      - {series: 'segue_queue_consumers{vhost="/", queue="orders"}', values: 1x4 0x15}
+      - {series: 'segue_queue_ready_messages{vhost="/", queue="parked"}', values: 5x20}
+      - {series: 'segue_queue_consumers{vhost="/", queue="parked"}', values: 0x20}
+    alert_rule_test:
+      - {alertname: SegueNoConsumers, eval_time: 14m}
+      - alertname: SegueNoConsumers
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, vhost: /, queue: orders}
+            exp_annotations:
+              summary: orders in / has messages and has lost its consumers.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguenoconsumers
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_quarantined_messages{member="n1"}', values: 3x4 4x5}
+    alert_rule_test:
+      - {alertname: SegueMessagesDamaged, eval_time: 4m}
+      - alertname: SegueMessagesDamaged
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, member: n1}
+            exp_annotations:
+              summary: n1 found damaged messages on its disk.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguemessagesdamaged
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_gc_debt_bytes{member="n1"}', values: 2e9x20}
+      - {series: 'segue_node_gc_copied_bytes_total{member="n1"}', values: 1e6x20}
+      - {series: 'segue_node_gc_debt_bytes{member="n2"}', values: 2e9x20}
+      - {series: 'segue_node_gc_copied_bytes_total{member="n2"}', values: 0+1e6x20}
+    alert_rule_test:
+      - {alertname: SegueGarbageCollectionStalled, eval_time: 14m}
+      - alertname: SegueGarbageCollectionStalled
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 has over 1 GiB of garbage and is not compacting it.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguegarbagecollectionstalled
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_failed_moves{member="n1"}', values: 0x4 1x5}
+    alert_rule_test:
+      - {alertname: SegueMoveFailed, eval_time: 5m}
+      - alertname: SegueMoveFailed
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1}
+            exp_annotations:
+              summary: n1 gave up moving a shard.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguemovefailed
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_node_moves{member="n1", direction="out"}', values: 1x35}
+      - {series: 'segue_node_move_remaining_bytes{member="n1"}', values: 0x35}
+      - {series: 'segue_node_moves{member="n2", direction="out"}', values: 1x35}
+      - {series: 'segue_node_move_remaining_bytes{member="n2"}', values: 9e9-1e8x35}
+    alert_rule_test:
+      - {alertname: SegueMoveStalled, eval_time: 29m}
+      - alertname: SegueMoveStalled
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {severity: warning, member: n1, direction: out}
+            exp_annotations:
+              summary: The shard moves of n1 make no progress.
+              runbook_url: docs/how-to/respond-to-alerts.md#seguemovestalled
+
+  - interval: 1m
+    input_series:
+      - {series: 'segue_router_node_clock_skew_seconds{member="r1", node="n1"}', values: -7x11}
+      - {series: 'segue_router_node_clock_skew_seconds{member="r1", node="n2"}', values: 0x11}
+    alert_rule_test:
+      - {alertname: SegueClockSkew, eval_time: 9m}
+      - alertname: SegueClockSkew
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: n1}
+            exp_annotations:
+              summary: The clock of n1 differs from that of a router.
+              runbook_url: docs/how-to/respond-to-alerts.md#segueclockskew

@@ -1,0 +1,176 @@
+# Prometheus alert rules for Segue. The name of the scrape job must start with "segue".
+# Each runbook_url is relative to the root of Segue's source tree.
+groups:
+  - name: segue
+    rules:
+      - alert: SegueMemberDown
+        expr: up{job=~"segue.*"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguememberdown
+
+      - alert: SegueMemberNotReady
+        expr: segue_ready == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} is running but not ready."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguemembernotready
+
+      - alert: SegueNodeUnreachable
+        expr: max by (job, node) (1 - segue_router_node_up) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A router cannot reach node {{ $labels.node }}."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguenodeunreachable
+
+      - alert: SegueCatalogUnavailable
+        expr: segue_node_catalog_current == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} is not in step with a catalog leader."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguecatalogunavailable
+
+      - alert: SegueShardsUnavailable
+        expr: segue_node_shards{state="unavailable"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} does not serve some of its shards."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueshardsunavailable
+
+      - alert: SegueDiskFull
+        expr: segue_node_alarm{alarm="disk_full"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} rejects publishes because its disk is full."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguediskfull
+
+      - alert: SegueDiskFillingUp
+        expr: predict_linear(segue_node_disk_free_bytes[1h], 4 * 3600) < segue_node_disk_free_limit_bytes
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.member }} will be full within four hours."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguediskfillingup
+
+      - alert: SeguePublishersBlocked
+        expr: avg_over_time(segue_node_alarm{alarm=~"memory|disk_busy"}[5m]) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} blocks publishers most of the time ({{ $labels.alarm }})."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguepublishersblocked
+
+      - alert: SegueMemoryExhausted
+        expr: segue_node_alarm{alarm="metadata"} == 1 or segue_router_alarm{alarm="memory"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} has no memory for more queues, exchanges or bindings."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguememoryexhausted
+
+      - alert: SegueSessionsShed
+        expr: increase(segue_router_shed_sessions_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} closed sessions because it was short of memory."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguesessionsshed
+
+      - alert: SegueDescriptorsLow
+        expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) segue_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} uses over 80 % of its file descriptors."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguedescriptorslow
+
+      - alert: SegueSlowFsync
+        expr: histogram_quantile(0.99, rate(segue_node_fsync_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "WAL syncs on {{ $labels.member }} take over 250 ms."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueslowfsync
+
+      - alert: SegueSlowConfirms
+        expr: histogram_quantile(0.99, rate(segue_router_confirm_duration_seconds_bucket[5m])) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Confirms on {{ $labels.member }} take over a second."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueslowconfirms
+
+      - alert: SeguePublishesRejected
+        expr: >-
+          rate(segue_router_rejected_messages_total[5m])
+          / rate(segue_router_received_messages_total[5m]) > 0.01
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} rejects over 1 % of publishes."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguepublishesrejected
+
+      - alert: SegueOldMessages
+        expr: segue_queue_oldest_message_age_seconds > 900 and segue_queue_consumers > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Consumers of {{ $labels.queue }} in {{ $labels.vhost }} are over 15 minutes behind."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueoldmessages
+
+      - alert: SegueNoConsumers
+        expr: >-
+          segue_queue_ready_messages > 0 and segue_queue_consumers == 0
+          and max_over_time(segue_queue_consumers[6h]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.queue }} in {{ $labels.vhost }} has messages and has lost its consumers."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguenoconsumers
+
+      - alert: SegueMessagesDamaged
+        expr: delta(segue_node_quarantined_messages[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }} found damaged messages on its disk."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguemessagesdamaged
+
+      - alert: SegueGarbageCollectionStalled
+        expr: segue_node_gc_debt_bytes > 2 ^ 30 and rate(segue_node_gc_copied_bytes_total[15m]) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} has over 1 GiB of garbage and is not compacting it."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguegarbagecollectionstalled
+
+      - alert: SegueMoveFailed
+        expr: segue_node_failed_moves > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} gave up moving a shard."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguemovefailed
+
+      - alert: SegueMoveStalled
+        expr: >-
+          segue_node_moves{direction="out"} > 0
+          and ignoring (direction) changes(segue_node_move_remaining_bytes[30m]) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The shard moves of {{ $labels.member }} make no progress."
+          runbook_url: docs/how-to/respond-to-alerts.md#seguemovestalled
+
+      - alert: SegueClockSkew
+        expr: max by (job, node) (abs(segue_router_node_clock_skew_seconds)) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.node }} differs from that of a router."
+          runbook_url: docs/how-to/respond-to-alerts.md#segueclockskew
