@@ -27,6 +27,7 @@
 #include "router/requests/queue_requests.h"
 #include "router/requests/request_path.h"
 #include "router/requests/topology_requests.h"
+#include "router/router_snapshot.h"
 #include "router/session/session_table.h"
 #include "router/zmq/client_server.h"
 
@@ -380,6 +381,17 @@ void Router::close_sessions() {
   components_->core.close_all(Code::kConnectionForced,
                               "the router is shutting down; use another router or retry later");
   components_->nodes.flush(components_->catalog.state());
+}
+
+std::string_view Router::why_not_ready() const {
+  if (!components_->core.check_accepting()) return "shutting down";
+  return components_->catalog.ready() ? "" : "waiting for the catalog from a node";
+}
+
+std::unique_ptr<metrics::Snapshot> Router::snapshot() const {
+  Components& parts = *components_;
+  return std::make_unique<RouterSnapshot>(parts.publish, parts.delivery, parts.sessions,
+                                          parts.memory, parts.catalog, parts.nodes);
 }
 
 std::size_t Router::session_count() const {

@@ -4,12 +4,14 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
 #include "common/config/config.h"
 #include "common/net/zmq_socket.h"
 #include "common/process/logging.h"
+#include "metrics/snapshot.h"
 #include "router/base/background.h"
 #include "router/nodes/node_channel.h"
 #include "router/zmq/client_output.h"
@@ -76,6 +78,13 @@ class Router {
   bool drained() const;
   /// Closes every session and notifies its client of the shutdown.
   void close_sessions();
+
+  // ---- monitoring
+
+  /// Returns why clients should use another router, or an empty string if this one is ready.
+  std::string_view why_not_ready() const;
+  /// Copies the metrics. The router must outlive the snapshot's write().
+  std::unique_ptr<metrics::Snapshot> snapshot() const;
 
   // ---- for tests and logs
 

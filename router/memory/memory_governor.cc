@@ -68,6 +68,7 @@ void MemoryGovernor::shed(std::uint64_t excess) {
                                {"user", session->user()},
                                {"bytes", bytes},
                                {"memory_limit", shares_.limit}});
+    ++shed_sessions_;
     session->set_interrupted();
     session->close(
         Code::kResourceError,

@@ -33,6 +33,9 @@ class MemoryGovernor {
   void review();
   /// Returns true if so little is left for sessions that the catalog must not grow.
   bool exhausted() const { return budget_ == shares_.min_session_bytes(); }
+  std::uint64_t limit() const { return shares_.limit; }
+  /// Returns the number of sessions closed for lack of memory since the router started.
+  std::uint64_t shed_sessions() const { return shed_sessions_; }
 
  private:
   /// Closes the largest sessions until they have released `excess` bytes.
@@ -45,6 +48,7 @@ class MemoryGovernor {
   std::uint64_t budget_ = shares_.max_session_bytes();
   std::optional<std::uint64_t> measured_;
   std::uint64_t input_bytes_ = 0;
+  std::uint64_t shed_sessions_ = 0;
   std::vector<std::pair<std::uint64_t, Session*>> holders_;  // valid only during review()
 };
 

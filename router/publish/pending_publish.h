@@ -55,6 +55,7 @@ struct PendingPublish {
   std::shared_ptr<SplitBatch> split;
   std::vector<std::uint32_t> positions;
 
+  TimePoint received_at{};
   /// The time when the publish first found its shard down or blocked.
   TimePoint waiting_since{};
   /// True while the publish is in flight on the current connection.

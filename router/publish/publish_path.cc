@@ -71,6 +71,10 @@ bool add_queue_name(std::vector<std::string>& queues, const std::string& name) {
   return true;
 }
 
+std::uint64_t count_of(const v1::Range& range) {
+  return range.last() - range.first() + 1;
+}
+
 std::uint64_t message_cost(const MessageBatch& batch, std::uint32_t message) {
   return batch.body_size(message) + kMessageCost;
 }
@@ -86,6 +90,7 @@ PublishPath::PublishPath(const LimitsConfig& limits, std::uint64_t max_fan_out_b
           std::chrono::duration_cast<std::chrono::milliseconds>(shard_timeout).count())),
       catalog_(catalog),
       sessions_(sessions),
+      time_(time),
       shards_(routes, shard_timeout, time, *this, log) {}
 
 PublishLedger::Options PublishPath::ledger_options(const Session::Identity& identity) const {
@@ -114,6 +119,7 @@ void PublishPath::on_publish(Session& session, v1::RawPublish& publish, SharedBy
   const Status admitted =
       session.ledger()->admit(publish.first_seq(), count, cost, batch.value()->serialized().size());
   if (!admitted) return session.close(admitted.code(), admitted.message());
+  counts_.received += count;
 
   Incoming incoming{session, batch.value(), publish.first_seq(), publish.settled_below(), {}};
   if (!read_headers(incoming)) return;
@@ -396,6 +402,7 @@ void PublishPath::submit(Incoming& incoming, std::vector<ShardPart> parts,
     publish->bodies = std::move(batch.bodies);
     publish->required_index = part.required_index;
     publish->ledger = ledger;
+    publish->received_at = time_.now;
     publish->cost = publish->bodies.size() + kMessageCost * publish->count;
     publish->held_bytes = wire.batch().size() + part.positions.size() * sizeof(part.positions[0]);
     publish->overhead_bytes = kPendingPublishBytes + publish->held_bytes;
@@ -459,6 +466,7 @@ class PublishPath::Refusals {
 };
 
 void PublishPath::on_stored(const PendingPublish& publish, const v1::ShardConfirm& confirm) {
+  confirm_times_.observe(time_.now - publish.received_at, publish.count);
   PublishLedger& ledger = *publish.ledger;
   ledger.release_batch_bytes(publish.held_bytes);
   ledger.release_overhead(publish.overhead_bytes);
@@ -568,7 +576,10 @@ void PublishPath::flush(Session& session) {
   if (!ledger.has_results()) return;
   v1::RouterFrame frame;
   ledger.take_results(*frame.mutable_confirm());
+  for (const v1::Range& seqs : frame.confirm().confirmed()) counts_.confirmed += count_of(seqs);
+  for (const v1::Range& seqs : frame.confirm().unroutable()) counts_.unroutable += count_of(seqs);
   for (v1::Rejected& rejected : *frame.mutable_confirm()->mutable_rejected()) {
+    counts_.rejected += count_of(rejected.seqs());
     hide_queue_names({catalog_.state(), session.user(), session.identity().vhost}, rejected);
   }
   if (session.ended()) {

@@ -9,6 +9,7 @@
 #include "common/config/config.h"
 #include "common/process/logging.h"
 #include "common/protocol/message_batch.h"
+#include "metrics/histogram.h"
 #include "router/catalog/catalog_view.h"
 #include "router/catalog/vhost_usage.h"
 #include "router/publish/batch_split.h"
@@ -46,6 +47,17 @@ class PublishPath final : private InflightPublishes::Listener {
 
   /// Returns the number of unconfirmed messages across all sessions.
   std::uint64_t unconfirmed() const;
+
+  /// The messages of all sessions since the router started.
+  struct Counts {
+    std::uint64_t received = 0;
+    std::uint64_t confirmed = 0;  // includes unroutable messages
+    std::uint64_t unroutable = 0;
+    std::uint64_t rejected = 0;
+  };
+  const Counts& counts() const { return counts_; }
+  /// Returns the times from receiving a message until its node has stored it.
+  const metrics::Histogram& confirm_times() const { return confirm_times_; }
 
  private:
   /// The result of validating and routing one message header. All messages of a batch that share
@@ -114,7 +126,10 @@ class PublishPath final : private InflightPublishes::Listener {
   const std::uint32_t shard_timeout_ms_;
   CatalogView& catalog_;
   SessionTable& sessions_;
+  const LoopTime& time_;
   InflightPublishes shards_;
+  Counts counts_;
+  metrics::Histogram confirm_times_;
   const VhostUsage* usage_ = nullptr;
   v1::MessageHeader parsed_header_;  // reused to avoid allocations
   std::vector<std::shared_ptr<PublishLedger>> ledgers_to_flush_;

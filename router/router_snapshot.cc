@@ -1,0 +1,53 @@
+#include "router/router_snapshot.h"
+
+#include "metrics/report.h"
+
+namespace segue::router {
+
+RouterSnapshot::RouterSnapshot(const PublishPath& publish, const DeliveryPath& delivery,
+                               const SessionTable& sessions, const MemoryGovernor& memory,
+                               const CatalogView& catalog, NodeTable& nodes)
+    : confirm_times_(publish.confirm_times()),
+      publishes_(publish.counts()),
+      unconfirmed_(publish.unconfirmed()),
+      consumers_(delivery.consumer_count()),
+      sessions_(sessions.open_count()),
+      shed_sessions_(memory.shed_sessions()),
+      memory_limit_(memory.limit()),
+      memory_alarm_(memory.exhausted()),
+      catalog_complete_(catalog.complete()) {
+  for (const auto& [id, node] : nodes.all()) nodes_.push_back({id, node->up, node->clock_skew_ms});
+}
+
+void RouterSnapshot::write(metrics::Report& report) const {
+  report.gauge("segue_memory_limit_bytes", "The configured memory_limit.").add(memory_limit_);
+  report.counter("segue_router_received_messages_total", "Messages that clients published.")
+      .add(publishes_.received);
+  report.counter("segue_router_confirmed_messages_total", "Confirms sent to clients.")
+      .add(publishes_.confirmed);
+  report.counter("segue_router_unroutable_messages_total", "Messages that matched no queue.")
+      .add(publishes_.unroutable);
+  report.counter("segue_router_rejected_messages_total", "Rejections sent to clients.")
+      .add(publishes_.rejected);
+  report.gauge("segue_router_unconfirmed_messages", "Messages that await a confirm or rejection.")
+      .add(unconfirmed_);
+  report.histogram("segue_router_confirm_duration_seconds",
+                   "The time from receiving a message until its node has stored it.",
+                   confirm_times_);
+  report.gauge("segue_router_sessions", "Open client sessions.").add(sessions_);
+  report.gauge("segue_router_consumers", "Consumers of all sessions.").add(consumers_);
+  report.counter("segue_router_shed_sessions_total", "Sessions closed for lack of memory.")
+      .add(shed_sessions_);
+  report.gauge("segue_router_alarm", "1 while a shortage restricts clients, otherwise 0.")
+      .add(memory_alarm_, {{"alarm", "memory"}});
+  report.gauge("segue_router_catalog_complete", "1 once the router has the leader's catalog.")
+      .add(catalog_complete_);
+  report.gauge("segue_router_node_up", "1 while the link to the node is up, otherwise 0.");
+  for (const LinkedNode& node : nodes_) report.add(node.up, {{"node", node.id}});
+  report.gauge("segue_router_node_clock_skew_seconds", "How far the node's clock is ahead.");
+  for (const LinkedNode& node : nodes_) {
+    report.add(static_cast<double>(node.clock_skew_ms) / 1000, {{"node", node.id}});
+  }
+}
+
+}  // namespace segue::router
