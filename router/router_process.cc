@@ -52,7 +52,8 @@ ZmqSocket::Options node_socket(const ClusterConfig& config) {
 
 std::uint64_t reserved_descriptors(const RouterConfig& self, std::size_t nodes) {
   const std::size_t listeners = !self.http_listen.empty() + !self.https_listen.empty();
-  return 48 + 8 * nodes + listeners * api::ManagementServer::kMaxConnections;
+  return 48 + 8 * nodes + listeners * api::ManagementServer::kMaxConnections +
+         (self.metrics_listen.empty() ? 0 : metrics::Exporter::kDescriptors);
 }
 
 RouterProcess::RouterProcess(const ClusterConfig& config, const std::string& router_id, Logger& log)
@@ -82,6 +83,7 @@ Status RouterProcess::start() {
   if (!self_.plain_listen.empty()) SEGUE_RETURN_IF_ERROR(clients_.bind(self_.plain_listen));
   SEGUE_RETURN_IF_ERROR(clients_.bind(self_.listen, config_.security.router_keys));
   SEGUE_RETURN_IF_ERROR(management_.start(config_, http_));
+  SEGUE_RETURN_IF_ERROR(exporter_.listen(http_, self_.metrics_listen, log_));
   log_.info("router_started", {{"router", self_.id},
                                {"cluster", config_.cluster},
                                {"listen", clients_.bound_endpoint()},
@@ -132,6 +134,7 @@ bool RouterProcess::run_iteration() {
       router_.on_memory_measured(*live, gauge_.resident_bytes());
     }
     router_.on_tick();
+    exporter_.on_tick(router_.why_not_ready());
     clients_.set_max_connections(
         descriptors_for_connections(reserved_descriptors(self_, nodes_.size())));
     memory_.on_tick(now, kSessionBytes * router_.session_count());

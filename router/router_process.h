@@ -15,6 +15,7 @@
 #include "common/process/memory_trim.h"
 #include "http/mailbox.h"
 #include "http/server.h"
+#include "metrics/exporter.h"
 #include "router/api/management_server.h"
 #include "router/background_worker.h"
 #include "router/node_links.h"
@@ -76,6 +77,8 @@ class RouterProcess final : private ClientOutput {
   MemoryGauge gauge_{self_.memory_limit, clock_};
   http::Mailbox mailbox_;
   api::ManagementServer management_;
+  metrics::Exporter exporter_{
+      {config_.cluster, "router", self_.id}, mailbox_, [this] { return router_.snapshot(); }};
   http::Server http_;  // last, so that it stops before its handlers are destroyed
 };
 
