@@ -10,7 +10,7 @@ group_build=(g++ cmake ninja-build ccache pkg-config protobuf-compiler libprotob
   nlohmann-json3-dev libxxhash-dev libre2-dev libsodium-dev libboost1.81-dev libssl-dev prometheus-cpp-dev
   libjs-chart.js libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev)
 group_test=(clang libclang-rt-14-dev llvm clang-format clang-tidy shellcheck python3-pytest python3-yaml
-  python3-jsonschema openssl)
+  python3-jsonschema openssl prometheus)
 
 quiet=false
 packages=()
@@ -42,9 +42,24 @@ if [ "$(id -u)" -ne 0 ]; then
     die "packages are missing and sudo is not installed" "as root: apt-get install ${missing[*]}"
   as_root=(sudo)
 fi
+# The tests start their own Prometheus. Debian's service would listen on all interfaces, now and after
+# every boot. A Prometheus that was already installed is left alone.
+new_prometheus=false
+if [[ " ${missing[*]} " == *" prometheus "* ]]; then
+  new_prometheus=true
+  say "masking the prometheus service; undo with: systemctl unmask prometheus"
+  "${as_root[@]}" mkdir -p /etc/systemd/system
+  [ -e /etc/systemd/system/prometheus.service ] ||
+    "${as_root[@]}" ln -s /dev/null /etc/systemd/system/prometheus.service
+fi
 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get update -qq
 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends \
   "${missing[@]}"
+if $new_prometheus && [ ! -d /run/systemd/system ]; then
+  # Other init systems ignore the mask.
+  "${as_root[@]}" /usr/sbin/invoke-rc.d --quiet prometheus stop
+  "${as_root[@]}" /usr/sbin/update-rc.d prometheus disable
+fi
 for package in "${missing[@]}"; do
   installed "$package" || die "package $package is still missing after apt-get install"
 done
